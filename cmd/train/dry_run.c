@@ -8,6 +8,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_directory.h"
 #include "cmd/train/train_environment.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
@@ -73,6 +74,7 @@ static void dry_run_print_text(const struct train *train)
 	}
 	if (hosts_remote(&train->hosts))
 		print_files(&train->files);
+	train_directory_print(train);
 	train_environment_print(train);
 	if (train->load->command)
 		printf("each rank runs (in directory %s): %s\n", train->load->job.launch.directory,
@@ -131,6 +133,7 @@ static void dry_run_print_json(const struct train *train)
 	json_add_count(result, "world", rank);
 	json_add(result, "hosts", hosts);
 	json_add(result, "files", files);
+	train_directory_add_json(train, result);
 	train_environment_add_json(train, result);
 	if (train->load->command)
 		json_add_text(result, "command", train->load->command);

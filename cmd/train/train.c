@@ -17,6 +17,7 @@
 #include "cmd/train/elastic.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/train_census.h"
+#include "cmd/train/train_directory.h"
 #include "cmd/train/train_environment.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_replay.h"
@@ -101,15 +102,11 @@ static bool needs_upload(const struct train *train)
 /* Adds the directory of the user's program. */
 static int add_directory(struct train *train, struct error *err)
 {
-	const struct code_source *source = &train->snapshot.source;
-
 	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
 		return -1;
-	if (!source->directory || !needs_upload(train))
+	if (!train->snapshot.source.directory || !needs_upload(train))
 		return 0;
-	return provision_add_directory(&train->files, source->directory,
-				       source->is_script ? source->program : NULL,
-				       &train->snapshot.code, err);
+	return train_directory_add(train, err);
 }
 
 static int add_input(struct train *train, const struct input_file *input, struct error *err)

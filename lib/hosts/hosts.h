@@ -97,6 +97,9 @@ struct hosts {
 /* Loads hosts from `spec`, a path or an inline list. Adds every error in a file to `problems`, with
  * file:line:column. Returns -1 and sets err if there are errors or the file is missing. */
 int hosts_load(struct hosts *out, const char *spec, struct problems *problems, struct error *err);
+/* True for YAML that lists hosts, and has only the keys of a hosts file at its top level. Reads no
+ * other file and runs no program. */
+bool hosts_file_resembles(const struct buf *text);
 /* Parses "user@name:port" and applies ~/.ssh/config, as ssh does. */
 int host_target(struct host *out, const char *target, struct error *err);
 size_t hosts_slots(const struct hosts *hosts); /* the world size */

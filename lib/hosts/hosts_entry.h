@@ -20,6 +20,7 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 
 /* Fills in *host, whose name is already set, from its settings and the defaults. */
 void hosts_options_read(struct host *host, struct settings *given, struct problems *problems);
+bool hosts_options_has(const char *key); /* true for a top-level key of those settings */
 
 /* Parses the text of a YAML or MPI hosts file into `hosts`. `path` labels error messages. */
 int hosts_read_text(struct hosts *hosts, const struct buf *text, const char *path,

@@ -332,3 +332,34 @@ int hosts_read_text(struct hosts *hosts, const struct buf *text, const char *pat
 			     "the file lists no hosts");
 	return status;
 }
+
+static bool lists_hosts(const struct setting *entry)
+{
+	const char *group = starts(entry->key, "groups.") ? entry->key + strlen("groups.") : NULL;
+	const char *inner = group ? strchr(group, '.') : NULL;
+
+	return entry->kind != SETTING_SCALAR &&
+	       strcmp(inner ? inner + 1 : entry->key, "hosts") == 0;
+}
+
+bool hosts_file_resembles(const struct buf *text)
+{
+	struct settings all = { 0 };
+	struct problems problems = { 0 };
+	struct error ignored;
+	bool lists = false;
+	bool fits =
+		strstr(buf_text(text), "hosts") &&
+		yaml_read_names(&all, buf_text(text), text->length, "", &problems, &ignored) == 0;
+
+	for (size_t i = 0; i < all.count && fits; i++) {
+		const char *key = all.entries[i].key;
+
+		lists |= lists_hosts(&all.entries[i]);
+		fits = strchr(key, '.') || strcmp(key, "hosts") == 0 ||
+		       strcmp(key, "groups") == 0 || hosts_options_has(key);
+	}
+	settings_release(&all);
+	problems_release(&problems);
+	return fits && lists;
+}

@@ -106,6 +106,17 @@ static const char *const other_keys[] = {
 	"identity", "certificate", "known_hosts", "global_known_hosts", "env", "ssh", "owner"
 };
 
+bool hosts_options_has(const char *key)
+{
+	for (const struct opt *row = host_table; row->key; row++)
+		if (strcmp(key, row->key) == 0)
+			return true;
+	for (size_t i = 0; i < ARRAY_SIZE(other_keys); i++)
+		if (strcmp(key, other_keys[i]) == 0)
+			return true;
+	return false;
+}
+
 static void hosts_options_add_text(char ***list, size_t *count, char *owned)
 {
 	*list = xrealloc(*list, *count + 1, sizeof(**list));

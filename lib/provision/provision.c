@@ -166,6 +166,10 @@ void provision_files_release(struct provision_files *files)
 	free(files->programs);
 	workdir_release(&files->workdir);
 	environment_release(&files->environment);
+	secret_files_release(&files->secrets);
+	for (size_t i = 0; i < files->listed_count; i++)
+		free(files->listed[i].name);
+	free(files->listed);
 	upload_sources_free(files->sources);
 	if (files->pins > 0)
 		close(files->pins);

@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/provision/environment.h"
+#include "lib/provision/secrecy.h"
 #include "lib/provision/workdir.h"
 
 struct cache_file;
@@ -34,6 +35,12 @@ struct provision_file {
 /* Returns the path from which the bytes for the hosts are read. */
 const char *provision_file_source(const struct provision_file *file);
 
+/* A file in the program's directory. It is sent unless secrecy_withholds it. */
+struct listed_file {
+	char *name; /* relative to the directory */
+	enum secrecy secrecy;
+};
+
 struct provision_programs;
 
 struct provision_files {
@@ -48,6 +55,9 @@ struct provision_files {
 	char *store;	      /* control_plan.store, for local workers; may be NULL */
 	struct workdir workdir;
 	struct environment environment;
+	struct secret_files secrets;
+	struct listed_file *listed; /* set by provision_add_directory; sorted by name */
+	size_t listed_count;
 	struct upload_sources *sources;
 	int pins; /* descriptor of upload_versions_pin, if positive */
 	/* Optional. Called with the queried hosts of a launch, before anything is uploaded. Fails
@@ -75,8 +85,8 @@ void provision_add_part(struct provision_files *files, const char *path, struct 
  * symbolic links to directories. Other links are followed. Large files are sent individually and
  * small files are packed into parts, so that a change re-sends little. Fails if the directory is so
  * large that it probably holds a dataset or an environment. `needed` is as in directory_list. Files
- * in the snapshot `code` are sent from that snapshot. Set files->environment first, so that index
- * credentials are left out.
+ * in the snapshot `code` are sent from that snapshot. Set files->environment and files->secrets
+ * first, so that index credentials and the files that give access to hosts are left out.
  */
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err);

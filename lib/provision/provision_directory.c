@@ -26,7 +26,7 @@ enum {
 struct package {
 	const char *path;
 	const struct code_snapshot *code; /* takes precedence over the directory */
-	const struct environment *environment;
+	struct provision_files *out;
 	struct directory directory;
 	struct stat *about; /* of what each name leads to; st_mode 0: nothing to send */
 	size_t files;
@@ -142,19 +142,32 @@ static struct buf *part_of(struct package *package, const char *name)
 	return &package->parts[first % package->part_count];
 }
 
+/* Lists a file, and returns true if it may be sent. `content` may be NULL. */
+static bool admit(struct package *package, const char *name, const struct buf *content)
+{
+	struct provision_files *out = package->out;
+	enum secrecy secrecy = environment_secrecy(&out->environment, name) == ENVIRONMENT_OMIT
+				       ? SECRECY_CREDENTIALS
+				       : secrecy_of(&out->secrets, package->path, name, content);
+
+	out->listed = xgrow(out->listed, out->listed_count, sizeof(*out->listed));
+	out->listed[out->listed_count++] = (struct listed_file){ xstrdup(name), secrecy };
+	return !secrecy_withholds(secrecy);
+}
+
 /* Leaves out the credentials of package indexes. */
 static void put_content(struct package *package, const struct code_file *file)
 {
-	enum environment_secrecy secrecy = environment_secrecy(package->environment, file->name);
 	struct code_file copy = { .name = file->name, .executable = file->executable };
 
-	if (secrecy == ENVIRONMENT_REDACT) {
+	if (!admit(package, file->name, &file->content))
+		return;
+	if (environment_secrecy(&package->out->environment, file->name) == ENVIRONMENT_REDACT) {
 		buf_add(&copy.content, buf_text(&file->content), file->content.length);
 		environment_redact(&copy.content);
 		file = &copy;
 	}
-	if (secrecy != ENVIRONMENT_OMIT)
-		code_file_put(file, part_of(package, file->name));
+	code_file_put(file, part_of(package, file->name));
 	buf_release(&copy.content);
 }
 
@@ -176,13 +189,16 @@ static int put(struct package *package, size_t i, struct provision_files *files,
 	const struct stat *about = &package->about[i];
 	int status = 0;
 
-	if (S_ISDIR(about->st_mode))
-		status = put_link(package, part_of(package, name), name, path, err);
-	else if (about->st_size >= LARGE_BYTES &&
-		 environment_secrecy(package->environment, name) == ENVIRONMENT_PLAIN)
-		status = provision_add_file(files, path, true, err);
-	else if (about->st_mode)
+	if (S_ISDIR(about->st_mode)) {
+		if (admit(package, name, NULL))
+			status = put_link(package, part_of(package, name), name, path, err);
+	} else if (about->st_size >= LARGE_BYTES &&
+		   environment_secrecy(&files->environment, name) == ENVIRONMENT_PLAIN) {
+		if (admit(package, name, NULL))
+			status = provision_add_file(files, path, true, err);
+	} else if (about->st_mode) {
 		status = put_file(package, name, path, about->st_mode & S_IXUSR, err);
+	}
 	free(path);
 	return status;
 }
@@ -210,9 +226,7 @@ static int put_all(struct package *package, struct provision_files *files, struc
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err)
 {
-	struct package package = {
-		.path = path, .code = code, .environment = &files->environment, .part_count = 1
-	};
+	struct package package = { .path = path, .code = code, .out = files, .part_count = 1 };
 	char *script = needed ? path_join(path, needed) : NULL;
 	int status = directory_list(&package.directory, path,
 				    script && file_exists(script) ? needed : NULL, NULL, err);

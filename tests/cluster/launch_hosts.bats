@@ -49,6 +49,21 @@ both_idle() {
 	assert_equal "$(tail -qn 1 run/logs/rank-*.log)" $'sum 6.0 as 0 on 0\nsum 6.0 as 0 on 1\nsum 6.0 as 1 on 1'
 }
 
+@test "hosts receive neither the key that logs in to them nor the hosts file, also after a resume" {
+	mkdir project
+	cp hosts.yaml project
+	cp "$LAB_DIR/$LAB_NAME/id_ed25519" project/cluster.pem
+	cd project
+	echo kept >data.txt
+	run -0 user run --launch --hosts hosts.yaml --run-dir ../run -- sh -c 'echo *'
+	assert_output --partial "private keys are not copied to the hosts: 'cluster.pem'"
+	assert_equal "$(tail -qn 1 ../run/logs/rank-*.log)" $'data.txt\ndata.txt'
+	grep -v h1: hosts.yaml >../second.yaml
+	user resume ../run --hosts ../second.yaml
+	assert_equal "$(tail -n 1 ../run/logs/rank-0.log)" data.txt
+	run -1 lab exec h1 grep -rlF "$(sed -n 3p cluster.pem)" /root/.cache/dstrain --exclude-dir=bin
+}
+
 @test "a process that fails on one host ends that on the other" {
 	stubborn
 	run launch -- sh -c '[ $RANK = 0 ] || exit 7; exec sh stubborn'

@@ -1,0 +1,124 @@
+/* Adds the directory of the user's program to the uploads, and reports its secrets. */
+#include "cmd/train/train_directory.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/train/elastic.h"
+#include "cmd/train/train.h"
+#include "lib/base/json.h"
+#include "lib/base/shell.h"
+#include "lib/elastic/members.h"
+#include "lib/system/log.h"
+
+enum { NAMES_SHOWN = 5 };
+
+/* Includes the hosts that do not train now. */
+static void name_secrets(struct train *train)
+{
+	struct secret_files *secrets = &train->files.secrets;
+	struct hosts members = { 0 };
+
+	if (train->elastic)
+		members = members_hosts(elastic_members(train->elastic));
+	secret_files_add(secrets, train->flags->job.hosts, SECRECY_HOSTS);
+	secret_files_add(secrets, train->load->job.params.hosts, SECRECY_HOSTS);
+	secret_files_add_hosts(secrets, &train->hosts);
+	secret_files_add_hosts(secrets, &train->subset.all);
+	secret_files_add_hosts(secrets, &members);
+	free(members.entries);
+}
+
+/* Replaces `names` with those of the files of one kind. Returns false if there are none. */
+static bool list_names(struct buf *names, const struct provision_files *files, enum secrecy secrecy)
+{
+	size_t count = 0;
+
+	buf_release(names);
+	for (size_t i = 0; i < files->listed_count; i++)
+		if (files->listed[i].secrecy == secrecy && ++count <= NAMES_SHOWN)
+			buf_addf(names, "%s'%s'", count > 1 ? ", " : "", files->listed[i].name);
+	if (count > NAMES_SHOWN)
+		buf_addf(names, " and %zu more", count - NAMES_SHOWN);
+	return count > 0;
+}
+
+/* The run's own hosts file is usually in the directory, so it needs no message. */
+static void log_secrets(const struct provision_files *files)
+{
+	struct buf names = { 0 };
+
+	if (list_names(&names, files, SECRECY_KEY))
+		log_warn("private keys are not copied to the hosts: %s; if the program needs one, "
+			 "install it on the hosts yourself",
+			 buf_text(&names));
+	if (list_names(&names, files, SECRECY_OTHER_HOSTS))
+		log_info("hosts files are not copied to the hosts: %s", buf_text(&names));
+	if (list_names(&names, files, SECRECY_SSH))
+		log_info("SSH files are not copied to the hosts: %s", buf_text(&names));
+	if (list_names(&names, files, SECRECY_SUSPECT))
+		log_warn("files that may hold secrets are copied to every host: %s; to keep them "
+			 "here, add them to .gitignore and untrack them",
+			 buf_text(&names));
+	buf_release(&names);
+}
+
+int train_directory_add(struct train *train, struct error *err)
+{
+	const struct code_source *source = &train->snapshot.source;
+
+	name_secrets(train);
+	if (provision_add_directory(&train->files, source->directory,
+				    source->is_script ? source->program : NULL,
+				    &train->snapshot.code, err) < 0)
+		return -1;
+	log_secrets(&train->files);
+	return 0;
+}
+
+static void print_listed(const struct train *train, bool withheld)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < train->files.listed_count; i++) {
+		const struct listed_file *file = &train->files.listed[i];
+
+		if (secrecy_withholds(file->secrecy) != withheld)
+			continue;
+		if (count++ == 0)
+			printf("files %s from %s:\n", withheld ? "not copied" : "copied",
+			       train->snapshot.source.directory);
+		printf("  %s", shell_path(file->name).text);
+		if (file->secrecy != SECRECY_NONE)
+			printf(" (%s)", secrecy_describe(file->secrecy));
+		printf("\n");
+	}
+}
+
+void train_directory_print(const struct train *train)
+{
+	print_listed(train, false);
+	print_listed(train, true);
+}
+
+void train_directory_add_json(const struct train *train, struct json *to)
+{
+	struct json *files;
+
+	if (train->files.listed_count == 0)
+		return;
+	files = json_array_new();
+	for (size_t i = 0; i < train->files.listed_count; i++) {
+		const struct listed_file *listed = &train->files.listed[i];
+		struct json *file = json_object_new();
+
+		json_add_text(file, "name", listed->name);
+		json_add_bool(file, "copied", !secrecy_withholds(listed->secrecy));
+		if (listed->secrecy != SECRECY_NONE)
+			json_add_text(file, "note", secrecy_describe(listed->secrecy));
+		json_add(files, NULL, file);
+	}
+	json_add(to, "directory_files", files);
+}

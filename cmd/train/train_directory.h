@@ -1,0 +1,15 @@
+/* Adds the directory of the user's program to the uploads, and reports its secrets. */
+#ifndef DSTRAIN_CMD_TRAIN_TRAIN_DIRECTORY_H
+#define DSTRAIN_CMD_TRAIN_TRAIN_DIRECTORY_H
+
+struct error;
+struct json;
+struct train;
+
+/* Call it after the hosts, the snapshot and the environment have been selected. */
+int train_directory_add(struct train *train, struct error *err);
+/* For --dry-run. These list the directory's files, if it is uploaded. */
+void train_directory_print(const struct train *train);
+void train_directory_add_json(const struct train *train, struct json *to);
+
+#endif
