@@ -13,6 +13,7 @@
 #include "cmd/train/restart.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
+#include "cmd/train/train_privacy.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
@@ -390,6 +391,7 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	attempt->launched = new_launch(attempt, train);
 	if (train->elastic)
 		elastic_launch(train->elastic, &attempt->launched);
+	train_privacy_restart(train);
 	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);
 	if (!job_launches(&train->load->job)) {

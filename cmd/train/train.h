@@ -48,7 +48,7 @@ struct train {
 	struct train_auto adaptive;
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
-	bool unprotected;	       /* resumed from steps without differential privacy */
+	bool unprotected;	       /* an epsilon would not cover the earlier steps */
 	struct control_server *server; /* set by train_open, like `started` */
 	struct metrics *metrics;
 	double started;		       /* start of the run in Unix time; 0: not open yet */

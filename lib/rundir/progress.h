@@ -34,7 +34,7 @@ struct progress_env {
 	bool live;		   /* rewrites one line; needs a terminal on stderr */
 	bool quiet;		   /* neither live nor plain lines */
 	bool of_command;	   /* the steps are those of model.command: no epochs or samples */
-	bool unprotected;	   /* earlier steps were not private, so no epsilon holds */
+	bool unprotected;	   /* the ranks' epsilon does not hold for the whole run */
 	uint64_t start_step;	   /* steps completed by earlier attempts */
 	double elapsed_s;	   /* training time of earlier attempts */
 	struct best best;	   /* best earlier evaluation */

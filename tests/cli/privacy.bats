@@ -1,12 +1,14 @@
 #!/usr/bin/env bats
-# The noise of dp_sign is secret, and an epsilon is reported only if it was secret in every step.
+# The noise of dp_sign is secret, and an epsilon is reported only if it covers the whole run.
 
 bats_require_minimum_version 1.5.0
 
 load ../support/dstrain
+load ../support/lean
 
 SEEDED="compress.noise=seeded: anyone who knows the seed can reproduce the noise"
 UNPROTECTED="no epsilon is reported, because the earlier steps have no privacy guarantee"
+RESTARTED="no epsilon is reported, because it would not cover the command's earlier starts"
 
 noisy() { # DIRECTORY [FLAGS]
 	train --run-dir "$1" --set compress=dp_sign --set train.steps=6 "${@:2}"
@@ -106,4 +108,32 @@ make_earlier() { # DIRECTORY
 	same_weights run twin 9
 	run -1 grep epsilon_spent run/result.json
 	assert_no_epsilon run
+}
+
+@test "a command has no epsilon once it is resumed or restarted" {
+	lean_torch
+	cat >linear.py <<-'END'
+		import os
+		import torch
+		torch.distributed.init_process_group("gloo")
+		model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(8, 3))
+		optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+		for step in range(4):
+		    model(torch.randn(4, 8)).sum().backward()
+		    optimizer.step()
+		if torch.distributed.get_rank() == 0 and os.path.exists(os.environ["CRASH"]):
+		    os.remove(os.environ["CRASH"])
+		    os._exit(1)
+	END
+	export CRASH=$PWD/crash
+	echo "{hosts: 'local:2', compress: dp_sign, model: {command: [${PYTHON:-/usr/bin/python3}, linear.py]}}" >recipe.yaml
+	run -0 train
+	assert_output --regexp 'privacy +epsilon [0-9.]+ spent'
+	run -0 ./dstrain resume run
+	assert_output --partial "$RESTARTED"
+	run -1 grep epsilon_spent run/result.json
+	touch crash
+	run -0 train --run-dir crashed --ranks 2
+	assert_output --partial "$RESTARTED"
+	run -1 grep epsilon_spent crashed/result.json
 }
