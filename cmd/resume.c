@@ -145,13 +145,13 @@ static void log_keys(const struct settings *before, const struct settings *now)
 }
 
 /* True if the recipe differs from that of the run that wrote the checkpoint. */
-static bool is_edited(const char *path, const struct manifest *manifest)
+static bool is_edited(const struct train *train)
 {
 	char digest[DIGEST_HEX];
 	struct error ignored;
 
-	return digest_file(digest, path, &ignored) == 0 &&
-	       strcmp(digest, manifest->recipe_digest) != 0;
+	return train->restore_dir && digest_file(digest, train->load->path, &ignored) == 0 &&
+	       strcmp(digest, train->restore.recipe_digest) != 0;
 }
 
 /* With `parallel.stages: auto`, the number of replicas is not known yet. */
@@ -177,7 +177,7 @@ static void log_changes(const struct train *train)
 	char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
 	struct job_flags none = { 0 };
 
-	if (is_edited(recipe, manifest))
+	if (is_edited(train))
 		log_info("'%s' was edited since the checkpoint was written", recipe);
 	if (job_load(&before, recipe, &none) == 0) {
 		log_keys(&before.resolved, &train->load->resolved);
@@ -394,7 +394,7 @@ static int launch_again(struct train *train)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->load->job.params.outputs.count == 0)
 		warn_moved_ranks(train);
-	train_privacy_resume(train);
+	train_privacy_resume(train, false);
 	if (!train->flags->dry_run)
 		return resume_train(train);
 	train_dry_run(train);
@@ -478,7 +478,7 @@ static int resume_start(struct train *train)
 		log_info("resuming from step %llu", (unsigned long long)train->restore.step);
 		log_changes(train);
 	}
-	train_privacy_resume(train);
+	train_privacy_resume(train, is_edited(train));
 	return train->flags->dry_run ? show_plan(train) : resume_train(train);
 }
 

@@ -8,6 +8,7 @@ load ../support/lean
 
 SEEDED="compress.noise=seeded: anyone who knows the seed can reproduce the noise"
 UNPROTECTED="no epsilon is reported, because the earlier steps have no privacy guarantee"
+CHANGED="no epsilon is reported, because the earlier steps had other noise settings"
 RESTARTED="no epsilon is reported, because it would not cover the command's earlier starts"
 
 noisy() { # DIRECTORY [FLAGS]
@@ -136,4 +137,36 @@ make_earlier() { # DIRECTORY
 	run -0 train --run-dir crashed --ranks 2
 	assert_output --partial "$RESTARTED"
 	run -1 grep epsilon_spent crashed/result.json
+}
+
+@test "a resume with other noise settings has no epsilon, nor have later resumes" {
+	echo 'compress: {scheme: dp_sign, rules: [{match: "*.bias", scheme: dp_sign}]}' >>recipe.yaml
+	train --run-dir first --quiet --set train.steps=6
+	for change in epsilon=0.01 delta=1e-3 rules.0.epsilon=0.01 'rules.0.match=*.weight' 'rules=[]'; do
+		rm -rf run
+		cp -r first run
+		run -0 ./dstrain resume run --set train.steps=8 --set "compress.$change"
+		assert_output --partial "$CHANGED"
+		assert_no_epsilon run
+	done
+	run -0 ./dstrain resume run --set train.steps=10
+	assert_output --partial "$UNPROTECTED"
+	assert_no_epsilon run
+}
+
+@test "a resume with an edited recipe has no epsilon" {
+	noisy run --quiet
+	sed -i 's/epsilon: 0.5/epsilon: 0.01/' run/recipe.yaml
+	run -0 ./dstrain resume run --set train.steps=8
+	assert_output --partial "no epsilon is reported, because the run's recipe was edited"
+	assert_no_epsilon run
+}
+
+@test "a resume with the same privacy loss per step has the epsilon of an uninterrupted run" {
+	noisy whole --quiet --set train.steps=10
+	noisy run --quiet
+	./dstrain resume run --quiet --set train.steps=8 --set compress.clip=2
+	./dstrain resume run --quiet --set train.steps=10 --set compress.clip=0 --set compress.epsilon=0.5
+	run -0 grep epsilon_spent run/result.json
+	assert_output "$(grep epsilon_spent whole/result.json)"
 }
