@@ -151,6 +151,9 @@ static void advise_on_privacy(const struct job *job)
 		log_warn("compress.noise=seeded: anyone who knows the seed can reproduce the "
 			 "noise, so no epsilon is reported; for privacy, start a new run with "
 			 "compress.noise=secret");
+	else if (job_privacy(job) == JOB_PARTIAL_NOISE)
+		log_warn("compress.rules: some tensors are sent without noise, so no epsilon is "
+			 "reported; for privacy, use dp_sign in compress.scheme and in every rule");
 }
 
 void job_load_advise(const struct job_load *load, size_t ranks)

@@ -27,7 +27,6 @@
 #include "lib/system/terminal.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
-#include "runtime/job/job_privacy.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_vertical.h"
 #include "runtime/transport/transport.h"
@@ -87,7 +86,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		.live = shows_live(flags) && !of_command,
 		.quiet = flags->common.quiet || of_command,
 		.of_command = of_command,
-		.unprotected = train->unprotected,
+		.unprotected = !train_is_private(train),
 		.start_step = step,
 		.elapsed_s = of_command ? train->totals.elapsed_s : train->restore.elapsed_s
 	};
@@ -134,8 +133,7 @@ struct collect attempt_collect(const struct train *train)
 								   : train->saved_step };
 
 	collect.likeness.seed = params->seed;
-	collect.likeness.is_private =
-		job_privacy(&train->load->job) == JOB_SECRET_NOISE && !train->unprotected;
+	collect.likeness.is_private = train_is_private(train);
 	collect.likeness.world = (uint32_t)hosts_slots(&train->hosts);
 	digest_recipe(&collect, train);
 	copy_decisions(&collect, train);

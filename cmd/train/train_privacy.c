@@ -1,4 +1,4 @@
-/* Decides whether a resumed run may still report an epsilon. */
+/* Decides whether a run may report an epsilon. */
 #include "cmd/train/train_privacy.h"
 
 #include <fnmatch.h>
@@ -82,4 +82,9 @@ void train_privacy_restart(struct train *train)
 {
 	if (job_privacy(&train->load->job) == JOB_SECRET_NOISE && restart_count(train))
 		withhold_epsilon(train, "it would not cover the command's earlier starts");
+}
+
+bool train_is_private(const struct train *train)
+{
+	return job_privacy(&train->load->job) == JOB_SECRET_NOISE && !train->unprotected;
 }

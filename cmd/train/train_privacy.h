@@ -1,4 +1,4 @@
-/* Decides whether a resumed run may still report an epsilon. */
+/* Decides whether a run may report an epsilon. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_PRIVACY_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_PRIVACY_H
 
@@ -12,5 +12,7 @@ struct train;
 void train_privacy_resume(struct train *train, bool edited);
 /* Likewise if model.command has been started before. Call it before each attempt. */
 void train_privacy_restart(struct train *train);
+/* True if the epsilon that the ranks report covers the whole run. */
+bool train_is_private(const struct train *train);
 
 #endif

@@ -2,6 +2,7 @@
 #include "runtime/job/job_privacy.h"
 
 #include <math.h>
+#include <string.h>
 
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/job.h"
@@ -9,16 +10,20 @@
 enum job_privacy job_privacy(const struct job *job)
 {
 	enum job_privacy privacy = JOB_NO_NOISE;
+	const struct compress_rules *rules = &job->compress_rules;
+	bool hides_default = rules->count && strcmp(rules->items[rules->count - 1].match, "*") == 0;
+	bool has_plain = false;
 	const struct part *part;
 
-	for (size_t i = 0; (part = job_scheme_at(job, i)); i++) {
+	for (size_t i = hides_default ? 1 : 0; (part = job_scheme_at(job, i)); i++) {
 		const struct compressor *scheme = PART_AS(part, struct compressor);
 
 		if (!scheme || !scheme->spent)
-			continue;
-		if (isinf(scheme->spent(part->params, 1)))
+			has_plain = true;
+		else if (isinf(scheme->spent(part->params, 1)))
 			return JOB_SEEDED_NOISE;
-		privacy = JOB_SECRET_NOISE;
+		else
+			privacy = JOB_SECRET_NOISE;
 	}
-	return privacy;
+	return privacy == JOB_SECRET_NOISE && has_plain ? JOB_PARTIAL_NOISE : privacy;
 }

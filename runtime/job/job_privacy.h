@@ -5,8 +5,9 @@
 struct job;
 
 enum job_privacy {
-	JOB_NO_NOISE,	  /* no scheme is differentially private */
-	JOB_SEEDED_NOISE, /* at least one private scheme has noise that others can reproduce */
+	JOB_NO_NOISE,	   /* no scheme is differentially private */
+	JOB_SEEDED_NOISE,  /* at least one private scheme has noise that others can reproduce */
+	JOB_PARTIAL_NOISE, /* the noise is secret, but at least one scheme has none */
 	JOB_SECRET_NOISE,
 };
 

@@ -170,3 +170,24 @@ make_earlier() { # DIRECTORY
 	run -0 grep epsilon_spent run/result.json
 	assert_output "$(grep epsilon_spent whole/result.json)"
 }
+
+@test "rules that leave tensors without noise get a warning and have no epsilon" {
+	cp recipe.yaml plain.yaml
+	for schemes in "dp_sign none" "dp_sign sign" "none dp_sign"; do
+		rm -rf run
+		cp plain.yaml recipe.yaml
+		echo "compress: {scheme: ${schemes% *}, feedback: none, rules: [{match: '*.bias', scheme: ${schemes#* }}]}" >>recipe.yaml
+		run -0 train --set train.steps=6
+		assert_output --partial "some tensors are sent without noise, so no epsilon is reported"
+		run -1 grep -r epsilon_spent run
+	done
+	run -0 ./dstrain resume run --set train.steps=8 --set compress.scheme=dp_sign
+	assert_output --partial "$UNPROTECTED"
+	assert_no_epsilon run
+}
+
+@test "rules that give all tensors noise have an epsilon" {
+	echo 'compress: {feedback: none, rules: [{match: "*.bias", scheme: dp_sign}, {match: "*", scheme: dp_sign}]}' >>recipe.yaml
+	run -0 train --set train.steps=6
+	assert_output --regexp 'privacy +epsilon [0-9.]+ spent'
+}
