@@ -45,6 +45,8 @@ struct json *choice_json(const struct choice *choice)
 	json_add_real(json, "exact_s", choice->exact_s);
 	json_add_real(json, "single_s", choice->single_s);
 	json_add_real(json, "step_factor", choice->factor);
+	if (choice->prior_factor >= 1 && choice->prior_factor != choice->factor)
+		json_add_real(json, "prior_factor", choice->prior_factor);
 	json_add(json, "shares", shares);
 	json_add(json, "keeps", keeps);
 	if (choice->plan.schedule.phases)
@@ -111,6 +113,8 @@ int choice_from_json(struct choice *out, const struct json *json, struct error *
 				.exact_s = json_get_real(json, "exact_s", NAN),
 				.single_s = json_get_real(json, "single_s", NAN),
 				.factor = json_get_real(json, "step_factor", 1) };
+	out->prior_factor = json_get_real(json, "prior_factor", out->factor);
+	out->wait_s = isnan(out->step_s) ? out->comm_s : out->step_s - out->compute_s;
 	if (read_ranks(out, json, err) == 0 && read_level(&out->level, json, "level", err) == 0 &&
 	    read_level(&out->most, json, "max_level", err) == 0 &&
 	    read_text(&out->settings, json, "settings", err) == 0 &&
@@ -144,6 +148,40 @@ void choice_describe(const struct choice *choice, struct buf *out)
 			 100 * (choice->factor - 1));
 	else
 		buf_addf(out, "; no loss of quality expected");
+}
+
+/* `why` is "[TRIGGER; ]bottleneck: LINK, RATE[, crossed by ...]", or free text. */
+static int reason_length(const char *why)
+{
+	const char *detail = strstr(why, ", crossed by");
+	size_t length = strcspn(why, ";");
+
+	return (int)(detail && (size_t)(detail - why) < length ? (size_t)(detail - why) : length);
+}
+
+void choice_brief(const struct choice *choice, size_t width, struct buf *out)
+{
+	const char *summary = choice->summary, *delay = strstr(summary, ", delay ");
+	int reason = reason_length(choice->why);
+	struct buf text = { 0 }, cost = { 0 };
+
+	buf_addf(&text, "%.*s", (int)(delay ? (size_t)(delay - summary) : strlen(summary)),
+		 summary);
+	if (delay)
+		buf_addf(&text, "%s", delay + 1 + strcspn(delay + 1, ","));
+	if (choice->factor >= CHOICE_FREE)
+		buf_addf(&cost, "; %.0f %% more steps", 100 * (choice->factor - 1));
+	if (text.length + (size_t)reason + strlen(" ()") + cost.length <= width)
+		buf_addf(&text, " (%.*s)", reason, choice->why);
+	while (text.length + cost.length > width && strrchr(buf_text(&text), ',')) {
+		char *whole = buf_take(&text);
+
+		buf_addf(&text, "%.*s", (int)(strrchr(whole, ',') - whole), whole);
+		free(whole);
+	}
+	buf_addf(out, "%s%s", buf_text(&text), buf_text(&cost));
+	buf_release(&text);
+	buf_release(&cost);
 }
 
 void choice_flags(const struct choice *choice, struct buf *out)

@@ -23,6 +23,9 @@ enum choice_level {
 extern const char *const choice_levels[]; /* NULL-terminated */
 
 #define CHOICE_FREE 1.015 /* smaller step factors are reported as no loss of quality */
+#define CHOICE_SHARES_TEXT                                                    \
+	", batch shares by speed" /* ends the summary of a choice with shares \
+				   */
 
 /* All pointers are owned. Zeroed is valid. */
 struct choice {
@@ -43,8 +46,10 @@ struct choice {
 	double pause_s; /* per step, of the uncompressed averages for evaluations and checkpoints */
 	size_t period;	/* steps between exchanges */
 	double factor;	/* expected steps to a given loss, relative to bsp */
-	char *summary;	/* "overlapped pairs, 4 bits" */
-	char *why;	/* "h1.up, 19 Mbit/s" */
+	/* Before the run's measurements corrected them: step_s - compute_s, and the factor. */
+	double wait_s, prior_factor;
+	char *summary; /* "overlapped pairs, 4 bits" */
+	char *why;     /* "h1.up, 19 Mbit/s" */
 };
 
 /* Returns the time for the progress that bsp makes in one step. */
@@ -54,6 +59,9 @@ struct json *choice_json(const struct choice *choice);
 int choice_from_json(struct choice *out, const struct json *json, struct error *err);
 /* Appends one line, without the step and the newline: the choice, its reason and its costs. */
 void choice_describe(const struct choice *choice, struct buf *out);
+/* Likewise, but only the summary, the main reason and the extra steps. Leaves out details if they
+ * would exceed `width` characters. */
+void choice_brief(const struct choice *choice, size_t width, struct buf *out);
 /* Appends the flags that select the same strategy and scheme without `--auto`. */
 void choice_flags(const struct choice *choice, struct buf *out);
 void choice_copy(struct choice *to, const struct choice *from);

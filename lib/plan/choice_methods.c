@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/links/links.h"
+#include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_pricing.h"
 #include "lib/plan/plan_bits.h"
 
@@ -20,6 +21,20 @@ enum {
 
 static const double ENCODE_S = 0.6e-9, DECODE_S = 0.2e-9; /* per byte of float32 */
 static const double SWITCH_GAIN = 1.15; /* required to replace the choice that is in force */
+static const double ENDING_POWER = 3;	/* of the step factor, at the end of a run */
+
+bool choice_is_needless(const struct choice *choice, const struct choice *safer)
+{
+	return safer->level < choice->level && safer->factor <= choice->factor && !safer->keeps &&
+	       choice->step_s + choice->pause_s >=
+		       CHOICE_NO_GAIN * (safer->step_s + safer->pause_s);
+}
+
+double choice_weighed(const struct choice *choice, const struct choice_env *env)
+{
+	return choice_seconds(choice) * choice_memory_handicap(choice, env) *
+	       (env->ending ? pow(choice->factor, ENDING_POWER - 1) : 1);
+}
 
 double choice_time(const struct choice *choice, const struct choice_env *env)
 {
@@ -27,7 +42,7 @@ double choice_time(const struct choice *choice, const struct choice_env *env)
 	bool stays = current && choice->world == current->world && !choice->keeps &&
 		     strcmp(choice->settings, current->settings) == 0;
 
-	return choice_seconds(choice) / (stays ? SWITCH_GAIN : 1);
+	return choice_weighed(choice, env) / (stays ? SWITCH_GAIN : 1);
 }
 
 struct cost_env pricing_quantised(const struct pricing *pricing, int bits)
@@ -106,6 +121,9 @@ void pricing_consider(struct pricing *pricing, struct offer *offer)
 			 offer->way == COST_GATHER ? "gather" : "owners");
 	choice.settings = buf_take(&offer->settings);
 	choice.summary = buf_take(&offer->summary);
+	choice.wait_s = choice.step_s - compute_s;
+	choice.prior_factor = choice.factor;
+	choice_memory_correct(&choice, env);
 	if (best->world && choice_time(&choice, env) * PLAN_TIE >= choice_time(best, env)) {
 		choice_release(&choice);
 		return;
@@ -263,6 +281,7 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 	pricing.sums_s = env->sums ? (double)env->sums * cost_auto(&tiny, &pricing.all).seconds : 0;
 	offer_gradients(&pricing);
 	offer_weights(&pricing);
+	choice_memory_offer(pricing.best, env, pricing.draft.compute_s);
 	for (int level = 0; level < CHOICE_LEVELS; level++) {
 		pricing.best[level].exact_s = pricing.best[CHOICE_EXACT].step_s;
 		if (pricing.best[level].world)

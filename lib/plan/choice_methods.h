@@ -4,9 +4,15 @@
 
 #include "lib/plan/choice_search.h"
 
+#define CHOICE_NO_GAIN 0.98 /* a step this long relative to another is no faster */
+
 /* Appends at most one choice per level for steps that compute for `compute_s`, which is NAN if it
  * is unknown. Leaves `shares`, `keeps` and `single_s` to the caller. */
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s);
+/* True if `safer` has a lower level, and `choice` is no faster. */
+bool choice_is_needless(const struct choice *choice, const struct choice *safer);
+/* Returns choice_seconds, with the weights for the end of a run and for a futile setting. */
+double choice_weighed(const struct choice *choice, const struct choice_env *env);
 /* Returns the time that the search minimises. It favours the choice that is in force. */
 double choice_time(const struct choice *choice, const struct choice_env *env);
 

@@ -15,7 +15,7 @@
 #include "lib/plan/shares.h"
 
 static const double SAFE = 1.05;	/* a safer choice may take this much longer */
-static const double FEWER_GAIN = 1.1;	/* required to leave out hosts, which do not come back */
+static const double FEWER_GAIN = 1.1;	/* required to leave out hosts */
 static const double SINGLE_GAIN = 1.2;	/* of some of the hosts, required to prefer them to one */
 static const double SHARES_GAIN = 1.15; /* required to change the shares */
 static const double QUICK_S = 10e-3;	/* exchanges this short start uncompressed */
@@ -74,7 +74,7 @@ static void search_ranks(struct choices *out, const struct choice_env *env)
 	choice_methods(out, env, slowest(env, shares));
 	for (size_t i = first; i < out->count && shares; i++) {
 		struct choice *choice = &out->entries[i];
-		char *summary = xasprintf("%s, batch shares by speed", choice->summary);
+		char *summary = xasprintf("%s" CHOICE_SHARES_TEXT, choice->summary);
 
 		choice->shares = memcpy(xmalloc(bytes), shares, bytes);
 		free(choice->summary);
@@ -86,12 +86,14 @@ static void search_ranks(struct choices *out, const struct choice_env *env)
 /* Index of the safest choice that is nearly as fast as any. They are in the order of levels. */
 static size_t safest(const struct choices *choices, const struct choice_env *env)
 {
-	double least = INFINITY;
+	const struct choice *entries = choices->entries, *best = entries;
 	size_t i = 0;
 
-	for (size_t k = 0; k < choices->count; k++)
-		least = fmin(least, choice_time(&choices->entries[k], env));
-	while (choice_time(&choices->entries[i], env) > SAFE * least)
+	for (size_t k = 1; k < choices->count; k++)
+		if (choice_time(&entries[k], env) < choice_time(best, env))
+			best = &entries[k];
+	while (choice_time(&entries[i], env) > SAFE * choice_time(best, env) &&
+	       !choice_is_needless(best, &entries[i]))
 		i++;
 	return i;
 }
@@ -356,7 +358,7 @@ void choice_search(struct choices *out, const struct choice_env *given)
 	search_ranks(out, &env);
 	chosen = safest(out, &env);
 	all = out->count;
-	to_beat_s = choice_seconds(&out->entries[chosen]) / FEWER_GAIN;
+	to_beat_s = choice_weighed(&out->entries[chosen], &env) / FEWER_GAIN;
 	single_s = search_fewer(out, &env, to_beat_s);
 	for (size_t i = 0; i < out->count; i++) {
 		struct choice *choice = &out->entries[i];

@@ -7,6 +7,8 @@
 
 #include "lib/plan/choice.h"
 
+struct choice_memory;
+
 /* All pointers are borrowed. */
 struct choice_env {
 	const struct links *links; /* unknown rates are assumed to be the lowest known one */
@@ -27,6 +29,9 @@ struct choice_env {
 	const struct choice
 		*current; /* in force, and kept unless another is clearly better; or NULL */
 	double slowdown;  /* measured time of exchanges, relative to the cost model; 0: unknown */
+	const struct choice_memory *memory; /* the run's measurements; or NULL */
+	bool ending;   /* so few steps remain that lost progress shows in the final loss */
+	bool measured; /* the ranks have just measured the links themselves */
 };
 
 /* Returns the largest share of a batch that a choice gives to one rank. */
