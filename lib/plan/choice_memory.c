@@ -252,12 +252,13 @@ static double excess_of(const struct record *record, const struct choice_env *en
 }
 
 /* Returns the wait that an untried setting is expected to have beyond its prediction. The measured
- * setting with the least communication tells most about it. */
-static double unexplained(const struct choice_env *env)
+ * setting with the least communication gives the part that no setting avoids. The wait of the
+ * setting in force falls at most in proportion to the communication. */
+static double unexplained(const struct choice *choice, const struct choice_env *env)
 {
 	const struct choice_memory *memory = env->memory;
 	const struct record *least = NULL;
-	double seconds;
+	double seconds, part = 1;
 
 	for (size_t i = 0; i < memory->count; i++) {
 		const struct record *record = &memory->records[i];
@@ -266,9 +267,11 @@ static double unexplained(const struct choice_env *env)
 			least = record;
 	}
 	seconds = least ? fmax(excess_of(least, env), 0) : 0;
-	if (choice_memory_doubts(memory) && is_timed(memory, memory->current))
-		seconds = fmax(seconds, excess_of(memory->current, env));
-	return seconds;
+	if (!memory->current || !is_timed(memory, memory->current))
+		return seconds;
+	if (!choice_memory_doubts(memory))
+		part = fmin(choice->comm_s / env->slowdown / traffic_of(memory->current), 1);
+	return fmax(seconds, part * excess_of(memory->current, env));
 }
 
 /* Returns the measured extra steps relative to the table's, over all measured settings. */
@@ -295,7 +298,7 @@ void choice_memory_correct(struct choice *choice, const struct choice_env *env)
 	if (record && is_timed(memory, record))
 		choice->step_s = choice->compute_s + fmax(record->wait_s + memory->load_s, 0);
 	else
-		choice->step_s += unexplained(env);
+		choice->step_s += unexplained(choice, env);
 	if (record && !isnan(record->factor))
 		choice->factor = record->factor;
 	else
@@ -325,6 +328,7 @@ void choice_memory_offer(struct choice *best, const struct choice_env *env, doub
 			continue;
 		choice.most = env->most;
 		choice.compute_s = compute_s;
+		choice.exact_s = best[CHOICE_EXACT].step_s;
 		choice.pause_s = rival->pause_s;
 		choice.why = rival->why;
 		choice_memory_correct(&choice, env);

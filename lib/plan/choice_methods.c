@@ -22,6 +22,9 @@ enum {
 static const double ENCODE_S = 0.6e-9, DECODE_S = 0.2e-9; /* per byte of float32 */
 static const double SWITCH_GAIN = 1.15; /* required to replace the choice that is in force */
 static const double ENDING_POWER = 3;	/* of the step factor, at the end of a run */
+/* Step factors up to CLOSE end near bsp's loss. From COSTLY on they do not, and need to reach a
+ * given loss CLEARLY sooner than other settings that are also FAST, relative to bsp. */
+static const double CLOSE = 1.15, COSTLY = 1.2, CLEARLY = 1.25, FAST = 2;
 
 bool choice_is_needless(const struct choice *choice, const struct choice *safer)
 {
@@ -30,9 +33,20 @@ bool choice_is_needless(const struct choice *choice, const struct choice *safer)
 		       CHOICE_NO_GAIN * (safer->step_s + safer->pause_s);
 }
 
+/* Returns a multiplier of the time of a costly setting. The longer step still counts as FAST, so
+ * settings that are not FAST gain nothing from it. */
+static double quality_handicap(const struct choice *choice)
+{
+	double costly = fmin((choice->factor - CLOSE) / (COSTLY - CLOSE), 1);
+	double most = choice->exact_s / FAST / (choice->step_s + choice->pause_s);
+
+	return fmax(fmin(1 + costly * (CLEARLY - 1), most), 1);
+}
+
 double choice_weighed(const struct choice *choice, const struct choice_env *env)
 {
-	return choice_seconds(choice) * choice_memory_handicap(choice, env) *
+	return choice_seconds(choice) * quality_handicap(choice) *
+	       choice_memory_handicap(choice, env) *
 	       (env->ending ? pow(choice->factor, ENDING_POWER - 1) : 1);
 }
 
@@ -110,6 +124,7 @@ void pricing_consider(struct pricing *pricing, struct offer *offer)
 		.compute_s = compute_s,
 		.comm_s = env->slowdown * offer->cost.seconds / period,
 		.step_s = compute_s + offer->cost.codec_s / period + offer->exposed_s,
+		.exact_s = pricing->best[CHOICE_EXACT].step_s,
 		.factor = choice_factor(&offer->method, env),
 	};
 

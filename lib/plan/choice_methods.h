@@ -11,7 +11,8 @@
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s);
 /* True if `safer` has a lower level, and `choice` is no faster. */
 bool choice_is_needless(const struct choice *choice, const struct choice *safer);
-/* Returns choice_seconds, with the weights for the end of a run and for a futile setting. */
+/* Returns choice_seconds, weighted against large step factors, above all at the end of a run, and
+ * against futile settings. */
 double choice_weighed(const struct choice *choice, const struct choice_env *env);
 /* Returns the time that the search minimises. It favours the choice that is in force. */
 double choice_time(const struct choice *choice, const struct choice_env *env);

@@ -8,6 +8,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/links/links.h"
+#include "lib/plan/choice_memory.h"
+#include "lib/plan/choice_methods.h"
 
 enum {
 	LIKELY_STEPS = 200, /* at least this many remain of a run whose length is unknown */
@@ -26,13 +28,20 @@ static const double SLOW = 0.12, VERY_SLOW = 0.25;    /* unexpected waits, as fr
 static const double COLLAPSED = 0.7, COLLAPSED_S = 1; /* such a wait needs no confirmation */
 static const double QUICK = 0.4; /* communication this short shows that links have improved */
 static const double MEASURE_EVERY_S = 4; /* doubles whenever a measurement changes nothing */
-static const double RESTART_S = 1;	 /* of the workers on fewer hosts, without the checkpoint */
+/* Rates from elsewhere that justify a lossy choice are measured after this much training, unless
+ * the run has less than CHECK_LEFT_S left. */
+static const double CHECK_S = 2, CHECK_LEFT_S = 5;
+static const double NEW_FACTOR = 1.05; /* ratio of step factors that matters */
+static const double ENDING = 0.8;      /* fraction of a run's steps after which its end begins */
+static const double WORTH = 0.01;      /* smallest gain of a switch, as a fraction of the time */
+static const double RESTART_S = 1;     /* of the workers on fewer hosts, without the checkpoint */
 /* The loss has risen if it exceeds its minimum by these fractions of that minimum, and of its fall
  * since the start. The second matters if the loss is close to zero. */
 static const double RISE = 0.2, RISE_OF_FALL = 0.1;
 
 struct choice_watch {
 	struct choice_env env;
+	struct choice_memory *memory;
 	struct choice current;	      /* world 0: none yet */
 	struct choice_report *sample; /* [world] incomplete */
 	double *history;	      /* [world][HISTORY] compute times of an equal share */
@@ -47,6 +56,10 @@ struct choice_watch {
 	double comm_s;	  /* shortest communication of a rank per step, likewise */
 	int slow, very_slow, quick; /* successive samples that were so */
 	bool measured;		    /* the links are newer than the last search */
+	bool links_changed;	    /* that measurement differs from the former ones */
+	bool timed;		/* the time of the current choice is newer than the last search */
+	bool switching;		/* no step with the current choice has been reported */
+	double searched_factor; /* of the current choice, at the last search */
 	double measure_at_s, measure_every_s;
 	size_t switches, settles_at; /* shares do not change before that many samples */
 
@@ -78,8 +91,14 @@ struct choice_watch *choice_watch_new(const struct choice_env *env, const struct
 	watch->searched_s = xcalloc(world, sizeof(double));
 	watch->measure_every_s = MEASURE_EVERY_S;
 	watch->first_loss = watch->least_loss = NAN;
-	if (current)
+	watch->env.memory = watch->memory = choice_memory_new(env);
+	if (current) {
 		choice_copy(&watch->current, current);
+		choice_memory_enter(watch->memory, current, 1);
+		if (current->factor != current->prior_factor)
+			choice_memory_factor(watch->memory, current->factor);
+		watch->searched_factor = current->factor;
+	}
 	find_rtt(watch);
 	return watch;
 }
@@ -89,6 +108,7 @@ void choice_watch_free(struct choice_watch *watch)
 	if (!watch)
 		return;
 	choice_release(&watch->current);
+	choice_memory_free(watch->memory);
 	free(watch->sample);
 	free(watch->history);
 	free(watch->compute_s);
@@ -108,6 +128,22 @@ static void add_compute(struct choice_watch *watch, int rank, double seconds)
 	watch->compute_s[rank] = history[0];
 	for (size_t i = 1; i < HISTORY && i <= watch->samples; i++)
 		watch->compute_s[rank] = fmin(watch->compute_s[rank], history[i]);
+}
+
+/* Compute time of the slowest rank with its current share, without noise. */
+static double calm_compute(const struct choice_watch *watch)
+{
+	const struct choice *current = &watch->current;
+	double seconds = 0;
+
+	for (int rank = 0; rank < watch->env.world; rank++) {
+		double load = current->shares ? (double)current->shares[rank] * current->world /
+							(double)watch->env.batch
+					      : 1;
+
+		seconds = fmax(seconds, load * watch->compute_s[rank]);
+	}
+	return seconds;
 }
 
 static void add_loss(struct choice_watch *watch)
@@ -154,7 +190,8 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 	watch->slowest_s = compute_s;
 	watch->step_s = fmax(watch->step_s, compute_s);
 	watch->elapsed_s += watch->step_s * steps;
-	excess_s = (watch->step_s - compute_s) - (current->step_s - current->compute_s);
+	watch->timed |= choice_memory_time(watch->memory, watch->step_s, calm_compute(watch));
+	excess_s = (watch->step_s - compute_s) - (isnan(current->step_s) ? NAN : current->wait_s);
 	tally(&watch->slow, excess_s > SLOW * watch->step_s);
 	tally(&watch->very_slow, excess_s > VERY_SLOW * watch->step_s);
 	if (excess_s > COLLAPSED * watch->step_s && excess_s * steps > COLLAPSED_S)
@@ -174,6 +211,7 @@ void choice_watch_add(struct choice_watch *watch, const struct choice_report *re
 {
 	struct choice_report *sample = watch->sample;
 
+	watch->switching = false;
 	for (int rank = 0; rank < watch->env.world; rank++) {
 		sample[rank].steps += reports[rank].steps;
 		sample[rank].step_s += reports[rank].step_s;
@@ -190,12 +228,51 @@ void choice_watch_add(struct choice_watch *watch, const struct choice_report *re
 
 void choice_watch_measured(struct choice_watch *watch)
 {
-	watch->measured = true;
+	watch->measured = watch->env.measured = true;
+	watch->links_changed = choice_memory_links(watch->memory, &watch->env, watch->step_s);
+	if (watch->links_changed)
+		clear_sample(watch);
 	watch->env.slowdown = 1;
 	watch->slow = watch->very_slow = watch->quick = 0;
 	watch->measure_at_s = watch->elapsed_s + watch->measure_every_s;
 	watch->measure_every_s *= 2;
 	find_rtt(watch);
+}
+
+void choice_watch_factor(struct choice_watch *watch, double factor)
+{
+	if (watch->switching || watch->current.level == CHOICE_EXACT || !isfinite(factor))
+		return;
+	watch->current.factor = fmax(factor, 1);
+	choice_memory_factor(watch->memory, watch->current.factor);
+}
+
+static bool factor_changed(const struct choice_watch *watch)
+{
+	double ratio = watch->current.factor / watch->searched_factor;
+
+	return ratio > NEW_FACTOR || ratio < 1 / NEW_FACTOR;
+}
+
+static bool is_ending(const struct choice_watch *watch, uint64_t step)
+{
+	return watch->env.steps && (double)step >= ENDING * (double)watch->env.steps;
+}
+
+static double steps_left(const struct choice_watch *watch, uint64_t step)
+{
+	return watch->env.steps ? (double)watch->env.steps - (double)step
+				: fmax((double)step, LIKELY_STEPS);
+}
+
+static bool must_measure(const struct choice_watch *watch, uint64_t step)
+{
+	if (!watch->env.measured && watch->current.level > CHOICE_EXACT &&
+	    watch->elapsed_s >= CHECK_S && watch->samples > 1 &&
+	    (!watch->env.steps || steps_left(watch, step) * watch->step_s > CHECK_LEFT_S))
+		return true;
+	return (watch->very_slow >= CONFIRMED || watch->quick >= HISTORY) &&
+	       watch->elapsed_s >= watch->measure_at_s;
 }
 
 static bool compute_changed(const struct choice_watch *watch)
@@ -228,7 +305,7 @@ static bool exchanges_are_slow(struct choice_watch *watch)
 {
 	double ratio = watch->comm_s / watch->current.comm_s;
 
-	if (watch->slow <= CONFIRMED || !(ratio > CHANGED))
+	if (watch->slow <= CONFIRMED || !(ratio > CHANGED) || choice_memory_doubts(watch->memory))
 		return false;
 	watch->slow = 0;
 	watch->env.slowdown *= fmin(ratio, 2);
@@ -236,16 +313,26 @@ static bool exchanges_are_slow(struct choice_watch *watch)
 }
 
 /* Returns the reason for a new search, "" if it needs no mention, or NULL. */
-static const char *reason_to_search(struct choice_watch *watch)
+static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 {
+	bool timed = !isnan(choice_memory_wait(watch->memory));
+
 	if (watch->current.world == 0 || (watch->samples == 1 && watch->searched_s[0] == 0))
 		return "";
 	if (loss_has_risen(watch))
 		return "the training loss has risen";
-	if (watch->measured)
+	if (watch->measured && (watch->links_changed || timed))
 		return "new link measurements";
+	if (!timed) /* a trial is judged only when its time is known */
+		return NULL;
+	if (!watch->env.ending && is_ending(watch, step))
+		return "the run is near its end";
+	if (factor_changed(watch))
+		return "measured quality";
 	if (exchanges_are_slow(watch))
-		return "communication is slower than predicted";
+		return "slow communication";
+	if (watch->timed)
+		return "measured step times";
 	return compute_changed(watch) ? "compute times have changed" : NULL;
 }
 
@@ -260,22 +347,31 @@ static bool is_same(const struct choice *a, const struct choice *b)
 /* Ranks whose weights differ average them without compression before they switch. */
 static bool repays(const struct choice_watch *watch, const struct choice *next, uint64_t step)
 {
-	const struct choice *current = &watch->current;
-	double left = watch->env.steps ? (double)watch->env.steps - (double)step
-				       : fmax((double)step, LIKELY_STEPS);
-	double cost_s = current->level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
-	double gain_s = (watch->step_s + current->pause_s) * current->factor - choice_seconds(next);
+	struct choice now = watch->current;
+	double cost_s = now.level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
+	double wait_s = choice_memory_wait(watch->memory), now_s, gain_s;
 
-	if (current->world == 0 || watch->must_switch)
+	if (now.world == 0 || watch->must_switch)
 		return true;
-	return gain_s * left > (next->keeps ? 2 * cost_s + RESTART_S : cost_s);
+	now.step_s = isnan(wait_s) ? watch->step_s : calm_compute(watch) + wait_s;
+	now.exact_s = next->exact_s;
+	now_s = choice_weighed(&now, &watch->env);
+	gain_s = now_s - choice_weighed(next, &watch->env);
+	if (choice_is_needless(&now, next))
+		gain_s = fmax(gain_s, (now.factor - next->factor) * now.step_s);
+	return (gain_s > WORTH * now_s || choice_is_needless(&now, next)) &&
+	       gain_s * steps_left(watch, step) > (next->keeps ? 2 * cost_s + RESTART_S : cost_s);
 }
 
 static void search(struct choice_watch *watch, uint64_t step, struct choice *out)
 {
-	struct choice_env env = watch->env;
+	struct choice_env env;
 	struct choices found;
 
+	watch->env.ending = is_ending(watch, step);
+	if (choice_memory_doubts(watch->memory))
+		watch->env.slowdown = 1;
+	env = watch->env;
 	if (watch->samples > 0)
 		env.compute_s = watch->compute_s;
 	if (isfinite(watch->current.compute_s) && watch->current.world && !watch->must_switch)
@@ -285,19 +381,21 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 	out->step = step;
 	choices_release(&found);
 	memcpy(watch->searched_s, watch->compute_s, (size_t)env.world * sizeof(double));
-	watch->measured = false;
+	watch->measured = watch->links_changed = watch->timed = false;
+	watch->searched_factor = watch->current.factor;
 }
 
 static void take(struct choice_watch *watch, const struct choice *choice)
 {
 	choice_release(&watch->current);
 	choice_copy(&watch->current, choice);
+	choice_memory_enter(watch->memory, choice, watch->env.slowdown);
+	watch->searched_factor = choice->factor;
 	watch->must_switch = false;
-	clear_sample(watch);
-	watch->slow = watch->very_slow = watch->quick = 0;
 }
 
-/* Updates what is expected of the current choice, by a new prediction if `best` has one. */
+/* Updates what is expected of the current choice, by a new prediction if `best` has one. Long waits
+ * stay unexpected, so that the links are measured. */
 static void keep(struct choice_watch *watch, const struct choice *best)
 {
 	if (is_same(best, &watch->current)) {
@@ -307,17 +405,18 @@ static void keep(struct choice_watch *watch, const struct choice *best)
 	watch->current.step_s = watch->step_s;
 	watch->current.compute_s = watch->slowest_s;
 	watch->current.comm_s = watch->comm_s;
+	if (watch->very_slow == 0)
+		watch->current.wait_s = watch->step_s - watch->slowest_s;
 }
 
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step, struct choice *out)
 {
-	bool measured = watch->measured;
+	bool links_changed = watch->links_changed;
 	const char *reason;
 
-	if ((watch->very_slow >= CONFIRMED || watch->quick >= HISTORY) &&
-	    watch->elapsed_s >= watch->measure_at_s)
+	if (must_measure(watch, step))
 		return CHOICE_MEASURE;
-	reason = reason_to_search(watch);
+	reason = reason_to_search(watch, step);
 	if (!reason)
 		return CHOICE_KEEP;
 	search(watch, step, out);
@@ -332,7 +431,7 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 		free(out->why);
 		out->why = why;
 	}
-	if (measured)
+	if (links_changed)
 		watch->measure_every_s = MEASURE_EVERY_S;
 	watch->settles_at = watch->samples + ((size_t)2 << numbers_min(watch->switches++, 10));
 	if (out->keeps) {
@@ -340,7 +439,10 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 		return CHOICE_SWITCH;
 	}
 	take(watch, out);
+	clear_sample(watch);
+	watch->slow = watch->very_slow = watch->quick = 0;
 	watch->step_s = 0;
+	watch->switching = true;
 	return CHOICE_SWITCH;
 }
 

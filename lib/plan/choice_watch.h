@@ -25,6 +25,10 @@ void choice_watch_free(struct choice_watch *watch); /* may be NULL */
 void choice_watch_add(struct choice_watch *watch, const struct choice_report *reports);
 /* Call after replacing the contents of env->links with a new measurement. */
 void choice_watch_measured(struct choice_watch *watch);
+/* Reports the measured step factor of the setting in force. Values below 1 count as 1. It is
+ * ignored if it is not finite, for exact sums, and between a CHOICE_SWITCH and the next
+ * choice_watch_add, when it can only be that of the former setting. */
+void choice_watch_factor(struct choice_watch *watch, double factor);
 /* For CHOICE_SWITCH, sets *out, which the caller releases. It then counts as being in force,
  * unless it leaves hosts out. */
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,

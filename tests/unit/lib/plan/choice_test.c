@@ -286,9 +286,8 @@ static void train(struct run *run, int intervals)
 		const struct choice *current = &run->current;
 		const struct draw draw = { .seed = 1, .stream = run->step };
 		double noise_s = i ? 0.005 * (double)draw_below(&draw, 0, 10) : 0;
-		double wait_s = run->extra_s + (isnan(current->step_s)
-							? run->first_wait_s
-							: current->step_s - current->compute_s);
+		double wait_s = run->extra_s +
+				(isnan(current->step_s) ? run->first_wait_s : current->wait_s);
 		struct choice_report reports[4];
 
 		for (uint64_t rank = 0; rank < 4; rank++)
@@ -311,6 +310,7 @@ static void run_begin(struct run *run, double rate)
 	*run = (struct run){ .loss = 2, .new_rate = rate, .first_wait_s = 2e5 / rate };
 	site_init(&run->site, switched(4, rate), 1e-3);
 	run->site.env.compute_s = NULL;
+	run->site.env.measured = true;
 	run->watch = choice_watch_new(&run->site.env, NULL);
 	judge(run);
 	train(run, 20);
