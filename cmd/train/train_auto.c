@@ -82,7 +82,8 @@ static int find_rates(const struct train *train, struct links *links, struct err
 		return 0;
 	status = train_links_given(train, &all, err);
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
-		links_cache_load(&all, &train->hosts);
+		links_cache_load(&all, &train->hosts,
+				 job_adapts(job) ? LINKS_CACHE_FRESH_S : LINKS_CACHE_LIFETIME_S);
 	if (status == 0 && all.hosts && take_links(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	if (job_adopts(job)) { /* a file of links may have the times of another model */

@@ -23,7 +23,6 @@
 #include "lib/system/file.h"
 
 enum { ENTRIES = 16, ENTRY_BYTES = 4 << 20, DIGITS = 16 };
-static const double LIFETIME_S = 7 * 24 * 3600;
 
 struct cached {
 	char *path;
@@ -126,7 +125,7 @@ static void remove_old_entries(const char *dir)
 	struct cached *entries = list_entries(dir, &count);
 
 	for (size_t i = 0; i < count; i++) {
-		if (i >= ENTRIES || entries[i].age_s > LIFETIME_S)
+		if (i >= ENTRIES || entries[i].age_s > LINKS_CACHE_LIFETIME_S)
 			unlink(entries[i].path);
 		free(entries[i].path);
 	}
@@ -200,7 +199,7 @@ static bool read_entry(struct links *out, const char *path, char **identities, s
 	return found;
 }
 
-bool links_cache_load(struct links *out, const struct hosts *hosts)
+bool links_cache_load(struct links *out, const struct hosts *hosts, double age_s)
 {
 	struct error ignored;
 	char *dir = cache_path("links", "", &ignored);
@@ -212,7 +211,7 @@ bool links_cache_load(struct links *out, const struct hosts *hosts)
 	for (size_t i = 0; i < hosts->count; i++)
 		identities[i] = host_identity(&hosts->entries[i]);
 	for (size_t i = 0; i < count; i++) {
-		found = found || (entries[i].age_s <= LIFETIME_S &&
+		found = found || (entries[i].age_s <= age_s &&
 				  read_entry(out, entries[i].path, identities, hosts->count));
 		free(entries[i].path);
 	}

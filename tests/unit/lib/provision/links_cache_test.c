@@ -41,8 +41,8 @@ static void store(struct host *entries, size_t count, double unit)
 static double load(struct host *entries, size_t count)
 {
 	struct links links = { 0 };
-	bool found =
-		links_cache_load(&links, &(struct hosts){ .entries = entries, .count = count });
+	bool found = links_cache_load(&links, &(struct hosts){ .entries = entries, .count = count },
+				      LINKS_CACHE_LIFETIME_S);
 	double rate = found ? links_pair(&links, 0, 1)->bytes_per_s : 0;
 
 	links_release(&links);
@@ -81,7 +81,8 @@ static void hosts_are_found_by_address_in_any_order(void **state)
 	renamed[0].name = a;
 	renamed[1].name = b;
 	store(three, 3, 1);
-	assert_true(links_cache_load(&links, &(struct hosts){ .entries = renamed, .count = 2 }));
+	assert_true(links_cache_load(&links, &(struct hosts){ .entries = renamed, .count = 2 },
+				     LINKS_CACHE_FRESH_S));
 	assert_string_equal(links.names[0], "a");
 	assert_true(links_rate(&links, 0, 1) == 20 && links_rate(&links, 1, 0) == 2);
 	assert_string_equal(links.segments[0].name, "a.up");
@@ -91,6 +92,18 @@ static void hosts_are_found_by_address_in_any_order(void **state)
 	assert_true(load(renamed, 2) == 0);
 	renamed[0] = three[0];
 	assert_true(load(renamed, 2) == 0);
+}
+
+static void a_measurement_is_fresh_for_minutes(void **state)
+{
+	struct links links;
+
+	(void)state;
+	store(three, 3, 1);
+	age_entries(3600);
+	assert_false(links_cache_load(&links, &(struct hosts){ .entries = three, .count = 3 },
+				      LINKS_CACHE_FRESH_S));
+	assert_true(load(three, 3) == 1);
 }
 
 static void the_latest_complete_measurement_counts_for_a_week(void **state)
@@ -136,6 +149,7 @@ int main(void)
 		cmocka_unit_test_setup(hosts_are_found_by_address_in_any_order, empty_cache),
 		cmocka_unit_test_setup(the_latest_complete_measurement_counts_for_a_week,
 				       empty_cache),
+		cmocka_unit_test_setup(a_measurement_is_fresh_for_minutes, empty_cache),
 		cmocka_unit_test_setup(the_number_of_entries_is_bounded, empty_cache),
 		cmocka_unit_test_setup(a_damaged_cache_is_ignored, empty_cache),
 	};
