@@ -17,6 +17,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/config/opt.h"
+#include "lib/links/rack_names.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/choice_search.h"
 #include "lib/provision/links_cache.h"
@@ -378,7 +379,39 @@ static bool has_changed(const struct links *before, const struct links *after)
 	return count > 0;
 }
 
-static int take_reported(struct train *train, const struct json *json, struct error *err)
+/* Replaces the first name of a segment of `before` in *text by its name in `after`. */
+static void rename_in(char **text, const struct links *before, const struct links *after)
+{
+	for (size_t i = 0; *text && i < before->segment_count; i++) {
+		const char *old = before->segments[i].name, *at = strstr(*text, old);
+		char *renamed;
+
+		if (!at || (at > *text && at[-1] != ' '))
+			continue;
+		renamed = xasprintf("%.*s%s%s", (int)(at - *text), *text, after->segments[i].name,
+				    at + strlen(old));
+		free(*text);
+		*text = renamed;
+		return;
+	}
+}
+
+static void name_racks(struct train *train, struct links *reported, struct choice *choice)
+{
+	struct links *given = &train->adaptive.given, measured;
+	struct error ignored; /* the names are only for display */
+
+	if (given->hosts == 0 && train_links_given(train, given, &ignored) < 0)
+		return;
+	links_copy(&measured, reported);
+	rack_names_restore(reported, given);
+	rename_in(&choice->why, &measured, reported);
+	rename_in(&choice->plan.bottleneck, &measured, reported);
+	links_release(&measured);
+}
+
+static int take_reported(struct train *train, const struct json *json, struct choice *choice,
+			 struct error *err)
 {
 	struct links *links = &train->plan.rank_plan.links, reported;
 	struct error failure;
@@ -388,6 +421,7 @@ static int take_reported(struct train *train, const struct json *json, struct er
 		return error_set(err, "its links are missing");
 	if (links_from_json(&reported, json, err) < 0)
 		return -1;
+	name_racks(train, &reported, choice);
 	if (!train->load->job.params.emulate && has_changed(links, &reported))
 		links_cache_store(&reported, &train->hosts);
 	status = take_links(links, &reported, err);
@@ -409,7 +443,7 @@ int train_auto_take(struct train *train, const struct json *message, uint64_t st
 
 	choice.step += steps_before;
 	if (status == 0 && (check_choice(train, &choice, err) < 0 ||
-			    take_reported(train, json_get(message, "links"), err) < 0))
+			    take_reported(train, json_get(message, "links"), &choice, err) < 0))
 		status = error_prefix(err, "invalid decision");
 	if (status == 0)
 		status = record(train, &choice);
@@ -506,4 +540,5 @@ void train_auto_release(struct train_auto *state)
 	decisions_release(&state->replay);
 	decisions_release(&state->decisions);
 	links_release(&state->known);
+	links_release(&state->given);
 }

@@ -18,6 +18,7 @@ struct train_auto {
 	struct decisions replay; /* of plan.replay */
 	uint64_t until;		 /* step at which a replay restarts the workers; 0: none */
 	struct links known;	 /* as the ranks last reported them */
+	struct links given;	 /* by the user, for the names of the racks */
 	bool replans;		 /* flags of `resume` ask for a new decision */
 	bool plain;		 /* the attempt has one host, and runs bsp without compression */
 	bool shrinks;		 /* the attempt is stopping in order to continue on fewer hosts */

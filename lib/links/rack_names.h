@@ -1,0 +1,11 @@
+/* A measurement calls its racks "rack1", "rack2" and so on. This restores the user's names. */
+#ifndef DSTRAIN_LIB_LINKS_RACK_NAMES_H
+#define DSTRAIN_LIB_LINKS_RACK_NAMES_H
+
+struct links;
+
+/* Gives each rack of `links` the name of the rack in `named` with the same hosts, ignoring those
+ * that `links` lacks. Other racks get new numbers if `named` uses theirs. */
+void rack_names_restore(struct links *links, const struct links *named);
+
+#endif
