@@ -1,6 +1,7 @@
 /* The history of a run with `--auto`, and its JSON form. */
 #include "cmd/train/decisions.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,9 +12,28 @@
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
 
+enum { LINE = 109 }; /* characters in the log */
+
+struct choice decision_exact(uint64_t step, size_t world, enum choice_level most)
+{
+	static char settings[] = "sync=bsp compress=none", summary[] = "exact sums",
+		    why[] = "all ranks are on one host";
+
+	return (struct choice){ .step = step,
+				.world = (int)world,
+				.most = most,
+				.settings = settings,
+				.step_s = NAN,
+				.exact_s = NAN,
+				.single_s = NAN,
+				.factor = 1,
+				.summary = summary,
+				.why = why };
+}
+
 bool decision_restarts(const struct decision *decision)
 {
-	return decision->choice.keeps || decision->diverged;
+	return decision->choice.keeps || decision->diverged || decision->returns;
 }
 
 bool decision_is_for(const struct decision *decision, char *const *hosts, size_t world)
@@ -45,7 +65,7 @@ static void describe(const struct decision *decision, struct buf *out)
 {
 	const struct choice *choice = &decision->choice;
 
-	if (decision->diverged)
+	if (decision->diverged || decision->returns)
 		buf_addf(out, "%s (%s)", choice->summary, choice->why);
 	else
 		choice_describe(choice, out);
@@ -68,17 +88,26 @@ static void add_kept(const struct decision *decision, struct buf *out)
 	buf_addf(out, "]");
 }
 
-void decision_log(const struct decision *decision)
+/* True if only details differ, such as the groups, the collective or the sizes of the shares. */
+static bool repeats(const struct decision *decision, const struct decision *before)
 {
+	return !decision_restarts(decision) && !decision_restarts(before) &&
+	       decision_is_for(before, decision->hosts, (size_t)decision->choice.world) &&
+	       strcmp(decision->choice.summary, before->choice.summary) == 0;
+}
+
+void decisions_log(const struct decisions *decisions)
+{
+	const struct decision *decision = decisions_last(decisions);
+	const char *hint = decision->choice.keeps ? "; plan.drop_hosts=no keeps all hosts" : "";
 	struct buf text = { 0 };
 
-	describe(decision, &text);
-	if (decision->choice.keeps) {
-		buf_addf(&text, "; plan.hosts is now ");
-		add_kept(decision, &text);
-		buf_addf(&text, " (to keep all hosts, set plan.drop_hosts=no)");
-	}
-	log_info("auto: step %llu: %s", (unsigned long long)decision->choice.step, buf_text(&text));
+	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
+	choice_brief(&decision->choice, LINE - text.length - strlen(hint), &text);
+	if (decisions->count > 1 && repeats(decision, decision - 1))
+		log_debug("%s", buf_text(&text));
+	else
+		log_info("%s%s", buf_text(&text), hint);
 	buf_release(&text);
 }
 
@@ -98,6 +127,8 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 		json_add_count(json, "restart_step", decision->restart_step);
 	if (decision->diverged)
 		json_add_bool(json, "diverged", true);
+	if (decision->returns)
+		json_add_bool(json, "returns", true);
 	describe(decision, &text);
 	json_add_text(json, "text", buf_text(&text));
 	if (!choice.keeps || decision->predicted) /* in a run, the remaining ranks choose again */
@@ -160,6 +191,7 @@ struct json *decisions_json(const struct decisions *decisions, bool groups)
 	bool subset = false;
 
 	for (size_t i = 0; i < decisions->count; i++) {
+		subset &= !decisions->entries[i].returns;
 		json_add(json, NULL, json_of(&decisions->entries[i], groups, subset));
 		subset |= decisions->entries[i].choice.keeps != NULL;
 	}
@@ -186,6 +218,7 @@ static int add_read(struct decisions *decisions, const struct choice *choice,
 		names[rank] = (char *)(uintptr_t)json_text(json_at(hosts, rank));
 	added = decisions_add(decisions, choice, names);
 	added->diverged = json_get_bool(json, "diverged", false);
+	added->returns = json_get_bool(json, "returns", false);
 	added->restart_step = json_get_count(json, "restart_step", 0);
 	added->restarted = json_get(json, "restart_step") && decision_restarts(added);
 	free(names);

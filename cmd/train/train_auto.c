@@ -13,6 +13,7 @@
 #include "cmd/train/train_links.h"
 #include "cmd/train/train_network.h"
 #include "cmd/train/train_replay.h"
+#include "cmd/train/train_return.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
@@ -46,6 +47,7 @@ int train_auto_restore(struct train *train, struct error *err)
 				train->restore_dir ? train->restore.step + 1 : 0, err) < 0)
 		status = error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
 	state->written = state->decisions.count;
+	state->pinned = job_record_is_set(train->load, "plan.hosts");
 	state->replans = job_record_is_set(train->load, "plan") ||
 			 job_record_is_set(train->load, "transport");
 	if (links && !job_record_is_set(train->load, "plan.links") &&
@@ -79,7 +81,7 @@ static int find_rates(const struct train *train, struct links *links, struct err
 	struct links all = { 0 };
 	int status;
 
-	if (take_links(links, &train->adaptive.known, err) == 0)
+	if (take_links(links, &train->adaptive.known, err) == 0 || train->adaptive.measures)
 		return 0;
 	status = train_links_given(train, &all, err);
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
@@ -123,24 +125,6 @@ static int write_plan(const struct train *train, struct error *err)
 	return status;
 }
 
-/* Exact sums, without predictions. Its texts are borrowed. */
-static struct choice exact_choice(uint64_t step, size_t world, enum choice_level most)
-{
-	static char settings[] = "sync=bsp compress=none", summary[] = "exact sums",
-		    why[] = "all ranks are on one host";
-
-	return (struct choice){ .step = step,
-				.world = (int)world,
-				.most = most,
-				.settings = settings,
-				.step_s = NAN,
-				.exact_s = NAN,
-				.single_s = NAN,
-				.factor = 1,
-				.summary = summary,
-				.why = why };
-}
-
 /* True if the ranks can continue with this decision. */
 static bool still_applies(const struct train *train, const struct decision *decision,
 			  char *const *hosts)
@@ -175,7 +159,7 @@ static void pass_decisions(struct train *train, char *const *hosts)
 		choices->entries[0].step = 0;
 	if (still_applies(train, last, hosts))
 		return;
-	marker = exact_choice(choices->entries[choices->count - 1].step, 1, last->choice.most);
+	marker = decision_exact(choices->entries[choices->count - 1].step, 1, last->choice.most);
 	if (train->adaptive.replans && job_record_is_set(train->load, "plan.max_level"))
 		marker.most = (enum choice_level)job->plan.max_level;
 	choices_add(choices, &marker);
@@ -191,8 +175,9 @@ static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 	if (!last || last->restarted ||
 	    strcmp(last->hosts[0], last->hosts[last->choice.world - 1]) == 0)
 		return;
-	choice = exact_choice(step, hosts_slots(&train->hosts), last->choice.most);
-	decision_log(decisions_add(decisions, &choice, hosts));
+	choice = decision_exact(step, hosts_slots(&train->hosts), last->choice.most);
+	decisions_add(decisions, &choice, hosts);
+	decisions_log(decisions);
 }
 
 /* Adds a decision for the hosts that train. */
@@ -220,7 +205,7 @@ void train_auto_begin(struct train *train)
 	    !train_estimate_hosts(train, &choice))
 		return;
 	added = add_decision(train, &choice);
-	decision_log(added);
+	decisions_log(&train->adaptive.decisions);
 	store_kept(train, added);
 	train_subset_apply(train);
 	train->adaptive.shrunk = true;
@@ -255,14 +240,30 @@ static void fill_plan(struct train *train, uint64_t step)
 	rank_plan->fewest = train_estimate_fewest(train);
 	rank_plan->trained_s = train->totals.here_s;
 	note_restart(train, step, hosts.values);
-	if (state->replay.count)
-		state->until = train_replay_pass(train);
-	else if (state->plain)
+	state->until =
+		state->replay.count ? train_replay_pass(train) : train_return_step(train, step);
+	if (!state->replay.count && state->plain)
 		note_plain(train, step, hosts.values);
-	else
+	else if (!state->replay.count)
 		pass_decisions(train, hosts.values);
 	state->replans = false;
 	opt_texts_release(&hosts);
+}
+
+/* What is known about the links of a host that joins may be the very reason why it was absent. */
+static void note_hosts(struct train *train)
+{
+	struct train_auto *state = &train->adaptive;
+	struct opt_texts hosts = train_network_names(train);
+
+	for (size_t i = 0; state->hosts.count && !state->replay.count && i < hosts.count; i++)
+		if (!opt_texts_contain(&state->hosts, hosts.values[i])) {
+			state->measures = true;
+			links_release(&state->known);
+			break;
+		}
+	opt_texts_release(&state->hosts);
+	state->hosts = hosts;
 }
 
 int train_auto_prepare(struct train *train, struct error *err)
@@ -274,6 +275,7 @@ int train_auto_prepare(struct train *train, struct error *err)
 	decisions_trim(&state->decisions, step);
 	state->written = numbers_min(state->written, state->decisions.count);
 	train_replay_advance(train, step);
+	note_hosts(train);
 	rank_plan_release(rank_plan);
 	if (train_replay_check(train, err) < 0 || train_auto_network(train, rank_plan, err) < 0)
 		return -1;
@@ -344,7 +346,7 @@ static int record(struct train *train, const struct choice *choice)
 		decisions_remove(&state->decisions, added);
 		return 0;
 	}
-	decision_log(added);
+	decisions_log(&state->decisions);
 	if (choice->keeps) {
 		state->shrinks = true;
 		store_kept(train, added);
@@ -470,7 +472,7 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	log_warn("training diverged at level '%s' of --auto; %s with at most level '%s'%s%s",
 		 choice_levels[level], command ? "the next start continues" : "continuing",
 		 choice_levels[level - 1], command ? "" : ": ", command ? "" : attempt->err.text);
-	choice = exact_choice(step, hosts_slots(&train->hosts), level - 1);
+	choice = decision_exact(step, hosts_slots(&train->hosts), level - 1);
 	choice.summary = xasprintf("at most level '%s'", choice_levels[level - 1]);
 	choice.why = xasprintf("level '%s' diverged after step %llu", choice_levels[level],
 			       (unsigned long long)train->totals.step);
@@ -508,14 +510,29 @@ static bool grow_back(struct train *train, const struct error *why)
 	return true;
 }
 
+/* Returns the reason to continue after the ranks have stopped, or NULL. */
+static const char *after_stop(struct train *train, bool shrinks)
+{
+	struct train_auto *state = &train->adaptive;
+
+	if (shrinks || (state->until && state->replay.count))
+		return shrinks ? "fewer hosts are faster" : "the replayed run was restarted";
+	if (!state->until || train->totals.step != state->until ||
+	    !train_return_begin(train, state->until))
+		return NULL;
+	decisions_log(&state->decisions);
+	state->returned = true;
+	return "hosts that were left out are tried again";
+}
+
 const char *train_auto_conclude(struct train *train, struct attempt *attempt)
 {
 	const struct supervise *supervise = &attempt->launched.supervise;
 	struct train_auto *state = &train->adaptive;
-	bool shrunk = state->shrunk, shrinks = state->shrinks;
+	bool shrunk = state->shrunk, shrinks = state->shrinks, returned = state->returned;
 
 	state->shrunk = shrinks;
-	state->shrinks = false;
+	state->shrinks = state->returned = false;
 	if (attempt->end == SUPERVISE_DONE || stop_signal())
 		return NULL;
 	if (supervise->diverged && shrinks) /* the decision was for later steps than the restart */
@@ -528,7 +545,12 @@ const char *train_auto_conclude(struct train *train, struct attempt *attempt)
 	if (shrinks)
 		train_subset_apply(train);
 	if (attempt->end == SUPERVISE_STOPPED)
-		return shrinks || state->until ? "fewer hosts are faster" : NULL;
+		return after_stop(train, shrinks);
+	if (returned && (!train->elastic || attempt->end == SUPERVISE_FAILED) &&
+	    train_return_withdraw(train, &attempt->err)) {
+		state->shrunk = false;
+		return "the former hosts could not train";
+	}
 	if (!shrunk || shrinks || supervise->stepped > 0 ||
 	    (train->elastic && attempt->end != SUPERVISE_FAILED))
 		return NULL;
@@ -541,4 +563,5 @@ void train_auto_release(struct train_auto *state)
 	decisions_release(&state->decisions);
 	links_release(&state->known);
 	links_release(&state->given);
+	opt_texts_release(&state->hosts);
 }

@@ -4,6 +4,7 @@
 #define DSTRAIN_CMD_TRAIN_TRAIN_AUTO_H
 
 #include "cmd/train/decisions.h"
+#include "lib/config/opt.h"
 #include "lib/links/links.h"
 
 struct attempt;
@@ -16,14 +17,19 @@ struct train_auto {
 	struct decisions decisions;
 	size_t written;		 /* decisions that have a row in the metrics */
 	struct decisions replay; /* of plan.replay */
-	uint64_t until;		 /* step at which a replay restarts the workers; 0: none */
+	uint64_t until;		 /* step at which a replay or a return restarts the workers, or 0 */
 	struct links known;	 /* as the ranks last reported them */
 	struct links given;	 /* by the user, for the names of the racks */
+	struct opt_texts hosts;	 /* of the ranks of the last attempt */
+	bool measures;		 /* a host has joined, so only rates from this run's ranks count */
 	bool replans;		 /* flags of `resume` ask for a new decision */
 	bool plain;		 /* the attempt has one host, and runs bsp without compression */
 	bool shrinks;		 /* the attempt is stopping in order to continue on fewer hosts */
 	bool shrunk;		 /* the attempt is the first one on those hosts */
 	bool stays;		 /* that has failed: no host is left out again */
+	bool returned;		 /* the attempt is the first one with hosts that were left out */
+	size_t failed_returns;
+	bool pinned; /* a flag of `resume` names the hosts, so no others return */
 };
 
 /* Reads the decisions and links of a run that is resumed. */

@@ -10,6 +10,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
+#include "cmd/train/train_return.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
@@ -46,16 +47,35 @@ static bool follows(const struct decision *decision, const struct decision *next
 	return count == next->choice.world;
 }
 
+/* True if the decision leaves a single host, which trains without further decisions. */
+static bool keeps_one_host(const struct decision *decision)
+{
+	const char *kept = NULL;
+
+	for (int rank = 0; decision->choice.keeps && rank < decision->choice.world; rank++) {
+		if (!decision->choice.keeps[rank])
+			continue;
+		if (kept && strcmp(kept, decision->hosts[rank]) != 0)
+			return false;
+		kept = decision->hosts[rank];
+	}
+	return kept;
+}
+
 static int check_decisions(const struct job *job, const struct decisions *replay, struct error *err)
 {
-	uint64_t start = 0; /* of the current part */
-	bool begun = false; /* the part has a strategy */
+	uint64_t start = 0;		     /* of the current part */
+	bool begun = false;		     /* the part has a strategy */
+	const struct decision *whole = NULL; /* the first that left out hosts which are still out */
 
 	for (size_t i = 0; i < replay->count; i++) {
 		const struct decision *decision = &replay->entries[i];
 		unsigned long long step = decision->choice.step;
 
-		if (i > 0 && !follows(decision - 1, decision))
+		if (decision->returns ? !whole || !decision->restarted ||
+						!decision_is_for(whole, decision->hosts,
+								 (size_t)decision->choice.world)
+				      : i > 0 && !follows(decision - 1, decision))
 			return error_set(err,
 					 "the run continued on other hosts at step %llu; only the "
 					 "changes of hosts that --auto made can be replayed",
@@ -73,6 +93,9 @@ static int check_decisions(const struct job *job, const struct decisions *replay
 		if (!decision_restarts(decision) && check_settings(job, &decision->choice, err) < 0)
 			return error_prefix(err, "decision of step %llu", step);
 		begun = !decision->restarted && (begun || !decision_restarts(decision));
+		begun |= decision->restarted && keeps_one_host(decision);
+		if (decision->returns || (!whole && decision->choice.keeps))
+			whole = decision->returns ? NULL : decision;
 		start = decision->restarted ? decision->restart_step : start;
 	}
 	return 0;
@@ -178,7 +201,7 @@ int train_replay_check(const struct train *train, struct error *err)
 	struct opt_texts hosts;
 	bool alike;
 
-	if (at == state->replay.count)
+	if (at == state->replay.count || state->replay.entries[at].returns)
 		return 0;
 	first = &state->replay.entries[at];
 	other = (size_t)first->choice.world;
@@ -205,8 +228,33 @@ static void add_initial(struct train *train, const struct decision *next, uint64
 	size_t world = hosts_slots(&train->hosts);
 
 	if (step > 0 && next <= decisions_last(&state->replay) && next->choice.step == step &&
-	    !decision_restarts(next) && (size_t)next->choice.world == world)
-		decision_log(decisions_add(&state->decisions, &next->choice, hosts.values));
+	    !decision_restarts(next) && (size_t)next->choice.world == world) {
+		decisions_add(&state->decisions, &next->choice, hosts.values);
+		decisions_log(&state->decisions);
+	}
+	opt_texts_release(&hosts);
+}
+
+static void repeat_restart(struct train *train, const struct decision *due, uint64_t step)
+{
+	struct decisions *decisions = &train->adaptive.decisions;
+	size_t world = hosts_slots(&train->hosts);
+	bool applies = world == (size_t)due->choice.world; /* else it was, before a resume */
+	const struct decision *last = decisions_last(decisions);
+	struct opt_texts hosts = train_network_names(train);
+	struct choice choice = due->choice;
+	struct decision *added;
+
+	if (last && last->choice.step > choice.step)
+		choice.step = last->choice.step;
+	added = decisions_add(decisions, &choice, applies ? hosts.values : due->hosts);
+	added->diverged = due->diverged;
+	added->restarted = true;
+	added->restart_step = step;
+	if (applies && choice.keeps) {
+		train_subset_store(train, hosts.values, choice.keeps, world);
+		train_subset_apply(train);
+	}
 	opt_texts_release(&hosts);
 }
 
@@ -216,27 +264,9 @@ void train_replay_advance(struct train *train, uint64_t step)
 	const struct decision *due;
 
 	while ((due = part_end(state)) && due->restart_step <= step) {
-		size_t world = hosts_slots(&train->hosts);
-		bool applies =
-			world == (size_t)due->choice.world; /* else it was, before a resume */
-		const struct decision *last = decisions_last(&state->decisions);
-		struct opt_texts hosts = train_network_names(train);
-		struct choice choice = due->choice;
-		struct decision *added;
-
-		if (last && last->choice.step > choice.step)
-			choice.step = last->choice.step;
-		added = decisions_add(&state->decisions, &choice,
-				      applies ? hosts.values : due->hosts);
-		added->diverged = due->diverged;
-		added->restarted = true;
-		added->restart_step = step;
-		decision_log(added);
-		if (applies && choice.keeps) {
-			train_subset_store(train, hosts.values, choice.keeps, world);
-			train_subset_apply(train);
-		}
-		opt_texts_release(&hosts);
+		if (!due->returns || !train_return_begin(train, step))
+			repeat_restart(train, due, step);
+		decisions_log(&state->decisions);
 		add_initial(train, due + 1, step);
 	}
 }
