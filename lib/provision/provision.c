@@ -243,9 +243,10 @@ static void write_query(const struct host *host, const struct provision_files *f
  * lost connection for hours, so $dstrain_w limits each wait for input. Caller frees. */
 static char *query_command(size_t length)
 {
-	return xasprintf("dstrain_w=\"timeout %d\"; $dstrain_w true 2>/dev/null || dstrain_w=; "
-			 "eval \"$($dstrain_w head -c %zu)\"",
-			 WAIT_S, length);
+	return xasprintf(
+		"dstrain_w=\"timeout %d\"; $dstrain_w true 2>/dev/null || exec /bin/sh -s; "
+		"eval \"$($dstrain_w head -c %zu)\"",
+		WAIT_S, length);
 }
 
 static int check_directory(const struct host *host, const char *path, struct error *err)
