@@ -66,6 +66,7 @@ each_trains() { # KEY [ENTRY...]: those whose result depends on the speed of ran
 		number=$((number + 1))
 		flags=(--hosts "local:$((number % 2 * 2 + 2))" --set train.steps=12 --set train.optimizer.lr=0.02
 			--set "$key=$entry")
+		[ "$entry" != dp_sign ] || flags+=(--set compress.noise=seeded)
 		[[ " ${*:2} " != *" $entry "* ]] || flags+=(--set fault.compute=2ms) # no rank does most steps alone
 		got=$(GRID_ORDER=$number GPU_ORDER=$number loss_of with 4 train --run-dir "$entry" "${flags[@]}" \
 			--set train.device=cuda) || fail "$entry: $(cat said)"
