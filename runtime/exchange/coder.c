@@ -242,6 +242,9 @@ static double epsilon_of(const struct coder *coder)
 
 	for (size_t i = 0; i < coder->scheme_count; i++)
 		epsilon += scheme_epsilon(&coder->schemes[i], coder->step + 1);
+	for (size_t i = 0; i < coder->env.span_count && epsilon > 0; i++)
+		if (coder->env.spans[i].exact) /* sent without noise */
+			return 0;
 	return isfinite(epsilon) ? epsilon : 0;
 }
 

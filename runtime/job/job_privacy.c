@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "runtime/compress/core/compress.h"
+#include "runtime/exchange/coder.h"
 #include "runtime/job/job.h"
 
 enum job_privacy job_privacy(const struct job *job)
@@ -26,4 +27,14 @@ enum job_privacy job_privacy(const struct job *job)
 			privacy = JOB_SECRET_NOISE;
 	}
 	return privacy == JOB_SECRET_NOISE && has_plain ? JOB_PARTIAL_NOISE : privacy;
+}
+
+const char *job_privacy_gap(const struct job *job, const struct coder_span *spans, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (spans[i].exact && job_privacy(job) == JOB_SECRET_NOISE)
+			return "no epsilon is reported, because running statistics are sent "
+			       "without "
+			       "noise; for an epsilon, use a model without batch normalisation";
+	return NULL;
 }

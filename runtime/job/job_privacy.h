@@ -2,6 +2,9 @@
 #ifndef DSTRAIN_RUNTIME_JOB_JOB_PRIVACY_H
 #define DSTRAIN_RUNTIME_JOB_JOB_PRIVACY_H
 
+#include <stddef.h>
+
+struct coder_span;
 struct job;
 
 enum job_privacy {
@@ -12,5 +15,7 @@ enum job_privacy {
 };
 
 enum job_privacy job_privacy(const struct job *job);
+/* Returns a warning if a private job has tensors that get no noise, or NULL. */
+const char *job_privacy_gap(const struct job *job, const struct coder_span *spans, size_t count);
 
 #endif
