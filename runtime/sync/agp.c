@@ -213,7 +213,7 @@ static void agp_advise(const void *params, const struct sync_conditions *conditi
 {
 	(void)params;
 	if (conditions->uneven_labels && conditions->momentum)
-		buf_addf(out, "on non-IID data, training can diverge if the optimizer uses "
+		buf_addf(out, "on non-IID data, training can be unstable if the optimizer uses "
 			      "momentum; train without momentum, or set sync.strategy=adpsgd");
 }
 

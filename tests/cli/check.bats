@@ -62,7 +62,7 @@ r.yaml: ok"
 
 @test "agp warns about non-IID data if the optimizer uses momentum" {
 	run "$DSTRAIN" check "$REPO/recipes/agp.yaml" --set train.optimizer.momentum=0.9
-	assert_output --partial "warning: sync.strategy=agp: on non-IID data, training can diverge"
+	assert_output --partial "warning: sync.strategy=agp: on non-IID data, training can be unstable"
 }
 
 @test "every sync strategy has a recipe of its name" {

@@ -1,10 +1,12 @@
 /* Quasi-global momentum: the optimizer's velocity follows the averages. */
 #include "runtime/sync/core/velocity.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "runtime/device/cpu.h"
 #include "runtime/sync/core/sync.h"
 
 /*
@@ -14,6 +16,10 @@
  * ranks do not wait for each other.
  */
 static const float keeps_waiting = 0.5f, keeps_free = 0.8f;
+
+/* A rare average moves the weights by the updates of many steps. As the velocity of one step, it
+ * would make training diverge, so the velocity is limited to this multiple of the optimizer's. */
+static const double FASTEST = 3;
 
 struct velocity {
 	struct sync_env env;
@@ -68,15 +74,19 @@ void velocity_begin(struct velocity *velocity, size_t step, const float *weight)
 
 void velocity_end(struct velocity *velocity, const float *weight)
 {
-	float *now, keeps;
+	float *now, keeps, share;
+	double own, moved;
 
 	if (!velocity || !velocity->begun)
 		return;
 	now = velocity->env.velocity;
 	keeps = velocity->keeps;
+	own = sqrt(cpu_sum_squares(now, velocity->env.count));
 	velocity_follow(&velocity->env, velocity->rate, velocity->from, weight);
+	moved = sqrt(cpu_sum_squares(now, velocity->env.count));
+	share = (1 - keeps) * (moved > FASTEST * own ? (float)(FASTEST * own / moved) : 1);
 	for (size_t i = 0; i < velocity->env.count; i++)
-		now[i] = keeps * velocity->before[i] + (1 - keeps) * now[i];
+		now[i] = keeps * velocity->before[i] + share * now[i];
 	velocity->begun = false;
 }
 
