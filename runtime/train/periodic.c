@@ -217,6 +217,7 @@ int periodic_cut(struct loop *loop, struct sync_cut *cut, struct error *err)
 	recovery_unlock(loop);
 	if (cut->evaluate)
 		status = evaluate_slice(loop, cut->completed, cut->stop, err);
+	unsaved |= cut->completed > loop->first_step && cut->completed > loop->saved_step;
 	cut->save |= evaluation_needs_checkpoint(loop) || (cut->stop && unsaved);
 	cut->stop |= loop->early.ends;
 	if (status == 0 && cut->save)

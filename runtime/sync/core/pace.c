@@ -169,7 +169,10 @@ static bool is_due(struct pace *pace)
 	stop = budget->stop ? budget->stop(budget->arg) : SYNC_CONTINUE;
 	asked = stop == SYNC_SAVE && done > pace->last;
 	if (stop == SYNC_STOP || stop == SYNC_END) {
-		pace->cut = (struct sync_cut){ done, stop == SYNC_END, done > pace->last, true };
+		bool evaluated = pace->cut.evaluate && done == pace->last;
+
+		pace->cut = (struct sync_cut){ done, stop == SYNC_END && !evaluated,
+					       done > pace->last, true };
 		return true;
 	}
 	eval = passed(budget->eval_every, pace->last, done);

@@ -112,6 +112,7 @@ static const struct sync_strategy purse_strategy = {
 
 struct run {
 	bool waits;
+	bool ends_after_cut;
 	_Atomic int wish; /* enum sync_stop */
 	size_t first;
 	struct sync_cut cuts[CLUSTER_MAX][CUTS_MOST];
@@ -182,6 +183,8 @@ static void train(int rank, struct net *net, void *arg)
 		check_sum(net, &world, weight);
 		assert(run->cut_count[rank] < CUTS_MOST);
 		run->cuts[rank][run->cut_count[rank]++] = cut;
+		if (run->ends_after_cut)
+			run->wish = SYNC_END;
 	}
 	assert(sync_progress(sync) >= cut.completed || rank > 0);
 	cluster_must(coll_barrier(net, &world, &err), &err);
@@ -259,12 +262,27 @@ static void a_wish_to_stop_ends_in_a_cut_that_saves(void **state)
 	}
 }
 
+static void an_end_does_not_evaluate_a_step_again(void **state)
+{
+	(void)state;
+	for (int world = 1; world <= 4; world++) {
+		struct run run = { .ends_after_cut = true };
+		const struct sync_cut *cuts = run.cuts[0];
+
+		cluster_run("tcp", world, train, &run);
+		for (size_t i = 1; i < run.cut_count[0]; i++)
+			assert(cuts[i].completed > cuts[i - 1].completed ||
+			       !(cuts[i].evaluate && cuts[i - 1].evaluate));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(ranks_at_their_own_pace_meet_when_enough_is_done),
 		cmocka_unit_test(a_cut_comes_to_who_waits_for_another),
 		cmocka_unit_test(a_wish_to_stop_ends_in_a_cut_that_saves),
+		cmocka_unit_test(an_end_does_not_evaluate_a_step_again),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
