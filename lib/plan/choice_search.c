@@ -18,6 +18,7 @@ static const double SAFE = 1.05;	/* a safer choice may take this much longer */
 static const double FEWER_GAIN = 1.1;	/* required to leave out hosts */
 static const double SINGLE_GAIN = 1.2;	/* of some of the hosts, required to prefer them to one */
 static const double SHARES_GAIN = 1.15; /* required to change the shares */
+static const double NEAR = 4;		/* times faster than the messages to the farthest host */
 static const double QUICK_S = 10e-3;	/* exchanges this short start uncompressed */
 
 /* Every rank needs memory for the activations of this share. */
@@ -286,6 +287,31 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 	free(kept);
 }
 
+/* Prices the hosts that are much nearer to `centre` than the farthest is, such as its rack. The
+ * order of drop_hosts can miss them if the hosts' speeds differ. */
+static void keep_near(struct choice *several, const struct choice_env *env, const double *speed,
+		      size_t centre)
+{
+	size_t hosts = env->links->hosts, near = 0;
+	double *rates = links_rates(env->links), farthest = 0;
+	bool *kept = xcalloc(hosts, sizeof(*kept));
+	struct choice choice = { 0 };
+
+	for (size_t host = 0; host < hosts; host++)
+		if (speed[host] > 0 && host != centre)
+			farthest = fmax(farthest, pair_seconds(env, rates, centre, host));
+	for (size_t host = 0; host < hosts; host++)
+		near += kept[host] = host == centre ||
+				     (speed[host] > 0 &&
+				      NEAR * pair_seconds(env, rates, centre, host) < farthest);
+	if (near > 1 && search_hosts(&choice, env, kept) >= env->fewest)
+		keep_faster(several, &choice, env);
+	else
+		choice_release(&choice);
+	free(kept);
+	free(rates);
+}
+
 /* Appends the best choice on fewer hosts, and on one host. Returns the step time of that host. */
 static double search_fewer(struct choices *out, const struct choice_env *env, double to_beat_s)
 {
@@ -304,6 +330,7 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 	single_s = single.step_s;
 	if (env->fewest > 0 && ranks < env->world) {
 		drop_hosts(&several, env, speed, to_beat_s);
+		keep_near(&several, env, speed, fastest);
 		if (ranks >= env->fewest)
 			choices_add(out, &single);
 		if (several.world)

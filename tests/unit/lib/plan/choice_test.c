@@ -143,6 +143,24 @@ static void a_host_on_a_very_slow_link_is_left_out(void **state)
 	links_release(&site.links);
 }
 
+static void the_hosts_that_remain_share_a_rack_although_speeds_differ(void **state)
+{
+	static const size_t sizes[] = { 2, 2, 2 };
+	static const bool last[] = { false, false, false, false, true, true };
+	static const double compute_s[] = { 0.011, 0.02, 0.011, 0.02, 0.008, 0.016 };
+	struct site site;
+	struct choice choice;
+
+	(void)state;
+	site_init(&site, racks_of(sizes, 3, 10000 * MBIT, 0.01 * MBIT), 1e-4);
+	memcpy(site.compute_s, compute_s, sizeof(compute_s));
+	site.env.fewest = 1;
+	choice = chosen(&site);
+	assert_memory_equal(choice.keeps, last, sizeof(last));
+	choice_release(&choice);
+	links_release(&site.links);
+}
+
 static void a_straggler_gets_fewer_samples(void **state)
 {
 	static const size_t expected[] = { 36, 12, 36, 36 };
@@ -409,6 +427,7 @@ int main(void)
 		cmocka_unit_test(weights_are_not_averaged_before_steps_are_timed),
 		cmocka_unit_test(a_short_step_goes_to_the_fastest_host_if_that_is_allowed),
 		cmocka_unit_test(a_host_on_a_very_slow_link_is_left_out),
+		cmocka_unit_test(the_hosts_that_remain_share_a_rack_although_speeds_differ),
 		cmocka_unit_test(a_straggler_gets_fewer_samples),
 		cmocka_unit_test(a_choice_that_drops_hosts_keeps_its_shares),
 		cmocka_unit_test(every_choice_on_random_networks_is_usable),
