@@ -10,6 +10,7 @@
 #include "cmd/cli/plan_label.h"
 #include "cmd/commands.h"
 #include "cmd/plan/plan_auto.h"
+#include "cmd/plan/plan_candidates.h"
 #include "cmd/plan/plan_links.h"
 #include "cmd/plan/plan_stages.h"
 #include "cmd/recipe/job_aggregation.h"
@@ -127,7 +128,7 @@ static int judge_recipe(struct planning *planning, struct job_load *load, struct
 	if (require_memory(planning, model, err) < 0)
 		return -1;
 	model = job_shared_part(job, model);
-	job_plan_inputs(job, (double)model_count(model) * sizeof(float), &planning->env);
+	job_plan_inputs(job, model, &planning->env);
 	if (find_overlay(planning, job, err) < 0) {
 		model_free(model);
 		return -1;
@@ -208,45 +209,6 @@ static void add_groups(const struct planning *planning, const struct partition *
 	}
 }
 
-static void add_milliseconds(struct table *table, double seconds)
-{
-	table_add(table, seconds < 0.1 ? "%.2f" : "%.1f", seconds * 1e3);
-}
-
-static void plan_add_row(struct table *table, const struct plan *plan, bool coded)
-{
-	char text[TEXT], *label = plan_label(plan->name);
-
-	table_add(table, "%s", label);
-	free(label);
-	add_milliseconds(table, plan->step_s);
-	add_milliseconds(table, plan->comm_s);
-	if (coded)
-		add_milliseconds(table, plan->codec_s);
-	table_add(table, "%s", units_show_bytes(text, sizeof(text), plan->bytes_sent));
-	if (plan->exact_after)
-		table_add(table, "%d", plan->exact_after);
-	else
-		table_add(table, "never");
-	table_add(table, "%.1f", plan->distance);
-	table_add(table, "%s", plan->bottleneck);
-}
-
-static void add_candidates(struct table *table, const struct planning *planning)
-{
-	static const char *const head[] = { "plan",	  "step ms", "comm ms",	   "sent/step",
-					    "sync steps", "drift",   "bottleneck", NULL };
-	static const char *const coded_head[] = { "plan",     "step ms",    "comm ms",
-						  "codec ms", "sent/step",  "sync steps",
-						  "drift",    "bottleneck", NULL };
-	bool coded = planning->verdict;
-
-	table->align = coded ? "lrrrrrrl" : "lrrrrrl";
-	table_head(table, coded ? coded_head : head);
-	for (size_t i = 0; i < planning->list.count; i++)
-		plan_add_row(table, &planning->list.plans[i], coded);
-}
-
 /* Prints all candidates, the chosen one first. */
 static void plan_print_table(const struct planning *planning)
 {
@@ -258,7 +220,7 @@ static void plan_print_table(const struct planning *planning)
 	if (planning->adapts)
 		plan_auto_table(&table, &planning->choices);
 	else
-		add_candidates(&table, planning);
+		plan_candidates_table(&table, &planning->list, planning->verdict);
 	table_print(&table, &out);
 	choice = strchr(out.data, '\n') + 1;
 	rest = strchr(choice, '\n');
@@ -317,6 +279,10 @@ static void print_choice(const struct planning *planning)
 	if (!is_reference(chosen))
 		printf(", %.2f times as fast as a ring in the given order", gain(planning));
 	printf("\n");
+	if (chosen->factor >= CHOICE_FREE)
+		printf("quality: expect about %.0f %% more steps than bsp needs for the same "
+		       "loss\n",
+		       100 * (chosen->factor - 1));
 	print_groups(planning, chosen);
 	if (planning->overlay.length)
 		printf("sync.graph: %s\n", planning->overlay.data);
@@ -429,8 +395,9 @@ static void search_choices(struct planning *planning)
 		env->most = CHOICE_EXACT;
 	choice_search(&planning->choices, env);
 	if (!planning->adapts && planning->links.hosts > 1)
-		planning->speedup = speedup_advice(&planning->choices.entries[0],
-						   planning->list.plans[0].step_s, WORTH_NOTE);
+		planning->speedup =
+			speedup_advice(&planning->choices.entries[0],
+				       plan_seconds(&planning->list.plans[0]), WORTH_NOTE);
 }
 
 static int choose_aggregators(struct planning *planning, struct error *err)

@@ -36,6 +36,9 @@ static const struct legend_row columns[] = {
 	{ "", "drift",
 	  "RMS distance of the ranks' weights from their mean, in units of one update; more drift "
 	  "can cost accuracy" },
+	{ "", "step factor",
+	  "expected steps to reach a given loss, relative to bsp; plans are ranked by step time "
+	  "multiplied by this factor" },
 	{ "", "bottleneck",
 	  "the link or delay that limits the slowest phase; NAME.up and NAME.down are the uplink "
 	  "and downlink of a host or rack" },
@@ -48,6 +51,7 @@ static const struct legend_row terms[] = {
 	{ "ds_sync", "ds_sync 2x4",
 	  "ranks average in small groups that change every step; 2x4 means groups of 2, then "
 	  "groups of 4" },
+	{ " islands", "islands", "groups that stay together and sum their gradients exactly" },
 	{ " near,", "(N near, 1 ...)",
 	  "N steps in groups with fast links, then 1 step with all ranks (global) or in groups "
 	  "that cross slow links (far)" },

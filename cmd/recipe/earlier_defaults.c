@@ -32,6 +32,7 @@ void keep_earlier_defaults(struct settings *recorded, const char *path)
 		{ text, "data.exact_tokens", "no" },
 		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
 		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
+		{ recipe_is(recorded, "sync.strategy", "ds_sync"), "sync.islands", "none" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(added); i++)

@@ -135,6 +135,8 @@ static void add_cost(struct figure **at, const struct subject *subject)
 		figure_add(at, "Steps", "%.0f of %.0f", steps, planned);
 	else
 		figure_add_real(at, "Steps", steps > 0 ? steps : NAN, 0, "");
+	figure_add_real(at, "Steps relative to bsp", fact(subject, "step_factor"), 2,
+			"× (estimated)");
 	add_step_time(at, "Step time", subject, "step_s");
 	add_step_time(at, "Waiting per step", subject, "exposed_comm_s");
 	add_rate(at, "Samples/s", subject, "samples_per_s");

@@ -315,6 +315,7 @@ function draw(container) {
 		if (runs.some(run => new Set(run.steps.lr).size > 1))
 			addCurves(grid, 'Learning rate', 'steps', 'lr', { show: short, exact: true });
 		addCurves(grid, 'Weight divergence between ranks (consensus distance)', 'steps', 'consensus_distance', { show: short });
+		addCurves(grid, 'Steps for the same loss, relative to bsp (estimated)', 'steps', 'step_factor', { show: short, exact: true });
 		addCurves(grid, 'Staleness of updates', 'steps', 'staleness', { show: short });
 		addCurves(grid, 'Privacy budget spent (ε)', 'steps', 'epsilon_spent', { show: short, exact: true });
 	});

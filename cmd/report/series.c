@@ -44,6 +44,7 @@ static const struct series_column step_columns[] = {
 	{ "staleness", SERIES_RANGE },
 	{ "consensus_distance", SERIES_RANGE },
 	{ "epsilon_spent", SERIES_LAST },
+	{ "step_factor", SERIES_LAST },
 	{ NULL, 0 },
 };
 

@@ -65,6 +65,7 @@ static void read_metrics(struct subject *subject)
 	complete_fact(to, "elapsed_s", metrics->last_step, "elapsed_s");
 	complete_fact(to, "samples_per_s", metrics->last_step, "samples_per_s");
 	complete_fact(to, "tokens_per_s", metrics->last_step, "tokens_per_s");
+	complete_fact(to, "step_factor", metrics->last_step, "step_factor");
 	complete_fact(to, "loss", metrics->last_step, "epoch_loss");
 	complete_fact(to, "test_loss", metrics->last_eval, "loss");
 	complete_fact(to, "accuracy", metrics->last_eval, "accuracy");

@@ -86,6 +86,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		.live = shows_live(flags) && !of_command,
 		.quiet = flags->common.quiet || of_command,
 		.of_command = of_command,
+		.adapts = job_adapts(&train->load->job),
 		.unprotected = !train_is_private(train),
 		.start_step = step,
 		.elapsed_s = of_command ? train->totals.elapsed_s : train->restore.elapsed_s

@@ -197,6 +197,15 @@ static void print_traffic(struct table *table, const struct json *result)
 		       ratio, bits);
 }
 
+static void print_quality(struct table *table, const struct json *result)
+{
+	double factor = json_get_real(result, "step_factor", 0);
+
+	if (factor > 0)
+		table_add_pair(table, "step factor",
+			       "%.2f times the steps of bsp for the same loss (estimated)", factor);
+}
+
 static void print_privacy(struct table *table, const struct json *result)
 {
 	double epsilon = json_get_real(result, "epsilon_spent", 0);
@@ -269,6 +278,7 @@ static void print_command(const struct json *result)
 	summary_add_steps(&table, result);
 	print_plan(&table, result);
 	print_decision(&table, result);
+	print_quality(&table, result);
 	print_privacy(&table, result);
 	if (json_get_count(result, "checkpoint_step", 0))
 		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
@@ -349,6 +359,7 @@ void summary_print(const struct json *result)
 	print_plan(&table, result);
 	print_decision(&table, result);
 	print_traffic(&table, result);
+	print_quality(&table, result);
 	print_privacy(&table, result);
 	print_model(&table, result);
 	output_table(&table);

@@ -190,7 +190,7 @@ static char *compare(struct train *train, const struct job *quantised,
 	if (!model)
 		return NULL;
 	model = job_shared_part(quantised, model);
-	job_plan_inputs(quantised, (double)model_count(model) * sizeof(float), &env);
+	job_plan_inputs(quantised, model, &env);
 	calibrate_buckets(&env, quantised, model);
 	calibrate_codec(&env.codec, quantised, model, train->load->steps, 1);
 	model_free(model);

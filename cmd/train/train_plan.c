@@ -65,6 +65,17 @@ static size_t ranks_here(const struct train *train)
 	return most;
 }
 
+/* Only a script knows its optimizer, and whether its gradients can be summed. */
+static void ask_script(const char *outline, struct plan_env *env)
+{
+	struct error ignored; /* the outline has been checked */
+	struct json *json = json_parse(outline, strlen(outline), &ignored);
+
+	env->adam = json_size(json_get(json, "momentum")) == 0;
+	env->islands &= !json_get_text(json_get(json, "obstacles"), "gradients");
+	json_free(json);
+}
+
 /* Takes the size of the shared parameters and the compressor from the job. */
 static int ask_job(struct train *train, struct plan_env *env)
 {
@@ -79,7 +90,9 @@ static int ask_job(struct train *train, struct plan_env *env)
 	if (!model)
 		return EXIT_USAGE; /* reported with the recipe's other problems */
 	model = job_shared_part(job, model);
-	job_plan_inputs(job, (double)model_count(model) * sizeof(float), env);
+	job_plan_inputs(job, model, env);
+	if (train->load->outline)
+		ask_script(train->load->outline, env);
 	train->plan.count = model_count(model);
 	calibrate_buckets(env, job, model);
 	calibrate_codec(&env->codec, job, model, train->load->steps, ranks_here(train));
@@ -174,6 +187,9 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 	}
 	buf_addf(&text, ", predicted %.3g s%s per step, bottleneck %s", chosen->step_s,
 		 job_adopts(job) ? " of communication" : "", chosen->bottleneck);
+	if (chosen->factor >= CHOICE_FREE)
+		buf_addf(&text, ", expect about %.0f %% more steps than bsp for the same loss",
+			 100 * (chosen->factor - 1));
 	if (rival) {
 		buf_addf(&text, "; ");
 		plan_label_add(&text, rival->name);

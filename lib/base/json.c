@@ -216,11 +216,16 @@ double json_get_real(const struct json *json, const char *key, double fallback)
 	return json_number(json_get(json, key), fallback);
 }
 
-bool json_get_bool(const struct json *json, const char *key, bool fallback)
+bool json_bool(const struct json *json, bool fallback)
 {
-	const json_t *value = inside(json_get(json, key));
+	const json_t *value = inside(json);
 
 	return json_is_boolean(value) ? json_is_true(value) : fallback;
+}
+
+bool json_get_bool(const struct json *json, const char *key, bool fallback)
+{
+	return json_bool(json_get(json, key), fallback);
 }
 
 /* The shortest of 9 to 17 digits that reads back as the same double; never like an integer. */

@@ -44,6 +44,7 @@ const char *json_get_text(const struct json *json, const char *key);
 /* Returns unsigned long long, for use with %llu. */
 unsigned long long json_get_count(const struct json *json, const char *key, uint64_t fallback);
 double json_get_real(const struct json *json, const char *key, double fallback);
+bool json_bool(const struct json *json, bool fallback);
 bool json_get_bool(const struct json *json, const char *key, bool fallback);
 /* Converts the value itself to a number; `json` may be NULL. */
 uint64_t json_count(const struct json *json, uint64_t fallback);

@@ -37,6 +37,8 @@ const struct figure figures[] = {
 	{ "step", "payload_fp32", NULL },
 	{ "step", "compression_ratio", "network/compression_ratio" },
 	{ "step", "bits_per_coordinate", "network/bits_per_coordinate" },
+	{ "step", "step_factor", "step_factor", "step_factor",
+	  "Estimated steps for the same loss, relative to bsp." },
 	{ "step", "elapsed_s", NULL, "elapsed_seconds",
 	  "Total training time, including earlier attempts." },
 	{ "eval", "step", NULL },

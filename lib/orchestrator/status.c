@@ -34,6 +34,8 @@ static void add_costs(struct json *to, const struct progress_totals *t)
 {
 	json_add_real(to, "elapsed_s", t->elapsed_s);
 	traffic_add_json(to, &t->traffic);
+	if (t->step_factor > 0)
+		json_add_real(to, "step_factor", t->step_factor);
 	result_add_epsilon(to, t->epsilon);
 	if (t->recent_steps_per_s > 0 && t->step <= t->steps) {
 		if (!t->command)

@@ -30,16 +30,43 @@ static double drift_of(const struct choice_method *method, const struct drift *d
 	       (method->level == CHOICE_SPARSE ? drift->sparse : 0);
 }
 
+/* Scales the drift of four replicas. Measured up to 8 replicas, and extrapolated above. */
+static double crowd(double replicas)
+{
+	return replicas <= 8 ? (replicas - 1) / 3 : 7 / 3.0 * sqrt(replicas / 8);
+}
+
 double choice_factor(const struct choice_method *method, const struct choice_env *env)
 {
-	double replicas = method->replicas, factor = 1;
-	/* Measured up to 8 replicas, and extrapolated above. */
-	double crowd = replicas <= 8 ? (replicas - 1) / 3 : 7 / 3.0 * sqrt(replicas / 8);
+	double factor = 1;
 
 	for (int rank = 0; rank < env->world; rank++)
 		factor += quantisation(method->rank_bits ? method->rank_bits[rank] : method->bits) /
 			  env->world;
 	if (method->level > CHOICE_QUANTISED)
-		factor += crowd * drift_of(method, env->adam ? &ADAM : &SGD);
+		factor += crowd(method->replicas) * drift_of(method, env->adam ? &ADAM : &SGD);
 	return factor;
+}
+
+/* Measured on shards that are sorted by label, which is the worst case. */
+static double skewed_factor(int replicas, int period, bool adam)
+{
+	return (1.05 + 0.05 * crowd(replicas) * period) * (adam ? 1 + 4 * crowd(replicas) : 1);
+}
+
+/* Groups that change in every step keep the ranks close, so their distance replaces the period. */
+double choice_plan_factor(const struct plan *plan, const struct plan_env *env)
+{
+	const struct schedule *schedule = &plan->schedule;
+	const struct drift *drift = env->adam ? &ADAM : &SGD;
+	bool rounds = plan->islands || plan->kind == PLAN_LOCAL_SGD;
+	int replicas = plan->islands ? schedule->phase[0].groups : schedule->world;
+
+	if (plan->kind != PLAN_DS_SYNC && plan->kind != PLAN_LOCAL_SGD)
+		return 1;
+	if (env->skewed)
+		return skewed_factor(replicas, rounds ? schedule->phases : 2, env->adam);
+	if (rounds)
+		return 1 + crowd(replicas) * (drift->base + drift->period * log2(schedule->phases));
+	return 1 + crowd(replicas) * drift->base * (1 + plan->distance / 4);
 }

@@ -16,4 +16,7 @@ struct choice_method {
 /* Returns the steps that a method needs for a given loss, relative to bsp. */
 double choice_factor(const struct choice_method *method, const struct choice_env *env);
 
+/* Likewise for a plan, without the cost of its compression. Needs plan->distance. */
+double choice_plan_factor(const struct plan *plan, const struct plan_env *env);
+
 #endif

@@ -25,23 +25,6 @@ struct stream {
 	double within_s;      /* sum of the gradients within the islands */
 };
 
-/* The first rank of each island, as one group; the other ranks are alone. */
-static struct partition leaders_of(const struct partition *islands, int world)
-{
-	struct partition leaders = partition_alone(world);
-	const int *at = islands->ranks;
-	int others = islands->groups;
-
-	PARTITION_GROUPS (islands, g, at) {
-		leaders.ranks[g] = at[0];
-		for (int i = 1; i < islands->sizes[g]; i++)
-			leaders.ranks[others++] = at[i];
-	}
-	leaders.sizes[0] = islands->groups;
-	leaders.groups = world - islands->groups + 1;
-	return leaders;
-}
-
 static void price_stream(struct stream *stream, const struct pricing *pricing)
 {
 	struct cost_env env = pricing_quantised(pricing, PRICING_BITS);
@@ -57,7 +40,7 @@ static void price_stream(struct stream *stream, const struct pricing *pricing)
 		stream->fragment = cost_opaque(&env, &pricing->all, stream->way);
 		return;
 	}
-	leaders = leaders_of(pricing->islands, env.world);
+	leaders = partition_leaders(pricing->islands, env.world);
 	stream->fragment = cost_opaque(&env, &leaders, stream->way);
 	stream->fragment.seconds += cost_auto(&env, pricing->islands).seconds;
 	stream->within_s = cost_auto(&pricing->draft.cost, pricing->islands).seconds;

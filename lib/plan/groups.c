@@ -89,6 +89,22 @@ int partition_group(const struct partition *partition, int rank, const int **ran
 	return -1;
 }
 
+struct partition partition_leaders(const struct partition *islands, int world)
+{
+	struct partition leaders = partition_alone(world);
+	const int *at = islands->ranks;
+	int others = islands->groups;
+
+	PARTITION_GROUPS (islands, g, at) {
+		leaders.ranks[g] = at[0];
+		for (int i = 1; i < islands->sizes[g]; i++)
+			leaders.ranks[others++] = at[i];
+	}
+	leaders.sizes[0] = islands->groups;
+	leaders.groups = world - islands->groups + 1;
+	return leaders;
+}
+
 void partition_copy(struct partition *to, const struct partition *from)
 {
 	*to = partition_of(partition_world(from), from->ranks, from->groups);

@@ -21,6 +21,11 @@ const char *plan_kind_name(enum plan_kind kind)
 	return kind_names[kind];
 }
 
+double plan_seconds(const struct plan *plan)
+{
+	return plan->step_s * fmax(plan->factor, 1);
+}
+
 double plan_bsp_overlap(double bytes, double bucket_bytes)
 {
 	return bucket_bytes < bytes ? (1 - bucket_bytes / bytes) * 2 / 3 : 0;
@@ -28,7 +33,8 @@ double plan_bsp_overlap(double bytes, double bucket_bytes)
 
 void plan_set_compute(struct plan *plan, const struct plan_env *env)
 {
-	double overlap = plan->kind == PLAN_DS_SYNC ? env->ds_overlap : env->bsp_overlap;
+	bool sums = plan->kind != PLAN_DS_SYNC || plan->islands;
+	double overlap = sums ? env->bsp_overlap : env->ds_overlap;
 	double exposed = plan->step_s - plan->compute_s - plan->codec_s;
 
 	exposed = fmin(exposed, fmax(plan->comm_s - overlap * env->compute_s, plan->tail_s));
@@ -47,6 +53,9 @@ struct json *plan_json(const struct plan *plan)
 	json_add_real(json, "compute_s", plan->compute_s);
 	json_add_real(json, "comm_s", plan->comm_s);
 	json_add_real(json, "codec_s", plan->codec_s);
+	json_add_real(json, "step_factor", fmax(plan->factor, 1));
+	if (plan->islands)
+		json_add_bool(json, "islands", true);
 	json_add_count(json, "exact_after", (uint64_t)plan->exact_after);
 	json_add_real(json, "consensus_distance", plan->distance);
 	json_add_real(json, "contraction_per_s", plan->contraction_per_s);
@@ -93,6 +102,8 @@ int plan_from_json(struct plan *out, const struct json *json, struct error *err)
 			     .comm_s = json_get_real(json, "comm_s", NAN),
 			     .codec_s = json_get_real(json, "codec_s", 0),
 			     .compressed = json_get_bool(json, "compressed", false),
+			     .islands = json_get_bool(json, "islands", false),
+			     .factor = json_get_real(json, "step_factor", 1),
 			     .distance = json_get_real(json, "consensus_distance", NAN),
 			     .contraction_per_s =
 				     json_get_real(json, "contraction_per_s", INFINITY),

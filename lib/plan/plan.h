@@ -29,13 +29,17 @@ struct plan {
 	enum plan_kind kind;
 	bool compressed; /* compressed messages; if hierarchical, only those across groups */
 	bool automatic;	 /* bsp runs this algorithm with `allreduce: auto`, in this order */
-	char *name;	 /* "ring, given order", "ds_sync 2x2x2, rack-major"; owned */
+	/* ds_sync: the groups of the first phase sum their gradients in every step, and the last
+	 * phase averages the weights of these islands. */
+	bool islands;
+	char *name;		  /* "ring, given order", "ds_sync 2x2x2, rack-major"; owned */
 	struct schedule schedule; /* bsp: a single phase, one group unless hierarchical */
 	double step_s, compute_s; /* predicted */
 	double comm_s;		  /* total communication; step_s includes only the exposed part */
 	double tail_s;		  /* part of comm_s that no computation can hide */
 	double codec_s;		  /* encoding and decoding, all of it exposed */
 	int exact_after;	  /* steps; 1 for bsp; 0: never */
+	double factor;		  /* expected steps to a given loss, relative to bsp */
 	double distance;	  /* consensus distance: schedule_distance */
 	double contraction_per_s; /* decrease of ln(distance from the mean) per second; INFINITY:
 				     exact in every step */
@@ -55,6 +59,10 @@ struct plan_env {
 	double bucket_bytes;		/* their minimum size */
 	int consensus_period;		/* steps within which averages become exact, if possible */
 	bool momentum;			/* ds_sync also averages momentum, doubling the bytes */
+	bool adam;			/* the optimizer normalises its updates, or is unknown */
+	bool skewed;			/* the ranks sample from different data */
+	bool islands;			/* ds_sync may use islands */
+	bool equal_weights;		/* a plan in which weights differ is never the choice */
 	/*
 	 * The recipe's compressor, if any: each candidate is then listed both dense and compressed.
 	 * If the links have compute times, its speed is assumed to be that of the median host.
@@ -67,8 +75,8 @@ struct plan_env {
 	bool assumes_links; /* if no rate is known, plans for equal links instead of failing */
 };
 
-/* Sorted by step_s; never empty. The first is the choice: the dense plan of `allreduce: auto`,
- * unless another plan is better by 5 %; ties go to the shorter period. */
+/* Sorted by plan_seconds; never empty. The first is the choice: the dense plan of `allreduce:
+ * auto`, unless another plan is better by 5 %; ties go to the shorter period. */
 struct plan_list {
 	struct plan *plans;
 	size_t count;
@@ -76,6 +84,8 @@ struct plan_list {
 };
 int plan_build(struct plan_list *out, const struct plan_env *env, struct error *err);
 void plan_list_release(struct plan_list *list);
+/* Returns the time for the progress that bsp makes in one step. */
+double plan_seconds(const struct plan *plan);
 
 /* Returns bsp_overlap for gradients of `bytes` that are exchanged in buckets during the backward
  * pass, which is two thirds of the compute time. All buckets except the last can overlap. */

@@ -11,6 +11,7 @@
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
+#include "lib/plan/choice_quality.h"
 #include "lib/plan/cost_work.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/plan_draft.h"
@@ -101,29 +102,33 @@ static int period(const struct plan *plan)
 
 /* Periodic averaging is faster on any network, so its period is the user's choice. A flat allreduce
  * of a large model needs too much memory. */
-static bool may_win(const struct plan *plan, bool defaults_only)
+static bool may_win(const struct plan *plan, const struct plan_env *env, bool defaults_only)
 {
 	if (defaults_only)
 		return plan->automatic && !plan->compressed;
+	if (plan->kind == PLAN_DS_SYNC)
+		return !env->equal_weights;
 	if (plan->kind == PLAN_FLAT)
 		return plan->automatic || plan->bytes_sent <= COST_WINDOW_MAX;
 	return plan->kind != PLAN_LOCAL_SGD;
 }
 
-/* Index of the fastest plan; ties go to the earliest consensus. */
-static size_t fastest(const struct plan_list *list, bool defaults_only)
+/* Index of the plan that reaches a loss soonest; ties go to the earliest consensus. */
+static size_t fastest(const struct plan_list *list, const struct plan_env *env, bool defaults_only)
 {
 	size_t best = list->count;
 	double most;
 
 	for (size_t i = 0; i < list->count; i++)
-		if (may_win(&list->plans[i], defaults_only) &&
-		    (best == list->count || list->plans[i].step_s < list->plans[best].step_s))
+		if (may_win(&list->plans[i], env, defaults_only) &&
+		    (best == list->count ||
+		     plan_seconds(&list->plans[i]) < plan_seconds(&list->plans[best])))
 			best = i;
 	assert(best < list->count);
-	most = list->plans[best].step_s * PLAN_TIE;
+	most = plan_seconds(&list->plans[best]) * PLAN_TIE;
 	for (size_t i = 0; i < list->count; i++)
-		if (may_win(&list->plans[i], defaults_only) && list->plans[i].step_s <= most &&
+		if (may_win(&list->plans[i], env, defaults_only) &&
+		    plan_seconds(&list->plans[i]) <= most &&
 		    period(&list->plans[i]) < period(&list->plans[best]))
 			best = i;
 	return best;
@@ -133,18 +138,18 @@ static int by_seconds(const void *left, const void *right)
 {
 	const struct plan *a = left, *b = right;
 
-	if (a->step_s != b->step_s)
-		return a->step_s < b->step_s ? -1 : 1;
+	if (plan_seconds(a) != plan_seconds(b))
+		return plan_seconds(a) < plan_seconds(b) ? -1 : 1;
 	return period(a) != period(b) ? period(a) - period(b) : strcmp(a->name, b->name);
 }
 
-/* Sorts by step time, with the choice first. */
-static void rank_plans(struct plan_list *list)
+/* Sorts by the time to a given loss, with the choice first. */
+static void rank_plans(struct plan_list *list, const struct plan_env *env)
 {
-	size_t usual = fastest(list, true), best = fastest(list, false);
+	size_t usual = fastest(list, env, true), best = fastest(list, env, false);
 	struct plan first;
 
-	if (list->plans[usual].step_s < list->plans[best].step_s * WORTH)
+	if (plan_seconds(&list->plans[usual]) < plan_seconds(&list->plans[best]) * WORTH)
 		best = usual;
 	first = list->plans[best];
 	list->plans[best] = list->plans[0];
@@ -322,13 +327,17 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 		plan_add_bsp(&draft, true);
 	if (env->codec.ratio > 0 && env->world > 2 && !env->momentum) /* has no differences */
 		plan_add_ds_sync(&draft, true);
+	if (env->islands)
+		plan_add_islands(&draft);
 	if (env->world > 1 && env->consensus_period > 1)
 		plan_add_local_sgd(&draft);
-	for (size_t i = 0; i < out->count; i++)
-		if (out->plans[i].kind == PLAN_DS_SYNC || out->plans[i].kind == PLAN_LOCAL_SGD)
-			out->plans[i].distance = schedule_distance(&out->plans[i].schedule);
+	for (struct plan *plan = out->plans; plan < out->plans + out->count; plan++) {
+		if (plan->kind == PLAN_DS_SYNC || plan->kind == PLAN_LOCAL_SGD)
+			plan->distance = schedule_distance(&plan->schedule);
+		plan->factor = choice_plan_factor(plan, env);
+	}
 	set_networks(&draft);
-	rank_plans(out);
+	rank_plans(out, env);
 	plan_draft_release(&draft);
 	return 0;
 }

@@ -45,6 +45,8 @@ void plan_list_add(struct plan_list *list, const struct plan *plan);
 void plan_add_bsp(struct plan_draft *draft, bool compressed);
 /* Appends the best plans for ds_sync. */
 void plan_add_ds_sync(struct plan_draft *draft, bool compressed);
+/* Appends the best plan for ds_sync on each division of the ranks into islands. */
+void plan_add_islands(struct plan_draft *draft);
 /* Appends local_sgd with an average of all ranks every consensus period, for comparison. */
 void plan_add_local_sgd(struct plan_draft *draft);
 

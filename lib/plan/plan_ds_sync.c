@@ -106,6 +106,12 @@ static void keep_if_better(const struct choice *choice, struct plan_shape *slot,
 		*slot = *shape;
 }
 
+/* Repeats give way to islands, which cross the slow links as rarely, and are more accurate. */
+static bool allows_repeats(const struct plan_env *env)
+{
+	return !env->skewed && !(env->adam && env->islands);
+}
+
 /* Considers the shape, plain and with repeats, given the `costs` of its base phases. */
 static void consider(struct choice *choice, struct plan_shape shape, const struct phase_cost *costs)
 {
@@ -117,7 +123,7 @@ static void consider(struct choice *choice, struct plan_shape shape, const struc
 		plan_shape_plain(&shape);
 		keep_if_better(choice, choice->plain, &shape, costs);
 	}
-	for (int repeats = 1; repeats <= REPEATS; repeats++)
+	for (int repeats = 1; repeats <= REPEATS && allows_repeats(choice->draft->env); repeats++)
 		if (plan_shape_repeat(&shape, seconds, repeats))
 			keep_if_better(choice, choice->repeated, &shape, costs);
 }

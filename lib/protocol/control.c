@@ -417,6 +417,7 @@ void control_put_step(struct buf *out, enum control_type type, unsigned rank,
 	put_fields(&p, step_fields, step);
 	traffic_put(&p, &step->traffic);
 	drift_put(&p, &step->drift);
+	sketch_put(&p, &step->sketch);
 	put_payload(out, type, rank, &p);
 }
 
@@ -427,6 +428,7 @@ int control_get_step(struct control_step *out, const struct control_frame *frame
 	get_fields(&wire, step_fields, out);
 	out->traffic = traffic_get(&wire);
 	out->drift = drift_get(&wire);
+	out->sketch = sketch_get(&wire);
 	return check_end(&wire, frame, err);
 }
 

@@ -15,6 +15,7 @@
 #include "lib/protocol/drift.h"
 #include "lib/protocol/traffic.h"
 #include "lib/protocol/view.h"
+#include "lib/quality/sketch.h"
 
 struct error;
 
@@ -201,6 +202,7 @@ struct control_step {
 	double level;	/* level of an adaptive compressor; 0: none */
 	double epsilon; /* privacy loss of differentially private messages so far; 0: none */
 	struct drift drift;
+	struct sketch sketch;
 	struct best best; /* best evaluation so far; the same on all ranks */
 };
 

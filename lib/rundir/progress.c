@@ -17,6 +17,7 @@
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/evaluations.h"
 #include "lib/rundir/history.h"
+#include "lib/rundir/quality.h"
 #include "lib/rundir/rank_times.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/rundir.h"
@@ -61,6 +62,7 @@ struct progress {
 	uint64_t reports;
 	struct drift drift; /* drift of the last step */
 	struct evaluations evaluations;
+	struct quality quality;
 };
 
 struct progress *progress_open(const struct progress_env *env)
@@ -68,6 +70,7 @@ struct progress *progress_open(const struct progress_env *env)
 	struct progress *progress = xcalloc(1, sizeof(*progress));
 
 	progress->env = *env;
+	progress->quality.adapts = env->adapts;
 	progress->totals.last_loss = NAN;
 	progress->totals.best = env->best;
 	progress->totals.step = progress->totals.start_step = env->start_step;
@@ -126,37 +129,22 @@ static void restore_history(struct progress *progress)
 	progress->loss_epoch = json_get_count(history.last_step, "epoch", 0);
 	progress->totals.epoch_loss = json_get_real(history.last_step, "epoch_loss", NAN);
 	progress->totals.epoch_targets = json_get_count(history.last_step, "epoch_targets", 0);
+	quality_restore(&progress->quality, progress->env.start_step,
+			json_get_real(history.last_step, "step_factor", 0));
+	progress->totals.step_factor = quality_factor(&progress->quality);
 	if (history.model)
 		evaluations_restore(&progress->evaluations, history.model,
 				    progress->env.best.step > 0);
 	history_release(&history);
 }
 
-static void log_header(const struct progress *progress, const struct control_ready *ready)
-{
-	if (ready->parameters == 0)
-		log_info("%u rank%s; the script runs its own training loop, so dstrain cannot "
-			 "report its progress",
-			 progress->env.world, progress->env.world == 1 ? "" : "s");
-	else
-		log_info("%u rank%s, %llu parameters, %llu training and %llu test samples, %llu "
-			 "steps",
-			 progress->env.world, progress->env.world == 1 ? "" : "s",
-			 (unsigned long long)ready->parameters, (unsigned long long)ready->samples,
-			 (unsigned long long)ready->test_samples, (unsigned long long)ready->steps);
-	if (ready->samples && !ready->test_samples && !progress->software &&
-	    progress->env.start_step == 0)
-		log_info("no test set, so only the training loss is shown; set data.test_share to "
-			 "0.2 to hold out 20%% of the training samples");
-	if (progress->gpus)
-		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
-			 progress->gpu);
-}
-
 void progress_begin(struct progress *progress, const struct control_ready *ready)
 {
 	if (!progress->env.of_command)
-		log_header(progress, ready);
+		progress_log_header(&progress->env, ready, progress->software);
+	if (!progress->env.of_command && progress->gpus)
+		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
+			 progress->gpu);
 	evaluations_begin(&progress->evaluations, ready, progress->totals.validation);
 	if (progress->env.rundir && progress->env.start_step > 0)
 		restore_history(progress);
@@ -224,6 +212,8 @@ static int write_step(struct progress *progress, const struct control_step *sum,
 						     : step_row(sum, epoch_of(progress, sum->step),
 								&progress->totals);
 
+	if (progress->totals.step_factor > 0)
+		json_add_real(json, "step_factor", progress->totals.step_factor);
 	if (reported < progress->env.world)
 		json_add_count(json, "ranks", reported);
 	json_add_real(json, "elapsed_s", progress_elapsed(progress));
@@ -416,6 +406,9 @@ static int progress_finish_step(struct progress *progress, const struct record *
 	traffic_add(&t->traffic, &sum.traffic);
 	t->epsilon = sum.epsilon = progress->env.unprotected ? 0 : sum.epsilon;
 	progress->drift = sum.drift;
+	if (record->reported == progress->env.world)
+		quality_add(&progress->quality, &sum, record->parts, record->reported, t->steps);
+	t->step_factor = quality_factor(&progress->quality);
 	speed_step(progress->speed, step_samples(&sum, t), clock_now());
 	progress->step_s = xgrow(progress->step_s, t->step_count, sizeof(*progress->step_s));
 	progress->step_s[t->step_count++] = sum.step_s;

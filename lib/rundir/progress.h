@@ -34,6 +34,7 @@ struct progress_env {
 	bool live;		   /* rewrites one line; needs a terminal on stderr */
 	bool quiet;		   /* neither live nor plain lines */
 	bool of_command;	   /* the steps are those of model.command: no epochs or samples */
+	bool adapts;		   /* the ranks change their strategy as they train */
 	bool unprotected;	   /* the ranks' epsilon does not hold for the whole run */
 	uint64_t start_step;	   /* steps completed by earlier attempts */
 	double elapsed_s;	   /* training time of earlier attempts */
@@ -70,8 +71,9 @@ struct progress_totals {
 	double last_loss;	    /* of the last batch */
 	double epoch_loss;	    /* mean over the targets of the last step's epoch so far */
 	uint64_t epoch_targets;	    /* their number; 0: epoch_loss is unknown */
-	bool validation; /* the test data select the checkpoint, or the winner of a sweep */
-	double epsilon;	 /* privacy loss over all resumes; 0: no private messages */
+	bool validation;    /* the test data select the checkpoint, or the winner of a sweep */
+	double epsilon;	    /* privacy loss over all resumes; 0: no private messages */
+	double step_factor; /* estimated over all resumes; 0: exact, or not measured */
 	struct progress_eval *evals; /* [eval_count], owned by the progress */
 	size_t eval_count;
 	struct best best;	      /* of all evaluations, over all resumes */
@@ -145,5 +147,8 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 /* Clears the live line on the terminal before other output. */
 void progress_hide(void);
 void progress_close(struct progress *progress); /* may be NULL */
+/* Logs the size of the run. `scripted`: a script defines the model. */
+void progress_log_header(const struct progress_env *env, const struct control_ready *ready,
+			 bool scripted);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/units.h"
+#include "lib/protocol/control.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/progress.h"
 #include "lib/system/log.h"
@@ -115,4 +116,24 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 		buf_addf(&line, ", %s", progress_show_speed(speed, totals, samples_per_s));
 	log_info("%s", buf_text(&line));
 	buf_release(&line);
+}
+
+void progress_log_header(const struct progress_env *env, const struct control_ready *ready,
+			 bool scripted)
+{
+	const char *plural = env->world == 1 ? "" : "s";
+
+	if (ready->parameters == 0)
+		log_info("%u rank%s; the script runs its own training loop, so dstrain cannot "
+			 "report its progress",
+			 env->world, plural);
+	else
+		log_info("%u rank%s, %llu parameters, %llu training and %llu test samples, %llu "
+			 "steps",
+			 env->world, plural, (unsigned long long)ready->parameters,
+			 (unsigned long long)ready->samples,
+			 (unsigned long long)ready->test_samples, (unsigned long long)ready->steps);
+	if (ready->samples && !ready->test_samples && !scripted && env->start_step == 0)
+		log_info("no test set, so only the training loss is shown; set data.test_share to "
+			 "0.2 to hold out 20%% of the training samples");
 }

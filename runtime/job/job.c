@@ -357,15 +357,21 @@ const char *job_scheme(const struct job *job)
 		       : "compress.rules";
 }
 
-void job_plan_inputs(const struct job *job, double bytes, struct plan_env *env)
+void job_plan_inputs(const struct job *job, const struct model *model, struct plan_env *env)
 {
 	const struct sync_strategy *strategy = job_strategy(job);
+	struct choice_env limits = { .world = env->world };
 
-	env->bytes = bytes;
+	job_choice_model(job, model, &limits);
+	env->adam = limits.adam;
+	env->islands = true;
+	env->skewed = job->shard.kind != SHARD_IID;
+	env->equal_weights = limits.most <= CHOICE_QUANTISED;
+	env->bytes = limits.bytes;
 	env->seed = job->params.seed;
 	env->scheme = job_scheme(job);
 	env->consensus_period = (int)job->plan.consensus_period;
-	env->bsp_overlap = plan_bsp_overlap(bytes, (double)job->sync_params.bucket_bytes);
+	env->bsp_overlap = plan_bsp_overlap(limits.bytes, limits.bucket_bytes);
 	if (strategy->planning.configure)
 		strategy->planning.configure(job->sync.params, env);
 }

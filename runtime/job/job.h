@@ -216,7 +216,7 @@ bool job_only_sums(const struct job *job);
 const char *job_scheme(const struct job *job);
 /* Fills in the planner inputs that come from the job, for `bytes` of parameters. The caller adds
  * the network and the measurements. */
-void job_plan_inputs(const struct job *job, double bytes, struct plan_env *env);
+void job_plan_inputs(const struct job *job, const struct model *model, struct plan_env *env);
 /* Returns the first plan in the list that the job can use, or NULL. */
 const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list);
 

@@ -153,8 +153,11 @@ static int ddp_join(struct backend *backend, const struct backend_peers *peers,
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
-	struct note note = { .type = NOTE_STEP, .a = ddp->steps, .y = ddp->changed };
+	struct note note = { .type = NOTE_STEP, .a = ddp->steps };
 
+	note.y =
+		(ddp->changed ? STEP_CHANGED : 0) | (backend->shares_state ? STEP_SHARES_STATE : 0);
+	backend->shares_state = false;
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
 	note.b = ddp->reads;

@@ -15,6 +15,7 @@
 #include "runtime/train/activity.h"
 #include "runtime/train/controller.h"
 #include "runtime/train/loop.h"
+#include "runtime/train/sketcher.h"
 
 /* Flags of NOTE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
 enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_SUMS = 16 };
@@ -25,9 +26,11 @@ enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_S
 static int share_memory(struct ddp *ddp, struct error *err)
 {
 	const struct sync_strategy *strategy = job_strategy(ddp->job);
+	bool gradients =
+		sync_specialised(&ddp->job->sync).gradients || sync_uses_gradients(ddp->sync);
 	struct note note = { .b = 1, /* a mapping cannot be empty */
-			     .x = (ddp->observes ? 0 : EXCHANGES) |
-				  (sync_specialised(&ddp->job->sync).gradients ? GRADIENTS : 0) |
+			     .y = (double)sketcher_spacing(model_count(ddp->backend.model)),
+			     .x = (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
 				  (strategy->replicated ? REPLICATED : 0) |
 				  (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 				  (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) };

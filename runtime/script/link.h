@@ -13,6 +13,9 @@
 
 struct fork_server;
 
+/* The weights have changed; the ranks must average their optimizer states. */
+enum step_flags { STEP_CHANGED = 1, STEP_SHARES_STATE = 2 };
+
 /* Keep in sync with dstrain/_connection.py. */
 enum note_type {
 	/* From the script. */
@@ -36,9 +39,10 @@ enum note_type {
 
 	/* From the rank. */
 	NOTE_MEMORY = 101, /* carries the descriptor; a: floats per block, b: entries of the sample
-			      order; x: disable the optimizer's momentum; y: total steps */
-	NOTE_STEP,   /* a: step, b: samples; x: their fraction of the batch; y: the weights have
-			changed; z: the worker does not need the gradient */
+			      order; x: disable the optimizer's momentum; y: total steps, or the
+			      spacing of a DDP script's gradient samples */
+	NOTE_STEP,   /* a: step, b: samples; x: their fraction of the batch; y: enum step_flags;
+			z: the worker does not need the gradient */
 	NOTE_SUMMED, /* the gradient is summed over ranks; a: send the weights after the update; y:
 			the next step follows without NOTE_STEP, using b and x; z: factor for a
 			gradient that the worker did not need; text: as for NOTE_GATHERED */

@@ -20,7 +20,7 @@ static int take_tensor(struct tensor *out, const struct json *json, struct error
 	const char *name = json_text(json_at(json, 0));
 	const struct json *shape = json_at(json, 2);
 
-	*out = (struct tensor){ .count = 1, .rate = json_count(json_at(json, 1), 0) ? 1 : 0 };
+	*out = (struct tensor){ .count = 1, .rate = json_bool(json_at(json, 1), false) };
 	if (!name || strlen(name) >= sizeof(out->name))
 		return error_set(err, "parameter name is longer than %zu bytes: '%.64s...'",
 				 sizeof(out->name) - 1, name ? name : "");
@@ -117,6 +117,7 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 			.nesterov = json_get_bool(given, "nesterov", false),
 		};
 	backend->plain_sgd = json_size(given) > 0;
+	backend->hides_state = json_get_bool(json, "hides_state", false);
 	backend->job = xmalloc(sizeof(*backend->job));
 	*backend->job = *job;
 	if (feedback_of_script(backend->job, &momentum, adaptive && !sharded, leaves, err) < 0)

@@ -144,8 +144,11 @@ static bool is_on_gpu(const struct script *script)
 int script_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_STEP, .a = step, .y = script->changed };
+	struct note note = { .type = NOTE_STEP, .a = step };
 
+	note.y = (script->changed ? STEP_CHANGED : 0) |
+		 (backend->shares_state ? STEP_SHARES_STATE : 0);
+	backend->shares_state = false;
 	script->step = step;
 	note.b = count_samples(script, step, part);
 	note.x = *part;

@@ -169,7 +169,8 @@ static int auto_init(void *state, const void *params, const struct sync_env *env
 
 const struct sync_strategy sync_auto = {
 	.entry = { .name = "auto",
-		   .summary = "use the strategy that the planner predicts to be fastest" },
+		   .summary =
+			   "use the strategy that the planner predicts to reach a loss soonest" },
 	.chosen_by_plan = true,
 	.planning = { .configure = configure_plan },
 	.init = auto_init,

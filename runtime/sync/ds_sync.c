@@ -9,7 +9,8 @@
  *	average_then_step	the same, with the groups one step ahead
  *	overlap			X(t+1) = W_t X_t - G(X_t)
  *
- * In each of them, the mean over all ranks moves by the mean of the updates.
+ * In each of them, the mean over all ranks moves by the mean of the updates. If the plan keeps its
+ * groups together as islands (lib/plan/plan_islands.c), streaming rounds replace all of this.
  */
 #include "runtime/sync/core/sync.h"
 
@@ -27,6 +28,7 @@
 #include "runtime/sync/regroup/ds_adapt.h"
 #include "runtime/sync/regroup/ds_schedule.h"
 #include "runtime/sync/rounds/reference.h"
+#include "runtime/sync/rounds/streaming.h"
 #include "runtime/transport/transport.h"
 
 enum variant { STEP_THEN_AVERAGE, AVERAGE_THEN_STEP, OVERLAP };
@@ -40,10 +42,13 @@ struct params {
 	bool momentum;
 	struct ds_schedule_params schedule;
 	size_t replan;
+	int islands; /* index in island_choices */
 };
 
 static const char *const variant_names[] = { "step_then_average", "average_then_step", "overlap",
 					     NULL };
+
+static const char *const island_choices[] = { "none", "planned", NULL };
 
 static const struct opt options[] = {
 	{ "variant", OPT_CHOICE, offsetof(struct params, variant), "step_then_average",
@@ -60,6 +65,9 @@ static const struct opt options[] = {
 	  "steps between checks on whether link speeds have changed enough to regroup the ranks; "
 	  "0: never",
 	  .min = 0, .max = 1e6 },
+	{ "islands", OPT_CHOICE, offsetof(struct params, islands), "planned",
+	  "whether the plan may keep groups together, which then sum their gradients exactly",
+	  .choices = island_choices },
 	{ 0 }
 };
 
@@ -78,6 +86,12 @@ static bool wants_plan(const void *params)
 	return ds_schedule_wants_plan(&((const struct params *)params)->schedule);
 }
 
+static bool allows_islands(const struct params *given)
+{
+	return given->islands && given->variant == STEP_THEN_AVERAGE && !given->momentum &&
+	       wants_plan(given);
+}
+
 /* Averages that overlap with the step's computation cost nothing until that ends. */
 static void configure_plan(const void *params, struct plan_env *env)
 {
@@ -85,12 +99,37 @@ static void configure_plan(const void *params, struct plan_env *env)
 
 	env->momentum = given->momentum;
 	env->ds_overlap = given->variant == OVERLAP;
+	env->islands = allows_islands(given);
 }
 
 static void ds_sync_specialise(const void *params, struct sync_strategy *copy)
 {
 	copy->changes_slots = ((const struct params *)params)->momentum;
 	copy->follows = !copy->changes_slots;
+}
+
+static int islands_init(void *memory, const void *params, const struct sync_env *env,
+			struct error *err)
+{
+	struct streaming_params stream = { .round.period = (size_t)env->plan->schedule.phases,
+					   .fragments = 1,
+					   .islands = ISLANDS_PLANNED };
+
+	(void)params;
+	return streaming_init(memory, &stream,
+			      &(struct streaming_rule){ .lr = 1, .keeps_error = true }, env, err);
+}
+
+static void ds_sync_follow_plan(const void *params, const struct plan *plan,
+				struct sync_strategy *copy)
+{
+	if (!plan->islands || !allows_islands(params))
+		return;
+	streaming_specialise(&(struct streaming_params){ .islands = ISLANDS_PLANNED }, copy);
+	copy->init = islands_init;
+	copy->serve = NULL;
+	copy->weighs = copy->pools = true;
+	copy->follows = false;
 }
 
 /* Adapting needs links whose shared segments are known. */
@@ -276,18 +315,18 @@ static void ds_sync_fini(void *memory)
 	free(state->fused);
 }
 
-/* Three epochs of Fashion-MNIST by label, 8 ranks: 1.4 points behind bsp. */
 static void ds_sync_advise(const void *params, const struct sync_conditions *conditions,
 			   struct buf *out)
 {
 	(void)params;
 	if (conditions->uneven_labels && conditions->ranks > 3)
-		buf_addf(out, "on non-IID data, the ranks' weights drift apart, which lowers "
-			      "accuracy by 1 to 2 percentage points; set sync.strategy=bsp");
+		buf_addf(out, "on non-IID data, the ranks' weights drift apart, which can lower "
+			      "accuracy by several percentage points; set sync.strategy=bsp");
 }
 
 /* Compression adds a reference for each phase, and the difference of exchange_average. A plan
- * has two phases, unless the ranks form one group. */
+ * has two phases, unless the ranks form one group. With an adaptive optimizer, it may have islands.
+ */
 static struct sync_memory ds_sync_memory(const void *params, const struct sync_sizes *sizes)
 {
 	const struct params *given = params;
@@ -299,7 +338,9 @@ static struct sync_memory ds_sync_memory(const void *params, const struct sync_s
 		arrays = 1 + sizes->slots;
 	if (sizes->lossy)
 		arrays += phases + (sizes->ranks > 1);
-	return (struct sync_memory){ .arrays = (double)arrays };
+	return (struct sync_memory){ .arrays = (double)arrays,
+				     .messages =
+					     allows_islands(given) && sizes->slots > 1 ? 3 : 0 };
 }
 
 const struct sync_strategy sync_ds_sync = {
@@ -315,6 +356,7 @@ const struct sync_strategy sync_ds_sync = {
 		      .wants_plan = wants_plan,
 		      .configure = configure_plan },
 	.specialise = ds_sync_specialise,
+	.follow_plan = ds_sync_follow_plan,
 	.init = ds_sync_init,
 	.average = ds_sync_average,
 	.weights = ds_sync_weights,

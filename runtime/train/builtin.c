@@ -171,8 +171,13 @@ static int place_state(struct builtin *builtin, struct error *err)
 
 static int builtin_start(struct backend *backend, struct sync *sync, struct error *err)
 {
-	builtin_of(backend)->sync = sync;
-	return place_state(builtin_of(backend), err);
+	struct builtin *builtin = builtin_of(backend);
+
+	builtin->sync = sync;
+	if (sync && sync_pools(sync) && builtin->job->shard.kind != SHARD_IID &&
+	    !builtin->own.personal)
+		model_set_peers(backend->model, &builtin->peers);
+	return place_state(builtin, err);
 }
 
 static void builtin_share(struct backend *backend, size_t first, size_t count)

@@ -12,6 +12,7 @@
 #include "lib/plan/choice_watch.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
+#include "lib/quality/estimate.h"
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll_flow.h"
@@ -27,7 +28,17 @@
 enum { CONTROLLER = 253 }; /* group id */
 enum { TIMED_STEPS = 2 };  /* before the first review; they follow a step that warms up */
 
+enum { SKETCHES = 16 }; /* most in one message */
+enum { SETTLED = 32 };	/* sketches before the step factor counts */
+
 static const double RESTART_S = 5; /* longest wait for the orchestrator to end the attempt */
+
+/* What a rank sends at the end of an interval. */
+struct interval {
+	struct choice_report report;
+	struct sketch sketches[SKETCHES]; /* the most recent, in a ring */
+	uint64_t sketched;
+};
 
 struct verdict {
 	uint64_t action;   /* enum choice_action */
@@ -37,9 +48,10 @@ struct verdict {
 struct controller {
 	struct controller_env env;
 	struct group group;
-	struct choice_watch *watch;  /* NULL unless this is rank 0, and it makes decisions */
-	struct choice_report report; /* since the last one was sent */
-	size_t review_at;	     /* completed steps at the end of the interval */
+	struct choice_watch *watch; /* NULL unless this is rank 0, and it makes decisions */
+	struct interval now;	    /* since the last one was sent */
+	struct estimate estimate;   /* of the setting in force */
+	size_t review_at;	    /* completed steps at the end of the interval */
 	size_t interval;
 	bool reviewed;		       /* the first review is over */
 	bool reports_due, verdict_due; /* messages that the next review receives */
@@ -48,7 +60,7 @@ struct controller {
 	size_t replayed;	       /* decisions of the plan that are past */
 
 	struct verdict sent_verdict; /* these two are the buffers of `sends` */
-	struct choice_report sent_report;
+	struct interval sent;
 	struct coll_lane sends;
 };
 
@@ -120,30 +132,50 @@ static int send_report(struct controller *controller, struct error *err)
 
 	if (!controller->watch && coll_lane_wait(net, &controller->sends, 1, err) < 0)
 		return -1;
-	controller->sent_report = controller->report;
-	controller->report = (struct choice_report){ 0 };
+	controller->sent = controller->now;
+	controller->now = (struct interval){ 0 };
 	controller->reports_due = true;
 	if (!controller->watch)
-		net_post_send(net, 0, tag_of(controller), &controller->sent_report,
-			      sizeof(controller->sent_report), coll_lane_next(&controller->sends));
+		net_post_send(net, 0, tag_of(controller), &controller->sent,
+			      sizeof(controller->sent), coll_lane_next(&controller->sends));
 	return 0;
+}
+
+/* intervals[ranks] */
+static void add_intervals(struct controller *controller, const struct interval *intervals)
+{
+	size_t ranks = (size_t)controller->group.count;
+	struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
+	uint64_t end = intervals->sketched;
+
+	for (size_t rank = 0; rank < ranks; rank++)
+		reports[rank] = intervals[rank].report;
+	choice_watch_add(controller->watch, reports);
+	free(reports);
+	for (uint64_t i = end > SKETCHES ? end - SKETCHES : 0; i < end; i++)
+		estimate_add(&controller->estimate,
+			     &(struct estimate_step){ &intervals->sketches[i % SKETCHES],
+						      sizeof(*intervals), ranks, NAN });
+	if (controller->estimate.steps >= SETTLED)
+		choice_watch_factor(controller->watch,
+				    estimate_factor(&controller->estimate, NULL));
 }
 
 static int receive_reports(struct controller *controller, struct error *err)
 {
-	struct choice_report *reports;
+	struct interval *intervals;
 	int status = 0;
 
 	controller->reports_due = false;
 	if (!controller->watch)
 		return 0;
-	reports = xcalloc((size_t)controller->group.count, sizeof(*reports));
-	reports[0] = controller->sent_report;
+	intervals = xcalloc((size_t)controller->group.count, sizeof(*intervals));
+	intervals[0] = controller->sent;
 	for (int rank = 1; rank < controller->group.count && status == 0; rank++)
-		status = receive(controller, rank, &reports[rank], sizeof(*reports), err);
+		status = receive(controller, rank, &intervals[rank], sizeof(*intervals), err);
 	if (status == 0 && controller->verdict.action != CHOICE_SWITCH)
-		choice_watch_add(controller->watch, reports);
-	free(reports);
+		add_intervals(controller, intervals);
+	free(intervals);
 	return status;
 }
 
@@ -220,8 +252,7 @@ static void announce(const struct controller *controller, const struct choice *c
 	buf_release(&text);
 }
 
-/* Ranks that sum gradients need the same optimizer state. A script's is out of reach, but it soon
- * forgets the difference. */
+/* Ranks that sum gradients need the same optimizer state, or their weights differ for good. */
 static int average_optimizer(struct loop *loop, struct error *err)
 {
 	struct backend *backend = loop->backend;
@@ -229,6 +260,7 @@ static int average_optimizer(struct loop *loop, struct error *err)
 	float *mean = xaligned(count * sizeof(*mean));
 	int status = 0;
 
+	backend->shares_state = true;
 	for (size_t i = 0; i < backend_slots(backend) && status == 0; i++) {
 		float *slot = backend_slot(backend, i);
 
@@ -300,13 +332,14 @@ static int act(struct controller *controller, size_t completed, struct error *er
 	}
 	if (controller->verdict.action == CHOICE_SWITCH) {
 		controller->next.step = completed;
+		controller->estimate = (struct estimate){ 0 };
 		status = broadcast_choice(controller, err);
 		if (status == 0)
 			status = apply(controller, &controller->next, err);
 		choice_release(&controller->next);
 	}
 	controller->verdict.action = CHOICE_KEEP;
-	controller->report = (struct choice_report){ .steps = -1 };
+	controller->now = (struct interval){ .report.steps = -1 };
 	schedule_review(controller, completed + 1 + controller->verdict.interval);
 	return status;
 }
@@ -375,6 +408,8 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 	job_choice_steps(env->job, loop->steps,
 			 loop->backend->test_samples ? loop->backend->steps_per_epoch : 0, &inputs);
 	inputs.fewest = env->plan->fewest;
+	if (loop->backend->hides_state && inputs.most > CHOICE_QUANTISED) /* it could not return */
+		inputs.most = CHOICE_QUANTISED;
 	if (last && last->most < inputs.most)
 		inputs.most = last->most;
 	return choice_watch_new(&inputs, controller_inherited(env->plan, loop->first_step));
@@ -403,7 +438,7 @@ int controller_start(struct controller *controller, struct error *err)
 		return -1;
 	if (!inherited && decide_now(controller, first, err) < 0)
 		return -1;
-	controller->report = (struct choice_report){ .steps = -1 };
+	controller->now = (struct interval){ .report.steps = -1 };
 	schedule_review(controller, first + 1 + TIMED_STEPS);
 	return 0;
 }
@@ -420,6 +455,13 @@ static void add_step(struct choice_report *report, const struct control_step *st
 	report->samples += (double)step->count;
 }
 
+/* The steps of a round that have no updates would displace those that do. */
+static void add_sketch(struct interval *interval, const struct sketch *sketch)
+{
+	if (sketch->flags && (sketch_has(sketch, SKETCH_WANTED) || interval->sketched < SKETCHES))
+		interval->sketches[interval->sketched++ % SKETCHES] = *sketch;
+}
+
 int controller_step(struct controller *controller, size_t completed, struct error *err)
 {
 	struct loop *loop = controller ? controller->env.loop : NULL;
@@ -428,6 +470,7 @@ int controller_step(struct controller *controller, size_t completed, struct erro
 		return 0;
 	if (controller->env.plan->replays)
 		return replay(controller, completed, err);
-	add_step(&controller->report, &loop->metrics.last);
+	add_step(&controller->now.report, &loop->metrics.last);
+	add_sketch(&controller->now, &loop->metrics.last.sketch);
 	return completed == controller->review_at ? review(controller, completed, err) : 0;
 }

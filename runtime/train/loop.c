@@ -24,6 +24,7 @@
 #include "runtime/train/gate.h"
 #include "runtime/train/periodic.h"
 #include "runtime/train/ranges.h"
+#include "runtime/train/sketcher.h"
 #include "runtime/train/straggler.h"
 
 struct step {
@@ -40,6 +41,7 @@ static int next_batch(struct loop *loop, struct step *step, struct error *err)
 
 	metrics_begin(&loop->metrics);
 	activity_computes(loop->activity, step->index + 1);
+	sketcher_begin(loop->sketcher, step->index);
 	if (loop->backend->ops->load(loop->backend, step->index, &share, err) < 0)
 		return -1;
 	metrics_data(&loop->metrics);
@@ -56,6 +58,7 @@ static void gradient_ready(void *arg, size_t offset, size_t count)
 	fault_gradient(&loop->fault, step->index, offset, loop->backend->grad + offset, count);
 	if (offset == 0 && !loop->backend->in_passes)
 		straggler_delay(loop, step->index, step->start, 1);
+	sketcher_computed(loop->sketcher, offset, count);
 	sync_loss_scale(loop->sync, loop->backend->gradient_scale);
 	sync_ready(loop->sync, offset, count);
 }
@@ -101,6 +104,7 @@ static int synchronise_gradients(struct loop *loop, struct error *err)
 	if (sync_gradients(loop->sync, err) < 0)
 		return -1;
 	metrics_other(&loop->metrics);
+	sketcher_exchanged(loop->sketcher);
 	return 0;
 }
 
@@ -179,9 +183,12 @@ static int reconcile_weights(struct loop *loop, struct error *err)
 
 static int synchronise_weights(struct loop *loop, struct step *step, struct error *err)
 {
-	if (begin_average(loop, step->index, err) < 0 ||
-	    sync_weights(loop->sync, step->index, loop->backend->weight, err) < 0)
+	if (begin_average(loop, step->index, err) < 0)
 		return -1;
+	sketcher_updated(loop->sketcher);
+	if (sync_weights(loop->sync, step->index, loop->backend->weight, err) < 0)
+		return -1;
+	loop->metrics.sketch = sketcher_end(loop->sketcher);
 	disturb_average(loop, step->index);
 	recovery_end_average(loop);
 	return loop->backend->drifts ? reconcile_weights(loop, err) : 0;

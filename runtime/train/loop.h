@@ -19,6 +19,7 @@ struct activity;
 struct controller;
 struct error;
 struct gate;
+struct sketcher;
 struct sync;
 struct sync_range;
 struct backend;
@@ -28,6 +29,7 @@ struct loop {
 	struct backend *backend;
 	struct sync *sync;
 	struct controller *controller; /* NULL: the strategy never changes */
+	struct sketcher *sketcher;     /* NULL: the step factor is not measured */
 	struct net *net;	       /* the ranks that hold the same part of the model */
 	struct group world;
 	struct net *all; /* all ranks; `net` itself unless the model is divided */

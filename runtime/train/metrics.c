@@ -89,6 +89,7 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 		.level = coded.level,
 		.epsilon = coded.epsilon,
 		.drift = sync_drift(metrics->sync),
+		.sketch = metrics->sketch,
 	};
 	struct buf frame = { 0 };
 	int sender;

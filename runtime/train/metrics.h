@@ -27,8 +27,9 @@ struct metrics {
 	/* Communication outside `sync` in this step, and the part of compute_s spent waiting for
 	 * it. */
 	double other_comm_s, other_exposed_s;
-	uint64_t start; /* payload bytes of the start and of measurements; counted as control
-			   traffic */
+	uint64_t start;	      /* payload bytes of the start and of measurements; counted as control
+				 traffic */
+	struct sketch sketch; /* of this step */
 	struct control_step last; /* record of the last step */
 	struct traffic before;	  /* totals at the previous record */
 };

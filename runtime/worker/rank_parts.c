@@ -14,9 +14,11 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_network.h"
+#include "runtime/job/job_privacy.h"
 #include "runtime/job/version1.h"
 #include "runtime/train/controller.h"
 #include "runtime/train/ranges.h"
+#include "runtime/train/sketcher.h"
 #include "runtime/worker/rank.h"
 #include "runtime/worker/rank_choice.h"
 
@@ -181,6 +183,9 @@ static int build_strategy(struct parts *parts, struct sync_env env, struct error
 	status = before ? sync_replace(loop->sync, &job->sync, &job->sync_params, &env, err)
 			: sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err);
 	exchange_free(before);
+	sketcher_free(loop->sketcher);
+	loop->sketcher =
+		status < 0 ? NULL : sketcher_new(job, loop->backend, loop->sync, env.world->count);
 	loop->metrics.exchange = loop->parts.exchange = parts->exchange;
 	/* The optimizers of a script's ranks may differ, because of an earlier strategy. */
 	loop->parts.replicated =
@@ -275,6 +280,7 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 				       .all = parts->all,
 				       .stages = &parts->stages,
 				       .members = &parts->members };
+	const char *gap;
 
 	parts->rank = rank;
 	*env = sync_env_of(rank, parts);
@@ -288,6 +294,9 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 		return -1;
 	add_slots(parts, job, env);
 	parts->spans = job_spans(loop->backend->model, &parts->span_count);
+	gap = job_privacy_gap(job, parts->spans, parts->span_count);
+	if (gap && rank->rank == 0)
+		rank_warn(rank, gap);
 	loop->parts = (struct checkpoint_parts){
 		.backend = loop->backend,
 		.pretrained = job->base && rank->env->plan->start_step == 0,
@@ -328,6 +337,7 @@ void parts_release(struct parts *parts)
 
 	checkpoint_sender_end(&loop->sender);
 	controller_free(loop->controller);
+	sketcher_free(loop->sketcher);
 	sync_free(loop->sync);
 	exchange_free(parts->exchange);
 	rank_choice_free(parts->chosen);

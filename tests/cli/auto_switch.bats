@@ -130,3 +130,32 @@ it["decisions"][0].update(level="exact", settings="sync=bsp compress=none"); jso
 	losses_agree run plain 0 4 1e-5
 	losses_agree run plain 50 56 0.1
 }
+
+@test "scripts that return to summed gradients have equal weights again" {
+	cat >train.py <<-'END'
+		import sys, torch, torch.distributed as dist
+		model = torch.nn.Linear(8, 8)
+		optimizer = torch.optim.AdamW(model.parameters(), 0.01)
+		if sys.argv[1:]:
+		    dist.init_process_group("gloo")
+		    wrapped, rank = torch.nn.parallel.DistributedDataParallel(model), dist.get_rank()
+		else:
+		    import dstrain
+		    wrapped, rank = model, dstrain.attach(model, optimizer).rank
+		for step in range(30):
+		    optimizer.zero_grad()
+		    (wrapped(torch.randn(4, 8)) - rank).square().mean().backward()
+		    optimizer.step()
+		    if step == 28:
+		        print("weights", model.weight.double().sum().item())
+	END
+	decide '0 123 exact sync=bsp,compress=none' "3 123 stream $STREAM" '15 123 exact sync=bsp,compress=none'
+	printf '%s\n' 'model: {script: train.py, python: /usr/bin/python3}' 'train: {steps: 30, batch: 64}' >recipe.yaml
+	replay attached -q
+	python3 -c 'import json; it = json.load(open("replay.json")); del it["batch"]; json.dump(it, open("replay.json", "w"))'
+	./dstrain run -q --run-dir command --emulate "$BATS_FILE_TMPDIR/fast.yaml" --auto --set plan.replay=replay.json \
+		-- /usr/bin/python3 train.py ddp
+	for directory in attached command; do
+		assert_equal "$(grep -ho 'weights [-0-9].*' $directory/logs/* | uniq -c | awk '{ print $1 }')" 3
+	done
+}

@@ -40,9 +40,9 @@ refused() { # TEXT FLAGS...
 	run plan --links racks.yaml --bytes 1MiB --compute 2ms
 	assert_success
 	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, 2 ms of compute per step"
-	assert_line --index 1 --regexp "^plan +step ms +comm ms +sent/step +sync steps +drift +bottleneck$"
+	assert_line --index 1 --regexp "^plan +step ms +comm ms +sent/step +sync steps +drift +step factor +bottleneck$"
 	assert_line --index 2 --regexp "^ds_sync 2x2 \(7 near, 1 global\), rack order .* crossed by 1 flow$"
-	assert_line --regexp "^ring, given order .* 1 +0\.0  a.up, 191 Mbit/s, crossed by 1 flow$"
+	assert_line --regexp "^ring, given order .* 1 +0\.0 +1\.00  a.up, 191 Mbit/s, crossed by 1 flow$"
 	assert_line --regexp "^chosen: ds_sync 2x2 .* times as fast as a ring in the given order$"
 	assert_line "steps 1 2 3 4 5 6 7: h1 h2 | h3 h4"
 	assert_line "step 8: h1 h2 h3 h4"
@@ -136,7 +136,7 @@ compressing() { # LINKS [FLAGS]
 	printf 'nic: 400gbit\nhosts: 4\n' >fast.yaml
 	run compressing fast.yaml --period 1
 	assert_success
-	assert_line --regexp "^plan +step ms +comm ms +codec ms +sent/step +sync steps +drift +bottleneck$"
+	assert_line --regexp "^plan +step ms +comm ms +codec ms +sent/step +sync steps +drift +step factor +bottleneck$"
 	assert_line --regexp "^ring, given order, compressed "
 	refute_line --regexp "^chosen: .*compressed"
 	assert_line --regexp "^note: compressing with qsgd would make a step [0-9.]+ ms longer here \(codec [0-9.]+ ms, .* on the wire\): not compressed$"

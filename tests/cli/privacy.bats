@@ -191,3 +191,10 @@ make_earlier() { # DIRECTORY
 	run -0 train --set train.steps=6
 	assert_output --regexp 'privacy +epsilon [0-9.]+ spent'
 }
+
+@test "running statistics are sent without noise, so they get a warning and have no epsilon" {
+	sed -i 's/^model:.*/model: {layers: [{layer: linear, outputs: 8}, batch_norm, relu, linear]}/' recipe.yaml
+	run -0 noisy run
+	assert_output --partial "no epsilon is reported, because running statistics are sent"
+	assert_no_epsilon run
+}

@@ -45,7 +45,7 @@ use_pytorch() {
 	END
 	train --quiet --run-dir none
 	run -0 train --quiet --run-dir auto --set compress=topk
-	refute_output --partial warning
+	refute_output --regexp 'compress.target|each of the 4 ranks'
 	run -0 train --quiet --run-dir gradients --set compress=topk --set compress.target=gradients
 	assert_output --partial "set compress.target=updates"
 	run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress=topk

@@ -5,7 +5,7 @@ BEGIN {
 	order = "lib/base\n" \
 		"lib/system\n" \
 		"lib/config lib/checkpoint\n" \
-		"lib/hosts lib/hub lib/links lib/metrics\n" \
+		"lib/hosts lib/hub lib/links lib/metrics lib/quality\n" \
 		"lib/plan lib/survey lib/ssh\n" \
 		"lib/schedule lib/protocol\n" \
 		"lib/rundir\n" \
@@ -47,7 +47,7 @@ BEGIN {
 	# A worker needs nothing of the user's side.
 	orchestrator = "^lib/(hosts|ssh|rundir|provision|orchestrator)/|^lib/config/yaml"
 	# Computed from their arguments alone. A search looks at the clock to end in time.
-	pure = "^lib/(links/(links|flow)\\.|elastic/driver\\.|plan/|schedule/|survey/)"
+	pure = "^lib/(links/(links|flow)\\.|elastic/driver\\.|plan/|quality/|schedule/|survey/)"
 	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(file|log|process)\\.h$|^lib/ssh/"
 	standard = " assert complex ctype errno fenv float inttypes iso646 limits locale math setjmp " \
 		"signal stdalign stdarg stdatomic stdbool stddef stdint stdio stdlib stdnoreturn " \

@@ -27,6 +27,7 @@ class Arrays(Run):
             "tensors": [(f"array.{i}", False, list(a.shape)) for i, a in enumerate(first)],
             "samples": samples, "test": test[0] if test else 0, "accuracy": bool(test),
             "software": f"Python {sys.version.split()[0]}, NumPy {numpy.__version__}", "lr": 0.0,
+            "hides_state": True,
         })
         floats = numpy.frombuffer(self._memory, dtype=numpy.float32)
         self._at: list[list[Any]] = []

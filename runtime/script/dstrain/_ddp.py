@@ -18,12 +18,31 @@ from ._connection import INITIAL, LEAVE, UPDATED, Link, Note, warn
 from ._ddp_exchange import Exchange, Mode, Tensors, refuse
 from ._group_script import Updates
 from ._group_usage import usage
+from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
 from ._tensors import digests, first_difference, untraced
 
 FIRST_CHECK = 10  # step of the first comparison between ranks
 CHECK_EVERY = 200  # minimum steps between later ones
 WAIT_SHARE = 0.1  # of the training time, above which a collective of the script is reported
+
+
+def share_states(optimizers: list[Any]) -> None:
+    """These collectives do not count as the script's own."""
+    import torch.distributed as dist
+
+    def gather(value: Any) -> list[Any]:
+        values = [None] * dist.get_world_size()
+        dist.all_gather_object(values, value)
+        return values
+
+    def add_up(tensor: Any) -> Any:
+        dist.all_reduce(tensor)
+        return tensor
+
+    waits = usage.waits.copy()
+    share_state(optimizers, gather, add_up)
+    usage.waits = waits
 
 
 def patch(owner: Any, name: str, around: Callable[..., Iterator[None]]) -> None:
@@ -201,7 +220,7 @@ class Training:
             "nccl": host is not None, "follows": host is not None and host.rank() > 0})
         assert self.link
         if self.mode & (Mode.EXCHANGES | Mode.HOST_SUMS):
-            self.exchange = Exchange(self.link, memory, note.a, self.mode, tensors, host)
+            self.exchange = Exchange(self.link, memory, note, self.mode, tensors, host)
             self.exchange.adopt(ddp, tensors)
             self._disable_momentum()
         self.link.send(Note(INITIAL))
@@ -284,7 +303,8 @@ class Training:
         assert self.link
         note = self.meter.take(self.lr)
         if self.exchange:
-            self.exchange.end_step(note)
+            if self.exchange.end_step(note):
+                share_states(self.exchange.optimizers(self.optimizers))
         else:
             self.link.send(note)
         self.steps += 1

@@ -10,6 +10,7 @@ from typing import Any
 
 from . import _scaler
 from ._connection import GRADIENT, READY, WEIGHT, Link, Note, warn
+from ._optimizer_state import SHARES_STATE
 from ._tensors import digests, first_difference, pin, untraced
 from ._weights import clean
 
@@ -114,7 +115,7 @@ class Tensors:
 class Exchange:
     """DDP's communication hook, and the copies of weights around an optimizer step."""
 
-    def __init__(self, link: Link, memory: Any, block: int, mode: Mode, tensors: Tensors,
+    def __init__(self, link: Link, memory: Any, shared: Note, mode: Mode, tensors: Tensors,
                  host: Any) -> None:
         import torch
 
@@ -124,6 +125,7 @@ class Exchange:
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         self._first = len(tensors.statistics)  # index of the first parameter
         self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, self._first)}
+        block, self._spacing = shared.a, int(shared.y)
         floats = torch.frombuffer(memory, dtype=torch.float32)
         shapes = [real(tensor).shape for _, tensor in tensors.named()]
         sizes = [shape.numel() for shape in shapes]
@@ -131,6 +133,9 @@ class Exchange:
             which: [part.view(shape) for part, shape in
                     zip(floats[which * block :][: sum(sizes)].split(sizes), shapes)]
             for which in (WEIGHT, GRADIENT)}
+        trained = floats[GRADIENT * block :][sum(sizes[: self._first]) : sum(sizes)]
+        self._samples = trained[(len(trained) - 1) % self._spacing :: self._spacing]
+        self._sampled = 0  # in this backward pass
         self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
         if self._stream and mode & Mode.EXCHANGES:
             used = (WEIGHT, GRADIENT) if mode & Mode.GRADIENTS else (WEIGHT,)
@@ -190,10 +195,22 @@ class Exchange:
                 if bucket.is_last():
                     self._receive_buckets()
         else:
+            self._sample(buffer, bucket.is_last())
             future.set_result(buffer)
         if bucket.is_last():
             self._finish_pass()
         return future
+
+    def _sample(self, buffer: Any, last: bool) -> None:
+        """Fills the places that runtime/train/sketcher.c reads, in an order that all ranks share.
+        A copy from a GPU would stall the backward pass."""
+        if not buffer.is_cuda and not buffer.is_sparse:
+            room = self._samples[self._sampled :]
+            part = real(buffer.detach()).view(-1)[:: self._spacing][: len(room)]
+            room[: len(part)] = part
+            self._sampled = 0 if last else self._sampled + len(part)
+        elif last:
+            self._sampled = 0
 
     def _finish_pass(self) -> None:
         if self.open:
@@ -302,7 +319,8 @@ class Exchange:
                 tensor.copy_(view, non_blocking=True)
             self._synchronize()
 
-    def end_step(self, updated: Note) -> None:
+    def end_step(self, updated: Note) -> bool:
+        """Returns True if the ranks must now average their optimizer states."""
         self.open = False
         if not self._mode & Mode.GRADIENTS:
             self._link.receive()  # NOTE_SUMMED: the worker no longer reads the old weights
@@ -310,3 +328,4 @@ class Exchange:
             self._copy_out(WEIGHT)
         self._link.send(updated)
         self.begin_step()
+        return bool(int(self._step.y) & SHARES_STATE)

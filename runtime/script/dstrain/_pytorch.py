@@ -24,6 +24,7 @@ from ._connection import (
     notify,
 )
 from ._gradients import Gradients
+from ._optimizer_state import share_state
 from ._replicas import Audit, disagreement
 from ._run import FOR_START, Keep, Run
 from ._samples import Samples
@@ -353,6 +354,10 @@ class Script(Run):
             self.count = len(own)
             if self._mode & SUMS or not own:
                 self._weight = len(own) / len(batch)
+
+    def _share_state(self) -> None:
+        gather = functools.partial(self._gather, FOR_START)
+        share_state(self._optimizers, gather, lambda tensor: sum(gather(tensor)))
 
     def _check(self) -> None:
         if not self._mode & REPLICATED:  # otherwise _compare checks them

@@ -37,6 +37,7 @@ from ._connection import (
     Note,
     notify,
 )
+from ._optimizer_state import SHARES_STATE
 from ._standalone import Standalone
 from ._state import warn_once
 
@@ -118,6 +119,9 @@ class Run:
 
     def _begin_step(self, changed: bool) -> None:
         """Called before each step, and at the end. The strategy may have changed the weights."""
+
+    def _share_state(self) -> None:
+        """Makes the optimizer state equal on all ranks."""
 
     def _summarise(self) -> Any:
         """Returns this rank's input to _compare."""
@@ -208,6 +212,8 @@ class Run:
         note = self._serve(STEP, postpones)
         if note.type == STEP:
             self._keeps = bool(note.z)
+            if int(note.y) & SHARES_STATE:
+                self._share_state()
             self._enter_step(note.a, note.b, note.x, bool(note.y))
         elif note.type == SAVE:
             self._postponed = note

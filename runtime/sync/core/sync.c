@@ -148,6 +148,8 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	if (!own.summing)
 		own.summing = env->world;
 	sync->specialised = sync_specialised(strategy);
+	if (sync->specialised.follow_plan && env->plan)
+		sync->specialised.follow_plan(strategy->params, env->plan, &sync->specialised);
 	sync->strategy = &sync->specialised;
 	sync->state = xcalloc(1, sync->strategy->state_size);
 	sync->net = env->net;
@@ -233,6 +235,16 @@ void sync_expect_replace(struct sync *sync, size_t completed)
 bool sync_is_replicated(const struct sync *sync)
 {
 	return sync->strategy->replicated;
+}
+
+bool sync_pools(const struct sync *sync)
+{
+	return sync->strategy->pools;
+}
+
+bool sync_uses_gradients(const struct sync *sync)
+{
+	return sync->strategy->gradients;
 }
 
 /* Local steps within a period need not wait for the communication thread. */

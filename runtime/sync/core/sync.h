@@ -158,7 +158,8 @@ struct sync_planning {
 	bool (*wants_groups)(const void *params); /* it uses the groups of a hierarchical plan */
 	bool (*wants_plan)(const void *params);	  /* the strategy uses sync_env.plan */
 	bool (*wants_links)(const void *params);  /* the strategy requires sync_env.links */
-	/* Sets the planner inputs that depend on the options: `momentum` and `ds_overlap`. */
+	/* Sets the planner inputs that depend on the options: `momentum`, `ds_overlap` and
+	 * `islands`. */
 	void (*configure)(const void *params, struct plan_env *env);
 	/* Appends what the strategy will derive from the links, if anything. Only `links`,
 	 * `host_of`, `count` and the size of `world` are set. */
@@ -199,6 +200,7 @@ struct sync_strategy {
 	bool own_samples;   /* a rank's gradient is the mean over its own samples */
 	bool weighs;	    /* its averages are weighted by sample count (sync_part); otherwise
 			       `sync` scales each rank's update to the same effect */
+	bool pools;	    /* on skewed shards, layers normalise over the batches of all ranks */
 	bool evaluates;	    /* it calls sync_env.loss */
 	bool borrows;	    /* weights() accesses only the ranges that it passes to sync_borrow, and
 			       changes none of them if it fails */
@@ -219,6 +221,9 @@ struct sync_strategy {
 
 	/* Optional. Replaces members of a copy of this struct if the options call for it. */
 	void (*specialise)(const void *params, struct sync_strategy *copy);
+	/* Optional. Likewise for sync_env.plan, if there is one; called after specialise. */
+	void (*follow_plan)(const void *params, const struct plan *plan,
+			    struct sync_strategy *copy);
 	/* Both are optional. fini is also called after a failed init. */
 	int (*init)(void *state, const void *params, const struct sync_env *env, struct error *err);
 	void (*fini)(void *state);
@@ -349,6 +354,8 @@ int sync_replace(struct sync *sync, const struct part *strategy, const struct sy
 /* Makes sync_reads_weights true for the step that brings the number of steps to `completed`. */
 void sync_expect_replace(struct sync *sync, size_t completed);
 bool sync_is_replicated(const struct sync *sync);
+bool sync_pools(const struct sync *sync);	   /* see sync_strategy.pools */
+bool sync_uses_gradients(const struct sync *sync); /* the strategy has gradients() */
 /* Sets this rank's fraction of the next batch, overriding env->share. Call it before sync_step. */
 void sync_share(struct sync *sync, double share);
 /* Starts a step, before the forward pass. weight[env->count] must not change until

@@ -20,7 +20,7 @@ static struct partition find_islands(enum islands_kind kind, const struct sync_e
 
 	if (kind == ISLANDS_NONE)
 		return partition_alone(env->world->count);
-	if (kind == ISLANDS_PLANNED && plan && plan->kind == PLAN_HIERARCHICAL) {
+	if (kind == ISLANDS_PLANNED && plan && (plan->kind == PLAN_HIERARCHICAL || plan->islands)) {
 		partition_copy(&partition, &plan->schedule.phase[0]);
 		return partition;
 	}

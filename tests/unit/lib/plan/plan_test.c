@@ -130,11 +130,12 @@ static void assert_list(const struct plan_list *list, const struct plan_env *env
 	for (size_t i = 0; i < list->count; i++) {
 		assert_plan(&list->plans[i], env);
 		if (i >= 2)
-			assert_true(list->plans[i].step_s >= list->plans[i - 1].step_s);
+			assert_true(plan_seconds(&list->plans[i]) >=
+				    plan_seconds(&list->plans[i - 1]));
 		if (!is_default(chosen) && is_default(&list->plans[i]))
-			assert_true(chosen->step_s * 1.04 <= list->plans[i].step_s);
+			assert_true(plan_seconds(chosen) * 1.04 <= plan_seconds(&list->plans[i]));
 		else if (list->plans[i].kind != PLAN_LOCAL_SGD && list->plans[i].kind != PLAN_FLAT)
-			assert_true(chosen->step_s <= list->plans[i].step_s * 1.0501);
+			assert_true(plan_seconds(chosen) <= plan_seconds(&list->plans[i]) * 1.0501);
 	}
 	assert_true(chosen->step_s <= given->step_s * 1.0501);
 }

@@ -1,0 +1,133 @@
+/*
+ * Candidates for ds_sync whose groups stay together. Such islands sum their gradients exactly, so
+ * that an adaptive optimizer normalises by the gradient of the island, not by the noisier one of a
+ * rank. The islands average their weights once per period.
+ */
+#include <math.h>
+#include <stdlib.h>
+
+#include "lib/base/memory.h"
+#include "lib/base/slice.h"
+#include "lib/plan/choice_quality.h"
+#include "lib/plan/plan_draft.h"
+
+enum { MOST_ISLANDS = 8 }; /* of a network without racks */
+
+struct islands_cost {
+	struct cost within; /* sum of the gradients */
+	struct cost across; /* average of the leaders, and its broadcast */
+};
+
+static struct islands_cost price(const struct plan_draft *draft, const struct partition *islands,
+				 bool compressed)
+{
+	struct partition leaders = partition_leaders(islands, draft->env->world);
+	struct islands_cost cost = { .within = cost_auto(&draft->cost, islands) };
+
+	cost.across = compressed ? cost_opaque(&draft->cost, &leaders, COST_CHOSEN)
+				 : cost_auto(&draft->cost, &leaders);
+	/* The broadcast includes the compression error. */
+	cost.across.seconds += (1 + compressed) * cost.within.seconds;
+	partition_release(&leaders);
+	return cost;
+}
+
+static struct plan plan_of(const struct plan_draft *draft, const struct partition *islands,
+			   const struct islands_cost *cost, int period)
+{
+	double across_s = cost->across.seconds / period;
+	struct plan plan = {
+		.kind = PLAN_DS_SYNC,
+		.islands = true,
+		.schedule = schedule_new(draft->env->world, period),
+		.compute_s = draft->compute_s,
+		.comm_s = cost->within.seconds + across_s,
+		.tail_s = across_s,
+		.codec_s = cost->across.codec_s / period,
+		.exact_after = period,
+		.bytes_sent = cost->within.bytes_sent + cost->across.bytes_sent / period,
+		.bottleneck = plan_bottleneck(&draft->cost, across_s > cost->within.seconds
+								    ? &cost->across
+								    : &cost->within),
+	};
+
+	for (int p = 0; p + 1 < period; p++)
+		partition_copy(&plan.schedule.phase[p], islands);
+	plan.schedule.phase[period - 1] = partition_flat(draft->env->world, islands->ranks);
+	plan.step_s = plan.compute_s + plan.codec_s + across_s +
+		      plan_exposed(draft, cost->within.seconds, draft->env->bsp_overlap);
+	plan.factor = choice_plan_factor(&plan, draft->env);
+	plan.contraction_per_s = plan_contraction_per_s(&plan);
+	return plan;
+}
+
+static void add_best_period(struct plan_draft *draft, const struct partition *islands,
+			    const char *order, bool compressed)
+{
+	const struct plan_env *env = draft->env;
+	struct islands_cost cost = price(draft, islands, compressed);
+	struct plan best = plan_of(draft, islands, &cost, 2);
+	/* These islands diverge faster, which shows in the final model. */
+	int longest = env->consensus_period / (env->adam || env->skewed ? 2 : 1);
+
+	for (int period = 4; period <= longest; period *= 2) {
+		struct plan plan = plan_of(draft, islands, &cost, period);
+
+		if (plan_seconds(&plan) * PLAN_TIE >= plan_seconds(&best)) {
+			plan_release(&plan);
+			break;
+		}
+		plan_release(&best);
+		best = plan;
+	}
+	best.compressed = compressed;
+	best.name = xasprintf("ds_sync %d islands (%d near, 1 of all), %s%s", islands->groups,
+			      best.schedule.phases - 1, order, compressed ? ", compressed" : "");
+	plan_list_add(draft->out, &best);
+}
+
+static void add_division(struct plan_draft *draft, const struct partition *islands,
+			 const char *order)
+{
+	add_best_period(draft, islands, order, false);
+	if (draft->env->codec.ratio > 0)
+		add_best_period(draft, islands, order, true);
+}
+
+/* Shuffled groups have equal sizes, so they cannot stay inside such racks. */
+static bool has_unequal_racks(const struct plan_layout *layout)
+{
+	for (int rack = 1; rack < layout->racks; rack++)
+		if (layout->rack.sizes[rack] != layout->rack.sizes[0])
+			return true;
+	return false;
+}
+
+void plan_add_islands(struct plan_draft *draft)
+{
+	const struct plan_order *order = &draft->orders[ORDER_BEST];
+	const struct plan_env *env = draft->env;
+	int world = env->world, racks = draft->layout.racks;
+
+	if (env->consensus_period < 2 ||
+	    !(env->adam || env->skewed || has_unequal_racks(&draft->layout)))
+		return;
+	if (racks > 1 && racks < world) {
+		add_division(draft, &draft->layout.rack, "rack-major");
+		return;
+	}
+	for (int count = 2; count <= MOST_ISLANDS && 2 * count <= world; count *= 2) {
+		struct partition islands = partition_flat(world, order->ranks);
+
+		islands.groups = count;
+		islands.sizes = xrealloc(islands.sizes, (size_t)count, sizeof(*islands.sizes));
+		for (int g = 0; g < count; g++) {
+			size_t size;
+
+			slice_start((size_t)world, (size_t)count, (size_t)g, &size);
+			islands.sizes[g] = (int)size;
+		}
+		add_division(draft, &islands, order->name);
+		partition_release(&islands);
+	}
+}

@@ -1,0 +1,28 @@
+"""Makes the ranks' optimizer states equal, before --auto sums their gradients again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+SHARES_STATE = 2  # enum step_flags
+
+
+def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
+                add_up: Callable[[Any], Any]) -> None:
+    """Averages floating-point tensors. `gather` returns a value of each rank, and `add_up` the sum
+    of their CPU tensors. A parameter whose state differs in its keys starts again."""
+    import torch
+
+    weights = [(optimizer.state, weight) for optimizer in optimizers
+               for group in optimizer.param_groups for weight in group["params"]]
+    keys = gather([sorted(key for key, value in state.get(weight, {}).items()
+                          if torch.is_tensor(value) and value.is_floating_point())
+                   for state, weight in weights])
+    for (state, weight), own, *others in zip(weights, *keys):
+        if any(other != own for other in others):
+            state.pop(weight, None)
+            continue
+        for key in own:
+            value = state[weight][key].data
+            value.copy_(add_up(value.to("cpu", torch.float32, copy=True)) / len(keys))
