@@ -55,7 +55,7 @@ static uint64_t last_step(const struct train *train, uint64_t step, double step_
 	double steps = (double)(train->totals.steps ? train->totals.steps : planned);
 	double in_time = (double)step + fmax(limit_s - train->restore.elapsed_s, 0) / step_s + 1;
 
-	return (uint64_t)(limit_s > 0 && in_time < (steps ? steps : 1e15) ? in_time : steps);
+	return (uint64_t)(limit_s > 0 && in_time < (steps > 0 ? steps : 1e15) ? in_time : steps);
 }
 
 uint64_t train_return_step(const struct train *train, uint64_t step)
