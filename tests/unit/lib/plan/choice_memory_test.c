@@ -75,7 +75,7 @@ static void train(struct run *run, uint64_t until)
 			};
 		run->step += INTERVAL;
 		choice_watch_add(run->watch, reports);
-		if (run->factor && current->level > CHOICE_QUANTISED)
+		if (run->factor > 0 && current->level > CHOICE_QUANTISED)
 			choice_watch_factor(run->watch, run->factor);
 		judge(run);
 	}
@@ -87,7 +87,7 @@ static void begin(struct run *run, bool measured)
 	static const int host_of[WORLD] = { 0, 1, 2, 3 };
 	size_t hosts = WORLD;
 
-	run->believed = run->believed ? run->believed : run->rate;
+	run->believed = run->believed > 0 ? run->believed : run->rate;
 	run->links = racks_of(&hosts, 1, run->believed, 0);
 	set_rtt(&run->links, 1e-4);
 	run->env = (struct choice_env){ .links = &run->links,
