@@ -147,7 +147,7 @@ it["decisions"][0].update(level="exact", settings="sync=bsp compress=none"); jso
 		    (wrapped(torch.randn(4, 8)) - rank).square().mean().backward()
 		    optimizer.step()
 		    if step == 28:
-		        print("weights", model.weight.double().sum().item())
+		        sys.stdout.write(f"weights {model.weight.double().sum().item()}\n")  # the ranks share a log
 	END
 	decide '0 123 exact sync=bsp,compress=none' "3 123 stream $STREAM" '15 123 exact sync=bsp,compress=none'
 	printf '%s\n' 'model: {script: train.py, python: /usr/bin/python3}' 'train: {steps: 30, batch: 64}' >recipe.yaml
