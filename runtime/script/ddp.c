@@ -155,9 +155,7 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	struct ddp *ddp = ddp_of(backend);
 	struct note note = { .type = NOTE_STEP, .a = ddp->steps };
 
-	note.y =
-		(ddp->changed ? STEP_CHANGED : 0) | (backend->shares_state ? STEP_SHARES_STATE : 0);
-	backend->shares_state = false;
+	note.y = link_step_flags(ddp->changed, &backend->shares_state);
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
 	note.b = ddp->reads;

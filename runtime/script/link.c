@@ -267,3 +267,11 @@ void link_close(struct link *link)
 		munmap(link->shared, link->shared_bytes);
 	*link = (struct link){ .socket = -1 };
 }
+
+int link_step_flags(bool changed, bool *shares_state)
+{
+	int flags = (changed ? STEP_CHANGED : 0) | (*shares_state ? STEP_SHARES_STATE : 0);
+
+	*shares_state = false;
+	return flags;
+}

@@ -116,5 +116,7 @@ void link_pass_stop(struct link *link); /* sends SIGTERM if link->stops returns 
 /* Waits for the script to exit after NOTE_END. */
 int link_end(struct link *link, struct error *err);
 void link_close(struct link *link); /* kills the script if it is still running */
+/* Returns the enum step_flags of a NOTE_STEP, and clears *shares_state. */
+int link_step_flags(bool changed, bool *shares_state);
 
 #endif

@@ -146,9 +146,7 @@ int script_load(struct backend *backend, size_t step, double *part, struct error
 	struct script *script = script_of(backend);
 	struct note note = { .type = NOTE_STEP, .a = step };
 
-	note.y = (script->changed ? STEP_CHANGED : 0) |
-		 (backend->shares_state ? STEP_SHARES_STATE : 0);
-	backend->shares_state = false;
+	note.y = link_step_flags(script->changed, &backend->shares_state);
 	script->step = step;
 	note.b = count_samples(script, step, part);
 	note.x = *part;
