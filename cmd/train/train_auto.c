@@ -242,15 +242,17 @@ static void fill_plan(struct train *train, uint64_t step)
 	note_restart(train, step, hosts.values);
 	state->until =
 		state->replay.count ? train_replay_pass(train) : train_return_step(train, step);
-	if (!state->replay.count && state->plain)
-		note_plain(train, step, hosts.values);
-	else if (!state->replay.count)
-		pass_decisions(train, hosts.values);
+	if (!state->replay.count) {
+		if (state->plain)
+			note_plain(train, step, hosts.values);
+		else
+			pass_decisions(train, hosts.values);
+	}
 	state->replans = false;
 	opt_texts_release(&hosts);
 }
 
-/* What is known about the links of a host that joins may be the very reason why it was absent. */
+/* Discards the link rates if a host joins, because they may be the reason why it was left out. */
 static void note_hosts(struct train *train)
 {
 	struct train_auto *state = &train->adaptive;

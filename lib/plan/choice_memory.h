@@ -1,5 +1,5 @@
-/* What an `--auto` run has measured: the step time and the step factor of each setting that it has
- * used. The search prefers these to the predictions of the cost model and the table. Pure. */
+/* The measurements of an `--auto` run: the step time and the step factor of each setting that it
+ * has used. The search prefers these to the predictions of the cost model and the table. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_CHOICE_MEMORY_H
 #define DSTRAIN_LIB_PLAN_CHOICE_MEMORY_H
 

@@ -34,7 +34,7 @@ const char *job_privacy_gap(const struct job *job, const struct coder_span *span
 	for (size_t i = 0; i < count; i++)
 		if (spans[i].exact && job_privacy(job) == JOB_SECRET_NOISE)
 			return "no epsilon is reported, because running statistics are sent "
-			       "without "
-			       "noise; for an epsilon, use a model without batch normalisation";
+			       "without noise; for an epsilon, use a model without batch "
+			       "normalisation";
 	return NULL;
 }

@@ -33,7 +33,7 @@ enum { SETTLED = 32 };	/* sketches before the step factor counts */
 
 static const double RESTART_S = 5; /* longest wait for the orchestrator to end the attempt */
 
-/* What a rank sends at the end of an interval. */
+/* A rank's report and sketches for one interval. */
 struct interval {
 	struct choice_report report;
 	struct sketch sketches[SKETCHES]; /* the most recent, in a ring */
