@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/checkpoint/names.h"
@@ -18,6 +19,20 @@ static const char name[] = CHECKPOINT_MANIFEST;
 static const char format[] = "dstrain-checkpoint";
 
 enum { VERSION = 1, LARGEST = 1 << 24 };
+
+static const struct field position_fields[] = {
+	JSON_FIELD(manifest, step, "step"),
+	JSON_FIELD(manifest, steps_per_epoch, "steps_per_epoch"),
+	JSON_FIELD(manifest, samples, "samples"),
+	{ 0 },
+};
+
+static const struct field run_fields[] = {
+	JSON_FIELD(manifest, seed, "seed"),
+	JSON_FIELD(manifest, world, "world"),
+	JSON_FIELD(manifest, elapsed_s, "elapsed_s"),
+	{ 0 },
+};
 
 int manifest_add(struct manifest *manifest, const char *dir, const char *file, struct error *err)
 {
@@ -59,17 +74,13 @@ int manifest_write(const struct manifest *manifest, const char *dir, struct erro
 
 	json_add_text(json, "format", format);
 	json_add_count(json, "version", VERSION);
-	json_add_count(json, "step", manifest->step);
-	json_add_count(json, "steps_per_epoch", manifest->steps_per_epoch);
-	json_add_count(json, "samples", manifest->samples);
+	fields_add_json(json, position_fields, manifest);
 	if (manifest->steps_per_epoch) { /* data position for other programs; ours is the step */
 		json_add_count(json, "epochs_done", manifest->step / manifest->steps_per_epoch);
 		json_add_count(json, "steps_into_epoch",
 			       manifest->step % manifest->steps_per_epoch);
 	}
-	json_add_count(json, "seed", manifest->seed);
-	json_add_count(json, "world", manifest->world);
-	json_add_real(json, "elapsed_s", manifest->elapsed_s);
+	fields_add_json(json, run_fields, manifest);
 	json_add_text(json, "recipe_sha256", manifest->recipe_digest);
 	if (manifest->is_private)
 		json_add_bool(json, "private", true);
@@ -149,12 +160,8 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 		return error_set(err,
 				 "%s has version %llu, but this dstrain supports only version %d",
 				 name, json_get_count(json, "version", 0), VERSION);
-	out->step = json_get_count(json, "step", 0);
-	out->steps_per_epoch = json_get_count(json, "steps_per_epoch", 0);
-	out->samples = json_get_count(json, "samples", 0);
-	out->seed = json_get_count(json, "seed", 0);
-	out->world = (uint32_t)json_get_count(json, "world", 0);
-	out->elapsed_s = json_get_real(json, "elapsed_s", 0);
+	fields_get_json(out, position_fields, json);
+	fields_get_json(out, run_fields, json);
 	copy_digest(out->recipe_digest, json_get_text(json, "recipe_sha256"));
 	out->is_private = json_get_bool(json, "private", false);
 	out->best = best_get_json(json);

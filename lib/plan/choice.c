@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
@@ -14,6 +15,17 @@
 enum { MOST_RANKS = 65535 };
 
 const char *const choice_levels[] = { "exact", "quantised", "overlap", "stream", "sparse", NULL };
+
+static const struct field prediction_fields[] = {
+	JSON_FIELD(choice, step_s, "step_s", .fallback = NAN),
+	JSON_FIELD(choice, compute_s, "compute_s", .fallback = NAN),
+	JSON_FIELD(choice, comm_s, "comm_s", .fallback = NAN),
+	JSON_FIELD(choice, period, "period", .fallback = 1),
+	JSON_FIELD(choice, exact_s, "exact_s", .fallback = NAN),
+	JSON_FIELD(choice, single_s, "single_s", .fallback = NAN),
+	JSON_FIELD(choice, factor, "step_factor", .fallback = 1),
+	{ 0 },
+};
 
 double choice_seconds(const struct choice *choice)
 {
@@ -38,13 +50,7 @@ struct json *choice_json(const struct choice *choice)
 	json_add_text(json, "level", choice_levels[choice->level]);
 	json_add_text(json, "max_level", choice_levels[choice->most]);
 	json_add_text(json, "settings", choice->settings);
-	json_add_real(json, "step_s", choice->step_s);
-	json_add_real(json, "compute_s", choice->compute_s);
-	json_add_real(json, "comm_s", choice->comm_s);
-	json_add_count(json, "period", choice->period);
-	json_add_real(json, "exact_s", choice->exact_s);
-	json_add_real(json, "single_s", choice->single_s);
-	json_add_real(json, "step_factor", choice->factor);
+	fields_add_json(json, prediction_fields, choice);
 	if (choice->prior_factor >= 1 && choice->prior_factor != choice->factor)
 		json_add_real(json, "prior_factor", choice->prior_factor);
 	json_add(json, "shares", shares);
@@ -105,14 +111,8 @@ static int read_ranks(struct choice *out, const struct json *json, struct error 
 
 int choice_from_json(struct choice *out, const struct json *json, struct error *err)
 {
-	*out = (struct choice){ .step = json_get_count(json, "step", 0),
-				.step_s = json_get_real(json, "step_s", NAN),
-				.compute_s = json_get_real(json, "compute_s", NAN),
-				.comm_s = json_get_real(json, "comm_s", NAN),
-				.period = json_get_count(json, "period", 1),
-				.exact_s = json_get_real(json, "exact_s", NAN),
-				.single_s = json_get_real(json, "single_s", NAN),
-				.factor = json_get_real(json, "step_factor", 1) };
+	*out = (struct choice){ .step = json_get_count(json, "step", 0) };
+	fields_get_json(out, prediction_fields, json);
 	out->prior_factor = json_get_real(json, "prior_factor", out->factor);
 	out->wait_s = isnan(out->step_s) ? out->comm_s : out->step_s - out->compute_s;
 	if (read_ranks(out, json, err) == 0 && read_level(&out->level, json, "level", err) == 0 &&

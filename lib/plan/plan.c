@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 
@@ -14,6 +15,34 @@ static const char *const kind_names[] = {
 	[PLAN_TREE] = "tree",	    [PLAN_HIERARCHICAL] = "hierarchical",
 	[PLAN_DS_SYNC] = "ds_sync", [PLAN_LOCAL_SGD] = "local_sgd",
 	[PLAN_DIRECT] = "direct",   [PLAN_FLAT] = "flat",
+};
+
+/* The stored order is: kind, cost_fields, exact_after, mixing_fields, network_fields, schedule. */
+static const struct field cost_fields[] = {
+	JSON_FIELD(plan, compressed, "compressed"),
+	JSON_FIELD(plan, name, "name"),
+	JSON_FIELD(plan, step_s, "step_s", .fallback = NAN),
+	JSON_FIELD(plan, compute_s, "compute_s", .fallback = NAN),
+	JSON_FIELD(plan, comm_s, "comm_s", .fallback = NAN),
+	JSON_FIELD(plan, codec_s, "codec_s"),
+	JSON_FIELD(plan, factor, "step_factor", .fallback = 1),
+	JSON_FIELD(plan, islands, "islands", .optional = true),
+	{ 0 },
+};
+
+static const struct field mixing_fields[] = {
+	JSON_FIELD(plan, distance, "consensus_distance", .fallback = NAN),
+	JSON_FIELD(plan, contraction_per_s, "contraction_per_s", .fallback = INFINITY),
+	JSON_FIELD(plan, bytes_sent, "bytes_sent", .fallback = NAN),
+	JSON_FIELD(plan, bottleneck, "bottleneck"),
+	{ 0 },
+};
+
+static const struct field network_fields[] = {
+	JSON_FIELD(cost_measured, alpha_s, "alpha_s"),
+	JSON_FIELD(cost_measured, beta_s, "beta_s"),
+	JSON_FIELD(cost_measured, ring_beta_s, "ring_beta_s"),
+	{ 0 },
 };
 
 const char *plan_kind_name(enum plan_kind kind)
@@ -47,25 +76,13 @@ struct json *plan_json(const struct plan *plan)
 	struct json *json = json_object_new();
 
 	json_add_text(json, "kind", plan_kind_name(plan->kind));
-	json_add_bool(json, "compressed", plan->compressed);
-	json_add_text(json, "name", plan->name);
-	json_add_real(json, "step_s", plan->step_s);
-	json_add_real(json, "compute_s", plan->compute_s);
-	json_add_real(json, "comm_s", plan->comm_s);
-	json_add_real(json, "codec_s", plan->codec_s);
-	json_add_real(json, "step_factor", fmax(plan->factor, 1));
-	if (plan->islands)
-		json_add_bool(json, "islands", true);
+	fields_add_json(json, cost_fields, plan);
+	if (!(plan->factor >= 1))
+		json_add_real(json, "step_factor", 1);
 	json_add_count(json, "exact_after", (uint64_t)plan->exact_after);
-	json_add_real(json, "consensus_distance", plan->distance);
-	json_add_real(json, "contraction_per_s", plan->contraction_per_s);
-	json_add_real(json, "bytes_sent", plan->bytes_sent);
-	json_add_text(json, "bottleneck", plan->bottleneck);
-	if (plan->network.alpha_s > 0) {
-		json_add_real(json, "alpha_s", plan->network.alpha_s);
-		json_add_real(json, "beta_s", plan->network.beta_s);
-		json_add_real(json, "ring_beta_s", plan->network.ring_beta_s);
-	}
+	fields_add_json(json, mixing_fields, plan);
+	if (plan->network.alpha_s > 0)
+		fields_add_json(json, network_fields, &plan->network);
 	json_add(json, "schedule", schedule_json(&plan->schedule));
 	return json;
 }
@@ -82,13 +99,6 @@ static int kind_from_json(enum plan_kind *out, const struct json *json, struct e
 	return error_set(err, "unknown synchronisation plan type '%s'", name ? name : "");
 }
 
-static char *copied_text(const struct json *json, const char *key)
-{
-	const char *text = json_get_text(json, key);
-
-	return xstrdup(text ? text : "");
-}
-
 static bool is_usable(const struct cost_measured *network)
 {
 	return network->alpha_s > 0 && network->beta_s > 0 && network->ring_beta_s > 0 &&
@@ -97,32 +107,24 @@ static bool is_usable(const struct cost_measured *network)
 
 int plan_from_json(struct plan *out, const struct json *json, struct error *err)
 {
-	struct plan plan = { .step_s = json_get_real(json, "step_s", NAN),
-			     .compute_s = json_get_real(json, "compute_s", NAN),
-			     .comm_s = json_get_real(json, "comm_s", NAN),
-			     .codec_s = json_get_real(json, "codec_s", 0),
-			     .compressed = json_get_bool(json, "compressed", false),
-			     .islands = json_get_bool(json, "islands", false),
-			     .factor = json_get_real(json, "step_factor", 1),
-			     .distance = json_get_real(json, "consensus_distance", NAN),
-			     .contraction_per_s =
-				     json_get_real(json, "contraction_per_s", INFINITY),
-			     .bytes_sent = json_get_real(json, "bytes_sent", NAN) };
+	struct plan plan = { 0 };
 
 	if (kind_from_json(&plan.kind, json, err) < 0)
 		return -1;
 	if (schedule_from_json(&plan.schedule, json_get(json, "schedule"), err) < 0)
 		return error_prefix(err, "plan");
-	plan.network = (struct cost_measured){ json_get_real(json, "alpha_s", 0),
-					       json_get_real(json, "beta_s", 0),
-					       json_get_real(json, "ring_beta_s", 0) };
+	fields_get_json(&plan, cost_fields, json);
+	fields_get_json(&plan, mixing_fields, json);
+	fields_get_json(&plan.network, network_fields, json);
 	if (!is_usable(&plan.network))
 		plan.network = (struct cost_measured){ 0 };
 	plan.exact_after = schedule_exact_after(&plan.schedule);
 	if (plan.kind == PLAN_HIERARCHICAL)
 		plan.exact_after = 1;
-	plan.name = copied_text(json, "name");
-	plan.bottleneck = copied_text(json, "bottleneck");
+	if (!plan.name)
+		plan.name = xstrdup("");
+	if (!plan.bottleneck)
+		plan.bottleneck = xstrdup("");
 	*out = plan;
 	return 0;
 }

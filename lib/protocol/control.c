@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/memory.h"
 #include "lib/base/wire.h"
 
@@ -14,21 +15,6 @@ static void put_payload(struct buf *out, enum control_type type, unsigned rank, 
 	control_put(out, type, rank, payload->data, payload->length);
 	buf_release(payload);
 }
-
-/* Members of a struct in the order of the message: one table writes, reads and frees them. */
-enum kind { END, FLAG, U16, U32, U64, F64, TEXT };
-
-struct field {
-	enum kind kind;
-	size_t offset;
-};
-
-#define FIELD(type, member)                                                                       \
-	{                                                                                         \
-		_Generic(((struct type *)0)->member, bool: FLAG, uint16_t: U16, uint32_t: U32,  \
-			 uint64_t: U64, double: F64, char *: TEXT),                             \
-			offsetof(struct type, member) \
-	}
 
 static const struct field hello_fields[] = {
 	FIELD(control_hello, digest),	  FIELD(control_hello, machine),
@@ -159,57 +145,12 @@ static const struct field row_fields[] = {
 	FIELD(control_row, wrong), FIELD(control_row, seconds), { 0 },
 };
 
-static void put_fields(struct buf *p, const struct field *fields, const void *from)
-{
-	for (const struct field *f = fields; f->kind != END; f++) {
-		const void *at = (const char *)from + f->offset;
-		const char *text;
-
-		switch (f->kind) {
-		case FLAG: wire_put_u8(p, *(const bool *)at); break;
-		case U16: wire_put_u16(p, *(const uint16_t *)at); break;
-		case U32: wire_put_u32(p, *(const uint32_t *)at); break;
-		case U64: wire_put_u64(p, *(const uint64_t *)at); break;
-		case F64: wire_put_f64(p, *(const double *)at); break;
-		case TEXT:
-			text = *(char *const *)at;
-			wire_put_text(p, text ? text : "");
-			break;
-		case END: break;
-		}
-	}
-}
-
-static void get_fields(struct wire *wire, const struct field *fields, void *to)
-{
-	for (const struct field *f = fields; f->kind != END; f++) {
-		void *at = (char *)to + f->offset;
-
-		switch (f->kind) {
-		case FLAG: *(bool *)at = wire_get_u8(wire) != 0; break;
-		case U16: *(uint16_t *)at = wire_get_u16(wire); break;
-		case U32: *(uint32_t *)at = wire_get_u32(wire); break;
-		case U64: *(uint64_t *)at = wire_get_u64(wire); break;
-		case F64: *(double *)at = wire_get_f64(wire); break;
-		case TEXT: *(char **)at = wire_get_text(wire); break;
-		case END: break;
-		}
-	}
-}
-
-static void free_fields(const struct field *fields, void *from)
-{
-	for (const struct field *f = fields; f->kind != END; f++)
-		if (f->kind == TEXT)
-			free(*(char **)(void *)((char *)from + f->offset));
-}
-
 static void control_put_fields(struct buf *out, enum control_type type, unsigned rank,
 			       const struct field *fields, const void *from)
 {
 	struct buf p = { 0 };
 
-	put_fields(&p, fields, from);
+	fields_put(&p, fields, from);
 	put_payload(out, type, rank, &p);
 }
 
@@ -233,10 +174,10 @@ static int control_get_fields(void *out, const struct field *fields,
 {
 	struct wire wire = reader_of(frame);
 
-	get_fields(&wire, fields, out);
+	fields_get(out, fields, &wire);
 	if (check_end(&wire, frame, err) == 0)
 		return 0;
-	free_fields(fields, out);
+	fields_release(out, fields);
 	return -1;
 }
 
@@ -246,7 +187,7 @@ void control_put_hello(struct buf *out, const struct control_hello *hello)
 
 	wire_put_u32(&p, CONTROL_VERSION);
 	wire_put_text(&p, hello->release);
-	put_fields(&p, hello_fields, hello);
+	fields_put(&p, hello_fields, hello);
 	put_payload(out, CONTROL_HELLO, 0, &p);
 }
 
@@ -265,7 +206,7 @@ int control_get_hello(struct control_hello *out, const struct control_frame *fra
 		free(hello.release);
 		return -1;
 	}
-	get_fields(&wire, hello_fields, &hello);
+	fields_get(&hello, hello_fields, &wire);
 	if (check_end(&wire, frame, err) < 0) {
 		control_hello_release(&hello);
 		return -1;
@@ -276,14 +217,14 @@ int control_get_hello(struct control_hello *out, const struct control_frame *fra
 
 void control_ready_release(struct control_ready *ready)
 {
-	free_fields(ready_fields, ready);
+	fields_release(ready, ready_fields);
 	*ready = (struct control_ready){ 0 };
 }
 
 void control_hello_release(struct control_hello *hello)
 {
 	free(hello->release);
-	free_fields(hello_fields, hello);
+	fields_release(hello, hello_fields);
 	*hello = (struct control_hello){ 0 };
 }
 
@@ -292,7 +233,7 @@ void control_put_plan(struct buf *out, const struct control_plan *plan)
 	struct buf p = { .secret = true };
 
 	buf_add(&p, plan->key, sizeof(plan->key));
-	put_fields(&p, plan_fields, plan);
+	fields_put(&p, plan_fields, plan);
 	wire_put_u32(&p, plan->files);
 	for (uint32_t i = 0; i < plan->files; i++) {
 		wire_put_text(&p, plan->paths[i]);
@@ -322,7 +263,7 @@ int control_get_plan(struct control_plan *out, const struct control_frame *frame
 
 	for (size_t i = 0; i < sizeof(plan.key); i++)
 		plan.key[i] = wire_get_u8(&wire);
-	get_fields(&wire, plan_fields, &plan);
+	fields_get(&plan, plan_fields, &wire);
 	get_files(&plan, &wire);
 	plan.state_source = view_get_state_source(&wire);
 	if (check_end(&wire, frame, err) < 0) {
@@ -344,7 +285,7 @@ void control_plan_release(struct control_plan *plan)
 	free(plan->paths);
 	free(plan->digests);
 	view_state_source_release(&plan->state_source);
-	free_fields(plan_fields, plan);
+	fields_release(plan, plan_fields);
 	*plan = (struct control_plan){ 0 };
 }
 
@@ -362,7 +303,7 @@ int control_get_address(struct control_address *out, const struct control_frame 
 
 void control_address_release(struct control_address *address)
 {
-	free_fields(address_fields, address);
+	fields_release(address, address_fields);
 	*address = (struct control_address){ 0 };
 }
 
@@ -372,7 +313,7 @@ void control_put_peers(struct buf *out, const struct control_address *peers, uin
 
 	wire_put_u32(&p, count);
 	for (uint32_t i = 0; i < count; i++)
-		put_fields(&p, address_fields, &peers[i]);
+		fields_put(&p, address_fields, &peers[i]);
 	put_payload(out, CONTROL_PEERS, 0, &p);
 }
 
@@ -385,7 +326,7 @@ int control_get_peers(struct control_address **out, uint32_t *count,
 
 	for (; got < wanted && !wire.failed; got++) {
 		peers = xrealloc(peers, got + 1, sizeof(*peers));
-		get_fields(&wire, address_fields, &peers[got]);
+		fields_get(&peers[got], address_fields, &wire);
 	}
 	if (check_end(&wire, frame, err) < 0) {
 		while (got > 0)
@@ -414,7 +355,7 @@ void control_put_step(struct buf *out, enum control_type type, unsigned rank,
 {
 	struct buf p = { 0 };
 
-	put_fields(&p, step_fields, step);
+	fields_put(&p, step_fields, step);
 	traffic_put(&p, &step->traffic);
 	drift_put(&p, &step->drift);
 	sketch_put(&p, &step->sketch);
@@ -425,7 +366,7 @@ int control_get_step(struct control_step *out, const struct control_frame *frame
 {
 	struct wire wire = reader_of(frame);
 
-	get_fields(&wire, step_fields, out);
+	fields_get(out, step_fields, &wire);
 	out->traffic = traffic_get(&wire);
 	out->drift = drift_get(&wire);
 	out->sketch = sketch_get(&wire);
@@ -455,7 +396,7 @@ void control_put_chunk(struct buf *out, unsigned rank, const struct control_chun
 {
 	struct buf p = { 0 };
 
-	put_fields(&p, chunk_fields, chunk);
+	fields_put(&p, chunk_fields, chunk);
 	wire_put_bytes(&p, chunk->bytes, chunk->length);
 	put_payload(out, CONTROL_FILE, rank, &p);
 }
@@ -485,7 +426,7 @@ int control_get_chunk(struct control_chunk *out, const struct control_frame *fra
 {
 	struct wire wire = reader_of(frame);
 
-	get_fields(&wire, chunk_fields, out);
+	fields_get(out, chunk_fields, &wire);
 	out->bytes = wire_get_bytes(&wire, &out->length);
 	if (!is_plain_name(out->name) || !is_within_file(out))
 		wire.failed = true;

@@ -6,19 +6,38 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+
+static const struct field params_fields[] = {
+	JSON_FIELD(survey_params, seconds, "seconds"),
+	JSON_FIELD(survey_params, adaptive, "adaptive"),
+	JSON_FIELD(survey_params, bytes, "bytes"),
+	JSON_FIELD(survey_params, precision, "precision", .fallback = 0.05),
+	JSON_FIELD(survey_params, concurrent, "concurrent"),
+	JSON_FIELD(survey_params, pairs_only, "pairs_only"),
+	{ 0 },
+};
+
+static const struct field report_fields[] = {
+	JSON_FIELD(survey_report, why, "why"),
+	JSON_FIELD(survey_report, done_s, "done_s"),
+	JSON_FIELD(survey_report, left_s, "left_s"),
+	JSON_FIELD(survey_report, steps, "steps"),
+	JSON_FIELD(survey_report, flows, "flows"),
+	JSON_FIELD(survey_report, bytes, "bytes"),
+	JSON_FIELD(survey_report, outline, "outline", .optional = true),
+	JSON_FIELD(survey_report, searched, "searched"),
+	{ 0 },
+};
 
 void survey_params_print(const struct survey_params *params, size_t hosts, struct buf *out)
 {
 	struct json *json = json_object_new(), *groups = json_array_new();
 
-	json_add_real(json, "seconds", params->seconds);
-	json_add_bool(json, "adaptive", params->adaptive);
-	json_add_real(json, "bytes", params->bytes);
-	json_add_real(json, "precision", params->precision);
-	json_add_count(json, "concurrent", params->concurrent);
-	json_add_bool(json, "pairs_only", params->pairs_only);
+	fields_add_json(json, params_fields, params);
 	for (size_t i = 0; i < hosts && params->groups; i++)
 		json_add_text(groups, NULL, params->groups[i]);
 	json_add(json, "groups", groups);
@@ -34,14 +53,8 @@ int survey_params_parse(struct survey_params *params, char **groups, size_t host
 
 	if (!json)
 		return error_prefix(err, "probe parameters");
-	*params = (struct survey_params){
-		.seconds = json_get_real(json, "seconds", 0),
-		.bytes = json_get_real(json, "bytes", 0),
-		.adaptive = json_get_bool(json, "adaptive", false),
-		.precision = json_get_real(json, "precision", 0.05),
-		.concurrent = json_get_count(json, "concurrent", 0),
-		.pairs_only = json_get_bool(json, "pairs_only", false),
-	};
+	*params = (struct survey_params){ 0 };
+	fields_get_json(params, params_fields, json);
 	named = json_get(json, "groups");
 	for (size_t i = 0; i < hosts && named && i < json_size(named); i++) {
 		const char *group = json_text(json_at(named, i));
@@ -111,15 +124,7 @@ void survey_report_print(const struct survey_report *report, const struct links 
 {
 	struct json *json = json_object_new();
 
-	json_add_text(json, "why", report->why);
-	json_add_real(json, "done_s", report->done_s);
-	json_add_real(json, "left_s", report->left_s);
-	json_add_count(json, "steps", report->steps);
-	json_add_count(json, "flows", report->flows);
-	json_add_real(json, "bytes", report->bytes);
-	if (report->outline)
-		json_add_text(json, "outline", report->outline);
-	json_add_bool(json, "searched", report->searched);
+	fields_add_json(json, report_fields, report);
 	if (links) {
 		json_add(json, "links", links_json(links));
 		json_add(json, "streams", survey_streams_json(streams, links->hosts));
@@ -130,43 +135,24 @@ void survey_report_print(const struct survey_report *report, const struct links 
 
 int survey_report_parse(struct survey_report *out, const char *text, struct error *err)
 {
-	struct json *json = json_parse(text, strlen(text), err);
-	const struct json *links;
-	const char *why, *outline;
-	int status = 0;
+	SCOPED_JSON struct json *json = json_parse(text, strlen(text), err);
+	const struct json *links = json_get(json, "links");
 
 	if (!json)
 		return error_prefix(err, "probe results");
-	links = json_get(json, "links");
-	why = json_get_text(json, "why");
-	outline = json_get_text(json, "outline");
-	*out = (struct survey_report){
-		.why = why ? xstrdup(why) : NULL,
-		.done_s = json_get_real(json, "done_s", 0),
-		.left_s = json_get_real(json, "left_s", 0),
-		.steps = json_get_count(json, "steps", 0),
-		.flows = json_get_count(json, "flows", 0),
-		.bytes = json_get_real(json, "bytes", 0),
-		.has_links = links,
-		.searched = json_get_bool(json, "searched", false),
-		.outline = outline ? xstrdup(outline) : NULL,
-	};
+	*out = (struct survey_report){ 0 };
+	if (links && links_from_json(&out->links, links, err) < 0)
+		return -1;
+	out->has_links = links;
 	if (links)
-		status = links_from_json(&out->links, links, err);
-	if (links && status == 0)
 		out->streams = parse_streams(json_get(json, "streams"), out->links.hosts);
-	if (status < 0) {
-		out->has_links = false;
-		survey_report_release(out);
-	}
-	json_free(json);
-	return status;
+	fields_get_json(out, report_fields, json);
+	return 0;
 }
 
 void survey_report_release(struct survey_report *report)
 {
-	free(report->why);
-	free(report->outline);
+	fields_release(report, report_fields);
 	free(report->streams);
 	if (report->has_links)
 		links_release(&report->links);
