@@ -3,16 +3,13 @@
 
 #include <math.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/rundir/layout.h"
+#include "lib/rundir/metrics_scan.h"
 #include "lib/rundir/result.h"
-#include "lib/system/file.h"
 
 enum { MEMBERS = 200 }; /* changes of ranks to list */
 
@@ -175,10 +172,8 @@ static void reader_take_step(struct metrics_reader *reader, struct json *record)
 	reader->last_step = record;
 }
 
-static void reader_take(struct metrics_reader *reader, const char *line, size_t length)
+static void reader_take(struct metrics_reader *reader, struct json *record)
 {
-	struct error ignored;
-	struct json *record = json_parse(line, length, &ignored);
 	const char *kind = record ? json_get_text(record, "kind") : NULL;
 
 	if (kind)
@@ -207,45 +202,31 @@ static void reader_restart(struct metrics_reader *reader)
 }
 
 /* True unless the file was cut to an earlier step since, and perhaps has grown again. */
-static bool is_unchanged(const struct metrics_reader *reader, FILE *in)
+static bool is_unchanged(const struct metrics_reader *reader, struct metrics_scan *scan)
 {
-	size_t length = reader->last_line ? strlen(reader->last_line) : 0;
-	char *there = xcalloc(length + 1, 1);
-	bool same = fseeko(in, (off_t)(reader->read - length), SEEK_SET) == 0 &&
-		    fread(there, 1, length, in) == length &&
-		    memcmp(there, reader->last_line ? reader->last_line : "", length) == 0;
+	const struct buf *last = &reader->last_line;
 
-	free(there);
-	return same;
+	metrics_scan_seek(scan, (int64_t)(reader->read - last->length));
+	return !last->length || (metrics_scan_next(scan, NULL) && scan->length == last->length &&
+				 memcmp(scan->line, last->data, last->length) == 0);
 }
 
 void metrics_reader_update(struct metrics_reader *reader)
 {
-	char *path = path_join(reader->dir, RUNDIR_METRICS);
-	FILE *in = fopen(path, "re");
+	struct metrics_scan scan = metrics_scan_open(reader->dir);
 	bool decided = decision_log_read(&reader->decisions, reader->dir);
-	char *lines[2] = { NULL, NULL }; /* the last whole one, and the next */
-	size_t room[2] = { 0, 0 }, next = 0;
-	ssize_t got;
 
-	free(path);
-	if (!in)
-		return;
-	if (decided || !is_unchanged(reader, in)) {
+	if (scan.in && (decided || !is_unchanged(reader, &scan))) {
 		reader_restart(reader);
-		rewind(in);
+		metrics_scan_seek(&scan, 0);
 	}
-	while ((got = getline(&lines[next], &room[next], in)) > 0 && lines[next][got - 1] == '\n') {
-		reader_take(reader, lines[next], (size_t)got);
-		reader->read += (uint64_t)got;
-		next = 1 - next;
+	while (metrics_scan_next(&scan, NULL)) {
+		reader_take(reader, metrics_scan_row(&scan));
+		reader->read += scan.length;
+		reader->last_line.length = 0;
+		buf_add(&reader->last_line, scan.line, scan.length);
 	}
-	if (lines[1 - next]) {
-		free(reader->last_line);
-		reader->last_line = lines[1 - next];
-	}
-	free(lines[next]);
-	fclose(in);
+	metrics_scan_close(&scan);
 }
 
 void series_add_number(struct json *array, double value)
@@ -332,6 +313,6 @@ void metrics_reader_release(struct metrics_reader *reader)
 	json_free(reader->model);
 	json_free(reader->members);
 	decision_log_release(&reader->decisions);
-	free(reader->last_line);
+	buf_release(&reader->last_line);
 	*reader = (struct metrics_reader){ 0 };
 }

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "cmd/report/decision_log.h"
+#include "lib/base/buf.h"
 
 struct json;
 
@@ -31,8 +32,8 @@ struct series {
 struct metrics_reader {
 	const char *dir; /* run directory; borrowed */
 	uint64_t read;
-	char *last_line; /* ends at `read`; NULL: none */
-	double sent;	 /* bytes so far */
+	struct buf last_line; /* ends at `read` */
+	double sent;	      /* bytes so far */
 	struct series steps, evals;
 	struct json *last_step, *last_eval; /* records; NULL: none */
 	struct json *members;		    /* changes of membership, an array; NULL: none */

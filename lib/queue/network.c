@@ -9,12 +9,14 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/links/links_file.h"
 #include "lib/plan/plan_scaling.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/step_times.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/metrics_scan.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -32,30 +34,20 @@ struct exchanged {
 
 static struct exchanged read_steps(const struct queue_job *job, uint64_t from)
 {
-	char *path = path_join(job->run_dir, RUNDIR_METRICS), *line = NULL;
-	FILE *in = fopen(path, "re");
+	struct metrics_scan scan = metrics_scan_open(job->run_dir);
 	struct exchanged sum = { 0 };
-	size_t size = 0;
-	ssize_t length;
 
-	if (in && fseeko(in, -RECENT, SEEK_END) < 0)
-		rewind(in); /* it is shorter */
-	while (in && (length = getline(&line, &size, in)) > 0) {
-		struct error ignored; /* the first line may be a part of one */
-		struct json *record = json_parse(line, (size_t)length, &ignored);
-		const char *kind = record ? json_get_text(record, "kind") : NULL;
+	metrics_scan_seek(&scan, -RECENT);
+	while (metrics_scan_next(&scan, "step")) {
+		SCOPED_JSON struct json *row = metrics_scan_row(&scan);
 
-		if (kind && strcmp(kind, "step") == 0 && json_get_count(record, "step", 0) > from) {
-			sum.compute_s += json_get_real(record, "compute_s", 0);
-			sum.bytes += json_get_real(record, "bytes_sent", 0);
+		if (json_get_count(row, "step", 0) > from) {
+			sum.compute_s += json_get_real(row, "compute_s", 0);
+			sum.bytes += json_get_real(row, "bytes_sent", 0);
 			sum.steps++;
 		}
-		json_free(record);
 	}
-	if (in)
-		fclose(in);
-	free(line);
-	free(path);
+	metrics_scan_close(&scan);
 	return sum;
 }
 

@@ -1,21 +1,14 @@
 /* Reads the rows of earlier attempts from metrics.jsonl. */
 #include "lib/rundir/history.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/rundir/layout.h"
-#include "lib/system/file.h"
+#include "lib/base/scoped.h"
+#include "lib/rundir/metrics_scan.h"
 
-static void take_eval(struct history *history, const char *line, uint64_t best_step)
+static void take_eval(struct history *history, struct json *row, uint64_t best_step)
 {
-	struct error ignored;
-	struct json *row = json_parse(line, strlen(line), &ignored);
-
 	if (!row || (best_step && json_get_count(row, "step", 0) != best_step)) {
 		json_free(row);
 		return;
@@ -27,28 +20,22 @@ static void take_eval(struct history *history, const char *line, uint64_t best_s
 /* Parses only the last of the step rows: a million of them would take seconds. */
 struct history history_read(const char *dir, uint64_t best_step)
 {
-	char *path = path_join(dir, RUNDIR_METRICS), *line = NULL;
-	FILE *in = fopen(path, "re");
+	struct metrics_scan scan = metrics_scan_open(dir);
 	struct history history = { 0 };
-	struct buf step = { 0 };
+	SCOPED_BUF struct buf step = { 0 };
 	struct error ignored;
-	size_t capacity = 0;
 
-	while (in && getline(&line, &capacity, in) > 0) {
-		if (strstr(line, "\"kind\":\"step\"")) {
+	while (metrics_scan_next(&scan, NULL)) {
+		if (metrics_scan_has(&scan, "kind", "step")) {
 			step.length = 0;
-			buf_add(&step, line, strlen(line));
-		} else if (strstr(line, "\"kind\":\"eval\"")) {
-			take_eval(&history, line, best_step);
+			buf_add(&step, scan.line, scan.length);
+		} else if (metrics_scan_has(&scan, "kind", "eval")) {
+			take_eval(&history, metrics_scan_row(&scan), best_step);
 		}
 	}
+	metrics_scan_close(&scan);
 	if (step.length)
 		history.last_step = json_parse(step.data, step.length, &ignored);
-	if (in)
-		fclose(in);
-	buf_release(&step);
-	free(line);
-	free(path);
 	return history;
 }
 

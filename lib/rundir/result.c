@@ -3,7 +3,6 @@
 #include "lib/rundir/result.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,7 +10,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/eval_metrics.h"
-#include "lib/rundir/layout.h"
+#include "lib/rundir/metrics_scan.h"
 #include "lib/system/file.h"
 
 bool result_in_sweep(const char *dir)
@@ -30,17 +29,12 @@ bool result_in_sweep(const char *dir)
 
 bool result_is_validation(const char *dir)
 {
-	char *path = path_join(dir, RUNDIR_METRICS), *line = NULL;
-	FILE *rows = fopen(path, "re");
+	struct metrics_scan scan = metrics_scan_open(dir);
 	bool found = result_in_sweep(dir);
-	size_t size = 0;
 
-	while (rows && !found && getline(&line, &size, rows) > 0)
-		found = strstr(line, "\"split\":\"validation\"");
-	if (rows)
-		fclose(rows);
-	free(line);
-	free(path);
+	while (!found && metrics_scan_next(&scan, NULL))
+		found = metrics_scan_has(&scan, "split", "validation");
+	metrics_scan_close(&scan);
 	return found;
 }
 
