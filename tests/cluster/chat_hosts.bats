@@ -28,7 +28,7 @@ with_python() { # INTERPRETER ARGUMENT...
 
 @test "a host that joins an elastic run receives the pretrained model and the tokens" {
 	chat_files
-	"$REPO/tests/support/tuned.py" make llama base
+	"$REPO/tests/reference/tuned.py" make llama base
 	cat >recipe.yaml <<-'END'
 		model: {pretrained: base, lora: {rank: 3}, base: int8}
 		data: {format: chat, train: chats.jsonl, context: 63}

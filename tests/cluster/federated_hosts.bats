@@ -8,7 +8,7 @@ setup_file() {
 	lab_up pair
 	export DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config
 	mkdir "$BATS_FILE_TMPDIR/sites"
-	cd "$BATS_FILE_TMPDIR/sites" && /usr/bin/python3 "$BATS_TEST_DIRNAME/../support/sites.py"
+	cd "$BATS_FILE_TMPDIR/sites" && /usr/bin/python3 "$REPO/tests/fixtures/sites.py"
 	tar -c -C a . | lab exec h1 sh -c 'mkdir /root/site1 && tar -x -C /root/site1'
 	tar -c -C b . | lab exec h2 sh -c 'mkdir /root/site2 && tar -x -C /root/site2'
 	cd .. && rm -r sites
@@ -41,7 +41,7 @@ sites() {
 
 @test "SSH hosts with different columns train one model, and no value comes back" {
 	sites
-	/usr/bin/python3 "$BATS_TEST_DIRNAME/../support/vertical.py" tables
+	/usr/bin/python3 "$REPO/tests/reference/vertical.py" tables
 	lab exec h1 sh -c 'cat >/root/site1/columns.csv' <a/train.csv
 	lab exec h2 sh -c 'cat >/root/site2/columns.csv' <b/train.csv
 	cat >recipe.yaml <<-'END'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The guides that need SSH hosts; see tests/cli/guides.bats.
+# The guides that need SSH hosts; see tests/cli/docs/guides.bats.
 
 load ../support/lab
 load ../support/guides

@@ -16,7 +16,7 @@ with_pyarrow() {
 
 @test "hosts without pyarrow train on Parquet shards as on CSV" {
 	run -1 lab exec h1 python3 -c 'import pyarrow'
-	"$python" "$REPO/tests/support/formats.py" same layouts
+	"$python" "$REPO/tests/fixtures/formats.py" same layouts
 	printf '%s\n' 'data: {format: csv, train: numbers.csv, test_share: 0.2}' 'model: softmax' \
 		'train: {epochs: 2, batch: 30}' >recipe.yaml
 	user run recipe.yaml -H local:3 --run-dir csv --set train.epochs=3

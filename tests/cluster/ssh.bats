@@ -82,7 +82,7 @@ no_worker_anywhere() {
 
 @test "hosts receive an image folder as one decoded file, and train the same model" {
 	python=$(cd "$REPO" && realpath -s "$(tests/readers)") || skip "no Pillow from PyPI"
-	"$python" "$REPO/tests/support/images.py" colours pets 11 red green blue
+	"$python" "$REPO/tests/fixtures/images.py" colours pets 11 red green blue
 	cat >pets.yaml <<-'END'
 		data: {format: images, train: pets, test_share: 0.2, size: 17, standardise: yes, augment: {flip: yes}}
 		model: lenet5

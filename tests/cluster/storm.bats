@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # bats file_tags=long
-# A few random faults, and what dstrain promises of them. The long run: tests/storm/storm --seed 1 --rounds 200
+# A few random faults, and what dstrain promises of them. The long run: tests/extended/storm/storm --seed 1 --rounds 200
 
 bats_require_minimum_version 1.5.0
 
@@ -15,7 +15,7 @@ setup() {
 }
 
 storm() {
-	LAB_DIR=$PWD/labs SLACK=7 "$REPO/tests/storm/storm" --program "$DSTRAIN" "$@"
+	LAB_DIR=$PWD/labs SLACK=7 "$REPO/tests/extended/storm/storm" --program "$DSTRAIN" "$@"
 }
 
 @test "eight random faults: no hang, no orphan, no torn checkpoint, the same training in the end" {
@@ -37,7 +37,7 @@ storm() {
 }
 
 @test "a run with --ranks survives host faults, and equals the chain of resumes" {
-	run env LAB_DIR="$PWD/labs" SLACK=7 "$REPO/tests/storm/outlive" --program "$DSTRAIN" --seed 2309 --rounds 2
+	run env LAB_DIR="$PWD/labs" SLACK=7 "$REPO/tests/extended/storm/outlive" --program "$DSTRAIN" --seed 2309 --rounds 2
 	assert_success
 	assert_output --partial "the same as the chain of resumes"
 	assert_output --partial "2 rounds, 0 failures"

@@ -3,7 +3,7 @@
 
 BEGIN {
 	rule("malloc calloc realloc strdup strndup asprintf posix_memalign aligned_alloc",
-	     "^(lib/base/memory|tests/logins/security_key)\\.c$", "use lib/base/memory.h")
+	     "^(lib/base/memory|tests/extended/logins/security_key)\\.c$", "use lib/base/memory.h")
 	rule("strtol strtoul strtoll strtoull strtod strtof atoi atol atoll atof",
 	     "^(lib/base/units|tests/support/wall_clock)\\.c$", "use lib/base/units.h")
 	rule("clock_gettime gettimeofday time clock sleep usleep nanosleep clock_nanosleep",

@@ -1,5 +1,5 @@
 # Makes PyTorch start and exit faster, for tests that start it often. Debian's build loads 500 libraries of OpenCV
-# and FFmpeg that it never calls; empty ones replace them. tests/torch/lean/sitecustomize.py does the rest.
+# and FFmpeg that it never calls; empty ones replace them. tests/support/lean/sitecustomize.py does the rest.
 # shellcheck shell=bash
 
 lean_torch() { # once per file; leaves the PyTorch that PYTHON selects as it is
@@ -15,6 +15,6 @@ lean_torch() { # once per file; leaves the PyTorch that PYTHON selects as it is
 	for library in /usr/lib/*/lib{opencv_,avcodec,avformat,avutil,swscale,swresample}*.so.[0-9]*; do
 		[ ! -L "$library" ] || ln -sf empty "$lean/${library##*/}"
 	done
-	cp "$REPO/tests/torch/lean/sitecustomize.py" "$lean"
+	cp "$REPO/tests/support/lean/sitecustomize.py" "$lean"
 	export LD_LIBRARY_PATH=$lean PYTHONPATH=$lean
 }

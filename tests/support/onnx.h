@@ -1,4 +1,4 @@
-/* Cases for tests/support/onnx.py: files of ONNX with an input, and the output that we have for it.
+/* Cases for tests/reference/onnx.py: ONNX files, each with an input and dstrain's output.
  */
 #ifndef DSTRAIN_TESTS_SUPPORT_ONNX_H
 #define DSTRAIN_TESTS_SUPPORT_ONNX_H
@@ -53,7 +53,7 @@ static inline void cases_compare(void)
 	assert_true(cases > 0);
 	snprintf(command, sizeof(command),
 		 "here=$PWD; cd '%s' && python=$(tests/readers) || exit 77; \"$python\" "
-		 "tests/support/onnx.py \"$here\"",
+		 "tests/reference/onnx.py \"$here\"",
 		 root);
 	status = system(command);
 	if (WIFEXITED(status) && WEXITSTATUS(status) == 77) {

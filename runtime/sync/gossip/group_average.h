@@ -13,7 +13,7 @@
  * receiver that has seen a later number forwards READY to the later holder; a receiver that is
  * still expecting the token queues it. Numbers therefore increase along the path, and READY
  * reaches the token in any message order. Progress threads handle all messages, so only the rule
- * can make ranks wait for a computing rank. tests/spin/aau.pml models this protocol.
+ * can make ranks wait for a computing rank. tests/extended/spin/aau.pml models this protocol.
  *
  * Ranks send messages only in response to a message or at the end of a step. At a cut, every
  * started group therefore has all of its weights, and settle() completes the average.

@@ -3,7 +3,7 @@
  * whether an update is new and when to reply. A worker's clock is its last step number. It
  * starts the next step after the reply to its last update, or to the previous update if
  * computation overlaps communication. Replies are delayed so that no two clocks differ by more
- * than `bound`. This module does no I/O; tests/spin/ssp.pml models it.
+ * than `bound`. This module does no I/O; tests/extended/spin/ssp.pml models it.
  */
 #ifndef DSTRAIN_RUNTIME_SYNC_SERVER_LEDGER_H
 #define DSTRAIN_RUNTIME_SYNC_SERVER_LEDGER_H

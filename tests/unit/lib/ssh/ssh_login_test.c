@@ -108,7 +108,8 @@ static void keys_of_all_kinds_log_in(void **state)
 	succeeds("certificate next to the key", port, " IdentityFile ~/member");
 	process_release(&other);
 
-	shell("cc -shared -fPIC -o security_key.so %s/tests/logins/security_key.c -lcrypto && "
+	shell("cc -shared -fPIC -o security_key.so %s/tests/extended/logins/security_key.c "
+	      "-lcrypto && "
 	      "ssh-keygen -q -N '' -t ed25519-sk -w $PWD/security_key.so -f hardware && "
 	      "cat hardware.pub >> authorized",
 	      top);

@@ -219,7 +219,7 @@ static void assert_case(const char *name, const char *settings)
 
 static void random_arrays_have_the_values_of_numpy_load(void **state)
 {
-	char *command = xasprintf("/usr/bin/python3 '%s/tests/support/arrays.py'", root);
+	char *command = xasprintf("/usr/bin/python3 '%s/tests/fixtures/arrays.py'", root);
 	char name[32], settings[512];
 	size_t cases = 0;
 	FILE *list;

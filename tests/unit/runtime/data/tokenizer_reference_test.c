@@ -112,7 +112,7 @@ int main(int argc, char **argv)
 		return 1;
 	buf_addf(&command,
 		 "here=$PWD; cd '%s' && python=$(tests/readers) || exit 77; "
-		 "\"$python\" tests/support/tokenizer_cases.py \"$here\"",
+		 "\"$python\" tests/reference/tokenizer_cases.py \"$here\"",
 		 root);
 	for (int i = 1; i < argc; i++)
 		buf_addf(&command, " '%s'", argv[i]);

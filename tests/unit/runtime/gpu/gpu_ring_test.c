@@ -1,4 +1,4 @@
-/* Collectives that hang after start-up. tests/cli/nccl.bats has rings of several ranks. */
+/* Collectives that hang after start-up. tests/cli/gpu/nccl.bats has rings of several ranks. */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>

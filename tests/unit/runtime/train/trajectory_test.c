@@ -1,7 +1,7 @@
 /*
- * Ten steps of training against PyTorch: repeats the cases of tests/torch/trajectory.py, whose
- * figures are in tests/torch/golden, and which explains the formulas here. Ranks that share the
- * batches come to the same.
+ * Ten steps of training against PyTorch: repeats the cases of
+ * tests/reference/pytorch/trajectory.py, whose figures are in tests/reference/pytorch/golden, and
+ * which explains the formulas here. Ranks that share the batches come to the same.
  */
 #include "tests/support/unit.h"
 
@@ -19,7 +19,7 @@
 #include "tests/support/part.h"
 #include "tests/support/peers.h"
 
-#define GOLDEN "tests/torch/golden"
+#define GOLDEN "tests/reference/pytorch/golden"
 
 enum { STEPS = 10, SALTS = 9973 };
 static const double tolerance = 1e-5;

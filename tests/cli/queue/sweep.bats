@@ -1,0 +1,71 @@
+#!/usr/bin/env bats
+# Tables of runs, and runs for each combination of values.
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
+
+load ../../support/dstrain
+
+@test "compare shows the differences between runs, and marks the best" {
+	train --run-dir runs/a --set train.steps=4 --set train.optimizer.lr=1e-4
+	train --run-dir runs/b --set checkpoint.best=accuracy
+	run --separate-stderr ./dstrain compare runs --sort best
+	assert_success
+	assert_line --index 0 --regexp '^best +run +train.steps +lr +checkpoint.best +state +steps +time +loss +test loss +accuracy +sent'
+	assert_line --index 1 --regexp '^\* +b +0 +0\.1 +accuracy +done '
+	assert_line --index 2 --regexp '^ +a +4 +1e-4 +none +done +4 '
+	[[ $stderr == "dstrain: best: b, validation accuracy "* ]]
+	run --separate-stderr ./dstrain compare a b --sort train.optimizer.lr --markdown
+	assert_line --index 1 --regexp '^\|---'
+	assert_line --index 2 --partial '| a |'
+	./dstrain compare a b --json | python3 -c 'import json, sys
+found = json.load(sys.stdin)
+assert found["by"] == "accuracy" and found["best"].endswith("/runs/b"), found
+assert [run["recipe"]["train.optimizer.lr"] for run in found["runs"]] == ["1e-4", "0.1"], found'
+	run ./dstrain compare a b --sort speed
+	assert_failure 2
+	assert_output --partial "unknown column 'speed'"
+}
+
+sweep() { # FLAGS
+	run --separate-stderr ./dstrain sweep recipe.yaml --set train.steps=9 "$@"
+}
+
+@test "a sweep trains each combination, continues after failures, and later trains only the missing ones" {
+	sweep --set train.optimizer.lr=1e30,0.1 --set 'model.hidden=[32],[32,16]'
+	assert_failure 1
+	assert_line --regexp '^\* .* lr=0\.1,hidden=32(-16)? '
+	assert_equal "$(grep -c ' done ' <<<"$output")" 2
+	assert_equal "$(grep -c ' failed ' <<<"$output")" 2
+	before=$(stat -c %Y%i runs/small-sweep/lr=0.1*/result.json)
+	sweep --set train.optimizer.lr=0.1,0.01 --set 'model.hidden=[32],[32,16]' --json
+	assert_success
+	assert_equal "$(python3 -c 'import json, sys; print(len(json.load(sys.stdin)["runs"]))' <<<"$output")" 4
+	assert_equal "$(stat -c %Y%i runs/small-sweep/lr=0.1*/result.json)" "$before"
+	sweep --set train.optimizer.lr=0.1,0.01 --set 'model.hidden=[32],[32,16]' --set train.clip=1
+	assert_failure 2
+	[[ $stderr == *"different recipe: train.clip is '0', not '1'"* ]]
+}
+
+@test "a sweep checks all values first, and takes no list for several values" {
+	sweep --set train.batch=64,none
+	assert_failure 2
+	sweep --set model.hidden=64,32
+	assert_failure 2
+	[[ $stderr == *"--set model.hidden=[64],[64,32]"* ]]
+	sweep --set hosts=local:1,local:1 --set sync=bsp,fedavg --dry-run
+	assert_equal "${#lines[@]}" 3 # with the heading
+	[ ! -e runs ]
+}
+
+@test "an interrupted sweep resumes from its checkpoint" {
+	./dstrain sweep recipe.yaml "${endless[@]}" --set seed=1,2 >out 2>said 3>&- &
+	sweep=$!
+	wait_for 60 has_steps runs/small-sweep/seed=1 100
+	kill -TERM $sweep
+	status=0
+	wait $sweep || status=$?
+	assert_equal "$status" 143
+	is_state runs/small-sweep/seed=1 stopped
+	run ./dstrain sweep recipe.yaml "${endless[@]}" --set seed=1,2 --dry-run
+	assert_line --regexp '^seed=1 +begun '
+	assert_line --regexp '^seed=2 +new '
+}

@@ -1,0 +1,204 @@
+#!/usr/bin/env bats
+# `dstrain run -- COMMAND`: the command line, refusals, plans, output, status and the queue.
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # programs in single quotes; names of dstrain.bash
+
+load ../../support/queue
+load ../../support/lean
+
+setup_file() {
+	lean_torch
+}
+
+refuses() { # MESSAGE ARGUMENTS...
+	local message=$1
+
+	shift
+	run ./dstrain run "$@"
+	assert_failure 2
+	assert_output --partial "$message"
+	assert [ ! -e runs ]
+}
+
+result() { # RUN PYTHON-EXPRESSION of r, the result
+	python3 -c 'import json, sys
+r = json.load(open(sys.argv[1] + "/result.json"))
+print(eval(sys.argv[2]))' "$@"
+}
+
+@test "the operands are a command, a recipe, or both" {
+	printf '#!/bin/sh\necho "$RANK of $WORLD_SIZE $*" >>ranks\n' >job.sh
+	chmod +x job.sh recipe.yaml
+	./dstrain run -H local:2 -- ./job.sh
+	assert_equal "$(sort ranks | xargs)" "0 of 2 1 of 2"
+	assert_equal "$(result runs/job 'r["state"], r["step"], r["loss"]')" "('done', 0, None)"
+	./dstrain run -- ./job.sh
+	assert [ -e runs/job-2/result.json ]
+	printf 'name: named\nhosts: local:3\ncompress: int8\nmodel: {command: [false]}\n' >wan.yaml
+	./dstrain run wan.yaml -- ./job.sh --set 'a b'
+	assert_equal "$(grep -c 'of 3 --set a b$' ranks)" 3
+	assert grep -q 'scheme: int8' runs/named/recipe.yaml
+	cp recipe.yaml plain
+	for recipe in recipe.yaml plain synthetic-mlp; do
+		run "${DSTRAIN:-$REPO/dstrain}" check --print -- "$recipe"
+		assert_output --partial "preset: mlp"
+	done
+	run ./dstrain check --print -- python -m my.module
+	assert_line "name: my.module"
+}
+
+@test "launchers and incomplete command lines get the command to use" {
+	touch train.py
+	refuses "use: dstrain run -H local:2 -- python train.py --lr 0.1" -H local:2 python train.py --lr 0.1
+	refute_output --partial "unknown flag"
+	refuses "use: dstrain run -- python3 train.py --lr 0.1" -- train.py --lr 0.1
+	refuses "replaces 'torchrun'; use: dstrain run --hosts local:4 -- python3 train.py -n 'a b'" \
+		-- torchrun --standalone --nproc_per_node=4 train.py -n 'a b'
+	refuses "use: dstrain run --hosts a,b --set sync=diloco -- python -m my.module" \
+		-H a,b --set sync=diloco -- python -m torch.distributed.run --nnodes 2 -m my.module
+	refuses "--hosts local:2 -- python3 train.py" -- accelerate launch --num_processes 2 train.py
+	refuses "--hosts local:8 -- python3 train.py" -- deepspeed --num_gpus 8 train.py
+	refuses "--hosts local:3 -- python -u train.py" -- /usr/bin/mpirun -np 3 python -u train.py
+}
+
+@test "settings that cannot work are refused with the reason" {
+	while IFS='|' read -r setting reason; do
+		refuses "$reason" --set "$setting" -- true
+	done <<-'END'
+		sync=fedchain|'fedchain' compares the losses of several models
+		train.share=measured|train.share: does not apply to a command, which loads its own batches
+		train.batch=8|set the batch size in the script
+		train.epochs=2|which decides how long to train
+		train.seconds=5s|which decides how long to train
+		train.eval_every=1|evaluate in the script
+		checkpoint.every=5|which writes its own checkpoints
+		train.optimizer.lr=1|has its own data, optimizer and device
+		compress=dq_sgd|'dq_sgd' adapts to the length of the run
+		compress=dgc|set train.steps
+	END
+	refuses "model.preset: cannot be combined with a command" recipe.yaml -- true
+	./dstrain check --set compress=dq_sgd --set train.steps=100 -- true
+	./dstrain check --set compress=dgc --set compress.share=0.01 -- true
+}
+
+@test "neither a dry run nor dstrain plan starts the command" {
+	local network=$REPO/recipes/networks/two-racks.yaml
+
+	run ./dstrain run --dry-run --set sync=auto --emulate "$network" -- touch ran
+	assert_success
+	assert_line "each rank runs (in directory $(pwd -P)): touch ran"
+	assert_line "plan: chosen once the script has built its model"
+	echo 'model: {command: [touch, ran]}' >command.yaml
+	run ./dstrain plan command.yaml --links "$network"
+	assert_failure 2
+	assert_output --partial "pass --bytes"
+	assert [ ! -e ran ]
+}
+
+@test "the output of rank 0 is shown as text, and a failure shows the failing rank's" {
+	local say='printf "1 %%\r\033[1mrank $RANK\033[0m\nno newline"'
+
+	./dstrain run -H local:2 --json -- sh -c "$say" >out 2>said
+	run grep -v '^dstrain: ' said
+	assert_output $'rank 0\nno newline'
+	python3 -m json.tool out
+	run ./dstrain run -H local:2 --quiet -- sh -c "$say"
+	assert_output ""
+	run ./dstrain run -H local:2 -- sh -c '[ "$RANK" = 0 ] || { echo "no data" && exit 4; }'
+	assert_failure 1
+	assert_output --regexp "rank 1 on 'local': 'sh' exited with status 4.*rank-1.log:.*no data"
+}
+
+@test "status shows a running command, and stop sends it SIGTERM" {
+	./dstrain run -H local:2 --run-dir run --detach -- sh -c \
+		'trap "touch saved-$RANK; exit" TERM; touch up-$RANK; while :; do sleep 0.1; done' 3>&-
+	wait_for 60 test -e up-0 -a -e up-1
+	wait_for 60 status_shows run '^state +running$'
+	run ./dstrain status run
+	assert_line --regexp '^command +sh -c '
+	./dstrain stop run
+	assert [ -e saved-0 -a -e saved-1 ]
+	assert_equal "$(result run 'r["state"], r["exit_status"]')" "('stopped', 143)"
+}
+
+@test "the queue runs a command in every slot, from the code that it was added with" {
+	echo 'echo "old $RANK" >>ran' >job.sh
+	add_gate
+	queue add --quiet --after 1 --train -H local:2 -- sh job.sh
+	queue add --quiet --after 2 --set compress=int8 --run-dir packed -- true
+	run queue add --after 3 -H local:2 -- sh -c 'echo "once $RANK" >>ran'
+	assert_output --partial "add --train"
+	echo 'echo new >>ran' >job.sh
+	touch go
+	wait_for 60 are 'done' 'done' 'done' 'done'
+	assert_equal "$(sort ran | xargs)" "old 0 old 1 once"
+	assert_equal "$(job_field 2 name)" job
+	assert grep -q 'scheme: int8' packed/recipe.yaml
+}
+
+@test "a rank that the others wait for in a collective is named" {
+	cat >train.py <<-'END'
+		import os, time, torch, torch.distributed as dist
+		dist.init_process_group("gloo")
+		model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(3, 2))
+		optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+		for step in range(3):
+		    while step == 2 and dist.get_rank() == 1 and not os.path.exists("go"):
+		        time.sleep(0.1)
+		    model(torch.randn(8, 3)).sum().backward()
+		    optimizer.step()
+	END
+	./dstrain run -H local:2 -- /usr/bin/python3 train.py >out 2>said 3>&- &
+	wait_for 120 grep -q 'waiting for rank 1 (local), which has been in step 3 ' said
+	run ./dstrain status runs/train
+	touch go
+	wait $!
+	assert_line --regexp '^state +training$'
+	assert_line --regexp '^steps +2$'
+}
+
+@test "the plan is chosen for the script's model, which starts once, and the run is reported" {
+	printf 'nic: 100mbit\ndelay: 1ms\nracks: {r1: "h[1-3]"}\n' >network.yaml
+	cat >train.py <<-'END'
+		import torch, torch.distributed as dist
+		from dstrain._connection import warn
+		print("started", file=open("starts", "a"))
+		dist.init_process_group("gloo")
+		model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(300, 200))
+		optimizer = torch.optim.AdamW(model.parameters())
+		warn("the same\033[2J\non every rank")
+		for step in range(6):
+		    optimizer.zero_grad()
+		    model(torch.randn(8, 300)).square().mean().backward()
+		    optimizer.step()
+	END
+	run ./dstrain run --emulate network.yaml --set sync=auto --set metrics=tensorboard \
+		-- /usr/bin/python3 train.py
+	assert_success
+	assert_equal "$(wc -l <starts)" 3
+	assert_line "dstrain: the model has 60200 parameters"
+	assert_line --regexp '^dstrain: plan: .*, predicted [0-9.e-]+ s of communication per step'
+	assert_equal "$(grep -cF 'warning: the same?[2J on every rank' <<<"$output")" 1
+	assert_line --regexp '^step time +[0-9.e-]+ s, including'
+	assert [ -s "$(sed -n 's/^model file *//p' <<<"$output")" ]
+	assert grep -q 'order: planned' runs/train/recipe.yaml
+	assert grep -q 'scheme: none' runs/train/recipe.yaml
+	assert_equal "$(result runs/train 'r["plan"]["name"]')" \
+		"$(python3 -c 'import json; print(json.load(open("runs/train/plan.json"))["name"])')"
+	assert_equal "$(result runs/train 'r["step"], r["steps"], r["payload_sent"] > 6 * 60200 * 4')" \
+		"(6, 0, True)"
+	run ./dstrain status runs/train
+	assert_line --regexp '^steps +6$'
+	assert_line --regexp '^software +Python'
+	./dstrain ckpt verify runs/train
+	./dstrain report runs/train -o report.html
+	assert grep -qE '<dt>Step time</dt><dd[^>]*>[0-9.e-]+ s<' report.html
+	for command in eval export; do
+		run ./dstrain "$command" runs/train
+		assert_failure 1
+		assert_output --partial "safetensors.torch.load_file"
+	done
+	run ./dstrain resume runs/train --set sync=local_sgd
+	assert_success
+	assert_line --regexp '^model file .*/step-12/model.safetensors$'
+	assert_equal "$(grep -c '"kind":"step"' runs/train/metrics.jsonl)" 12
+}

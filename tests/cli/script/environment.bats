@@ -1,0 +1,228 @@
+#!/usr/bin/env bats
+# Python environments on this machine; tests/cluster/environment_hosts.bats covers other hosts.
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # the ranks expand single quotes; names of dstrain.bash
+
+load ../../support/dstrain
+load ../../support/environment
+
+setup_file() {
+	index_up 127.0.0.1
+}
+
+teardown_file() {
+	index_down
+}
+
+setup() {
+	dstrain_setup
+	export XDG_CACHE_HOME=$BATS_TEST_TMPDIR/cache
+	mkdir program
+}
+
+launch() { # [FLAGS] -- COMMAND...
+	rm -rf run
+	./dstrain run --launch --hosts local:2 --run-dir run --set launch.directory=program --set environment=auto "$@"
+}
+
+environments() {
+	find "$XDG_CACHE_HOME/dstrain/environments" -name pyvenv.cfg | wc -l
+}
+
+@test "python, console scripts and shell wrappers use the environment, which is built once" {
+	echo alpha >program/requirements.txt
+	printf '[tool.ruff]\nline-length = 100\n' >program/pyproject.toml
+	run launch -- sh -c 'echo "$(alpha) $(python -c "import beta; print(beta.VERSION)")"'
+	assert_success
+	assert_output --partial "local: building the environment for Python 3."
+	assert_equal "$(last_lines)" $'alpha 2.0 1.0\nalpha 2.0 1.0'
+	assert grep -q 'sha256 = ' run/environment/pylock.toml
+	requests=$(wc -l <"$BATS_FILE_TMPDIR/index.log")
+	run launch -- alpha
+	assert_success
+	refute_output --regexp 'building|resolving'
+	assert_equal "$(wc -l <"$BATS_FILE_TMPDIR/index.log")" "$requests"
+	assert_equal "$(environments)" 1
+}
+
+@test "only the command form builds an environment by default" {
+	echo alpha >program/requirements.txt
+	cd program
+	run ../dstrain run --dry-run --json -- python train.py
+	assert_equal "$(grep -v ^dstrain: <<<"$output" | json 'it["environment"]["packages"]')" "alpha 2.0 beta 1.0"
+	run ../dstrain run --dry-run -- python train.py
+	assert_line "  alpha 2.0"
+	assert_output --partial "requirements.txt' does not require PyTorch"
+	touch train.py
+	echo 'model: {script: train.py}' >script.yaml
+	for words in "--launch -- python train.py" script.yaml "--set environment=none -- python train.py" \
+		"-- /usr/bin/python3 train.py" "-- uv run train.py"; do
+		# shellcheck disable=SC2086 # a list of words
+		run ../dstrain run --dry-run $words
+		assert_success
+		refute_output --partial alpha
+	done
+	assert_equal "$(environments)" 0
+}
+
+@test "a resumed run keeps its lock, unless changes are allowed" {
+	echo 'alpha==1.0' >program/requirements.txt
+	run launch -- sh -c 'alpha; exit 1'
+	assert_failure 1
+	echo 'alpha==2.0' >program/requirements.txt
+	rm -r cache
+	run ./dstrain resume run
+	assert_output --partial "the run keeps its locked packages, without your changes to"
+	refute_output --partial "alpha 2.0"
+	assert_output --partial "alpha 1.0"
+	run ./dstrain resume run --allow-changes
+	assert_output --partial "alpha 2.0"
+}
+
+@test "an activated environment that satisfies the requirements is used as it is" {
+	uv venv -q mine
+	uv pip install -q --python mine --default-index "http://$INDEX/open" alpha==1.0
+	echo alpha >program/requirements.txt
+	PATH=$PWD/mine/bin:$PATH run launch -- alpha
+	assert_success
+	assert_output --partial "'$PWD/mine/bin/python' already satisfies"
+	assert_equal "$(last_lines)" $'alpha 1.0\nalpha 1.0'
+	assert [ ! -e cache/dstrain/environments ]
+	PATH=$PWD/mine/bin:$PATH run launch --hosts local,other --dry-run -- alpha
+	assert_line "  alpha 1.0" # other hosts get the same version
+	echo 'alpha>1' >program/requirements.txt
+	PATH=$PWD/mine/bin:$PATH launch -- alpha
+	assert_equal "$(last_lines)" $'alpha 2.0\nalpha 2.0'
+}
+
+@test "a project is installed from pyproject.toml or uv.lock, and editing it needs no new environment" {
+	project program mine first alpha
+	launch -- sh -c 'echo "$(mine) $(alpha)"'
+	assert_equal "$(last_lines)" $'first alpha 2.0\nfirst alpha 2.0'
+	project program mine second alpha
+	launch -- mine
+	assert_equal "$(last_lines)" $'second\nsecond'
+	assert_equal "$(environments)" 1
+	uv sync -q --project program --default-index "http://$INDEX/open" && rm program/uv.lock
+	run launch -- mine
+	assert_output --partial "/program/.venv/bin/python' already satisfies"
+	uv pip uninstall -q --python program/.venv mine
+	run launch -- mine
+	assert_success
+	refute_output --partial "already satisfies"
+	uv lock -q --project program --default-index "http://$INDEX/open" --upgrade-package alpha==1.0
+	launch -- sh -c 'echo "$(mine) $(alpha)"'
+	assert_equal "$(last_lines)" $'second alpha 1.0\nsecond alpha 1.0'
+}
+
+@test "PyTorch's build follows the GPU driver, and each has a lock in the run directory" {
+	mkdir mock
+	cat >mock/uv <<-END
+		#!/bin/bash
+		words=()
+		while [ \$# -gt 0 ]; do
+			[ "\$1" != --torch-backend ] || { shift; set -- --index "http://$INDEX/\$1" "\${@:2}"; }
+			words+=("\$1") && shift
+		done
+		exec "$REAL_UV" "\${words[@]}"
+	END
+	printf '#!/bin/sh\necho "$DRIVER"\n' >mock/nvidia-smi
+	chmod +x mock/*
+	[ ! -e /sys/module/nvidia/version ] || skip "the hardware has a real driver"
+	echo torch >program/requirements.txt
+	for expected in ": 2.0+cpu:cpu" "570.86:nvidia_cuda_runtime_cu12 2.0+cu128:nvidia-570_86" \
+		"580.1:nvidia_cuda_runtime 2.0:nvidia-580_1"; do
+		IFS=: read -r driver result lock <<<"$expected"
+		DRIVER=$driver PATH=$PWD/mock:$PATH launch --hosts local -- sh -c \
+			'echo "$(ls "$VIRTUAL_ENV/bin" | grep "^nvidia[^-]*$") $(torch | cut -c 7-)"'
+		assert_equal "$(last_lines)" "$result"
+		assert [ -s "run/environment/pylock.$lock.toml" ]
+	done
+}
+
+@test "a failure names the package, and leaves no environment" {
+	echo missing >program/requirements.txt
+	run launch -- true
+	assert_failure 1
+	assert_output --regexp "error: cannot resolve the packages in '.*/requirements.txt': .*missing was not found"
+	assert [ ! -e run ]
+	echo broken >program/requirements.txt
+	run launch -- true
+	assert_failure 1
+	assert_output --regexp "error: local: cannot build the environment: .*broken==1.0.*Hash mismatch"
+	echo huge >program/requirements.txt
+	run launch -- true
+	assert_failure 1
+	assert_output --regexp "error: local: the environment needs about 1862645.1 GiB, but .* free"
+	run launch --set environment=nothing.txt -- true
+	assert_failure 1
+	assert_output --regexp "environment: expected auto, none or a file: .*nothing.txt"
+	assert_equal "$(environments)" 0
+}
+
+@test "a second run waits for the first one's build, and takes over when that is interrupted" {
+	echo slow >program/requirements.txt
+	touch "$BATS_FILE_TMPDIR/port.hold"
+	flags=(--launch --set launch.directory=program --set environment=auto)
+	./dstrain run "${flags[@]}" --run-dir first -- slow >first.out 2>&1 3>&- &
+	first=$!
+	wait_for 60 grep -q 'building the environment' first.out
+	./dstrain run "${flags[@]}" --run-dir second -- slow >second.out 2>&1 3>&- &
+	second=$!
+	wait_for 60 grep -q 'waiting for another process' second.out
+	run ./dstrain clean --hosts local --dry-run
+	assert_output --partial "because a process is using it"
+	kill -TERM "$first"
+	wait "$first" || assert_equal $? 143
+	wait_for 60 grep -q 'building the environment' second.out
+	rm "$BATS_FILE_TMPDIR/port.hold"
+	wait "$second"
+	assert_equal "$(last_lines second)" "slow 1.0"
+}
+
+@test "unused environments age out, and clean removes the rest" {
+	echo beta >program/requirements.txt
+	launch -- true
+	touch -d '31 days ago' cache/dstrain/environments/*.lock
+	echo alpha >program/requirements.txt
+	launch -- true
+	assert_equal "$(environments)" 1
+	mkdir cache/dstrain/environments/0123456789abcdef
+	touch cache/dstrain/environments/0123456789abcdef{/mine,.lock}
+	run ./dstrain clean --hosts local --yes
+	assert_output --regexp "local: removed 2 environment items"
+	assert_equal "$(find cache/dstrain/environments -type f ! -name '*.lock' -printf %f)" mine
+}
+
+@test "a host's python key wins, and python works on a host that has only python3" {
+	uv venv -q mine
+	echo missing >program/requirements.txt
+	echo "hosts: {here: {local: yes, python: $PWD/mine/bin/python}}" >hosts.yaml
+	launch --hosts hosts.yaml -- sh -c 'python -c "import sys; print(sys.prefix)"'
+	assert_equal "$(last_lines)" "$PWD/mine"
+	rm program/requirements.txt
+	mkdir only
+	ln -s /usr/bin/python3 only
+	PATH=$PWD/only ./dstrain run --launch --set environment=auto --run-dir plain -- python -c 'print(1 + 1)'
+	assert_equal "$(last_lines plain)" 2
+}
+
+@test "model.script trains and is evaluated in the environment, and model.python may be a list" {
+	echo alpha >program/requirements.txt
+	{
+		echo 'import os, sys, alpha; print(alpha.VERSION, os.environ["WORD"])'
+		echo 'sys.path.append("/usr/lib/python3/dist-packages")  # NumPy'
+		cat "$REPO/tests/fixtures/scripts/arrays.py"
+	} >program/train.py
+	cat >recipe.yaml <<-'END'
+		hosts: local:2
+		environment: auto
+		model: {script: program/train.py, python: [env, WORD=listed, python]}
+		train: {steps: 80, batch: 64}
+	END
+	train
+	assert grep -qx '2.0 listed' run/logs/rank-1.log
+	rm -r cache program/requirements.txt
+	run ./dstrain eval run
+	assert_success
+	assert_output --partial "building the environment"
+}

@@ -1,0 +1,68 @@
+#!/usr/bin/env bats
+# Loss scalers in scripts. overflow_test covers every scheme and strategy without PyTorch.
+
+load ../../support/dstrain
+load ../../support/lean
+
+setup_file() {
+	lean_torch
+}
+
+setup() {
+	dstrain_setup
+	cp "$REPO/tests/fixtures/scripts/scaler.py" .
+	python=${PYTHON:-/usr/bin/python3}
+	cat >recipe.yaml <<-END
+		hosts: local:3
+		model: {script: scaler.py, python: $python}
+		train: {steps: 8, batch: 6}
+		compress:
+		  scheme: topk
+		  target: gradients
+		  rules: [{match: "2.weight", scheme: powersgd}, {match: "*.bias", scheme: fp16}]
+	END
+}
+
+@test "an overflow on one rank gives the model of a run without that step" {
+	MODE=scaler train --quiet --run-dir scaler
+	MODE=plain train --quiet --run-dir plain --set train.steps=6
+	cmp scaler/checkpoints/step-8/model.safetensors plain/checkpoints/step-6/model.safetensors
+}
+
+@test "with compressed updates, an overflow on one rank does not end the run" {
+	MODE=scaler train --quiet --set compress.target=updates
+	assert_equal "$(json 'it["state"], it["step"]' <run/result.json)" "('done', 8)"
+}
+
+@test "without a scaler, an infinite gradient ends the run" {
+	MODE=none run train --quiet --hosts local:2
+	assert_failure 3
+	assert_output --partial "step 2: '0.weight' contains NaN or infinite values"
+}
+
+# There is no GPU here, so torch is a mock.
+@test "the scale of a GPU is copied without waiting, and every step is reported" {
+	run "$python" -B - "$REPO/runtime/script/dstrain/_scaler.py" <<-'END'
+		import runpy, sys
+		from unittest.mock import MagicMock
+
+		class GradScaler:
+		    _scale = None
+		    def scale(self, loss): return loss
+		    def step(self, optimizer): return "result"
+
+		torch = sys.modules["torch"] = MagicMock()
+		torch.amp.GradScaler, scaler, steps = GradScaler, GradScaler(), []
+		module, event = runpy.run_path(sys.argv[1]), torch.cuda.Event.return_value
+		module["watch"]()
+		module["watch"](steps.append)
+		assert scaler.scale(1) == 1 and module["current_scale"]() == 0
+		scaler._scale = MagicMock(is_cuda=True, **{"to.return_value": 512})
+		scaler.scale(1)
+		scaler._scale.to.assert_called_once_with("cpu", non_blocking=True)
+		assert event.record.call_count == 1 and not event.synchronize.called
+		assert module["current_scale"]() == 512 and event.synchronize.called
+		assert scaler.step("optimizer") == "result" and steps == ["optimizer"]
+	END
+	assert_success
+}

@@ -1,0 +1,139 @@
+#!/usr/bin/env bats
+# Cost of compression in accuracy: sums of many ranks, made by the owners of slices.
+# shellcheck disable=SC2031,SC2154 # each test is a subshell
+
+bats_require_minimum_version 1.5.0
+
+load ../../support/dstrain
+
+learn() { # FLAGS: the accuracy, in percent
+	rm -rf run
+	train --quiet --hosts local:8 "$@" >&2
+	python3 -c 'import json; print(int(100 * json.load(open("run/result.json"))["accuracy"]))'
+}
+
+# Prints the settings that the warnings of a scheme advise, as flags.
+advised() { # SCHEME
+	./dstrain check recipe.yaml --hosts local:8 --set compress.scheme="$1" 2>&1 |
+		grep "^dstrain: warning: compress.scheme=$1: " | grep -oE '[a-z]+\.[a-z_.]+=[^ ,;]+' |
+		grep -v ':$' | sed 's/^/--set /'
+}
+
+# Two points are promised for longer trainings; what diverges ends near 10 here.
+@test "on eight ranks, every scheme is nearly as accurate as no compression, or warns and suggests settings" {
+	local scheme none got own
+
+	cat >recipe.yaml <<-'END'
+		data: {format: synthetic, samples: 8192, test_samples: 2048, features: 64, classes: 10, noise: 3}
+		model: {preset: mlp, hidden: [128, 64]}
+		train: {steps: 150, batch: 256, threads: 1, eval_every: 0, optimizer: {name: sgd, lr: 0.1, momentum: 0.9},
+		        schedule: {name: cosine, warmup: 20}}
+		transport: inproc
+		checkpoint: {every: 0}
+	END
+	none=$(learn)
+	for scheme in $(registry compress); do
+		own=$(advised "$scheme")
+		case $scheme in
+		signum | sto_sign | dp_sign | randk | cat) [ "$own" ] || fail "$scheme: no warning" ;;
+		*) [ -z "$own" ] || fail "$scheme: $own" ;;
+		esac
+		# shellcheck disable=SC2086 # flags
+		got=$(learn --set compress.scheme="$scheme" $own)
+		echo "$scheme $own: $got % where none has $none"
+		[ "$got" -ge $((none - 10)) ]
+	done
+}
+
+@test "schemes that do not suit ranks of different labels say which one does" {
+	cat >recipe.yaml <<-'END'
+		data: {format: synthetic, samples: 4000, features: 16, classes: 8, shard: by_label}
+		model: softmax
+	END
+	for scheme in signum sto_sign dp_sign; do
+		run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=$scheme --set train.optimizer.lr=0.0001
+		assert_output --partial "compress.scheme=$scheme: majority voting loses accuracy on non-IID data, because ranks with rare classes are outvoted; set compress.scheme=sign"
+	done
+	run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=terngrad
+	assert_output --partial "set compress.scheme=qsgd"
+	for scheme in topk dgc randk cat; do
+		run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=$scheme
+		assert_output --partial "set compress.scheme=powersgd"
+	done
+	run -0 ./dstrain check recipe.yaml --hosts local:8 --set compress.scheme=sign
+	refute_output --partial warning
+}
+
+unequal() { # FLAGS
+	train --emulate "$REPO/recipes/networks/unequal-uplinks.yaml" --set train.steps=12 "$@"
+}
+
+@test "fedtoe derives its widths from the links, and a resumed run keeps them" {
+	local sync
+
+	for sync in bsp diloco; do
+		rm -rf a b
+		set -- --set compress.scheme=fedtoe --set sync.strategy="$sync"
+		[ "$sync" != diloco ] || set -- "$@" --set sync.period=3
+		run unequal --run-dir a "$@"
+		assert_success
+		assert_output --partial 'bits per element of each rank, from the links: 4 6 8 8'
+		unequal --run-dir b "$@" --set train.steps=6
+		./dstrain resume b --set train.steps=12
+		assert_equal "$(digests a)" "$(digests b)"
+	done
+}
+
+@test "fedtoe takes explicit widths, refuses wrong ones, and reports unknown links" {
+	set -- --set compress.scheme=fedtoe --set train.steps=12
+	unequal --run-dir a "$@"
+	train --run-dir b --hosts local:4 "$@" --set 'compress.rank_bits=[4, 6, 8, 8]'
+	assert_equal "$(digests a)" "$(digests b)"
+	run train --hosts local:4 "$@"
+	assert_output --partial 'the links are unknown, so all ranks send 4 bits'
+	[ "$(digests a)" != "$(digests run)" ]
+	run -2 train --run-dir c --hosts local:3 "$@" --set 'compress.rank_bits=[4, 6]'
+	assert_output --partial 'rank_bits has 2 widths, but the run has 3 ranks'
+	run -2 train --run-dir c "$@" --set compress.max_bits=3
+	assert_output --partial 'max_bits (3) must be at least bits (4)'
+}
+
+@test "dq_sgd and cat derive their options from the links only on request" {
+	cat >links.json <<-'END'
+		{"hosts": ["h1", "h2"], "bytes_per_s": [[null, 8e6], [1e6, null]],
+		 "rtt_s": [[null, 0.001], [0.001, null]]}
+	END
+	cat >recipe.yaml <<-'END'
+		data: {format: synthetic, samples: 256, features: 99, classes: 10}
+		model: softmax
+		train: {steps: 3, batch: 16}
+	END
+	# 1000 parameters of 5 bits take 625 us at 1 MB/s.
+	run train --run-dir a --emulate links.json --set compress.scheme=dq_sgd \
+		--set compress.mode=links --set compress.allowance=0.625ms
+	assert_success
+	assert_output --partial 'dq_sgd: budget of 5.00 bits per element, from the links'
+	assert_output --partial 'an exchange transfers for 0.000625 s'
+	run train --run-dir b --emulate links.json --set compress.scheme=cat --set compress.cost=links
+	assert_output --partial 'message on each rank, from the links: 3.9 KiB, 500 B'
+	run train --run-dir c --emulate links.json --set compress.scheme=cat --set compress.cost=measured
+	assert_success
+	[ -e b/plan.json ]
+	[ ! -e c/plan.json ]
+}
+
+@test "run warns once about a rule that matches no tensor, and notes that --set overrides --auto" {
+	printf 'a,y\n1,x\n2,z\n3,x\n4,z\n' >table.csv
+	cat >table.yaml <<-END
+		data: {format: csv, train: table.csv, label: y}
+		model: softmax
+		train: {steps: 2, batch: 2}
+		compress: {scheme: none, rules: [{match: nothing, scheme: topk}]}
+	END
+	run -0 ./dstrain run table.yaml --hosts local:2
+	assert_line --regexp "^dstrain: warning: .*'nothing' matches no tensors"
+	assert_equal "$(grep -c 'matches no tensors' <<<"$output")" 1
+	run -2 ./dstrain check table.yaml
+	run -0 ./dstrain run table.yaml --hosts local:2 --auto --set compress=topk
+	assert_output --partial "the run will not adapt"
+}
