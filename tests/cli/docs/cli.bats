@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The command line: help, flags, colour, what goes to which stream, completion.
-# bats file_tags=long
+# bats file_tags=long,quick
 
 bats_require_minimum_version 1.5.0
 

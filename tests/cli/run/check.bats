@@ -1,4 +1,5 @@
 #!/usr/bin/env bats
+# bats file_tags=quick
 # dstrain check: every mistake in a recipe has its place and plain words, all in one go.
 
 load ../../support/assertions

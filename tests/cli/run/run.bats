@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # dstrain run: what a training leaves behind, what it says where, and what must be the same.
-# bats file_tags=long
+# bats file_tags=long,quick
 
 load ../../support/dstrain
 

@@ -1,4 +1,5 @@
 /* JSON: what is printed reads back the same; what is broken is refused with its place. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <float.h>

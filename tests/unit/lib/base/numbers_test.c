@@ -1,4 +1,5 @@
 /* Order, median and mean of numbers. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

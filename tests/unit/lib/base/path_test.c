@@ -1,4 +1,5 @@
 /* Parts of file names. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

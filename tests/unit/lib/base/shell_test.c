@@ -1,4 +1,5 @@
 /* Shell quoting, checked against real shells. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdio.h>

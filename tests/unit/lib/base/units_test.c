@@ -1,4 +1,5 @@
 /* Texts with units: what they mean, and which are refused. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

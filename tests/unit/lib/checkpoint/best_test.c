@@ -1,4 +1,5 @@
 /* The best evaluation of a run. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* The ranges of split tensors, compared with each element's coordinates. */
+/* tags: quick */
 #include "lib/base/slice.h"
 #include "lib/checkpoint/placement.h"
 #include "tests/support/unit.h"

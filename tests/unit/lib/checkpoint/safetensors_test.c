@@ -1,4 +1,5 @@
 /* Safetensors: what is written reads back; every lie in a header is found. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* A spool keeps its bytes, on disk if it can and in memory if it cannot. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 /* Differences between recipes, and short names for their keys. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include "lib/config/difference.h"

@@ -1,4 +1,5 @@
 /* Combinations of settings. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

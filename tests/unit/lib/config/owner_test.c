@@ -1,4 +1,5 @@
 /* When the owner of a machine needs it. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* Recipes from files and texts, and --set. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
 /* Settings and option tables: defaults, ranges, unknown keys, printing. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

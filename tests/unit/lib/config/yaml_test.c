@@ -1,4 +1,5 @@
 /* YAML to settings: shapes, positions, and every mistake with its place and in plain words. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* What the orchestrator's end of a worker moves, against a real program. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <poll.h>

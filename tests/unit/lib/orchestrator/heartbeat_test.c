@@ -1,4 +1,5 @@
 /* Workers are told that we live, whatever keeps the main thread. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 /* The orchestrator compares what the workers say of themselves. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
 /* The choice of aggregators. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

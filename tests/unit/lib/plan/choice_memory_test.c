@@ -1,4 +1,5 @@
 /* Simulated --auto runs whose step times and step factors differ from the predictions. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

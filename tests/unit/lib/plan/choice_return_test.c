@@ -1,4 +1,5 @@
 /* When hosts that --auto has left out are tried again. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

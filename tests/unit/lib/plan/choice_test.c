@@ -1,4 +1,5 @@
 /* The search of --auto, and the watch that repeats it during a run. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* Predicted seconds of compressed sums: what the arithmetic of a few networks says by hand. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

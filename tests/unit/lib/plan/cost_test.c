@@ -1,4 +1,5 @@
 /* Predicted seconds: what the arithmetic of a few networks says by hand. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

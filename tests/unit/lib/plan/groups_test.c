@@ -1,4 +1,5 @@
 /* Partitions and schedules: averaging in groups keeps the mean, and reaches it when it says so. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

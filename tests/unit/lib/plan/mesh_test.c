@@ -1,4 +1,5 @@
 /* The placement of replicas and stages. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* Bit widths for unequal links, judged by the flow model. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* Plans that know what compression costs and saves. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

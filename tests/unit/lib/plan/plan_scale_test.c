@@ -1,4 +1,5 @@
 /* Planning on large networks: host classes and the segment index save work and change no result. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* Step times for every number of ranks, planned or interpolated. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,5 +1,6 @@
 /* Plans: never worse than a flat ring, valid, and as exact as they say, on networks of all kinds.
  */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

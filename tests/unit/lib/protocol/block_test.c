@@ -1,4 +1,5 @@
 /* The stream format of uploads. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

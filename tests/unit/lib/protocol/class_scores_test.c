@@ -1,4 +1,5 @@
 /* Precision, recall and F1, against scikit-learn, of samples that ranks share unevenly. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

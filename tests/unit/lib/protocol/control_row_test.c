@@ -1,4 +1,5 @@
 /* The rows of a bench: they arrive as they were sent, or are refused. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* The control plane's messages: there and back, and whatever may arrive instead of them. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

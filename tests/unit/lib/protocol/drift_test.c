@@ -1,4 +1,5 @@
 /* Figures of how far ranks are from each other: sums over ranks, and the way there and back. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

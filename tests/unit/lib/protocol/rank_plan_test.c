@@ -1,4 +1,5 @@
 /* Rank plans survive a round trip; malformed ones are refused. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* The rank that others wait for is named, and seldom. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <stdio.h>

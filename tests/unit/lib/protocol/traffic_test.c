@@ -1,4 +1,5 @@
 /* How much less was sent than without compression: what is said of it, and whether it is true. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* A view begins with what the ranks of the last one have kept. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <string.h>

@@ -1,4 +1,5 @@
 /* metrics.jsonl says the same whatever order the ranks' reports come in. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <math.h>

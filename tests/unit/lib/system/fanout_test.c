@@ -1,4 +1,5 @@
 /* Many items, a few threads: all done once, bounded, failures told apart. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <pthread.h>

@@ -1,4 +1,5 @@
 /* Checkpoints on their way from a rank: complete, and of the step that they name. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* Allreduce of a group that falls into parts, even and uneven ones, on every transport. */
+/* tags: unsanitized */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>

@@ -1,4 +1,5 @@
 /* The collective that measures links; only properties that do not depend on speed. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,5 +1,6 @@
 /* Collectives add in one order, whichever way they take; groups that follow each other on a channel
  * and collectives that follow each other in a group keep apart. */
+/* tags: unsanitized */
 #define _GNU_SOURCE /* sched_setaffinity */
 #include "tests/support/unit.h"
 

@@ -1,5 +1,6 @@
 /* Collectives, over every transport: right sums, the same bits everywhere, errors instead of hangs.
  */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <math.h>

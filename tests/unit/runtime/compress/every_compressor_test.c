@@ -1,4 +1,5 @@
 /* What every compression scheme of the registry must do, and what fp16 must give. */
+/* tags: quick */
 #include "tests/support/part.h"
 #include "tests/support/unit.h"
 

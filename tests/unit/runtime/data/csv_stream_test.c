@@ -1,4 +1,5 @@
 /* Tables that span many slices, and rows whose fate is known only at the end of the file. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* What holds for every data format, found through the registry alone. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

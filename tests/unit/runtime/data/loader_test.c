@@ -1,5 +1,6 @@
 /* A rank's batches: the right ones in the right order, ahead or not, changed alike on any number of
  * ranks. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* Products by the OpenBLAS of this machine, and by libraries that must not be used. */
+/* tags: unsanitized */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* Teams: every chunk once, nothing left over, the same sums whoever adds them. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <pthread.h>

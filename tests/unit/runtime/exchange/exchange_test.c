@@ -1,4 +1,5 @@
 /* The exchange: every compression scheme over every transport. */
+/* tags: threads */
 #include "tests/support/part.h"
 #include "tests/support/unit.h"
 

@@ -1,4 +1,5 @@
 /* Every layer in the registry: its derivatives, and what its results may depend on. */
+/* tags: quick, threads */
 #include "tests/support/unit.h"
 
 #include "runtime/device/cpu.h"

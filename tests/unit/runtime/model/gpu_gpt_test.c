@@ -1,4 +1,5 @@
 /* The transformer in training, on a GPU, compared with the CPU. */
+/* tags: unsanitized */
 #include "tests/support/unit.h"
 
 #include "tests/support/gpu.h"

@@ -1,4 +1,5 @@
 /* Every preset on a GPU, compared with the CPU. */
+/* tags: unsanitized */
 #include "tests/support/unit.h"
 
 #include "runtime/device/cpu.h"

@@ -1,4 +1,5 @@
 /* Every optimizer in the registry: it finds a minimum, and its slots are all that it remembers. */
+/* tags: quick */
 #include "tests/support/unit.h"
 
 #include <math.h>

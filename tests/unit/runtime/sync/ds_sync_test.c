@@ -1,5 +1,6 @@
 /* What averaging in groups that change must do, for 2 to 16 ranks, primes too, on real transports.
  */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include "lib/plan/groups.h"

@@ -1,4 +1,5 @@
 /* What every synchronisation strategy of the registry must do, shown on a linear regression. */
+/* tags: threads */
 #include "tests/support/part.h"
 #include "tests/support/unit.h"
 

@@ -1,4 +1,5 @@
 /* Ranks that go at their own pace: where they meet, and that nothing is under way there. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>

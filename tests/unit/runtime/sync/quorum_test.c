@@ -1,4 +1,5 @@
 /* Rounds that close on a quorum or a deadline. The test decides when each rank may train. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include "runtime/compress/core/compress.h"

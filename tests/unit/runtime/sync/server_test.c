@@ -1,4 +1,5 @@
 /* A parameter server on the ranks, and the strategies on top of it. */
+/* tags: threads */
 #include "tests/support/part.h"
 #include "tests/support/unit.h"
 

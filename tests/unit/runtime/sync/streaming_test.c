@@ -1,4 +1,5 @@
 /* Streaming rounds: fragments that are averaged in the background and merged later. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include "lib/plan/plan.h"

@@ -1,4 +1,5 @@
 /* Holds every strategy to the memory that it states, by counting what it allocates. */
+/* tags: unsanitized */
 #include "tests/support/unit.h"
 
 #include <malloc.h>

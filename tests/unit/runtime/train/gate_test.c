@@ -1,4 +1,5 @@
 /* Ranks at any distance from each other stop at one step that all agree on, and never block. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <pthread.h>

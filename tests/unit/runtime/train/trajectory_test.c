@@ -3,6 +3,7 @@
  * tests/reference/pytorch/trajectory.py, whose figures are in tests/reference/pytorch/golden, and
  * which explains the formulas here. Ranks that share the batches come to the same.
  */
+/* tags: unsanitized */
 #include "tests/support/unit.h"
 
 #include <dirent.h>

@@ -1,5 +1,6 @@
 /* Emulated links: what arrives when, in the time that paths are told; and with ranks as threads,
  * whose order, ratios and ends are tested, not their figures. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,4 +1,5 @@
 /* Conformance tests for every transport in the registry. */
+/* tags: quick, threads */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>

@@ -1,4 +1,5 @@
 /* The byte pipe between two ranks of a host: what goes in comes out, and nobody sleeps too long. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #undef NDEBUG

@@ -1,4 +1,5 @@
 /* TCP connections that are reset while both ranks live resume where they stopped. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <arpa/inet.h>

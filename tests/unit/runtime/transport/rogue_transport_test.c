@@ -1,4 +1,5 @@
 /* TCP peers that have the key, but violate the protocol or die. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <poll.h>

@@ -1,4 +1,5 @@
 /* Ranks of one host over tcp: what they share, who is missed when it is gone, and doing without. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <signal.h>

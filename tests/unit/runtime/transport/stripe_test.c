@@ -1,4 +1,5 @@
 /* Long messages travel on all connections to a peer, and keep their order and contents. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <stdatomic.h>

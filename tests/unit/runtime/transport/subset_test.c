@@ -1,4 +1,5 @@
 /* Subsets of a net: renumbered ranks, collectives and unsolicited messages. */
+/* tags: threads */
 #include <stdatomic.h>
 
 #include "lib/system/clock.h"

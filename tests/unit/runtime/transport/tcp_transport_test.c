@@ -1,4 +1,5 @@
 /* tcp among strangers: wrong keys, other runs, garbage, silence, and who can read what. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include <poll.h>
