@@ -97,6 +97,24 @@ last_line_is() {
 	assert_equal "$(cat results)" $'5 0 0\n1 0 0'
 }
 
+@test "the CPU time of orphans is counted, and no process outlives its file" {
+	local spin='import time
+while time.process_time() < 1: pass'
+
+	unit a_test "(python3 -c '$spin' &) | cat; setsid sleep 600 & echo \$! >pid" <<<$'1..1\nok 1 - one'
+	run -0 tests/run units build
+	assert_line --regexp '^a_test .*\(CPU [1-9]'
+	refute test -e "/proc/$(cat pid)"
+}
+
+@test "a sanitizer's report fails a file whose tests pass" {
+	# shellcheck disable=SC2016 # for the planted file
+	file one short 'log=${ASAN_OPTIONS%% *}; echo "==1==ERROR: LeakSanitizer: planted" >"${log#*=}.1"'
+	run -1 tests/run bats
+	assert_line --partial "LeakSanitizer: planted"
+	last_line_is "1 passed, 1 failed"
+}
+
 # Skips the test if files cannot be run side by side here.
 side_by_side() {
 	unshare --net --mount true 2>/dev/null ||
@@ -119,7 +137,7 @@ both='touch "$BATS_TEST_DESCRIPTION"; until [ -e one ] && [ -e two ]; do sleep 0
 	LIMIT=60 run tests/run bats
 	assert_failure
 	last_line_is "1 passed, 2 failed"
-	assert_output --regexp $'tests/cli/two.bats +0 passed, 1 failed, 0 skipped, [0-9]+ s \\(CPU [0-9]+ s\\)\n1..1\nnot ok 1 two\n(#.*\n)+# words of two\n'
+	assert_output --regexp $'tests/cli/two.bats +0 passed, 1 failed, 0 skipped, [0-9]+ s \\(CPU [0-9.]+ s\\)\n1..1\nnot ok 1 two\n(#.*\n)+# words of two\n'
 }
 
 @test "each file has a network and labs of its own, and the network works" {
