@@ -1,6 +1,8 @@
 # Prefer Debian's Python to a version manager's wrapper, which starts ten times as slowly.
 [ "$(type -P python3)" = /usr/bin/python3 ] || PATH=/usr/bin:$PATH
 
+bats_require_minimum_version 1.5.0 # for `run -N`
+
 # shellcheck disable=SC2034 # used by the tests
 REPO=$(cd -P "${BASH_SOURCE[0]%/*}/../.." && pwd)
 
@@ -17,6 +19,20 @@ else # several directories
 	bats_load_library bats-assert
 fi
 
+# Bats records the call stack before every command, which costs more than most commands. These two
+# functions replace its own, and record the stack only on failure. `bats --trace` needs the originals.
+if [ "${BATS_TRACE_LEVEL:-0}" = 0 ]; then
+	bats_debug_trap() {
+		trap - DEBUG
+	}
+
+	bats_error_trap() {
+		bats_check_status_from_trap
+		[ "${BATS_DEBUG_LAST_STACK_TRACE_IS_VALID:-}" ] || bats_capture_stack_trace
+		BATS_DEBUG_LAST_STACK_TRACE_IS_VALID=1
+	}
+fi
+
 # For functions whose output is compared: "$(f a)" and "$(f b)" must not be equal just because both failed.
 missing() { # NAME
 	echo "no result for $1"
@@ -25,9 +41,8 @@ missing() { # NAME
 
 # Retries a command until it succeeds. Fails after SECONDS.
 wait_for() { # SECONDS COMMAND...
-	local - end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05
+	local end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05
 
-	set +T # bats' tracing of functions costs more than most conditions
 	shift
 	until "$@"; do
 		[ "${EPOCHREALTIME/./}" -lt "$end" ] || return 1
