@@ -19,11 +19,11 @@ OVER_LIMIT = (-signal.SIGALRM, 128 + signal.SIGALRM)  # exit statuses of a peer
 GLOO_ALGORITHMS = ("ring", "halving")
 
 PROGRAMS = {
-    "floors": ["gcc", "-std=gnu11", "-O2", "-I.", "tests/bench/floors.c", "build/libdstrain.a",
+    "floors": ["gcc", "-std=gnu11", "-O2", "-I.", "tests/bench/programs/floors.c", "build/libdstrain.a",
                "-lcrypto", "-pthread", "-lm"],
-    "peer_gloo": ["g++", "-O3", "-march=native", "-I.", "tests/bench/peer_gloo.cc", "-lgloo",
+    "peer_gloo": ["g++", "-O3", "-march=native", "-I.", "tests/bench/programs/peer_gloo.cc", "-lgloo",
                   "-pthread"],
-    "peer_mpi": ["mpicxx", "-O3", "-march=native", "-I.", "tests/bench/peer_mpi.cc"],
+    "peer_mpi": ["mpicxx", "-O3", "-march=native", "-I.", "tests/bench/programs/peer_mpi.cc"],
 }
 
 
@@ -33,7 +33,7 @@ def build():
     os.makedirs(BUILD, exist_ok=True)
     for name, command in PROGRAMS.items():
         program = os.path.join(BUILD, name)
-        inputs = [os.path.join(ROOT, word) for word in command + ["tests/bench/peer.hh"] if "/" in word]
+        inputs = [os.path.join(ROOT, word) for word in command + ["tests/bench/programs/peer.hh"] if "/" in word]
         if not os.path.exists(program) or os.path.getmtime(program) < max(map(os.path.getmtime, inputs)):
             subprocess.run(command + ["-o", program], cwd=ROOT, check=True)
 

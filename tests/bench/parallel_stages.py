@@ -24,7 +24,7 @@ import testbed
 from markdown_table import head, row
 from runs import DSTRAIN
 
-HERE = Path(__file__).resolve().parent
+PEER = Path(__file__).resolve().with_name("programs")
 MODEL, MICRO_BATCHES, CONTEXT = "distilbert/distilgpt2", 16, 128
 WORDS = "the a river hill town road runs crosses reaches leaves old wide slowly and then , ."
 STAGES = ("--set", "parallel.stages=2")
@@ -54,7 +54,7 @@ def train(*flags: str, steps: int, prefix: Sequence[str] = ()) -> list[float]:
 def train_peer(bed: testbed.Testbed, args: argparse.Namespace, tied: bool) -> list[float]:
     settings = {"steps": args.steps, "micro_batches": MICRO_BATCHES, "context": CONTEXT,
                 "tied": tied, "address": next(iter(bed.addresses.values()))}
-    ranks = [subprocess.Popen([*bed.on_host(host), args.torch, HERE / "stages_peer.py", str(rank),
+    ranks = [subprocess.Popen([*bed.on_host(host), args.torch, PEER / "stages_peer.py", str(rank),
                                json.dumps(settings)], stdout=subprocess.PIPE, text=True)
              for rank, host in enumerate(bed.addresses)]
     outputs = [rank.communicate()[0] for rank in ranks]
@@ -98,7 +98,7 @@ def main() -> None:
                         help="the Python that tests/bench/torch-current installs")
     parser.add_argument("--steps", type=int, default=3, help="steps of each run (default: 3)")
     args = parser.parse_args()
-    found = subprocess.check_output([args.torch, HERE / "finetune_peer.py", "download", MODEL])
+    found = subprocess.check_output([args.torch, PEER / "finetune_peer.py", "download", MODEL])
     folder = json.loads(found.splitlines()[-1])["folder"]
     with tempfile.TemporaryDirectory(prefix="parallel-") as scratch:
         os.chdir(scratch)

@@ -78,7 +78,7 @@ def project(script: str) -> Iterator[pathlib.Path]:
     with tempfile.TemporaryDirectory(prefix="unchanged-") as scratch:
         directory = pathlib.Path(scratch, "project")
         directory.mkdir()
-        shutil.copy(HERE / script, directory / "train.py")
+        shutil.copy(HERE / "programs" / script, directory / "train.py")
         yield directory
 
 
@@ -100,7 +100,7 @@ def torchrun(
         commands, master = [], next(iter(lab.addresses.values()))
         for rank, host in enumerate(lab.addresses):
             copy = [*lab.on_host(host), "sh", "-c", "cat >train.py"]
-            subprocess.run(copy, input=(HERE / script).read_bytes(), check=True)
+            subprocess.run(copy, input=(HERE / "programs" / script).read_bytes(), check=True)
             flags = [f"--nnodes={len(lab.addresses)}", f"--node_rank={rank}"]
             flags += [f"--master_addr={master}", "train.py", *words]
             command = shlex.join([*ENVIRONMENT, "GLOO_SOCKET_IFNAME=eth0", *launcher, *flags])

@@ -6,10 +6,10 @@ import json
 import statistics
 import sys
 
-import gpt2  # noqa: F401  adds a row, and the place of the next two
+import gpt2  # noqa: F401  adds a row, and tests/bench to the path
 import rows
 import torch
-import torch_step
+from programs import torch_step
 
 STEPS = 10  # between waits: PyTorch runs ahead of the GPU
 

@@ -7,7 +7,7 @@ BEGIN {
 	rule("strtol strtoul strtoll strtoull strtod strtof atoi atol atoll atof",
 	     "^(lib/base/units|tests/support/wall_clock)\\.c$", "use lib/base/units.h")
 	rule("clock_gettime gettimeofday time clock sleep usleep nanosleep clock_nanosleep",
-	     "^(lib/system/clock|tests/support/wall_clock|tests/bench/gemm)\\.c$", "use lib/system/clock.h")
+	     "^(lib/system/clock|tests/support/wall_clock|tests/bench/programs/gemm)\\.c$", "use lib/system/clock.h")
 	rule("rand srand random srandom drand48", "^$", "use runtime/device/rng.h")
 	rule("sprintf vsprintf strcpy strncpy strcat strncat gets strtok tmpnam mktemp alloca",
 	     "^$", "use a bounded form")

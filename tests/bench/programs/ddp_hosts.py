@@ -17,7 +17,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lab")]
+sys.path[:0] = [str(HERE.parents[1] / "lab")]
 
 import torch  # noqa: E402
 import torch.distributed as dist  # noqa: E402

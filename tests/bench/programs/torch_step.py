@@ -17,7 +17,7 @@ import torch
 from torch.nn import functional as f
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "reference/pytorch")]
+sys.path[:0] = [str(HERE.parent), str(HERE.parents[1] / "reference/pytorch")]
 
 import modules  # noqa: E402
 import rows  # noqa: E402

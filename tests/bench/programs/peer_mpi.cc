@@ -1,7 +1,7 @@
 // MPI_Allreduce, measured. usage: mpirun ... peer_mpi ITERATIONS LIMIT_S BYTES...
 #include <mpi.h>
 
-#include "tests/bench/peer.hh"
+#include "tests/bench/programs/peer.hh"
 
 int main(int argc, char **argv)
 {

@@ -9,7 +9,7 @@
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
-#include "tests/bench/part.h"
+#include "tests/bench/programs/part.h"
 
 #define TIME_S 0.5
 

@@ -6,7 +6,7 @@
 
 #include "lib/system/clock.h"
 #include "runtime/compress/core/compress.h"
-#include "tests/bench/part.h"
+#include "tests/bench/programs/part.h"
 
 #define TIME_S 0.25
 
