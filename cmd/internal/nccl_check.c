@@ -5,7 +5,6 @@
 #include "cmd/internal/nccl_check.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -13,69 +12,63 @@
 #include "cmd/internal/commands.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/divert.h"
-#include "lib/system/file.h"
-#include "lib/system/process.h"
 #include "runtime/gpu/gpu_ring.h"
 
 #define OPEN_S 60.0 /* time for a child to open its GPU */
+#define TURN_S 0.02 /* wait for one child, before the next has its turn */
 
 enum { STAGES = 4 }; /* waits of gpu_ring_connect */
 
-static int start_child(struct process *out, size_t rank, size_t count,
+static int start_child(struct child *out, size_t rank, size_t count,
 		       const unsigned char id[GPU_RING_ID], struct error *err)
 {
 	char program[] = "/proc/self/exe", command[] = "nccl-check", own[24], all[24];
 
 	snprintf(own, sizeof(own), "%zu", rank);
 	snprintf(all, sizeof(all), "%zu", count);
-	if (process_start(out, (char *[]){ program, command, own, all, NULL }, NULL, err) < 0)
+	if (process_start(&out->process, (char *[]){ program, command, own, all, NULL }, NULL,
+			  err) < 0)
 		return -1;
-	if (file_write_all(out->in, id, GPU_RING_ID) < 0)
-		return error_set(err, "GPU %zu: the test crashed", rank);
+	buf_add(&out->input, id, GPU_RING_ID);
+	child_send(out);
 	return 0;
 }
 
-/* The child writes its line at once. */
-static int read_result(int fd, size_t rank, struct error *err)
+/* Returns 1 if the child has succeeded, and 0 if it has not reported yet. */
+static int read_result(struct child *child, size_t rank, struct error *err)
 {
-	char line[sizeof(err->text)];
-	ssize_t length = read(fd, line, sizeof(line));
+	SCOPED_FREE char *line = child_line(child, clock_now() + TURN_S);
 
-	if (length <= 0)
-		return error_set(err, "GPU %zu: the test crashed", rank);
-	return length == 1 ? 0 : error_set(err, "GPU %zu: %.*s", rank, (int)length - 1, line);
+	if (line)
+		return line[0] ? error_set(err, "GPU %zu: %s", rank, line) : 1;
+	return child->state == CHILD_CLOSED ? error_set(err, "GPU %zu: the test crashed", rank) : 0;
 }
 
 /* Returns at the first failure, for which the other children would otherwise wait. */
-static int await_children(const struct process *children, size_t count, double deadline,
-			  struct error *err)
+static int await_children(struct child *children, size_t count, double deadline, struct error *err)
 {
-	struct pollfd *polls = xcalloc(count, sizeof(*polls));
-	size_t left = count;
-	int status = 0;
+	SCOPED_FREE int *results = xcalloc(count, sizeof(*results));
 
-	for (size_t i = 0; i < count; i++)
-		polls[i] = (struct pollfd){ .fd = children[i].out, .events = POLLIN };
-	while (left > 0 && status == 0) {
-		if (poll(polls, count, clock_poll_ms(deadline)) <= 0)
-			status = error_set(err, "NCCL or the driver did not respond");
-		for (size_t i = 0; i < count && status == 0; i++) {
-			if (!polls[i].revents)
-				continue;
-			status = read_result(polls[i].fd, i, err);
-			polls[i].fd = -1;
-			left--;
-		}
+	for (size_t i = 0, left = count; left > 0; i = (i + 1) % count) {
+		if (results[i])
+			continue;
+		if (clock_now() >= deadline)
+			return error_set(err, "NCCL or the driver did not respond");
+		results[i] = read_result(&children[i], i, err);
+		if (results[i] < 0)
+			return -1;
+		left -= (size_t)results[i];
 	}
-	free(polls);
-	return status;
+	return 0;
 }
 
 int nccl_check(size_t count, struct error *err)
 {
-	struct process *children;
+	struct child *children;
 	unsigned char id[GPU_RING_ID];
 	double timeout_s;
 	int status = 0;
@@ -90,7 +83,7 @@ int nccl_check(size_t count, struct error *err)
 		status = await_children(children, count, clock_now() + OPEN_S + STAGES * timeout_s,
 					err);
 	for (size_t i = 0; i < count; i++)
-		process_release(&children[i]);
+		child_release(&children[i]);
 	free(children);
 	return status;
 }

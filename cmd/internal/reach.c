@@ -21,12 +21,12 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/system/cache.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/divert.h"
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/limit.h"
-#include "lib/system/process_run.h"
 #include "runtime/worker/address.h"
 #include "runtime/worker/path_check.h"
 
@@ -135,7 +135,7 @@ static struct json *ask_python(const struct json *words)
 		argv[1 + i] = i ? xstrdup(json_text(json_at(words, i))) : program;
 	argv[count + 1] = xstrdup("-c");
 	argv[count + 2] = xstrdup(look);
-	if (process_run(argv, PYTHON_S, &output, &err) == 0)
+	if (child_run(argv, PYTHON_S, &output, &err) == 0)
 		answer = parse_last(&output, &err);
 	if (!answer) {
 		const char *why = strrchr(err.text, ':'); /* env: 'x': No such file or directory */

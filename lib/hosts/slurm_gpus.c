@@ -15,9 +15,9 @@
 #include "lib/base/units.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/host_names.h"
+#include "lib/system/child.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/process_run.h"
 
 #define REPLY_S 30.0
 
@@ -43,7 +43,7 @@ static void ask_release(char *program)
 	struct buf text = { 0 };
 	struct error ignored;
 
-	if (process_run(argv, REPLY_S, &text, &ignored) == 0)
+	if (child_run(argv, REPLY_S, &text, &ignored) == 0)
 		sscanf(buf_text(&text), "%*s %4u", &release);
 	buf_release(&text);
 }
@@ -56,7 +56,7 @@ static void ask_scontrol(void)
 	uint64_t all = number_of("SLURM_GPUS"), hosts = number_of("SLURM_JOB_NUM_NODES");
 	struct error why = { .text = "it is not in PATH" };
 
-	if ((!program || process_run(argv, REPLY_S, &details, &why) < 0) && hosts && all % hosts)
+	if ((!program || child_run(argv, REPLY_S, &details, &why) < 0) && hosts && all % hosts)
 		log_warn(
 			"cannot run scontrol: %s; some GPUs of this Slurm job will be idle, unless "
 			"it requests them with --gpus-per-node",

@@ -13,8 +13,8 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/hosts/ssh_lines.h"
+#include "lib/system/child.h"
 #include "lib/system/file.h"
-#include "lib/system/process_run.h"
 
 enum { MOST_ARGUMENTS = 16 };
 
@@ -174,7 +174,7 @@ int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lin
 	add_argument(argv, "-p", copy(given->port));
 	add_argument(argv, "-o", given->address ? host_name_option(given->address) : NULL);
 	add_argument(argv, "--", copy(given->name));
-	status = process_run(argv, REPLY_S, &answer, err);
+	status = child_run(argv, REPLY_S, &answer, err);
 	if (status == 0 && answer.data)
 		for (line = strtok_r(answer.data, "\n", &rest); line;
 		     line = strtok_r(NULL, "\n", &rest))

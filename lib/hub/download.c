@@ -6,8 +6,7 @@
 #include "lib/hub/download.h"
 
 #include <errno.h>
-#include <poll.h>
-#include <signal.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,17 +16,19 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/process.h"
 #include "lib/system/stop.h"
 
-enum { REDIRECTS = 8, POLL_MS = 200, PIECE_BYTES = 4096, REPLY_BYTES = 1 << 20, URL_BYTES = 16384 };
+enum { REDIRECTS = 8, REPLY_BYTES = 1 << 20, URL_BYTES = 16384 };
 enum { CURL_CANNOT_RESUME = 33 }; /* exit status */
 
 #define PARTIAL ".partial"
+#define QUIET_S 0.2  /* shorter downloads show no progress */
 #define EXIT_S	60.0 /* for curl to exit after it has closed its output */
 
 /* One run of curl. */
@@ -105,55 +106,45 @@ static void show_progress(const struct transfer *transfer)
 	free(text);
 }
 
-static int read_reply(struct process *process, struct transfer *transfer, struct error *err)
+static int read_reply(struct child *curl, const struct transfer *transfer, struct error *err)
 {
-	struct pollfd ready = { .fd = process->out, .events = POLLIN };
-	char piece[PIECE_BYTES];
+	double due = clock_now() + QUIET_S;
 
-	while (!stop_signal()) {
-		ssize_t got =
-			poll(&ready, 1, POLL_MS) > 0 ? read(ready.fd, piece, sizeof(piece)) : -1;
-
-		if (got == 0)
-			return 0;
-		if (got > 0)
-			buf_add(&transfer->reply, piece, (size_t)got);
-		else if (transfer->path && transfer->bytes)
+	while (child_pump(curl, INFINITY))
+		if (transfer->path && transfer->bytes && clock_now() >= due)
 			show_progress(transfer);
-		if (transfer->reply.length > REPLY_BYTES)
-			return error_set(err, "the response headers are too long");
-	}
-	return error_set(err, "interrupted");
+	if (transfer->path)
+		log_status(1, "");
+	if (curl->state == CHILD_OVERFLOWED)
+		return error_set(err, "the response headers are too long");
+	if (curl->state != CHILD_CLOSED)
+		return child_explain(curl, err);
+	child_wait(curl, clock_now() + EXIT_S);
+	return 0;
 }
 
 /* A failure of curl itself is reported in transfer->code. */
 static int run_curl(const struct download_site *site, struct transfer *transfer, struct error *err)
 {
 	char words[][12] = { "--disable", "--stderr", "-", "--config", "-" }; /* ignores .curlrc */
-	char *curl = path_find_program("curl", getenv("PATH"));
-	char *argv[] = { curl, words[0], words[1], words[2], words[3], words[4], NULL };
-	struct buf options = { .secret = true };
-	struct process_status end = { 0 };
-	struct process process = { 0 };
-	int status = curl ? process_start(&process, argv, NULL, err)
-			  : error_set(err, "cannot find curl; install it, or download the model's "
-					   "folder with another program");
+	SCOPED_FREE char *path = path_find_program("curl", getenv("PATH"));
+	char *argv[] = { path, words[0], words[1], words[2], words[3], words[4], NULL };
+	struct child curl = { .stop = stop_flag(),
+			      .limit = REPLY_BYTES,
+			      .ends_input = true,
+			      .input = { .secret = true } };
+	int status;
 
-	if (status == 0) {
-		write_options(&options, site, transfer);
-		if (file_write_all(process.in, options.data, options.length) < 0)
-			status = error_set(err, "cannot write to curl: %s", strerror(errno));
-		file_close(&process.in);
-		if (status < 0 || (status = read_reply(&process, transfer, err)) < 0)
-			process_kill(&process, SIGKILL);
-		process_wait(&process, clock_now() + EXIT_S, &end);
-	}
-	if (transfer->path)
-		log_status(1, "");
-	transfer->code = end.exited ? end.code : -1;
-	process_release(&process);
-	buf_release(&options);
-	free(curl);
+	if (!path)
+		return error_set(err, "cannot find curl; install it, or download the model's "
+				      "folder with another program");
+	if (process_start(&curl.process, argv, NULL, err) < 0)
+		return -1;
+	write_options(&curl.input, site, transfer);
+	status = read_reply(&curl, transfer, err);
+	buf_add(&transfer->reply, curl.output.data, curl.output.length);
+	transfer->code = curl.status.exited ? curl.status.code : -1;
+	child_release(&curl);
 	return status;
 }
 

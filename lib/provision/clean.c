@@ -12,9 +12,9 @@
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/child.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
-#include "lib/system/process_run.h"
 
 enum { REPLY_S = 120 };
 
@@ -218,7 +218,7 @@ static int ask_here(const struct buf *text, struct buf *reply, struct error *err
 	char shell[] = "/bin/sh", flag[] = "-c";
 	char *argv[] = { shell, flag, text->data, NULL };
 
-	return process_run(argv, REPLY_S, reply, err) < 0 ? error_prefix(err, "local") : 0;
+	return child_run(argv, REPLY_S, reply, err) < 0 ? error_prefix(err, "local") : 0;
 }
 
 int clean_host(const struct host *host, const struct clean_order *order, struct clean_result *out,

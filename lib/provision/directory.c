@@ -14,8 +14,8 @@
 #include "lib/base/memory.h"
 #include "lib/provision/ignore.h"
 #include "lib/rundir/layout.h"
+#include "lib/system/child.h"
 #include "lib/system/file.h"
-#include "lib/system/process_run.h"
 
 #define GIT_S 60.0
 
@@ -180,7 +180,7 @@ static int ask_git(struct buf *out, const char *path)
 			 "--others --exclude-standard";
 	char *argv[] = { shell, flag, command, root, NULL };
 	struct error ignored;
-	int status = process_run(argv, GIT_S, out, &ignored);
+	int status = child_run(argv, GIT_S, out, &ignored);
 
 	free(root);
 	return status;

@@ -2,21 +2,20 @@
  * with the request, so that they need no files. */
 #include "lib/provision/environment_call.h"
 
-#include <errno.h>
-#include <poll.h>
-#include <stdlib.h>
+#include <math.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
+#include "lib/system/child.h"
+#include "lib/system/clock.h"
 #include "lib/system/log.h"
-#include "lib/system/process_run.h"
 
 #define EMBED(name) ".incbin \"lib/provision/environment/" name "\"\n.byte 0\n"
 
@@ -39,7 +38,7 @@ __asm__(".section .rodata\n.globl environment_files\nenvironment_files:\n"
 static const char *const names[] = { "tools",  "pylock",   "sources", "host",
 				     "wheels", "variants", "home" };
 
-enum { HOST_MODULES = 4, POLL_MS = 100, ERROR_TAIL = 400 };
+enum { HOST_MODULES = 4, EXIT_S = 5, ERROR_TAIL = 400 };
 
 static const char loader[] = "import json, sys, types\n"
 			     "call = json.load(open(3, encoding=\"utf-8\"))\n"
@@ -47,13 +46,6 @@ static const char loader[] = "import json, sys, types\n"
 			     "    module = sys.modules[name] = types.ModuleType(name)\n"
 			     "    exec(compile(text, name + \".py\", \"exec\"), vars(module))\n"
 			     "sys.modules[\"tools\"].serve(module.handle, call[\"request\"])\n";
-
-struct call {
-	const char *host; /* prefix of messages; NULL: none */
-	struct process process;
-	struct buf script, output, errors;
-	struct json *result; /* the line with the reply or the error */
-};
 
 /* Sets the variables that start.sh expects. */
 static void add_variables(const struct json *request, struct buf *script)
@@ -91,65 +83,52 @@ static void write_script(struct json *request, size_t count, struct buf *script)
 	json_free(call);
 }
 
-/* Skips lines that are not JSON, such as a login banner. */
-static void handle_line(struct call *call, size_t length)
+/* Logs progress, and returns the line with the reply or the error; NULL if there is none. Skips
+ * lines that are not JSON, such as a login banner. `host` may be NULL. */
+static struct json *await_result(struct child *child, const char *host)
 {
-	const char *host = call->host ? call->host : "", *colon = call->host ? ": " : "";
+	const char *name = host ? host : "", *colon = host ? ": " : "";
 	struct error ignored;
-	struct json *line = json_parse(call->output.data, length, &ignored);
 
-	if (json_get_text(line, "info"))
-		log_info("%s%s%s", host, colon, json_get_text(line, "info"));
-	if (json_get_text(line, "warning"))
-		log_warn("%s%s%s", host, colon, json_get_text(line, "warning"));
-	if (!call->result && (json_get(line, "reply") || json_get_text(line, "error")))
-		call->result = line;
-	else
-		json_free(line);
-	buf_consume(&call->output, length + 1);
-}
+	for (;;) {
+		SCOPED_FREE char *text = child_line(child, INFINITY);
+		SCOPED_JSON struct json *line =
+			text ? json_parse(text, strlen(text), &ignored) : NULL;
 
-static void exchange(struct call *call)
-{
-	struct process *process = &call->process;
-	struct pollfd polls[] = { { .fd = call->script.length ? process->in : -1,
-				    .events = POLLOUT },
-				  { .fd = process->out, .events = POLLIN },
-				  { .fd = process->err, .events = POLLIN } };
-	const char *end;
-
-	if (poll(polls, ARRAY_SIZE(polls), POLL_MS) <= 0)
-		return;
-	if (polls[0].revents) {
-		ssize_t length = write(process->in, call->script.data, call->script.length);
-
-		if (length > 0)
-			buf_consume(&call->script, (size_t)length);
-		else if (errno != EAGAIN && errno != EINTR)
-			buf_release(&call->script);
+		if (json_get_text(line, "info"))
+			log_info("%s%s%s", name, colon, json_get_text(line, "info"));
+		if (json_get_text(line, "warning"))
+			log_warn("%s%s%s", name, colon, json_get_text(line, "warning"));
+		if (!text || json_get(line, "reply") || json_get_text(line, "error"))
+			return TAKE(line);
 	}
-	if (polls[1].revents)
-		process_read(&process->out, &call->output, PROCESS_READ_BYTES);
-	if (polls[2].revents)
-		process_read(&process->err, &call->errors, PROCESS_READ_BYTES);
-	while ((end = memchr(buf_text(&call->output), '\n', call->output.length)))
-		handle_line(call, (size_t)(end - call->output.data));
 }
 
-static void explain(struct call *call, bool stopped, struct error *err)
+static int explain_exit(struct child *child, struct error *err)
 {
-	struct buf *errors = &call->errors;
+	struct buf *errors = &child->errors;
 
+	child_wait(child, clock_now() + EXIT_S);
+	if (child->state == CHILD_INTERRUPTED)
+		return child_explain(child, err);
 	buf_flatten_tail(errors, ERROR_TAIL);
-	if (call->result)
-		error_set(err, "%s", json_get_text(call->result, "error"));
-	else if (stopped)
-		error_set(err, "interrupted");
+	return error_set(err, "cannot prepare the environment: %s",
+			 errors->length ? errors->data : "the process or its connection was lost");
+}
+
+static struct json *await_reply(struct child *child, const char *host, struct error *err)
+{
+	SCOPED_JSON struct json *result = await_result(child, host);
+
+	if (json_get(result, "reply"))
+		return json_clone(json_get(result, "reply"));
+	if (result)
+		error_set(err, "%s", json_get_text(result, "error"));
 	else
-		error_set(err, "cannot prepare the environment: %s",
-			  errors->length ? errors->data : "the process or its connection was lost");
-	if (call->host)
-		error_prefix(err, "%s", call->host);
+		explain_exit(child, err);
+	if (host)
+		error_prefix(err, "%s", host);
+	return NULL;
 }
 
 struct json *environment_call(struct host_session *session, struct json *request,
@@ -157,22 +136,12 @@ struct json *environment_call(struct host_session *session, struct json *request
 {
 	const struct host here = { .local = true };
 	struct host_session home = { .host = &here };
-	struct call call = { .host = session ? session->host->name : NULL };
+	struct child child = { .stop = stop };
 	struct json *reply = NULL;
 
-	write_script(request, session ? HOST_MODULES : ARRAY_SIZE(names), &call.script);
-	if (host_session_shell(session ? session : &home, &call.process, err) == 0) {
-		while (!call.result && !*stop && (call.process.out >= 0 || call.process.err >= 0))
-			exchange(&call);
-		if (json_get(call.result, "reply"))
-			reply = json_clone(json_get(call.result, "reply"));
-		else
-			explain(&call, *stop, err);
-		process_release(&call.process);
-	}
-	json_free(call.result);
-	buf_release(&call.script);
-	buf_release(&call.output);
-	buf_release(&call.errors);
+	write_script(request, session ? HOST_MODULES : ARRAY_SIZE(names), &child.input);
+	if (host_session_shell(session ? session : &home, &child.process, err) == 0)
+		reply = await_reply(&child, session ? session->host->name : NULL, err);
+	child_release(&child);
 	return reply;
 }

@@ -24,9 +24,9 @@
 #include "lib/protocol/control.h"
 #include "lib/queue/job_queue.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/process_run.h"
 #include "lib/system/thread.h"
 
 #define ANSWER_S 20.0
@@ -152,7 +152,7 @@ static int query_here(struct machine_query *query)
 	char shell[] = "/bin/sh", flag[] = "-c";
 	char *const argv[] = { shell, flag, query->script, NULL };
 
-	return process_run(argv, ANSWER_S, &query->answer, &query->err);
+	return child_run(argv, ANSWER_S, &query->answer, &query->err);
 }
 
 static int query_there(struct machine_query *query)

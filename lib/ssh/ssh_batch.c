@@ -18,11 +18,11 @@
 #include "lib/hosts/slurm_gpus.h"
 #include "lib/ssh/ssh_arguments.h"
 #include "lib/ssh/ssh_launcher.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
-#include "lib/system/process_run.h"
 
 extern char **environ;
 
@@ -73,7 +73,7 @@ static int check_mpirun(char *program, double timeout_s, struct error *err)
 	struct error ignored;
 	int status = 0;
 
-	if (process_run(argv, timeout_s, &version, &ignored) == 0 &&
+	if (child_run(argv, timeout_s, &version, &ignored) == 0 &&
 	    strstr(buf_text(&version), "(Open MPI) 5.0."))
 		status = error_set(
 			err,

@@ -1,277 +1,179 @@
 /* Runs commands over SSH to their end, and uploads files through one. */
 #include <errno.h>
 #include <fcntl.h>
-#include <math.h>
-#include <poll.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_batch.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/cache.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
-#include "lib/system/process.h"
-#include "lib/system/process_run.h"
 
 enum {
 	PIECE_BYTES = 65536,
 	OUTPUT_BYTES = 64 << 20, /* more is a mistake */
-	STDERR_BYTES = 600,	 /* bytes of stderr in an error */
 	STALL_S = 30,		 /* seconds within which an upload has to move a piece */
 };
 
 /* One command in progress. */
 struct exchange {
-	struct process process;
-	const char *input; /* rest to send */
-	size_t left;
-	struct buf *output, errors;
-	size_t before; /* bytes of output from earlier commands */
-	struct ssh_wait until;
+	struct child child;
+	double deadline;
 	const char *what;  /* name of the command in errors */
 	const char *ready; /* as in struct ssh_command */
-	bool is_ready;
 
-	/* An upload refills the input from here. */
-	int file; /* -1: none */
-	char *piece;
-	uint64_t sent, size;
-	uint64_t moved; /* value of `sent` when the deadline was last extended */
-	const struct ssh_upload *upload;
+	const struct ssh_upload *upload; /* refills the input; may be NULL */
+	int file;			 /* -1: the upload has `content` */
+	uint64_t taken, size;
 };
 
-/* Reads the next piece of the file, if the last one has been sent. */
-static int ssh_run_refill(struct exchange *exchange, struct error *err)
+/* Queues the next piece of an upload, once the previous piece has been sent. Each piece extends the
+ * deadline: the total time of an upload is not limited, its stalls are. */
+static int refill(struct exchange *exchange, struct error *err)
 {
+	const struct ssh_upload *upload = exchange->upload;
+	struct buf *input = &exchange->child.input;
 	ssize_t got;
 
-	if (exchange->left || exchange->file < 0)
+	if (!upload || input->length || exchange->child.ends_input ||
+	    exchange->child.process.in < 0)
 		return 0;
-	do
-		got = read(exchange->file, exchange->piece, PIECE_BYTES);
-	while (got < 0 && errno == EINTR);
-	if (got < 0)
-		return error_set(err, "cannot read '%s': %s", exchange->upload->local_path,
-				 strerror(errno));
-	exchange->input = exchange->piece;
-	exchange->left = (size_t)got;
-	return 0;
-}
-
-/* Extends the deadline while the upload progresses: its total time is not limited, its stalls
- * are. */
-static void put_off(struct exchange *exchange)
-{
-	exchange->moved = exchange->sent;
-	if (exchange->upload)
-		exchange->until.deadline = clock_now() + STALL_S;
-}
-
-static int send_some(struct exchange *exchange, struct error *err)
-{
-	ssize_t sent;
-
-	if (ssh_run_refill(exchange, err) < 0)
-		return -1;
-	if (exchange->left == 0 && !exchange->ready) {
-		file_close(&exchange->process.in);
-		put_off(exchange);
-		return 0;
+	if (exchange->taken && upload->progress)
+		upload->progress(upload->arg, exchange->taken, exchange->size);
+	if (upload->content) {
+		buf_add(input, buf_text(upload->content) + exchange->taken,
+			numbers_min(exchange->size - exchange->taken, PIECE_BYTES));
+	} else {
+		do
+			got = read(exchange->file, buf_reserve(input, PIECE_BYTES), PIECE_BYTES);
+		while (got < 0 && errno == EINTR);
+		if (got < 0)
+			return error_set(err, "cannot read '%s': %s", upload->local_path,
+					 strerror(errno));
+		input->length = (size_t)got;
 	}
-	sent = send(exchange->process.in, exchange->input, exchange->left,
-		    MSG_NOSIGNAL | MSG_DONTWAIT);
-	if (sent < 0 && (errno == EAGAIN || errno == EINTR))
-		return 0;
-	if (sent < 0) { /* it reads no more; its exit status tells the reason */
-		file_close(&exchange->process.in);
-		return 0;
-	}
-	exchange->input += sent;
-	exchange->left -= (size_t)sent;
-	exchange->sent += (uint64_t)sent;
-	if (exchange->sent >= exchange->moved + PIECE_BYTES)
-		put_off(exchange);
-	if (exchange->upload && exchange->upload->progress)
-		exchange->upload->progress(exchange->upload->arg, exchange->sent, exchange->size);
-	return 0;
-}
-
-static int ssh_run_receive(int *fd, struct buf *out, struct error *err)
-{
-	process_read(fd, out, PIECE_BYTES);
-	if (out->length > OUTPUT_BYTES)
-		return error_set(err, "the remote command printed more than %d MiB",
-				 OUTPUT_BYTES >> 20);
+	exchange->taken += input->length;
+	exchange->child.ends_input = input->length == 0;
+	exchange->deadline = clock_now() + STALL_S;
 	return 0;
 }
 
 /* True if the output ends with the line `ready`, after which the command only waits. */
-static bool ends_ready(const struct exchange *exchange)
+static bool is_ready(const struct exchange *exchange)
 {
-	const struct buf *output = exchange->output;
+	const struct buf *output = &exchange->child.output;
 	size_t length = exchange->ready ? strlen(exchange->ready) : 0;
 	const char *line;
 
-	if (!length || output->length < exchange->before + length + 2)
+	if (!length || output->length < length + 2)
 		return false;
 	line = output->data + output->length - length - 1;
 	return line[-1] == '\n' && memcmp(line, exchange->ready, length) == 0 &&
 	       line[length] == '\n';
 }
 
-/* Runs until the program has closed its output and ended, or is ready. */
-static int converse(struct exchange *exchange, struct process_status *status, struct error *err)
+/* Quotes stderr or, if that is empty, stdout. */
+static int explain_failure(const struct exchange *exchange, struct error *err)
 {
-	struct process *process = &exchange->process;
+	const struct child *child = &exchange->child;
+	const struct buf *stream = child->errors.length ? &child->errors : &child->output;
+	SCOPED_BUF struct buf quoted = { 0 };
+	struct error how;
 
-	while (process->out >= 0 || process->err >= 0) {
-		bool sent = exchange->ready && exchange->left == 0;
-		struct pollfd ready[] = { { .fd = sent ? -1 : process->in, .events = POLLOUT },
-					  { .fd = process->out, .events = POLLIN },
-					  { .fd = process->err, .events = POLLIN } };
+	if (child->state == CHILD_INTERRUPTED)
+		return child_explain(child, err);
+	child_explain(child, &how);
+	if (child->state != CHILD_CLOSED)
+		return error_set(err, "%s %s", exchange->what, how.text);
+	buf_add(&quoted, stream->data, stream->length);
+	if (child_quote(&quoted)[0])
+		return error_set(err, "%s (%s: %s)", quoted.data, exchange->what, how.text);
+	return error_set(err, "%s: %s", exchange->what, how.text);
+}
 
-		if (ssh_is_stopped(exchange->until))
-			return error_set(err, "interrupted");
-		if (clock_now() >= exchange->until.deadline)
-			return error_set(err, "%s timed out", exchange->what);
-		if (poll(ready, 3,
-			 clock_poll_ms(fmin(exchange->until.deadline,
-					    clock_now() + SSH_STOP_POLL_S))) < 0)
-			continue;
-		if (ready[0].revents && send_some(exchange, err) < 0)
-			return -1;
-		if (ready[1].revents && ssh_run_receive(&process->out, exchange->output, err) < 0)
-			return -1;
-		if (ready[2].revents && ssh_run_receive(&process->err, &exchange->errors, err) < 0)
-			return -1;
-		exchange->is_ready = ends_ready(exchange);
-		if (exchange->is_ready)
+/* Runs until the command has ended or is ready. */
+static int converse(struct exchange *exchange, struct error *err)
+{
+	struct child *child = &exchange->child;
+
+	do {
+		if (is_ready(exchange))
 			return 0;
-	}
-	if (process_wait(process, exchange->until.deadline, status))
+		if (refill(exchange, err) < 0)
+			return -1;
+	} while (child_pump(child, exchange->deadline));
+	if (child_wait(child, exchange->deadline) && child->status.exited &&
+	    child->status.code == 0)
 		return 0;
-	return error_set(err, "%s timed out", exchange->what);
+	return explain_failure(exchange, err);
 }
 
-/* Quotes the end of its stderr output, on one line and safe for a terminal. */
-static void quote_stderr(const char *from, size_t length, char *out, size_t size)
-{
-	size_t used = 0;
-
-	while (length && strchr("\r\n", from[length - 1]))
-		length--;
-	for (; length && *from == '\n'; length--) /* gzip begins with one */
-		from++;
-	if (length > size - 1) {
-		from += length - (size - 1);
-		length = size - 1;
-	}
-	for (; used < length; used++)
-		out[used] = from[used] == '\n'		      ? ';'
-			    : (unsigned char)from[used] < ' ' ? ' '
-							      : from[used];
-	out[used] = '\0';
-}
-
-static int check_status(const struct exchange *exchange, const struct process_status *status,
+static int exchange_run(struct exchange *exchange, struct ssh *ssh, const char *command,
 			struct error *err)
 {
-	char said[STDERR_BYTES], how[320];
+	struct ssh_wait until = { exchange->deadline, exchange->child.stop };
 
-	if (status->exited && status->code == 0)
-		return 0;
-	if (exchange->errors.length)
-		quote_stderr(exchange->errors.data, exchange->errors.length, said, sizeof(said));
-	else
-		quote_stderr(buf_text(exchange->output) + exchange->before,
-			     exchange->output->length - exchange->before, said, sizeof(said));
-	if (status->reason[0])
-		snprintf(how, sizeof(how), "%s", status->reason);
-	else if (status->exited)
-		snprintf(how, sizeof(how), "exit status %d", status->code);
-	else
-		snprintf(how, sizeof(how), "killed by signal %d", status->signal);
-	if (said[0])
-		return error_set(err, "%s (%s: %s)", said, exchange->what, how);
-	return error_set(err, "%s: %s", exchange->what, how);
+	exchange->child.limit = OUTPUT_BYTES;
+	if (ssh_start_by(ssh, command, until, &exchange->child.process, err) < 0)
+		return -1;
+	return converse(exchange, err) < 0 ? error_prefix(err, "%s", ssh->host->name) : 0;
 }
 
 /* Drops all output up to and including the line `marker`. */
-static int cut_banner(struct buf *output, size_t start, const char *marker, struct error *err)
+static int cut_banner(struct buf *output, const char *marker, struct error *err)
 {
-	size_t length = strlen(marker);
-	char *text = output->data ? output->data + start : NULL, *line = text;
+	const char *text = buf_text(output);
 
-	while (line && *line) {
+	for (const char *line = text, *next; *line; line = next) {
 		size_t width = strcspn(line, "\r\n");
-		char *next = line + width + strspn(line + width, "\r");
 
+		next = line + width + strspn(line + width, "\r");
 		next += *next == '\n';
-		if (width == length && strncmp(line, marker, length) == 0) {
-			size_t rest = output->length - (size_t)(next - output->data);
-
-			memmove(text, next, rest + 1);
-			output->length = start + rest;
+		if (width == strlen(marker) && strncmp(line, marker, width) == 0) {
+			buf_consume(output, (size_t)(next - text));
 			return 0;
 		}
-		line = next;
 	}
 	return error_set(err, "the login shell did not run the command; its output: '%.*s'",
-			 text ? (int)strcspn(text, "\r\n") : 0, text ? text : "");
-}
-
-static int ssh_run_exchange(struct ssh *ssh, const char *command, struct exchange *exchange,
-			    struct error *err)
-{
-	struct process_status status;
-	int outcome;
-
-	if (ssh_start_by(ssh, command, exchange->until, &exchange->process, err) < 0)
-		return -1;
-	outcome = converse(exchange, &status, err);
-	if (outcome == 0 && !exchange->is_ready)
-		outcome = check_status(exchange, &status, err);
-	if (outcome < 0)
-		error_prefix(err, "%s", ssh->host->name);
-	if (outcome < 0 || !exchange->is_ready)
-		process_release(&exchange->process);
-	buf_release(&exchange->errors);
-	return outcome;
+			 (int)strcspn(text, "\r\n"), text);
 }
 
 int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *output,
 	    struct error *err)
 {
-	struct exchange exchange = { .input = command->input,
-				     .left = command->input ? command->input_length : 0,
-				     .output = output,
-				     .before = output->length,
-				     .until = { clock_now() + command->timeout_s, command->stop },
+	struct exchange exchange = { .child = { .stop = command->stop,
+						.ends_input = !command->ready },
+				     .deadline = clock_now() + command->timeout_s,
 				     .what = "the remote command",
-				     .ready = command->ready,
-				     .file = -1 };
-	size_t start = output->length;
+				     .ready = command->ready };
+	struct child *child = &exchange.child;
+	bool stays;
+	int status;
 
+	if (command->input)
+		buf_add(&child->input, command->input, command->input_length);
+	status = exchange_run(&exchange, ssh, command->command, err);
+	stays = is_ready(&exchange);
+	if (status == 0 && command->marker && cut_banner(&child->output, command->marker, err) < 0)
+		status = error_prefix(err, "%s", ssh->host->name);
+	buf_add(output, child->output.data, child->output.length);
 	if (command->ready)
 		*command->running = (struct process){ 0 };
-	if (ssh_run_exchange(ssh, command->command, &exchange, err) < 0)
-		return -1;
-	if (command->marker && cut_banner(output, start, command->marker, err) < 0) {
-		process_release(&exchange.process);
-		return error_prefix(err, "%s", ssh->host->name);
+	if (status == 0 && stays) {
+		*command->running = child->process;
+		child->process = (struct process){ 0 };
 	}
-	if (command->ready)
-		*command->running = exchange.process;
-	return 0;
+	child_release(child);
+	return status;
 }
 
 static int upload_script(char **out, const struct ssh_upload *upload, uint64_t size,
@@ -323,8 +225,7 @@ static int open_upload(struct exchange *exchange, struct error *err)
 	const char *path = exchange->upload->local_path;
 
 	if (exchange->upload->content) {
-		exchange->input = exchange->upload->content->data;
-		exchange->left = exchange->size = exchange->upload->content->length;
+		exchange->size = exchange->upload->content->length;
 		return 0;
 	}
 	exchange->file = open(path, O_RDONLY | O_CLOEXEC);
@@ -335,25 +236,21 @@ static int open_upload(struct exchange *exchange, struct error *err)
 
 int ssh_upload(struct ssh *ssh, const struct ssh_upload *upload, struct error *err)
 {
-	struct buf output = { 0 };
-	struct exchange exchange = { .output = &output,
-				     .until = { clock_now() + STALL_S, ssh->until.stop },
-				     .file = -1,
-				     .upload = upload };
-	char *script = NULL, *what = xasprintf("writing '%s'", upload->remote_path);
+	SCOPED_FREE char *what = xasprintf("writing '%s'", upload->remote_path);
+	SCOPED_FREE char *script = NULL;
+	struct exchange exchange = { .child = { .stop = ssh->until.stop },
+				     .deadline = clock_now() + STALL_S,
+				     .what = what,
+				     .upload = upload,
+				     .file = -1 };
 	int status = -1;
 
-	exchange.what = what;
-	exchange.piece = xmalloc(PIECE_BYTES);
 	if (open_upload(&exchange, err) == 0 &&
 	    upload_script(&script, upload, exchange.size, err) == 0)
-		status = ssh_run_exchange(ssh, script, &exchange, err);
+		status = exchange_run(&exchange, ssh, script, err);
+	child_release(&exchange.child);
+	file_close(&exchange.file);
 	if (status < 0 && ssh->batch)
 		ssh_batch_explain(ssh->batch, err);
-	file_close(&exchange.file);
-	buf_release(&output);
-	free(exchange.piece);
-	free(script);
-	free(what);
 	return status;
 }

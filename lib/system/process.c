@@ -25,7 +25,8 @@
 
 enum { PASSED = 3, PROC_BYTES = 4096 };
 
-struct child {
+/* The state of a local process. */
+struct spawned {
 	pid_t pid;
 	int pidfd;   /* -1: not supported by the kernel, so wait polls every few milliseconds */
 	pid_t guard; /* kills its group once `life` is closed; 0: none */
@@ -152,7 +153,7 @@ out:
 
 /* The kernel kills a program whose parent dies, but nothing that it has started, such as what a
  * script runs. A shell in a session of its own waits for our death to do that. */
-static void guard_start(struct child *child)
+static void guard_start(struct spawned *child)
 {
 	char *script = xasprintf("read -r _; kill -s KILL -- -%d", (int)child->pid);
 	char shell[] = "/bin/sh", flag[] = "-c";
@@ -175,7 +176,7 @@ static void guard_start(struct child *child)
 	free(script);
 }
 
-static void guard_end(struct child *child)
+static void guard_end(struct spawned *child)
 {
 	if (child->guard > 0) {
 		kill(child->guard, SIGKILL);
@@ -188,7 +189,7 @@ static void guard_end(struct child *child)
 
 /* Records the exit status and kills the rest of its process group, unless it is spared. Only then
  * is the child reaped, so that the signal cannot reach a recycled pid. */
-static bool child_ended(struct child *child)
+static bool spawned_ended(struct spawned *child)
 {
 	siginfo_t end = { 0 };
 
@@ -208,12 +209,12 @@ static bool child_ended(struct child *child)
 	return true;
 }
 
-static int child_wait(void *state, double deadline, struct process_status *status)
+static int spawned_wait(void *state, double deadline, struct process_status *status)
 {
-	struct child *child = state;
+	struct spawned *child = state;
 	struct pollfd end = { .fd = child->pidfd, .events = POLLIN };
 
-	while (!child->reaped && !child_ended(child)) {
+	while (!child->reaped && !spawned_ended(child)) {
 		int left_ms = clock_poll_ms(deadline);
 
 		if (left_ms == 0)
@@ -224,18 +225,18 @@ static int child_wait(void *state, double deadline, struct process_status *statu
 	return 1;
 }
 
-static void child_kill(void *state, int signal)
+static void spawned_kill(void *state, int signal)
 {
-	struct child *child = state;
+	struct spawned *child = state;
 
 	if (!child->reaped)
 		kill(-child->pid, signal);
 }
 
 /* The state is the first field after the program's name, which may contain anything. */
-static bool child_is_stopped(const void *state)
+static bool spawned_is_stopped(const void *state)
 {
-	const struct child *child = state;
+	const struct spawned *child = state;
 	char *path = xasprintf("/proc/%d/stat", (int)child->pid);
 	struct buf text = { 0 };
 	struct error ignored;
@@ -251,22 +252,22 @@ static bool child_is_stopped(const void *state)
 	return stopped;
 }
 
-static void child_release(void *state)
+static void spawned_release(void *state)
 {
-	struct child *child = state;
+	struct spawned *child = state;
 	struct process_status status;
 
-	child_kill(child, SIGKILL);
-	child_wait(child, INFINITY, &status);
+	spawned_kill(child, SIGKILL);
+	spawned_wait(child, INFINITY, &status);
 	file_close(&child->pidfd);
 	free(child);
 }
 
-static const struct process_ops child_ops = {
-	.wait = child_wait,
-	.kill = child_kill,
-	.is_stopped = child_is_stopped,
-	.release = child_release,
+static const struct process_ops spawned_ops = {
+	.wait = spawned_wait,
+	.kill = spawned_kill,
+	.is_stopped = spawned_is_stopped,
+	.release = spawned_release,
 };
 
 /* Returns 0 once the program runs, or errno if exec failed. */
@@ -282,7 +283,7 @@ static int exec_failure(int fd)
 }
 
 /* Forks, and waits until exec has succeeded or failed. Fills in *child. */
-static int spawn(struct pipes *pipes, const struct program *program, struct child *child,
+static int spawn(struct pipes *pipes, const struct program *program, struct spawned *child,
 		 struct error *err)
 {
 	pid_t parent = getpid();
@@ -322,9 +323,9 @@ static int take_stream(int *fd)
 	return taken;
 }
 
-static struct child *child_new(void)
+static struct spawned *spawned_new(void)
 {
-	struct child *child = xcalloc(1, sizeof(*child));
+	struct spawned *child = xcalloc(1, sizeof(*child));
 
 	child->pidfd = child->life = -1;
 	return child;
@@ -335,7 +336,7 @@ static int start_child(struct process *out, char *const argv[], char *const envi
 		       const int *streams, struct error *err)
 {
 	char **all = environment_with(environment);
-	struct child *child = child_new();
+	struct spawned *child = spawned_new();
 	struct pipes pipes;
 	int status = pipes_open(&pipes, err);
 
@@ -357,7 +358,7 @@ static int start_child(struct process *out, char *const argv[], char *const envi
 		*out = (struct process){ .in = streams ? -1 : take_stream(&pipes.in[1]),
 					 .out = streams ? -1 : take_stream(&pipes.out[0]),
 					 .err = streams ? -1 : take_stream(&pipes.err[0]),
-					 .ops = &child_ops,
+					 .ops = &spawned_ops,
 					 .state = child };
 	else
 		free(child);
@@ -386,7 +387,7 @@ int process_start_shell(struct process *out, const char *command, char *const en
 	int status = start_child(out, argv, environment, streams, err);
 
 	if (status == 0)
-		((struct child *)out->state)->spares_group = true;
+		((struct spawned *)out->state)->spares_group = true;
 	free(line);
 	return status;
 }
@@ -416,7 +417,7 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 				   .directory = joining->directory,
 				   .streams = { -1, STDERR_FILENO, STDERR_FILENO },
 				   .passed = joining->passed };
-	struct child *child = child_new();
+	struct spawned *child = spawned_new();
 	struct pipes pipes;
 	int status = pipes_open(&pipes, err), nowhere = -1;
 
@@ -432,7 +433,7 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 	free(path);
 	free(all);
 	if (status == 0)
-		*out = (struct process){ -1, -1, -1, &child_ops, child };
+		*out = (struct process){ -1, -1, -1, &spawned_ops, child };
 	else
 		free(child);
 	file_close(&nowhere);
@@ -442,7 +443,7 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 
 int process_adopt(struct process *out, int pid)
 {
-	struct child *child;
+	struct spawned *child;
 	struct rlimit limit;
 	siginfo_t end;
 
@@ -451,19 +452,19 @@ int process_adopt(struct process *out, int pid)
 	for (int i = 0; i < RLIM_NLIMITS; i++)
 		if (getrlimit((__rlimit_resource_t)i, &limit) == 0)
 			prlimit(pid, (__rlimit_resource_t)i, &limit, NULL);
-	child = child_new();
+	child = spawned_new();
 	child->pid = pid;
 	child->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	guard_start(child);
-	*out = (struct process){ -1, -1, -1, &child_ops, child };
+	*out = (struct process){ -1, -1, -1, &spawned_ops, child };
 	return 0;
 }
 
 int process_pid(const struct process *process)
 {
-	const struct child *child = process->state;
+	const struct spawned *child = process->state;
 
-	return process->ops == &child_ops && !child->reaped ? (int)child->pid : 0;
+	return process->ops == &spawned_ops && !child->reaped ? (int)child->pid : 0;
 }
 
 bool process_is_stopped(const struct process *process)

@@ -11,9 +11,9 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/library.h"
-#include "lib/system/process_run.h"
 #include "runtime/gpu/gpu_instances.h"
 #include "runtime/gpu/gpu_library.h"
 
@@ -47,8 +47,8 @@ static struct json *ask_child(const struct json *request, struct error *err)
 
 	if (request)
 		json_print(request, 0, &text);
-	status = process_run((char *[]){ program, command, text.data, NULL }, timeout_s, &output,
-			     err);
+	status =
+		child_run((char *[]){ program, command, text.data, NULL }, timeout_s, &output, err);
 	if (status == 0) {
 		const char *line = strrchr(buf_text(&output), '\n');
 

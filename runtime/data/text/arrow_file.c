@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <math.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +34,7 @@ enum {
 struct converter {
 	const char *path;
 	enum arrow_form form;
-	struct interpreter child;
+	struct interpreter interpreter;
 };
 
 enum arrow_form arrow_sample_form(size_t bytes)
@@ -58,18 +59,18 @@ bool arrow_file_is(const char *path)
 /* The last line of the interpreter's messages says why it ended. */
 static int explain_exit(struct converter *c, const char *purpose, struct error *err)
 {
-	struct process_status status = interpreter_finish(&c->child);
-	const struct buf *errors = &c->child.errors;
+	struct process_status status = interpreter_finish(&c->interpreter);
+	const struct buf *errors = &c->interpreter.child.errors;
 
 	if (status.exited && status.code == INTERPRETER_NO_PACKAGE)
-		return interpreter_lacks(&c->child, purpose, "pyarrow", err);
+		return interpreter_lacks(&c->interpreter, purpose, "pyarrow", err);
 	if (status.signal)
 		return error_set(err, "cannot read '%s': '%s' was killed by signal %d%s", c->path,
-				 c->child.python, status.signal,
+				 c->interpreter.python, status.signal,
 				 status.signal == SIGKILL ? ", perhaps for lack of memory" : "");
 	if (!errors->length)
 		return error_set(err, "cannot read '%s': '%s' ended without a result", c->path,
-				 c->child.python);
+				 c->interpreter.python);
 	return error_set(err, "cannot read '%s' with pyarrow: %s", c->path, errors->data);
 }
 
@@ -77,8 +78,8 @@ static int explain_exit(struct converter *c, const char *purpose, struct error *
 static int take_frame(struct converter *c, struct cache_writer *writer, uint64_t *done,
 		      struct error *err)
 {
-	const char *text = buf_text(&c->child.output),
-		   *end = memchr(text, '\n', c->child.output.length);
+	struct buf *output = &c->interpreter.child.output;
+	const char *text = buf_text(output), *end = memchr(text, '\n', output->length);
 	size_t start = end ? (size_t)(end - text) + 1 : 0;
 	char line[48];
 	size_t length;
@@ -88,12 +89,12 @@ static int take_frame(struct converter *c, struct cache_writer *writer, uint64_t
 	snprintf(line, sizeof(line), "%.*s", (int)(start - 1), text);
 	if (sscanf(line, "%zu %" SCNu64, &length, done) != 2)
 		return error_set(err, "cannot read '%s': unexpected output from '%s': %s", c->path,
-				 c->child.python, line);
-	if (c->child.output.length - start < length)
+				 c->interpreter.python, line);
+	if (output->length - start < length)
 		return 0;
 	if (spool_append(cache_output(writer), text + start, length, err) < 0)
 		return -1;
-	buf_consume(&c->child.output, start + length);
+	buf_consume(output, start + length);
 	return length == 0 ? 1 : take_frame(c, writer, done, err);
 }
 
@@ -101,20 +102,21 @@ static int write_converted(void *arg, struct cache_writer *writer, struct error 
 {
 	static const char *const forms[] = { "table", "sample", "head", "text" };
 	struct converter *c = arg;
+	struct child *child = &c->interpreter.child;
 	uint64_t done = 0;
 	struct error purpose;
 	int status = 0;
 
 	error_set(&purpose, "reading '%s'", c->path);
-	if (!c->child.python &&
-	    interpreter_start(&c->child, arrow_module, purpose.text, "pyarrow", err) < 0)
+	if (!c->interpreter.python &&
+	    interpreter_start(&c->interpreter, arrow_module, purpose.text, "pyarrow", err) < 0)
 		return -1;
-	buf_addf(&c->child.input, "%s ", forms[c->form]);
+	buf_addf(&child->input, "%s ", forms[c->form]);
 	for (const char *at = c->path; *at; at++)
-		buf_addf(&c->child.input, "%02x", (unsigned char)*at);
-	buf_addf(&c->child.input, "\n");
+		buf_addf(&child->input, "%02x", (unsigned char)*at);
+	buf_addf(&child->input, "\n");
 	while (status == 0) {
-		if (!interpreter_exchange(&c->child))
+		if (!child_pump(child, INFINITY))
 			return explain_exit(c, purpose.text, err);
 		status = take_frame(c, writer, &done, err);
 		if (status == 0)
@@ -159,7 +161,7 @@ int arrow_file_open(struct cache_file **out, const char *path, enum arrow_form f
 	struct converter converter = { 0 };
 	int status = converter_open(&converter, out, path, form, err);
 
-	interpreter_release(&converter.child);
+	interpreter_release(&converter.interpreter);
 	return status;
 }
 
@@ -175,7 +177,7 @@ int arrow_file_convert(const struct opt_texts *paths, enum arrow_form form, stru
 		if (status == 0)
 			cache_file_close(file);
 	}
-	interpreter_release(&converter.child);
+	interpreter_release(&converter.interpreter);
 	return status;
 }
 

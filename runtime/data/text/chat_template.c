@@ -1,6 +1,7 @@
 /* Finds a model's chat template, and runs chat_template.py, which describes the protocol. */
 #include "runtime/data/text/chat_template.h"
 
+#include <math.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/clock.h"
@@ -33,7 +35,7 @@ struct chat_template {
 	char *source;		/* the file that has the template; NULL: there is none */
 	struct json *templates; /* by name: "default", and optionally "tool_use" */
 	struct json *tokens;	/* by name, such as "eos_token" */
-	struct interpreter child;
+	struct interpreter interpreter;
 };
 
 /* Adds the special tokens that are not known yet. Each is a string, or an object with "content". */
@@ -104,54 +106,53 @@ static int read_template(struct chat_template *template, const char *path, struc
 	return status;
 }
 
-static int explain_exit(struct interpreter *child, struct error *err)
+static int explain_exit(struct interpreter *interpreter, struct error *err)
 {
-	struct process_status status = interpreter_finish(child);
+	struct process_status status = interpreter_finish(interpreter);
 
 	if (status.exited && status.code == INTERPRETER_NO_PACKAGE)
-		return interpreter_lacks(child, PURPOSE, PACKAGE, err);
+		return interpreter_lacks(interpreter, PURPOSE, PACKAGE, err);
 	if (status.signal == SIGPROF)
 		return error_set(err, "the chat template was stopped because it took too long; "
 				      "check it for endless loops");
 	if (status.signal)
-		return error_set(err, "'%s' was killed by signal %d while " PURPOSE, child->python,
-				 status.signal);
-	return error_set(err, "'%s' exited while " PURPOSE "%s%s", child->python,
-			 child->errors.length ? ": " : "", buf_text(&child->errors));
+		return error_set(err, "'%s' was killed by signal %d while " PURPOSE,
+				 interpreter->python, status.signal);
+	return error_set(err, "'%s' exited while " PURPOSE "%s%s", interpreter->python,
+			 interpreter->child.errors.length ? ": " : "",
+			 buf_text(&interpreter->child.errors));
 }
 
 /* Sends a request, and returns the result or NULL. Caller frees. */
-static struct json *request(struct interpreter *child, const char *verb, const char *text,
+static struct json *request(struct interpreter *interpreter, const char *verb, const char *text,
 			    size_t length, struct error *err)
 {
-	struct buf *output = &child->output;
-	struct json *reply, *result = NULL;
+	struct child *child = &interpreter->child;
+	SCOPED_JSON struct json *reply = NULL;
+	SCOPED_FREE char *line = NULL;
 
 	buf_addf(&child->input, "%s ", verb);
 	buf_add(&child->input, text, length);
 	buf_add(&child->input, "\n", 1);
-	output->length = 0;
-	while (output->length == 0 || output->data[output->length - 1] != '\n') {
-		if (stop_signal()) {
+	buf_consume(&child->output, child->output.length);
+	child->stop = stop_flag();
+	line = child_line(child, INFINITY);
+	if (!line) {
+		if (stop_signal())
 			error_set(err, "interrupted while " PURPOSE);
-			return NULL;
-		}
-		if (!interpreter_exchange(child)) {
-			explain_exit(child, err);
-			return NULL;
-		}
+		else
+			explain_exit(interpreter, err);
+		return NULL;
 	}
-	reply = json_line_parse(output->data, output->length - 1, err);
+	reply = json_line_parse(line, strlen(line), err);
 	if (json_get(reply, "result"))
-		result = json_clone(json_get(reply, "result"));
-	else if (json_get_text(reply, "error"))
+		return json_clone(json_get(reply, "result"));
+	if (json_get_text(reply, "error"))
 		error_set(err, "%s", json_get_text(reply, "error"));
 	else
-		error_set(err, "unexpected output from '%s': %.80s", child->python, output->data);
-	if (!result)
-		utf8_mask_controls(err->text);
-	json_free(reply);
-	return result;
+		error_set(err, "unexpected output from '%s': %.80s", interpreter->python, line);
+	utf8_mask_controls(err->text);
+	return NULL;
 }
 
 static void print_setup(const struct chat_template *template, struct buf *out)
@@ -168,7 +169,7 @@ static int start_renderer(struct chat_template *template, struct error *err)
 	struct buf setup = { 0 };
 	struct json *result;
 
-	if (template->child.python)
+	if (template->interpreter.python)
 		return 0;
 	if (!template->source)
 		return error_set(err,
@@ -176,13 +177,13 @@ static int start_renderer(struct chat_template *template, struct error *err)
 				 "tokenizer_config.json; use an instruction-tuned model, or set "
 				 "data.template to a Jinja file",
 				 template->folder);
-	if (interpreter_start(&template->child, chat_module, PURPOSE, PACKAGE, err) < 0)
+	if (interpreter_start(&template->interpreter, chat_module, PURPOSE, PACKAGE, err) < 0)
 		return -1;
 	print_setup(template, &setup);
-	result = request(&template->child, "setup", setup.data, setup.length, err);
+	result = request(&template->interpreter, "setup", setup.data, setup.length, err);
 	buf_release(&setup);
 	if (!result) {
-		interpreter_release(&template->child);
+		interpreter_release(&template->interpreter);
 		return error_prefix(err, "%s", template->source);
 	}
 	json_free(result);
@@ -215,7 +216,7 @@ void chat_template_close(struct chat_template *template)
 {
 	if (!template)
 		return;
-	interpreter_release(&template->child);
+	interpreter_release(&template->interpreter);
 	json_free(template->templates);
 	json_free(template->tokens);
 	free(template->source);
@@ -256,7 +257,7 @@ int chat_template_prompt(struct chat_template *template, const struct json *mess
 	buf_addf(&record, "{\"messages\": ");
 	json_print(messages, 0, &record);
 	buf_addf(&record, "}");
-	result = request(&template->child, "prompt", record.data, record.length, err);
+	result = request(&template->interpreter, "prompt", record.data, record.length, err);
 	buf_release(&record);
 	if (!result)
 		return -1;
@@ -270,5 +271,5 @@ struct json *chat_template_samples(struct chat_template *template, const char *l
 {
 	if (start_renderer(template, err) < 0)
 		return NULL;
-	return request(&template->child, "samples", line, length, err);
+	return request(&template->interpreter, "samples", line, length, err);
 }

@@ -2,10 +2,7 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_INTERPRETER_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_INTERPRETER_H
 
-#include <stdbool.h>
-
-#include "lib/base/buf.h"
-#include "lib/system/process.h"
+#include "lib/system/child.h"
 
 struct error;
 
@@ -14,8 +11,7 @@ enum { INTERPRETER_NO_PACKAGE = 3 }; /* exit code of a module that cannot import
 /* Zeroed is valid: not started. */
 struct interpreter {
 	char *python; /* path; NULL: not started */
-	struct process process;
-	struct buf input, output, errors;
+	struct child child;
 };
 
 /*
@@ -24,10 +20,7 @@ struct interpreter {
  */
 int interpreter_start(struct interpreter *interpreter, const char *module, const char *purpose,
 		      const char *package, struct error *err);
-/* Sends some of `input`, and appends to `output` and `errors`. Waits only briefly. Returns false
- * once the process has closed its streams. */
-bool interpreter_exchange(struct interpreter *interpreter);
-/* Waits for the exit, and reduces `errors` to one short line. */
+/* Waits for the exit, and reduces child.errors to one short line. */
 struct process_status interpreter_finish(struct interpreter *interpreter);
 /* Reports the exit code INTERPRETER_NO_PACKAGE. Returns -1. */
 int interpreter_lacks(const struct interpreter *interpreter, const char *purpose,
