@@ -1,30 +1,28 @@
 /*
- * dstrain census: reports aggregates of a host's own data; not for users. Reads requests and writes
- * replies as lines of JSON. A request without a schema asks for the summary from which the hosts
- * agree on one, and a request with a schema asks for the sample counts. If the hosts hold
- * different columns, a request with a key comes first, and asks for the digests of the IDs.
+ * The service `census`: reports aggregates of a host's own data. A request without a schema asks
+ * for the summary from which the hosts agree on one, and a request with a schema asks for the
+ * sample counts. If the hosts hold different columns, a request with a key comes first, and asks
+ * for the digests of the IDs.
  */
 #include "cmd/internal/census.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/internal/commands.h"
 #include "cmd/recipe/file_pattern.h"
-#include "cmd/train/train_census.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
-#include "lib/provision/dialogue.h"
 #include "lib/system/core.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/agent/service.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/data/table/table_join.h"
@@ -225,15 +223,16 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 }
 
 /* After an error, only its text is sent, and which of the recipe's columns the host has. */
-static void census_serve(const char *line)
+static struct json *census_reply(const struct json *request)
 {
-	struct error err;
-	struct json *request = json_parse(line, strlen(line), &err), *reply = json_object_new();
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf known = { 0 };
+	struct json *reply = json_object_new();
 	struct table_join join = { 0 };
 	struct job job = { 0 };
+	struct error err;
 
-	if (!request || census_answer(reply, &job, &join, request, line, &err) < 0) {
+	json_print(request, 0, &known);
+	if (census_answer(reply, &job, &join, request, buf_text(&known), &err) < 0) {
 		json_free(reply);
 		reply = json_object_new();
 		json_add_text(reply, "error", err.text);
@@ -242,40 +241,13 @@ static void census_serve(const char *line)
 		json_add_bool(reply, "has_label", join.has_label);
 		json_add(reply, "absent", json_clone(join.absent));
 	}
-	json_print(reply, 0, &text);
-	puts(buf_text(&text));
-	buf_release(&text);
 	job_release(&job);
 	table_join_release(&join);
-	json_free(reply);
-	json_free(request);
+	return reply;
 }
 
-static void census_send_status(void *arg, const char *report)
+int census_agent_main(void)
 {
-	(void)arg;
-	fprintf(stderr, DIALOGUE_STATUS "%s\n", report);
-}
-
-static int census_main(const struct flags *flags)
-{
-	char *line = NULL;
-	size_t size = 0;
-
-	(void)flags;
 	core_forbid();
-	log_status_redirect(census_send_status, NULL);
-	puts(CENSUS_GREETING);
-	while (fflush(stdout) == 0 && getline(&line, &size, stdin) > 0)
-		census_serve(line);
-	free(line);
-	return EXIT_DONE;
+	return service_run(census_reply);
 }
-
-const struct command census_command = {
-	.name = "census",
-	.operands = "",
-	.summary = "Report aggregates of the data that stays on this host",
-	.hidden = true,
-	.run = census_main,
-};

@@ -4,8 +4,7 @@
 
 #include "cmd/cli/cmd.h"
 
-extern const struct command adopt_command, cache_command, census_command, nccl_check_command,
-	orphan_command, outputs_command, owner_command, reach_command, relay_command,
+extern const struct command adopt_command, agent_command, nccl_check_command, orphan_command,
 	selftest_command, worker_command;
 
 #endif

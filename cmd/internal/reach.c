@@ -1,56 +1,31 @@
-/*
- * dstrain reach: the agent that `dstrain hosts check` starts on every host; not for users. Reads
- * one line of JSON with hints on the address to listen at, prints one with this host's hardware and
- * listening address; then, for each line with `targets`, tests the paths to them and prints the
- * results. A line with `python` asks for what scripts find here, and one with `slots` for a test
- * of the GPUs. Ends at end of file.
- */
+/* The service `reach`: reports this host's hardware, and tests its connections to other hosts. */
 #define _DEFAULT_SOURCE /* _SC_PHYS_PAGES, _SC_AVPHYS_PAGES */
+#include "cmd/internal/reach.h"
+
 #include <gnu/libc-version.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "cmd/internal/commands.h"
 #include "cmd/internal/reach_gpus.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
-#include "lib/system/divert.h"
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/limit.h"
+#include "runtime/agent/service.h"
 #include "runtime/worker/address.h"
 #include "runtime/worker/path_check.h"
 
 #define PYTHON_S 170.0 /* a little less than the orchestrator waits */
-
-static void print(struct json *json)
-{
-	struct buf line = { 0 };
-
-	json_print(json, 0, &line);
-	divert_end();
-	puts(buf_text(&line));
-	divert_begin();
-	buf_release(&line);
-	json_free(json);
-}
-
-static struct json *reach_read_line(void)
-{
-	static char line[1 << 16];
-	struct error ignored;
-
-	return fgets(line, sizeof(line), stdin) ? json_parse(line, strlen(line), &ignored) : NULL;
-}
 
 static void add_facts(struct json *facts)
 {
@@ -78,7 +53,7 @@ static void add_facts(struct json *facts)
 /* The socket stays open until the process ends. */
 static int listen_as(const struct json *wanted, struct json *facts, struct error *err)
 {
-	char *reached = address_reached_by();
+	SCOPED_FREE char *reached = address_reached_by();
 	struct address_hints hints = { .data_addr = json_get_text(wanted, "data_addr"),
 				       .network = json_get_text(wanted, "network"),
 				       .reached_by = reached,
@@ -86,14 +61,12 @@ static int listen_as(const struct json *wanted, struct json *facts, struct error
 					       json_get_bool(wanted, "loopback_allowed", false),
 				       .dialled = json_get_text(wanted, "dialled"),
 				       .towards = json_get_text(wanted, "towards") };
-	char *address = address_pick(&hints, err);
-	int status = address ? path_check_listen(address, facts, err) : -1;
+	SCOPED_FREE char *address = address_pick(&hints, err);
 
-	if (status == 0)
-		json_add_text(facts, "public_address", address_public(&hints, address));
-	free(address);
-	free(reached);
-	return status;
+	if (!address || path_check_listen(address, facts, err) < 0)
+		return -1;
+	json_add_text(facts, "public_address", address_public(&hints, address));
+	return 0;
 }
 
 /* Prints one line, the last one, whatever PyTorch may print before. */
@@ -153,7 +126,7 @@ static struct json *ask_python(const struct json *words)
 	return answer;
 }
 
-static void report_script(const struct json *request)
+static struct json *describe_script(const struct json *request)
 {
 	struct json *answer = ask_python(json_get(request, "python"));
 	const struct json *paths = json_get(request, "paths");
@@ -165,41 +138,43 @@ static void report_script(const struct json *request)
 		json_add_bool(there, path, file_exists(path));
 	}
 	json_add(answer, "paths", there);
-	print(answer);
+	return answer;
 }
 
-static int reach_main(const struct flags *flags)
+static struct json *describe_host(const struct json *hints)
 {
-	struct json *facts = json_object_new(), *line;
+	struct json *facts = json_object_new();
 	struct error err;
 
-	(void)flags;
-	divert_begin();
 	add_facts(facts);
-	line = reach_read_line();
-	json_add_real(facts, "wall_s", clock_wall());
-	if (!line || !json_get_text(line, "network") || !json_get_text(line, "data_addr"))
+	if (!json_get_text(hints, "network") || !json_get_text(hints, "data_addr"))
 		json_add_text(facts, "problem", "internal error: invalid host check request");
-	else if (listen_as(line, facts, &err) < 0)
+	else if (listen_as(hints, facts, &err) < 0)
 		json_add_text(facts, "problem", err.text);
-	print(facts);
-	json_free(line);
-	while ((line = reach_read_line())) {
-		if (json_get(line, "targets"))
-			print(path_check_dial(json_get(line, "targets")));
-		else if (json_get(line, "slots"))
-			print(reach_gpus(line));
-		else if (json_text(json_at(json_get(line, "python"), 0)))
-			report_script(line);
-		json_free(line);
-	}
-	return EXIT_DONE;
+	json_add_real(facts, "wall_s", clock_wall());
+	return facts;
 }
 
-const struct command reach_command = {
-	.name = "reach",
-	.operands = "",
-	.summary = "Report this host's hardware and test its connections to other hosts",
-	.hidden = true,
-	.run = reach_main,
-};
+static struct json *test_paths(const struct json *targets)
+{
+	struct json *reply = json_object_new();
+
+	json_add(reply, "results", path_check_dial(targets));
+	return reply;
+}
+
+static struct json *reply_to(const struct json *request)
+{
+	if (json_get(request, "targets"))
+		return test_paths(json_get(request, "targets"));
+	if (json_get(request, "slots"))
+		return reach_gpus(request);
+	if (json_text(json_at(json_get(request, "python"), 0)))
+		return describe_script(request);
+	return describe_host(request);
+}
+
+int reach_agent_main(void)
+{
+	return service_run(reply_to);
+}

@@ -14,9 +14,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/child.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/process_run.h"
 
 enum { READ_BYTES = 4096 };
 
@@ -89,7 +89,7 @@ static bool logind_kills(const char *user)
 	char *argv[] = { shell, flag, query, NULL }, *quoted = xasprintf("\"%s\"", user);
 	struct buf answer = { 0 };
 	struct error ignored;
-	bool answered = process_run(argv, LOGIND_S, &answer, &ignored) == 0;
+	bool answered = child_run(argv, LOGIND_S, &answer, &ignored) == 0;
 	char *rest;
 	const char *excluded, *only;
 	bool kills;

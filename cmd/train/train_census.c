@@ -16,7 +16,7 @@
 #include "lib/base/shell.h"
 #include "lib/elastic/members.h"
 #include "lib/protocol/control.h"
-#include "lib/provision/dialogue.h"
+#include "lib/provision/agents.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/digest.h"
@@ -56,15 +56,15 @@ static void put_member(struct json *request, const char *key, const struct json 
 
 /* A host keeps the directory of its first reply, as the run may be resumed from another one. With
  * a `key`, the requests ask for the digests of the IDs. */
-static void put_requests(struct dialogue *dialogue, const struct train *train, const char *key)
+static void put_requests(struct agents *agents, const struct train *train, const char *key)
 {
 	const struct json *census = train->load->census;
 	struct buf recipe = { 0 };
 
 	settings_print(&train->load->resolved, &recipe);
-	for (size_t i = 0; i < dialogue->hosts->count; i++) {
-		const struct host *host = &dialogue->hosts->entries[i];
-		const char *directory = json_get_text(dialogue->messages[i], "directory");
+	for (size_t i = 0; i < agents->hosts->count; i++) {
+		const struct host *host = &agents->hosts->entries[i];
+		const char *directory = json_get_text(agents->messages[i], "directory");
 		struct json *request = json_object_new();
 
 		if (!directory)
@@ -80,21 +80,21 @@ static void put_requests(struct dialogue *dialogue, const struct train *train, c
 			put_member(request, "schema", json_get(census, "schemas"), host->name);
 			put_member(request, "matched", json_get(census, "matched"), host->name);
 		}
-		json_free(dialogue->messages[i]);
-		dialogue->messages[i] = request;
+		json_free(agents->messages[i]);
+		agents->messages[i] = request;
 	}
 	buf_release(&recipe);
 }
 
 /* Returns 1 if host i has replied with its aggregates, 0 if it is unreachable, and -1 if its data
  * is unusable. Sets `why` unless it returns 1. */
-static int judge_reply(const struct dialogue *dialogue, size_t i, struct error *why)
+static int judge_reply(const struct agents *agents, size_t i, struct error *why)
 {
-	const struct host *host = &dialogue->hosts->entries[i];
-	const struct json *reply = dialogue->messages[i];
+	const struct host *host = &agents->hosts->entries[i];
+	const struct json *reply = agents->messages[i];
 
-	*why = dialogue->errors[i];
-	if (dialogue->status[i] < 0)
+	*why = agents->errors[i];
+	if (agents->status[i] < 0)
 		return 0;
 	if (json_get_text(reply, "error"))
 		return error_set(why, "host '%s': %s", host->name, json_get_text(reply, "error"));
@@ -106,20 +106,20 @@ static int judge_reply(const struct dialogue *dialogue, size_t i, struct error *
 
 /* Asks all hosts, and logs the failures except the last, which it returns. An elastic run can
  * start without unreachable hosts. */
-static int ask_all(struct dialogue *dialogue, const struct train *train, const char *key,
+static int ask_all(struct agents *agents, const struct train *train, const char *key,
 		   struct error *err)
 {
 	bool needed = !train->elastic || stop_signal();
 	size_t failed = 0, replied = 0;
 	struct error why;
 
-	put_requests(dialogue, train, key);
-	dialogue_ask(dialogue);
-	for (size_t i = 0; i < dialogue->hosts->count; i++)
-		replied += dialogue->status[i] == 0;
+	put_requests(agents, train, key);
+	agents_call(agents);
+	for (size_t i = 0; i < agents->hosts->count; i++)
+		replied += agents->status[i] == 0;
 	needed = needed || (replied == 0 && !train->load->recorded);
-	for (size_t i = 0; i < dialogue->hosts->count; i++) {
-		int verdict = judge_reply(dialogue, i, &why);
+	for (size_t i = 0; i < agents->hosts->count; i++) {
+		int verdict = judge_reply(agents, i, &why);
 
 		if (verdict > 0 || (verdict == 0 && !needed))
 			continue;
@@ -147,7 +147,7 @@ static void warn_withheld(const char *host, const struct json *summary)
 }
 
 /* Neither the key nor the digests are stored. */
-static int match_rows(struct dialogue *dialogue, struct train *train, struct error *err)
+static int match_rows(struct agents *agents, struct train *train, struct error *err)
 {
 	unsigned char random[32];
 	char key[DIGEST_HEX];
@@ -156,28 +156,28 @@ static int match_rows(struct dialogue *dialogue, struct train *train, struct err
 	if (random_bytes(random, sizeof(random), err) < 0)
 		return -1;
 	digest_bytes(key, random, sizeof(random));
-	status = ask_all(dialogue, train, key, err);
+	status = ask_all(agents, train, key, err);
 	/* A misspelt column name also explains invalid rows. */
-	if (train_match_names(dialogue->hosts, dialogue->messages, err) < 0 || status < 0)
+	if (train_match_names(agents->hosts, agents->messages, err) < 0 || status < 0)
 		return -1;
-	return train_match_rows(train->load->census, dialogue->hosts, dialogue->messages, err);
+	return train_match_rows(train->load->census, agents->hosts, agents->messages, err);
 }
 
-static int agree_on_schema(struct dialogue *dialogue, struct train *train, struct error *err)
+static int agree_on_schema(struct agents *agents, struct train *train, struct error *err)
 {
 	const struct part *data = &train->load->job.data;
 	struct json *summaries, *schema;
 	int status;
 
-	if (ask_all(dialogue, train, NULL, err) < 0)
+	if (ask_all(agents, train, NULL, err) < 0)
 		return -1;
 	summaries = json_object_new();
-	for (size_t i = 0; i < dialogue->hosts->count; i++) {
-		const struct json *summary = json_get(dialogue->messages[i], "summary");
+	for (size_t i = 0; i < agents->hosts->count; i++) {
+		const struct json *summary = json_get(agents->messages[i], "summary");
 
 		if (summary)
-			json_add(summaries, dialogue->hosts->entries[i].name, json_clone(summary));
-		warn_withheld(dialogue->hosts->entries[i].name, summary);
+			json_add(summaries, agents->hosts->entries[i].name, json_clone(summary));
+		warn_withheld(agents->hosts->entries[i].name, summary);
 	}
 	if (job_is_vertical(&train->load->job))
 		status = train_match_columns(train->load->census, data, summaries, err);
@@ -264,23 +264,23 @@ static int enter_host(struct train *train, const char *name, const struct json *
 	return 0;
 }
 
-static int count_samples(struct dialogue *dialogue, struct train *train, struct error *err)
+static int count_samples(struct agents *agents, struct train *train, struct error *err)
 {
 	size_t samples = 0;
 
-	if (ask_all(dialogue, train, NULL, err) < 0)
+	if (ask_all(agents, train, NULL, err) < 0)
 		return -1;
-	for (size_t i = 0; i < dialogue->hosts->count; i++) {
-		const struct json *reply = dialogue->messages[i];
+	for (size_t i = 0; i < agents->hosts->count; i++) {
+		const struct json *reply = agents->messages[i];
 
-		if (dialogue->status[i] < 0)
+		if (agents->status[i] < 0)
 			continue;
-		if (enter_host(train, dialogue->hosts->entries[i].name, reply, err) < 0)
+		if (enter_host(train, agents->hosts->entries[i].name, reply, err) < 0)
 			return -1;
 		samples += split_samples(reply, "train");
 	}
 	if (job_is_vertical(&train->load->job))
-		json_add_count(train->load->census, "samples", samples / dialogue->hosts->count);
+		json_add_count(train->load->census, "samples", samples / agents->hosts->count);
 	else if (!json_get(train->load->census, "samples"))
 		json_add_count(train->load->census, "samples", samples);
 	return 0;
@@ -307,15 +307,14 @@ static int read_census(struct train *train, struct error *err)
 	return 0;
 }
 
-static struct dialogue dialogue_of(const struct train *train, const struct hosts *hosts)
+static struct agents open_agents(const struct train *train, const struct hosts *hosts)
 {
-	struct dialogue dialogue = { .hosts = hosts,
-				     .command = "census",
-				     .greeting = CENSUS_GREETING,
-				     .width = train->flags->fanout };
+	struct agents agents = { .hosts = hosts,
+				 .service = "census",
+				 .width = train->flags->fanout };
 
-	dialogue_open(&dialogue, &train->files);
-	return dialogue;
+	agents_open(&agents, &train->files);
+	return agents;
 }
 
 static int check_schema_size(const struct json *census, struct error *err)
@@ -335,7 +334,7 @@ static int check_schema_size(const struct json *census, struct error *err)
 int train_census_open(struct train *train, struct error *err)
 {
 	struct job_load *load = train->load;
-	struct dialogue dialogue;
+	struct agents agents;
 	struct hosts all;
 	int status;
 
@@ -351,13 +350,14 @@ int train_census_open(struct train *train, struct error *err)
 	if (job_is_vertical(&load->job) && train_match_check(load->census, &train->hosts, err) < 0)
 		return -1;
 	all = train->elastic ? members_hosts(elastic_members(train->elastic)) : train->hosts;
-	dialogue = dialogue_of(train, &all);
-	status = job_is_vertical(&load->job) ? match_rows(&dialogue, train, err) : 0;
+	agents = open_agents(train, &all);
+	status = job_is_vertical(&load->job) ? match_rows(&agents, train, err) : 0;
 	if (status == 0 && !load->recorded)
-		status = agree_on_schema(&dialogue, train, err);
+		status = agree_on_schema(&agents, train, err);
 	if (status == 0)
-		status = count_samples(&dialogue, train, err);
-	dialogue_close(&dialogue);
+		status = count_samples(&agents, train, err);
+	agents_finish(&agents);
+	agents_release(&agents);
 	if (train->elastic)
 		free(all.entries);
 	return status < 0 ? -1 : check_schema_size(load->census, err);
@@ -367,17 +367,18 @@ int train_census_open(struct train *train, struct error *err)
 static int admit_host(struct train *train, struct host *host)
 {
 	struct hosts one = { .entries = host, .count = 1 };
-	struct dialogue dialogue = dialogue_of(train, &one);
+	struct agents agents = open_agents(train, &one);
 	const struct supervise_elastic *hooks = elastic_hooks(train->elastic);
 	struct error why;
 	int verdict;
 
-	put_requests(&dialogue, train, NULL);
-	dialogue_ask(&dialogue);
-	verdict = judge_reply(&dialogue, 0, &why);
+	put_requests(&agents, train, NULL);
+	agents_call(&agents);
+	verdict = judge_reply(&agents, 0, &why);
 	if (verdict > 0)
-		enter_host(train, host->name, dialogue.messages[0], &why);
-	dialogue_close(&dialogue);
+		enter_host(train, host->name, agents.messages[0], &why);
+	agents_finish(&agents);
+	agents_release(&agents);
 	if (verdict > 0)
 		return EXIT_DONE;
 	if (verdict == 0)

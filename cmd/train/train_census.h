@@ -6,8 +6,6 @@
 struct error;
 struct train;
 
-#define CENSUS_GREETING "dstrain-census"
-
 /* Asks all hosts, after train_files. A new run agrees on a schema; a resumed run keeps its schema
  * and checks that the files are unchanged. */
 int train_census_open(struct train *train, struct error *err);

@@ -1,4 +1,4 @@
-/* The stream between the orchestrator and `dstrain outputs` on a host. */
+/* The stream between the orchestrator and a host's service `outputs`. */
 #include "lib/protocol/output_stream.h"
 
 #include <errno.h>

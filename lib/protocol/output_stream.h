@@ -1,5 +1,5 @@
 /*
- * The stream between the orchestrator and `dstrain outputs` on a host, in the blocks of block.h.
+ * The stream between the orchestrator and a host's service `outputs`, in the blocks of block.h.
  * It has two exchanges, and the host answers each once it has received END:
  *   SETUP END               ->  ENTRY... END
  *   (WANT | ASIDE | file)... END  ->  file... END

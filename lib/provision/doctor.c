@@ -1,34 +1,28 @@
 /* Preflight check of hosts: hardware, free space, clocks, and connections between all pairs. */
 #include "lib/provision/doctor.h"
 
-#include <errno.h>
 #include <math.h>
-#include <poll.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/addresses.h"
-#include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
+#include "lib/provision/agents.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
-#include "lib/system/file.h"
-#include "lib/system/process.h"
 #include "lib/system/sock.h"
 #include "lib/system/stop.h"
 
-#define REPLY_S	      10.0   /* time limit for a line of `dstrain reach` */
+#define REPLY_S	      10.0   /* time limit for an agent's first reply */
 #define PATHS_S	      20.0   /* the same for a test of paths */
 #define PYTHON_S      180.0  /* the same for Python, which may load PyTorch from a slow disk */
 #define GPUS_S	      3600.0 /* the same for all GPUs; each test has a shorter limit on its host */
@@ -43,9 +37,8 @@ enum { PEERS_AT_ONCE = 32 }; /* that each host dials */
 /* A host under examination. */
 struct checked {
 	const struct host *host;
-	struct process process;
-	struct buf in;	    /* unread output */
-	struct json *facts; /* its first line; NULL: the check could not run */
+	struct agent *agent; /* NULL: it has not started */
+	struct json *facts;  /* its first reply; NULL: the check could not run */
 };
 
 /* The result of dialling one host from another. */
@@ -86,57 +79,23 @@ doctor_add(struct checks *checks, const struct host *host, enum finding_level le
 						       .fix = fix ? xstrdup(fix) : NULL };
 }
 
-/* Reads the next line; NULL at the end or at the deadline. Caller frees. */
-static char *doctor_read_line(struct checked *checked, double deadline)
+/* NULL if the agent has exited or is late. Caller frees. */
+static struct json *receive(const struct checked *checked, double timeout_s)
 {
-	struct buf *in = &checked->in;
-	const char *end;
-	char *line;
-
-	while (!(end = in->length ? memchr(in->data, '\n', in->length) : NULL)) {
-		struct pollfd readable = { .fd = checked->process.out, .events = POLLIN };
-		ssize_t got;
-
-		if (poll(&readable, 1, clock_poll_ms(deadline)) <= 0)
-			return NULL;
-		got = read(checked->process.out, buf_reserve(in, 4096), 4096);
-		if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
-			return NULL;
-		in->length += got > 0 ? (size_t)got : 0;
-	}
-	line = xstrndup(in->data, (size_t)(end - in->data));
-	buf_consume(in, (size_t)(end - in->data) + 1);
-	return line;
-}
-
-/* Reads the next line of JSON; skips others, which a login shell may print. */
-static struct json *doctor_read_reply(struct checked *checked, double patience_s)
-{
-	double deadline = clock_now() + patience_s;
-	struct json *reply = NULL;
 	struct error ignored;
-	char *line;
 
-	while (!reply && (line = doctor_read_line(checked, deadline))) {
-		reply = json_parse(line, strlen(line), &ignored);
-		free(line);
-	}
-	return reply;
+	return agent_receive(checked->agent, clock_now() + timeout_s, &ignored);
 }
 
-/* Reports a program that did not start, with its stderr output on one line. */
-static void add_silence(struct checks *checks, struct checked *checked)
+static void report_start_failure(struct checks *checks, const struct checked *checked)
 {
-	char said[512];
-	ssize_t got = read(checked->process.err, said, sizeof(said) - 1);
+	const char *reason = agent_stderr(checked->agent);
 
-	said[got > 0 ? got : 0] = '\0';
-	said[strcspn(said, "\r\n")] = '\0';
 	doctor_add(checks, checked->host, FINDING_PROBLEM,
-		   strstr(said, "ermission denied")
+		   strstr(reason, "ermission denied")
 			   ? "if the cache is mounted noexec, " CACHE_ADVICE
 			   : NULL,
-		   "cannot run dstrain on this host: %s", said[0] ? said : "no error message");
+		   "cannot run dstrain on this host: %s", reason[0] ? reason : "no error message");
 }
 
 /* Ranks of one host pass messages through /dev/shm, as NCCL does. Containers have 64 MiB by
@@ -193,9 +152,9 @@ static void examine(struct checks *checks, struct checked *checked)
 {
 	const char *problem;
 
-	checked->facts = doctor_read_reply(checked, REPLY_S);
+	checked->facts = receive(checked, REPLY_S);
 	if (!checked->facts) {
-		add_silence(checks, checked);
+		report_start_failure(checks, checked);
 		return;
 	}
 	judge_facts(checks, checked, clock_wall());
@@ -209,30 +168,18 @@ static void examine(struct checks *checks, struct checked *checked)
 			"%s", problem);
 }
 
-/* Sends a host a line of JSON: first hints on its own address, then the peers to connect
- * to. */
-static void send_line(struct checked *checked, const struct json *line)
-{
-	struct buf text = { 0 };
-
-	json_print(line, 0, &text);
-	buf_add(&text, "\n", 1);
-	file_write_all(checked->process.in, text.data, text.length); /* short enough for the pipe */
-	buf_release(&text);
-}
-
+/* Sends a host hints on its own address. */
 static void report_host(const struct checks *checks, size_t i)
 {
 	struct checked *checked = &checks->hosts[i];
-	struct json *line = json_object_new();
+	SCOPED_JSON struct json *line = json_object_new();
 
 	json_add_text(line, "network", checked->host->network ? checked->host->network : "");
 	json_add_text(line, "data_addr", checked->host->data_addr ? checked->host->data_addr : "");
 	json_add_text(line, "dialled", addresses_dialled(checks->sessions, i));
 	json_add_text(line, "towards", addresses_towards(checks->sessions, i));
 	json_add_bool(line, "loopback_allowed", checks->count == 1);
-	send_line(checked, line);
-	json_free(line);
+	agent_send(checked->agent, line);
 }
 
 /* Lists a host's addresses in the order of preference; returns their number. */
@@ -246,7 +193,8 @@ static size_t addresses_of(const struct checked *checked, const char *out[2])
 /* Asks host i to dial the hosts from `first` to before `end` places after it. */
 static void ask_paths(const struct checks *checks, size_t i, size_t first, size_t end)
 {
-	struct json *line = json_object_new(), *targets = json_array_new();
+	SCOPED_JSON struct json *line = json_object_new();
+	struct json *targets = json_array_new();
 
 	for (size_t step = first; step < end; step++) {
 		const struct checked *to = &checks->hosts[(i + step) % checks->count];
@@ -262,8 +210,7 @@ static void ask_paths(const struct checks *checks, size_t i, size_t first, size_
 		}
 	}
 	json_add(line, "targets", targets);
-	send_line(&checks->hosts[i], line);
-	json_free(line);
+	agent_send(checks->hosts[i].agent, line);
 }
 
 /* Keeps the first address that works, or else an MTU black hole, or else the last failure. */
@@ -282,7 +229,8 @@ static void note_path(struct path *path, const char *address, const struct json 
 
 static void read_paths(const struct checks *checks, size_t i, size_t first, size_t end)
 {
-	struct json *results = doctor_read_reply(&checks->hosts[i], PATHS_S);
+	SCOPED_JSON struct json *reply = receive(&checks->hosts[i], PATHS_S);
+	const struct json *results = json_get(reply, "results");
 	size_t count = results ? json_size(results) : 0, next = 0;
 
 	for (size_t step = first; step < end; step++) {
@@ -293,7 +241,6 @@ static void read_paths(const struct checks *checks, size_t i, size_t first, size
 			note_path(&checks->paths[i * checks->count + to], addresses[k],
 				  next < count ? json_at(results, next) : NULL);
 	}
-	json_free(results);
 }
 
 /* A run needs only one of the two directions, and uses the relay without any. */
@@ -389,15 +336,14 @@ static void examine_gpus(struct checks *checks)
 	struct checked *end = checks->hosts + checks->count;
 
 	for (struct checked *checked = checks->hosts; checked < end; checked++) {
-		struct json *line = json_object_new();
+		SCOPED_JSON struct json *line = json_object_new();
 
 		json_add_count(line, "slots", checked->host->slots);
 		if (checked->facts)
-			send_line(checked, line);
-		json_free(line);
+			agent_send(checked->agent, line);
 	}
 	for (struct checked *checked = checks->hosts; checked < end && !stop_signal(); checked++) {
-		struct json *reply = checked->facts ? doctor_read_reply(checked, GPUS_S) : NULL;
+		struct json *reply = checked->facts ? receive(checked, GPUS_S) : NULL;
 		const struct json *list = json_get(reply, "findings"), *finding;
 
 		if (reply)
@@ -419,7 +365,7 @@ static void examine_gpus(struct checks *checks)
 static void examine_all(struct checks *checks)
 {
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++) {
-		if (!checks->hosts[i].process.ops)
+		if (!checks->hosts[i].agent)
 			continue;
 		report_host(checks, i);
 		examine(checks, &checks->hosts[i]);
@@ -520,11 +466,11 @@ static void examine_scripts(struct checks *checks, const struct json *script)
 		asked[i] = checks->hosts[i].facts && examine_environment(checks, i) &&
 			   json_get(script, "python");
 		if (asked[i])
-			send_line(&checks->hosts[i], script);
+			agent_send(checks->hosts[i].agent, script);
 	}
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++)
 		if (asked[i])
-			answers[i] = doctor_read_reply(&checks->hosts[i], PYTHON_S);
+			answers[i] = receive(&checks->hosts[i], PYTHON_S);
 	for (size_t i = 0; i < checks->count; i++) {
 		if (answers[i])
 			json_add_text(answers[i], "host", checks->hosts[i].host->name);
@@ -545,41 +491,30 @@ static void examine_scripts(struct checks *checks, const struct json *script)
 size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,
 	      const struct json *script, struct findings *out)
 {
-	struct host_sessions sessions = { 0 };
-	struct checks checks = { .sessions = &sessions, .count = hosts->count, .out = out };
-	int *status = xcalloc(hosts->count, sizeof(*status));
-	struct error *errors = xcalloc(hosts->count, sizeof(*errors));
+	struct agents agents = { .hosts = hosts, .service = "reach", .width = width };
+	struct checks checks = { .sessions = &agents.sessions, .count = hosts->count, .out = out };
 	size_t problems = 0;
 
 	checks.hosts = xcalloc(hosts->count, sizeof(*checks.hosts));
-	host_sessions_open(&sessions, hosts, files, width, status, errors);
-	addresses_resolve(&sessions, width);
+	agents_open(&agents, files);
+	addresses_resolve(&agents.sessions, width);
 	for (size_t i = 0; i < hosts->count; i++) {
-		struct checked *checked = &checks.hosts[i];
-
-		checked->host = &hosts->entries[i];
-		checked->process.in = checked->process.out = checked->process.err = -1;
-		if (status[i] == 0)
-			status[i] = host_session_start(&sessions.entries[i], "reach",
-						       &checked->process, &errors[i]);
-		if (status[i] < 0)
-			doctor_add(&checks, checked->host, FINDING_PROBLEM, NULL, "%s",
-				   errors[i].text);
+		checks.hosts[i].host = &hosts->entries[i];
+		if (agents.status[i] == 0)
+			checks.hosts[i].agent = &agents.entries[i];
+		else
+			doctor_add(&checks, &hosts->entries[i], FINDING_PROBLEM, NULL, "%s",
+				   agents.errors[i].text);
 	}
 	examine_all(&checks);
 	if (script && !stop_signal())
 		examine_scripts(&checks, script);
-	for (size_t i = 0; i < hosts->count; i++) {
-		process_release(&checks.hosts[i].process);
-		buf_release(&checks.hosts[i].in);
+	for (size_t i = 0; i < hosts->count; i++)
 		json_free(checks.hosts[i].facts);
-	}
 	for (size_t i = 0; i < out->count; i++)
 		problems += out->entries[i].level == FINDING_PROBLEM;
-	host_sessions_release(&sessions);
+	agents_release(&agents);
 	free(checks.hosts);
-	free(status);
-	free(errors);
 	return problems;
 }
 

@@ -29,8 +29,8 @@ struct findings {
 };
 
 /*
- * Connects to every host, uploads dstrain, and runs `dstrain reach`, which connects all pairs of
- * hosts at the addresses that a run would use, with full-size packets. Blocks up to 10 s per 32
+ * Connects to every host, uploads dstrain, and runs the service `reach`, which connects all pairs
+ * of hosts at the addresses that a run would use, with full-size packets. Blocks up to 10 s per 32
  * hosts if pairs cannot connect. A signal (stop.h) interrupts the check. Returns the number of
  * problems. Call it from the main thread.
  *

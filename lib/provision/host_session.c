@@ -13,7 +13,6 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/provision.h"
-#include "lib/provision/provision_program.h"
 #include "lib/provision/upload.h"
 #include "lib/provision/upload_sources.h"
 #include "lib/ssh/ssh.h"
@@ -135,6 +134,7 @@ static void session_release(struct host_session *session)
 	process_release(&session->shell);
 	ssh_close(session->ssh);
 	free(session->cache_dir);
+	free(session->binary);
 	free(session->address);
 	free(session->relayed);
 	json_free(session->environment);
@@ -338,8 +338,7 @@ static char *remote_command(const struct host_session *session, const char *comm
 	for (size_t i = 0; variables[i]; i++)
 		buf_addf(&text, "export \"%s\"; ", variables[i]);
 	if (command)
-		buf_addf(&text, "exec \"%s/bin/%s/dstrain\" %s", session->cache_dir,
-			 session->program->digest, command);
+		buf_addf(&text, "exec \"%s\" %s", session->binary, command);
 	else
 		buf_addf(&text, "exec /bin/sh");
 	variables_free(variables);

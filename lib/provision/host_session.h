@@ -22,7 +22,7 @@ struct host_session {
 	const struct host *host;		 /* borrowed */
 	struct ssh *ssh;			 /* NULL for a local host, as is `program` */
 	const struct provision_program *program; /* binary for this host; borrowed */
-	char *cache_dir;			 /* NULL for a local host */
+	char *cache_dir, *binary;		 /* paths on the host; NULL for a local host */
 	char *address; /* address that SSH connected to; NULL before addresses_resolve */
 	char *relayed; /* hosts that it has reached through a relay, see relay.c; may be NULL */
 	/* A remote shell that waits for a command on stdin, so that the first command needs no new

@@ -1,4 +1,4 @@
-/* The orchestrator's connection to `dstrain outputs` on one host. */
+/* The orchestrator's connection to the service `outputs` on one host. */
 #include "lib/provision/output_host.h"
 
 #include <stdlib.h>
@@ -6,9 +6,10 @@
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
+#include "lib/protocol/service.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision_program.h"
 #include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/file.h"
@@ -38,30 +39,25 @@ static int check_wait(void *arg, double seconds, struct error *err)
 /* Unlike ssh_start, ssh_run also works after a request to stop the run. */
 static int start_remote(struct output_host *host, struct error *err)
 {
-	const struct host_session *session = host->session;
-	char *line = xasprintf("echo; echo ready; exec \"%s/bin/%s/dstrain\" outputs",
-			       session->cache_dir, session->program->digest);
+	SCOPED_FREE char *line = xasprintf("exec \"%s\" agent outputs", host->session->binary);
+	SCOPED_BUF struct buf output = { 0 };
 	struct ssh_command command = { .command = line,
 				       .timeout_s = BLOCK_STALL_S,
 				       .stop = host->stop,
-				       .ready = "ready",
+				       .ready = SERVICE_GREETING,
 				       .running = &host->process };
-	struct buf output = { 0 };
-	int status = ssh_is_reachable(ssh_of(host)) || ssh_is_reachable(ssh_of(host))
-			     ? ssh_run(ssh_of(host), &command, &output, err)
-			     : error_set(err, "the host is unreachable");
 
-	if (status == 0 && !host->process.ops)
-		status = error_set(err, "the login shell did not run the command");
-	buf_release(&output);
-	free(line);
-	return status;
+	if (!ssh_is_reachable(ssh_of(host)) && !ssh_is_reachable(ssh_of(host)))
+		return error_set(err, "the host is unreachable");
+	if (ssh_run(ssh_of(host), &command, &output, err) < 0)
+		return -1;
+	return host->process.ops ? 0 : error_set(err, "the login shell did not run the command");
 }
 
 int output_host_start(struct output_host *host, struct error *err)
 {
-	char program[] = "/proc/self/exe", command[] = "outputs";
-	char *argv[] = { program, command, NULL };
+	char program[] = "/proc/self/exe", command[] = "agent", service[] = "outputs";
+	char *argv[] = { program, command, service, NULL };
 
 	if ((ssh_of(host) ? start_remote(host, err)
 			  : process_start(&host->process, argv, NULL, err)) < 0)

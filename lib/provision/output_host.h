@@ -1,5 +1,5 @@
-/* The orchestrator's connection to `dstrain outputs` on one host, and what it knows of the host's
- * output files. */
+/* The orchestrator's connection to the service `outputs` on one host, and what it knows of the
+ * host's output files. */
 #ifndef DSTRAIN_LIB_PROVISION_OUTPUT_HOST_H
 #define DSTRAIN_LIB_PROVISION_OUTPUT_HOST_H
 

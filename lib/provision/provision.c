@@ -328,6 +328,7 @@ static int provision_read_reply(struct host_session *session, const struct provi
 		return -1;
 	session->program = program;
 	session->cache_dir = xstrdup(path);
+	session->binary = xasprintf("%s/bin/%s/dstrain", path, program->digest);
 	return 0;
 }
 

@@ -2,19 +2,23 @@
  * rejoin a run quickly. */
 #include "lib/provision/reconnect.h"
 
+#include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/agent.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/owner_wait.h"
 #include "lib/system/clock.h"
 #include "lib/system/thread.h"
 
 #define AGAIN_S 3.0 /* seconds between two attempts */
+
+enum { LINE_BYTES = 1 << 20 };
 
 struct reconnect {
 	struct host host; /* its texts are borrowed */
@@ -48,14 +52,37 @@ static void reconnect_set_error(struct reconnect *reconnect, const struct error 
 	pthread_mutex_unlock(&reconnect->lock);
 }
 
-static void report_owner(void *arg, const char *why)
+static void report_owner(struct reconnect *reconnect, const char *why)
 {
-	struct reconnect *reconnect = arg;
 	struct error err;
 
 	error_set(&err, "host '%s' is reserved for its local user: %s", reconnect->host.name, why);
 	reconnect->owned = true;
 	reconnect_set_error(reconnect, &err);
+}
+
+/* Returns 0 once the owner has released the host, which takes at least a few seconds. The agent
+ * gives up after a few minutes. */
+static int await_owner(struct reconnect *reconnect, struct host_session *session, struct error *err)
+{
+	struct agent agent = { .child = { .stop = &reconnect->stop, .limit = LINE_BYTES } };
+	struct json *message;
+	bool is_free = false;
+
+	if (agent_start(&agent, session, "owner", err) < 0)
+		return -1;
+	while (!is_free && (message = agent_receive(&agent, INFINITY, err))) {
+		is_free = !json_get_text(message, "why");
+		if (!is_free)
+			report_owner(reconnect, json_get_text(message, "why"));
+		json_free(message);
+	}
+	agent_release(&agent);
+	if (is_free)
+		return 0;
+	return error_set(err,
+			 "host '%s' is reserved for its local user; see `owner:` in the hosts file",
+			 session->host->name);
 }
 
 static bool attempt(struct reconnect *reconnect)
@@ -68,8 +95,7 @@ static bool attempt(struct reconnect *reconnect)
 		host_sessions_open(&sessions, &hosts, reconnect->files, 1, &status, &err) == 0;
 
 	if (answers && reconnect->host.owner.given)
-		answers = owner_wait(&sessions.entries[0], &reconnect->stop, report_owner,
-				     reconnect, &err) == 0;
+		answers = await_owner(reconnect, &sessions.entries[0], &err) == 0;
 	host_sessions_release(&sessions);
 	reconnect->owned = false;
 	if (!answers)

@@ -1,11 +1,9 @@
 /* Connections between ranks that go through this machine. A thread for each copies between two
- * programs, `dstrain relay` on both hosts. */
+ * agents, one on each host; see runtime/agent/relay_agent.h. */
 #include "lib/provision/relay.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -13,26 +11,27 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/agent.h"
 #include "lib/provision/host_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/process.h"
 #include "lib/system/pump.h"
 #include "lib/system/sock.h"
 #include "lib/system/thread.h"
 
-enum { LINE_BYTES = 128 };
+enum { LINE_BYTES = 1 << 20 };
 
-static const double patience_s = 20; /* for the answers of a program */
+static const double patience_s = 20; /* for the greeting and the reply of an agent */
 
 struct relay {
 	struct relay *next;
-	struct process ends[2];
+	struct agent ends[2];
 	pthread_t thread;
 	int stop; /* borrowed */
 };
@@ -53,7 +52,7 @@ struct relays *relays_new(void)
 static void relay_free(struct relay *relay)
 {
 	for (int i = 0; i < 2; i++)
-		process_release(&relay->ends[i]);
+		agent_release(&relay->ends[i]);
 	free(relay);
 }
 
@@ -76,73 +75,60 @@ void relays_free(struct relays *relays)
 	free(relays);
 }
 
-/* Reads a line of the program; byte by byte, as bytes of the connection may follow. */
-static int relay_read_line(struct process *end, char line[LINE_BYTES], double deadline,
-			   struct error *err)
+/* Sets *seconds to the time until the reply. */
+static struct json *timed_call(struct agent *end, const struct json *request, double *seconds,
+			       struct error *err)
 {
-	size_t length = 0;
+	double deadline = clock_now() + patience_s, begin;
+	struct json *reply;
 
-	while (length + 1 < LINE_BYTES) {
-		struct pollfd polls[] = { { .fd = end->out, .events = POLLIN },
-					  { .fd = end->err, .events = POLLIN } };
-		ssize_t got;
-
-		if (poll(polls, 2, clock_poll_ms(deadline)) <= 0 && clock_now() >= deadline)
-			return error_set(err, "no response within %g s", patience_s);
-		got = read(end->out, &line[length], 1);
-		if (got < 0 && (errno == EAGAIN || errno == EINTR) && !polls[1].revents)
-			continue;
-		if (got == 1 && line[length] == '\n') {
-			line[length] = '\0';
-			return 0;
-		}
-		length += got == 1;
-		if (got == 1)
-			continue;
-		got = read(end->err, line, LINE_BYTES - 1); /* it has failed, and says why */
-		line[got > 0 ? got : 0] = '\0';
-		line[strcspn(line, "\n")] = '\0';
-		return error_set(
-			err, "%s",
-			line[0] ? line
-				: "the process that relays traffic over SSH exited unexpectedly");
-	}
-	return error_set(err, "invalid reply from the process that relays traffic over SSH");
+	if (agent_await_greeting(end, deadline, err) < 0)
+		return NULL;
+	begin = clock_now();
+	reply = agent_call(end, request, deadline, err);
+	*seconds = clock_now() - begin;
+	return reply;
 }
 
-/* Starts the program and sends it the request. Sets *seconds to the time until its reply. */
-static int relay_begin(struct process *end, struct host_session *session, const char *request,
-		       char reply[LINE_BYTES], double *seconds, struct error *err)
+/* Starts an end that connects to `to` or, without that, listens. Returns the port on which it
+ * listens, 0 if it does not, or -1. */
+static int relay_begin(struct agent *end, struct host_session *session,
+		       const struct control_address *to, double *seconds, struct error *err)
 {
-	double begin, deadline;
+	SCOPED_JSON struct json *request = json_object_new();
+	SCOPED_JSON struct json *reply = NULL;
 
-	if (host_session_start(session, "relay", end, err) < 0)
+	end->child.is_unbuffered = true; /* bytes of the connection may follow the reply */
+	end->child.limit = LINE_BYTES;
+	if (agent_start(end, session, "relay", err) < 0)
 		return -1;
-	deadline = clock_now() + patience_s;
-	do /* a login shell may say something before */
-		if (relay_read_line(end, reply, deadline, err) < 0)
-			return error_prefix(err, "%s", session->host->name);
-	while (strcmp(reply, "relay") != 0);
-	begin = clock_now();
-	if (file_write_all(end->in, request, strlen(request)) < 0)
-		return error_set(err, "%s: %s", session->host->name, strerror(errno));
-	if (relay_read_line(end, reply, deadline, err) < 0)
-		return error_prefix(err, "%s", session->host->name);
-	*seconds = clock_now() - begin;
-	return 0;
+	if (to) {
+		json_add_text(request, "address", to->address);
+		json_add_count(request, "port", to->port);
+	}
+	reply = timed_call(end, request, seconds, err);
+	if (end->child.state == CHILD_TIMED_OUT)
+		error_set(err, "no response within %g s", patience_s);
+	else if (json_get_text(reply, "error"))
+		error_set(err, "%s", json_get_text(reply, "error"));
+	else if (reply)
+		return (uint16_t)json_get_count(reply, "port", 0);
+	return error_prefix(err, "%s", session->host->name);
 }
 
 static void *relay_main(void *arg)
 {
 	struct relay *relay = arg;
+	struct process *processes[] = { &relay->ends[0].child.process,
+					&relay->ends[1].child.process };
 	struct pump_end ends[2];
 
 	for (int i = 0; i < 2; i++)
-		ends[i] = (struct pump_end){ relay->ends[i].out, relay->ends[i].in };
+		ends[i] = (struct pump_end){ processes[i]->out, processes[i]->in };
 	pump_run(&ends[0], &ends[1], relay->stop);
 	for (int i = 0; i < 2; i++) { /* so that both ranks notice */
 		file_close(&ends[i].out);
-		relay->ends[i].in = -1;
+		processes[i]->in = -1;
 	}
 	return NULL;
 }
@@ -220,20 +206,13 @@ int relays_add(struct relays *relays, const struct relay_request *request, uint1
 	       struct error *err)
 {
 	struct relay *relay = xcalloc(1, sizeof(*relay));
-	char *connect =
-		xasprintf("connect %s %u\n", request->address->address, request->address->port);
 	double there = 0, here = 0;
-	uint64_t opened = 0;
-	char reply[LINE_BYTES];
-	int status = -1;
+	int opened = -1;
 
 	relay->stop = relays->stop;
-	if (relay_begin(&relay->ends[1], request->to, connect, reply, &there, err) == 0 &&
-	    relay_begin(&relay->ends[0], request->from, "listen\n", reply, &here, err) == 0 &&
-	    units_count(&opened, reply, err) == 0)
-		status = thread_start(&relay->thread, relay_main, relay, err);
-	free(connect);
-	if (status < 0) {
+	if (relay_begin(&relay->ends[1], request->to, request->address, &there, err) >= 0)
+		opened = relay_begin(&relay->ends[0], request->from, NULL, &here, err);
+	if (opened < 0 || thread_start(&relay->thread, relay_main, relay, err) < 0) {
 		struct error why = relay_reason(request);
 
 		relay_free(relay);

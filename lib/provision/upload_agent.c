@@ -1,4 +1,4 @@
-/* The orchestrator's connection to `dstrain cache` on a host. */
+/* The orchestrator's connection to the service `cache` on a host. */
 #include "lib/provision/upload_agent.h"
 
 #include <errno.h>
@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -17,10 +16,9 @@
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/process_run.h"
 #include "lib/system/sock.h"
 
-enum { POLL_MS = 100, ERRORS_BYTES = 400 };
+enum { POLL_MS = 100 };
 
 int upload_key(char key[DIGEST_HEX], struct error *err)
 {
@@ -59,69 +57,48 @@ void upload_agent_send(struct upload_agent *agent, struct json *request)
 	struct error ignored;
 
 	block_put_message(&bytes, request);
-	if (upload_write(agent->process.in, &bytes, agent->stop, &ignored) < 0)
-		file_close(&agent->process.in);
+	if (upload_write(agent->link.child.process.in, &bytes, agent->stop, &ignored) < 0)
+		file_close(&agent->link.child.process.in);
 	buf_release(&bytes);
 }
 
-static void read_errors(struct upload_agent *agent)
+static int explain_failure(struct agent *link, struct error *err)
 {
-	struct buf *errors = &agent->errors;
+	const char *text;
 
-	process_read(&agent->process.err, errors, ERRORS_BYTES);
-	if (errors->length > ERRORS_BYTES)
-		buf_consume(errors, errors->length - ERRORS_BYTES);
+	if (link->child.state == CHILD_INTERRUPTED)
+		return child_explain(&link->child, err);
+	if (link->child.state == CHILD_TIMED_OUT)
+		return error_set(err, "no response for %g seconds; run again to resume the upload",
+				 BLOCK_STALL_S);
+	text = agent_stderr(link);
+	if (link->child.status.reason[0])
+		return error_set(err, "%s; run again to resume the upload",
+				 link->child.status.reason);
+	return error_set(err, "the remote dstrain process exited during the upload: %s%s",
+			 text[0] ? text : "no error message",
+			 strstr(text, "ermission denied")
+				 ? "; if the cache is mounted noexec, " CACHE_ADVICE
+				 : "");
 }
 
-static int explain_end(struct upload_agent *agent, struct error *err)
-{
-	struct process_status status = { 0 };
-	double deadline = clock_now() + 2;
-	char *text;
-
-	while (agent->process.err >= 0 &&
-	       poll(&(struct pollfd){ .fd = agent->process.err, .events = POLLIN }, 1,
-		    clock_poll_ms(deadline)) > 0)
-		read_errors(agent);
-	process_wait(&agent->process, deadline, &status);
-	if (status.reason[0])
-		return error_set(err, "%s; run again to resume the upload", status.reason);
-	text = buf_take(&agent->errors);
-	for (char *c = text; *c; c++)
-		if ((unsigned char)*c < ' ')
-			*c = c[1] ? ' ' : '\0';
-	error_set(err, "the remote dstrain process exited during the upload: %s%s",
-		  text[0] ? text : "no error message",
-		  strstr(text, "ermission denied")
-			  ? "; if the cache is mounted noexec, " CACHE_ADVICE
-			  : "");
-	free(text);
-	return -1;
-}
-
+/* The reader skips the greeting, like any other text before the first block. */
 static struct json *next_message(struct upload_agent *agent, struct error *err)
 {
+	struct child *child = &agent->link.child;
 	double deadline = clock_now() + BLOCK_STALL_S;
 	struct block block;
 	int found;
 
 	while ((found = block_peek(&agent->reader, &block, err)) == 0) {
-		struct pollfd polls[] = { { .fd = agent->process.out, .events = POLLIN },
-					  { .fd = agent->process.err, .events = POLLIN } };
-
-		poll(polls, ARRAY_SIZE(polls), POLL_MS);
-		if (polls[1].revents)
-			read_errors(agent);
-		if (*agent->stop)
-			found = error_set(err, "interrupted");
-		else if (polls[0].revents && block_fill(&agent->reader, polls[0].fd) < 0)
-			found = explain_end(agent, err);
-		else if (!polls[0].revents && clock_now() > deadline)
-			found = error_set(
-				err, "no response for %g seconds; run again to resume the upload",
-				BLOCK_STALL_S);
-		if (found < 0)
-			break;
+		if (child->process.out < 0 || !child_pump(child, deadline)) {
+			explain_failure(&agent->link, err);
+			return NULL;
+		}
+		if (child->output.length)
+			deadline = clock_now() + BLOCK_STALL_S;
+		buf_add(&agent->reader.in, child->output.data, child->output.length);
+		buf_consume(&child->output, child->output.length);
 	}
 	return found < 0 ? NULL : block_take_message(&agent->reader, &block, err);
 }
@@ -184,7 +161,8 @@ int upload_agent_open(struct upload_agent *agent, struct json *request, struct e
 	const struct host *host = agent->session->host;
 	uint64_t id = json_get_count(request, "id", 0);
 
-	if (host_session_start(agent->session, "cache", &agent->process, err) < 0) {
+	agent->link.child.stop = agent->stop;
+	if (agent_start(&agent->link, agent->session, "cache", err) < 0) {
 		json_free(request);
 		return -1;
 	}
@@ -214,9 +192,8 @@ void upload_agent_free_port(struct upload_agent *agent, const char *ports)
 
 void upload_agent_release(struct upload_agent *agent)
 {
-	process_release(&agent->process);
+	agent_release(&agent->link);
 	block_reader_release(&agent->reader);
-	buf_release(&agent->errors);
 	json_free(agent->reply);
 	json_free(agent->peer);
 	*agent = (struct upload_agent){ .session = agent->session, .stop = agent->stop };

@@ -1,12 +1,13 @@
-/* The orchestrator's connection to `dstrain cache` on a host; see runtime/worker/cache_agent.h. */
+/* The orchestrator's connection to the service `cache` on a host; see runtime/worker/cache_agent.h.
+ */
 #ifndef DSTRAIN_LIB_PROVISION_UPLOAD_AGENT_H
 #define DSTRAIN_LIB_PROVISION_UPLOAD_AGENT_H
 
 #include <stddef.h>
 
 #include "lib/protocol/block.h"
+#include "lib/provision/agent.h"
 #include "lib/system/digest.h"
-#include "lib/system/process.h"
 
 struct error;
 struct host_session;
@@ -16,9 +17,8 @@ struct json;
 struct upload_agent {
 	struct host_session *session; /* borrowed */
 	const volatile int *stop;     /* all calls fail once it is not 0 */
-	struct process process;
+	struct agent link;
 	struct block_reader reader;
-	struct buf errors;  /* its stderr */
 	struct json *reply; /* most recent reply */
 	struct json *peer;  /* {id, addresses, port}, for other hosts to connect to */
 };

@@ -178,7 +178,7 @@ static void *lane_main(void *arg)
 	struct error err;
 
 	if (lane == feed->lanes)
-		carry(feed, feed->agent->process.in, &feed->lost);
+		carry(feed, feed->agent->link.child.process.in, &feed->lost);
 	else if (lane_open(lane, &err) < 0)
 		log_debug("cannot open another SSH channel for the upload: %s", err.text);
 	else if (lane->process.ops)

@@ -63,11 +63,6 @@ struct sending {
 	size_t host;
 };
 
-static char *path_on(const struct host_session *session)
-{
-	return xasprintf("%s/bin/%s/dstrain", session->cache_dir, session->program->digest);
-}
-
 static void show_sent(void *arg, uint64_t sent, uint64_t bytes)
 {
 	const struct sending *sending = arg;
@@ -80,9 +75,8 @@ static int send_program(struct sharing *sharing, size_t host, struct error *err)
 	struct host_session *session = &sharing->upload->sessions[host];
 	struct provision_program *program = sharing->program;
 	struct sending sending = { sharing->upload, host };
-	char *path = path_on(session);
 	struct ssh_upload file = { .local_path = program->path,
-				   .remote_path = path,
+				   .remote_path = session->binary,
 				   .content = program->content.length ? &program->content : NULL,
 				   .executable = true,
 				   .progress = show_sent,
@@ -99,7 +93,6 @@ static int send_program(struct sharing *sharing, size_t host, struct error *err)
 		session->lacks_program = false;
 		session->sent += file.content ? file.content->length : program->bytes;
 	}
-	free(path);
 	return status;
 }
 
@@ -109,10 +102,9 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 	const struct json *addresses = json_get(sharing->seed.peer, "addresses");
 	struct ssh_command command = { .timeout_s = FETCH_S, .stop = sharing->upload->stop };
 	struct buf script = { 0 }, output = { 0 };
-	char *path = path_on(session);
 	struct error err;
 
-	buf_addf(&script, "p='%s' b=%llu d=%s k=%s n=%zu peers='", path,
+	buf_addf(&script, "p='%s' b=%llu d=%s k=%s n=%zu peers='", session->binary,
 		 (unsigned long long)sharing->program->bytes, sharing->digest, sharing->key, host);
 	for (size_t i = 0; i < json_size(addresses); i++) {
 		const char *address = json_text(json_at(addresses, i));
@@ -133,7 +125,6 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 			    sharing->program->bytes, sharing->program->bytes);
 	buf_release(&script);
 	buf_release(&output);
-	free(path);
 	return !session->lacks_program;
 }
 

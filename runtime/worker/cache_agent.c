@@ -33,7 +33,7 @@ struct input {
 	struct block_reader reader;
 };
 
-struct agent {
+struct cache_agent {
 	struct cache_store store;
 	struct cache_peers *peers; /* NULL until `open` has succeeded */
 	struct input inputs[BLOCK_CHANNELS];
@@ -46,14 +46,14 @@ struct agent {
 };
 
 /* A partial file stays, so that the next upload resumes it. */
-static _Noreturn void agent_exit(struct agent *agent, int status)
+static _Noreturn void agent_exit(struct cache_agent *agent, int status)
 {
 	cache_store_unclaim(&agent->store);
 	cache_lease_end();
 	_exit(status);
 }
 
-static void agent_send(struct agent *agent, struct json *message)
+static void send_message(struct cache_agent *agent, struct json *message)
 {
 	struct buf bytes = { 0 };
 
@@ -65,7 +65,7 @@ static void agent_send(struct agent *agent, struct json *message)
 	buf_release(&bytes);
 }
 
-static struct json *beat_new(const struct agent *agent)
+static struct json *beat_new(const struct cache_agent *agent)
 {
 	struct json *beat = json_object_new();
 
@@ -76,11 +76,11 @@ static struct json *beat_new(const struct agent *agent)
 
 static void *beat_main(void *arg)
 {
-	struct agent *agent = arg;
+	struct cache_agent *agent = arg;
 
 	for (unsigned beats = 1;; beats++) {
 		clock_sleep(beat_s);
-		agent_send(agent, beat_new(agent));
+		send_message(agent, beat_new(agent));
 		if (agent->opened && beats % 25 == 0)
 			cache_store_touch(&agent->store);
 	}
@@ -88,7 +88,7 @@ static void *beat_main(void *arg)
 }
 
 /* Opens the pipes for further channels, which find them in /proc. */
-static struct json *open_pipes(struct agent *agent)
+static struct json *open_pipes(struct cache_agent *agent)
 {
 	struct json *pipes = json_array_new();
 	struct stat about;
@@ -106,7 +106,7 @@ static struct json *open_pipes(struct agent *agent)
 	return pipes;
 }
 
-static void close_pipes(struct agent *agent)
+static void close_pipes(struct cache_agent *agent)
 {
 	while (agent->input_count > 1) {
 		struct input *input = &agent->inputs[--agent->input_count];
@@ -119,7 +119,7 @@ static void close_pipes(struct agent *agent)
 
 /* Each input delivers blocks in ascending order, so the wanted one is always first in some input.
  * Returns that input's reader. */
-static struct block_reader *await_input(struct agent *agent, size_t file, struct block *block,
+static struct block_reader *await_input(struct cache_agent *agent, size_t file, struct block *block,
 					struct error *err)
 {
 	double deadline = clock_now() + BLOCK_STALL_S;
@@ -159,7 +159,7 @@ static struct block_reader *await_link(struct cache_link *link, struct block *bl
 	return NULL;
 }
 
-static int receive_file(struct agent *agent, size_t index, struct error *err)
+static int receive_file(struct cache_agent *agent, size_t index, struct error *err)
 {
 	static char bytes[BLOCK_BYTES];
 	struct cache_file *file = &agent->store.files[index];
@@ -186,7 +186,7 @@ static int receive_file(struct agent *agent, size_t index, struct error *err)
 }
 
 /* Claims lapse while the orchestrator is silent, and another process may have taken them over. */
-static int check_claims(struct agent *agent, const struct json *request, struct error *err)
+static int check_claims(struct cache_agent *agent, const struct json *request, struct error *err)
 {
 	const struct json *files = json_get(request, "files");
 
@@ -203,7 +203,7 @@ static int check_claims(struct agent *agent, const struct json *request, struct 
 	return 0;
 }
 
-static int receive_all(struct agent *agent, const struct json *request, struct error *err)
+static int receive_all(struct cache_agent *agent, const struct json *request, struct error *err)
 {
 	const struct json *files = json_get(request, "files"),
 			  *parent = json_get(request, "parent");
@@ -217,7 +217,7 @@ static int receive_all(struct agent *agent, const struct json *request, struct e
 		struct json *beat = beat_new(agent);
 
 		json_add(beat, "pipes", open_pipes(agent));
-		agent_send(agent, beat);
+		send_message(agent, beat);
 	}
 	for (size_t i = 0; i < json_size(files) && status == 0; i++)
 		status = receive_file(agent, json_count(json_at(files, i), 0), err);
@@ -227,7 +227,7 @@ static int receive_all(struct agent *agent, const struct json *request, struct e
 	return status;
 }
 
-static int verify_all(struct agent *agent, const struct json *files, struct error *err)
+static int verify_all(struct cache_agent *agent, const struct json *files, struct error *err)
 {
 	int status = 0;
 
@@ -248,7 +248,7 @@ static int verify_all(struct agent *agent, const struct json *files, struct erro
 	return status;
 }
 
-static int do_transfer(struct agent *agent, const struct json *request, struct error *err)
+static int do_transfer(struct cache_agent *agent, const struct json *request, struct error *err)
 {
 	const struct json *files = json_get(request, "files");
 	int status;
@@ -264,7 +264,7 @@ static int do_transfer(struct agent *agent, const struct json *request, struct e
 }
 
 /* In a shared cache, only the host that writes a file touches its other versions. */
-static void do_update(struct agent *agent, const struct json *versions, const char *action)
+static void do_update(struct cache_agent *agent, const struct json *versions, const char *action)
 {
 	for (size_t i = 0; i < json_size(versions); i++) {
 		const struct json *version = json_at(versions, i);
@@ -283,7 +283,7 @@ static void do_update(struct agent *agent, const struct json *versions, const ch
 	}
 }
 
-static int do_open(struct agent *agent, const struct json *request, struct json *reply,
+static int do_open(struct cache_agent *agent, const struct json *request, struct json *reply,
 		   struct error *err)
 {
 	const char *directory = json_get_text(request, "directory");
@@ -298,7 +298,7 @@ static int do_open(struct agent *agent, const struct json *request, struct json 
 	return agent->peers ? 0 : -1;
 }
 
-static int agent_do(struct agent *agent, const struct json *request, struct json *reply,
+static int agent_do(struct cache_agent *agent, const struct json *request, struct json *reply,
 		    struct error *err)
 {
 	const char *action = json_get_text(request, "do");
@@ -330,7 +330,7 @@ static struct json *states_new(const struct cache_store *store)
 	return states;
 }
 
-static void agent_handle(struct agent *agent, const struct json *request)
+static void agent_handle(struct cache_agent *agent, const struct json *request)
 {
 	struct json *reply = json_object_new();
 	struct error err;
@@ -348,12 +348,12 @@ static void agent_handle(struct agent *agent, const struct json *request)
 		json_add_text(reply, "kind", agent->kind);
 	}
 	json_add(reply, "files", states_new(&agent->store));
-	agent_send(agent, reply);
+	send_message(agent, reply);
 }
 
 /* Skips the remaining blocks of a failed transfer. Releases the claims if the orchestrator is
  * silent: sshd may not notice a lost connection for a long time, and the next upload needs them. */
-static struct json *await_request(struct agent *agent, struct error *err)
+static struct json *await_request(struct cache_agent *agent, struct error *err)
 {
 	struct block_reader *reader = &agent->inputs[0].reader;
 	struct pollfd ready = { .fd = STDIN_FILENO, .events = POLLIN };
@@ -373,9 +373,9 @@ static struct json *await_request(struct agent *agent, struct error *err)
 	return NULL;
 }
 
-_Noreturn void cache_agent_main(void)
+int cache_agent_main(void)
 {
-	struct agent agent = { .inputs = { { .fd = STDIN_FILENO } }, .input_count = 1 };
+	struct cache_agent agent = { .inputs = { { .fd = STDIN_FILENO } }, .input_count = 1 };
 	struct json *request;
 	struct error err;
 	pthread_t beats;

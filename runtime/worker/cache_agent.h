@@ -1,6 +1,6 @@
 /*
- * `dstrain cache`: receives data files into this host's cache and passes them on. The orchestrator
- * sends requests on stdin, as messages of block.h with a member `do`:
+ * The service `cache`: receives data files into this host's cache and passes them on. The
+ * orchestrator sends requests on stdin, as messages of block.h with a member `do`:
  *   open      directory, files (cache_store.h), and the members of cache_peer.h
  *   update    versions: [{file, digest, extend, remove}], see cache_store.h
  *   transfer  round, children, and the files to receive: from `parent`, or else as blocks on stdin,
@@ -13,6 +13,6 @@
 #ifndef DSTRAIN_RUNTIME_WORKER_CACHE_AGENT_H
 #define DSTRAIN_RUNTIME_WORKER_CACHE_AGENT_H
 
-_Noreturn void cache_agent_main(void); /* ends the process at the end of stdin */
+int cache_agent_main(void); /* does not return: it ends the process at the end of stdin */
 
 #endif

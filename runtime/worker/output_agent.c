@@ -1,6 +1,7 @@
-/* `dstrain outputs`: lists, sends and restores a program's output files on a host. */
+/* The service `outputs`: lists, sends and restores a program's output files on a host. */
 #include "runtime/worker/output_agent.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,7 +14,7 @@
 #include "runtime/worker/output_state.h"
 #include "runtime/worker/work_copy.h"
 
-struct agent {
+struct output_agent {
 	struct output_stream stream;
 	char *root, *aside;
 	char *temporary; /* differs between hosts, which may share the directory */
@@ -22,7 +23,7 @@ struct agent {
 	struct output_files wanted;
 };
 
-static int take_setup(struct agent *agent, struct error *err)
+static int take_setup(struct output_agent *agent, struct error *err)
 {
 	struct wire *wire = &agent->stream.payload;
 	struct opt_texts *patterns = &agent->patterns;
@@ -40,7 +41,7 @@ static int take_setup(struct agent *agent, struct error *err)
 	return output_receive(&agent->stream, err) < 0 ? -1 : 0;
 }
 
-static int send_listing(struct agent *agent, struct error *err)
+static int send_listing(struct output_agent *agent, struct error *err)
 {
 	struct output_files files = { 0 };
 	int status = output_files_list(&files, agent->root, &agent->patterns, err);
@@ -54,7 +55,7 @@ static int send_listing(struct agent *agent, struct error *err)
 	return status < 0 ? -1 : output_send(&agent->stream, OUTPUT_END, NULL, err);
 }
 
-static int restore(struct agent *agent, const struct output_file *file, struct error *err)
+static int restore(struct output_agent *agent, const struct output_file *file, struct error *err)
 {
 	char *path = path_join(agent->root, agent->temporary);
 	int status = agent->is_copy ? work_copy_create(agent->root, err) : 0;
@@ -69,7 +70,8 @@ static int restore(struct agent *agent, const struct output_file *file, struct e
 }
 
 /* Another host that shares the directory may have moved or replaced the file already. */
-static int set_aside(const struct agent *agent, const struct output_file *file, struct error *err)
+static int set_aside(const struct output_agent *agent, const struct output_file *file,
+		     struct error *err)
 {
 	char *name = path_join(agent->aside, file->name);
 	int status = output_move(agent->root, file->name, name, err);
@@ -78,7 +80,7 @@ static int set_aside(const struct agent *agent, const struct output_file *file, 
 	return agent->is_copy ? 0 : status;
 }
 
-static int take_request(struct agent *agent, int type, struct error *err)
+static int take_request(struct output_agent *agent, int type, struct error *err)
 {
 	struct output_file file = output_file_get(&agent->stream.payload);
 	int status = 0;
@@ -95,7 +97,7 @@ static int take_request(struct agent *agent, int type, struct error *err)
 	return status;
 }
 
-static int serve(struct agent *agent, struct error *err)
+static int serve(struct output_agent *agent, struct error *err)
 {
 	int type;
 
@@ -126,10 +128,12 @@ static void report(struct output_stream *stream, struct error *err)
 
 int output_agent_main(void)
 {
-	struct agent agent = { .stream = { .in = STDIN_FILENO, .out = STDOUT_FILENO } };
+	struct output_agent agent = { .stream = { .in = STDIN_FILENO, .out = STDOUT_FILENO } };
 	struct error err;
-	int status = serve(&agent, &err);
+	int status;
 
+	signal(SIGPIPE, SIG_IGN);
+	status = serve(&agent, &err);
 	if (status < 0)
 		report(&agent.stream, &err);
 	for (size_t i = 0; i < agent.patterns.count; i++)

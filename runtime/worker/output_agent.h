@@ -1,4 +1,4 @@
-/* `dstrain outputs`: lists, sends and restores a program's output files on a host. */
+/* The service `outputs`: lists, sends and restores a program's output files on a host. */
 #ifndef DSTRAIN_RUNTIME_WORKER_OUTPUT_AGENT_H
 #define DSTRAIN_RUNTIME_WORKER_OUTPUT_AGENT_H
 

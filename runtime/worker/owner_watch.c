@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <math.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +12,18 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/json.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/priority.h"
+#include "runtime/agent/service.h"
 #include "runtime/checkpoint/outbox.h"
 
 #define LOOK_S 1.0
+#define MOST_S 600.0 /* of the service: the connection may have been lost unnoticed */
+
+enum { POLL_MS = 200 };
 
 static double ticks(unsigned long long count)
 {
@@ -141,4 +147,28 @@ void owner_watch_report(struct owner_watch *watch, const struct control_plan *pl
 	if (plan->first_rank != plan->host_first || !owner_watch_look(watch) || !watch->why.length)
 		return;
 	outbox_send_text(outbox, CONTROL_OWNER, plan->first_rank, buf_text(&watch->why));
+}
+
+int owner_watch_serve(void)
+{
+	struct pollfd input = { .fd = STDIN_FILENO, .events = POLLIN };
+	double until = clock_now() + MOST_S;
+	struct owner_watch watch;
+	bool has_reported = false;
+
+	owner_watch_open(&watch);
+	while (clock_now() < until && poll(&input, 1, POLL_MS) == 0) {
+		if (!owner_watch_look(&watch))
+			continue;
+		if (!watch.why.length && owner_is_sure(&watch.owner, &watch.load)) {
+			service_send(STDOUT_FILENO, json_object_new());
+			break;
+		}
+		if (!watch.why.length || has_reported)
+			continue;
+		service_send_text(STDOUT_FILENO, "why", buf_text(&watch.why));
+		has_reported = true;
+	}
+	buf_release(&watch.why);
+	return 0;
 }

@@ -29,4 +29,8 @@ bool owner_watch_look(struct owner_watch *watch);
 void owner_watch_report(struct owner_watch *watch, const struct control_plan *plan,
 			struct outbox *outbox);
 
+/* The service `owner`: waits until the owner does not need this machine, and then sends {}. Before
+ * that, it sends {why} once if the owner does. Also ends at the end of stdin. */
+int owner_watch_serve(void);
+
 #endif

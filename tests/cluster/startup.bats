@@ -132,7 +132,7 @@ open_ports() { # HOST
 }
 
 no_relays() {
-	! pgrep -f 'dstrain [r]elay' >/dev/null
+	! pgrep -f 'dstrain agent [r]elay' >/dev/null
 }
 
 @test "ranks whose hosts have closed ports train through SSH, with the same result" {

@@ -31,6 +31,7 @@ BEGIN {
 		"runtime/train\n" \
 		"runtime/script\n" \
 		"runtime/backend\n" \
+		"runtime/agent\n" \
 		"runtime/worker\n" \
 		"cmd/cli\n" \
 		"cmd/recipe\n" \

@@ -1,4 +1,4 @@
-/* Provisions a host with the test's own program, which then has to play `dstrain cache`. */
+/* Provisions a host with the test's own program, which then has to play `dstrain agent cache`. */
 #ifndef DSTRAIN_TESTS_SUPPORT_PROVISIONED_H
 #define DSTRAIN_TESTS_SUPPORT_PROVISIONED_H
 
@@ -23,7 +23,7 @@ static inline int provision(struct host_sessions *sessions, struct host *host,
 /* Call it first in main. */
 static inline void play_agent(int argc, char **argv)
 {
-	if (argc == 2 && strcmp(argv[1], "cache") == 0)
+	if (argc == 3 && strcmp(argv[2], "cache") == 0)
 		cache_agent_main();
 }
 

@@ -178,7 +178,7 @@ refused() { # MESSAGE [FLAGS]
 	done
 	refused "all.npz': sample 1: its label is not an agreed class" --set data.train.y_array=rare_train
 	printf '{"directory": "a", "recipe": "%s"}\n' "data: {where: hosts, format: npy, train: {x: all.npz, y_array: rare_train}}\nmodel: mlp" |
-		./dstrain census >reply
+		./dstrain agent census >reply
 	grep -q '"labels":\["ill"\]' reply
 }
 
@@ -189,7 +189,7 @@ refused() { # MESSAGE [FLAGS]
 	grep -q "host 'a': column 'city': withholding the rare values of 1 row " said
 	./dstrain report run -o report.html
 	printf '{"directory": "a", "recipe": %s}\n' "$(python3 -c 'import json; print(json.dumps(open("run/recipe.yaml").read()))')" |
-		./dstrain census >reply
+		./dstrain agent census >reply
 	grep -q '"name":"bonus".*"mean":0.0,"squares":0.0' reply
 	run grep -rlE 'MARKER|[^0-9.](77\.7777|1003333\.3|987654)[^0-9]' run out said reply report.html
 	assert_failure 1

@@ -1,0 +1,48 @@
+/* dstrain agent: serves the orchestrator on a host (lib/protocol/service.h); not for users. */
+#include <stdio.h>
+#include <string.h>
+
+#include "cmd/internal/census.h"
+#include "cmd/internal/commands.h"
+#include "cmd/internal/reach.h"
+#include "lib/base/memory.h"
+#include "lib/protocol/service.h"
+#include "lib/system/log.h"
+#include "runtime/agent/relay_agent.h"
+#include "runtime/worker/cache_agent.h"
+#include "runtime/worker/output_agent.h"
+#include "runtime/worker/owner_watch.h"
+
+static const struct service {
+	const char *name;
+	int (*serve)(void); /* on stdin and stdout; returns -1 after a failure */
+} services[] = {
+	{ "cache", cache_agent_main },	  /* receives data files, and passes them on */
+	{ "census", census_agent_main },  /* reports aggregates of the host's own data */
+	{ "outputs", output_agent_main }, /* sends and restores a program's output files */
+	{ "owner", owner_watch_serve },	  /* waits until the owner has released the host */
+	{ "reach", reach_agent_main },	  /* reports the hardware, and tests connections */
+	{ "relay", relay_agent_main },	  /* carries a connection between two ranks */
+};
+
+static int agent_main(const struct flags *flags)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(services); i++) {
+		if (strcmp(services[i].name, flags->operands[0]) != 0)
+			continue;
+		puts("\n" SERVICE_GREETING);
+		return fflush(stdout) == 0 && services[i].serve() == 0 ? EXIT_DONE : EXIT_FAILED;
+	}
+	log_error("unknown service '%s'", flags->operands[0]);
+	return EXIT_USAGE;
+}
+
+const struct command agent_command = {
+	.name = "agent",
+	.operands = "SERVICE",
+	.least = 1,
+	.most = 1,
+	.summary = "Serve requests of the orchestrator through stdin and stdout",
+	.hidden = true,
+	.run = agent_main,
+};
