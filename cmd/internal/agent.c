@@ -8,10 +8,10 @@
 #include "lib/base/memory.h"
 #include "lib/protocol/service.h"
 #include "lib/system/log.h"
+#include "runtime/agent/cache_agent.h"
+#include "runtime/agent/output_agent.h"
+#include "runtime/agent/owner_watch.h"
 #include "runtime/agent/relay_agent.h"
-#include "runtime/worker/cache_agent.h"
-#include "runtime/worker/output_agent.h"
-#include "runtime/worker/owner_watch.h"
 
 static const struct service {
 	const char *name;

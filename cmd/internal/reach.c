@@ -21,9 +21,9 @@
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/limit.h"
+#include "runtime/agent/address.h"
+#include "runtime/agent/path_check.h"
 #include "runtime/agent/service.h"
-#include "runtime/worker/address.h"
-#include "runtime/worker/path_check.h"
 
 #define PYTHON_S 170.0 /* a little less than the orchestrator waits */
 

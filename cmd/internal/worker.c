@@ -9,7 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/system/divert.h"
 #include "lib/system/log.h"
-#include "runtime/worker/cache_lease.h"
+#include "runtime/agent/cache_lease.h"
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/worker.h"
 

@@ -1,4 +1,4 @@
-/* The orchestrator's connection to the service `cache` on a host; see runtime/worker/cache_agent.h.
+/* The orchestrator's connection to the service `cache` on a host; see runtime/agent/cache_agent.h.
  */
 #ifndef DSTRAIN_LIB_PROVISION_UPLOAD_AGENT_H
 #define DSTRAIN_LIB_PROVISION_UPLOAD_AGENT_H

@@ -13,10 +13,10 @@
 #include "lib/system/digest.h"
 #include "lib/system/limit.h"
 #include "lib/system/program.h"
+#include "runtime/agent/address.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/openblas.h"
-#include "runtime/worker/address.h"
 
 /* Identifies this program: a copy by the checksum of its file, as a run marks its program so;
  * otherwise by the build, as the orchestrator started its own file. */

@@ -16,6 +16,7 @@
 #include "lib/system/file.h"
 #include "lib/system/file_watch.h"
 #include "lib/system/log.h"
+#include "runtime/agent/cache.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_image.h"
 #include "runtime/data/core/dataset_load.h"
@@ -26,7 +27,6 @@
 #include "runtime/job/job_inputs.h"
 #include "runtime/job/job_vertical.h"
 #include "runtime/transport/fd_socket.h"
-#include "runtime/worker/cache.h"
 
 #define LOOK_S 0.002 /* interval of attempts to reach the first worker */
 

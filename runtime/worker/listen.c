@@ -10,10 +10,10 @@
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "lib/system/sock.h"
+#include "runtime/agent/address.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/job/job.h"
 #include "runtime/transport/transport.h"
-#include "runtime/worker/address.h"
 #include "runtime/worker/launch.h"
 #include "runtime/worker/rank.h"
 

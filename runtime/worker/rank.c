@@ -15,6 +15,8 @@
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "runtime/agent/address.h"
+#include "runtime/agent/cache_lease.h"
 #include "runtime/backend/registry.h"
 #include "runtime/backend/share.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
@@ -29,8 +31,6 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/loop.h"
 #include "runtime/train/personal.h"
-#include "runtime/worker/address.h"
-#include "runtime/worker/cache_lease.h"
 #include "runtime/worker/rank_parts.h"
 
 size_t rank_count_local(const struct rank *rank, uint32_t limit)

@@ -6,7 +6,7 @@
 
 #include "lib/provision/host_session.h"
 #include "lib/provision/provision.h"
-#include "runtime/worker/cache_agent.h"
+#include "runtime/agent/cache_agent.h"
 
 /* Releases `sessions` first; the host's session is then its only entry. */
 static inline int provision(struct host_sessions *sessions, struct host *host,

@@ -5,7 +5,7 @@
 
 #include "lib/protocol/control.h"
 #include "lib/provision/code_snapshot.h"
-#include "runtime/worker/work_copy.h"
+#include "runtime/agent/work_copy.h"
 
 static const struct code_snapshot no_code;
 static char first[] = "first", second[] = "second", third[] = "third", one[] = "one",

@@ -1,6 +1,6 @@
 /* Determines whether a program has finished writing its output files. */
-#ifndef DSTRAIN_RUNTIME_WORKER_OUTPUT_STATE_H
-#define DSTRAIN_RUNTIME_WORKER_OUTPUT_STATE_H
+#ifndef DSTRAIN_RUNTIME_AGENT_OUTPUT_STATE_H
+#define DSTRAIN_RUNTIME_AGENT_OUTPUT_STATE_H
 
 struct output_files;
 

@@ -3,8 +3,8 @@
  * CACHE/leases/HOST-RUN-PID.lease, a file that lists the digests of the data files in use.
  * `dstrain clean` reads the leases, too.
  */
-#ifndef DSTRAIN_RUNTIME_WORKER_CACHE_LEASE_H
-#define DSTRAIN_RUNTIME_WORKER_CACHE_LEASE_H
+#ifndef DSTRAIN_RUNTIME_AGENT_CACHE_LEASE_H
+#define DSTRAIN_RUNTIME_AGENT_CACHE_LEASE_H
 
 #include <stdbool.h>
 

@@ -6,8 +6,8 @@
 
 #include "lib/base/json.h"
 #include "lib/system/lock.h"
-#include "runtime/worker/cache_lease.h"
-#include "runtime/worker/cache_store.h"
+#include "runtime/agent/cache_lease.h"
+#include "runtime/agent/cache_store.h"
 #include "tests/support/scratch.h"
 
 #define DIGEST(last) "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcde" last

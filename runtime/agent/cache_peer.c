@@ -3,7 +3,7 @@
  * {to, round, serves}, and the other side confirms with {}: private addresses are not unique,
  * so a connection may lead to another host of the upload. Then the receiver sends its request.
  */
-#include "runtime/worker/cache_peer.h"
+#include "runtime/agent/cache_peer.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -21,10 +21,10 @@
 #include "lib/system/file.h"
 #include "lib/system/gzip.h"
 #include "lib/system/sock.h"
+#include "runtime/agent/address.h"
+#include "runtime/agent/cache_link.h"
+#include "runtime/agent/cache_store.h"
 #include "runtime/transport/tls.h"
-#include "runtime/worker/address.h"
-#include "runtime/worker/cache_link.h"
-#include "runtime/worker/cache_store.h"
 
 enum { HANDSHAKES = 256 }; /* limit of connections that are not authenticated yet */
 

@@ -1,6 +1,6 @@
 /* Files that the orchestrator has sent to this host's cache directory. */
-#ifndef DSTRAIN_RUNTIME_WORKER_CACHE_H
-#define DSTRAIN_RUNTIME_WORKER_CACHE_H
+#ifndef DSTRAIN_RUNTIME_AGENT_CACHE_H
+#define DSTRAIN_RUNTIME_AGENT_CACHE_H
 
 struct control_plan;
 struct error;

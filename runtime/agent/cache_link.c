@@ -1,5 +1,5 @@
 /* A TLS connection between two hosts of an upload. */
-#include "runtime/worker/cache_link.h"
+#include "runtime/agent/cache_link.h"
 
 #include <poll.h>
 #include <stdlib.h>

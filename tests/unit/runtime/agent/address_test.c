@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "runtime/worker/address.h"
+#include "runtime/agent/address.h"
 
 static struct address_hints hints_of(const char *data_addr, const char *network,
 				     const char *reached_by, bool loopback_allowed)

@@ -5,8 +5,8 @@
  *   origins/ORIGIN.DIGEST  records that the file is a version of a path on a user's machine
  * The locks also work between hosts that share the directory.
  */
-#ifndef DSTRAIN_RUNTIME_WORKER_CACHE_STORE_H
-#define DSTRAIN_RUNTIME_WORKER_CACHE_STORE_H
+#ifndef DSTRAIN_RUNTIME_AGENT_CACHE_STORE_H
+#define DSTRAIN_RUNTIME_AGENT_CACHE_STORE_H
 
 #include <stdatomic.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* A TLS connection between two hosts of an upload. Calls block until their deadline. */
-#ifndef DSTRAIN_RUNTIME_WORKER_CACHE_LINK_H
-#define DSTRAIN_RUNTIME_WORKER_CACHE_LINK_H
+#ifndef DSTRAIN_RUNTIME_AGENT_CACHE_LINK_H
+#define DSTRAIN_RUNTIME_AGENT_CACHE_LINK_H
 
 #include <stdbool.h>
 #include <stddef.h>

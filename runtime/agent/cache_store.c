@@ -1,6 +1,6 @@
 /* The data files of an upload in this host's cache directory. */
 #define _DEFAULT_SOURCE /* flock */
-#include "runtime/worker/cache_store.h"
+#include "runtime/agent/cache_store.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -21,7 +21,7 @@
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "runtime/worker/cache_lease.h"
+#include "runtime/agent/cache_lease.h"
 
 enum {
 	DIGITS = DIGEST_HEX - 1,

@@ -1,6 +1,6 @@
 /* Detects when the owner is using this machine (lib/config/owner.h). */
-#ifndef DSTRAIN_RUNTIME_WORKER_OWNER_WATCH_H
-#define DSTRAIN_RUNTIME_WORKER_OWNER_WATCH_H
+#ifndef DSTRAIN_RUNTIME_AGENT_OWNER_WATCH_H
+#define DSTRAIN_RUNTIME_AGENT_OWNER_WATCH_H
 
 #include <stdbool.h>
 

@@ -1,6 +1,6 @@
 /* A host's copy of the directory of a run's program, which is the program's working directory. */
-#ifndef DSTRAIN_RUNTIME_WORKER_WORK_COPY_H
-#define DSTRAIN_RUNTIME_WORKER_WORK_COPY_H
+#ifndef DSTRAIN_RUNTIME_AGENT_WORK_COPY_H
+#define DSTRAIN_RUNTIME_AGENT_WORK_COPY_H
 
 struct control_plan;
 struct error;

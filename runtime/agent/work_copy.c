@@ -1,6 +1,6 @@
 /* A host's copy of the directory of a run's program, which is the program's working directory. */
 #define _DEFAULT_SOURCE /* flock */
-#include "runtime/worker/work_copy.h"
+#include "runtime/agent/work_copy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -23,8 +23,8 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
+#include "runtime/agent/cache.h"
 #include "runtime/job/job.h"
-#include "runtime/worker/cache.h"
 
 /* Lists the digests of the installed files. Its entry START identifies the latest update. */
 #define INSTALLED ".dstrain-installed"

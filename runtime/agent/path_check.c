@@ -1,6 +1,6 @@
 /* Tests the paths between hosts. The listening host sends its token and then padding; the dialling
  * host reads both, sends padding, and waits until the other kernel has acknowledged that. */
-#include "runtime/worker/path_check.h"
+#include "runtime/agent/path_check.h"
 
 #include <inttypes.h>
 #include <poll.h>

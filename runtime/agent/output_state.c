@@ -1,6 +1,6 @@
 /* Determines whether a program has finished writing its output files. */
 #define _GNU_SOURCE /* memmem */
-#include "runtime/worker/output_state.h"
+#include "runtime/agent/output_state.h"
 
 #include <glob.h>
 #include <limits.h>

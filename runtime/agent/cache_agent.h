@@ -10,8 +10,8 @@
  * claimed, else "busy". After an error it has `problem` and `kind`: "host" (this host cannot be
  * used), "connect", "stream", "digest" or "claim". Heartbeats {round, received} precede it.
  */
-#ifndef DSTRAIN_RUNTIME_WORKER_CACHE_AGENT_H
-#define DSTRAIN_RUNTIME_WORKER_CACHE_AGENT_H
+#ifndef DSTRAIN_RUNTIME_AGENT_CACHE_AGENT_H
+#define DSTRAIN_RUNTIME_AGENT_CACHE_AGENT_H
 
 int cache_agent_main(void); /* does not return: it ends the process at the end of stdin */
 

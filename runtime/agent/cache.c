@@ -1,6 +1,6 @@
 /* Files that the orchestrator has sent to this host's cache directory. */
 #define _DEFAULT_SOURCE /* flock */
-#include "runtime/worker/cache.h"
+#include "runtime/agent/cache.h"
 
 #include <fcntl.h>
 #include <stdlib.h>

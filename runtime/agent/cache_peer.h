@@ -3,8 +3,8 @@
  * dial, so either may be behind NAT; the receiver uses the first connection that succeeds. A file
  * is forwarded while it is still being received.
  */
-#ifndef DSTRAIN_RUNTIME_WORKER_CACHE_PEER_H
-#define DSTRAIN_RUNTIME_WORKER_CACHE_PEER_H
+#ifndef DSTRAIN_RUNTIME_AGENT_CACHE_PEER_H
+#define DSTRAIN_RUNTIME_AGENT_CACHE_PEER_H
 
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /* Leases that mark the cache as in use. */
-#include "runtime/worker/cache_lease.h"
+#include "runtime/agent/cache_lease.h"
 
 #include <dirent.h>
 #include <stdint.h>

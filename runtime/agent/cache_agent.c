@@ -1,6 +1,6 @@
 /* Receives data files into this host's cache and passes them on. */
 #define _GNU_SOURCE /* pipe2 */
-#include "runtime/worker/cache_agent.h"
+#include "runtime/agent/cache_agent.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -19,10 +19,10 @@
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
-#include "runtime/worker/cache_lease.h"
-#include "runtime/worker/cache_link.h"
-#include "runtime/worker/cache_peer.h"
-#include "runtime/worker/cache_store.h"
+#include "runtime/agent/cache_lease.h"
+#include "runtime/agent/cache_link.h"
+#include "runtime/agent/cache_peer.h"
+#include "runtime/agent/cache_store.h"
 
 static const double beat_s = 0.2;
 static const double parent_silence_s = 10; /* a parent sends at least a message every second */

@@ -1,6 +1,6 @@
 /* Chooses this host's listening address, and its public address if it is behind NAT. */
-#ifndef DSTRAIN_RUNTIME_WORKER_ADDRESS_H
-#define DSTRAIN_RUNTIME_WORKER_ADDRESS_H
+#ifndef DSTRAIN_RUNTIME_AGENT_ADDRESS_H
+#define DSTRAIN_RUNTIME_AGENT_ADDRESS_H
 
 #include <stdbool.h>
 

@@ -1,5 +1,5 @@
 /* The service `outputs`: lists, sends and restores a program's output files on a host. */
-#include "runtime/worker/output_agent.h"
+#include "runtime/agent/output_agent.h"
 
 #include <signal.h>
 #include <stdlib.h>
@@ -11,8 +11,8 @@
 #include "lib/config/opt.h"
 #include "lib/protocol/output_stream.h"
 #include "lib/system/file.h"
-#include "runtime/worker/output_state.h"
-#include "runtime/worker/work_copy.h"
+#include "runtime/agent/output_state.h"
+#include "runtime/agent/work_copy.h"
 
 struct output_agent {
 	struct output_stream stream;

@@ -1,5 +1,5 @@
 /* Detects when the owner is using this machine (lib/config/owner.h). */
-#include "runtime/worker/owner_watch.h"
+#include "runtime/agent/owner_watch.h"
 
 #include <ctype.h>
 #include <dirent.h>

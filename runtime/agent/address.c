@@ -1,6 +1,6 @@
 /* Chooses this host's listening address, and its public address if it is behind NAT. */
 #define _DEFAULT_SOURCE /* getifaddrs */
-#include "runtime/worker/address.h"
+#include "runtime/agent/address.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>

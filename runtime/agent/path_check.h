@@ -1,7 +1,7 @@
 /* Tests the paths between hosts for `dstrain hosts check`: that a connection reaches the right
  * host, and that full-size packets pass in both directions. */
-#ifndef DSTRAIN_RUNTIME_WORKER_PATH_CHECK_H
-#define DSTRAIN_RUNTIME_WORKER_PATH_CHECK_H
+#ifndef DSTRAIN_RUNTIME_AGENT_PATH_CHECK_H
+#define DSTRAIN_RUNTIME_AGENT_PATH_CHECK_H
 
 struct error;
 struct json;
