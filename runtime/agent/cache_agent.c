@@ -162,7 +162,7 @@ static struct block_reader *await_link(struct cache_link *link, struct block *bl
 static int receive_file(struct cache_agent *agent, size_t index, struct error *err)
 {
 	static char bytes[BLOCK_BYTES];
-	struct cache_file *file = &agent->store.files[index];
+	struct store_file *file = &agent->store.files[index];
 
 	while (file->held < file->bytes) {
 		struct block block;
@@ -178,7 +178,7 @@ static int receive_file(struct cache_agent *agent, size_t index, struct error *e
 					      "(protocol error)");
 		block_drop(reader, &block);
 		agent->kind = "host";
-		if (cache_file_append(file, bytes, block.length, err) < 0)
+		if (store_file_append(file, bytes, block.length, err) < 0)
 			return -1;
 		agent->received += block.length;
 	}
@@ -232,8 +232,8 @@ static int verify_all(struct cache_agent *agent, const struct json *files, struc
 	int status = 0;
 
 	for (size_t i = 0; i < json_size(files); i++) {
-		struct cache_file *file = &agent->store.files[json_count(json_at(files, i), 0)];
-		int right = cache_file_verify(file, err);
+		struct store_file *file = &agent->store.files[json_count(json_at(files, i), 0)];
+		int right = store_file_verify(file, err);
 
 		if (right < 0) {
 			agent->kind = "host";
@@ -270,7 +270,7 @@ static void do_update(struct cache_agent *agent, const struct json *versions, co
 		const struct json *version = json_at(versions, i);
 		uint64_t index = json_get_count(version, "file", UINT64_MAX);
 		const char *digest = json_get_text(version, "digest");
-		struct cache_file *file;
+		struct store_file *file;
 
 		if (index >= agent->store.count || !digest ||
 		    !json_get_bool(version, action, false))

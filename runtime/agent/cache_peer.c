@@ -60,7 +60,7 @@ struct connection {
 
 /* Waits until the file has `end` bytes. Fails once they cannot arrive in this round any more. */
 static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint64_t round,
-		       const struct cache_file *file, uint64_t end)
+		       const struct store_file *file, uint64_t end)
 {
 	double began = clock_now(), signalled = began;
 	struct error ignored;
@@ -82,7 +82,7 @@ static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint6
 	}
 }
 
-static int open_file(const struct cache_file *file)
+static int open_file(const struct store_file *file)
 {
 	int fd = open(file->partial_path, O_RDONLY | O_CLOEXEC);
 	int complete = open(file->path, O_RDONLY | O_CLOEXEC);
@@ -98,7 +98,7 @@ static int open_file(const struct cache_file *file)
 static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64_t round,
 		      struct block block, struct block_packer *packer)
 {
-	const struct cache_file *file = &peers->store->files[block.file];
+	const struct store_file *file = &peers->store->files[block.file];
 	char *bytes = xmalloc(BLOCK_BYTES);
 	struct buf out = { 0 };
 	struct error ignored;

@@ -113,7 +113,7 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 {
 	const char *digest = json_get_text(entry, "digest");
 	const char *origin = json_get_text(entry, "origin");
-	struct cache_file *file = &store->files[store->count];
+	struct store_file *file = &store->files[store->count];
 	char *record;
 	int status = 0;
 
@@ -150,7 +150,7 @@ int cache_store_open(struct cache_store *store, const char *directory, const str
 	return status;
 }
 
-static void drop_sum(struct cache_file *file)
+static void drop_sum(struct store_file *file)
 {
 	char unused[DIGEST_HEX];
 
@@ -159,7 +159,7 @@ static void drop_sum(struct cache_file *file)
 	file->sum = NULL;
 }
 
-static void unclaim(struct cache_file *file)
+static void unclaim(struct store_file *file)
 {
 	int fd = atomic_exchange(&file->partial, -1);
 
@@ -167,14 +167,14 @@ static void unclaim(struct cache_file *file)
 	file_close(&fd);
 }
 
-static void discard(struct cache_file *file)
+static void discard(struct store_file *file)
 {
 	file->held = 0;
 	unlink(file->partial_path);
 	unclaim(file);
 }
 
-static bool find_complete(struct cache_file *file)
+static bool find_complete(struct store_file *file)
 {
 	struct stat about;
 
@@ -184,7 +184,7 @@ static bool find_complete(struct cache_file *file)
 	return file->complete;
 }
 
-static int watch_writer(struct cache_file *file, const struct stat *about, struct error *err)
+static int watch_writer(struct store_file *file, const struct stat *about, struct error *err)
 {
 	double stamp = (double)about->st_mtim.tv_sec + (double)about->st_mtim.tv_nsec * 1e-9;
 
@@ -199,7 +199,7 @@ static int watch_writer(struct cache_file *file, const struct stat *about, struc
 			 file->partial_path, hung_s);
 }
 
-static int claim(struct cache_file *file, struct error *err)
+static int claim(struct store_file *file, struct error *err)
 {
 	int fd = open(file->partial_path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	struct stat opened = { 0 }, named;
@@ -229,7 +229,7 @@ int cache_store_claim(struct cache_store *store, struct error *err)
 	size_t claimed = 0;
 
 	for (size_t i = 0; i < store->count && claimed < CLAIMS; i++) {
-		struct cache_file *file = &store->files[i];
+		struct store_file *file = &store->files[i];
 
 		if (file->partial < 0 && !find_complete(file) && claim(file, err) < 0)
 			return -1;
@@ -295,7 +295,7 @@ struct json *cache_store_versions(const struct cache_store *store)
 }
 
 /* A copy that ends early is still a valid beginning. */
-void cache_store_extend(const struct cache_store *store, struct cache_file *file,
+void cache_store_extend(const struct cache_store *store, struct store_file *file,
 			const char *digest)
 {
 	char *path = xasprintf("%s/data/%s", store->directory, digest);
@@ -320,7 +320,7 @@ static size_t count_origins(const struct cache_store *store, const char *digest)
 	return count;
 }
 
-void cache_store_remove(const struct cache_store *store, const struct cache_file *file,
+void cache_store_remove(const struct cache_store *store, const struct store_file *file,
 			const char *digest)
 {
 	char *record = record_path(store, file->origin, digest);
@@ -336,7 +336,7 @@ void cache_store_remove(const struct cache_store *store, const struct cache_file
 	free(record);
 }
 
-static int fail_to_write(struct cache_file *file, struct error *err)
+static int fail_to_write(struct store_file *file, struct error *err)
 {
 	int reason = errno;
 	char *folder = xstrndup(file->path, strlen(file->path) - DIGITS);
@@ -352,7 +352,7 @@ static int fail_to_write(struct cache_file *file, struct error *err)
 			 (unsigned long long)disk.f_bavail * disk.f_frsize);
 }
 
-int cache_file_append(struct cache_file *file, const void *bytes, size_t length, struct error *err)
+int store_file_append(struct store_file *file, const void *bytes, size_t length, struct error *err)
 {
 	if (lseek(file->partial, (off_t)file->held, SEEK_SET) < 0 ||
 	    file_write_all(file->partial, bytes, length) < 0)
@@ -365,7 +365,7 @@ int cache_file_append(struct cache_file *file, const void *bytes, size_t length,
 	return 0;
 }
 
-int cache_file_verify(struct cache_file *file, struct error *err)
+int store_file_verify(struct store_file *file, struct error *err)
 {
 	char digest[DIGEST_HEX];
 

@@ -18,7 +18,7 @@
 struct error;
 struct json;
 
-struct cache_file {
+struct store_file {
 	char digest[DIGEST_HEX], origin[DIGEST_HEX];
 	char *path, *partial_path;
 	uint64_t bytes;
@@ -32,7 +32,7 @@ struct cache_file {
 
 struct cache_store {
 	char *directory;
-	struct cache_file *files;
+	struct store_file *files;
 	size_t count;
 };
 
@@ -50,15 +50,15 @@ void cache_store_touch(const struct cache_store *store);
  */
 struct json *cache_store_versions(const struct cache_store *store);
 /* Starts a claimed file with a copy of the version `digest`, which is a prefix of it. */
-void cache_store_extend(const struct cache_store *store, struct cache_file *file,
+void cache_store_extend(const struct cache_store *store, struct store_file *file,
 			const char *digest);
 /* Removes the version `digest` of a file, unless a process or another origin uses it. */
-void cache_store_remove(const struct cache_store *store, const struct cache_file *file,
+void cache_store_remove(const struct cache_store *store, const struct store_file *file,
 			const char *digest);
 
 /* Appends to a claimed file. On failure the partial file is removed. */
-int cache_file_append(struct cache_file *file, const void *bytes, size_t length, struct error *err);
+int store_file_append(struct store_file *file, const void *bytes, size_t length, struct error *err);
 /* Completes a claimed file. Returns 1 if its digest matches; otherwise removes it and returns 0. */
-int cache_file_verify(struct cache_file *file, struct error *err);
+int store_file_verify(struct store_file *file, struct error *err);
 
 #endif
