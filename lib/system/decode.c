@@ -91,7 +91,7 @@ static const struct encoding *unmarked(const struct buf *text, bool whole)
 }
 
 /* Not by iconv(3): glibc's needs files that other systems, and the static program, lack. */
-static int convert(const struct decoder *decoder, struct buf *text, const char *name,
+static int convert(const struct text_decoder *decoder, struct buf *text, const char *name,
 		   struct error *err)
 {
 	const struct encoding *encoding = decoder->encoding;
@@ -197,7 +197,7 @@ static size_t line_of(const struct buf *text, size_t at, size_t first_line)
 }
 
 /* Decides between UTF-8 and Windows-1252, at the first part that is not ASCII. */
-static int check_bytes(struct decoder *decoder, const struct buf *text, const char *name,
+static int check_bytes(struct text_decoder *decoder, const struct buf *text, const char *name,
 		       size_t line, struct error *err)
 {
 	bool multibyte = false;
@@ -224,18 +224,18 @@ static int check_bytes(struct decoder *decoder, const struct buf *text, const ch
 	return 0;
 }
 
-bool decode_is_guessed(const struct decoder *decoder)
+bool decode_is_guessed(const struct text_decoder *decoder)
 {
 	return decoder->encoding == &encodings[WESTERN];
 }
 
-bool decode_is_wide(const struct decoder *decoder)
+bool decode_is_wide(const struct text_decoder *decoder)
 {
 	return decoder->encoding && decoder->encoding->unit > 1;
 }
 
 /* Length of `raw` up to and including the last character `c`; 0: there is none. */
-static size_t find_last(const struct decoder *decoder, const struct buf *raw, char c)
+static size_t find_last(const struct text_decoder *decoder, const struct buf *raw, char c)
 {
 	const struct encoding *encoding = decoder->encoding;
 	const unsigned char *bytes = (const unsigned char *)raw->data, *found;
@@ -252,9 +252,9 @@ static size_t find_last(const struct decoder *decoder, const struct buf *raw, ch
 	return length;
 }
 
-void decode_begin(struct decoder *decoder, struct buf *raw, bool whole)
+void decode_begin(struct text_decoder *decoder, struct buf *raw, bool whole)
 {
-	*decoder = (struct decoder){ 0 };
+	*decoder = (struct text_decoder){ 0 };
 	for (size_t i = UTF8; i < WESTERN; i++) {
 		const struct encoding *encoding = &encodings[i];
 
@@ -270,20 +270,20 @@ void decode_begin(struct decoder *decoder, struct buf *raw, bool whole)
 	decoder->returns = !find_last(decoder, raw, '\n') && find_last(decoder, raw, '\r');
 }
 
-size_t decode_whole_lines(const struct decoder *decoder, const struct buf *raw)
+size_t decode_whole_lines(const struct text_decoder *decoder, const struct buf *raw)
 {
 	return find_last(decoder, raw, decoder->returns ? '\r' : '\n');
 }
 
 int decode_text(struct buf *text, const char *name, struct error *err)
 {
-	struct decoder decoder;
+	struct text_decoder decoder;
 
 	decode_begin(&decoder, text, true);
 	return decode_part(&decoder, text, name, 1, err);
 }
 
-int decode_part(struct decoder *decoder, struct buf *text, const char *name, size_t line,
+int decode_part(struct text_decoder *decoder, struct buf *text, const char *name, size_t line,
 		struct error *err)
 {
 	size_t length = text->length;

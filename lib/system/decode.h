@@ -10,7 +10,7 @@ struct encoding;
 struct error;
 
 /* State of a text that is converted in parts. */
-struct decoder {
+struct text_decoder {
 	const struct encoding *encoding; /* NULL: only ASCII so far */
 	bool returns;			 /* lines end in a carriage return */
 	size_t offset;			 /* bytes converted so far */
@@ -25,14 +25,14 @@ struct decoder {
  */
 int decode_text(struct buf *text, const char *name, struct error *err);
 /* Examines the first bytes of a text, or all if `whole`, and removes the byte order mark. */
-void decode_begin(struct decoder *decoder, struct buf *raw, bool whole);
-bool decode_is_wide(const struct decoder *decoder);    /* UTF-16 or UTF-32 */
-bool decode_is_guessed(const struct decoder *decoder); /* Windows-1252, which has no mark */
+void decode_begin(struct text_decoder *decoder, struct buf *raw, bool whole);
+bool decode_is_wide(const struct text_decoder *decoder);    /* UTF-16 or UTF-32 */
+bool decode_is_guessed(const struct text_decoder *decoder); /* Windows-1252, which has no mark */
 /* Returns the length of the whole lines at the start of `raw`, which is not converted yet. */
-size_t decode_whole_lines(const struct decoder *decoder, const struct buf *raw);
+size_t decode_whole_lines(const struct text_decoder *decoder, const struct buf *raw);
 /* Like decode_text, for the next whole lines, which start at line number `line`. The first part
  * that is not ASCII determines the encoding. */
-int decode_part(struct decoder *decoder, struct buf *text, const char *name, size_t line,
+int decode_part(struct text_decoder *decoder, struct buf *text, const char *name, size_t line,
 		struct error *err);
 /* "\r\n" and "\r" become "\n". */
 void decode_lines(struct buf *text);

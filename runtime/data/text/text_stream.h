@@ -18,7 +18,7 @@ struct text_stream {
 	bool markup;  /* option: accept JSON, HTML and other formats that are text */
 	bool compose; /* option: apply spelling_compose */
 	struct input *input;
-	struct decoder decoder;
+	struct text_decoder decoder;
 	struct buf raw;	 /* bytes read but not yet decoded */
 	struct buf part; /* lines being decoded */
 	size_t lines;	 /* lines returned so far */
