@@ -26,10 +26,11 @@
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
-#include "runtime/job/job_ist.h"
+#include "runtime/job/conflicts.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_network.h"
 #include "runtime/sync/auto.h"
+#include "runtime/sync/registry.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"
 
@@ -180,29 +181,30 @@ static bool is_part(const char *hosts)
 	return queued && strcmp(hosts, queued) == 0;
 }
 
+/* Checks --auto against the strategy that it would replace. */
+static int check_auto(const struct settings *given, bool launch, struct error *err)
+{
+	const char *name = recipe_value(given, "sync.strategy", "");
+	struct job replaced = { 0 };
+	int status;
+
+	if (registry_find(&sync_strategies, name))
+		replaced.sync = part_default(&sync_strategies, name);
+	status = conflicts_check(&replaced, FEATURE(AUTO) | (launch ? FEATURE(LAUNCH) : 0), err);
+	part_release(&replaced.sync);
+	return status;
+}
+
 /* --auto: replaces the sections `sync` and `compress`. */
 static void set_auto(struct job_load *load, const struct job_flags *flags)
 {
 	static const struct location place = { .file = "--auto" };
+	bool launch = flags->launch || settings_has(&load->given, "launch.command");
+	struct error err;
 
-	if (flags->launch || settings_has(&load->given, "launch.command")) {
-		problems_add(&load->problems, place,
-			     "cannot be used with --launch, which leaves synchronisation to the "
-			     "program; to let dstrain exchange a PyTorch script's gradients, use: "
-			     "dstrain run --auto -- COMMAND");
-		return;
-	}
 	job_expand(&load->given);
-	if (job_ist_is_given(&load->given)) {
-		problems_add(&load->problems, place,
-			     "cannot be used with sync.strategy 'ist', because it would put the "
-			     "whole model on each rank; remove one of them");
-		return;
-	}
-	if (recipe_is(&load->given, "sync.strategy", "fedbcd")) {
-		problems_add(&load->problems, place,
-			     "cannot replace 'fedbcd', because no other strategy trains on hosts "
-			     "with different columns; remove --auto");
+	if (check_auto(&load->given, launch, &err) < 0) {
+		problems_add_line(&load->problems, err.text);
 		return;
 	}
 	load->has_auto_flag = true;

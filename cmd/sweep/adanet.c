@@ -22,7 +22,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
-#include "lib/checkpoint/best.h"
 #include "lib/config/grid.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
@@ -31,7 +30,7 @@
 #include "lib/system/stop.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/job/class_weights.h"
-#include "runtime/job/job_private.h"
+#include "runtime/job/conflicts.h"
 
 #define LEAST_GAIN 1e-3 /* relative decrease of the objective that counts as an improvement */
 
@@ -71,20 +70,11 @@ static int check_grid(const struct settings *grid, struct error *err)
 
 static int check_job(const struct job *job, struct error *err)
 {
-	if (!job->data.entry || job->layers.ensemble)
+	if (job->layers.ensemble)
 		return error_set(err,
 				 "--adanet needs a model.preset or model.layers; compare other "
 				 "models with a sweep without --adanet");
-	if (job->shard.kind == SHARD_HOSTS)
-		return error_set(err, "--adanet needs the training data on this machine; with "
-				      "data.where: hosts, use a sweep without --adanet");
-	if (job_selects_tensors(job))
-		return error_set(err, "--adanet needs one model from each candidate, but sync.only "
-				      "gives each rank its own; remove sync.only");
-	if (job->params.best != BEST_NONE)
-		return error_set(err, "checkpoint.best would select the members of the ensemble on "
-				      "the test data; with --adanet, set it to none");
-	return 0;
+	return conflicts_check(job, FEATURE(ADANET), err);
 }
 
 /* The first candidate determines the loss and the number of outputs. */

@@ -30,6 +30,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "runtime/job/conflicts.h"
 #include "runtime/job/feedback.h"
 
 #define SETTLE_S  5.0  /* hosts join no sooner after the last change, as several may come back */
@@ -315,6 +316,7 @@ static void elastic_begun(void *arg, bool alone)
 
 int elastic_open(struct train *train, struct error *err)
 {
+	uint64_t orphans = train->flags->orphans_s > 0 ? FEATURE(ORPHANS) : 0;
 	struct elastic *elastic = xcalloc(1, sizeof(*elastic));
 	struct members *members = &elastic->members;
 	struct error ignored;
@@ -343,7 +345,7 @@ int elastic_open(struct train *train, struct error *err)
 	/* A resume may have replaced the hosts on which workers are waiting. */
 	if (train->rundir.path && orphans_may_wait(train->rundir.path))
 		run_file_hosts(&elastic->former, train->rundir.path, RUNDIR_POOL, &ignored);
-	if (terms_check_elastic(&train->load->job, train->flags, err) < 0 ||
+	if (conflicts_check(&train->load->job, FEATURE(ELASTIC) | orphans, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
 	if (members_slots(members) < members->least)

@@ -13,7 +13,6 @@
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/log.h"
-#include "runtime/job/job.h"
 
 void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks)
 {
@@ -66,22 +65,4 @@ void terms_release(struct terms *terms)
 	free(terms->ranks);
 	free(terms->notify);
 	*terms = (struct terms){ 0 };
-}
-
-int terms_check_elastic(const struct job *job, const struct train_flags *flags, struct error *err)
-{
-	if (job_adopts(job) && flags->orphans_s > 0)
-		return error_set(err, "--orphans cannot be used with a command, whose workers keep "
-				      "no weights; remove it");
-	if (job_divides_state(job) && flags->orphans_s > 0)
-		return error_set(
-			err, "--orphans cannot be used with the section 'parallel' or with 'ist', "
-			     "because such runs resume only from checkpoints; remove it");
-	if (job_launches(job))
-		return error_set(err,
-				 "--ranks cannot be used with --launch: elastic training needs "
-				 "dstrain's checkpoints, which a launched program does not write");
-	if (job->params.emulate)
-		return error_set(err, "--ranks cannot be used with an emulated network");
-	return 0;
 }

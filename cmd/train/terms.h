@@ -4,9 +4,7 @@
 
 #include <stdbool.h>
 
-struct error;
 struct train_flags;
-struct job;
 struct rundir;
 
 struct terms {
@@ -21,7 +19,5 @@ void terms_remove(const struct rundir *rundir);
 /* Returns false if the run was not elastic when it last trained, or has no record. */
 bool terms_read(struct terms *out, const char *run_dir);
 void terms_release(struct terms *terms);
-/* Refuses jobs that --ranks or --orphans do not support. */
-int terms_check_elastic(const struct job *job, const struct train_flags *flags, struct error *err);
 
 #endif

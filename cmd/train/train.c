@@ -38,7 +38,6 @@
 #include "runtime/data/chat.h"
 #include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
-#include "runtime/job/job_vertical.h"
 
 static void print_detached(const struct train_flags *flags, const char *run_dir)
 {
@@ -87,9 +86,6 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	     job_load_fits(train->load, hosts_slots(&train->hosts), err) < 0) ||
 	    train_replay_open(train, err) < 0 || train_subset_open(train, err) < 0)
 		return -1;
-	if (train->flags->job.ranks && job_is_vertical(&train->load->job))
-		return error_set(err, "sync.strategy: 'fedbcd' needs the columns of every host, so "
-				      "the run cannot be elastic; remove --ranks");
 	return train->flags->job.ranks ? elastic_open(train, err) : 0;
 }
 

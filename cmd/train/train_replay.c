@@ -148,8 +148,6 @@ int train_replay_open(struct train *train, struct error *err)
 	if (!job_adapts(job))
 		return error_set(err, "plan.replay: requires --auto; to use a named strategy, set "
 				      "plan.replay to \"\"");
-	if (train->flags->job.ranks)
-		return error_set(err, "plan.replay: cannot be used with --ranks");
 	path = path_absolute(job->plan.replay);
 	inside = path_join(path, RUNDIR_PLAN);
 	status = read_replay(train, stat(path, &info) == 0 && S_ISDIR(info.st_mode) ? inside : path,

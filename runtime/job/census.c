@@ -10,7 +10,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
-#include "lib/config/setting.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/data/core/statistics.h"
@@ -27,42 +26,11 @@ bool job_data_on_hosts(const struct job *job)
 	return job->loader_params.where == DATA_ON_HOSTS;
 }
 
-static void census_refuse(const struct settings *resolved, struct problems *problems,
-			  const char *why)
+/* Another kind of shards stays, and is reported as a conflict. */
+void census_read_job(struct job *job)
 {
-	problems_add(problems, settings_find(resolved, "data.where")->value_location,
-		     "data.where: hosts %s", why);
-}
-
-void census_read_job(struct job *job, const struct settings *resolved, struct problems *problems)
-{
-	const struct data_format *format = PART_AS(&job->data, struct data_format);
-	const struct setting *text = settings_find(resolved, "data.text");
-	const struct setting *version = settings_find(resolved, "data.version");
-
-	if (!job_data_on_hosts(job) || !format)
-		return;
-	if (!format->summarise)
-		census_refuse(resolved, problems,
-			      "supports only the formats csv, jsonl and npy; convert the files, or "
-			      "simulate separate sites with data.shard");
-	if (text && text->count && text->values[0][0])
-		census_refuse(resolved, problems,
-			      "cannot be used with data.text, because a vocabulary would disclose "
-			      "the words of single rows; move those columns to data.omit");
-	if (job->shard.kind != SHARD_IID)
-		census_refuse(resolved, problems,
-			      "cannot be used with data.shard, because each host trains on its own "
-			      "rows; remove data.shard");
-	if (job->params.emulate)
-		census_refuse(resolved, problems,
-			      "cannot be used with --emulate, which runs all ranks on one host; "
-			      "simulate the sites with data.where: here and data.shard");
-	if (job->params.version == 1 ||
-	    (version && version->count && strcmp(version->values[0], "1") == 0))
-		census_refuse(resolved, problems,
-			      "cannot be used with version 1; remove version and data.version");
-	job->shard.kind = SHARD_HOSTS;
+	if (job_data_on_hosts(job) && job->data.entry && job->shard.kind == SHARD_IID)
+		job->shard.kind = SHARD_HOSTS;
 }
 
 static void census_use_row(void *arg, const char *prefix, const struct opt *row, void *params)

@@ -14,13 +14,11 @@ struct error;
 struct job;
 struct json;
 struct pooled;
-struct problems;
-struct settings;
 struct table_join;
 
 bool job_data_on_hosts(const struct job *job);
-/* Reports settings that cannot be used with data.where: hosts, and selects its sharding. */
-void census_read_job(struct job *job, const struct settings *resolved, struct problems *problems);
+/* For job_read. Selects the sharding of data.where: hosts. */
+void census_read_job(struct job *job);
 
 /* Replaces the job's data files with `files`, a list of objects with "key" and "path". */
 void census_use_files(struct job *job, const struct json *files);

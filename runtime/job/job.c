@@ -218,13 +218,13 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	if (owner == JOB_BUILTIN) {
 		job->base = job->model_params.pretrained ? job_base_new() : NULL;
 		shard_read(given, &job->shard, resolved, problems);
-		census_read_job(job, resolved, problems);
+		census_read_job(job);
 		job_lora_check(job, given, resolved, problems);
 	}
 	if (owner != JOB_LAUNCH)
 		sync_report_misplaced(given, problems);
 	settings_report_unused(given, resolved, problems);
-	job_auto_read(job, resolved, problems);
+	job_auto_read(job);
 	feedback_settle(job);
 	settle_outputs(&job->params.outputs, resolved, problems);
 	job_check(job, resolved, problems);

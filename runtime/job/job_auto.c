@@ -24,27 +24,10 @@ bool job_chooses_scheme(const struct job *job)
 	return job->compressor.entry && PART_AS(&job->compressor, struct compressor)->placeholder;
 }
 
-static void conflict(const struct settings *resolved, const char *key, struct problems *problems)
+void job_auto_read(struct job *job)
 {
-	const struct setting *setting = settings_first(resolved, key);
-
-	problems_add(problems, setting->value_location,
-		     "%s: cannot be set when both sync and compress are auto; remove it, or name a "
-		     "strategy and a scheme",
-		     key);
-}
-
-void job_auto_read(struct job *job, const struct settings *resolved, struct problems *problems)
-{
-	if (!job_chooses_scheme(job) || !job->sync.entry || !job_strategy(job)->chosen_by_plan)
-		return;
-	job->sync.entry = &sync_adaptive.entry;
-	if (job->compress_rules.count)
-		conflict(resolved, "compress.rules", problems);
-	if (job->exchange_params.feedback)
-		conflict(resolved, "compress.feedback", problems);
-	if (job->sync_params.order == SYNC_ORDER_PLANNED)
-		conflict(resolved, "sync.order", problems);
+	if (job_chooses_scheme(job) && job->sync.entry && job_strategy(job)->chosen_by_plan)
+		job->sync.entry = &sync_adaptive.entry;
 }
 
 /* A script loads its samples many steps ahead. */

@@ -9,14 +9,11 @@ struct choice_env;
 struct error;
 struct job;
 struct model;
-struct problems;
-struct settings;
 
 enum { JOB_FEW_SAMPLES = 16 }; /* fewer per rank give poor statistics for batch normalisation */
 
-/* For job_read. If both keys are `auto`, sets job->sync to sync_adaptive and reports the keys that
- * conflict with it. */
-void job_auto_read(struct job *job, const struct settings *resolved, struct problems *problems);
+/* For job_read. If both keys are `auto`, sets job->sync to sync_adaptive. */
+void job_auto_read(struct job *job);
 bool job_adapts(const struct job *job);
 /* Returns true if compress.scheme is `auto`, with any strategy. */
 bool job_chooses_scheme(const struct job *job);

@@ -4,9 +4,6 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "lib/config/setting.h"
-#include "runtime/compress/core/compress.h"
-#include "runtime/job/job.h"
 
 #define NOT_FOR_COMMAND "does not apply to a command, "
 
@@ -38,34 +35,4 @@ const char *job_command_refusal(const char *key)
 		if (strncmp(key, refusals[i].prefix, strlen(refusals[i].prefix)) == 0)
 			return refusals[i].why;
 	return NOT_FOR_COMMAND "which has its own data, optimizer and device; set it in the script";
-}
-
-void job_command_check(const struct job *job, const struct settings *resolved,
-		       struct problems *problems)
-{
-	const struct sync_strategy *strategy = job_strategy(job);
-
-	if (strategy && strategy->evaluates)
-		problems_add(
-			problems, settings_find(resolved, "sync.strategy")->value_location,
-			"sync.strategy: '%s' compares the losses of several models, which "
-			"dstrain cannot compute for a command; choose another strategy, or use "
-			"dstrain.attach (see dstrain-script(7))",
-			strategy->entry.name);
-	if (job->params.steps || !job->compressor.entry)
-		return;
-	for (size_t i = 0; job_scheme_at(job, i); i++) {
-		const struct part *part = job_scheme_at(job, i);
-		const struct compressor *scheme = PART_AS(part, struct compressor);
-		struct location place;
-		const char *key = job_scheme_key(job, i, resolved, &place);
-
-		if (scheme && scheme->planning.needs_steps &&
-		    scheme->planning.needs_steps(part->params))
-			problems_add(
-				problems, place,
-				"%s: '%s' adapts to the length of the run, which only the script "
-				"knows; set train.steps to its number of optimizer steps",
-				key, scheme->entry.name);
-	}
 }

@@ -10,6 +10,7 @@
 #include "lib/base/units.h"
 #include "lib/system/limit.h"
 #include "runtime/compress/core/compress.h"
+#include "runtime/job/conflicts.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_lora.h"
@@ -131,7 +132,8 @@ static bool use_bsp(struct trial *trial, char *text)
 static bool use_shards(struct trial *trial, char *text)
 {
 	trial->job.parallel.shard = PARALLEL_SHARD_OPTIMIZER;
-	return !job_shard_obstacle(&trial->job) && snprintf(text, TEXT, "parallel.shard=optimizer");
+	return job_allows(&trial->job, FEATURE(SHARDED_STATE)) &&
+	       snprintf(text, TEXT, "parallel.shard=optimizer");
 }
 
 static bool use_lora(struct trial *trial, char *text)
@@ -188,7 +190,7 @@ static bool use_stages(struct trial *trial, char *text)
 	struct job *job = &trial->job;
 	struct fit_host host = trial->host;
 
-	if (!job_allows_layout(job) || job->parallel.tensor > 1)
+	if (!job_allows(job, FEATURE(STAGES)) || job->parallel.tensor > 1)
 		return false;
 	job->parallel.blocks.count = job->parallel.order.count = 0;
 	job->parallel.blocks.values = NULL;

@@ -78,7 +78,7 @@ int job_ist_memory(struct job_memory *out, const struct job *job, const struct m
 	return status;
 }
 
-bool job_ist_is_given(const struct settings *given)
+static bool is_given(const struct settings *given)
 {
 	const struct setting *named = settings_find(given, "sync.strategy");
 
@@ -87,7 +87,7 @@ bool job_ist_is_given(const struct settings *given)
 
 void job_ist_expand(struct settings *given)
 {
-	if (!job_ist_is_given(given) || !settings_find(given, "sync.local_steps"))
+	if (!is_given(given) || !settings_find(given, "sync.local_steps"))
 		return;
 	settings_remove(given, "sync.period");
 	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");

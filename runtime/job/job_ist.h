@@ -25,8 +25,6 @@ void job_subnet_init(struct job_subnet *out, const struct job *job, struct subne
 /* Implements job_memory_at. */
 int job_ist_memory(struct job_memory *out, const struct job *job, const struct model_env *whole,
 		   const struct memory_env *env, struct error *err);
-/* Returns true if the expanded settings select the strategy. */
-bool job_ist_is_given(const struct settings *given);
 /* Renames sync.local_steps to sync.period. */
 void job_ist_expand(struct settings *given);
 /* Fails if the model cannot be divided among the ranks. Passes for other strategies. */

@@ -1,5 +1,4 @@
-/* The requirements of strategies that use a classifier's head or choose their samples, and of noise
- * on the aggregate. */
+/* The head of a classifier, for the strategies that use it. */
 #include "runtime/job/job_methods.h"
 
 #include <stdlib.h>
@@ -7,76 +6,6 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/config/setting.h"
-#include "runtime/job/job_auto.h"
-#include "runtime/job/share_rule.h"
-
-/* Returns the reason why the job has no aggregate that can receive noise, or NULL. */
-static const char *noise_objection(const struct job *job, bool builtin)
-{
-	const struct sync_strategy *strategy = job_strategy(job);
-
-	if (strategy->aggregate)
-		return sync_specialised(&job->sync).aggregate
-			       ? NULL
-			       : "requires rounds that wait for all ranks; remove sync.quorum and "
-				 "sync.deadline";
-	if (job_adapts(job) || !strategy->only_sums)
-		return sync_targets_updates(strategy)
-			       ? "requires summed gradients; set compress.target=gradients"
-			       : "requires sync.strategy bsp, fedavg, fedprox, scaffold or fedgen";
-	return builtin ? NULL
-		       : "cannot add noise to the gradients of a script; set sync.strategy=fedavg "
-			 "to add it to the averaged weights";
-}
-
-/* See sync_strategy.compute. The layers are checked once the model is built. */
-static void check_sample_access(const struct job *job, const struct settings *resolved,
-				struct problems *problems)
-{
-	const struct sync_strategy *strategy = job_strategy(job);
-	const char *text = NULL;
-
-	if (!strategy->compute)
-		return;
-	if (job_has_program(job))
-		text = "cannot choose the samples of a script; use a built-in model";
-	else if (job->shard.kind == SHARD_HOSTS)
-		text = "needs all samples on every rank; remove data.where";
-	else if (job->shard.kind != SHARD_IID)
-		text = "needs all samples on every rank; set data.shard to iid";
-	else if (job->params.share != SHARE_EQUAL)
-		text = "divides the batch itself; set train.share to equal";
-	if (text)
-		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
-			     "sync.strategy: '%s' %s, or use 'adpsgd' against stragglers",
-			     strategy->entry.name, text);
-}
-
-void job_methods_check(const struct job *job, const struct settings *resolved,
-		       struct problems *problems)
-{
-	const struct sync_strategy *strategy = job_strategy(job);
-	bool builtin = !job_has_program(job);
-	const char *objection;
-
-	if (!strategy)
-		return;
-	check_sample_access(job, resolved, problems);
-	if (strategy->uses_head && !builtin)
-		problems_add(
-			problems, settings_find(resolved, "sync.strategy")->value_location,
-			"sync.strategy: '%s' needs the last layer and the labels of a built-in "
-			"classifier; for a script, use 'scaffold' or 'fedprox'",
-			strategy->entry.name);
-	if (!fault_is_noisy(&job->fault) || !job->compressor.entry)
-		return;
-	objection = noise_objection(job, builtin);
-	if (objection)
-		problems_add(problems,
-			     settings_find(resolved, "fault.aggregate.scale")->value_location,
-			     "fault.aggregate.scale: %s", objection);
-}
 
 int job_head(const struct job *job, const struct model *model, struct sync_head *head,
 	     struct error *err)

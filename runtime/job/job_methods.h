@@ -1,12 +1,9 @@
-/* The requirements of strategies that use a classifier's head, and of noise on the aggregate. */
+/* The head of a classifier, for the strategies that use it. */
 #ifndef DSTRAIN_RUNTIME_JOB_JOB_METHODS_H
 #define DSTRAIN_RUNTIME_JOB_JOB_METHODS_H
 
 #include "runtime/job/job.h"
 
-/* Reports the conflicts that the recipe alone reveals. */
-void job_methods_check(const struct job *job, const struct settings *resolved,
-		       struct problems *problems);
 /* Finds the head of the model, without its label counts, or fails if it has none. Zeroes *head if
  * the strategy does not use it. */
 int job_head(const struct job *job, const struct model *model, struct sync_head *head,

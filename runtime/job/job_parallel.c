@@ -9,9 +9,6 @@
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
-#include "runtime/job/share_rule.h"
-#include "runtime/model/layer.h"
 
 enum { MOST_PARTS = 1024 };
 
@@ -88,105 +85,6 @@ bool job_divides_state(const struct job *job)
 	return job_divides_model(job) || job->parallel.shard != PARALLEL_SHARD_NONE;
 }
 
-/* All parts of a replica must take the same steps, on the same samples. Returns why the strategy
- * prevents that, or NULL. */
-static const char *strategy_obstacle(const struct job *job)
-{
-	struct sync_strategy strategy = sync_specialised(&job->sync);
-
-	if (strategy.async && !job_strategy(job)->async)
-		return "with a quorum or a deadline is asynchronous";
-	if (strategy.async)
-		return strategy.lockstep ? "uses parameter servers" : "is asynchronous";
-	if (strategy.solver || strategy.uses_head)
-		return "needs the whole model on each rank";
-	return strategy.compute ? "chooses the samples of each rank" : NULL;
-}
-
-/* Returns another setting that cannot be used with stages or split matrices, or NULL. */
-static const char *training_obstacle(const struct job *job)
-{
-	if (job_has_program(job))
-		return "a script; use a built-in model, or divide the model in the script";
-	if (job->params.share == SHARE_MEASURED)
-		return "train.share: measured; use equal shares";
-	if (job->loader_params.where == DATA_ON_HOSTS)
-		return "data.where: hosts, because all parts of the model need the same samples";
-	if (fault_is_noisy(&job->fault))
-		return "fault.aggregate, which needs the whole model on each rank";
-	return NULL;
-}
-
-bool job_allows_layout(const struct job *job)
-{
-	return !strategy_splits(job) && !strategy_obstacle(job) && !training_obstacle(job) &&
-	       !job_chooses_scheme(job) && !job->sync_params.only.count;
-}
-
-static void check_strategy(const struct job *job, const struct settings *resolved,
-			   struct problems *problems)
-{
-	if (strategy_obstacle(job))
-		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
-			     "sync.strategy: '%s' %s, so it cannot be used with %s; use bsp, or "
-			     "diloco on slow links",
-			     job->sync.entry->name, strategy_obstacle(job), job_dividing_key(job));
-	if (job->sync_params.only.count)
-		problems_add(problems, settings_find(resolved, "sync.only")->value_location,
-			     "sync.only: cannot be used with %s", job_dividing_key(job));
-}
-
-static void check_tensor(const struct job *job, const struct settings *resolved,
-			 struct problems *problems)
-{
-	const struct setting *tensor = settings_find(resolved, "parallel.tensor");
-
-	if (!job->model.entry || job->layers.count || !PART_AS(&job->model, struct preset)->splits)
-		problems_add(
-			problems, tensor->value_location,
-			"parallel.tensor: only the built-in models gpt and llama can be split; "
-			"remove the key to give each rank the whole model");
-	if (job->optimizer.entry && PART_AS(&job->optimizer, struct optimizer)->update_matrix)
-		problems_add(problems, tensor->value_location,
-			     "parallel.tensor: the optimizer '%s' needs whole matrices; use adamw, "
-			     "or parallel.stages",
-			     job->optimizer.entry->name);
-}
-
-const char *job_shard_obstacle(const struct job *job)
-{
-	const struct sync_strategy *strategy = job_strategy(job);
-
-	if (!job->optimizer.entry)
-		return "needs a built-in model and optimizer";
-	if (sync_targets_updates(strategy))
-		return "needs equal optimizer state on all ranks; set compress.target=gradients";
-	if (!strategy->only_sums)
-		return "needs sync.strategy: bsp";
-	if (job->sync_params.only.count)
-		return "cannot be used with sync.only";
-	if (PART_AS(&job->optimizer, struct optimizer)->update_matrix)
-		return "cannot divide the state of muon, which updates whole matrices; use adamw, "
-		       "or parallel.stages";
-	if (job_chooses_scheme(job))
-		return "cannot be used with compress.scheme: auto; name a scheme";
-	return NULL;
-}
-
-static void check_shard(const struct job *job, const struct settings *resolved,
-			struct problems *problems)
-{
-	const char *obstacle = job_shard_obstacle(job);
-	struct location place = settings_find(resolved, "parallel.shard")->value_location;
-
-	if (strcmp(job->sync.entry->name, "bsp") != 0)
-		problems_add(problems, place,
-			     "parallel.shard: cannot be used with sync.strategy '%s'; use bsp",
-			     job->sync.entry->name);
-	else if (obstacle)
-		problems_add(problems, place, "parallel.shard: %s", obstacle);
-}
-
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
@@ -195,22 +93,6 @@ void job_parallel_check(const struct job *job, const struct settings *resolved,
 
 	if (!parallel->stages)
 		return;
-	if (parallel->shard && job->sync.entry && job->compressor.entry)
-		check_shard(job, resolved, problems);
-	if (job_has_layout(job) && job_chooses_scheme(job))
-		problems_add(problems, settings_find(resolved, "compress.scheme")->value_location,
-			     "compress.scheme: 'auto', which --auto sets, cannot be used with "
-			     "parallel.stages or parallel.tensor; name a scheme, and set "
-			     "parallel.stages to auto to have the layout chosen");
-	else if (job_divides_model(job) && job->sync.entry && !strategy_splits(job))
-		check_strategy(job, resolved, problems);
-	if (parallel->tensor > 1)
-		check_tensor(job, resolved, problems);
-	if (job_has_layout(job) && training_obstacle(job))
-		problems_add(problems,
-			     settings_find(resolved, job_dividing_key(job))->value_location,
-			     "%s: cannot be used with %s", job_dividing_key(job),
-			     training_obstacle(job));
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)
 		problems_add(problems, settings_find(resolved, "parallel.stages")->value_location,
 			     "parallel.stages: expected auto or a number from 1 to %d, not '%s'",

@@ -40,8 +40,6 @@ struct position {
 size_t job_stages(const struct job *job); /* 0: auto */
 /* Returns true if the section asks for stages or for split matrices. */
 bool job_has_layout(const struct job *job);
-/* Returns true if the other settings of a valid job can be combined with such a layout. */
-bool job_allows_layout(const struct job *job);
 /* Returns the ranks among which the batch is divided, and which a rank plan is for. Unlike
  * job_replicas, it counts all ranks if the strategy splits the model or the stages are `auto`. */
 size_t job_sync_world(const struct job *job, size_t world);
@@ -50,9 +48,7 @@ bool job_divides_model(const struct job *job);
 const char *job_dividing_key(const struct job *job); /* the key responsible, for messages */
 /* Returns true if no single rank may hold the whole state of training. */
 bool job_divides_state(const struct job *job);
-/* Returns why parallel.shard cannot be used, or NULL. */
-const char *job_shard_obstacle(const struct job *job);
-/* Refuses what does not work with the section's settings, whatever the number of ranks. */
+/* Checks the section's values against each other, whatever the number of ranks. */
 void job_parallel_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems);
 /* Checks that the layout suits `world` ranks. The functions below require that it does. */

@@ -7,9 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/config/setting.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
 
 enum { LISTED_BYTES = 600 }; /* of tensor names in an error */
 
@@ -93,32 +91,6 @@ struct model *job_shared_part(const struct job *job, struct model *model)
 	part = job_outline_tensors(job, model, true);
 	model_free(model);
 	return part;
-}
-
-void job_private_check(const struct job *job, const struct settings *resolved,
-		       struct problems *problems)
-{
-	struct location place;
-
-	if (!job_selects_tensors(job) || !job->sync.entry)
-		return;
-	place = settings_find(resolved, "sync.only")->value_location;
-	if (job_has_program(job))
-		problems_add(problems, place,
-			     "sync.only: applies only to built-in models, because a script's "
-			     "optimizer state cannot be divided; describe the model with "
-			     "model.layers, or remove sync.only");
-	else if (job_adapts(job))
-		problems_add(problems, place,
-			     "sync.only: cannot be combined with --auto; choose a sync.strategy, "
-			     "such as fedavg");
-	else if (job_strategy(job)->solver || job_strategy(job)->uses_head ||
-		 job_strategy(job)->compute)
-		problems_add(
-			problems, place,
-			"sync.only: '%s' works on the whole model; choose a sync.strategy such "
-			"as fedavg, or remove sync.only",
-			job->sync.entry->name);
 }
 
 static int report_names(const struct model *model, const char *pattern, const char *problem,

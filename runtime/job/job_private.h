@@ -8,8 +8,6 @@
 struct error;
 struct job;
 struct model;
-struct problems;
-struct settings;
 
 bool job_selects_tensors(const struct job *job); /* the recipe sets sync.only */
 bool job_shares(const struct job *job, const char *tensor);
@@ -20,9 +18,6 @@ size_t job_shared_count(const struct job *job, const struct model *model); /* pa
 struct model *job_outline_tensors(const struct job *job, const struct model *model, bool shared);
 /* For planning. Takes ownership of `model`, and returns it or an outline of its shared tensors. */
 struct model *job_shared_part(const struct job *job, struct model *model);
-/* For job_read. Reports the settings that cannot be combined with sync.only. */
-void job_private_check(const struct job *job, const struct settings *resolved,
-		       struct problems *problems);
 /* Fails if a pattern of sync.only matches none of the model's tensors. */
 int job_private_match(const struct job *job, const struct model *model, struct error *err);
 

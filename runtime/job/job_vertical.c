@@ -22,7 +22,8 @@ static bool is_named(const struct part *part, const char *name)
 	return part->entry && strcmp(part->entry->name, name) == 0;
 }
 
-bool job_starts_linear(const struct job *job)
+/* Returns true if only one linear layer reads the features, and only that layer uses its weight. */
+static bool starts_linear(const struct job *job)
 {
 	const struct layer_list *list = &job->layers;
 
@@ -44,8 +45,6 @@ static const char *data_objection(const struct job *job)
 {
 	const struct frame_params *table;
 
-	if (job_has_program(job))
-		return "does not support scripts; use a built-in model";
 	if (!job->data.entry)
 		return NULL;
 	if (!is_named(&job->data, "csv") && !is_named(&job->data, "jsonl"))
@@ -56,15 +55,22 @@ static const char *data_objection(const struct job *job)
 		       "to bsp for a joined table";
 	if (!table->id || !table->label || suggest_same(table->id, table->label))
 		return "needs the names of two different columns in data.id and data.label";
-	if (table->group)
-		return "does not support data.group; name the test rows in data.test";
 	return NULL;
 }
 
 void job_vertical_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems)
 {
-	if (job_is_vertical(job) && data_objection(job))
-		problems_add(problems, settings_find(resolved, "sync.strategy")->value_location,
-			     "sync.strategy: 'fedbcd' %s", data_objection(job));
+	struct location location;
+
+	if (!job_is_vertical(job))
+		return;
+	location = settings_find(resolved, "sync.strategy")->value_location;
+	if (data_objection(job))
+		problems_add(problems, location, "sync.strategy: 'fedbcd' %s", data_objection(job));
+	if (!starts_linear(job))
+		problems_add(
+			problems, location,
+			"sync.strategy: 'fedbcd' does not support this model; use logistic, "
+			"softmax, svm, mlp, or untied layers in sequence that start with linear");
 }

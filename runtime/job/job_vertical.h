@@ -9,9 +9,7 @@ struct problems;
 struct settings;
 
 bool job_is_vertical(const struct job *job);
-/* Returns true if only one linear layer reads the features, and only that layer uses its weight. */
-bool job_starts_linear(const struct job *job);
-/* Reports data that the strategy cannot use. */
+/* Reports data or a model that the strategy cannot use. */
 void job_vertical_check(const struct job *job, const struct settings *resolved,
 			struct problems *problems);
 

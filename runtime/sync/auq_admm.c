@@ -169,6 +169,7 @@ const struct sync_strategy sync_auq_admm = {
 	.own_samples = true,
 	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS,
 	.memory = admm_memory,
+	SOLVER_LIMITS,
 	.solver = &solver,
 	.init = auq_init,
 	.state = admm_state,

@@ -189,6 +189,7 @@ const struct sync_strategy sync_drs = {
 	.own_samples = true,
 	.replicated = true,
 	.copies = OBJECTIVE_COPIES + 6,
+	SOLVER_LIMITS,
 	.solver = &(const struct solver){ .iterations = 400,
 					  .needs_convex = true,
 					  .iterate = drs_iterate },

@@ -277,6 +277,7 @@ const struct sync_strategy sync_ds_lsr1 = {
 	.replicated = true,
 	.copies = OBJECTIVE_COPIES + 5,
 	.memory = ds_lsr1_memory,
+	SOLVER_LIMITS,
 	.solver = &(const struct solver){ .iterations = 100,
 					  .needs_smooth = true,
 					  .iterate = ds_lsr1_iterate },

@@ -23,6 +23,11 @@ const struct sync_strategy sync_fedbcd = {
 		   .options = options,
 		   .params_size = sizeof(struct fedbcd_params) },
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
+	.excludes = FEATURES_PROGRAM | FEATURE(ROW_GROUPS) | FEATURE(GPU) |
+		    FEATURE(MATRIX_OPTIMIZER) | FEATURE(CLIP) | FEATURE(MICRO_BATCH) |
+		    FEATURE(CLASS_WEIGHTS) | FEATURE(MEASURED_SHARES) | FEATURES_PARALLEL |
+		    FEATURE(PRIVATE) | FEATURE(AUTO) | FEATURE(CORRUPTION) | FEATURE(ELASTIC) |
+		    FEATURE(ORPHANS),
 	.replicated = true,
 	.splits_model = true,
 };

@@ -364,6 +364,7 @@ const struct sync_strategy sync_gadmm = {
 	.planning = { .advise = gadmm_advise,
 		      .check = gadmm_check,
 		      .wants_links = gadmm_wants_links },
+	SOLVER_LIMITS,
 	.solver = &solver,
 	.init = gadmm_init,
 	.report = gadmm_report,

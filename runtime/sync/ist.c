@@ -19,6 +19,11 @@ const struct sync_strategy sync_ist = {
 		   .options = options,
 		   .params_size = sizeof(struct ist_params) },
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
+	.excludes = FEATURES_PROGRAM | FEATURE(PRETRAINED) | FEATURE(ON_HOSTS) | FEATURE(GPU) |
+		    FEATURE(MEASURED_SHARES) | FEATURES_PARALLEL | FEATURE(RANK_ORDER) |
+		    FEATURE(PRIVATE) | FEATURE(PLANNED_ORDER) | FEATURE(ALLREDUCE) |
+		    FEATURE(AUTO_SCHEME) | FEATURE(AUTO) | FEATURE(CORRUPTION) | FEATURE(ORPHANS),
+	.alternative = "set sync.strategy=local_sgd",
 	.replicated = true,
 	.splits_model = true,
 };

@@ -245,6 +245,7 @@ const struct sync_strategy sync_mspd = {
 	.weighs = true,
 	.copies = OBJECTIVE_COPIES + 9,
 	.planning = { .wants_links = mspd_wants_links, .describe = mspd_describe },
+	SOLVER_LIMITS,
 	.solver = &(const struct solver){ .iterations = 200,
 					  .needs_convex = true,
 					  .iterate = mspd_iterate },

@@ -13,6 +13,7 @@
 #include "runtime/coll/coll.h"
 #include "runtime/exchange/buckets.h"
 #include "runtime/exchange/state_array.h"
+#include "runtime/sync/core/feature.h"
 
 struct aggregation_env;
 struct buf;
@@ -194,6 +195,10 @@ struct sync_strategy {
 	/* Optional. Defaults of the `compress` section: NULL-terminated pairs of key and value,
 	 * starting with the scheme. */
 	const char *const *compress;
+	/* Features that it does not support, in addition to those that the members below rule out
+	 * (see runtime/job/conflicts.c), and optionally a remedy that keeps them. */
+	uint64_t excludes;
+	const char *alternative;
 	bool replicated;    /* all ranks have equal weights and optimizer state after every step */
 	bool lockstep;	    /* with `async`: each step waits for the previous step of all ranks */
 	bool only_sums;	    /* the strategy only sums gradients, over sync_env.summing */

@@ -16,6 +16,13 @@
 	"l2", OPT_REAL, offsetof(struct penalty, l2), "0", \
 		"coefficient of the L2 penalty on the weights", .min = 0, .max = 1e9
 
+/* Members of the strategy of every solver. */
+#define SOLVER_LIMITS                                                                             \
+	.excludes = FEATURES_PROGRAM | FEATURE(AUGMENT) | FEATURE(GPU) | FEATURE(CLASS_WEIGHTS) | \
+		    FEATURE(MEASURED_SHARES) | FEATURES_LAYOUT | FEATURE(PRIVATE) |               \
+		    FEATURE(CORRUPTION),                                                          \
+	.alternative = "set sync.strategy=bsp"
+
 struct solver {
 	size_t iterations; /* default of train.epochs */
 	bool needs_convex; /* refuses models that are not linear */
