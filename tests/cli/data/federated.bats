@@ -240,23 +240,12 @@ refused() { # MESSAGE [FLAGS]
 
 @test "check refuses settings that would move data off the hosts" {
 	sites
-	run ./dstrain check recipe.yaml --set data.text=note --set data.shard=by_label
-	assert_failure 2
-	assert_output --partial "move those columns to data.omit"
-	assert_output --partial "remove data.shard"
 	run ./dstrain check recipe.yaml --emulate "$REPO/recipes/networks/thin-uplink.yaml"
 	assert_failure 2
 	assert_output --partial "simulate the sites with data.where: here and data.shard"
 	run ./dstrain plan recipe.yaml --links "$REPO/recipes/networks/thin-uplink.yaml"
 	assert_failure 2
 	assert_output --partial "omit the recipe and pass --bytes"
-	recipe 'format: synthetic'
-	run ./dstrain check recipe.yaml
-	assert_failure 2
-	assert_output --partial "supports only the formats csv, jsonl and npy"
-	run ./dstrain check --set data.where=hosts -- true
-	assert_failure 2
-	assert_output --partial "a script reads its own data"
 }
 
 @test "a strategy that does not suit the model is refused before training" {

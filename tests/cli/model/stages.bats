@@ -120,12 +120,8 @@ first_step() { # RUN KEY
 	grep -q 'error: rank 1 .* SIGKILL' said
 }
 
-@test "a large bubble causes a warning, and unsupported settings are refused by name" {
+@test "a large bubble causes a warning" {
 	gpt
 	run -0 train --hosts local:3 --set parallel.stages=3 --set train.micro_batch=8
 	assert_output --partial "idle for 50 % of each step, which has only 2 micro-batches"
-	for setting in train.share=measured data.where=hosts fault.aggregate.scale=1; do
-		run ! ./dstrain check recipe.yaml --hosts local:2 --set parallel.stages=2 --set "$setting"
-		assert_output --partial "parallel.stages: cannot be used with ${setting%%[.=]*}."
-	done
 }

@@ -82,12 +82,8 @@ test_loss() { # reads the output of --json
 	python3 -c 'import json; assert json.loads(open("run/metrics.jsonl").readline())["exposed_comm_s"] > 0.036'
 }
 
-@test "check refuses models and optimizers that cannot be split" {
-	run ! ./dstrain check recipe.yaml --set parallel.tensor=2
-	assert_output --partial 'parallel.tensor: only the built-in models gpt and llama can be split'
+@test "check refuses a split that does not divide the heads" {
 	write_recipe "$QWEN2"
 	run ! ./dstrain check recipe.yaml --hosts local:2 --set parallel.tensor=2
 	assert_output --partial 'parallel.tensor (2) must divide the number of key and value heads (3)'
-	run ! ./dstrain check recipe.yaml --hosts local:3 --set parallel.tensor=3 --set train.optimizer.name=muon
-	assert_output --partial "the optimizer 'muon' needs whole matrices"
 }

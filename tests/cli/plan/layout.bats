@@ -52,7 +52,7 @@ losses() { # DIRECTORY
 	run -2 train run --set parallel.stages=2
 	[[ $output == *"with 2 stages, lacks "*" MiB; raise parallel.stages or set it to auto"* ]]
 	run -2 train run2 --auto
-	[[ $output == *"which --auto sets, cannot be used with parallel.stages"* ]]
+	[[ $output == *"cannot be used with pipeline stages; name a scheme instead of using --auto"* ]]
 }
 
 @test "resume keeps the layout until the hosts or the section change" {

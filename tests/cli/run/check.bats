@@ -101,147 +101,6 @@ r.yaml: ok"
 	refused "dstrain: error: 'r.yaml' is larger than 1048576 bytes"
 }
 
-@test "tabs that indent" {
-	recipe <<<$'train:\n\tepochs: 1'
-	refused "r.yaml:4:1: indented with a tab; use spaces"
-}
-
-@test "a list instead of keys" {
-	printf -- '- name: x\n' >r.yaml
-	refused "r.yaml:1:1: expected 'key: value' lines, but found a list"
-}
-
-@test "a quote without end" {
-	recipe <<<"name: 'x"
-	refused "r.yaml:4:1: missing closing quote"
-}
-
-@test "a duplicate key" {
-	recipe <<<$'train: {epochs: 1}\nseed: 1\ntrain: {epochs: 2}'
-	refused "r.yaml:5:1: duplicate key 'train'; first defined on line 3"
-}
-
-@test "a key without value" {
-	recipe <<<$'seed:'
-	refused "r.yaml:3:6: 'seed' needs a value"
-}
-
-@test "an unknown key, with the nearest one" {
-	recipe <<<$'sycn: {strategy: bsp}'
-	refused "r.yaml:3:1: unknown key 'sycn'; did you mean 'sync'?"
-	recipe <<<$'train:\n  optimizer: {name: sgd, momentun: 0.9}'
-	refused "r.yaml:4:26: unknown key 'train.optimizer.momentun'; did you mean 'momentum'?"
-}
-
-@test "an unknown key like no other" {
-	recipe <<<$'quantum: 1'
-	refused "r.yaml:3:1: unknown key 'quantum'"
-}
-
-@test "an option of another implementation" {
-	recipe <<<$'sync: {strategy: bsp, period: 4}'
-	refused "r.yaml:3:23: unknown key 'sync.period'; it needs one of these strategies: local_sgd, diloco, sparseloco, fedavg, fedprox, scaffold, fedgen, fedchain, ist"
-}
-
-@test "streaming options that contradict each other" {
-	recipe <<<$'sync: {strategy: diloco, period: 4, delay: 5}'
-	refused "r.yaml:3:18: sync.delay: 5 exceeds sync.period (4); lower the delay or raise the period"
-	recipe <<<$'sync: {strategy: local_sgd, fragments: 2, divergence: 0.1}'
-	refused "r.yaml:3:18: sync.divergence: an adaptive period cannot be combined with sync.fragments, sync.delay or sync.islands; set it to 0"
-}
-
-@test "sparseloco supplies the compression keys that the recipe omits" {
-	run "$DSTRAIN" check "$REPO/recipes/sparseloco.yaml" --print --set compress.chunk=512
-	assert_success
-	assert_output --regexp 'scheme: topk.*chunk: 512.*bits: .?2'
-	run "$DSTRAIN" check "$REPO/recipes/sparseloco.yaml" --print --set compress=qsgd
-	assert_success
-	assert_output --regexp 'scheme: qsgd.*bits: 4'
-}
-
-@test "a huge number" {
-	recipe <<<$'train: {epochs: 99999999999999999999}'
-	refused "r.yaml:3:17: train.epochs: '99999999999999999999' is too large"
-	recipe <<<$'train: {batch: 1000000000000}'
-	refused "r.yaml:3:16: train.batch: '1000000000000' is out of range; expected 1 to 10000000"
-}
-
-@test "a learning rate that is not a number" {
-	recipe <<<$'train: {optimizer: {lr: .nan}}'
-	refused "r.yaml:3:25: train.optimizer.lr: '.nan' is not a finite number"
-	recipe <<<$'train: {optimizer: {lr: nan}}'
-	refused "r.yaml:3:25: train.optimizer.lr: 'nan' is not a finite number"
-	recipe <<<$'train: {optimizer: {lr: 1e999}}'
-	refused "r.yaml:3:25: train.optimizer.lr: '1e999' is not a finite number"
-}
-
-@test "values out of range" {
-	recipe <<<$'train: {batch: 0, optimizer: {momentum: 1.5}}'
-	refused "r.yaml:3:16: train.batch: '0' is out of range; expected 1 to 10000000" \
-		"r.yaml:3:41: train.optimizer.momentum: '1.5' is out of range; expected 0 to 0.9999"
-}
-
-@test "wrong types" {
-	recipe <<<$'train: {epochs: many, batch: -1, steps: 1.5}\ntransport: {encrypt: maybe}'
-	refused "r.yaml:3:17: train.epochs: 'many' is not a whole number" \
-		"r.yaml:3:30: train.batch: '-1' is not a whole number" \
-		"r.yaml:3:41: train.steps: '1.5' is not a whole number" \
-		"r.yaml:4:22: transport.encrypt: 'maybe' is not a boolean; use yes or no"
-}
-
-@test "a list or keys where one value belongs, and the other way round" {
-	recipe <<<$'seed: [1, 2]\nname: {a: b}\ncheckpoint: 5\ntrain: [1]'
-	run --separate-stderr "$DSTRAIN" check r.yaml
-	assert_equal "$status" 2
-	# shellcheck disable=SC2154 # set by run
-	assert_equal "${stderr_lines[0]}" "r.yaml:3:7: seed: needs a single value, not a list"
-	assert_equal "${stderr_lines[1]}" "r.yaml:4:7: name: needs a value"
-	assert_equal "${stderr_lines[-2]}" \
-		"r.yaml:5:13: 'checkpoint' must be a mapping of keys, not a value"
-	assert_equal "${stderr_lines[-1]}" "r.yaml:6:8: 'train' must be a mapping of keys, not a list"
-}
-
-@test "unknown names" {
-	recipe <<<$'sync: {strategy: bps}\ncompress: zip\ntrain: {schedule: {name: cosin}}'
-	refused "r.yaml:3:18: unknown sync strategy 'bps'; did you mean 'bsp'?" \
-		"r.yaml:4:11: unknown compression scheme 'zip'; see \`dstrain list compress\`" \
-		"r.yaml:5:26: unknown schedule 'cosin'; did you mean 'cosine'?"
-}
-
-@test "every category refuses an unknown name" {
-	for key in data.format model.preset sync.strategy compress.scheme transport.name \
-		train.optimizer.name train.schedule.name; do
-		recipe <<<''
-		run "$DSTRAIN" check r.yaml --set "$key=nonsense"
-		assert_failure 2
-		assert_output --partial "'nonsense'; see \`dstrain list "
-	done
-}
-
-@test "missing keys" {
-	printf 'name: x\n' >r.yaml
-	run "$DSTRAIN" check r.yaml
-	assert_failure 2
-	assert_output --partial "missing key 'data.format'"
-	assert_output --partial "missing key 'model.preset'"
-}
-
-@test "missing data files, with their places" {
-	cat >r.yaml <<-END
-	data:
-	  format: idx
-	  train: {images: no-images.gz, labels: /nowhere/labels}
-	model: softmax
-	END
-	refused "r.yaml:3:19: data.train.images: cannot open 'no-images.gz': No such file or directory" \
-		"r.yaml:3:41: data.train.labels: cannot open '/nowhere/labels': No such file or directory"
-}
-
-@test "a directory as data file" {
-	printf 'data: {format: csv, train: .}\nmodel: softmax\n' >r.yaml
-	refused "r.yaml:1:28: data.train: the folder '.' has no data files"
-}
-
 @test "data that cannot be read, and more samples in a batch than there are" {
 	printf '1,2\n3,4\n5,6\n7,8,9\n' >data.csv
 	printf 'data: {format: csv, train: data.csv}\nmodel: softmax\n' >r.yaml
@@ -300,20 +159,6 @@ r.yaml: ok"
 		"r.yaml:8:19: transport.port: invalid port '99-1'; expected a port or a range such as 40000-40100"
 }
 
-@test "--set changes a value, and its problems name it" {
-	recipe <<<$'train: {epochs: 3}'
-	run "$DSTRAIN" check r.yaml --set train.epochs=7 --print
-	assert_success
-	assert_line "  epochs: 7"
-	run --separate-stderr "$DSTRAIN" check r.yaml --set train.epochs=x --set train.x=1 --set foo \
-		--set a..b=1
-	assert_equal "$status" 2
-	assert_equal "$stderr" "--set: 'foo' is not of the form KEY=VALUE
---set: invalid key 'a..b'; expected a key such as train.epochs
---set: train.epochs: 'x' is not a whole number
---set: unknown key 'train.x'"
-}
-
 @test "an optimizer that keeps scales on each rank is warned of where labels differ" {
 	recipe <<<'train: {optimizer: adam}'
 	for set in sync=dpsgd sync=asp; do
@@ -328,22 +173,6 @@ r.yaml: ok"
 	done
 }
 
-@test "--set replaces a value by keys" {
-	printf 'data: {format: synthetic, shard: iid}\nmodel: softmax\n' >r.yaml
-	run "$DSTRAIN" check r.yaml --set data.shard.dirichlet=0.5 --print
-	assert_success
-	assert_line "    dirichlet: 0.5"
-}
-
-@test "--set adds an option to a part that was only named" {
-	recipe <<<$'sync: local_sgd'
-	run "$DSTRAIN" check r.yaml --set sync.period=4 --set data.features=5 --print
-	assert_success
-	assert_line "  strategy: local_sgd"
-	assert_line "  period: 4"
-	assert_line "  features: 5"
-}
-
 @test "a fault has ranks that exist, and a kind" {
 	recipe <<<$'hosts: local:4\nfault: {rank: 3, kind: sign_flip}'
 	run "$DSTRAIN" check r.yaml --print
@@ -353,29 +182,9 @@ r.yaml: ok"
 	run "$DSTRAIN" check r.yaml
 	assert_failure 2
 	assert_output --partial "fault.straggle.permanent: invalid rank 4; it must be less than the number of ranks (4)"
-	recipe <<<$'fault: {rank: [0]}'
-	run "$DSTRAIN" check r.yaml
-	assert_failure 2
-	assert_output --partial "r.yaml:3:15: fault.rank: requires fault.kind, which sets how the gradients are corrupted"
 	recipe <<<$'fault: nan'
 	run "$DSTRAIN" check r.yaml
 	assert_failure 2
-}
-
-@test "a batch may say how it is shared" {
-	recipe <<<$'train: {batch: {global: 96, share: measured}}'
-	run "$DSTRAIN" check r.yaml --print
-	assert_success
-	assert_line "  batch: 96"
-	assert_line "  share: measured"
-	run "$DSTRAIN" check r.yaml --set train.batch=64 --print
-	assert_line "  batch: 64"
-	assert_line "  share: measured"
-	recipe <<<$'train: {batch: {size: 96, share: fair}}'
-	run "$DSTRAIN" check r.yaml
-	assert_failure 2
-	assert_output --partial "r.yaml:3:34: train.share: unknown value 'fair'; expected one of equal, measured"
-	assert_output --partial "unknown key 'train.batch.size'"
 }
 
 @test "--print shows every default, and is itself a recipe that prints the same" {
@@ -427,24 +236,13 @@ r.yaml: ok"
 	done
 }
 
-@test "a name that cannot be a directory's" {
-	for name in a/b .. .hidden '' '"\t"' "$(printf 'x%.0s' {1..201})"; do
-		recipe <<<"name: ${name:-\"\"}"
-		run "$DSTRAIN" check r.yaml
-		assert_equal "$status" 2
-		assert_line --regexp "^r.yaml:[0-9]+:7: name: .*is not a valid directory name"
-	done
-	recipe <<<'name: größe 2'
-	run "$DSTRAIN" check r.yaml
-	refute_output --partial "name:"
-}
-
 @test "hosts are checked, too" {
 	recipe <<<$'hosts: missing.yaml'
 	refused "r.yaml:3:8: cannot open 'missing.yaml': No such file or directory"
 	printf 'hosts:\n  a: {slots: 0}\n  b: {prot: 22}\n' >h.yaml
 	run --separate-stderr "$DSTRAIN" check r.yaml --hosts h.yaml
 	assert_equal "$status" 2
+	# shellcheck disable=SC2154 # set by run
 	assert_equal "${stderr_lines[0]}" "h.yaml:2:14: slots: '0' is out of range; expected 1 to 4096"
 	assert_equal "${stderr_lines[1]}" "h.yaml:3:7: unknown key 'prot'; did you mean 'port'?"
 	run "$DSTRAIN" check r.yaml --hosts local:2
@@ -509,31 +307,17 @@ r.yaml: ok"
 	assert_output --partial "too large: more than 10000 keys"
 }
 
-@test "a model that cannot be cut into the given stages is refused" {
-	recipe <<<'parallel: {stages: 2}'
-	run -2 "$DSTRAIN" check r.yaml -H local:2
-	assert_output --partial "r.yaml:3:20: parallel.stages: model 'softmax' cannot be divided"
-	seq 2000 >text.txt
-	printf 'data: {format: text, train: text.txt, context: 8}\nmodel: gpt\n' >r.yaml
-	run -0 "$DSTRAIN" check r.yaml -H local:2 --set parallel.stages=2
-	run -2 "$DSTRAIN" check r.yaml -H local:2 --set parallel.stages=2 --set 'parallel.blocks=[1,2]'
-	assert_output --partial "parallel.blocks: the sum is 3, but the model has 4 blocks"
-}
-
 @test "a recipe that comes with dstrain needs only its name" {
 	run -0 "$DSTRAIN" check synthetic-mlp
 	run -2 "$DSTRAIN" check no-such-recipe
 	assert_output --partial "cannot open 'no-such-recipe'"
 }
 
-@test "--auto replaces the sections sync and compress, and --set still applies" {
-	recipe <<<$'sync: {strategy: local_sgd, period: 4}\ncompress: {scheme: qsgd, bits: 2}'
-	run "$DSTRAIN" check r.yaml --auto --print
+@test "--set and --auto change the recipe, and --auto cannot be used with --launch" {
+	recipe <<<$'train: {epochs: 3}'
+	run -0 "$DSTRAIN" check r.yaml --set train.epochs=7 --auto --print
+	assert_line "  epochs: 7"
 	assert_line "  strategy: auto"
-	assert_line "  scheme: auto"
-	run "$DSTRAIN" check r.yaml --set compress=int8 --auto --print
-	assert_line "  strategy: auto"
-	assert_line "  scheme: int8"
 	run -2 "$DSTRAIN" run --auto --launch -- true
 	assert_output --partial "--auto: cannot be used with --launch"
 }

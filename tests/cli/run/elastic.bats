@@ -98,7 +98,7 @@ for line in map(json.loads, sys.stdin):
 	assert_output --partial "--ranks requires at least 3 ranks, but the hosts have only 2"
 	run ./dstrain run --launch --hosts local:2 --ranks 1..2 -- true
 	assert_failure 2
-	assert_output --partial "--ranks cannot be used with --launch"
+	assert_output --partial "--ranks: elastic training cannot be used with --launch"
 	begin 5 "${endless[@]}"
 	run ./dstrain resize run --hosts local:1
 	assert_failure 1

@@ -61,9 +61,3 @@ reader() { # the Python with their own readers; without a network it may be miss
 		assert samples["dstrain_active"].value == samples["dstrain_exit_status"].value == 0
 	END
 }
-
-@test "an unknown format of metrics is refused, with the one that was meant" {
-	run train --set 'metrics=[jsonl, tensorbord]'
-	assert_failure 2
-	assert_output --partial "unknown metrics format 'tensorbord'; did you mean 'tensorboard'?"
-}

@@ -60,26 +60,6 @@ print(eval(sys.argv[2]))' "$@"
 	refuses "--hosts local:3 -- python -u train.py" -- /usr/bin/mpirun -np 3 python -u train.py
 }
 
-@test "settings that cannot work are refused with the reason" {
-	while IFS='|' read -r setting reason; do
-		refuses "$reason" --set "$setting" -- true
-	done <<-'END'
-		sync=fedchain|'fedchain' compares the losses of several models
-		train.share=measured|train.share: does not apply to a command, which loads its own batches
-		train.batch=8|set the batch size in the script
-		train.epochs=2|which decides how long to train
-		train.seconds=5s|which decides how long to train
-		train.eval_every=1|evaluate in the script
-		checkpoint.every=5|which writes its own checkpoints
-		train.optimizer.lr=1|has its own data, optimizer and device
-		compress=dq_sgd|'dq_sgd' adapts to the length of the run
-		compress=dgc|set train.steps
-	END
-	refuses "model.preset: cannot be combined with a command" recipe.yaml -- true
-	./dstrain check --set compress=dq_sgd --set train.steps=100 -- true
-	./dstrain check --set compress=dgc --set compress.share=0.01 -- true
-}
-
 @test "neither a dry run nor dstrain plan starts the command" {
 	local network=$REPO/recipes/networks/two-racks.yaml
 

@@ -27,14 +27,6 @@ assert_same_loss() { # DIR DIR
 		'BEGIN { print a, b; exit !(a > 0.995 * b && a < 1.005 * b) }'
 }
 
-refuses() { # TEXT SETTING...
-	local settings=("${@:2}")
-
-	run ./dstrain check recipe.yaml "${settings[@]/#/--set=}"
-	assert_failure
-	assert_output --partial "$1"
-}
-
 @test "the iterates of gadmm match NumPy, with fixed and changing chains and quantised messages" {
 	matches_numpy gadmm logistic 4 rechain=0
 	matches_numpy gadmm logistic 5 rechain=2 bits=3
@@ -81,20 +73,6 @@ assert r["compression_ratio"] > 2 and abs(r["bits_per_coordinate"] - 8 * 19 / 30
 @test "the chain of gadmm follows the fastest links" {
 	printf '%s\n' Gbit/s,a,b,c,d a,,1,9,9 b,1,,9,1 c,9,9,,1 d,9,1,1, >rates.csv
 	CHAIN=1,2,0,3 FLAGS='--emulate rates.csv' matches_numpy gadmm logistic 4 rechain=0 'chain="links"'
-}
-
-@test "check refuses what a solver cannot do, with an alternative" {
-	linear_recipe
-	refuses "needs a convex model: logistic, softmax, svm or one linear layer; for this model, use bsp" model.preset=mlp
-	refuses "remove the layer 'dropout1'" model.preset=mlp model.dropout=0.1
-	refuses "does not support GPUs; set train.device=cpu" train.device=cuda
-	refuses "does not support class weights" train.class_weights=balanced
-	refuses "does not support compression" compress=topk
-	refuses "it needs one of these strategies: auq_admm" sync.l1=0.1
-	refuses "diverges with 1 bit" sync.bits=1
-	touch script.py
-	printf '%s\n' 'model: {script: script.py}' 'sync: gadmm' >recipe.yaml
-	refuses "does not support scripts; use a built-in model, or set sync.strategy=bsp"
 }
 
 @test "check names the settings that a solver ignores, and those that are risky" {

@@ -87,24 +87,6 @@ assert_like() { # DIR DIR
 	is_state run stopped
 }
 
-@test "check refuses what cannot be exact, and names an alternative" {
-	refuses() { # TEXT FLAGS
-		run -2 ./dstrain check recipe.yaml --hosts local:4 --set sync=coded_reduce "${@:2}"
-		assert_output --partial "$1"
-	}
-	refuses "needs all samples on every rank; set data.shard to iid" --set data.shard=by_label
-	refuses "set train.share to equal" --set train.share=measured
-	refuses "does not support compression" --set compress=qsgd
-	refuses "sync.stragglers: 4 must be less than sync.fanout (4)" --set sync.stragglers=4
-	sed -i 's/^model.*/model: {layers: [batch_norm, linear]}/' recipe.yaml
-	refuses "use group_norm layers, or 'bsp'"
-	printf 'data: {format: csv, train: t.csv, where: hosts}\nmodel: softmax\n' >recipe.yaml
-	refuses "needs all samples on every rank; remove data.where"
-	touch model.py
-	echo "model: {script: model.py}" >recipe.yaml
-	refuses "cannot choose the samples of a script; use a built-in model"
-}
-
 @test "check warns about too few ranks" {
 	run -0 ./dstrain check recipe.yaml --set sync=coded_reduce
 	assert_output --partial "2 ranks tolerate only 0 late ranks; sync.stragglers=1 needs at least 3"

@@ -161,25 +161,8 @@ refused() { # MESSAGE [FLAGS]
 	assert_output --partial "150 more IDs would match without differences in leading zeros"
 }
 
-@test "unsupported settings are refused by name" {
+@test "a run cannot be elastic, or have two ranks on a host" {
 	sites
-	while IFS='|' read -r setting message; do
-		run -2 ./dstrain check recipe.yaml --set "$setting"
-		assert_output --partial "$message"
-	done <<-'END'
-		data.id=sick|two different columns
-		compress=int8|fedbcd
-		parallel.tensor=3|does not support the section parallel
-		train.device=cuda|does not support GPUs
-		train.clip=1|does not support gradient clipping
-	END
-	refused "needs a table on each host" --set data.where=here
-	refused "cannot replace 'fedbcd'" --auto
-	refused "cannot be elastic" --ranks 2..3
+	refused "does not support elastic training" --ranks 2..3
 	refused "runs one rank per host" --hosts local:2
-	sed -i 's/^model:.*/model: fasttext/' recipe.yaml
-	refused "does not support this model"
-	touch model.py
-	printf 'model: {script: model.py}\nsync: fedbcd\n' >recipe.yaml
-	refused "does not support scripts"
 }

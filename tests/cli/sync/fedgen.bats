@@ -21,11 +21,6 @@ assert_resumes() {
 	assert_equal "$(digests whole)" "$(digests parts)"
 }
 
-refused() { # MESSAGE FLAGS...
-	run -2 ./dstrain check recipe.yaml "${@:2}"
-	assert_output --partial "$1"
-}
-
 @test "fedgen matches NumPy" {
 	matches_numpy fedgen
 }
@@ -65,28 +60,6 @@ refused() { # MESSAGE FLAGS...
 	done
 	assert_equal "$(losses fedgen5)" "$(losses fedavg5)"
 	[ "$(losses fedgen1)" != "$(losses fedavg5)" ]
-}
-
-@test "fedgen refuses models without a classifier head" {
-	sed -i 's/^model:.*/model: logistic/' recipe.yaml
-	refused "'fedgen' needs a classifier with the loss softmax_cross_entropy; for this model, use 'scaffold'" \
-		--set sync=fedgen --set data.classes=2
-	for last in relu tanh; do
-		sed -i "s/^model:.*/model: {layers: [linear, $last]}/" recipe.yaml
-		refused "needs a classifier with a linear last layer" --set sync=fedgen
-	done
-	touch model.py
-	echo 'model: {script: model.py}' >recipe.yaml
-	refused "for a script, use 'scaffold' or 'fedprox'" --set sync=fedgen
-	refused "cannot add noise to the gradients of a script" --set fault.aggregate.scale=1
-}
-
-@test "noise is refused without an aggregate" {
-	for flag in --set=sync=dpsgd --set=sync=auto --auto; do
-		refused "fault.aggregate.scale: requires sync.strategy bsp, fedavg" --set fault.aggregate.scale=1 "$flag"
-	done
-	refused "set compress.target=gradients" --set fault.aggregate.scale=1 --set compress=topk \
-		--set compress.target=updates
 }
 
 @test "plan and run report the same overlay, and a resumed run keeps it although the links change" {

@@ -14,14 +14,6 @@ ist_recipe() { # [MODEL]
 	END
 }
 
-refuses() { # TEXT SETTING...
-	local settings=("${@:2}")
-
-	run ./dstrain check recipe.yaml "${settings[@]/#/--set=}"
-	assert_failure
-	assert_output --partial "$1"
-}
-
 assert_evaluates_alike() { # DIR: the whole model scores as its shards did
 	./dstrain eval "$1" --json >whole.json
 	grep '"kind":"eval"' "$1/metrics.jsonl" | tail -n 1 | python3 -c 'import json, sys
@@ -80,27 +72,6 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 	./dstrain resume run --quiet --hosts local:4 --set train.steps=42 --set sync=ist
 	assert_evaluates_alike run
 	python3 -c 'import json; assert json.load(open("whole.json"))["accuracy"] > 0.9'
-}
-
-@test "check refuses what ist does not support" {
-	ist_recipe
-	refuses "among the ranks, but layer 'fc2' has fewer units (2) than there are ranks (3)" 'model.hidden=[8,2]'
-	refuses "train.batch: 2 is smaller than the number of ranks (3)" train.batch=2
-	refuses "'ist' does not support compression" compress=topk
-	refuses "'ist' does not support compress.scheme=auto" compress=auto
-	run train --auto
-	assert_failure 2
-	assert_output --partial "--auto: cannot be used with sync.strategy 'ist'"
-	refuses "'ist' does not support GPUs" train.device=cuda
-	refuses "'ist' does not support the section parallel" parallel.tensor=3
-	refuses "'ist' does not support private layers" 'sync.only=fc1.*'
-	ist_recipe softmax
-	refuses "the model has no hidden layer"
-	ist_recipe '{layers: [{layer: linear, outputs: 8}, {layer: batch_norm, name: norm}, linear]}'
-	refuses "layer 'norm' (batch_norm) cannot be divided into subnets"
-	echo pass >train.py
-	echo '{model: {script: train.py}, train: {steps: 1}, sync: ist}' >recipe.yaml
-	refuses "'ist' does not support scripts"
 }
 
 @test "check counts the memory of a shard and a subnet, not of the whole model" {

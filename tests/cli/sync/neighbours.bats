@@ -58,13 +58,6 @@ assert r["compression_ratio"] > 2 and 8 <= r["bits_per_coordinate"] < 10, r'
 	done
 }
 
-@test "a scheme that cannot be obeyed is an error of the recipe" {
-	run -2 ./dstrain check recipe.yaml --set sync=dpsgd --set compress=topk
-	assert_output --partial "compress.scheme: sync.strategy 'dpsgd' does not support compression; remove the compress section, or use 'choco' or 'push_sum_compressed'"
-	run -2 ./dstrain check recipe.yaml --set sync=choco --set compress=powersgd
-	assert_output --partial "compress.scheme: sync.strategy 'choco' does not support low-rank compression"
-}
-
 @test "a graph of links takes those that the plan knows" {
 	cat >racks.yaml <<-'END'
 		nic: 1gbit

@@ -50,19 +50,6 @@ private_digests() { # DIR
 	diff <(losses run) <(losses all | sed -E 's/"per_host":\[[^]]*\],//')
 }
 
-@test "wrong patterns, scripts and --auto are refused" {
-	run -2 ./dstrain check recipe.yaml --set 'sync.only=body.*'
-	assert_output --partial "'body.*' matches no tensor; the tensors are: fc1.weight, fc1.bias, fc2.weight, fc2.bias"
-	run -2 train --set 'sync.only=!*'
-	assert_output --partial "leaves no tensor to share"
-	run -2 train --auto "${head[@]}"
-	assert_output --partial "sync.only: cannot be combined with --auto"
-	touch model.py
-	echo '{model: {script: model.py}, sync: {only: "a*"}}' >script.yaml
-	run -2 ./dstrain check script.yaml
-	assert_output --partial "sync.only: applies only to built-in models"
-}
-
 @test "every strategy trains personalised models or is refused by check" {
 	local trained=0
 

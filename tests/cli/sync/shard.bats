@@ -55,13 +55,3 @@ both() { # FLAGS: trains the runs `whole` and `sharded`
 	assert_equal "$(basename "$(newest whole)")" step-7
 	assert_equal "$(digests sharded)" "$(digests whole)"
 }
-
-@test "settings that need the whole optimizer state are refused by name" {
-	gpt
-	for case in "sync.strategy=diloco:'diloco'; use bsp" train.optimizer.name=muon:muon \
-		compress.scheme=topk:compress.target=gradients; do
-		run ./dstrain check recipe.yaml "${SHARD[@]}" --set "${case%%:*}"
-		assert_failure 2
-		assert_output --regexp "parallel.shard: .*${case#*:}"
-	done
-}

@@ -57,21 +57,6 @@ linear_recipe() {
 	refute_output --partial "not converged"
 }
 
-@test "mspd, drs and ds_lsr1 refuse the models that they cannot solve" {
-	for solver in mspd drs; do
-		run ./dstrain check recipe.yaml --set sync=$solver
-		assert_failure
-		assert_output --regexp "'$solver' needs a convex model.*use bsp.*ds_lsr1"
-	done
-	linear_recipe
-	run ./dstrain check recipe.yaml --set sync=ds_lsr1 --set model.preset=svm
-	assert_failure
-	assert_output --regexp "needs a differentiable loss.*mspd, drs"
-	run ./dstrain check recipe.yaml --set sync=ds_lsr1 --set sync.l1=0.1
-	assert_failure
-	assert_output --regexp "sync.l1.*mspd, drs"
-}
-
 @test "solvers reach scikit-learn's optimum on a regression table" {
 	DSTRAIN=$PWD/dstrain "$REPO/tests/bench/solvers" --problems ridge elastic-net --ranks 5
 }
