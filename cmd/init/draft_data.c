@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/system/decompress.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/profile.h"
 #include "runtime/data/table/table_layout.h"
 #include "runtime/data/text/arrow_file.h"

@@ -9,7 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/profile.h"
 #include "runtime/data/table/table_reader.h"
 #include "runtime/data/table/typed_table.h"

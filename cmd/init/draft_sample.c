@@ -14,7 +14,7 @@
 #include "lib/system/spool.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/notes.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/table_reader.h"
 #include "runtime/data/table/typed_table.h"
 #include "runtime/data/text/arrow_file.h"

@@ -11,7 +11,7 @@
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
 #include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/profile.h"
 #include "runtime/data/table/table_reader.h"
 #include "runtime/data/table/typed_table.h"

@@ -1,5 +1,6 @@
 /* Comma-separated values: one sample per line, with a label column and columns of numbers,
  * categories or texts. May be compressed. */
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,18 +14,16 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/table/cells.h"
-#include "runtime/data/table/column.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/csv_rows.h"
 #include "runtime/data/table/dialect.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_encode.h"
-#include "runtime/data/table/frame_rows.h"
+#include "runtime/data/table/frame_read.h"
 #include "runtime/data/table/label.h"
 #include "runtime/data/table/schema.h"
+#include "runtime/data/table/schema_match.h"
 #include "runtime/data/table/stored.h"
-#include "runtime/data/table/stored_table.h"
 #include "runtime/data/table/table_join.h"
 #include "runtime/data/table/table_sample.h"
 #include "runtime/data/table/table_summary.h"
@@ -44,7 +43,8 @@ struct csv_params {
 	bool standardise;
 	size_t vocabulary;
 	struct stored_schema stored;
-	bool samples; /* set by csv_preview: read only a sample of large files */
+	struct table_join *join; /* set by csv_join: other hosts have more columns of these rows */
+	bool samples;		 /* set by csv_preview: read only a sample of large files */
 };
 
 #define ROW(field) offsetof(struct csv_params, field)
@@ -110,11 +110,9 @@ struct tables {
 	uint64_t seed;
 	struct table_conversion conversion;
 	struct frame train, test;
-	struct frame *reference; /* has the columns and statistics: `train`, or `stored` */
-	struct frame stored;
+	struct schema_table schema; /* learned from `train`, or stored */
 	struct stored_labels stored_labels;
 	struct targets targets;
-	struct cells_code code;
 	struct buf notes[2];		/* indexed by enum data_part */
 	struct table_sample samples[2]; /* likewise; the frames borrow their paths */
 };
@@ -130,7 +128,6 @@ static void tables_init(struct tables *tables, const struct csv_params *params, 
 {
 	*tables = (struct tables){ .params = params,
 				   .seed = seed,
-				   .reference = &tables->train,
 				   .targets = { .regress = params->task == TASK_REGRESS,
 						.drops = params->frame.missing != MISSING_ERROR,
 						.rules = csv_label_rules(params) } };
@@ -140,10 +137,9 @@ static void tables_release(struct tables *tables)
 {
 	frame_release(&tables->test);
 	frame_release(&tables->train);
-	frame_release(&tables->stored);
+	schema_table_release(&tables->schema);
 	stored_labels_release(&tables->stored_labels);
 	label_classes_release(&tables->targets.classes);
-	cells_code_release(&tables->code);
 	buf_release(&tables->notes[DATA_TRAIN]);
 	buf_release(&tables->notes[DATA_TEST]);
 	table_sample_release(&tables->samples[DATA_TRAIN]);
@@ -179,6 +175,18 @@ static void add_notes(struct buf *notes, const struct buf *more, const char *pat
 	}
 }
 
+static int check_columns(void *arg, const struct frame *frame, struct error *err)
+{
+	const struct tables *tables = arg;
+
+	if (frame->numbers + frame->words > 0)
+		return 0;
+	if (tables->params->join)
+		return table_join_check_empty(tables->params->join, frame->path, err);
+	return error_set(err, "'%s' has no features: every column except the label is omitted",
+			 frame->path);
+}
+
 /* Reads all files of a split as one table. A preview reads samples of evenly spaced files. */
 static int read_files(struct tables *tables, enum data_part part, struct frame *out,
 		      struct error *err)
@@ -187,7 +195,9 @@ static int read_files(struct tables *tables, enum data_part part, struct frame *
 	struct frame_source source = { .params = &tables->params->frame,
 				       .regress = tables->targets.regress,
 				       .conversion = &tables->conversion,
-				       .train = tables->reference };
+				       .schema = &tables->schema,
+				       .check_columns = check_columns,
+				       .arg = tables };
 	struct table_sample *sample = &tables->samples[part];
 	int status = tables->params->samples ? table_sample_choose(sample, paths, SAMPLE_BYTES, err)
 					     : arrow_file_convert(paths, ARROW_TABLE, err);
@@ -213,8 +223,8 @@ static int hold_out(struct tables *tables, struct error *err)
 {
 	const struct csv_params *params = tables->params;
 
-	if (params->frame.join)
-		return table_join_select(params->frame.join, DATA_TRAIN, &tables->train,
+	if (params->join)
+		return table_join_select(params->join, DATA_TRAIN, &tables->train,
 					 params->test_share > 0 ? &tables->test : NULL,
 					 params->test_share, tables->seed, err);
 	if (params->test_share == 0)
@@ -231,13 +241,13 @@ static int learn_words(struct tables *tables, struct error *err)
 		return 0;
 	if (frame_count_words(train, err) < 0)
 		return -1;
-	tables->code = cells_learn(train->rows->strings + FIELD_CATEGORY, train->numbers,
-				   train->words, tables->params->vocabulary);
-	if (tables->code.columns == 0)
+	schema_table_learn_words(&tables->schema, train->rows->strings + FIELD_CATEGORY,
+				 tables->params->vocabulary);
+	if (schema_table_inputs(&tables->schema) == 0)
 		return error_set(err,
 				 "'%s' has no features: its categorical and text columns are empty",
 				 train->path);
-	csv_note_categories(train, &tables->code, &tables->notes[DATA_TRAIN]);
+	csv_note_categories(train, &tables->schema, &tables->notes[DATA_TRAIN]);
 	return 0;
 }
 
@@ -251,59 +261,100 @@ static int read_training(struct tables *tables, struct error *err)
 	return hold_out(tables, err);
 }
 
-/* Derives classes, statistics and vocabularies from the training files. */
+/* Derives the schema from the training files. */
 static int learn_tables(struct tables *tables, struct error *err)
 {
 	const struct csv_params *params = tables->params;
+	struct schema_table *schema = &tables->schema;
 	bool scaled = tables->targets.regress && params->standardise && params->frame.version > 1;
 
-	if (read_training(tables, err) < 0 || frame_find_means(&tables->train, err) < 0 ||
-	    (params->standardise && frame_find_deviations(&tables->train, err) < 0) ||
-	    (scaled && targets_learn_scale(&tables->targets, &tables->train,
-					   &tables->notes[DATA_TRAIN], err) < 0))
+	schema->standardises = params->standardise;
+	schema_table_set_na(schema, &params->frame.na_values);
+	if (read_training(tables, err) < 0 ||
+	    frame_learn_scaling(&tables->train, schema, params->frame.missing == MISSING_MEAN,
+				err) < 0 ||
+	    (scaled &&
+	     targets_learn_scale(schema, &tables->train, &tables->notes[DATA_TRAIN], err) < 0))
 		return -1;
+	if (tables->targets.classes.count)
+		schema->classes = schema_classes(&tables->targets.classes, params->classes);
 	return learn_words(tables, err);
 }
 
-/* Takes the same from the stored schema. */
+/* Reads the stored schema, and adapts it to the keys that may have changed since the training. */
+static int restore_schema(struct schema_table *schema, const struct csv_params *params,
+			  struct error *err)
+{
+	const struct frame_params *keys = &params->frame;
+	const struct json *json = params->stored.schema;
+
+	if (schema_table_read(schema, json, &keys->text, !params->join, err) < 0)
+		return -1;
+	if (schema->unplaced || !json_size(json_get(json, "columns")))
+		return error_set(
+			err,
+			"the model file is corrupt: its description of the input data is invalid");
+	if (keys->group &&
+	    columns_mark_group(schema->columns, schema->width, schema->path, keys->group, err) < 0)
+		return -1;
+	if (keys->missing == MISSING_MEAN && schema->numbers && !schema->standardises &&
+	    isnan(schema->scaling[0].missing))
+		return error_set(err, "data.missing: cannot impute missing values because the "
+				      "model file has no column means; set it to 'drop'");
+	if (schema->na_values.count && !keys->na_values.count)
+		return error_set(err,
+				 "data.na_values is not set, but the model was trained with "
+				 "'%s' as a missing value; set it as in training",
+				 schema->na_values.values[0]);
+	for (size_t k = 0; k < schema->numbers; k++)
+		if (isnan(schema->scaling[k].missing))
+			schema->scaling[k].missing = schema->scaling[k].shift;
+	return 0;
+}
+
+/* data.version 1 matches columns by position. */
+static int check_order(const struct tables *tables, struct error *err)
+{
+	const struct frame *train = &tables->train;
+	struct schema_match match = { &tables->schema, train->path, train->columns, train->width };
+
+	return tables->params->frame.version == 1 ? schema_match_check_order(&match, err) : 0;
+}
+
+/* Uses the stored schema in place of learn_tables. */
 static int restore_tables(struct tables *tables, bool reads_training, struct error *err)
 {
 	const struct csv_params *params = tables->params;
-	const struct json *schema = params->stored.schema, *label = json_get(schema, "label");
 	struct stored_labels *labels = &tables->stored_labels;
 	struct targets *targets = &tables->targets;
 	struct buf *notes = &tables->notes[DATA_TRAIN];
 
-	tables->reference = &tables->stored;
-	targets->shift = json_get_real(label, "shift", 0);
-	targets->scale = json_get_real(label, "scale", 0);
-	stored_labels_read(labels, schema);
-	if (stored_table_read(&tables->stored, &tables->code, schema, &params->frame, err) < 0 ||
+	stored_labels_read(labels, params->stored.schema);
+	if (restore_schema(&tables->schema, params, err) < 0 ||
 	    stored_labels_classes(labels, targets->rules, &targets->classes, err) < 0)
 		return -1;
 	if (!reads_training)
 		return 0;
 	if (read_files(tables, DATA_TRAIN, &tables->train, err) < 0 ||
-	    (params->frame.version == 1 &&
-	     stored_table_check(&tables->stored, &tables->train, err) < 0) ||
+	    check_order(tables, err) < 0 ||
 	    targets_drop_missing(targets, &tables->train, notes, err) < 0 ||
 	    hold_out(tables, err) < 0)
 		return -1;
-	return csv_note_unknown(&tables->train, &tables->code, notes, err);
+	return csv_note_unknown(&tables->train, &tables->schema, notes, err);
 }
 
 static int finish_train(struct tables *tables, struct frame_output *output, struct error *err)
 {
 	output->frame = &tables->train;
-	if (csv_note_row_numbers(&tables->train, tables->reference->mean,
-				 &tables->notes[DATA_TRAIN], err) < 0)
+	if (csv_note_row_numbers(&tables->train, &tables->schema, &tables->notes[DATA_TRAIN], err) <
+	    0)
 		return -1;
 	return targets_map_classes(&output->classes, &tables->targets, &tables->train, NULL, err);
 }
 
 static int read_test(struct tables *tables, struct error *err)
 {
-	struct table_join *join = tables->params->frame.join;
+	struct table_join *join = tables->params->join;
 	struct frame *test = &tables->test;
 
 	if (tables->params->paths[DATA_TEST].count == 0)
@@ -321,32 +372,17 @@ static int finish_test(struct tables *tables, struct frame_output *output, struc
 	struct buf *notes = &tables->notes[DATA_TEST];
 
 	output->frame = test;
-	if (read_test(tables, err) < 0 || csv_note_unknown(test, &tables->code, notes, err) < 0)
+	if (read_test(tables, err) < 0 || csv_note_unknown(test, &tables->schema, notes, err) < 0)
 		return -1;
 	return targets_map_classes(&output->classes, &tables->targets, test,
 				   tables->params->stored.agreed ? NULL : notes, err);
-}
-
-static struct json *schema_of(const struct tables *tables)
-{
-	struct schema schema = { .train = &tables->train,
-				 .code = &tables->code,
-				 .na_values = &tables->params->frame.na_values,
-				 .fills = tables->params->frame.missing == MISSING_MEAN,
-				 .classes = &tables->targets.classes,
-				 .outputs = tables->params->classes,
-				 .shift = tables->targets.shift,
-				 .scale = tables->targets.scale };
-
-	return tables->params->stored.schema ? json_clone(tables->params->stored.schema)
-					     : schema_json(&schema);
 }
 
 static int convert_tables(struct tables *tables, struct dataset *train, struct dataset *test,
 			  struct error *err)
 {
 	const struct csv_params *params = tables->params;
-	struct frame_encoding encoding = { .code = &tables->code,
+	struct frame_encoding encoding = { .schema = &tables->schema,
 					   .targets = &tables->targets,
 					   .splits = { { .out = train }, { .out = test } } };
 	bool reads_training = train || !params->stored.schema || !params->paths[DATA_TEST].count;
@@ -361,14 +397,14 @@ static int convert_tables(struct tables *tables, struct dataset *train, struct d
 	    (train && finish_train(tables, &encoding.splits[DATA_TRAIN], err) < 0) ||
 	    (test && finish_test(tables, &encoding.splits[DATA_TEST], err) < 0))
 		status = -1;
-	encoding.train = tables->reference;
 	if (status == 0)
 		status = frame_encode(&encoding, err);
 	free(encoding.splits[DATA_TRAIN].classes);
 	free(encoding.splits[DATA_TEST].classes);
 	if (status == 0 && train) {
 		train->notes = buf_take(&tables->notes[DATA_TRAIN]);
-		train->schema = schema_of(tables);
+		train->schema = params->stored.schema ? json_clone(params->stored.schema)
+						      : schema_table_json(&tables->schema);
 	}
 	if (status == 0 && test)
 		test->notes = buf_take(&tables->notes[DATA_TEST]);
@@ -428,9 +464,10 @@ static int write_summary(void *arg, struct cache_writer *writer, struct error *e
 	tables->conversion.writer = writer;
 	if (read_training(tables, err) < 0)
 		return -1;
-	if (rules.frame->join && rules.frame->join->key)
+	if (tables->params->join && tables->params->join->key)
 		return read_test(tables, err);
-	return table_summarise(summary->out, &tables->train, &rules, summary->least, err);
+	return table_summarise(summary->out, &tables->train, &tables->schema, &rules,
+			       summary->least, err);
 }
 
 /* The temporary cache file only provides scratch space. */
@@ -473,6 +510,7 @@ int csv_join(void *params, struct table_join *join, struct error *err)
 
 	if (table_join_open(join, &csv->frame, csv->paths[DATA_TRAIN].values[0], err) < 0)
 		return -1;
+	csv->join = join;
 	if (!join->has_label) {
 		csv->task = TASK_REGRESS;
 		csv->classes = 0;

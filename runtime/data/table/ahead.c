@@ -6,7 +6,8 @@
 
 #include "lib/base/memory.h"
 #include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
+#include "runtime/data/table/schema_match.h"
 #include "runtime/data/table/schema_table.h"
 
 enum { TITLES = 10 };
@@ -89,16 +90,18 @@ static const char **recipe_names(const struct frame_params *params, size_t *coun
 
 bool ahead_is_wanted(const struct table_layout *layout, const char *name)
 {
+	const struct schema_table *model = layout->model;
 	size_t count;
 	const char **named = recipe_names(layout->params, &count);
 	bool wanted = false;
 
 	for (size_t i = 0; i < count; i++)
 		wanted = wanted || strcmp(named[i], name) == 0;
-	for (size_t i = 0; layout->model && i < layout->model->count; i++) {
-		const char *column = layout->model->columns[i].name;
+	for (size_t i = 0; model && i < model->width + model->unplaced; i++) {
+		const struct column *column = &model->columns[i];
 
-		wanted = wanted || (column && strcmp(column, name) == 0);
+		if (column->kind != CELL_OMITTED && column->name)
+			wanted = wanted || strcmp(column->name, name) == 0;
 	}
 	free(named);
 	return wanted;
@@ -148,10 +151,11 @@ static struct header recipe_header(const struct ahead *ahead, const struct frame
 /* Returns the record that names the model's columns, perhaps below titles, or ahead->count. */
 static size_t find_names(const struct ahead *ahead, const struct schema_table *model)
 {
-	size_t most = model->count == 2 ? 1 : TITLES; /* a single name may be a sample's word */
+	/* A single name may be a sample's word. */
+	size_t most = model->feature_count == 1 ? 1 : TITLES;
 
 	for (size_t at = 0; at < ahead->count && at < most; at++)
-		if (schema_table_fits(model, &ahead->records[at]))
+		if (schema_match_header(model, ahead->records[at].fields, ahead->records[at].count))
 			return at;
 	return ahead->count;
 }
@@ -159,9 +163,9 @@ static size_t find_names(const struct ahead *ahead, const struct schema_table *m
 /* True for a single column of texts, which may contain delimiters: not every record has a label. */
 static bool is_single(const struct ahead *ahead, const struct schema_table *model)
 {
-	size_t label = model->columns[1].place;
+	size_t label = (size_t)(model->label - model->columns);
 
-	for (size_t i = ahead->count > 1; model->count == 2 && i < ahead->count; i++) {
+	for (size_t i = ahead->count > 1; model->feature_count == 1 && i < ahead->count; i++) {
 		const struct record *record = &ahead->records[i]; /* the first may be a header */
 
 		if (record->count != model->width || label >= record->count ||
@@ -224,8 +228,9 @@ static struct header model_header(const struct ahead *ahead, const struct table_
 	} else if (params->header == HEADER_YES) {
 		header = first_as_header(ahead);
 	} else if (header.width == 1) {
-		header.samples = params->header == HEADER_AUTO && layout->model->columns[0].name &&
-				 is_title_of_texts(ahead);
+		header.samples =
+			params->header == HEADER_AUTO && layout->model->feature_count > 0 &&
+			column_has_name(layout->model->features[0]) && is_title_of_texts(ahead);
 	} else if (params->header == HEADER_AUTO) {
 		header = guess_header(ahead, params, 0, NULL, 0);
 	}

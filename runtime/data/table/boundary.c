@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/table_layout.h"
 
 static bool has_quotes(const struct table_layout *layout)

@@ -1,23 +1,11 @@
-/* Maps the numeric, categorical and text columns of a table to sparse features. */
+/* Encodes a row of a table as the inputs of a model, for both training and inference. */
 #include "runtime/data/table/cells.h"
 
-#include <stdint.h>
+#include <math.h>
 #include <stdlib.h>
 
-#include "lib/base/memory.h"
-
-void cells_rank(struct vocabulary *out, const struct vocabulary *counted, size_t most)
-{
-	for (size_t i = 0; i < counted->count; i++) {
-		const struct word *word = &counted->words[i];
-
-		if (word->times == 0)
-			continue;
-		vocabulary_add(out, word->text, word->length);
-		out->words[out->count - 1].times = word->times;
-	}
-	vocabulary_rank(out, most);
-}
+#include "lib/base/buf.h"
+#include "runtime/data/table/schema_table.h"
 
 cells_next_word *cells_splitter(size_t version)
 {
@@ -26,46 +14,20 @@ cells_next_word *cells_splitter(size_t version)
 			     : vocabulary_word_cjk;
 }
 
-struct cells_code cells_learn(const struct vocabulary *counted, size_t numbers, size_t words,
-			      size_t most_words)
-{
-	struct cells_code code = { .words = words,
-				   .categories = xcalloc(words, sizeof(*code.categories)),
-				   .first = xcalloc(words, sizeof(*code.first)),
-				   .columns = numbers };
-
-	for (size_t j = 0; j < words; j++) {
-		cells_rank(&code.categories[j], &counted[j], SIZE_MAX);
-		code.first[j] = code.columns;
-		code.columns += code.categories[j].count;
-	}
-	cells_rank(&code.texts, &counted[words], most_words);
-	code.columns += code.texts.count;
-	return code;
-}
-
-void cells_code_release(struct cells_code *code)
-{
-	for (size_t j = 0; j < code->words; j++)
-		vocabulary_release(&code->categories[j]);
-	vocabulary_release(&code->texts);
-	free(code->categories);
-	free(code->first);
-	*code = (struct cells_code){ 0 };
-}
-
-static int cells_compare(const void *a, const void *b)
+static int compare_indices(const void *a, const void *b)
 {
 	uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
 	return (x > y) - (x < y);
 }
 
-size_t cells_count_words(uint32_t *index, float *value, size_t count)
+/* Sorts the indices of a row's words, and merges equal ones into counts in `value`. Returns the
+ * number of distinct indices. */
+static size_t count_words(uint32_t *index, float *value, size_t count)
 {
 	size_t kept = 0;
 
-	qsort(index, count, sizeof(*index), cells_compare);
+	qsort(index, count, sizeof(*index), compare_indices);
 	for (size_t i = 0; i < count; i++) {
 		if (i > 0 && index[i] == index[kept - 1]) {
 			value[kept - 1]++;
@@ -75,4 +37,57 @@ size_t cells_count_words(uint32_t *index, float *value, size_t count)
 		value[kept++] = 1;
 	}
 	return kept;
+}
+
+static float encode_number(const struct cells *cells, const struct schema_table *schema, size_t k)
+{
+	const struct scaling *scaling = &schema->scaling[k];
+	double x = cells->numbers[k * cells->stride];
+
+	return (float)(((isnan(x) ? scaling->missing : x) - scaling->shift) / scaling->scale);
+}
+
+/* Returns the number of values. */
+static size_t encode_sparse(const struct cells *cells, const struct schema_table *schema,
+			    uint32_t *index, float *value)
+{
+	size_t used = 0, plain;
+	uint32_t first = (uint32_t)schema->numbers; /* input of the next vocabulary's ID 0 */
+
+	for (size_t k = 0; k < schema->numbers; k++) {
+		index[used] = (uint32_t)k;
+		value[used] = encode_number(cells, schema, k);
+		used += value[used] != 0;
+	}
+	for (size_t j = 0; j < schema->words; j++) {
+		index[used] = first + cells->categories[j];
+		value[used] = 1;
+		used += cells->categories[j] != VOCABULARY_NONE;
+		first += (uint32_t)schema->categories[j].count;
+	}
+	plain = used;
+	for (size_t i = 0; i < cells->word_count; i++) {
+		index[used] = first + cells->words[i];
+		used += cells->words[i] != VOCABULARY_NONE;
+	}
+	return used > plain ? plain + count_words(index + plain, value + plain, used - plain)
+			    : used;
+}
+
+void cells_encode(const struct cells *cells, const struct schema_table *schema, struct buf *indices,
+		  struct buf *values)
+{
+	size_t count = schema->numbers + schema->words + cells->word_count; /* at most */
+	float *value = (void *)buf_reserve(values, count * sizeof(*value));
+
+	if (schema->words) {
+		uint32_t *index = (void *)buf_reserve(indices, count * sizeof(*index));
+
+		count = encode_sparse(cells, schema, index, value);
+		indices->length += count * sizeof(*index);
+	} else {
+		for (size_t k = 0; k < count; k++)
+			value[k] = encode_number(cells, schema, k);
+	}
+	values->length += count * sizeof(*value);
 }

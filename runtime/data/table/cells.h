@@ -1,40 +1,30 @@
-/* Maps the numeric, categorical and text columns of a table to sparse features. */
+/* Encodes a row of a table as the inputs of a model, for both training and inference. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_CELLS_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_CELLS_H
 
 #include <stddef.h>
+#include <stdint.h>
 
-#include "runtime/data/text/vocabulary.h"
+struct buf;
+struct schema_table;
 
-enum cell_kind { CELL_NUMBER, CELL_LABEL, CELL_CATEGORY, CELL_TEXT, CELL_OMITTED };
+/* The parsed feature columns of a row, by slot. Strings are IDs in the vocabularies of the schema,
+ * or VOCABULARY_NONE. */
+struct cells {
+	const double *numbers; /* [schema.numbers], `stride` apart; NAN: missing */
+	size_t stride;
+	const uint32_t *categories; /* [schema.words]; VOCABULARY_NONE for text columns */
+	const uint32_t *words;	    /* [word_count] of all texts */
+	size_t word_count;
+};
 
 /* Word splitter; see vocabulary_word. */
 typedef char *cells_next_word(char **next, size_t *length);
 cells_next_word *cells_splitter(size_t version); /* for a data.version */
 
-/* Encoding learned from the training split. Zeroed is valid and empty. */
-struct cells_code {
-	size_t words;		       /* categorical and text columns */
-	struct vocabulary *categories; /* [words]; empty for text columns */
-	size_t *first;		       /* [words] first feature of each categorical column */
-	struct vocabulary texts;       /* shared by all text columns; the last features */
-	size_t columns;		       /* features */
-};
-
-/* Copies the `most` most frequent strings to an empty vocabulary, without those of count 0. */
-void cells_rank(struct vocabulary *out, const struct vocabulary *counted, size_t most);
-/*
- * Learns the encoding of a table from counted[words + 1]: the categories of each
- * column, then the words of all texts, with their counts in the training split. The features are
- * the `numbers` columns, then a one-hot feature for each category of each categorical column, then
- * a count for each of the `most_words` most frequent words of the text columns.
- */
-struct cells_code cells_learn(const struct vocabulary *counted, size_t numbers, size_t words,
-			      size_t most_words);
-/* Sorts the feature indices of a row's words, and merges equal ones into counts in `value`. Returns
- * the number of distinct ones. */
-size_t cells_count_words(uint32_t *index, float *value, size_t count);
-
-void cells_code_release(struct cells_code *code);
+/* Appends the inputs to `values`, as floats. If the schema has word columns, the row is sparse:
+ * zeros are left out, and the index of each value is appended to `indices`, as a uint32_t. */
+void cells_encode(const struct cells *cells, const struct schema_table *schema, struct buf *indices,
+		  struct buf *values);
 
 #endif

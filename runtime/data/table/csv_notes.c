@@ -11,7 +11,6 @@
 #include "lib/base/memory.h"
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/frame_rows.h"
 #include "runtime/data/table/label.h"
 #include "runtime/data/text/spelling.h"
 
@@ -129,11 +128,11 @@ void csv_note_labels(const struct frame *train, const struct label_classes *clas
 	free(where);
 }
 
-void csv_note_categories(const struct frame *train, const struct cells_code *code,
+void csv_note_categories(const struct frame *train, const struct schema_table *schema,
 			 struct buf *notes)
 {
 	for (size_t i = 0; i < train->width; i++) {
-		const struct vocabulary *found = &code->categories[train->columns[i].slot];
+		const struct vocabulary *found = &schema->categories[train->columns[i].slot];
 		const char **words;
 
 		if (train->columns[i].kind != CELL_CATEGORY)
@@ -186,7 +185,7 @@ static int find_unknown(struct unknown *unknown, const struct frame *test, size_
 }
 
 /* Notes words that only test data have: another spelling would be dropped silently. */
-int csv_note_unknown(const struct frame *test, const struct cells_code *code, struct buf *notes,
+int csv_note_unknown(const struct frame *test, const struct schema_table *schema, struct buf *notes,
 		     struct error *err)
 {
 	for (size_t c = 0; c < test->width; c++) {
@@ -196,7 +195,7 @@ int csv_note_unknown(const struct frame *test, const struct cells_code *code, st
 		if (test->columns[c].kind != CELL_CATEGORY)
 			continue;
 		unknown.found = &test->rows->strings[FIELD_CATEGORY + slot];
-		unknown.known = &code->categories[slot];
+		unknown.known = &schema->categories[slot];
 		if (find_unknown(&unknown, test, FIELD_CATEGORY + slot, err) < 0)
 			return -1;
 		if (unknown.times)
@@ -261,13 +260,14 @@ static int is_numbering(const struct frame *train, size_t slot, double mean, str
 	return status < 0 ? -1 : !numbering.refuted;
 }
 
-int csv_note_row_numbers(const struct frame *train, const double *means, struct buf *notes,
-			 struct error *err)
+int csv_note_row_numbers(const struct frame *train, const struct schema_table *schema,
+			 struct buf *notes, struct error *err)
 {
 	for (size_t i = 0; train->count >= LEAST_SAMPLES && i < train->width; i++) {
 		const struct column *column = &train->columns[i];
 		int found = column->kind == CELL_NUMBER
-				    ? is_numbering(train, column->slot, means[column->slot], err)
+				    ? is_numbering(train, column->slot,
+						   schema->scaling[column->slot].missing, err)
 				    : 0;
 
 		if (found < 0)

@@ -5,23 +5,23 @@
 #include <stdbool.h>
 
 struct buf;
-struct cells_code;
 struct error;
 struct frame;
 struct label_classes;
 struct label_list;
+struct schema_table;
 
 /* Each function appends lines to `notes`. */
 int csv_note_magnitudes(const struct frame *train, struct buf *notes, struct error *err);
 /* `declared`: the recipe sets the number of classes. */
 void csv_note_labels(const struct frame *train, const struct label_classes *classes,
 		     const struct label_list *labels, bool declared, struct buf *notes);
-void csv_note_categories(const struct frame *train, const struct cells_code *code,
+void csv_note_categories(const struct frame *train, const struct schema_table *schema,
 			 struct buf *notes);
-int csv_note_unknown(const struct frame *test, const struct cells_code *code, struct buf *notes,
+int csv_note_unknown(const struct frame *test, const struct schema_table *schema, struct buf *notes,
 		     struct error *err);
-/* Reports columns that only number the rows. `means` replace missing values. */
-int csv_note_row_numbers(const struct frame *train, const double *means, struct buf *notes,
-			 struct error *err);
+/* Reports columns that only number the rows. */
+int csv_note_row_numbers(const struct frame *train, const struct schema_table *schema,
+			 struct buf *notes, struct error *err);
 
 #endif

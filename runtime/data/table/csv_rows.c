@@ -8,40 +8,47 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "runtime/data/core/rows.h"
+#include "runtime/data/table/cells.h"
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/csv_writer.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
+#include "runtime/data/table/schema_match.h"
 #include "runtime/data/table/schema_table.h"
 #include "runtime/data/table/table_reader.h"
 #include "runtime/device/thread_pool.h"
 
 /* The state of the thread that parses one slice of the table. */
 struct slice {
-	float *numbers; /* [table.numbers] of the current record */
-	char **words;	/* [code.words] its categories and texts */
-	struct buf dense;
-	struct sparse_builder sparse;
+	/* The current record. */
+	double *numbers;      /* [schema.numbers] */
+	char **strings;	      /* [schema.words] its categories and texts */
+	uint32_t *categories; /* [schema.words] as in struct cells */
+	struct buf words;     /* likewise */
+
+	struct sparse_builder samples; /* dense samples have only values */
 	struct unseen {
 		const char *category; /* the first that the training data lack; NULL: none */
 		size_t line;
-	} * unseen; /* [code.words] */
+	} * unseen; /* [schema.words] */
 };
 
 struct csv_rows {
 	struct rows_reader base;
 	struct rows_env env;
 	const struct frame_params *params;
-	struct schema_table table;
+	struct schema_table schema;
+	struct numeral_rules rules;
+	cells_next_word *next_word;
 	struct table_reader *reader; /* NULL until the first rows are requested */
 	const struct table_layout *layout;
 	struct column *columns; /* [layout->width] */
 	char **keys;  /* [layout->width] unique names of the kept columns; NULL: none are kept */
 	bool decided; /* numbers have shown the decimal separator */
 	bool doubted; /* an unconfirmed decimal separator was reported */
-	bool *warned; /* [code.words] an unseen category of the column was reported */
+	bool *warned; /* [schema.words] an unseen category of the column was reported */
 	struct buf notes;	   /* not yet returned */
 	struct table_slice *texts; /* [threads] */
-	struct unseen *unseen;	   /* [threads][code.words] */
+	struct unseen *unseen;	   /* [threads][schema.words] */
 	struct rows *rows;	   /* [threads] */
 	size_t threads;
 };
@@ -67,9 +74,10 @@ static void csv_rows_close(struct rows_reader *reader)
 	for (size_t i = 0; r->keys && i < r->layout->width; i++)
 		free(r->keys[i]);
 	free(r->keys);
-	free(r->columns);
+	if (r->columns)
+		columns_free(r->columns, r->layout->width);
 	table_reader_close(r->reader);
-	schema_table_release(&r->table);
+	schema_table_release(&r->schema);
 }
 
 /* Keeps the text of a record's columns. */
@@ -100,82 +108,67 @@ static int refuse_number(const struct csv_rows *r, size_t at, const char *why, s
 			 column_show(r->layout->names ? r->layout->names[at] : NULL, at).text, why);
 }
 
-static int rows_read_number(const struct csv_rows *r, size_t at, const char *text, float *out,
-			    struct error *err)
+static int parse_number(const struct csv_rows *r, size_t at, const char *text, double *out,
+			struct error *err)
 {
-	const struct schema_table *table = &r->table;
 	struct numeral_unit unit = r->columns[at].unit;
-	size_t k = r->columns[at].slot;
 	struct error why;
-	double x;
 
-	if (numeral_cell(&x, text, &table->rules, &unit, &why) < 0)
+	if (numeral_cell(out, text, &r->rules, &unit, &why) < 0)
 		return refuse_number(r, at, why.text, err);
-	if (isnan(x))
-		x = table->missing[k];
-	if (isnan(x))
+	if (isnan(*out) && isnan(r->schema.scaling[r->columns[at].slot].missing))
 		return refuse_number(
 			r, at, "missing value; fill it in, or retrain with data.missing: mean",
 			err);
-	*out = (float)((x - table->shift[k]) / table->scale[k]);
 	return 0;
 }
 
-static void add_category(const struct cells_code *code, struct slice *slice, size_t slot,
-			 size_t line)
+static uint32_t find_category(const struct csv_rows *r, struct slice *slice, size_t slot,
+			      size_t line)
 {
-	const char *category = slice->words[slot];
-	uint32_t id = vocabulary_find(&code->categories[slot], category, strlen(category));
+	const char *category = slice->strings[slot];
+	uint32_t id = vocabulary_find(&r->schema.categories[slot], category, strlen(category));
 
-	if (id != VOCABULARY_NONE)
-		sparse_builder_add(&slice->sparse, code->first[slot] + id, 1);
-	else if (!slice->unseen[slot].category)
+	if (id == VOCABULARY_NONE && !slice->unseen[slot].category)
 		slice->unseen[slot] = (struct unseen){ category, line };
+	return id;
 }
 
-/* Adds the counts of the known words in all texts of the record. */
-static void add_texts(const struct csv_rows *r, struct slice *slice)
+static void find_words(const struct csv_rows *r, struct slice *slice, char *text)
 {
-	const struct cells_code *code = &r->table.code;
-	cells_next_word *next_word = cells_splitter(r->params->version);
-	struct sparse_builder *out = &slice->sparse;
-	size_t start = out->value.length / sizeof(float), count = 0, length;
+	const char *word;
+	size_t length;
 
-	for (size_t i = 0; i < r->table.count; i++) {
-		const struct schema_column *column = &r->table.columns[i];
-		const char *word;
+	while ((word = r->next_word(&text, &length))) {
+		uint32_t id = vocabulary_find(&r->schema.texts, word, length);
 
-		while (column->kind == CELL_TEXT &&
-		       (word = next_word(&slice->words[column->slot], &length))) {
-			uint32_t id = vocabulary_find(&code->texts, word, length);
-
-			if (id == VOCABULARY_NONE)
-				continue;
-			sparse_builder_add(out, code->columns - code->texts.count + id, 1);
-			count++;
-		}
+		buf_add(&slice->words, &id, sizeof(id));
 	}
-	if (count == 0)
-		return;
-	count = cells_count_words((uint32_t *)(void *)out->index.data + start,
-				  (float *)(void *)out->value.data + start, count);
-	out->index.length = (start + count) * sizeof(uint32_t);
-	out->value.length = (start + count) * sizeof(float);
 }
 
-static void add_sparse(const struct csv_rows *r, struct slice *slice, size_t line)
+/* Looks up the strings of a valid record, and encodes it. */
+static void add_sample(const struct csv_rows *r, struct slice *slice, size_t line)
 {
-	sparse_builder_begin_row(&slice->sparse);
-	for (size_t i = 0; i < r->table.count; i++) {
-		const struct schema_column *column = &r->table.columns[i];
+	const struct schema_table *schema = &r->schema;
+	struct cells cells = { .numbers = slice->numbers,
+			       .stride = 1,
+			       .categories = slice->categories };
 
-		if (column->kind == CELL_NUMBER && slice->numbers[column->slot] != 0)
-			sparse_builder_add(&slice->sparse, column->slot,
-					   slice->numbers[column->slot]);
-		else if (column->kind == CELL_CATEGORY)
-			add_category(&r->table.code, slice, column->slot, line);
+	slice->words.length = 0;
+	for (size_t i = schema->numbers; i < schema->feature_count; i++) {
+		size_t slot = schema->features[i]->slot;
+		bool text = schema->features[i]->kind == CELL_TEXT;
+
+		slice->categories[slot] =
+			text ? VOCABULARY_NONE : find_category(r, slice, slot, line);
+		if (text)
+			find_words(r, slice, slice->strings[slot]);
 	}
-	add_texts(r, slice);
+	cells.words = (void *)slice->words.data;
+	cells.word_count = slice->words.length / sizeof(*cells.words);
+	if (schema->words)
+		sparse_builder_begin_row(&slice->samples);
+	cells_encode(&cells, schema, &slice->samples.index, &slice->samples.value);
 }
 
 static int add_record(const struct csv_rows *r, struct slice *slice, const struct record *record,
@@ -184,17 +177,14 @@ static int add_record(const struct csv_rows *r, struct slice *slice, const struc
 	for (size_t i = 0; i < record->count; i++) {
 		const struct column *column = &r->columns[i];
 
-		if (column->kind == CELL_CATEGORY || column->kind == CELL_TEXT)
-			slice->words[column->slot] = record->fields[i];
+		if (column_has_words(column))
+			slice->strings[column->slot] = record->fields[i];
 		else if (column->kind == CELL_NUMBER &&
-			 rows_read_number(r, i, record->fields[i], &slice->numbers[column->slot],
-					  err) < 0)
+			 parse_number(r, i, record->fields[i], &slice->numbers[column->slot], err) <
+				 0)
 			return error_prefix(err, "%s:%zu", r->layout->name, record->line);
 	}
-	if (r->table.code.words)
-		add_sparse(r, slice, record->line);
-	else
-		buf_add(&slice->dense, slice->numbers, r->table.numbers * sizeof(float));
+	add_sample(r, slice, record->line);
 	return 0;
 }
 
@@ -223,9 +213,10 @@ static void read_slice(const struct csv_rows *r, struct table_slice *text, struc
 static void parse_slice(void *arg, size_t i, size_t member)
 {
 	const struct csv_rows *r = arg;
-	size_t words = r->table.code.words;
-	struct slice slice = { .numbers = xcalloc(r->table.numbers, sizeof(*slice.numbers)),
-			       .words = xcalloc(words, sizeof(*slice.words)),
+	size_t words = r->schema.words;
+	struct slice slice = { .numbers = xcalloc(r->schema.numbers, sizeof(*slice.numbers)),
+			       .strings = xcalloc(words, sizeof(*slice.strings)),
+			       .categories = xcalloc(words, sizeof(*slice.categories)),
 			       .unseen = r->unseen + i * words };
 	struct dataset *data = &r->rows[i].data;
 
@@ -234,11 +225,13 @@ static void parse_slice(void *arg, size_t i, size_t member)
 	read_slice(r, &r->texts[i], &slice, &r->rows[i]);
 	data->shape = r->env.about->shape;
 	if (words)
-		data->sparse = sparse_builder_take(&slice.sparse);
+		data->sparse = sparse_builder_take(&slice.samples);
 	else
-		data->floats = (void *)buf_take(&slice.dense);
+		data->floats = (void *)buf_take(&slice.samples.value);
 	free(slice.numbers);
-	free(slice.words);
+	free(slice.strings);
+	free(slice.categories);
+	buf_release(&slice.words);
 }
 
 /* In CSV the first column may stay unnamed, as pandas writes its index. */
@@ -263,15 +256,14 @@ static void name_kept_columns(struct csv_rows *r)
 static int begin(struct csv_rows *r, struct error *err)
 {
 	const struct table_layout *layout;
+	struct schema_match match;
 
-	if (table_reader_open(&r->reader, r->env.path, r->params, &r->table, &r->notes, err) < 0)
+	if (table_reader_open(&r->reader, r->env.path, r->params, &r->schema, &r->notes, err) < 0)
 		return -1;
 	r->layout = layout = table_reader_layout(r->reader);
-	r->columns = xcalloc(layout->width, sizeof(*r->columns));
-	for (size_t i = 0; layout->names && i < layout->width; i++)
-		r->columns[i].name = layout->names[i];
-	if (schema_table_match(&r->table, layout->name, r->columns, layout->width,
-			       &r->base.labelled, err) < 0)
+	r->columns = columns_new(layout->names, layout->width);
+	match = (struct schema_match){ &r->schema, layout->name, r->columns, layout->width };
+	if (schema_match_inputs(&match, &r->base.labelled, err) < 0)
 		return -1;
 	if (r->env.keep)
 		name_kept_columns(r);
@@ -291,11 +283,11 @@ static void find_decimal(struct csv_rows *r)
 		return;
 	table_slice_fill(&copy, r->layout, r->texts[0].text.data, r->texts[0].text.length, 0);
 	table_slice_first(&copy, &layout);
-	found = table_layout_dialect(&layout, r->columns, &r->table.dialect, &notes);
+	found = table_layout_dialect(&layout, r->columns, &r->schema.dialect, &notes);
 	r->decided = found.confirmed && found.decimal != DECIMAL_AUTO;
-	r->table.rules.decimal = found.decimal;
+	r->rules.decimal = found.decimal;
 	if (found.confirmed && !r->decided && r->params->version < 4)
-		r->table.rules.decimal = r->table.dialect.decimal;
+		r->rules.decimal = r->schema.dialect.decimal;
 	if (notes.length && !r->doubted)
 		buf_add(&r->notes, notes.data, notes.length);
 	r->doubted = r->doubted || notes.length;
@@ -306,9 +298,9 @@ static void find_decimal(struct csv_rows *r)
 
 static void note_unseen(struct csv_rows *r, const struct unseen *unseen)
 {
-	for (size_t i = 0; i < r->table.count; i++) {
-		const struct schema_column *column = &r->table.columns[i];
-		size_t slot = column->slot;
+	for (size_t i = 0; i < r->schema.feature_count; i++) {
+		const struct column *column = r->schema.features[i];
+		size_t slot = column->slot, position = (size_t)(column - r->schema.columns);
 
 		if (column->kind != CELL_CATEGORY || !unseen[slot].category || r->warned[slot])
 			continue;
@@ -317,7 +309,7 @@ static void note_unseen(struct csv_rows *r, const struct unseen *unseen)
 			 "%s:%zu: %s has the unseen category '%s'; unseen categories are encoded "
 			 "as all zeros\n",
 			 r->layout->name, unseen[slot].line,
-			 column_show(column->name, column->place).text, unseen[slot].category);
+			 column_show(column->name, position).text, unseen[slot].category);
 	}
 }
 
@@ -347,7 +339,7 @@ static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t 
 	for (size_t i = 0; i < *count; i++) {
 		if (got > 0) {
 			table_reader_count(r->reader, &r->texts[i]);
-			note_unseen(r, r->unseen + i * r->table.code.words);
+			note_unseen(r, r->unseen + i * r->schema.words);
 		}
 		if (r->notes.length)
 			r->rows[i].data.notes = buf_take(&r->notes);
@@ -364,12 +356,16 @@ int csv_rows_open(const struct frame_params *params, const struct rows_env *env,
 	*out = &r->base;
 	r->env = *env;
 	r->params = params;
-	if (schema_table_read(&r->table, env->schema, params, err) < 0)
+	r->rules.legacy = params->version < 4;
+	r->next_word = cells_splitter(params->version);
+	if (schema_table_read(&r->schema, env->schema, &params->text, true, err) < 0 ||
+	    numeral_set_na(&r->rules, r->schema.na_values.values, r->schema.na_values.count, err) <
+		    0)
 		return -1;
 	r->threads = thread_pool_threads(env->pool);
 	r->texts = xcalloc(r->threads, sizeof(*r->texts));
 	r->rows = xcalloc(r->threads, sizeof(*r->rows));
-	r->unseen = xcalloc(r->threads * r->table.code.words, sizeof(*r->unseen));
-	r->warned = xcalloc(r->table.code.words, sizeof(*r->warned));
+	r->unseen = xcalloc(r->threads * r->schema.words, sizeof(*r->unseen));
+	r->warned = xcalloc(r->schema.words, sizeof(*r->warned));
 	return 0;
 }

@@ -5,16 +5,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/data/text/numeral.h"
-
-/* The separators of a file. Zeroed: unknown. */
-struct table_dialect {
-	char delimiter; /* '\0' before data.version 4, and for other syntaxes */
-	enum decimal decimal;
-	bool confirmed; /* the first numbers show a decimal separator */
-	bool thousands; /* with decimal points: numbers may have commas between thousands */
-};
-
 /* Delimiter names ("auto", "comma", ...; NULL-terminated) and the characters for all names except
  * "auto". ' ' stands for a run of blanks. */
 extern const char *const dialect_names[];

@@ -3,31 +3,53 @@
 
 #include <math.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/table/column.h"
-#include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame_parse.h"
-#include "runtime/data/table/frame_rows.h"
-#include "runtime/data/table/frame_slice.h"
-#include "runtime/data/table/missing.h"
-#include "runtime/data/table/table_reader.h"
-#include "runtime/data/table/typed_table.h"
+#include "lib/system/cache_file.h"
+#include "runtime/data/core/statistics.h"
+#include "runtime/data/table/label.h"
+
+int frame_rows_new(struct frame *frame, const struct frame_source *source, struct error *err)
+{
+	struct frame_rows *rows = frame->rows = xcalloc(1, sizeof(*rows));
+
+	rows->string_count = FIELD_CATEGORY + frame->words + 1;
+	rows->strings = xcalloc(rows->string_count, sizeof(*rows->strings));
+	rows->kinds = xcalloc(frame->words, sizeof(*rows->kinds));
+	rows->next_word = cells_splitter(source->params->version);
+	for (size_t i = 0; i < frame->width; i++) {
+		const struct column *column = &frame->columns[i];
+
+		if (column_has_words(column))
+			rows->kinds[column->slot] = column->kind;
+	}
+	rows->store = (struct row_store){ .conversion = source->conversion,
+					  .spool = cache_scratch(source->conversion->writer, err),
+					  .fields = frame->numbers + rows->string_count };
+	return rows->store.spool ? 0 : -1;
+}
+
+static void free_rows(struct frame_rows *rows)
+{
+	if (!rows)
+		return;
+	for (size_t i = 0; i < rows->string_count; i++)
+		vocabulary_release(&rows->strings[i]);
+	row_store_release(&rows->store);
+	free(rows->strings);
+	free(rows->kinds);
+	free(rows->label_places);
+	free(rows);
+}
 
 void frame_release(struct frame *frame)
 {
 	if (!frame->borrows) {
-		free(frame->columns);
-		frame_rows_free(frame->rows);
+		columns_free(frame->columns, frame->width);
+		free_rows(frame->rows);
 	}
-	for (size_t i = 0; frame->names && i < frame->width; i++)
-		free(frame->names[i]);
-	free(frame->names);
 	free(frame->members);
-	free(frame->mean);
-	free(frame->deviation);
 	*frame = (struct frame){ 0 };
 }
 
@@ -46,207 +68,234 @@ size_t frame_label(const struct frame *frame)
 	return at;
 }
 
-/* Omits columns without a name that are empty, as at the end of lines, or an index. */
-static void omit_nameless(struct frame *file, const struct table_layout *layout, struct buf *notes)
+static void add_member(struct frame *frame, size_t row)
 {
-	for (size_t i = 0; i < file->width; i++)
-		if ((!layout->names || table_layout_is_nameless(layout, i)) &&
-		    table_layout_is_empty(layout, i))
-			file->columns[i].kind = CELL_OMITTED;
-	if (!table_layout_is_nameless(layout, 0) || file->columns[0].kind == CELL_OMITTED)
-		return;
-	file->columns[0].kind = CELL_OMITTED;
-	buf_addf(notes,
-		 "'%s': ignoring unnamed column 1, which looks like a pandas or R index; to use it "
-		 "as a feature, give it a name\n",
-		 file->path);
+	frame->members[row / 64] |= (uint64_t)1 << row % 64;
+	frame->count++;
 }
 
-static int find_columns(struct frame *file, const struct table_layout *layout,
-			const struct frame_source *source, struct buf *notes, struct error *err)
+void frame_add_members(struct frame *frame, size_t first)
 {
-	const struct frame_params *params = source->params;
-	const struct frame *train = source->train->columns ? source->train : NULL;
+	size_t end = frame->rows->store.count;
 
-	if (layout->width == 1 && !layout->syntax)
-		return error_set(
-			err, "'%s' has only one column when split at each %s; check data.delimiter",
-			file->path, dialect_name(layout->delimiter));
-	file->width = layout->width;
-	file->columns = xcalloc(file->width, sizeof(*file->columns));
-	file->names = xcalloc(file->width, sizeof(*file->names));
-	for (size_t i = 0; layout->names && i < file->width; i++)
-		file->columns[i].name = file->names[i] = xstrdup(layout->names[i]);
-	if (params->version > 1)
-		omit_nameless(file, layout, notes);
-	if ((train ? columns_match(file, train, params->version == 1, notes, err)
-		   : columns_choose(file, params, err)) < 0)
-		return -1;
-	file->dialect = table_layout_dialect(
-		layout, file->columns, train || source->shard ? &source->train->dialect : NULL,
-		notes);
-	return 0;
+	frame->members = xrealloc(frame->members, end / 64 + 1, sizeof(*frame->members));
+	for (size_t i = (first + 63) / 64; i <= end / 64; i++)
+		frame->members[i] = 0;
+	for (size_t row = first; row < end; row++)
+		add_member(frame, row);
 }
 
-static int check_points(const struct frame *file, struct error *err)
+void frame_drop_row(struct frame *frame, size_t row)
 {
-	for (size_t i = 0; file->dialect.decimal == DECIMAL_AUTO && i < file->width; i++) {
-		const struct column *column = &file->columns[i];
-
-		if (!column->whole || !column->pointed_line)
-			continue;
-		error_set(err,
-			  "%s: cannot tell whether '%s' uses '.' as a decimal or thousands "
-			  "separator; set data.decimal to 'point' or 'comma'",
-			  column_show(column->name, i).text, column->pointed);
-		return frame_blame(file->path, column->pointed_line, err);
-	}
-	return 0;
+	frame->members[row / 64] &= ~((uint64_t)1 << row % 64);
+	frame->count--;
 }
 
-/* The last record of a spreadsheet may be a row of totals. */
-static bool is_total(const struct frame_tally *tally, size_t numbers)
+void frame_split(struct frame *frame, const bool *held, struct frame *out)
 {
-	size_t same = 0;
+	size_t stored = frame->rows->store.count;
 
-	for (size_t k = 0; k < numbers; k++) {
-		double sum = tally->sums[k];
-
-		if (isnan(tally->last[k]))
-			continue;
-		if (sum == 0 || fabs(tally->last[k] - sum) > 1e-3 * fabs(sum))
-			return false;
-		same++;
-	}
-	return same > 0;
+	*out = (struct frame){ .path = frame->path,
+			       .columns = frame->columns,
+			       .width = frame->width,
+			       .numbers = frame->numbers,
+			       .words = frame->words,
+			       .rows = frame->rows,
+			       .members = xcalloc(stored / 64 + 1, sizeof(*out->members)),
+			       .dialect = frame->dialect,
+			       .borrows = true };
+	for (size_t row = 0; row < stored; row++)
+		if (row_is_member(frame->members, row) && *held++) {
+			frame_drop_row(frame, row);
+			add_member(out, row);
+		}
 }
 
-static void drop_total(struct frame *frame, struct frame *file, struct frame_tally *tally,
-		       struct buf *notes)
+static int scan_members(const struct frame *frame, struct row_scan scan, struct error *err)
 {
-	if (tally->records < 10 || !is_total(tally, file->numbers))
-		return;
-	buf_addf(notes, "'%s': ignoring line %zu, which looks like a row of totals\n", file->path,
-		 tally->last_line);
-	for (size_t i = 0; i < file->width; i++)
-		file->columns[i].missing -= file->columns[i].kind == CELL_NUMBER &&
-					    isnan(tally->last[file->columns[i].slot]);
-	if (tally->invalid.line == tally->last_line)
-		tally->invalid.line = 0;
-	if (tally->ambiguous.line == tally->last_line)
-		tally->ambiguous.line = 0;
-	tally->records--;
-	if (tally->last_dropped)
-		tally->dropped--;
-	else
-		frame_drop_row(frame, frame->rows->store.count - 1);
+	scan.members = frame->count < frame->rows->store.count ? frame->members : NULL;
+	return row_store_scan(&frame->rows->store, &scan, err);
 }
 
-/* Marks a class that first occurs in the last row of a file. */
-static void mark_last_label(struct frame_rows *rows, const char *path, size_t line)
+struct visitor {
+	frame_visit *visit;
+	void *arg;
+};
+
+static int visit_values(void *arg, const struct row_block *block, size_t thread, struct error *err)
 {
-	size_t count = rows->strings[FIELD_LABEL].count;
-	struct row_place *place = count ? &rows->label_places[count - 1] : NULL;
+	const struct visitor *visitor = arg;
+	int status = 0;
 
-	if (place && place->path == path && place->line == line && line != SIZE_MAX)
-		place->last = true;
-}
-
-static int check_targets(const struct frame *file, const struct frame_tally *tally,
-			 struct error *err)
-{
-	if (tally->invalid.line)
-		*err = tally->invalid.err;
-	else if (tally->ambiguous.line && file->dialect.decimal == DECIMAL_AUTO)
-		*err = tally->ambiguous.err;
-	else
-		return 0;
-	return -1;
-}
-
-/* `file` is `frame` itself, or has the columns of a later file. */
-static int read_rows(struct frame *frame, struct frame *file, struct table_reader *reader,
-		     const struct frame_source *source, struct buf *notes, struct error *err)
-{
-	size_t first = frame->rows->store.count;
-	struct frame_tally tally = { 0 };
-	int status;
-
-	frame_tally_reset(&tally, file->numbers);
-	file->rows = frame->rows;
-	status = frame_parse(file, reader, source, &tally, err);
-	if (file != frame)
-		file->rows = NULL;
-	if (status == 0 && tally.records == 0)
-		status = error_set(err, "'%s' has a header but no data rows", file->path);
-	if (status == 0 && (status = check_points(file, err)) == 0) {
-		table_reader_notes(reader, notes);
-		frame_add_members(frame, first);
-		mark_last_label(frame->rows, file->path, tally.last_line);
-		if (!source->conversion->sample_bytes && source->params->version >= 4)
-			missing_note_sentinels(file, &tally, source->regress, notes);
-		if (source->params->version > 1 && tally.last_line != SIZE_MAX)
-			drop_total(frame, file, &tally, notes);
-		if (missing_apply_policy(file, &tally, source->params, notes, err) < 0 ||
-		    check_targets(file, &tally, err) < 0)
-			status = -1;
-	}
-	source->train->columns[frame_label(source->train)].unit =
-		file->columns[frame_label(file)].unit;
-	frame_tally_release(&tally);
+	(void)thread;
+	for (size_t i = 0; i < block->count && status == 0; i++)
+		status = visitor->visit(visitor->arg, block->values[i], err);
 	return status;
 }
 
-/* Strings such as "1.1" and "1.10" become the same number. */
-static void note_declared_types(const struct frame *file, const struct table_layout *layout,
-				struct buf *notes)
+int frame_each(const struct frame *frame, size_t field, frame_visit *visit, void *arg,
+	       struct error *err)
 {
-	for (size_t i = 0; i < file->width; i++) {
-		const struct column *column = &file->columns[i];
-		bool category = typed_table_is_category(layout, i);
+	struct visitor visitor = { visit, arg };
+	struct row_scan scan = {
+		.first = field, .fields = 1, .visit = visit_values, .arg = &visitor
+	};
 
-		if (column->kind == CELL_NUMBER && !column->unit.text[0] &&
-		    (category || typed_table_is_string(layout, i)))
-			buf_addf(notes,
-				 "'%s': %s is stored as %s, but is read as numbers; to keep its "
-				 "values distinct, add it to data.categorical\n",
-				 file->path, column_show(column->name, i).text,
-				 category ? "categories" : "strings");
-	}
+	return scan_members(frame, scan, err);
 }
 
-int frame_read(struct frame *frame, const char *path, const struct frame_source *source,
-	       struct buf *notes, struct error *err)
-{
-	const struct table_conversion *conversion = source->conversion;
-	struct frame next = { .path = path }, *file = &next;
-	struct frame_params params = *source->params;
-	struct table_reader *reader;
-	int status;
+/* Each column is summed row by row, so that the result does not depend on the blocks. */
+struct column_sums {
+	const struct frame *frame;
+	double *mean, *squares; /* [numbers] */
+	size_t *missing;	/* [numbers] */
+};
 
-	params.train = source->train->columns ? source->train : NULL;
-	if ((conversion->sample_bytes
-		     ? table_reader_open_sample(&reader, path, &params, conversion->sample_bytes,
-						notes, err)
-		     : table_reader_open(&reader, path, &params, NULL, notes, err)) < 0)
+static int add_values(void *arg, const struct row_block *block, size_t thread, struct error *err)
+{
+	struct column_sums *sums = arg;
+
+	(void)thread;
+	(void)err;
+	for (size_t k = 0; k < sums->frame->numbers; k++) {
+		const double *x = row_field(block, k);
+		double sum = sums->mean[k];
+
+		for (size_t i = 0; i < block->count; i++) {
+			if (isnan(x[i]))
+				sums->missing[k]++;
+			else
+				sum += x[i];
+		}
+		sums->mean[k] = sum;
+	}
+	return 0;
+}
+
+/* Ignores missing values. */
+static int find_means(struct column_sums *sums, struct error *err)
+{
+	const struct frame *train = sums->frame;
+	struct row_scan scan = { .fields = train->numbers, .visit = add_values, .arg = sums };
+
+	if (scan_members(train, scan, err) < 0)
 		return -1;
-	if (source->shard && table_reader_is_empty(reader)) {
-		buf_addf(notes, "'%s' has a header but no data rows; skipping it\n", path);
-		table_reader_close(reader);
-		return 0;
+	for (size_t c = 0; c < train->width; c++) {
+		const struct column *column = &train->columns[c];
+		size_t k = column->slot;
+
+		if (column->kind != CELL_NUMBER)
+			continue;
+		if (sums->missing[k] == train->count)
+			return error_set(err,
+					 "'%s': %s has only missing values; add it to data.omit",
+					 train->path, column_show(column->name, c).text);
+		sums->mean[k] /= (double)(train->count - sums->missing[k]);
 	}
-	status = find_columns(&next, table_reader_layout(reader), source, notes, err);
-	if (status == 0 && !frame->columns) {
-		*frame = next;
-		next = (struct frame){ 0 };
-		file = frame;
-		status = frame_rows_new(frame, source, err);
+	return 0;
+}
+
+/* A missing value counts as the mean. */
+static int add_squares(void *arg, const struct row_block *block, size_t thread, struct error *err)
+{
+	struct column_sums *sums = arg;
+
+	(void)thread;
+	(void)err;
+	for (size_t k = 0; k < sums->frame->numbers; k++) {
+		const double *x = row_field(block, k);
+		double sum = sums->squares[k], mean = sums->mean[k];
+
+		for (size_t i = 0; i < block->count; i++)
+			if (!isnan(x[i]))
+				sum += pow(x[i] - mean, 2);
+		sums->squares[k] = sum;
 	}
-	if (status == 0)
-		status = read_rows(frame, file, reader, source, notes, err);
-	if (status == 0 && !params.train)
-		note_declared_types(file, table_reader_layout(reader), notes);
-	frame_release(&next);
-	table_reader_close(reader);
+	return 0;
+}
+
+int frame_learn_scaling(const struct frame *train, struct schema_table *schema, bool imputes,
+			struct error *err)
+{
+	struct column_sums sums = { .frame = train,
+				    .mean = xcalloc(train->numbers, sizeof(*sums.mean)),
+				    .squares = xcalloc(train->numbers, sizeof(*sums.squares)),
+				    .missing = xcalloc(train->numbers, sizeof(*sums.missing)) };
+	struct row_scan scan = { .fields = train->numbers, .visit = add_squares, .arg = &sums };
+	int status = find_means(&sums, err);
+
+	if (status == 0 && schema->standardises)
+		status = scan_members(train, scan, err);
+	for (size_t k = 0; k < train->numbers && status == 0; k++) {
+		struct statistics moments = { .mean = sums.mean[k], .squares = sums.squares[k] };
+
+		schema_table_learn_number(schema, k, moments.mean,
+					  statistics_deviation(&moments, (double)train->count),
+					  imputes);
+	}
+	free(sums.mean);
+	free(sums.squares);
+	free(sums.missing);
 	return status;
+}
+
+static int count_strings(void *arg, const struct row_block *block, size_t thread, struct error *err)
+{
+	const struct frame_rows *rows = arg;
+	const struct vocabulary *strings = rows->strings + FIELD_CATEGORY;
+	size_t words = rows->string_count - FIELD_CATEGORY - 1;
+
+	(void)thread;
+	(void)err;
+	for (size_t j = 0; j < words; j++)
+		for (size_t i = 0; rows->kinds[j] == CELL_CATEGORY && i < block->count; i++)
+			strings[j].words[(uint32_t)row_field(block, j)[i]].times++;
+	for (size_t i = 0; i < block->word_count; i++)
+		strings[words].words[block->words[i]].times++;
+	return 0;
+}
+
+int frame_count_words(const struct frame *frame, struct error *err)
+{
+	struct frame_rows *rows = frame->rows;
+	struct row_scan scan = { .first = frame->numbers + FIELD_CATEGORY,
+				 .fields = frame->words + 1,
+				 .words = true,
+				 .visit = count_strings,
+				 .arg = rows };
+
+	for (size_t j = FIELD_CATEGORY; j < rows->string_count; j++)
+		for (size_t id = 0; id < rows->strings[j].count; id++)
+			rows->strings[j].words[id].times = 0;
+	return frame->words ? scan_members(frame, scan, err) : 0;
+}
+
+struct label_counter {
+	struct word *labels;
+	struct label_list *list;
+};
+
+static int count_label(void *arg, double id, struct error *err)
+{
+	struct label_counter *counter = arg;
+	struct word *label = &counter->labels[(uint32_t)id];
+	struct label_list *list = counter->list;
+
+	(void)err;
+	label->times++;
+	if (!list || (label->times > 1 && list->count >= LABEL_LOOKED))
+		return 0;
+	list->texts = xgrow(list->texts, list->count, sizeof(*list->texts));
+	list->texts[list->count++] = label->text;
+	return 0;
+}
+
+int frame_count_labels(const struct frame *frame, struct label_list *list, struct error *err)
+{
+	struct vocabulary *labels = &frame->rows->strings[FIELD_LABEL];
+	struct label_counter counter = { labels->words, list };
+
+	for (size_t id = 0; id < labels->count; id++)
+		labels->words[id].times = 0;
+	return frame_each(frame, frame->numbers + FIELD_LABEL, count_label, &counter, err);
 }

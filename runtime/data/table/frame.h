@@ -6,59 +6,48 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/base/buf.h"
-#include "lib/config/opt.h"
 #include "runtime/data/table/cells.h"
-#include "runtime/data/table/dialect.h"
-#include "runtime/data/text/numeral.h"
+#include "runtime/data/table/frame_params.h"
+#include "runtime/data/table/row_store.h"
+#include "runtime/data/table/schema_table.h"
 
-struct table_conversion;
 struct error;
-struct frame;
-struct frame_rows;
-struct table_join;
+struct label_list;
 
-enum frame_header { HEADER_AUTO, HEADER_YES, HEADER_NO };
-enum frame_missing { MISSING_ERROR, MISSING_MEAN, MISSING_DROP };
-
-struct frame_params {
-	char *label, *group;	/* empty or NULL: the last column, and no group split */
-	char *id;		/* NULL: the rows have no identifier */
-	int header, missing;	/* enum frame_header, frame_missing */
-	int delimiter, decimal; /* index into dialect_names, and enum decimal */
-	bool quote;
-	struct opt_texts categorical, text, omit, na_values, fields;
-	const struct frame *train; /* not an option: the first training file, when reading others */
-	struct table_join *join;   /* not an option; NULL unless other hosts have more columns */
-	size_t version; /* 1: match columns by position, header on line 1, parse as float */
+/*
+ * A row has the numeric columns as its first fields. These fields follow them, with one field from
+ * FIELD_CATEGORY on for each word column (0 for texts), and then the number of words.
+ */
+enum {
+	FIELD_LABEL, /* regression target, or ID of the class label */
+	FIELD_GROUP, /* NAN: missing */
+	FIELD_CATEGORY
 };
 
-/* Returns the table keys within the params of a table format. */
-const struct frame_params *csv_frame_params(const void *params);
-
-struct column {
-	const char *name; /* NULL: the file has no header */
-	enum cell_kind kind;
-	bool groups; /* key of the group split, or ID of a join; not a feature */
-	size_t slot; /* index among the numeric columns, or among the word columns */
-	size_t missing, missing_line; /* count of missing values, and the line of the first */
-	bool whole;		      /* has a number without a decimal separator */
-	struct numeral_unit unit;
-	char pointed[32]; /* first value whose point may be a thousands separator */
-	size_t pointed_line;
+struct frame_rows {
+	struct row_store store;
+	/* [string_count] distinct strings of each field after the numbers; the last has the words
+	 */
+	struct vocabulary *strings;
+	size_t string_count;
+	enum cell_kind *kinds; /* [words] */
+	cells_next_word *next_word;
+	struct row_place {
+		const char *path;
+		size_t line;
+		bool last; /* the last row of its file */
+	} * label_places;  /* first occurrence of each class label */
 };
 
 /* The columns of one or more files, and a set of their rows. Zeroed is valid and empty. */
 struct frame {
 	const char *path;	/* path of the first file */
-	char **names;		/* [width] storage for the column names; may be NULL */
 	struct column *columns; /* [width] */
 	size_t width;
-	size_t numbers, words;	 /* count of numeric columns, and of categorical and text columns */
-	struct frame_rows *rows; /* NULL: the frame only describes columns */
-	uint64_t *members;	 /* bit set of the stored rows that belong to the frame */
-	size_t count;		 /* of members */
-	double *mean, *deviation; /* [numbers] statistics of the training split */
+	size_t numbers, words; /* count of numeric columns, and of categorical and text columns */
+	struct frame_rows *rows;
+	uint64_t *members; /* bit set of the stored rows that belong to the frame */
+	size_t count;	   /* of members */
 	struct table_dialect dialect;
 	bool borrows; /* `columns` and `rows` belong to the frame that this one was split from */
 };
@@ -68,21 +57,41 @@ struct frame_source {
 	bool regress; /* labels are numbers */
 	bool shard;   /* one of several files, which may have no rows */
 	struct table_conversion *conversion;
-	/* The first training file, whose columns and decimal separator apply; may be the frame that
-	 * is being read. Learns the unit of regression targets. */
-	struct frame *train;
+	/* The columns and the decimal separator that apply. An empty schema takes those of the
+	 * file. Learns the unit of regression targets. */
+	struct schema_table *schema;
+	/* Called before an empty schema takes the columns of `frame`. May refuse them. */
+	int (*check_columns)(void *arg, const struct frame *frame, struct error *err);
+	void *arg;
 };
 
-/*
- * Adds the rows of a file to a frame, which must be released even after failure. Missing numbers
- * are an error, are dropped with their rows, or are stored as NAN. Appends a line to `notes` for
- * each uncertain guess.
- */
-int frame_read(struct frame *frame, const char *path, const struct frame_source *source,
-	       struct buf *notes, struct error *err);
 /* Prefixes `err` with a location. A line of SIZE_MAX is unknown, as in a sample of a file. */
 int frame_blame(const char *path, size_t line, struct error *err);
 size_t frame_label(const struct frame *frame); /* index of the label column */
 void frame_release(struct frame *frame);
+
+/* Gives a frame with columns an empty store. */
+int frame_rows_new(struct frame *frame, const struct frame_source *source, struct error *err);
+
+/* Makes the stored rows from `first` on members of the frame. */
+void frame_add_members(struct frame *frame, size_t first);
+void frame_drop_row(struct frame *frame, size_t row); /* `row` indexes the store */
+/* Moves the rows that are marked in held[frame->count] to `out`, which `frame` must outlive. */
+void frame_split(struct frame *frame, const bool *held, struct frame *out);
+
+/* Returns 0 to continue, 1 to end the pass, or -1. */
+typedef int frame_visit(void *arg, double value, struct error *err);
+/* Calls `visit` with one field of each row of the frame, in order. */
+int frame_each(const struct frame *frame, size_t field, frame_visit *visit, void *arg,
+	       struct error *err);
+
+/* Calls schema_table_learn_number for each numeric column. Fails if one has only missing values. */
+int frame_learn_scaling(const struct frame *train, struct schema_table *schema, bool imputes,
+			struct error *err);
+/* Sets `times` of the categories and words in frame->rows->strings to their counts in the frame. */
+int frame_count_words(const struct frame *frame, struct error *err);
+/* The same for class labels. Lists them in `list` (may be NULL), as label_rules.samples describes;
+ * the caller frees list->texts, even after failure. */
+int frame_count_labels(const struct frame *frame, struct label_list *list, struct error *err);
 
 #endif

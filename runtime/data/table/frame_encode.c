@@ -10,8 +10,9 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/data.h"
+#include "runtime/data/table/cells.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/frame_rows.h"
+#include "runtime/data/table/schema_table.h"
 #include "runtime/data/table/targets.h"
 
 enum { SPLITS = 2, ALIGNMENT = 64 };
@@ -29,28 +30,15 @@ struct encoder {
 	const struct frame_encoding *encoding;
 	struct spool *file;
 	const struct frame_rows *rows; /* of the current pass */
-	/* [words + 1] for each word column, then for the texts: the feature of each string ID, or
-	 * VOCABULARY_NONE */
-	uint32_t **features;
+	/* [words + 1] for each word column, then for the texts: the schema's ID for each string ID
+	 * of the rows, or VOCABULARY_NONE */
+	uint32_t **ids;
 	struct split_writer splits[SPLITS];
 };
 
 static bool is_in_pass(const struct encoder *encoder, const struct split_writer *split)
 {
 	return split->output->frame && split->output->frame->rows == encoder->rows;
-}
-
-/* Imputes and standardises in place. */
-static void scale_numbers(const struct frame *train, const struct row_block *block)
-{
-	for (size_t k = 0; k < train->numbers; k++) {
-		double *x = row_field(block, k), mean = train->mean[k];
-		double shift = train->deviation ? mean : 0;
-		double deviation = train->deviation ? train->deviation[k] : 1;
-
-		for (size_t i = 0; i < block->count; i++)
-			x[i] = ((isnan(x[i]) ? mean : x[i]) - shift) / deviation;
-	}
 }
 
 static void *extend(struct buf *piece, size_t bytes)
@@ -61,82 +49,58 @@ static void *extend(struct buf *piece, size_t bytes)
 	return start;
 }
 
-static void put_dense(struct buf *pieces, const struct row_block *block, size_t row, size_t numbers)
+/* Sets categories[schema.words] to the IDs of a row's categories in the schema. */
+static void find_categories(uint32_t *categories, const struct encoder *encoder,
+			    const struct row_block *block, size_t row)
 {
-	float *value = extend(&pieces[ARRAY_VALUES], numbers * sizeof(*value));
+	const struct schema_table *schema = encoder->encoding->schema;
+	const double *field = row_field(block, schema->numbers + FIELD_CATEGORY) + row;
 
-	for (size_t k = 0; k < numbers; k++)
-		value[k] = (float)row_field(block, k)[row];
+	for (size_t j = 0; j < schema->words; j++, field += block->stride)
+		categories[j] = encoder->rows->kinds[j] == CELL_CATEGORY
+					? encoder->ids[j][(uint32_t)*field]
+					: VOCABULARY_NONE;
 }
 
-/* Adds the end of the row, counted from the start of the piece, to ARRAY_STARTS. */
-static void put_sparse(struct buf *pieces, const struct encoder *encoder,
-		       const struct row_block *block, size_t row, const uint32_t *ids)
-{
-	const struct frame *train = encoder->encoding->train;
-	size_t numbers = train->numbers, words = train->words, used = 0, plain;
-	size_t length = (size_t)row_field(block, numbers + FIELD_CATEGORY + words)[row];
-	size_t most = numbers + words + length;
-	uint32_t *index = (void *)buf_reserve(&pieces[ARRAY_INDICES], most * sizeof(*index));
-	float *value = (void *)buf_reserve(&pieces[ARRAY_VALUES], most * sizeof(*value));
-
-	for (size_t k = 0; k < numbers; k++) {
-		index[used] = (uint32_t)k;
-		value[used] = (float)row_field(block, k)[row];
-		used += value[used] != 0;
-	}
-	for (size_t j = 0; j < words; j++) {
-		double id = row_field(block, numbers + FIELD_CATEGORY + j)[row];
-
-		if (encoder->rows->kinds[j] != CELL_CATEGORY)
-			continue;
-		index[used] = encoder->features[j][(uint32_t)id];
-		value[used] = 1;
-		used += index[used] != VOCABULARY_NONE;
-	}
-	plain = used;
-	for (size_t i = 0; i < length; i++) {
-		index[used] = encoder->features[words][ids[i]];
-		used += index[used] != VOCABULARY_NONE;
-	}
-	if (used > plain)
-		used = plain + cells_count_words(index + plain, value + plain, used - plain);
-	pieces[ARRAY_INDICES].length += used * sizeof(*index);
-	pieces[ARRAY_VALUES].length += used * sizeof(*value);
-	*(size_t *)extend(&pieces[ARRAY_STARTS], sizeof(size_t)) =
-		pieces[ARRAY_VALUES].length / sizeof(*value);
-}
-
+/* ARRAY_STARTS gets the end of each sparse row, counted from the start of the piece. */
 static void encode_split(const struct encoder *encoder, const struct frame_output *output,
 			 const struct row_block *block, struct buf *pieces)
 {
-	const struct targets *targets = encoder->encoding->targets;
-	const struct frame *frame = output->frame;
-	const double *labels = row_field(block, frame->numbers + FIELD_LABEL);
-	const double *lengths = row_field(block, frame->rows->store.fields - 1);
-	const uint32_t *ids = block->words;
-	double scale = targets->scale > 0 ? targets->scale : 1;
+	const struct schema_table *schema = encoder->encoding->schema;
+	const double *labels = row_field(block, schema->numbers + FIELD_LABEL);
+	const double *lengths = row_field(block, encoder->rows->store.fields - 1);
+	double scale = schema->target_scale > 0 ? schema->target_scale : 1;
+	uint32_t *categories = xcalloc(schema->words, sizeof(*categories));
+	struct cells cells = { .stride = block->stride,
+			       .categories = categories,
+			       .words = block->words };
 
 	for (size_t a = 0; a < ARRAYS; a++)
 		pieces[a].length = 0;
-	for (size_t row = 0; row < block->count; ids += (size_t)lengths[row++]) {
-		if (!row_is_member(frame->members, block->first + row))
+	for (size_t row = 0; row < block->count; row++, cells.words += cells.word_count) {
+		cells.numbers = block->values + row;
+		cells.word_count = (size_t)lengths[row];
+		if (!row_is_member(output->frame->members, block->first + row))
 			continue;
 		*(float *)extend(&pieces[ARRAY_TARGETS], sizeof(float)) =
-			targets->regress ? (float)((labels[row] - targets->shift) / scale)
-					 : output->classes[(uint32_t)labels[row]];
-		if (frame->words)
-			put_sparse(pieces, encoder, block, row, ids);
-		else
-			put_dense(pieces, block, row, frame->numbers);
+			output->classes ? output->classes[(uint32_t)labels[row]]
+					: (float)((labels[row] - schema->target_shift) / scale);
+		find_categories(categories, encoder, block, row);
+		cells_encode(&cells, schema, &pieces[ARRAY_INDICES], &pieces[ARRAY_VALUES]);
+		if (schema->words)
+			*(size_t *)extend(&pieces[ARRAY_STARTS], sizeof(size_t)) =
+				pieces[ARRAY_VALUES].length / sizeof(float);
 	}
+	free(categories);
 }
 
 static void encode_block(void *arg, const struct row_block *block, size_t thread)
 {
 	struct encoder *encoder = arg;
+	const uint32_t *word_ids = encoder->ids[encoder->encoding->schema->words];
 
-	scale_numbers(encoder->encoding->train, block);
+	for (size_t i = 0; i < block->word_count; i++)
+		block->words[i] = word_ids[block->words[i]];
 	for (struct split_writer *split = encoder->splits; split < encoder->splits + SPLITS;
 	     split++)
 		if (is_in_pass(encoder, split))
@@ -173,26 +137,21 @@ static int write_block(void *arg, const struct row_block *block, size_t thread, 
 	return 0;
 }
 
-static uint32_t *map_strings(const struct vocabulary *found, const struct vocabulary *known,
-			     size_t first)
+static uint32_t *map_strings(const struct vocabulary *found, const struct vocabulary *known)
 {
-	uint32_t *features = xcalloc(found->count, sizeof(*features));
+	uint32_t *ids = xcalloc(found->count, sizeof(*ids));
 
-	for (size_t id = 0; id < found->count; id++) {
-		features[id] =
-			vocabulary_find(known, found->words[id].text, found->words[id].length);
-		if (features[id] != VOCABULARY_NONE)
-			features[id] += (uint32_t)first;
-	}
-	return features;
+	for (size_t i = 0; i < found->count; i++)
+		ids[i] = vocabulary_find(known, found->words[i].text, found->words[i].length);
+	return ids;
 }
 
 /* Encodes all splits that consist of these rows, and frees their scratch space. */
 static int encode_rows(struct encoder *encoder, const struct frame_rows *rows, struct error *err)
 {
-	const struct cells_code *code = encoder->encoding->code;
+	const struct schema_table *schema = encoder->encoding->schema;
 	const struct vocabulary *strings = rows->strings + FIELD_CATEGORY;
-	size_t words = encoder->encoding->train->words;
+	size_t words = schema->words;
 	struct row_scan scan = { .fields = rows->store.fields,
 				 .words = true,
 				 .prepare = encode_block,
@@ -201,16 +160,14 @@ static int encode_rows(struct encoder *encoder, const struct frame_rows *rows, s
 	int status;
 
 	encoder->rows = rows;
-	encoder->features = xcalloc(words + 1, sizeof(*encoder->features));
+	encoder->ids = xcalloc(words + 1, sizeof(*encoder->ids));
 	for (size_t j = 0; j < words; j++)
-		encoder->features[j] =
-			map_strings(&strings[j], &code->categories[j], code->first[j]);
-	encoder->features[words] =
-		map_strings(&strings[words], &code->texts, code->columns - code->texts.count);
+		encoder->ids[j] = map_strings(&strings[j], &schema->categories[j]);
+	encoder->ids[words] = map_strings(&strings[words], &schema->texts);
 	status = row_store_scan(&rows->store, &scan, err);
 	for (size_t j = 0; j <= words; j++)
-		free(encoder->features[j]);
-	free(encoder->features);
+		free(encoder->ids[j]);
+	free(encoder->ids);
 	return status < 0 ? -1 : spool_resize(rows->store.spool, 0, err);
 }
 
@@ -247,13 +204,11 @@ static void describe_split(const struct split_writer *split, const struct frame_
 	struct dataset *out = split->output->out;
 
 	out->count = frame->count;
-	out->shape =
-		(struct shape){ .dim = { frame->words ? encoding->code->columns : frame->numbers },
-				.rank = 1 };
+	out->shape = (struct shape){ .dim = { schema_table_inputs(encoding->schema) }, .rank = 1 };
 	out->labels = 1;
 	out->classes = targets_class_count(encoding->targets);
-	out->target_shift = encoding->targets->shift;
-	out->target_scale = encoding->targets->scale;
+	out->target_shift = encoding->schema->target_shift;
+	out->target_scale = encoding->schema->target_scale;
 	out->targets = (void *)(file + split->start[ARRAY_TARGETS]);
 	if (frame->words)
 		out->sparse = (struct sparse_rows){ (void *)(file + split->start[ARRAY_STARTS]),

@@ -2,15 +2,14 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_FRAME_ENCODE_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_FRAME_ENCODE_H
 
-struct cells_code;
 struct dataset;
 struct error;
 struct frame;
+struct schema_table;
 struct targets;
 
 struct frame_encoding {
-	const struct frame *train; /* has the means, and the deviations unless they are NULL */
-	const struct cells_code *code;
+	const struct schema_table *schema;
 	const struct targets *targets;
 	struct frame_output {
 		const struct frame *frame; /* NULL: the split is not wanted */

@@ -15,8 +15,7 @@
 #include "lib/system/limit.h"
 #include "lib/system/pipeline.h"
 #include "lib/system/spool.h"
-#include "runtime/data/table/column.h"
-#include "runtime/data/table/frame_rows.h"
+#include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_slice.h"
 #include "runtime/data/table/table_reader.h"
 
@@ -68,8 +67,6 @@ static void parse_from_state(struct parse *parse, struct parse_thread *own)
 	slice->rules.decimal = file->dialect.decimal;
 	own->changes = parse->changes;
 	pthread_mutex_unlock(&parse->state_lock);
-	for (size_t i = 0; i < file->width; i++)
-		slice->columns[i].missing = 0;
 	own->status = frame_slice_parse(slice, file, parse->source, &own->err);
 }
 
@@ -97,14 +94,6 @@ static void merge_columns(struct parse *parse, const struct frame_slice *slice)
 		parse->changes += column->unit.known != own->unit.known ||
 				  strcmp(column->unit.text, own->unit.text) != 0;
 		column->unit = own->unit;
-		if (!column->missing)
-			column->missing_line = own->missing_line;
-		column->missing += own->missing;
-		column->whole = column->whole || own->whole;
-		if (!column->pointed_line) {
-			memcpy(column->pointed, own->pointed, sizeof(column->pointed));
-			column->pointed_line = own->pointed_line;
-		}
 	}
 	pthread_mutex_unlock(&parse->state_lock);
 }
@@ -247,7 +236,7 @@ static int store_slice(void *arg, size_t thread, struct error *err)
 		return -1;
 	}
 	merge_columns(parse, slice);
-	frame_tally_add(parse->tally, &slice->tally, file->numbers);
+	frame_tally_add(parse->tally, &slice->tally, file);
 	for (size_t field = 0; field < slice->string_count; field++)
 		if (slice->strings[field].count)
 			merge_strings(parse, slice, field);

@@ -7,47 +7,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/data/table/column.h"
-#include "runtime/data/table/frame_rows.h"
 #include "runtime/data/table/label.h"
-
-void frame_tally_release(struct frame_tally *tally)
-{
-	free(tally->sums);
-	free(tally->last);
-	free(tally->ranges);
-	*tally = (struct frame_tally){ 0 };
-}
-
-void frame_tally_reset(struct frame_tally *tally, size_t numbers)
-{
-	frame_tally_release(tally);
-	tally->sums = xcalloc(numbers, sizeof(*tally->sums));
-	tally->last = xcalloc(numbers, sizeof(*tally->last));
-	tally->ranges = xcalloc(numbers + 1, sizeof(*tally->ranges));
-	for (size_t k = 0; k <= numbers; k++)
-		tally->ranges[k] = missing_range_empty;
-}
-
-void frame_tally_add(struct frame_tally *tally, const struct frame_tally *more, size_t numbers)
-{
-	if (more->records == 0)
-		return;
-	for (size_t k = 0; k < numbers; k++) {
-		tally->sums[k] += (isnan(tally->last[k]) ? 0 : tally->last[k]) + more->sums[k];
-		tally->last[k] = more->last[k];
-	}
-	for (size_t k = 0; k <= numbers; k++)
-		missing_range_merge(&tally->ranges[k], &more->ranges[k]);
-	tally->records += more->records;
-	tally->dropped += more->dropped;
-	tally->last_line = more->last_line;
-	tally->last_dropped = more->last_dropped;
-	if (!tally->invalid.line)
-		tally->invalid = more->invalid;
-	if (!tally->ambiguous.line)
-		tally->ambiguous = more->ambiguous;
-}
 
 void frame_slice_split(struct frame_slice *slice, size_t width)
 {
@@ -86,9 +46,10 @@ static int blame_cell(const struct parser *parser, size_t column, struct error *
 
 /* Before any number has shown the decimal separator: 950 and 1.266 in one column may be 950 and
  * 1266. */
-static void watch_points(struct frame_slice *slice, struct column *column, const char *text,
-			 size_t line)
+static void watch_points(struct frame_slice *slice, size_t at, const char *text, size_t line)
 {
+	struct column_tally *column = &slice->tally.columns[at];
+
 	if (!strchr(text, '.'))
 		column->whole = true;
 	else if (numeral_decimal(text) == DECIMAL_POINT)
@@ -118,10 +79,10 @@ static int parse_numbers(const struct parser *parser, struct error *err)
 			return blame_cell(parser, i, err);
 		if (isnan(x)) {
 			lacks = 1;
-			if (!column->missing++)
-				column->missing_line = parser->line;
+			if (!slice->tally.columns[i].missing++)
+				slice->tally.columns[i].missing_line = parser->line;
 		} else if (slice->rules.decimal == DECIMAL_AUTO) {
-			watch_points(slice, column, parser->fields[i], parser->line);
+			watch_points(slice, i, parser->fields[i], parser->line);
 		}
 		missing_range_add(&slice->tally.ranges[column->slot], x);
 		if (!isnan(last[column->slot]))
@@ -157,7 +118,7 @@ static double parse_target(const struct parser *parser)
 			note_fault(parser, &slice->tally.invalid, &why);
 		}
 		if (!isnan(value) && slice->rules.decimal == DECIMAL_AUTO && !slice->rules.legacy)
-			watch_points(slice, &slice->columns[parser->label], text, parser->line);
+			watch_points(slice, parser->label, text, parser->line);
 		return value;
 	}
 	pointed = slice->rules;
@@ -185,7 +146,7 @@ static bool parse_label(const struct parser *parser, double *out)
 	bool drops = parser->source->params->missing != MISSING_ERROR;
 	size_t known = labels->count;
 
-	if (parser->source->params->join && slice->columns[parser->label].groups) {
+	if (parser->source->params->unlabelled) {
 		*out = 0;
 		return true;
 	}
@@ -247,8 +208,8 @@ static void add_row(const struct parser *parser, double label)
 	x[(slice->string_count - 1) * stride] = (double)(block->word_count - words);
 }
 
-/* A join tells dropped rows from absent ones by the IDs that belong to no row. */
-static void keep_id(const struct parser *parser)
+/* Records the group key of a dropped row, which distinguishes it from a row that the file lacks. */
+static void keep_group(const struct parser *parser)
 {
 	for (size_t i = 0; i < parser->file->width; i++) {
 		const char *text = parser->fields[i];
@@ -279,7 +240,7 @@ int frame_slice_parse(struct frame_slice *slice, const struct frame *file,
 	release_strings(slice);
 	slice->string_count = file->rows->string_count;
 	slice->strings = xcalloc(slice->string_count, sizeof(*slice->strings));
-	frame_tally_reset(tally, file->numbers);
+	frame_tally_reset(tally, file);
 	row_block_reset(&slice->block, fields, slice->count);
 	for (; tally->records < slice->count; tally->records++) {
 		double label = 0;
@@ -295,8 +256,8 @@ int frame_slice_parse(struct frame_slice *slice, const struct frame *file,
 		tally->dropped += tally->last_dropped;
 		if (!tally->last_dropped)
 			add_row(&parser, label);
-		else if (source->params->join)
-			keep_id(&parser);
+		else if (source->params->group)
+			keep_group(&parser);
 	}
 	if (slice->broken) {
 		*err = slice->why;

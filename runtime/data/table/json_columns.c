@@ -9,7 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/schema_table.h"
 #include "runtime/data/table/table_layout.h"
 #include "runtime/data/text/json_line.h"
@@ -54,8 +54,9 @@ bool json_columns_needs(const struct table_layout *layout, const char *name)
 {
 	const struct schema_table *model = layout->model;
 
-	for (size_t i = 0; i + 1 < model->count; i++)
-		if (model->columns[i].name && is_within(model->columns[i].name, name))
+	for (size_t i = 0; i < model->feature_count; i++)
+		if (column_has_name(model->features[i]) &&
+		    is_within(model->features[i]->name, name))
 			return true;
 	return false;
 }
@@ -269,9 +270,9 @@ static void choose_for_model(struct survey *s)
 		    (!field->array && !field->object && !json_columns_needs(s->layout, name)))
 			add_name(&s->out->names, name);
 	}
-	for (size_t i = 0; i + 1 < model->count; i++)
-		if (model->columns[i].name)
-			add_name(&features, model->columns[i].name);
+	for (size_t i = 0; i < model->feature_count; i++)
+		if (column_has_name(model->features[i]))
+			add_name(&features, model->features[i]->name);
 	add_features(s, &features);
 	vocabulary_release(&features);
 }
@@ -285,7 +286,7 @@ static bool has_within(const struct vocabulary *names, const char *outer)
 }
 
 /* Any other field is then reported like one that first appears late in a file. */
-static void choose_as_trained(struct survey *s, const struct frame *train)
+static void choose_as_trained(struct survey *s, const struct schema_table *train)
 {
 	struct vocabulary features = { 0 };
 
@@ -318,7 +319,7 @@ static bool is_one_document(const struct survey *s)
 static int choose_columns(struct survey *s, struct error *err)
 {
 	const struct table_layout *layout = s->layout;
-	const struct frame *train = layout->params->train;
+	const struct schema_table *train = layout->params->train;
 
 	if (layout->model)
 		choose_for_model(s);

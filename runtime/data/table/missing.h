@@ -1,19 +1,8 @@
-/* Reports the missing values of a table. */
+/* Detects numbers such as -9999 that stand for missing values. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_MISSING_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_MISSING_H
 
 #include <stdbool.h>
-
-struct buf;
-struct error;
-struct frame;
-struct frame_params;
-struct frame_tally;
-
-/* Fails if data.missing forbids the missing values of a file, or if no row is left. Otherwise notes
- * the number of dropped rows. */
-int missing_apply_policy(const struct frame *file, const struct frame_tally *tally,
-			 const struct frame_params *params, struct buf *notes, struct error *err);
 
 /* The two lowest and the two highest distinct numbers of a column; infinite if there are none. */
 struct missing_range {
@@ -39,8 +28,5 @@ void missing_range_merge(struct missing_range *range, const struct missing_range
 /* Returns a number such as -9999 that lies far outside at least two others, or is the only negative
  * one; 0: none. `suspect`: the lowest number qualifies even if it does not consist of nines. */
 double missing_range_sentinel(const struct missing_range *range, bool suspect);
-/* Warns about numbers such as -9999 that lie far outside the others of their column. */
-void missing_note_sentinels(const struct frame *file, const struct frame_tally *tally, bool regress,
-			    struct buf *notes);
 
 #endif

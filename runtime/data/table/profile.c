@@ -9,7 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/table_reader.h"
 #include "runtime/data/table/table_sample.h"
 #include "runtime/data/table/typed_table.h"

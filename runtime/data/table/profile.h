@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/data/table/cells.h"
+#include "runtime/data/table/column.h"
 #include "runtime/data/table/record.h"
 #include "runtime/data/text/numeral.h"
 

@@ -1,37 +1,18 @@
-/* The schema stored in a model file, which maps columns to features and labels to outputs. See
- * dstrain-model(5). */
+/* The schema stored in a model file, which maps samples to inputs and labels to outputs. See
+ * dstrain-model(5), and schema_table.h for tables. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_SCHEMA_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_SCHEMA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
-struct cells_code;
 struct dataset;
 struct error;
-struct frame;
 struct json;
 struct label_classes;
-struct opt_texts;
 
-/* The training split of a table. All pointers are borrowed. */
-struct schema {
-	const struct frame *train;
-	const struct cells_code *code;
-	const struct opt_texts *na_values;
-	bool fills;			     /* missing values are imputed with the mean */
-	const struct label_classes *classes; /* empty: regression */
-	size_t outputs;	     /* class count from the recipe; 0: inferred from the samples */
-	double shift, scale; /* scaling of regression targets; scale 0: unscaled */
-};
-
-/*
- * Returns the schema of a table; caller frees. "label" has the column and either its "classes" in
- * order or the "shift" and "scale" of regression targets. "inputs" has one entry per feature: its
- * column and either the "word" that it counts, or its scaling (x - shift) / scale and the value
- * imputed if "missing". Unnamed columns are identified by their 1-based number.
- */
-struct json *schema_json(const struct schema *schema);
+/* Returns the list of classes; caller frees. `outputs` is their count in the model, or 0. Classes
+ * without a sample have no name, but a number. */
+struct json *schema_classes(const struct label_classes *classes, size_t outputs);
 /* Returns the schema of non-tabular samples: "label", "shape" and, for bytes, the scaling of
  * "channels". If `classes` is NULL, the labels are class indices. */
 struct json *schema_of_samples(const struct dataset *dataset, const struct label_classes *classes);

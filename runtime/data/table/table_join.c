@@ -13,7 +13,6 @@
 #include "lib/system/digest.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/frame_rows.h"
 #include "runtime/data/table/table_reader.h"
 
 enum { SET_BITS = 4, SET_ZERO = 'a' };
@@ -83,7 +82,7 @@ static int adapt_params(struct table_join *join, struct frame_params *params,
 	}
 	free(params->group);
 	params->group = xstrdup(params->id);
-	params->join = join;
+	params->unlabelled = strcmp(params->label, params->id) == 0;
 	return layout->width == 1 ? table_join_check_empty(join, layout->name, err) : 0;
 }
 

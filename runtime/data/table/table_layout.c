@@ -8,7 +8,7 @@
 #include "runtime/data/table/ahead.h"
 #include "runtime/data/table/boundary.h"
 #include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/schema_table.h"
 #include "runtime/data/table/table_slice.h"
 #include "runtime/data/text/text_stream.h"
@@ -99,7 +99,7 @@ static void adopt_shape(struct look *look)
 /* True if a line that starts with "# " can be a whole inference input. */
 static bool takes_any_line(const struct schema_table *model)
 {
-	return model && model->count == 2 && model->numbers == 0;
+	return model && model->feature_count == 1 && model->numbers == 0;
 }
 
 /* Comments are declared from rows by the shape of the table, so a first pass finds that shape
@@ -365,8 +365,9 @@ static struct separators find_separators(const struct table_layout *layout,
 		for (size_t c = 0; c < layout->width; c++) {
 			const char *cell = layout->first[i].fields[c];
 
-			if (columns && (columns[c].kind > CELL_LABEL ||
-					(layout->params->join && columns[c].groups)))
+			if (columns &&
+			    (columns[c].kind > CELL_LABEL ||
+			     (layout->params->unlabelled && columns[c].kind == CELL_LABEL)))
 				continue;
 			found.shown[numeral_decimal(cell)] = true;
 			if (!strpbrk(cell, "0123456789"))

@@ -8,12 +8,11 @@
 #include "lib/base/buf.h"
 #include "runtime/data/table/dialect.h"
 #include "runtime/data/table/record.h"
+#include "runtime/data/table/schema_table.h"
 #include "runtime/data/text/numeral.h"
 
-struct column;
 struct error;
 struct frame_params;
-struct schema_table;
 struct table_slice;
 struct table_syntax;
 

@@ -12,7 +12,7 @@
 #include "lib/system/file.h"
 #include "lib/system/input.h"
 #include "runtime/data/table/boundary.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/json_table.h"
 #include "runtime/data/table/typed_table.h"
 #include "runtime/data/text/arrow_file.h"

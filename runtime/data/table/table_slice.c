@@ -8,7 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/data/table/boundary.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/header.h"
 #include "runtime/data/table/table_layout.h"
 

@@ -16,7 +16,6 @@
 #include "runtime/data/core/statistics.h"
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/frame_rows.h"
 #include "runtime/data/table/header.h"
 #include "runtime/data/table/schema.h"
 
@@ -52,7 +51,7 @@ static void summarise_words(struct json *to, const struct vocabulary *counted, s
 	struct vocabulary words = { 0 };
 	size_t rare = 0;
 
-	cells_rank(&words, counted, SIZE_MAX);
+	vocabulary_copy_ranked(&words, counted, SIZE_MAX);
 	for (size_t i = 0; i < words.count; i++)
 		rare += words.words[i].times < least ? words.words[i].times : 0;
 	json_add(to, "counts", statistics_of_words(&words, least));
@@ -93,8 +92,8 @@ static bool header_is_confirmed(const struct frame *train, char *label)
 	return !name || (label && !header_has_numbers(&wanted) && suggest_same(name, label));
 }
 
-int table_summarise(struct json **out, const struct frame *train, const struct table_rules *rules,
-		    size_t least, struct error *err)
+int table_summarise(struct json **out, const struct frame *train, const struct schema_table *schema,
+		    const struct table_rules *rules, size_t least, struct error *err)
 {
 	struct json *columns;
 	struct spool *spool;
@@ -107,8 +106,8 @@ int table_summarise(struct json **out, const struct frame *train, const struct t
 		return -1;
 	columns = json_array_new();
 	for (size_t i = 0; i < train->width; i++)
-		if (summarise_column(columns, train, &train->columns[i], rules, spool, least, err) <
-		    0) {
+		if (summarise_column(columns, train, &schema->columns[i], rules, spool, least,
+				     err) < 0) {
 			json_free(columns);
 			return -1;
 		}
@@ -124,11 +123,8 @@ int table_summarise(struct json **out, const struct frame *train, const struct t
 struct agreement {
 	const struct json *summaries;
 	const struct table_rules *rules;
-	struct frame frame;
-	struct cells_code code;
+	struct schema_table schema;
 	struct vocabulary labels;
-	struct label_classes classes;
-	struct schema schema;
 };
 
 static const struct json *columns_of_host(const struct json *summaries, size_t host)
@@ -280,19 +276,16 @@ static double sum_column(const struct json *summaries, size_t index, struct stat
 static int agree_column(struct agreement *agreed, size_t index, struct error *err)
 {
 	const struct json *first = json_at(columns_of_host(agreed->summaries, 0), index);
-	struct frame *frame = &agreed->frame;
-	struct column *column = &frame->columns[index];
+	struct schema_table *schema = &agreed->schema;
+	const struct column *column = &schema->columns[index];
 	struct statistics values = { 0 };
 	struct vocabulary *words = &agreed->labels;
 	double rows;
 
-	*column = (struct column){ .name = json_get_text(first, "name"),
-				   .kind = (enum cell_kind)json_get_count(first, "kind", 0),
-				   .unit = numeral_unit_of(json_get_text(first, "unit")) };
 	if (column->kind == CELL_OMITTED)
 		return 0;
 	if (column->kind == CELL_CATEGORY)
-		words = &agreed->code.categories[agreed->code.words++];
+		words = &schema->categories[column->slot];
 	compare_hosts(agreed->summaries, index);
 	rows = sum_column(agreed->summaries, index, &values, words);
 	vocabulary_rank(words, SIZE_MAX);
@@ -307,12 +300,12 @@ static int agree_column(struct agreement *agreed, size_t index, struct error *er
 			column->kind == CELL_LABEL ? "check data.label and data.task"
 						   : "add it to data.omit");
 	if (column->kind == CELL_NUMBER) {
-		if (frame->deviation)
-			frame->deviation[frame->numbers] = statistics_deviation(&values, rows);
-		frame->mean[frame->numbers++] = values.mean;
+		schema_table_learn_number(schema, column->slot, values.mean,
+					  statistics_deviation(&values, rows),
+					  agreed->rules->frame->missing == MISSING_MEAN);
 	} else if (rows > 0) {
-		agreed->schema.shift = values.mean;
-		agreed->schema.scale = statistics_deviation(&values, rows);
+		schema->target_shift = values.mean;
+		schema->target_scale = statistics_deviation(&values, rows);
 	}
 	return 0;
 }
@@ -321,49 +314,63 @@ static int agree_classes(struct agreement *agreed, struct error *err)
 {
 	size_t count = agreed->labels.count, at;
 	char **texts = xcalloc(count, sizeof(*texts));
+	struct label_classes classes = { 0 };
 	int status = 0;
 
 	for (size_t i = 0; i < count; i++)
 		texts[i] = agreed->labels.words[i].text;
 	if (count)
-		status = label_classes_find(&agreed->classes, texts, count, agreed->rules->labels,
-					    &at, err);
+		status =
+			label_classes_find(&classes, texts, count, agreed->rules->labels, &at, err);
+	if (status == 0 && classes.count)
+		agreed->schema.classes = schema_classes(&classes, agreed->rules->labels.classes);
+	label_classes_release(&classes);
 	free(texts);
 	return status;
+}
+
+/* The columns and the separators are those of the first host. */
+static void begin_schema(struct agreement *agreed)
+{
+	const struct json *first = json_at(agreed->summaries, 0),
+			  *list = json_get(first, "columns");
+	struct schema_table *schema = &agreed->schema;
+	struct column *columns = columns_new(NULL, json_size(list));
+
+	for (size_t i = 0; i < json_size(list); i++) {
+		const struct json *column = json_at(list, i);
+		const char *name = json_get_text(column, "name");
+
+		columns[i].name = name ? xstrdup(name) : NULL;
+		columns[i].kind = (enum cell_kind)json_get_count(column, "kind", 0);
+		columns[i].unit = numeral_unit_of(json_get_text(column, "unit"));
+	}
+	schema_table_init(schema, NULL, columns, json_size(list));
+	columns_free(columns, json_size(list));
+	schema->dialect.decimal = (enum decimal)json_get_count(first, "decimal", 0);
+	schema->dialect.delimiter = (char)json_get_count(first, "delimiter", 0);
+	schema->standardises = agreed->rules->standardise;
+	schema_table_set_na(schema, &agreed->rules->frame->na_values);
 }
 
 int table_agree(struct json **out, const struct json *summaries, const struct table_rules *rules,
 		struct error *err)
 {
 	struct agreement agreed = { .summaries = summaries, .rules = rules };
-	struct frame *frame = &agreed.frame;
 	int status = 0;
 
 	for (size_t host = 1; host < json_size(summaries); host++)
 		if (compare_columns(summaries, 0, host, err) < 0 ||
 		    compare_columns(summaries, host, 0, err) < 0)
 			return -1;
-	agreed.schema = (struct schema){ .train = frame,
-					 .code = &agreed.code,
-					 .na_values = &rules->frame->na_values,
-					 .fills = rules->frame->missing == MISSING_MEAN,
-					 .classes = &agreed.classes,
-					 .outputs = rules->labels.classes };
-	frame->width = json_size(columns_of_host(summaries, 0));
-	frame->dialect.decimal = (enum decimal)json_get_count(json_at(summaries, 0), "decimal", 0);
-	frame->dialect.delimiter = (char)json_get_count(json_at(summaries, 0), "delimiter", 0);
-	frame->columns = xcalloc(frame->width, sizeof(*frame->columns));
-	frame->mean = xcalloc(frame->width, sizeof(*frame->mean));
-	if (rules->standardise)
-		frame->deviation = xcalloc(frame->width, sizeof(*frame->deviation));
-	agreed.code.categories = xcalloc(frame->width, sizeof(*agreed.code.categories));
-	for (size_t i = 0; i < frame->width && status == 0; i++)
+	begin_schema(&agreed);
+	if (!agreed.schema.label)
+		status = error_set(err, "a host's summary has no label column (protocol error)");
+	for (size_t i = 0; i < agreed.schema.width && status == 0; i++)
 		status = agree_column(&agreed, i, err);
 	if (status == 0 && (status = agree_classes(&agreed, err)) == 0)
-		*out = schema_json(&agreed.schema);
-	label_classes_release(&agreed.classes);
+		*out = schema_table_json(&agreed.schema);
 	vocabulary_release(&agreed.labels);
-	cells_code_release(&agreed.code);
-	frame_release(frame);
+	schema_table_release(&agreed.schema);
 	return status;
 }

@@ -11,6 +11,7 @@ struct error;
 struct frame;
 struct frame_params;
 struct json;
+struct schema_table;
 
 struct table_rules {
 	const struct frame_params *frame;
@@ -19,8 +20,8 @@ struct table_rules {
 };
 
 /* See data_format.summarise. */
-int table_summarise(struct json **out, const struct frame *train, const struct table_rules *rules,
-		    size_t least, struct error *err);
+int table_summarise(struct json **out, const struct frame *train, const struct schema_table *schema,
+		    const struct table_rules *rules, size_t least, struct error *err);
 /* See data_format.agree. */
 int table_agree(struct json **out, const struct json *summaries, const struct table_rules *rules,
 		struct error *err);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/cache_file.h"
@@ -14,7 +15,6 @@
 #include "runtime/data/table/column.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/frame_rows.h"
 
 size_t targets_class_count(const struct targets *targets)
 {
@@ -133,7 +133,7 @@ static int add_to_squares(void *arg, double value, struct error *err)
 	return 0;
 }
 
-int targets_learn_scale(struct targets *targets, const struct frame *train, struct buf *notes,
+int targets_learn_scale(struct schema_table *schema, const struct frame *train, struct buf *notes,
 			struct error *err)
 {
 	struct statistics moments = { .count = (double)train->count };
@@ -143,8 +143,8 @@ int targets_learn_scale(struct targets *targets, const struct frame *train, stru
 	    frame_each(train, field, add_to_mean, &moments, err) < 0 ||
 	    frame_each(train, field, add_to_squares, &moments, err) < 0)
 		return -1;
-	targets->shift = moments.mean;
-	targets->scale = statistics_deviation(&moments, 1); /* the squares are a mean already */
+	schema->target_shift = moments.mean;
+	schema->target_scale = statistics_deviation(&moments, 1); /* already a mean square */
 	return 0;
 }
 

@@ -9,6 +9,7 @@
 #include "runtime/data/table/label.h"
 
 struct frame;
+struct schema_table;
 
 /* Set the first three members; zero the rest. */
 struct targets {
@@ -16,7 +17,6 @@ struct targets {
 	bool drops; /* rows without a label are dropped */
 	struct label_rules rules;
 	struct label_classes classes;
-	double shift, scale; /* scaling of regression targets; scale 0: unscaled */
 };
 
 size_t targets_class_count(const struct targets *targets); /* 0 for regression */
@@ -27,7 +27,7 @@ int targets_learn_classes(struct targets *targets, struct frame *train, struct b
 int targets_drop_missing(const struct targets *targets, struct frame *frame, struct buf *notes,
 			 struct error *err);
 /* Finds the mean and deviation of regression targets. */
-int targets_learn_scale(struct targets *targets, const struct frame *train, struct buf *notes,
+int targets_learn_scale(struct schema_table *schema, const struct frame *train, struct buf *notes,
 			struct error *err);
 /*
  * Sets *out to the class of each label ID of the frame, or to NULL for regression; the caller frees

@@ -82,6 +82,19 @@ void vocabulary_rank(struct vocabulary *v, size_t most)
 	fill_slots(v);
 }
 
+void vocabulary_copy_ranked(struct vocabulary *out, const struct vocabulary *counted, size_t most)
+{
+	for (size_t i = 0; i < counted->count; i++) {
+		const struct word *word = &counted->words[i];
+
+		if (word->times == 0)
+			continue;
+		vocabulary_add(out, word->text, word->length);
+		out->words[out->count - 1].times = word->times;
+	}
+	vocabulary_rank(out, most);
+}
+
 uint32_t vocabulary_find(const struct vocabulary *v, const char *text, size_t length)
 {
 	uint32_t number = v->count ? *slot_of(v, text, length) : 0;

@@ -23,6 +23,8 @@ uint32_t vocabulary_add(struct vocabulary *vocabulary, const char *text, size_t 
 /* Assigns IDs by descending frequency, breaking ties by byte order, and keeps the first `most`
  * words. */
 void vocabulary_rank(struct vocabulary *vocabulary, size_t most);
+/* Copies the `most` most frequent words to an empty vocabulary, without those of count 0. */
+void vocabulary_copy_ranked(struct vocabulary *out, const struct vocabulary *counted, size_t most);
 /* Returns VOCABULARY_NONE for an unknown word. */
 uint32_t vocabulary_find(const struct vocabulary *vocabulary, const char *text, size_t length);
 bool vocabulary_has(const struct vocabulary *vocabulary, const char *text);

@@ -1,0 +1,212 @@
+/* Reads the rows of a file into a frame. */
+#include "runtime/data/table/frame_read.h"
+
+#include <math.h>
+
+#include "lib/base/error.h"
+#include "runtime/data/table/dialect.h"
+#include "runtime/data/table/frame.h"
+#include "runtime/data/table/frame_parse.h"
+#include "runtime/data/table/frame_roles.h"
+#include "runtime/data/table/frame_tally.h"
+#include "runtime/data/table/schema_match.h"
+#include "runtime/data/table/table_reader.h"
+#include "runtime/data/table/typed_table.h"
+
+/* Omits columns without a name that are empty, as at the end of lines, or an index. */
+static void omit_nameless(struct frame *file, const struct table_layout *layout, struct buf *notes)
+{
+	for (size_t i = 0; i < file->width; i++)
+		if ((!layout->names || table_layout_is_nameless(layout, i)) &&
+		    table_layout_is_empty(layout, i))
+			file->columns[i].kind = CELL_OMITTED;
+	if (!table_layout_is_nameless(layout, 0) || file->columns[0].kind == CELL_OMITTED)
+		return;
+	file->columns[0].kind = CELL_OMITTED;
+	buf_addf(notes,
+		 "'%s': ignoring unnamed column 1, which looks like a pandas or R index; to use it "
+		 "as a feature, give it a name\n",
+		 file->path);
+}
+
+static int assign_roles(struct frame *file, const struct frame_source *source, struct buf *notes,
+			struct error *err)
+{
+	const struct schema_table *schema = source->schema;
+	struct schema_match match = { schema, file->path, file->columns, file->width };
+
+	if (!schema->columns) {
+		if (frame_choose_roles(file, source->params, err) < 0)
+			return -1;
+		return source->check_columns(source->arg, file, err);
+	}
+	file->numbers = schema->numbers;
+	file->words = schema->words;
+	return schema_match_samples(&match, source->params->version == 1, notes, err);
+}
+
+static int find_columns(struct frame *file, const struct table_layout *layout,
+			const struct frame_source *source, struct buf *notes, struct error *err)
+{
+	const struct schema_table *schema = source->schema;
+
+	if (layout->width == 1 && !layout->syntax)
+		return error_set(
+			err, "'%s' has only one column when split at each %s; check data.delimiter",
+			file->path, dialect_name(layout->delimiter));
+	file->width = layout->width;
+	file->columns = columns_new(layout->names, layout->width);
+	if (source->params->version > 1)
+		omit_nameless(file, layout, notes);
+	if (assign_roles(file, source, notes, err) < 0)
+		return -1;
+	file->dialect = table_layout_dialect(
+		layout, file->columns, schema->columns || source->shard ? &schema->dialect : NULL,
+		notes);
+	return 0;
+}
+
+/* The last record of a spreadsheet may be a row of totals. */
+static bool is_total(const struct frame_tally *tally, size_t numbers)
+{
+	size_t same = 0;
+
+	for (size_t k = 0; k < numbers; k++) {
+		double sum = tally->sums[k];
+
+		if (isnan(tally->last[k]))
+			continue;
+		if (sum == 0 || fabs(tally->last[k] - sum) > 1e-3 * fabs(sum))
+			return false;
+		same++;
+	}
+	return same > 0;
+}
+
+static void drop_total(struct frame *frame, struct frame *file, struct frame_tally *tally,
+		       struct buf *notes)
+{
+	if (tally->records < 10 || !is_total(tally, file->numbers))
+		return;
+	buf_addf(notes, "'%s': ignoring line %zu, which looks like a row of totals\n", file->path,
+		 tally->last_line);
+	for (size_t i = 0; i < file->width; i++)
+		tally->columns[i].missing -= file->columns[i].kind == CELL_NUMBER &&
+					     isnan(tally->last[file->columns[i].slot]);
+	if (tally->invalid.line == tally->last_line)
+		tally->invalid.line = 0;
+	if (tally->ambiguous.line == tally->last_line)
+		tally->ambiguous.line = 0;
+	tally->records--;
+	if (tally->last_dropped)
+		tally->dropped--;
+	else
+		frame_drop_row(frame, frame->rows->store.count - 1);
+}
+
+/* Marks a class that first occurs in the last row of a file. */
+static void mark_last_label(struct frame_rows *rows, const char *path, size_t line)
+{
+	size_t count = rows->strings[FIELD_LABEL].count;
+	struct row_place *place = count ? &rows->label_places[count - 1] : NULL;
+
+	if (place && place->path == path && place->line == line && line != SIZE_MAX)
+		place->last = true;
+}
+
+/* `file` is `frame` itself, or has the columns of a later file. */
+static int read_rows(struct frame *frame, struct frame *file, struct table_reader *reader,
+		     const struct frame_source *source, struct buf *notes, struct error *err)
+{
+	size_t first = frame->rows->store.count;
+	struct frame_tally tally = { 0 };
+	int status;
+
+	frame_tally_reset(&tally, file);
+	file->rows = frame->rows;
+	status = frame_parse(file, reader, source, &tally, err);
+	if (file != frame)
+		file->rows = NULL;
+	if (status == 0 && tally.records == 0)
+		status = error_set(err, "'%s' has a header but no data rows", file->path);
+	if (status == 0 && (status = frame_tally_check_points(&tally, file, err)) == 0) {
+		table_reader_notes(reader, notes);
+		frame_add_members(frame, first);
+		mark_last_label(frame->rows, file->path, tally.last_line);
+		if (!source->conversion->sample_bytes && source->params->version >= 4)
+			frame_tally_note_sentinels(&tally, file, source->regress, notes);
+		if (source->params->version > 1 && tally.last_line != SIZE_MAX)
+			drop_total(frame, file, &tally, notes);
+		if (frame_tally_check_missing(&tally, file, source->params, notes, err) < 0 ||
+		    frame_tally_check_targets(&tally, file, err) < 0)
+			status = -1;
+	}
+	frame_tally_release(&tally);
+	return status;
+}
+
+/* Strings such as "1.1" and "1.10" become the same number. */
+static void note_declared_types(const struct frame *file, const struct table_layout *layout,
+				struct buf *notes)
+{
+	for (size_t i = 0; i < file->width; i++) {
+		const struct column *column = &file->columns[i];
+		bool category = typed_table_is_category(layout, i);
+
+		if (column->kind == CELL_NUMBER && !column->unit.text[0] &&
+		    (category || typed_table_is_string(layout, i)))
+			buf_addf(notes,
+				 "'%s': %s is stored as %s, but is read as numbers; to keep its "
+				 "values distinct, add it to data.categorical\n",
+				 file->path, column_show(column->name, i).text,
+				 category ? "categories" : "strings");
+	}
+}
+
+/* The numbers of the first file settle the units and the decimal separator. */
+static void update_schema(struct schema_table *schema, const struct frame *file)
+{
+	if (!schema->columns) {
+		schema_table_init(schema, file->path, file->columns, file->width);
+		schema->dialect = file->dialect;
+	}
+	schema->label->unit = file->columns[frame_label(file)].unit;
+}
+
+int frame_read(struct frame *frame, const char *path, const struct frame_source *source,
+	       struct buf *notes, struct error *err)
+{
+	const struct table_conversion *conversion = source->conversion;
+	struct frame next = { .path = path }, *file = &next;
+	struct frame_params params = *source->params;
+	struct table_reader *reader;
+	int status;
+
+	params.train = source->schema->columns ? source->schema : NULL;
+	if ((conversion->sample_bytes
+		     ? table_reader_open_sample(&reader, path, &params, conversion->sample_bytes,
+						notes, err)
+		     : table_reader_open(&reader, path, &params, NULL, notes, err)) < 0)
+		return -1;
+	if (source->shard && table_reader_is_empty(reader)) {
+		buf_addf(notes, "'%s' has a header but no data rows; skipping it\n", path);
+		table_reader_close(reader);
+		return 0;
+	}
+	status = find_columns(&next, table_reader_layout(reader), source, notes, err);
+	if (status == 0 && !frame->columns) {
+		*frame = next;
+		next = (struct frame){ 0 };
+		file = frame;
+		status = frame_rows_new(frame, source, err);
+	}
+	if (status == 0)
+		status = read_rows(frame, file, reader, source, notes, err);
+	if (status == 0)
+		update_schema(source->schema, file);
+	if (status == 0 && !params.train)
+		note_declared_types(file, table_reader_layout(reader), notes);
+	frame_release(&next);
+	table_reader_close(reader);
+	return status;
+}

@@ -1,0 +1,135 @@
+/* Gives the columns of the first training file the roles that the recipe names. */
+#include "runtime/data/table/frame_roles.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "runtime/data/table/frame.h"
+
+/* The assignment of roles to the columns of a frame. */
+struct choice {
+	struct frame *frame;
+	struct column_names names;
+	bool *listed; /* [frame->width] the recipe has named the column */
+};
+
+static int find_column(const struct choice *choice, const char *wanted, size_t *column,
+		       struct error *err)
+{
+	return column_names_resolve(&choice->names, choice->frame->path, wanted, column, err);
+}
+
+/* Finds one column, or a range such as "4-9" unless that is a name. */
+static int find_range(const struct choice *choice, const char *wanted, size_t *first, size_t *last,
+		      struct error *err)
+{
+	const char *dash = strchr(wanted, '-');
+	char *start;
+	int status;
+
+	if (!dash || strspn(wanted, "0123456789") != (size_t)(dash - wanted) || dash == wanted ||
+	    !dash[1] || dash[1 + strspn(dash + 1, "0123456789")] ||
+	    column_names_find(&choice->names, wanted) != SIZE_MAX) {
+		status = find_column(choice, wanted, first, err);
+		*last = *first;
+		return status;
+	}
+	start = xstrndup(wanted, (size_t)(dash - wanted));
+	status = find_column(choice, start, first, err);
+	free(start);
+	if (status < 0 || find_column(choice, dash + 1, last, err) < 0)
+		return -1;
+	if (*last < *first)
+		return error_set(err,
+				 "'%s': column range %s is reversed; write it from left to right",
+				 choice->frame->path, wanted);
+	return 0;
+}
+
+static int mark_column(struct choice *choice, size_t column, const char *name, enum cell_kind kind,
+		       struct error *err)
+{
+	struct frame *frame = choice->frame;
+
+	if (frame->columns[column].kind == CELL_LABEL)
+		return error_set(err,
+				 "'%s': column '%s' is the label, so it cannot also be listed as a "
+				 "feature or omitted; check data.label",
+				 frame->path, name);
+	if (choice->listed[column])
+		return error_set(err, "'%s': column '%s' is listed more than once", frame->path,
+				 name);
+	frame->columns[column].kind = kind;
+	choice->listed[column] = true;
+	return 0;
+}
+
+static int mark_columns(struct choice *choice, const struct opt_texts *names, enum cell_kind kind,
+			struct error *err)
+{
+	size_t first, last;
+
+	for (size_t i = 0; i < names->count; i++) {
+		if (find_range(choice, names->values[i], &first, &last, err) < 0)
+			return -1;
+		for (size_t column = first; column <= last; column++)
+			if (mark_column(choice, column, names->values[i], kind, err) < 0)
+				return -1;
+	}
+	return 0;
+}
+
+static int choose_keys(struct choice *choice, const struct frame_params *params, struct error *err)
+{
+	struct column *columns = choice->frame->columns;
+	size_t column;
+
+	if (params->unlabelled)
+		return columns_mark_group(columns, choice->frame->width, choice->frame->path,
+					  params->group, err);
+	if (params->group) {
+		if (find_column(choice, params->group, &column, err) < 0 ||
+		    mark_column(choice, column, params->group, CELL_OMITTED, err) < 0)
+			return -1;
+		columns[column].groups = true;
+	}
+	if (!params->id)
+		return 0;
+	if (find_column(choice, params->id, &column, err) < 0)
+		return -1;
+	if (columns[column].kind == CELL_OMITTED)
+		return 0;
+	return mark_column(choice, column, params->id, CELL_OMITTED, err);
+}
+
+static int choose_kinds(struct choice *choice, const struct frame_params *params, struct error *err)
+{
+	struct column *columns = choice->frame->columns;
+	size_t label = choice->frame->width - 1;
+
+	while (label > 0 && columns[label].kind == CELL_OMITTED)
+		label--;
+	if (params->label && find_column(choice, params->label, &label, err) < 0)
+		return -1;
+	columns[label].kind = CELL_LABEL;
+	if (mark_columns(choice, &params->categorical, CELL_CATEGORY, err) < 0 ||
+	    mark_columns(choice, &params->text, CELL_TEXT, err) < 0 ||
+	    mark_columns(choice, &params->omit, CELL_OMITTED, err) < 0)
+		return -1;
+	return choose_keys(choice, params, err);
+}
+
+int frame_choose_roles(struct frame *frame, const struct frame_params *params, struct error *err)
+{
+	struct choice choice = { frame, columns_index(frame->columns, frame->width),
+				 xcalloc(frame->width, sizeof(bool)) };
+	int status = choose_kinds(&choice, params, err);
+
+	column_names_release(&choice.names);
+	free(choice.listed);
+	columns_assign_slots(frame->columns, frame->width, &frame->numbers, &frame->words);
+	return status;
+}
