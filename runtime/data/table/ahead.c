@@ -59,11 +59,6 @@ static void ahead_split(struct ahead *ahead, const struct table_layout *layout,
 	record_release(&reader);
 }
 
-char ahead_given_delimiter(const struct frame_params *params)
-{
-	return params->delimiter ? dialect_delimiters[params->delimiter - 1] : '\0';
-}
-
 static char found_delimiter(const struct frame_params *params, const struct buf *text)
 {
 	return dialect_delimiter(text->data, text->data + text->length, !params->quote);
@@ -179,7 +174,7 @@ static bool is_single(const struct ahead *ahead, const struct schema_table *mode
 static void split_for_model(struct ahead *ahead, const struct table_layout *layout,
 			    const struct buf *text, char declared)
 {
-	char given = ahead_given_delimiter(layout->params),
+	char given = table_layout_given_delimiter(layout->params),
 	     found = found_delimiter(layout->params, text);
 	const char tried[] = { declared, given, found, ',', ';', '\t', '|', ' ' };
 	const char *line = text->data + strspn(text->data, " \r\n");
@@ -255,7 +250,7 @@ static void split_other_file(struct ahead *ahead, const struct table_layout *lay
 void ahead_read(struct ahead *ahead, const struct table_layout *layout, const struct buf *text,
 		char declared)
 {
-	char delimiter = ahead_given_delimiter(layout->params);
+	char delimiter = table_layout_given_delimiter(layout->params);
 
 	if (layout->model) {
 		split_for_model(ahead, layout, text, declared);

@@ -28,7 +28,6 @@ void ahead_read(struct ahead *ahead, const struct table_layout *layout, const st
 		char declared);
 /* True if the recipe or the model has a column of this name. */
 bool ahead_is_wanted(const struct table_layout *layout, const char *name);
-char ahead_given_delimiter(const struct frame_params *params); /* data.delimiter; '\0': auto */
 void ahead_release(struct ahead *ahead);
 
 #endif

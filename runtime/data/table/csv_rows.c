@@ -292,7 +292,7 @@ static void find_decimal(struct csv_rows *r)
 		buf_add(&r->notes, notes.data, notes.length);
 	r->doubted = r->doubted || notes.length;
 	buf_release(&notes);
-	table_slice_free_first(&layout);
+	table_layout_free_first(&layout);
 	table_slice_release(&copy);
 }
 

@@ -245,3 +245,11 @@ bool record_is_empty(const struct record_reader *reader)
 			return false;
 	return reader->count > 1;
 }
+
+bool records_lack_column(const struct record *records, size_t count, size_t column)
+{
+	for (size_t i = 0; i < count; i++)
+		if (column < records[i].count && records[i].fields[column][0])
+			return false;
+	return count > 0;
+}

@@ -42,6 +42,8 @@ void record_reserve(struct record_reader *reader, size_t count); /* capacity for
 struct record record_copy(const struct record *record);
 /* True if all fields are empty, as in the rows that spreadsheets write below a table. */
 bool record_is_empty(const struct record_reader *reader);
+/* True if there is a record, and the column is empty or absent in all of them. */
+bool records_lack_column(const struct record *records, size_t count, size_t column);
 void record_release(struct record_reader *reader);
 
 #endif

@@ -61,15 +61,11 @@ struct table_syntax {
 	void (*release)(void *state); /* optional */
 };
 
-/*
- * For table_reader: detects the layout of delimited text from its first lines, given name, params
- * and model. `ended`: no more text follows. Sets *start to the offset of the data. Returns 1, or 0
- * if there is no record yet, or -1.
- */
-int table_layout_detect(struct table_layout *layout, const struct buf *text, bool ended,
-			size_t *start, struct buf *notes, struct error *err);
+void table_layout_free_first(struct table_layout *layout);
 void table_layout_release(struct table_layout *layout);
 
+/* Returns data.delimiter, or '\0' for auto. */
+char table_layout_given_delimiter(const struct frame_params *params);
 /* True if the column is empty in all of the first data rows, and there is at least one. */
 bool table_layout_is_empty(const struct table_layout *layout, size_t column);
 /* True if the column's name is empty or is pandas' "Unnamed: N". */

@@ -14,6 +14,7 @@
 #include "runtime/data/table/boundary.h"
 #include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/json_table.h"
+#include "runtime/data/table/layout_detect.h"
 #include "runtime/data/table/typed_table.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/data/text/signature.h"
@@ -108,7 +109,7 @@ static int detect_layout(struct table_reader *reader, struct buf *notes, struct 
 	}
 	if (signature_check(text->data, text->length, false, layout->name, err) < 0)
 		return -1;
-	return table_layout_detect(layout, text, reader->ended, &reader->offset, notes, err);
+	return layout_detect(layout, text, reader->ended, &reader->offset, notes, err);
 }
 
 static int check_fields(const struct table_layout *layout, struct error *err)

@@ -237,12 +237,3 @@ void table_slice_first(struct table_slice *slice, struct table_layout *layout)
 		if (got > 0)
 			layout->first[layout->first_count++] = record_copy(&record);
 }
-
-void table_slice_free_first(struct table_layout *layout)
-{
-	for (size_t i = 0; i < layout->first_count; i++)
-		free(layout->first[i].fields);
-	free(layout->first);
-	layout->first = NULL;
-	layout->first_count = 0;
-}

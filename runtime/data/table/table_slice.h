@@ -50,9 +50,8 @@ struct table_slice {
 void table_slice_fill(struct table_slice *slice, const struct table_layout *layout,
 		      const char *text, size_t length, size_t lines);
 /* Splits the first rows, up to TABLE_AHEAD, into layout->first. The caller frees them with
- * table_slice_free_first. */
+ * table_layout_free_first. */
 void table_slice_first(struct table_slice *slice, struct table_layout *layout);
-void table_slice_free_first(struct table_layout *layout);
 /*
  * Splits the next data row into exactly layout->width trimmed fields. The strings are writable, and
  * valid until the slice is refilled or released; the array is valid until the next call. Returns 1,
