@@ -13,7 +13,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/image/image_folder.h"
-#include "runtime/data/image/picture.h"
+#include "runtime/data/image/picture_read.h"
 #include "runtime/data/image/tally.h"
 
 enum { SAMPLED = 500, LARGEST_SIZE = 64, SHOWN_CLASSES = 5 };

@@ -2,7 +2,7 @@
 #define _GNU_SOURCE
 #include "tests/fuzz/fuzz.h"
 
-#include "runtime/data/image/picture.h"
+#include "runtime/data/image/picture_read.h"
 
 enum { MOST_PIXELS = 1 << 18 }; /* larger images only take longer */
 

@@ -17,6 +17,7 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/image/image_folder.h"
+#include "runtime/data/image/picture_read.h"
 #include "runtime/data/image/tally.h"
 #include "runtime/device/thread_pool.h"
 

@@ -11,7 +11,7 @@
 #include "lib/system/folder.h"
 #include "lib/system/input.h"
 #include "runtime/data/core/mapped.h"
-#include "runtime/data/image/picture.h"
+#include "runtime/data/image/picture_read.h"
 #include "runtime/data/image/tally.h"
 #include "runtime/data/table/csv_writer.h"
 

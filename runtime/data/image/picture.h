@@ -1,4 +1,4 @@
-/* Reads one JPEG or PNG file as a sample: upright, opaque, resized and cropped. */
+/* One JPEG or PNG file, and the sample that it becomes: upright, opaque, resized and cropped. */
 #ifndef DSTRAIN_RUNTIME_DATA_IMAGE_PICTURE_H
 #define DSTRAIN_RUNTIME_DATA_IMAGE_PICTURE_H
 
@@ -7,8 +7,6 @@
 #include <stdint.h>
 
 #include "lib/base/error.h"
-
-struct thread_pool;
 
 enum { PICTURE_MOST_SIZE = 2048 };
 
@@ -52,13 +50,10 @@ struct picture {
 	struct error err; /* for PICTURE_UNSUPPORTED and PICTURE_INVALID; lacks the file name */
 };
 
-/* Identifies the file by its first bytes and decodes it. Thread-safe. */
-void picture_read(struct picture *picture);
-/* Reads pictures[0..count) in parallel, except that those that need much memory are read one at a
- * time. None is left deferred. */
-void picture_read_all(struct picture *pictures, size_t count, struct thread_pool *pool);
-/* Returns a number of pictures that keeps the pool busy with samples of a few megabytes in all. */
-size_t picture_batch_size(const struct picture_params *params, const struct thread_pool *pool);
-size_t picture_bytes(const struct picture_params *params); /* size of a sample */
+/* Returns the size of a sample. */
+static inline size_t picture_bytes(const struct picture_params *params)
+{
+	return params->channels * params->size * params->size;
+}
 
 #endif

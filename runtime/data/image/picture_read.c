@@ -1,5 +1,5 @@
 /* Identifies an image file by its first bytes and passes it to its decoder. */
-#include "runtime/data/image/picture.h"
+#include "runtime/data/image/picture_read.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -141,9 +141,4 @@ size_t picture_batch_size(const struct picture_params *params, const struct thre
 	size_t each = BATCH_BYTES / picture_bytes(params) / threads + 1;
 
 	return threads * (each < MOST_PER_THREAD ? each : MOST_PER_THREAD);
-}
-
-size_t picture_bytes(const struct picture_params *params)
-{
-	return params->channels * params->size * params->size;
 }
