@@ -37,7 +37,7 @@ int ddp_hear(struct ddp *ddp, enum note_type type, struct note *note, struct err
 {
 	int status = link_receive(&ddp->link, note, err);
 
-	ddp->has_weights = status == 0 && note->type == NOTE_LEAVE && note->a;
+	ddp->has_weights = status == 0 && note->type == NOTE_LEAVE && note->ddp_leave.has_weights;
 	ddp->left = status == 0 ? note->type == NOTE_LEAVE : ddp->link.closed;
 	if (status == 0 && note->type == NOTE_LEAVE)
 		return error_set(err, "the script ended in the middle of a step");
@@ -153,13 +153,13 @@ static int ddp_join(struct backend *backend, const struct backend_peers *peers,
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
-	struct note note = { .type = NOTE_STEP, .a = ddp->steps };
+	struct note note = { .type = NOTE_STEP, .ddp_step = { .index = ddp->steps } };
 
-	note.y = link_step_flags(ddp->changed, &backend->shares_state);
+	note.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state);
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
-	note.b = ddp->reads;
-	note.x = *part = job_strategy(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
+	note.ddp_step.sends_weights = ddp->reads;
+	note.ddp_step.fraction = *part = job_strategy(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
 	link_send(&ddp->link, &note, NULL, err); /* the next receive reports a failure */
 	return 0;
 }
@@ -211,8 +211,8 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 		if (!async)
 			finish_expect(ddp->finish, ddp->steps + 1);
 		ddp->stepping = true;
-		backend->gradient_scale = note.x;
-		for (; left > note.a; left--)
+		backend->gradient_scale = note.ddp_ready.loss_scale;
+		for (; left > note.ddp_ready.tensor; left--)
 			if (tensors[left - 1].count)
 				ready(arg, tensors[left - 1].offset, tensors[left - 1].count);
 	} while (left > 0);
@@ -221,11 +221,12 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 
 void ddp_take_update(struct ddp *ddp, const struct note *note, struct backend_step *out)
 {
-	bool known = isfinite(note->x);
+	double loss = note->ddp_updated.mean_loss;
+	bool known = isfinite(loss);
 
-	*out = (struct backend_step){ .score = { .loss_sum = known ? note->x : 0, .count = known },
-				      .lr = note->y };
-	ddp->lr = note->y;
+	*out = (struct backend_step){ .score = { .loss_sum = known ? loss : 0, .count = known },
+				      .lr = note->ddp_updated.lr };
+	ddp->lr = note->ddp_updated.lr;
 	ddp->steps++;
 }
 

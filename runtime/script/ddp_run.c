@@ -28,14 +28,15 @@ static int share_memory(struct ddp *ddp, struct error *err)
 	const struct sync_strategy *strategy = job_strategy(ddp->job);
 	bool gradients =
 		sync_specialised(&ddp->job->sync).gradients || sync_uses_gradients(ddp->sync);
-	struct note note = { .b = 1, /* a mapping cannot be empty */
-			     .y = (double)sketcher_spacing(model_count(ddp->backend.model)),
-			     .x = (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
-				  (strategy->replicated ? REPLICATED : 0) |
-				  (ddp->leaves ? LEAVES_MOMENTUM : 0) |
-				  (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) };
+	int flags = (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
+		    (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
+		    (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0);
+	size_t count = model_count(ddp->backend.model);
+	struct note note = { .ddp_memory = { .order_words = 1, /* a mapping cannot be empty */
+					     .flags = flags,
+					     .sample_spacing = (double)sketcher_spacing(count) } };
 
-	if (link_share(&ddp->link, model_count(ddp->backend.model), &note, err) < 0)
+	if (link_share(&ddp->link, count, &note, err) < 0)
 		return -1;
 	ddp->backend.weight = link_block(&ddp->link, SCRIPT_WEIGHT);
 	ddp->backend.grad = link_block(&ddp->link, SCRIPT_GRADIENT);
@@ -55,8 +56,6 @@ static int equalise_weights(struct ddp *ddp, struct loop *loop, struct error *er
 		     : coll_broadcast(loop->net, &loop->world, 0, ddp->backend.weight, bytes, err);
 }
 
-/* NOTE_UPDATED has the step's duration in microseconds in b, because the script does not wait for
- * this thread, and its wait for gradients in z. */
 static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	struct metrics *metrics = &loop->metrics;
@@ -72,10 +71,10 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 			return ddp->left ? 0 : -1;
 		ddp_take_update(ddp, &note, &step);
 		total_s = group_service_times(ddp->service);
-		metrics->compute_s = (double)note.b * 1e-6;
+		metrics->compute_s = (double)note.ddp_updated.duration_us * 1e-6;
 		metrics->begun = clock_now() - metrics->compute_s;
 		metrics->other_comm_s = total_s - before_s;
-		metrics->other_exposed_s = note.z;
+		metrics->other_exposed_s = note.ddp_updated.waited_s;
 		before_s = total_s;
 		metrics_step(metrics, ddp->steps, &step.score, step.lr, 0);
 	}

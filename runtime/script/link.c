@@ -1,4 +1,4 @@
-/* The process of a user's script, and the messages between it and this rank. */
+/* The process of a user's script, and its connection to this rank. */
 #define _GNU_SOURCE /* memfd_create, sigabbrev_np */
 #include "runtime/script/link.h"
 
@@ -169,9 +169,10 @@ int link_share(struct link *link, size_t count, struct note *note, struct error 
 	int memory = memfd_create("dstrain", MFD_CLOEXEC), status;
 
 	link->block = slice_round_up(count, PAGE_FLOATS);
-	link->shared_bytes = (SCRIPT_BLOCKS * link->block + (size_t)note->b) * sizeof(float);
+	link->shared_bytes =
+		(SCRIPT_BLOCKS * link->block + (size_t)note->memory.order_words) * sizeof(float);
 	note->type = NOTE_MEMORY;
-	note->a = link->block;
+	note->memory.block_floats = link->block;
 	status = link_map(link, memory, err) < 0 ? -1 : link_send_memory(link, note, memory, err);
 	file_close(&memory);
 	return status;

@@ -12,11 +12,11 @@
 static int tell_order(struct script *script, uint64_t step, struct error *err)
 {
 	struct shard *shard = script->backend.shard;
-	struct note note = { .type = NOTE_ORDERED, .a = step };
+	struct note note = { .type = NOTE_ORDERED, .ordered = { .first_step = step } };
 	size_t used = 0, most = shard_most(shard) + 1;
 
-	for (; used + most <= script->order_room; note.b++) {
-		size_t count, first, total, at = (size_t)(step + note.b);
+	for (; used + most <= script->order_room; note.ordered.steps++) {
+		size_t count, first, total, at = (size_t)(step + note.ordered.steps);
 		const uint32_t *index = shard_step(shard, at, &count, &first, &total);
 		size_t position = at % shard_steps_per_epoch(shard) * total + first;
 
@@ -66,9 +66,9 @@ static int hear_any(struct script *script, struct note *note, struct error *err)
 
 	while (status == 0 && link_receive(&script->link, note, err) == 0) {
 		if (note->type == NOTE_ORDER)
-			status = tell_order(script, note->a, err);
+			status = tell_order(script, note->order.first_step, err);
 		else if (note->type == NOTE_GATHER)
-			status = gather(script, (enum peers_call)note->a, err);
+			status = gather(script, (enum peers_call)note->gather.purpose, err);
 		else if (note->type == NOTE_FINISH)
 			script->backend.finished = true;
 		else
@@ -144,29 +144,29 @@ static bool is_on_gpu(const struct script *script)
 int script_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_STEP, .a = step };
+	struct note note = { .type = NOTE_STEP, .step = { .index = step } };
 
-	note.y = link_step_flags(script->changed, &backend->shares_state);
+	note.step.flags = link_step_flags(script->changed, &backend->shares_state);
 	script->step = step;
-	note.b = count_samples(script, step, part);
-	note.x = *part;
-	note.z = script->keeps = script->sync && is_on_gpu(script) && !backend->tolerates &&
-				 !(script->mode & SCRIPT_REPLICATED) &&
-				 sync_leaves_gradient(script->sync);
+	note.step.samples = count_samples(script, step, part);
+	note.step.fraction = *part;
+	script->keeps = script->sync && is_on_gpu(script) && !backend->tolerates &&
+			!(script->mode & SCRIPT_REPLICATED) && sync_leaves_gradient(script->sync);
+	note.step.keeps_gradient = script->keeps;
 	return backend->continues ? 0 : link_send(&script->link, &note, NULL, err);
 }
 
-/* Passes the gradients from note->a to `end` to the strategy, or skips them. */
+/* Passes the gradients from the offset in `note` to `end` to the strategy, or skips them. */
 static int take_range(struct script *script, const struct note *note, size_t end, struct error *err)
 {
-	size_t offset = (size_t)note->a;
+	size_t offset = (size_t)note->ready.offset;
 
-	script->backend.gradient_scale = note->x;
-	if (!note->b)
+	script->backend.gradient_scale = note->ready.loss_scale;
+	if (!note->ready.skipped)
 		script->ready(script->ready_arg, offset, end - offset);
-	if ((note->b || offset == 0) && await_peers(script, NULL, err) < 0)
+	if ((note->ready.skipped || offset == 0) && await_peers(script, NULL, err) < 0)
 		return -1;
-	if (note->b && script->sync)
+	if (note->ready.skipped && script->sync)
 		sync_seek(script->sync, offset);
 	if (offset > 0 || note->length == 0)
 		return 0;
@@ -192,16 +192,17 @@ static int find_cause(struct script *script, struct error *err)
 static int take_pass(struct script *script, struct note *note, struct error *err)
 {
 	size_t end = model_count(script->backend.model);
-	bool silent = note->b && note->a == 0 && note->length == 0; /* a step within no_sync */
+	bool silent = note->ready.skipped && note->ready.offset == 0 &&
+		      note->length == 0; /* a step within no_sync */
 	int status = silent ? 0 : peers_announce(&script->peers, PEERS_BACKWARD, script->step, err);
 
 	for (;;) {
-		if (note->a > end)
+		if (note->ready.offset > end)
 			return error_set(err, "internal error: the dstrain Python package reported "
 					      "gradients in an unexpected order");
 		if (status == 0)
 			status = take_range(script, note, end, err);
-		end = (size_t)note->a;
+		end = (size_t)note->ready.offset;
 		if (end == 0)
 			return status < 0 ? find_cause(script, err) : 0;
 		if (script_hear(script, NOTE_READY, note, err) < 0)
@@ -254,45 +255,48 @@ int script_update(struct backend *backend, size_t done, struct backend_step *out
 	struct script *script = script_of(backend);
 	bool reads = script->wants &&
 		     (!is_on_gpu(script) || sync_reads_weights(script->sync, script->step));
-	struct note summed = {
-		.type = NOTE_SUMMED, .a = reads, .y = backend->continues, .z = script->scale
-	};
+	struct note release = { .type = NOTE_SUMMED,
+				.summed = { .sends_weights = reads,
+					    .continues = backend->continues,
+					    .scale = script->scale } };
 	struct note note;
 
 	if (backend->continues)
-		summed.b = count_samples(script, done + 1, &summed.x);
-	if (await_update(script, &summed, &note, err) < 0)
+		release.summed.next_samples =
+			count_samples(script, done + 1, &release.summed.next_fraction);
+	if (await_update(script, &release, &note, err) < 0)
 		return -1;
 	script->changed = reads;
 	script->stale = !reads;
-	if (note.b && !isfinite(note.x) && !backend->tolerates)
+	if (note.updated.has_loss && !isfinite(note.updated.mean_loss) && !backend->tolerates)
 		return error_diverged(err,
 				      "the loss became NaN or infinite at step %zu; try a lower "
 				      "learning rate or gradient clipping",
 				      done + 1);
-	*out = (struct backend_step){ .score = { .loss_sum = note.x * note.z,
-						 .correct = (size_t)note.a,
-						 .count = (size_t)note.z },
-				      .lr = note.y,
+	*out = (struct backend_step){ .score = { .loss_sum = note.updated.mean_loss *
+							     note.updated.samples,
+						 .correct = (size_t)note.updated.correct,
+						 .count = (size_t)note.updated.samples },
+				      .lr = note.updated.lr,
 				      .norm = NAN };
-	script->lr = note.y;
+	script->lr = note.updated.lr;
 	return 0;
 }
 
 int script_meet(struct backend *backend, size_t completed, size_t *finished, struct error *err)
 {
-	struct note note = { .type = NOTE_MEET, .a = completed };
+	struct note note = { .type = NOTE_MEET, .meet = { .completed_steps = completed } };
 
 	if (script_ask(script_of(backend), &note, NOTE_MET, &note, err) < 0)
 		return -1;
-	*finished = (size_t)note.a;
+	*finished = (size_t)note.met.fewest_steps;
 	return 0;
 }
 
 int script_finish(struct backend *backend, bool stopped, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_END, .a = stopped };
+	struct note note = { .type = NOTE_END, .end = { .stopped = stopped } };
 
 	/* The script never answers; this serves its requests until it exits. */
 	script_ask(script, &note, NOTE_END, &note, err);

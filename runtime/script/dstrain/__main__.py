@@ -16,9 +16,10 @@ def main() -> None:
         del sys.path[0]
     sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     from dstrain import _connection, _stack
-    from dstrain._connection import FAILED, Link, Note, report
+    from dstrain._connection import Link, report
     from dstrain._fork_server import ForkServer, die_with_parent
     from dstrain._group_script import set_variables, uses_group
+    from dstrain._messages import Failed
 
     die_with_parent()
     _connection.current = Link(int(os.environ.pop("DSTRAIN_SOCKET")))
@@ -54,8 +55,7 @@ def main() -> None:
         _connection.current.on_exit()
     except SystemExit as end:
         if isinstance(end.code, str):
-            _connection.current.send(
-                Note(FAILED, text=f"the script exited: {end.code}"[:900].encode()))
+            _connection.current.send(Failed(f"the script exited: {end.code}"[:900].encode()))
         raise
     except BaseException as error:
         report(error)

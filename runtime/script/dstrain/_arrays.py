@@ -8,8 +8,9 @@ import sys
 from collections.abc import Iterator, Sequence
 from typing import Any, BinaryIO
 
-from ._connection import BLOCKS, GRADIENT, INITIAL, NOTHING, READY, SUMMED, WEIGHT, Link, Note
-from ._run import Keep, Run
+from ._connection import BLOCKS, GRADIENT, WEIGHT, Link
+from ._messages import Initial, Ready, Summed
+from ._run import NOTHING, Keep, Run
 from ._standalone import Standalone
 from ._state import Kept
 
@@ -40,7 +41,7 @@ class Arrays(Run):
         for at, array in zip(self._at[WEIGHT], first):
             at[...] = array
         self.arrays = self._at[WEIGHT]
-        self._link.send(Note(INITIAL))
+        self._link.send(Initial())
         self._await_step()
 
     def sum(self, gradients: Sequence[Any]) -> list[Any]:
@@ -50,8 +51,8 @@ class Arrays(Run):
             self._exit_loop()
         for at, gradient in zip(self._at[GRADIENT], gradients):
             self._numpy.multiply(gradient, self._weight, out=at)
-        self._link.send(Note(READY, 0))
-        self._summed = self._serve(SUMMED)
+        self._link.send(Ready())
+        self._summed = self._await(Summed)
         return self._at[GRADIENT]
 
     def update(self, arrays: Sequence[Any], lr: float = 0.0) -> list[Any]:

@@ -9,7 +9,8 @@ import socket
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
-from ._connection import STATE, Link, Note
+from ._connection import Link
+from ._messages import HEAD, State
 
 PIECE = 1 << 20  # the most bytes in one message
 
@@ -25,21 +26,21 @@ class Pieces(io.RawIOBase):
 
     def write(self, data: Any) -> int:
         piece = bytes(memoryview(data)[:PIECE])
-        self._link.send(Note(STATE, a=1, text=piece))
+        self._link.send(State(more=True, text=piece))
         return len(piece)
 
 
 @contextlib.contextmanager
 def writer(link: Any) -> Iterator[BinaryIO]:
-    """Answers SAVE with everything that is written to the file."""
+    """Replies to Save with everything that is written to the file."""
     with io.BufferedWriter(Pieces(link)) as file:
         yield file
-    link.send(Note(STATE))
+    link.send(State(more=False))
 
 
 def reader(link: Any) -> BinaryIO:
-    """Opens the file that follows RESTORE."""
-    _, descriptors, _, _ = socket.recv_fds(link.socket, Link.FORM.size, 1)
+    """Opens the file that follows Restore."""
+    _, descriptors, _, _ = socket.recv_fds(link.socket, HEAD.size, 1)
     if not descriptors:
         os._exit(1)  # the worker has exited
     os.lseek(descriptors[0], 0, os.SEEK_SET)

@@ -6,42 +6,23 @@ import json
 import mmap
 import os
 import socket
-import struct
 import sys
 import threading
 import traceback
 from collections.abc import Callable
 from types import TracebackType
-from typing import Any, NamedTuple
+from typing import Any, TypeVar
 
-# Message types, as in runtime/script/link.h.
-ATTACH, INITIAL, READY, UPDATED, SCORE, STATE, FETCHED, ORDER, FAILED, COLLECT, LEAVE = range(1, 12)
-(MEMORY, STEP, SUMMED, EVALUATE, LOSS, FETCH, SAVE, RESTORE, ORDERED, END,
- COLLECTED) = range(101, 112)
-WARNING = 100
-GATHER, FINISH, MET = range(30, 33)
-MODE, START, GATHERED, MEET = range(130, 134)
+from ._messages import HEAD, TYPES, Attach, DdpMemory, Failed, M, Memory, Message, Warn
+
 REPLICATED, SUMS, ASYNC, COMPRESSES = 1, 2, 4, 8  # enum script_mode in runtime/script/script.h
 WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
 
-
-class Note(NamedTuple):
-    type: int
-    a: int = 0
-    b: int = 0
-    x: float = 0.0
-    y: float = 0.0
-    z: float = 0.0
-    text: bytes = b""
-
-
-NOTHING = Note(0)
+Layout = TypeVar("Layout", Memory, DdpMemory)
 
 
 class Link:
     """The socket to the worker that started this script."""
-
-    FORM = struct.Struct("<IIQQQddd")
 
     def __init__(self, number: int) -> None:
         os.set_inheritable(number, False)
@@ -53,9 +34,8 @@ class Link:
         self.on_join: Callable[[], None] | None = None
         self.on_exit: Callable[[], None] = lambda: None  # called if the script succeeds
 
-    def send(self, note: Note) -> None:
-        head = self.FORM.pack(note.type, 0, len(note.text), *note[1:6])
-        self.socket.sendall(head + note.text if note.text else head)
+    def send(self, message: Message) -> None:
+        self.socket.sendall(message.encode())
 
     def _read(self, length: int) -> bytes:
         parts = []
@@ -67,11 +47,16 @@ class Link:
             length -= len(part)
         return b"".join(parts)
 
-    def receive(self) -> Note:
-        kind, _, length, a, b, x, y, z = self.FORM.unpack(self._read(self.FORM.size))
-        return Note(kind, a, b, x, y, z, self._read(length))
+    def receive(self) -> Message:
+        number, length, body = HEAD.unpack(self._read(HEAD.size))
+        return TYPES[number].decode(body, self._read(length))
 
-    def join(self, about: dict[str, Any]) -> tuple[mmap.mmap, Note]:
+    def expect(self, kind: type[M]) -> M:
+        """Receives a message whose type the protocol determines."""
+        _, length, body = HEAD.unpack(self._read(HEAD.size))
+        return kind.decode(body, self._read(length))
+
+    def join(self, about: dict[str, Any], kind: type[Layout]) -> tuple[mmap.mmap, Layout]:
         """Describes the model to the worker. Returns the shared memory and its layout."""
         if self.joined:
             raise RuntimeError("the script has already joined the run; call dstrain.attach or "
@@ -79,14 +64,14 @@ class Link:
         self.joined = True
         if self.on_join:
             self.on_join()
-        self.send(Note(ATTACH, text=json.dumps(about).encode()))
-        data, descriptors, _, _ = socket.recv_fds(self.socket, self.FORM.size, 1)
+        self.send(Attach(json.dumps(about).encode()))
+        data, descriptors, _, _ = socket.recv_fds(self.socket, HEAD.size, 1)
         if not data:
             os._exit(1)
-        note = Note(MEMORY, *self.FORM.unpack(data)[3:])
-        memory = mmap.mmap(descriptors[0], 4 * (BLOCKS * note.a + note.b))
+        layout = kind.decode(HEAD.unpack(data)[2], b"")
+        memory = mmap.mmap(descriptors[0], 4 * (BLOCKS * layout.block_floats + layout.order_words))
         os.close(descriptors[0])
-        return memory, note
+        return memory, layout
 
 
 current: Link | None = None
@@ -108,7 +93,7 @@ def warn(text: str) -> None:
     """Writes a warning to the log and, in a run, to the user's terminal."""
     notify(f"warning: {text}")
     if current:
-        current.send(Note(WARNING, text=text[:900].encode()))
+        current.send(Warn(text[:900].encode()))
 
 
 def report(error: BaseException) -> None:
@@ -116,7 +101,7 @@ def report(error: BaseException) -> None:
     trace = error.__traceback__ and error.__traceback__.tb_next  # skips main()
     traceback.print_exception(type(error), error, trace)  # before the worker kills this process
     if current:
-        current.send(Note(FAILED, text=describe(error, trace)))
+        current.send(Failed(describe(error, trace)))
 
 
 def describe(error: BaseException, trace: TracebackType | None) -> bytes:

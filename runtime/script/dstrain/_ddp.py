@@ -14,10 +14,11 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from . import _process_group, _scaler
-from ._connection import INITIAL, LEAVE, UPDATED, Link, Note, warn
+from ._connection import Link, warn
 from ._ddp_exchange import Exchange, Mode, Tensors, refuse
 from ._group_script import Updates
 from ._group_usage import usage
+from ._messages import DdpLeave, DdpMemory, DdpUpdated, Initial
 from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
 from ._tensors import digests, first_difference, untraced
@@ -120,10 +121,11 @@ class Meter:
         late[1].synchronize()
         return float(late[0])
 
-    def take(self, lr: float) -> Note:
+    def take(self, lr: float) -> DdpUpdated:
         start, waited = self.start, self.waited
         self.start, self.waited = time.monotonic(), 0.0
-        return Note(UPDATED, 0, int(1e6 * (self.start - start)), self._take_loss(), lr, waited)
+        return DdpUpdated(duration_us=int(1e6 * (self.start - start)), mean_loss=self._take_loss(),
+                          lr=lr, waited_s=waited)
 
 
 class Training:
@@ -214,22 +216,22 @@ class Training:
         host = _process_group.host_group() if tensors.on_gpu else None
         # NCCL sums uncompressed gradients if all ranks are on one host.
         compressible = host is None or host.size() < ddp.process_group.size()
-        memory, note = self._announce(optimizers, {
+        memory, layout = self._announce(optimizers, {
             "adaptive": compressible and any(map(is_adaptive, optimizers)),
             **tensors.describe(), "obstacles": tensors.obstacles(ddp, optimizers),
             "nccl": host is not None, "follows": host is not None and host.rank() > 0})
         assert self.link
         if self.mode & (Mode.EXCHANGES | Mode.HOST_SUMS):
-            self.exchange = Exchange(self.link, memory, note, self.mode, tensors, host)
+            self.exchange = Exchange(self.link, memory, layout, self.mode, tensors, host)
             self.exchange.adopt(ddp, tensors)
             self._disable_momentum()
-        self.link.send(Note(INITIAL))
+        self.link.send(Initial())
         if self.exchange:
             self.exchange.begin_step()
         if not self.mode & Mode.REPLICATED:
             _process_group.watch_waits()
 
-    def _announce(self, optimizers: list[Any], about: dict[str, Any]) -> tuple[Any, Note]:
+    def _announce(self, optimizers: list[Any], about: dict[str, Any]) -> tuple[Any, DdpMemory]:
         import torch
 
         self.link = self.connect()
@@ -238,10 +240,10 @@ class Training:
             self._read_lr(optimizers[0])
             about.update(momentum=momentum_of(optimizers[0]), lr=self.lr if self.lr >= 0 else 0)
         about["software"] = f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"
-        memory, note = self.link.join(about)
-        self.mode = Mode(int(note.x))
+        memory, layout = self.link.join(about, DdpMemory)
+        self.mode = Mode(layout.flags)
         self.began = self.meter.start = time.monotonic()
-        return memory, note
+        return memory, layout
 
     def _announce_without_ddp(self, optimizer: Any) -> None:
         import torch.distributed as dist
@@ -258,7 +260,7 @@ class Training:
             "any": "the script updates weights without DistributedDataParallel (with FSDP, for "
                    "example)"}})
         assert self.link
-        self.link.send(Note(INITIAL))
+        self.link.send(Initial())
 
     # Steps.
 
@@ -301,12 +303,12 @@ class Training:
 
     def _end_step(self) -> None:
         assert self.link
-        note = self.meter.take(self.lr)
+        updated = self.meter.take(self.lr)
         if self.exchange:
-            if self.exchange.end_step(note):
+            if self.exchange.end_step(updated):
                 share_states(self.exchange.optimizers(self.optimizers))
         else:
-            self.link.send(note)
+            self.link.send(updated)
         self.steps += 1
         if self.steps == self.next_check:
             self.next_check += max(CHECK_EVERY, self.steps // 8)
@@ -358,4 +360,4 @@ class Training:
         if self.exchange and saves:
             self._check_local_steps()
             self.exchange.release()
-        link.send(Note(LEAVE, saves))
+        link.send(DdpLeave(has_weights=saves))

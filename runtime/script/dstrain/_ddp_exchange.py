@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from . import _scaler
-from ._connection import GRADIENT, READY, WEIGHT, Link, Note, warn
-from ._optimizer_state import SHARES_STATE
+from ._connection import GRADIENT, WEIGHT, Link, warn
+from ._messages import SHARES_STATE, DdpMemory, DdpReady, DdpStep, DdpUpdated, Summed
 from ._tensors import digests, first_difference, pin, untraced
 from ._weights import clean
 
@@ -115,7 +115,7 @@ class Tensors:
 class Exchange:
     """DDP's communication hook, and the copies of weights around an optimizer step."""
 
-    def __init__(self, link: Link, memory: Any, shared: Note, mode: Mode, tensors: Tensors,
+    def __init__(self, link: Link, memory: Any, layout: DdpMemory, mode: Mode, tensors: Tensors,
                  host: Any) -> None:
         import torch
 
@@ -125,7 +125,7 @@ class Exchange:
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         self._first = len(tensors.statistics)  # index of the first parameter
         self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, self._first)}
-        block, self._spacing = shared.a, int(shared.y)
+        block, self._spacing = layout.block_floats, layout.sample_spacing
         floats = torch.frombuffer(memory, dtype=torch.float32)
         shapes = [real(tensor).shape for _, tensor in tensors.named()]
         sizes = [shape.numel() for shape in shapes]
@@ -142,7 +142,7 @@ class Exchange:
             for which in used[bool(mode & Mode.REPLICATED) :]:
                 pin(floats[which * block :][:block])
         self.open = False  # a backward pass has been exchanged, and its step has not ended
-        self._step = Note(0)  # the worker's last NOTE_STEP
+        self._step = DdpStep()  # the worker's latest
         self._updated: set[int] = set()  # parameters whose optimizer has stepped
         self._buckets: list[tuple[Any, Any, list[tuple[int, Any]]]] = []
         self._arrived: set[int] = set()
@@ -217,7 +217,7 @@ class Exchange:
             raise refuse("the script runs two synchronising backward passes without a forward "
                          "pass between them")
         if not self._mode & Mode.GRADIENTS:
-            self._link.send(Note(READY))
+            self._link.send(DdpReady())
         self.open = True
         self._updated.clear()
 
@@ -245,9 +245,9 @@ class Exchange:
                 return
             for i, gradient in gradients:
                 if stream or gradient.dtype != torch.float32:
-                    views[i].copy_(gradient.float() * self._step.x, non_blocking=True)
+                    views[i].copy_(gradient.float() * self._step.fraction, non_blocking=True)
                 else:
-                    torch.mul(gradient, self._step.x, out=views[i])
+                    torch.mul(gradient, self._step.fraction, out=views[i])
         self._arrived.update(i for i, _ in gradients)
         while self._final - 1 in self._arrived:
             self._final -= 1
@@ -266,14 +266,14 @@ class Exchange:
             if event:
                 event.synchronize()
             del self._copying[0]
-            self._link.send(Note(READY, index, x=_scaler.current_scale()))
+            self._link.send(DdpReady(tensor=index, loss_scale=_scaler.current_scale()))
 
     def _receive_buckets(self) -> None:
         views = self._views[GRADIENT]
         if self._stream:
             self._torch.cuda.current_stream(self._stream.device).wait_stream(self._stream)
         if self._mode & Mode.EXCHANGES:
-            self._link.receive()  # NOTE_SUMMED
+            self._link.expect(Summed)
         for future, buffer, gradients in self._buckets:
             for i, gradient in gradients if self._mode & Mode.EXCHANGES else []:
                 gradient.copy_(views[i], non_blocking=True)
@@ -313,19 +313,19 @@ class Exchange:
     def begin_step(self) -> None:
         if not self._mode & Mode.EXCHANGES:
             return
-        self._step = self._link.receive()
-        if self._step.y:
+        self._step = self._link.expect(DdpStep)
+        if self._step.flags:
             for tensor, view in self._pairs(WEIGHT):
                 tensor.copy_(view, non_blocking=True)
             self._synchronize()
 
-    def end_step(self, updated: Note) -> bool:
+    def end_step(self, updated: DdpUpdated) -> bool:
         """Returns True if the ranks must now average their optimizer states."""
         self.open = False
         if not self._mode & Mode.GRADIENTS:
-            self._link.receive()  # NOTE_SUMMED: the worker no longer reads the old weights
-        if self._step.b:
+            self._link.expect(Summed)  # the worker no longer reads the old weights
+        if self._step.sends_weights:
             self._copy_out(WEIGHT)
         self._link.send(updated)
         self.begin_step()
-        return bool(int(self._step.y) & SHARES_STATE)
+        return bool(self._step.flags & SHARES_STATE)

@@ -13,8 +13,9 @@ import sys
 from types import TracebackType
 
 from . import _connection, _ddp_broadcast, _process_group, _stack
-from ._connection import FAILED, Link, Note, describe
+from ._connection import Link, describe
 from ._ddp import Training
+from ._messages import HEAD, Failed
 
 
 class Entry:
@@ -31,7 +32,7 @@ class Entry:
         door.settimeout(None)  # overrides the script's default timeout
         try:
             door.connect("\0" + os.environ["DSTRAIN_WORKER"])
-            descriptors = socket.recv_fds(door, Link.FORM.size, 1)[1]
+            descriptors = socket.recv_fds(door, HEAD.size, 1)[1]
         except OSError:
             descriptors = []
         if not descriptors:
@@ -60,7 +61,7 @@ class Entry:
         link = self.connect()
         if link:
             atexit.unregister(self.leave)
-            link.send(Note(FAILED, text=describe(error, trace)))
+            link.send(Failed(describe(error, trace)))
 
     def leave(self) -> None:
         link = self.connect()

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from . import _connection, _stack
 from ._connection import Link, notify
+from ._messages import HEAD
 
 if TYPE_CHECKING:
     import ast
@@ -85,7 +86,7 @@ class ForkServer:
 
     def __init__(self, text: bytes, path: str, once: bool) -> None:
         assert _connection.current
-        _, descriptors, _, _ = socket.recv_fds(_connection.current.socket, Link.FORM.size, 1)
+        _, descriptors, _, _ = socket.recv_fds(_connection.current.socket, HEAD.size, 1)
         if not descriptors:
             os._exit(1)
         self.worker = socket.socket(fileno=descriptors[0])

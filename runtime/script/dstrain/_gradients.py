@@ -6,7 +6,8 @@ import pickle
 from typing import Any, NamedTuple
 
 from . import _scaler
-from ._connection import COMPRESSES, GRADIENT, READY, SUMS, Link, Note
+from ._connection import COMPRESSES, GRADIENT, SUMS, Link
+from ._messages import Ready, Summed
 from ._run import unpack
 from ._standalone import Standalone
 from ._weights import Buffer, Parameter, Part, Weights, real
@@ -31,7 +32,7 @@ class Gradients:
         self._torch, self._link, self._weights, self._mode = torch, link, weights, mode
         # Copies gradients during the backward pass.
         self._side = torch.cuda.Stream() if weights.on_gpu else None
-        self._leaving: list[tuple[Any, Note]] = []  # pending copies from the GPU
+        self._leaving: list[tuple[Any, Ready]] = []  # pending copies from the GPU
         for part in weights.parts:  # with `leaves`, only the exchange applies momentum
             part.idle &= bool(mode & SUMS) and not (leaves and isinstance(part, Parameter))
         self._idle = [part for part in weights.parts if part.idle]
@@ -102,7 +103,7 @@ class Gradients:
         with self._torch.no_grad():
             for part in [] if bucket.skipped else bucket.parameters:
                 self._copy(part)
-        self._send_ready(Note(READY, bucket.offset, bucket.skipped, text=text))
+        self._send_ready(Ready(offset=bucket.offset, skipped=bucket.skipped, text=text))
 
     def _copy(self, part: Parameter) -> None:
         torch, gradient, at = self._torch, part.tensor.grad, part.at[GRADIENT]
@@ -121,17 +122,18 @@ class Gradients:
                 at.copy_(gradient.float() * self._weight, non_blocking=True)
             gradient.record_stream(self._side)
 
-    def _send_ready(self, note: Note) -> None:
+    def _send_ready(self, last: Ready) -> None:
         event = None
         if self._side is not None:
             event = self._torch.cuda.Event()
             event.record(self._side)
-        self._leaving.append((event, note))
-        while self._leaving and (event is None or note.a == 0 or self._leaving[0][0].query()):
+        self._leaving.append((event, last))
+        while self._leaving and (event is None or last.offset == 0 or self._leaving[0][0].query()):
             copied, ready = self._leaving.pop(0)
             if copied is not None:
                 copied.synchronize()
-            self._link.send(ready._replace(x=_scaler.current_scale()))
+            ready.loss_scale = _scaler.current_scale()
+            self._link.send(ready)
 
     def finish(self, part: float) -> None:
         """Sends the remaining gradients. `part` is this rank's fraction of the samples."""
@@ -155,10 +157,10 @@ class Gradients:
         gradient = gradient.detach().coalesce()
         return gradient.values().float().cpu() * self._weight, gradient.indices().cpu().clone()
 
-    def receive(self, summed: Note) -> None:
+    def receive(self, summed: Summed) -> None:
         """Replaces this rank's gradients and buffers by the results of the exchange."""
         if self._keeps:
-            self._scale(self._weight * summed.z)
+            self._scale(self._weight * summed.scale)
             return
         weights = self._weights
         skipped = set(self._idle) if self._skips else set()

@@ -10,8 +10,9 @@ import sys
 from typing import Any
 
 from . import _connection, _process_group
-from ._connection import FAILED, INITIAL, LEAVE, Link, Note, notify
+from ._connection import Link, notify
 from ._group_usage import usage
+from ._messages import HEAD, Failed, Initial, Leave, Memory
 
 ALONE_STEPS = 1000  # more steps than any local SGD period
 METRICS = 16  # up to this many elements per step are taken to be metrics
@@ -125,16 +126,16 @@ def _leave(link: Link, updates: Updates, pid: int) -> None:
     if pid == os.getpid():
         _process_group.close()
         problem = updates.problem()
-        link.send(Note(FAILED, text=problem.encode()) if problem else Note(LEAVE))
+        link.send(Failed(problem.encode()) if problem else Leave())
 
 
 def _join(link: Link) -> None:
     import torch
 
     link.join({"group": True, "tensors": [("group", False, [1])],
-               "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"})
-    link.send(Note(INITIAL))
-    _, descriptors, _, _ = socket.recv_fds(link.socket, link.FORM.size, 1)  # waits for all ranks
+               "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"}, Memory)
+    link.send(Initial())
+    _, descriptors, _, _ = socket.recv_fds(link.socket, HEAD.size, 1)  # waits for all ranks
     if not descriptors:
         os._exit(1)  # the worker has exited
     _process_group.connect(socket.socket(fileno=descriptors[0]))

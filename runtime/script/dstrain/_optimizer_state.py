@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-SHARES_STATE = 2  # enum step_flags
-
 
 def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
                 add_up: Callable[[Any], Any]) -> None:

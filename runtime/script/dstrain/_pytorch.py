@@ -11,22 +11,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, BinaryIO
 
 from . import _scaler
-from ._connection import (
-    COMPRESSES,
-    INITIAL,
-    NOTHING,
-    READY,
-    REPLICATED,
-    SUMMED,
-    SUMS,
-    Link,
-    Note,
-    notify,
-)
+from ._connection import COMPRESSES, REPLICATED, SUMS, Link, notify
 from ._gradients import Gradients
+from ._messages import Initial, Ready, Summed
 from ._optimizer_state import share_state
 from ._replicas import Audit, disagreement
-from ._run import FOR_START, Keep, Run
+from ._run import FOR_START, NOTHING, Keep, Run
 from ._samples import Samples
 from ._standalone import Standalone
 from ._state import (
@@ -72,7 +62,7 @@ class Script(Run):
         self._yield_momentum()
         self._weights.place(self._memory, self._block, not self._mode & REPLICATED)
         self._gradients = Gradients(link, self._weights, self._mode, self._leaves)
-        self._link.send(Note(INITIAL))
+        self._link.send(Initial())
         self._loops = self._issued = self._completed = 0  # _issued: batches not yet in a step
         self._sampled = False  # the script has used sampler()
         self._selected = False  # the script has used samples(), directly or not
@@ -199,7 +189,7 @@ class Script(Run):
     def _end_exchange(self) -> None:
         self._sending = self._unsent = False
         self._gradients.finish(self._part)
-        self._summed = self._serve(SUMMED)
+        self._summed = self._await(Summed)
         self._gradients.receive(self._summed)
 
     def _exchange(self) -> None:
@@ -282,7 +272,7 @@ class Script(Run):
             return
         if len(self._keep.things) == len(self._optimizers):
             self._close_step()
-        elif not self._summed.y:  # a checkpoint may follow
+        elif not self._summed.continues:  # a checkpoint may follow
             # The step stays open for schedulers and averages, until the next forward pass. By
             # then the script has drawn another batch, which a resumed run must draw again.
             loaders = {i: thing.state_dict() for i, thing in enumerate(self._keep.things)
@@ -324,11 +314,11 @@ class Script(Run):
         if self._optimizers and not self._applied:
             self._lr = rate_of(self._optimizers[0])
         if self._summed is NOTHING and self._mode & SUMS:  # all passes were within no_sync
-            self._link.send(Note(READY, 0, True))
-            self._summed = self._serve(SUMMED)
+            self._link.send(Ready(skipped=True))
+            self._summed = self._await(Summed)
         elif self._summed is NOTHING:
             self._exchange()
-        if self._summed.a:
+        if self._summed.sends_weights:
             self._fetch()
         self._passed = self._applied = False
         self._issued, self._completed = max(self._issued - 1, 0), self._completed + 1

@@ -5,45 +5,19 @@ from __future__ import annotations
 import os
 import pickle
 from collections.abc import Iterator, Sequence
-from typing import Any, BinaryIO, NoReturn
+from typing import Any, BinaryIO, NoReturn, TypeVar
 
 from . import _checkpoint
-from ._connection import (
-    ASYNC,
-    BLOCKS,
-    END,
-    EVALUATE,
-    FETCH,
-    FETCHED,
-    FINISH,
-    GATHER,
-    GATHERED,
-    INITIAL,
-    LOSS,
-    MEET,
-    MET,
-    NOTHING,
-    ORDER,
-    REPLICATED,
-    RESTORE,
-    SAVE,
-    SCORE,
-    START,
-    STEP,
-    SUMS,
-    UPDATED,
-    WEIGHT,
-    Link,
-    Note,
-    notify,
-)
-from ._optimizer_state import SHARES_STATE
+from . import _messages as messages
+from ._connection import ASYNC, BLOCKS, REPLICATED, SUMS, WEIGHT, Link, notify
 from ._standalone import Standalone
 from ._state import warn_once
 
 Keep = Sequence[Any]  # objects with state_dict and load_state_dict
+Reply = TypeVar("Reply", messages.Summed, messages.Gathered)
 
 FOR_START, FOR_MEET, FOR_SCORE, FOR_MEAN, FOR_WEIGH = range(1, 6)  # enum peers_call
+NOTHING = messages.Summed()  # no gradient has been summed in this step
 
 
 class Run:
@@ -72,18 +46,19 @@ class Run:
         self._loss: Any = None
         self._right: Any = 0
         self._lr: float = about["lr"]
-        self._summed = NOTHING  # the SUMMED message of the current step
+        self._summed = NOTHING  # the Summed message of the current step
         self._begun = False  # the worker has announced the current step
         self._keeps = False  # the gradient of the current step stays on the GPU
         self._stepped = False  # this process has completed a step
         self._looped = False  # the script has used batches()
         self._finished = 0  # the completed steps when the script ended early
         self._epoch_end = 0  # within epochs(): the step after the current epoch
-        self._postponed: Note | None = None  # a SAVE message
-        self._memory, note = link.join(about)
-        self._block, self._leaves, self.steps = note.a, bool(note.x), int(note.y)
-        note = link.receive()
-        self._mode, self.steps_per_epoch, self._batch = note.a, note.b, int(note.x)
+        self._postponed: messages.Save | None = None
+        self._memory, layout = link.join(about, messages.Memory)
+        self._block, self._leaves = layout.block_floats, layout.leaves_momentum
+        self.steps = layout.steps
+        mode = link.expect(messages.Mode)
+        self._mode, self.steps_per_epoch, self._batch = mode.flags, mode.steps_per_epoch, mode.batch
         if isinstance(link, Link):
             link.on_exit = self._finish
 
@@ -131,68 +106,79 @@ class Run:
 
     # Messages from the worker.
 
-    def _serve(self, wanted: int, postpones: bool = False) -> Note:
-        """Handles the worker's requests until a message of type `wanted` or END arrives."""
+    def _serve(self, *wanted: type[messages.Message]) -> messages.Message:
+        """Handles the worker's requests until a message of a wanted type or End arrives."""
         with self._link.lock:
             while True:
-                note = self._link.receive()
-                if note.type in (wanted, END) or (postpones and note.type == SAVE):
-                    if note.type == END:
-                        self.ended, self.stopped = True, bool(note.a)
-                    return note
-                self._handle(note)
+                message = self._link.receive()
+                if isinstance(message, messages.End):
+                    self.ended, self.stopped = True, message.stopped
+                    return message
+                if isinstance(message, wanted):
+                    return message
+                self._handle(message)
 
-    def _handle(self, note: Note) -> None:
-        if note.type in (EVALUATE, LOSS):
-            self._evaluate(note)
-        elif note.type == FETCH:
+    def _await(self, kind: type[Reply]) -> Reply:
+        """Returns the next message of this type, or an empty message if training ends first."""
+        message = self._serve(kind)
+        return message if isinstance(message, kind) else kind()
+
+    def _handle(self, message: messages.Message) -> None:
+        if isinstance(message, messages.Evaluate):
+            self._evaluate(message)
+        elif isinstance(message, messages.Loss):
+            samples = self.samples(message.step)
+            loss, right = self._score_block(message.block, False, samples)
+            self._link.send(messages.Score(correct=right, loss=loss / max(len(samples), 1)))
+        elif isinstance(message, messages.Fetch):
             self._fetch()
-            self._link.send(Note(FETCHED))
-        elif note.type == SAVE:
+            self._link.send(messages.Fetched())
+        elif isinstance(message, messages.Save):
             with _checkpoint.writer(self._link) as file:
-                self._state(bool(note.a), bool(note.b), file)
-        elif note.type == RESTORE:
+                self._state(message.common, message.own, file)
+        elif isinstance(message, messages.Restore):
             with _checkpoint.reader(self._link) as file:
                 self._restore(file)
-        elif note.type == START:
+        elif isinstance(message, messages.Start):
             self._start()
-            self._link.send(Note(INITIAL))
-        elif note.type == MEET:
+            self._link.send(messages.Initial())
+        elif isinstance(message, messages.Meet):
             parts = self._gather(FOR_MEET, (self._finished, self._summarise()))
             finished = min((steps for steps, _ in parts if steps), default=0)
-            self._compare([summary for _, summary in parts], finished or note.a, bool(finished))
-            self._link.send(Note(MET, finished))
+            self._compare([summary for _, summary in parts], finished or message.completed_steps,
+                          bool(finished))
+            self._link.send(messages.Met(fewest_steps=finished))
 
     def _gather(self, purpose: int, value: Any) -> list[Any]:
         """Returns the values of all ranks, in rank order."""
         if self.world == 1 or isinstance(self._link, Standalone):
             return [value]
         with self._link.lock:
-            self._link.send(Note(GATHER, purpose, text=pickle.dumps((purpose, value))))
-            parts = unpack(self._serve(GATHERED).text)
+            self._link.send(messages.Gather(purpose, pickle.dumps((purpose, value))))
+            parts = unpack(self._await(messages.Gathered).text)
         if any(other != purpose for other, _ in parts):
             raise RuntimeError("only some of the ranks called run.mean(); every rank must call it")
         return [value for _, value in parts]
 
-    def _evaluate(self, note: Note) -> None:
+    def _score_block(self, block: int, test: bool, samples: Sequence[int]) -> tuple[float, int]:
+        """Returns the sum of the losses and the correct predictions of the weights in a block."""
         loss, right, many = 0.0, 0, self._most or max(self.count, 64)
-        if note.type == LOSS:
-            samples: Sequence[int] = self.samples(note.b)
-        else:
-            samples = range(int(note.x), int(note.x) + note.b)
-        self._take(note.a)
+        self._take(block)
         for at in range(0, len(samples), many):
-            part = self._score(note.type == EVALUATE, samples[at : at + many])
+            part = self._score(test, samples[at : at + many])
             loss, right = loss + part[0], right + part[1]
         self._take(WEIGHT)
-        if note.type == LOSS:
-            loss /= max(len(samples), 1)
-        elif note.y:
+        return loss, right
+
+    def _evaluate(self, request: messages.Evaluate) -> None:
+        samples = range(request.first_sample, request.first_sample + request.samples)
+        loss, right = self._score_block(request.block, True, samples)
+        if request.is_slice:
             parts = self._gather(FOR_SCORE, (loss, right, len(samples)))
             losses, rights, count = (sum(column) for column in zip(*parts))
             self.test_loss = losses / count
             self.test_accuracy = rights / count if self._accuracy else None
-        self._link.send(Note(SCORE, right, 0, loss))
+        self._link.send(messages.Score(correct=right, loss=loss))
 
     # Steps.
 
@@ -205,18 +191,18 @@ class Run:
         """Waits for the next step, or with `postpones` only until a checkpoint is due."""
         if self._begun or self.ended:
             return
-        note, self._postponed = self._postponed, None
-        if note:
+        save, self._postponed = self._postponed, None
+        if save:
             with self._link.lock:
-                self._handle(note)
-        note = self._serve(STEP, postpones)
-        if note.type == STEP:
-            self._keeps = bool(note.z)
-            if int(note.y) & SHARES_STATE:
+                self._handle(save)
+        message = self._serve(messages.Step, *([messages.Save] if postpones else []))
+        if isinstance(message, messages.Step):
+            self._keeps = message.keeps_gradient
+            if message.flags & messages.SHARES_STATE:
                 self._share_state()
-            self._enter_step(note.a, note.b, note.x, bool(note.y))
-        elif note.type == SAVE:
-            self._postponed = note
+            self._enter_step(message.index, message.samples, message.fraction, bool(message.flags))
+        elif isinstance(message, messages.Save):
+            self._postponed = message
         else:
             self._begin_step(not self._mode & REPLICATED)
 
@@ -228,12 +214,13 @@ class Run:
             if self._weight != self._part and self.count:  # see weigh()
                 loss *= self._weight * self._batch_size() / self.count
         right = int(self._right) if self.count else 0
-        self._link.send(Note(UPDATED, right, logged, loss, self._lr, self.count))
+        self._link.send(messages.Updated(correct=right, has_loss=logged, mean_loss=loss,
+                                         lr=self._lr, samples=self.count))
         summed, self._summed = self._summed, NOTHING
         self._loss, self._right, self._begun, self._stepped = None, 0, False, True
         self._step += 1
-        if summed.y:
-            self._enter_step(self._step, summed.b, summed.x, False)
+        if summed.continues:
+            self._enter_step(self._step, summed.next_samples, summed.next_fraction, False)
         else:
             # The code after an epoch belongs to its checkpoint.
             self._await_step(postpones=self._step == self._epoch_end)
@@ -266,7 +253,7 @@ class Run:
         if self.ended or not self._stepped:
             return
         self._finished = self._step
-        self._link.send(Note(FINISH))
+        self._link.send(messages.Finish())
         while not self.ended:  # until the ranks have agreed on a last step
             self._empty_pass()
             self._close_step()
@@ -279,14 +266,14 @@ class Run:
     def _positions(self, step: int) -> list[int]:
         with self._link.lock:
             if not self._first <= step < self._first + len(self._known):
-                self._link.send(Note(ORDER, step))
-                self._take_order(self._link.receive())
+                self._link.send(messages.Order(first_step=step))
+                self._take_order(self._link.expect(messages.Ordered))
             return self._known[step - self._first]
 
-    def _take_order(self, note: Note) -> None:
+    def _take_order(self, ordered: messages.Ordered) -> None:
         order = memoryview(self._memory)[4 * BLOCKS * self._block :].cast("I")
-        self._first, self._known, at = note.a, [], 0
-        for _ in range(note.b):
+        self._first, self._known, at = ordered.first_step, [], 0
+        for _ in range(ordered.steps):
             end = at + 1 + order[at]
             self._known.append(order[at + 1 : end].tolist())
             at = end

@@ -9,29 +9,10 @@ import os
 import random
 import struct
 import threading
-from typing import Any
+from typing import Any, cast
 
-from ._connection import (
-    BLOCKS,
-    END,
-    EVALUATE,
-    FETCH,
-    INITIAL,
-    MEMORY,
-    MODE,
-    ORDER,
-    ORDERED,
-    READY,
-    REPLICATED,
-    SCORE,
-    STEP,
-    SUMMED,
-    SUMS,
-    UPDATED,
-    WEIGHT,
-    Note,
-    notify,
-)
+from . import _messages as messages
+from ._connection import BLOCKS, REPLICATED, SUMS, WEIGHT, notify
 
 
 class Standalone:
@@ -39,17 +20,21 @@ class Standalone:
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
-        self.notes: collections.deque[Note] = collections.deque()
+        self.replies: collections.deque[messages.Message] = collections.deque()
         self.batch = int(os.environ.get("DSTRAIN_BATCH", 64))
         self.epochs = int(os.environ.get("DSTRAIN_EPOCHS", 1))
         self.step, self.seen, self.losses = 0, 0, 0.0
         self.order: list[int] = []  # the sample order of epoch `shuffled`
         self.shuffled = -1
 
-    def receive(self) -> Note:
-        return self.notes.popleft()
+    def receive(self) -> messages.Message:
+        return self.replies.popleft()
 
-    def join(self, about: dict[str, Any]) -> tuple[mmap.mmap, Note]:
+    def expect(self, kind: type[messages.M]) -> messages.M:
+        return cast("messages.M", self.receive())
+
+    def join(self, about: dict[str, Any],
+             kind: type[messages.Memory]) -> tuple[mmap.mmap, messages.Memory]:
         self.samples, self.test = about["samples"], about["test"]
         self.ordered = about.get("ordered", False)
         if about.get("batches"):  # see take_data in runtime/script/script.c
@@ -61,13 +46,15 @@ class Standalone:
         block = max(sum(math.prod(shape) for _, _, shape in about["tensors"]), 1)
         self.order_offset = 4 * BLOCKS * block  # offset of the sample indices
         self.memory = mmap.mmap(-1, self.order_offset + 4 * (self.batch + 1))
-        self.notes.append(Note(MODE, REPLICATED | SUMS, self.epoch if self.samples else self.steps,
-                               self.batch))
-        return self.memory, Note(MEMORY, block, y=self.steps)
+        self.replies.append(messages.Mode(
+            flags=REPLICATED | SUMS, steps_per_epoch=self.epoch if self.samples else self.steps,
+            batch=self.batch))
+        return self.memory, kind(block_floats=block, steps=self.steps)
 
-    def send(self, note: Note) -> None:
-        if note.type == ORDER:
-            epoch, at = note.a // self.epoch, note.a % self.epoch * self.batch
+    def send(self, message: messages.Message) -> None:
+        if isinstance(message, messages.Order):
+            step = message.first_step
+            epoch, at = step // self.epoch, step % self.epoch * self.batch
             if epoch != self.shuffled:
                 self.order, self.shuffled = list(range(self.samples)), epoch
                 if not self.ordered:
@@ -75,23 +62,26 @@ class Standalone:
             taken = self.order[at : at + self.batch]
             struct.pack_into(f"{1 + len(taken)}I", self.memory, self.order_offset,
                              len(taken), *taken)
-            self.notes.append(Note(ORDERED, note.a, 1))
-        elif note.type == READY and note.a == 0:
-            self.notes.append(Note(SUMMED, text=struct.pack("<Q", len(note.text)) + note.text))
-        elif note.type == UPDATED:
-            self.losses, self.seen, self.step = self.losses + note.x, self.seen + 1, self.step + 1
+            self.replies.append(messages.Ordered(first_step=step, steps=1))
+        elif isinstance(message, messages.Ready) and message.offset == 0:
+            gathered = struct.pack("<Q", len(message.text)) + message.text
+            self.replies.append(messages.Summed(text=gathered))
+        elif isinstance(message, messages.Updated):
+            self.losses += message.mean_loss
+            self.seen, self.step = self.seen + 1, self.step + 1
             if self.step % self.epoch == 0 or self.step == self.steps:
                 notify(f"step {self.step}: loss {self.losses / self.seen:.4g}")
                 self.losses, self.seen = 0.0, 0
                 if self.test:
-                    self.notes += [Note(FETCH), Note(EVALUATE, WEIGHT, self.test, y=1)]
+                    self.replies += [messages.Fetch(),
+                                     messages.Evaluate(WEIGHT, self.test, is_slice=True)]
             self._advance()
-        elif note.type == SCORE:
-            accuracy = 100 * note.a / self.test
-            notify(f"test loss {note.x / self.test:.4g}, accuracy {accuracy:.2f} %")
-        elif note.type == INITIAL:
+        elif isinstance(message, messages.Score):
+            accuracy = 100 * message.correct / self.test
+            notify(f"test loss {message.loss / self.test:.4g}, accuracy {accuracy:.2f} %")
+        elif isinstance(message, messages.Initial):
             self._advance()
 
     def _advance(self) -> None:
-        more = self.step < self.steps
-        self.notes.append(Note(STEP, self.step, self.batch, 1.0) if more else Note(END))
+        step = messages.Step(index=self.step, samples=self.batch, fraction=1.0)
+        self.replies.append(step if self.step < self.steps else messages.End())

@@ -1,0 +1,161 @@
+/*
+ * The messages between a user's script and its rank. Keep in sync with dstrain/_messages.py.
+ *
+ * Every body is a prefix of two integers and three doubles, so flags and counts in the last three
+ * positions are doubles. An unchanged script (see ddp.h) has its own bodies for some types.
+ */
+#ifndef DSTRAIN_RUNTIME_SCRIPT_MESSAGE_H
+#define DSTRAIN_RUNTIME_SCRIPT_MESSAGE_H
+
+#include <stdint.h>
+
+enum note_type {
+	/* From the script. */
+	NOTE_ATTACH = 1, /* text: its tensors and data, as JSON */
+	NOTE_INITIAL,	 /* its weights are in the shared memory */
+	NOTE_READY,	 /* text: this rank's part of a gather, at offset 0 */
+	NOTE_UPDATED,
+	NOTE_SCORE,
+	NOTE_STATE,	  /* text: a piece of the reply to NOTE_SAVE */
+	NOTE_FETCHED,	  /* its weights are in the shared memory */
+	NOTE_ORDER,	  /* requests sample indices */
+	NOTE_FAILED,	  /* text: the error message */
+	NOTE_LEAVE = 11,  /* the script leaves its process group */
+	NOTE_GATHER = 30, /* text: this rank's part */
+	NOTE_FINISH,	  /* the script has ended early; its remaining steps are empty */
+	NOTE_MET,
+	NOTE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
+
+	/* From the rank. */
+	NOTE_MEMORY = 101, /* carries the descriptor of the shared memory */
+	NOTE_STEP,
+	NOTE_SUMMED, /* the gradient is summed over ranks; text: as for NOTE_GATHERED */
+	NOTE_EVALUATE,
+	NOTE_LOSS,
+	NOTE_FETCH,
+	NOTE_SAVE,
+	NOTE_RESTORE,	/* sent twice; the second carries a saved state's descriptor */
+	NOTE_ORDERED,	/* the sample indices are in the shared memory */
+	NOTE_END,	/* training has ended */
+	NOTE_COLLECTED, /* carries the socket of the process group; see group.h */
+	NOTE_FORKS,	/* carries the descriptor for the script's fork server */
+	NOTE_MODE = 130,
+	NOTE_START,    /* the initial or restored state is complete */
+	NOTE_GATHERED, /* text: each rank's part, after its length as a u64 */
+	NOTE_MEET,     /* see backend_ops.meet */
+};
+
+/* The weights have changed; the ranks must average their optimizer states. */
+enum step_flags { STEP_CHANGED = 1, STEP_SHARES_STATE = 2 };
+
+/* The body is the member that is named after the type. */
+struct note {
+	uint32_t type, zero;
+	uint64_t length; /* of the text that follows */
+	union {
+		uint64_t words[5]; /* first, so that an omitted body is all zero */
+
+		/* From the script. */
+		struct {
+			uint64_t offset;   /* the gradient is final from here on */
+			uint64_t skipped;  /* this range must not be exchanged */
+			double loss_scale; /* 0: none */
+		} ready;
+		struct {
+			uint64_t correct, has_loss;
+			double mean_loss, lr, samples;
+		} updated;
+		struct {
+			uint64_t correct, unused;
+			double loss; /* the sum for NOTE_EVALUATE, the mean for NOTE_LOSS */
+		} score;
+		struct {
+			uint64_t more; /* further pieces follow */
+		} state;
+		struct {
+			uint64_t first_step;
+		} order;
+		struct {
+			uint64_t purpose; /* enum peers_call */
+		} gather;
+		struct {
+			uint64_t fewest_steps; /* of the ranks that have finished; 0: none has */
+		} met;
+
+		/* From the rank. */
+		struct {
+			uint64_t block_floats, order_words;
+			double leaves_momentum; /* the optimizer must not apply momentum */
+			double steps;
+		} memory;
+		struct {
+			uint64_t index, samples;
+			double fraction;       /* of the global batch */
+			double flags;	       /* enum step_flags */
+			double keeps_gradient; /* the rank does not need it */
+		} step;
+		struct {
+			uint64_t sends_weights; /* after the update */
+			uint64_t next_samples;
+			double next_fraction;
+			double continues; /* the next step follows without NOTE_STEP */
+			double scale;	  /* factor for a gradient that the script kept */
+		} summed;
+		struct {
+			uint64_t block, samples; /* block: enum script_block, with the weights */
+			double first_sample;
+			double is_slice; /* the other ranks evaluate the rest */
+		} evaluate;
+		struct {
+			uint64_t block, step;
+		} loss;
+		struct {
+			uint64_t common, own; /* the state of all ranks, and of this rank */
+		} save;
+		struct {
+			uint64_t first_step, steps;
+		} ordered;
+		struct {
+			uint64_t stopped; /* before training was complete */
+		} end;
+		struct {
+			uint64_t flags; /* enum script_mode */
+			uint64_t steps_per_epoch;
+			double batch; /* global batch size */
+		} mode;
+		struct {
+			uint64_t completed_steps;
+		} meet;
+
+		/* From and to an unchanged script. */
+		struct {
+			uint64_t tensor; /* gradients are final from this index on */
+			uint64_t unused;
+			double loss_scale;
+		} ddp_ready;
+		struct {
+			uint64_t unused;
+			uint64_t duration_us; /* the script does not wait for the rank's clock */
+			double mean_loss;     /* NaN: unknown */
+			double lr;
+			double waited_s; /* for the gradients */
+		} ddp_updated;
+		struct {
+			uint64_t has_weights; /* its final weights are in the gradient block */
+		} ddp_leave;
+		struct {
+			uint64_t block_floats, order_words; /* as in `memory` */
+			double flags;			    /* see ddp_run.c */
+			double sample_spacing;		    /* see sketcher_spacing */
+		} ddp_memory;
+		struct {
+			uint64_t index;
+			uint64_t sends_weights; /* after the update */
+			double fraction;	/* factor for this rank's gradient */
+			double flags;		/* enum step_flags */
+		} ddp_step;
+	};
+};
+_Static_assert(sizeof(struct note) == 56, "dstrain/_messages.py expects this size");
+
+#endif
