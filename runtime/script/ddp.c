@@ -33,26 +33,28 @@ bool ddp_needs_exchange(const struct job *job)
 	       fault->compute_s > 0 || fault->probability > 0 || fault->permanent.count;
 }
 
-int ddp_hear(struct ddp *ddp, enum note_type type, struct note *note, struct error *err)
+int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_message *message,
+		struct error *err)
 {
-	int status = link_receive(&ddp->link, note, err);
+	int status = link_receive(&ddp->link, message, err);
 
-	ddp->has_weights = status == 0 && note->type == NOTE_LEAVE && note->ddp_leave.has_weights;
-	ddp->left = status == 0 ? note->type == NOTE_LEAVE : ddp->link.closed;
-	if (status == 0 && note->type == NOTE_LEAVE)
+	ddp->has_weights =
+		status == 0 && message->type == MESSAGE_LEAVE && message->ddp_leave.has_weights;
+	ddp->left = status == 0 ? message->type == MESSAGE_LEAVE : ddp->link.closed;
+	if (status == 0 && message->type == MESSAGE_LEAVE)
 		return error_set(err, "the script ended in the middle of a step");
-	if (status == 0 && note->type != type)
+	if (status == 0 && message->type != type)
 		return error_set(err,
 				 "the script sent message type %u instead of %d (protocol error)",
-				 note->type, (int)type);
+				 message->type, (int)type);
 	return status;
 }
 
 int ddp_await_model(struct ddp *ddp, struct error *err)
 {
-	struct note note;
+	struct link_message message;
 
-	if (ddp_hear(ddp, NOTE_ATTACH, &note, err) < 0)
+	if (ddp_receive(ddp, MESSAGE_ATTACH, &message, err) < 0)
 		return ddp->left ? 0 : -1;
 	ddp->backend.outline = xstrdup(buf_text(&ddp->link.text));
 	return 0;
@@ -153,14 +155,15 @@ static int ddp_join(struct backend *backend, const struct backend_peers *peers,
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
-	struct note note = { .type = NOTE_STEP, .ddp_step = { .index = ddp->steps } };
+	struct link_message message = { .type = MESSAGE_STEP, .ddp_step = { .index = ddp->steps } };
 
-	note.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state);
+	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state);
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
-	note.ddp_step.sends_weights = ddp->reads;
-	note.ddp_step.fraction = *part = job_strategy(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
-	link_send(&ddp->link, &note, NULL, err); /* the next receive reports a failure */
+	message.ddp_step.sends_weights = ddp->reads;
+	message.ddp_step.fraction = *part =
+		job_strategy(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
+	link_send(&ddp->link, &message, NULL, err); /* the next receive reports a failure */
 	return 0;
 }
 
@@ -200,33 +203,33 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 	const struct sync_async *async = sync_specialised(&ddp->job->sync).async;
 	size_t left;
 	const struct tensor *tensors = model_tensors(backend->model, &left);
-	struct note note;
+	struct link_message message;
 
 	(void)out; /* the loss comes with the update */
 	if (async && async->needs_partners && idle(ddp, err) < 0)
 		return -1;
 	do {
-		if (ddp_hear(ddp, NOTE_READY, &note, err) < 0)
+		if (ddp_receive(ddp, MESSAGE_READY, &message, err) < 0)
 			return -1;
 		if (!async)
 			finish_expect(ddp->finish, ddp->steps + 1);
 		ddp->stepping = true;
-		backend->gradient_scale = note.ddp_ready.loss_scale;
-		for (; left > note.ddp_ready.tensor; left--)
+		backend->gradient_scale = message.ddp_ready.loss_scale;
+		for (; left > message.ddp_ready.tensor; left--)
 			if (tensors[left - 1].count)
 				ready(arg, tensors[left - 1].offset, tensors[left - 1].count);
 	} while (left > 0);
 	return 0;
 }
 
-void ddp_take_update(struct ddp *ddp, const struct note *note, struct backend_step *out)
+void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct backend_step *out)
 {
-	double loss = note->ddp_updated.mean_loss;
+	double loss = message->ddp_updated.mean_loss;
 	bool known = isfinite(loss);
 
 	*out = (struct backend_step){ .score = { .loss_sum = known ? loss : 0, .count = known },
-				      .lr = note->ddp_updated.lr };
-	ddp->lr = note->ddp_updated.lr;
+				      .lr = message->ddp_updated.lr };
+	ddp->lr = message->ddp_updated.lr;
 	ddp->steps++;
 }
 
@@ -234,17 +237,17 @@ static int ddp_update(struct backend *backend, size_t done, struct backend_step 
 		      struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
-	struct note note = { .type = NOTE_SUMMED };
+	struct link_message message = { .type = MESSAGE_SUMMED };
 
 	(void)done;
-	link_send(&ddp->link, &note, NULL, err);
-	if (ddp_hear(ddp, NOTE_UPDATED, &note, err) < 0)
+	link_send(&ddp->link, &message, NULL, err);
+	if (ddp_receive(ddp, MESSAGE_UPDATED, &message, err) < 0)
 		return -1;
 	if (ddp->idled)
 		cpu_axpy(backend->weight, -1, link_block(&ddp->link, SCRIPT_OTHER),
 			 model_count(backend->model));
 	ddp->stepping = false;
-	ddp_take_update(ddp, &note, out);
+	ddp_take_update(ddp, &message, out);
 	return 0;
 }
 

@@ -62,8 +62,9 @@ int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error
 bool ddp_needs_exchange(const struct job *job);
 
 /* For ddp_run.c. Fails and sets `left` if the script ends instead of sending this message. */
-int ddp_hear(struct ddp *ddp, enum note_type type, struct note *note, struct error *err);
-void ddp_take_update(struct ddp *ddp, const struct note *note, struct backend_step *out);
+int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_message *message,
+		struct error *err);
+void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct backend_step *out);
 
 extern const struct backend_ops ddp_ops; /* `free` releases the members, not the struct */
 

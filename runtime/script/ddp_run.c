@@ -17,7 +17,7 @@
 #include "runtime/train/loop.h"
 #include "runtime/train/sketcher.h"
 
-/* Flags of NOTE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
+/* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
 enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_SUMS = 16 };
 
 #define FINISH_POLL_S 0.02
@@ -32,15 +32,17 @@ static int share_memory(struct ddp *ddp, struct error *err)
 		    (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 		    (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0);
 	size_t count = model_count(ddp->backend.model);
-	struct note note = { .ddp_memory = { .order_words = 1, /* a mapping cannot be empty */
-					     .flags = flags,
-					     .sample_spacing = (double)sketcher_spacing(count) } };
+	struct link_message message = {
+		.ddp_memory = { .order_words = 1, /* a mapping cannot be empty */
+				.flags = flags,
+				.sample_spacing = (double)sketcher_spacing(count) }
+	};
 
-	if (link_share(&ddp->link, count, &note, err) < 0)
+	if (link_share(&ddp->link, count, &message, err) < 0)
 		return -1;
 	ddp->backend.weight = link_block(&ddp->link, SCRIPT_WEIGHT);
 	ddp->backend.grad = link_block(&ddp->link, SCRIPT_GRADIENT);
-	return ddp_hear(ddp, NOTE_INITIAL, &note, err);
+	return ddp_receive(ddp, MESSAGE_INITIAL, &message, err);
 }
 
 /* Strategies need identical initial weights. DDP has usually broadcast them already. */
@@ -60,21 +62,21 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	struct metrics *metrics = &loop->metrics;
 	double before_s = group_service_times(ddp->service);
-	struct note note;
+	struct link_message message;
 
 	for (;;) {
 		struct backend_step step;
 		double total_s;
 
 		activity_computes(loop->activity, ddp->steps + 1);
-		if (ddp_hear(ddp, NOTE_UPDATED, &note, err) < 0)
+		if (ddp_receive(ddp, MESSAGE_UPDATED, &message, err) < 0)
 			return ddp->left ? 0 : -1;
-		ddp_take_update(ddp, &note, &step);
+		ddp_take_update(ddp, &message, &step);
 		total_s = group_service_times(ddp->service);
-		metrics->compute_s = (double)note.ddp_updated.duration_us * 1e-6;
+		metrics->compute_s = (double)message.ddp_updated.duration_us * 1e-6;
 		metrics->begun = clock_now() - metrics->compute_s;
 		metrics->other_comm_s = total_s - before_s;
-		metrics->other_exposed_s = note.ddp_updated.waited_s;
+		metrics->other_exposed_s = message.ddp_updated.waited_s;
 		before_s = total_s;
 		metrics_step(metrics, ddp->steps, &step.score, step.lr, 0);
 	}

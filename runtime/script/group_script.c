@@ -12,32 +12,32 @@
 static int share_socket(struct group_service **service, struct link *link, struct net *net,
 			const struct group *world, struct error *err)
 {
-	struct note note = { .type = NOTE_COLLECTED };
+	struct link_message message = { .type = MESSAGE_COLLECTED };
 	int pair[2], status;
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	status = group_service_start(service, pair[0], net, world, err);
 	if (status == 0)
-		status = link_send_memory(link, &note, pair[1], err);
+		status = link_send_memory(link, &message, pair[1], err);
 	file_close(&pair[1]);
 	return status;
 }
 
 static int await_leave(struct link *link, struct net *net, struct error *err)
 {
-	struct note note;
+	struct link_message message;
 
 	link_pass_stop(link);
-	if (link_receive(link, &note, err) < 0) {
+	if (link_receive(link, &message, err) < 0) {
 		net_check_all(net, err); /* a lost peer is the cause of the script's exception */
 		return -1;
 	}
-	if (note.type != NOTE_LEAVE)
+	if (message.type != MESSAGE_LEAVE)
 		return error_set(err,
 				 "unexpected message type %u from the script's process group "
 				 "(protocol error)",
-				 note.type);
+				 message.type);
 	return 0;
 }
 

@@ -133,20 +133,22 @@ static int link_write(struct link *link, const void *bytes, size_t length, struc
 	return 0;
 }
 
-int link_send(struct link *link, const struct note *note, const void *text, struct error *err)
+int link_send(struct link *link, const struct link_message *message, const void *text,
+	      struct error *err)
 {
 	if (link->failed) {
 		*err = link->problem;
 		return -1;
 	}
-	if (link_write(link, note, sizeof(*note), err) < 0)
+	if (link_write(link, message, sizeof(*message), err) < 0)
 		return -1;
-	return link_write(link, text, note->length, err);
+	return link_write(link, text, message->length, err);
 }
 
-int link_send_memory(struct link *link, const struct note *note, int memory, struct error *err)
+int link_send_memory(struct link *link, const struct link_message *message, int memory,
+		     struct error *err)
 {
-	if (fd_socket_pass(link->socket, note, sizeof(*note), &memory, 1, err) < 0)
+	if (fd_socket_pass(link->socket, message, sizeof(*message), &memory, 1, err) < 0)
 		return link_lost(link, err);
 	return 0;
 }
@@ -164,16 +166,17 @@ static int link_map(struct link *link, int memory, struct error *err)
 	return 0;
 }
 
-int link_share(struct link *link, size_t count, struct note *note, struct error *err)
+int link_share(struct link *link, size_t count, struct link_message *message, struct error *err)
 {
 	int memory = memfd_create("dstrain", MFD_CLOEXEC), status;
 
 	link->block = slice_round_up(count, PAGE_FLOATS);
 	link->shared_bytes =
-		(SCRIPT_BLOCKS * link->block + (size_t)note->memory.order_words) * sizeof(float);
-	note->type = NOTE_MEMORY;
-	note->memory.block_floats = link->block;
-	status = link_map(link, memory, err) < 0 ? -1 : link_send_memory(link, note, memory, err);
+		(SCRIPT_BLOCKS * link->block + (size_t)message->memory.order_words) * sizeof(float);
+	message->type = MESSAGE_MEMORY;
+	message->memory.block_floats = link->block;
+	status =
+		link_map(link, memory, err) < 0 ? -1 : link_send_memory(link, message, memory, err);
 	file_close(&memory);
 	return status;
 }
@@ -187,13 +190,13 @@ float *link_block(const struct link *link, enum script_block block)
 static int link_open_first(struct link *link, const struct process_joining *program,
 			   struct fork_server *forks, struct error *err)
 {
-	struct note note = { .type = NOTE_FORKS };
+	struct link_message message = { .type = MESSAGE_FORKS };
 	int worker = fork_server_open(forks, err);
 	int status = worker < 0 ? -1 : process_start_joining(&link->process, program, err);
-	struct error later; /* the next note fails for the same reason */
+	struct error later; /* the next message fails for the same reason */
 
 	if (status == 0)
-		link_send_memory(link, &note, worker, &later);
+		link_send_memory(link, &message, worker, &later);
 	file_close(&worker);
 	return status;
 }
@@ -220,29 +223,29 @@ int link_open(struct link *link, const struct link_env *env, struct error *err)
 	return status;
 }
 
-static int receive_any(struct link *link, struct note *note, struct error *err)
+static int receive_any(struct link *link, struct link_message *message, struct error *err)
 {
 	if (link->failed) {
 		*err = link->problem;
 		return -1;
 	}
-	if (link_read(link, note, sizeof(*note), err) < 0)
+	if (link_read(link, message, sizeof(*message), err) < 0)
 		return -1;
 	link->text.length = 0;
-	if (link_read(link, buf_reserve(&link->text, note->length), note->length, err) < 0)
+	if (link_read(link, buf_reserve(&link->text, message->length), message->length, err) < 0)
 		return -1;
-	link->text.length = note->length;
-	link->text.data[note->length] = '\0';
-	if (note->type != NOTE_FAILED)
+	link->text.length = message->length;
+	link->text.data[message->length] = '\0';
+	if (message->type != MESSAGE_FAILED)
 		return 0;
 	link->reported = true;
 	return link_fail(link, buf_text(&link->text), err);
 }
 
-int link_receive(struct link *link, struct note *note, struct error *err)
+int link_receive(struct link *link, struct link_message *message, struct error *err)
 {
-	while (receive_any(link, note, err) == 0) {
-		if (note->type != NOTE_WARNING)
+	while (receive_any(link, message, err) == 0) {
+		if (message->type != MESSAGE_WARNING)
 			return 0;
 		if (link->warn)
 			link->warn(link->warn_arg, buf_text(&link->text));
@@ -252,7 +255,7 @@ int link_receive(struct link *link, struct note *note, struct error *err)
 
 int link_end(struct link *link, struct error *err)
 {
-	struct note ignored;
+	struct link_message ignored;
 
 	while (link_receive(link, &ignored, err) == 0)
 		;

@@ -20,11 +20,11 @@ enum script_block { SCRIPT_WEIGHT, SCRIPT_GRADIENT, SCRIPT_OTHER, SCRIPT_BLOCKS 
 struct link {
 	struct process process; /* zeroed if the script connected by itself */
 	int socket;		/* -1: none */
-	struct buf text;	/* text of the last note */
+	struct buf text;	/* text of the last message */
 	bool attached;		/* the script has called dstrain.attach */
 	bool finished;		/* its process has ended with status 0 */
 	bool closed;		/* a script that connected by itself has disconnected */
-	bool reported;		/* the script has sent NOTE_FAILED */
+	bool reported;		/* the script has sent MESSAGE_FAILED */
 	bool failed;
 	float *shared;		    /* NULL until link_share */
 	size_t shared_bytes, block; /* block: floats per block, in whole pages */
@@ -33,7 +33,7 @@ struct link {
 	bool (*stops)(void *arg);
 	void *stops_arg;
 	bool stop_sent;
-	void (*warn)(void *arg, const char *text); /* receives NOTE_WARNING; may be NULL */
+	void (*warn)(void *arg, const char *text); /* receives MESSAGE_WARNING; may be NULL */
 	void *warn_arg;
 };
 
@@ -50,18 +50,21 @@ struct link_env {
 /* Starts the program. */
 int link_open(struct link *link, const struct link_env *env, struct error *err);
 /* After the first failure, these functions always return -1 with the same error. */
-int link_send(struct link *link, const struct note *note, const void *text, struct error *err);
-int link_send_memory(struct link *link, const struct note *note, int memory, struct error *err);
-/* Maps blocks of `count` floats and note->memory.order_words, and sends them in NOTE_MEMORY. */
-int link_share(struct link *link, size_t count, struct note *note, struct error *err);
+int link_send(struct link *link, const struct link_message *message, const void *text,
+	      struct error *err);
+int link_send_memory(struct link *link, const struct link_message *message, int memory,
+		     struct error *err);
+/* Maps blocks of `count` floats and message->memory.order_words, and sends them in MESSAGE_MEMORY.
+ */
+int link_share(struct link *link, size_t count, struct link_message *message, struct error *err);
 float *link_block(const struct link *link, enum script_block block);
-/* Blocks until a note arrives, or until the script exits or stays suspended. */
-int link_receive(struct link *link, struct note *note, struct error *err);
+/* Blocks until a message arrives, or until the script exits or stays suspended. */
+int link_receive(struct link *link, struct link_message *message, struct error *err);
 void link_pass_stop(struct link *link); /* sends SIGTERM if link->stops returns true */
-/* Waits for the script to exit after NOTE_END. */
+/* Waits for the script to exit after MESSAGE_END. */
 int link_end(struct link *link, struct error *err);
 void link_close(struct link *link); /* kills the script if it is still running */
-/* Returns the enum step_flags of a NOTE_STEP, and clears *shares_state. */
+/* Returns the enum step_flags of a MESSAGE_STEP, and clears *shares_state. */
 int link_step_flags(bool changed, bool *shares_state);
 
 #endif

@@ -9,47 +9,47 @@
 
 #include <stdint.h>
 
-enum note_type {
+enum link_message_type {
 	/* From the script. */
-	NOTE_ATTACH = 1, /* text: its tensors and data, as JSON */
-	NOTE_INITIAL,	 /* its weights are in the shared memory */
-	NOTE_READY,	 /* text: this rank's part of a gather, at offset 0 */
-	NOTE_UPDATED,
-	NOTE_SCORE,
-	NOTE_STATE,	  /* text: a piece of the reply to NOTE_SAVE */
-	NOTE_FETCHED,	  /* its weights are in the shared memory */
-	NOTE_ORDER,	  /* requests sample indices */
-	NOTE_FAILED,	  /* text: the error message */
-	NOTE_LEAVE = 11,  /* the script leaves its process group */
-	NOTE_GATHER = 30, /* text: this rank's part */
-	NOTE_FINISH,	  /* the script has ended early; its remaining steps are empty */
-	NOTE_MET,
-	NOTE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
+	MESSAGE_ATTACH = 1, /* text: its tensors and data, as JSON */
+	MESSAGE_INITIAL,    /* its weights are in the shared memory */
+	MESSAGE_READY,	    /* text: this rank's part of a gather, at offset 0 */
+	MESSAGE_UPDATED,
+	MESSAGE_SCORE,
+	MESSAGE_STATE,	     /* text: a piece of the reply to MESSAGE_SAVE */
+	MESSAGE_FETCHED,     /* its weights are in the shared memory */
+	MESSAGE_ORDER,	     /* requests sample indices */
+	MESSAGE_FAILED,	     /* text: the error message */
+	MESSAGE_LEAVE = 11,  /* the script leaves its process group */
+	MESSAGE_GATHER = 30, /* text: this rank's part */
+	MESSAGE_FINISH,	     /* the script has ended early; its remaining steps are empty */
+	MESSAGE_MET,
+	MESSAGE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */
-	NOTE_MEMORY = 101, /* carries the descriptor of the shared memory */
-	NOTE_STEP,
-	NOTE_SUMMED, /* the gradient is summed over ranks; text: as for NOTE_GATHERED */
-	NOTE_EVALUATE,
-	NOTE_LOSS,
-	NOTE_FETCH,
-	NOTE_SAVE,
-	NOTE_RESTORE,	/* sent twice; the second carries a saved state's descriptor */
-	NOTE_ORDERED,	/* the sample indices are in the shared memory */
-	NOTE_END,	/* training has ended */
-	NOTE_COLLECTED, /* carries the socket of the process group; see group.h */
-	NOTE_FORKS,	/* carries the descriptor for the script's fork server */
-	NOTE_MODE = 130,
-	NOTE_START,    /* the initial or restored state is complete */
-	NOTE_GATHERED, /* text: each rank's part, after its length as a u64 */
-	NOTE_MEET,     /* see backend_ops.meet */
+	MESSAGE_MEMORY = 101, /* carries the descriptor of the shared memory */
+	MESSAGE_STEP,
+	MESSAGE_SUMMED, /* the gradient is summed over ranks; text: as for MESSAGE_GATHERED */
+	MESSAGE_EVALUATE,
+	MESSAGE_LOSS,
+	MESSAGE_FETCH,
+	MESSAGE_SAVE,
+	MESSAGE_RESTORE,   /* sent twice; the second carries a saved state's descriptor */
+	MESSAGE_ORDERED,   /* the sample indices are in the shared memory */
+	MESSAGE_END,	   /* training has ended */
+	MESSAGE_COLLECTED, /* carries the socket of the process group; see group.h */
+	MESSAGE_FORKS,	   /* carries the descriptor for the script's fork server */
+	MESSAGE_MODE = 130,
+	MESSAGE_START,	  /* the initial or restored state is complete */
+	MESSAGE_GATHERED, /* text: each rank's part, after its length as a u64 */
+	MESSAGE_MEET,	  /* see backend_ops.meet */
 };
 
 /* The weights have changed; the ranks must average their optimizer states. */
 enum step_flags { STEP_CHANGED = 1, STEP_SHARES_STATE = 2 };
 
 /* The body is the member that is named after the type. */
-struct note {
+struct link_message {
 	uint32_t type, zero;
 	uint64_t length; /* of the text that follows */
 	union {
@@ -67,7 +67,7 @@ struct note {
 		} updated;
 		struct {
 			uint64_t correct, unused;
-			double loss; /* the sum for NOTE_EVALUATE, the mean for NOTE_LOSS */
+			double loss; /* the sum for MESSAGE_EVALUATE, the mean for MESSAGE_LOSS */
 		} score;
 		struct {
 			uint64_t more; /* further pieces follow */
@@ -98,7 +98,7 @@ struct note {
 			uint64_t sends_weights; /* after the update */
 			uint64_t next_samples;
 			double next_fraction;
-			double continues; /* the next step follows without NOTE_STEP */
+			double continues; /* the next step follows without MESSAGE_STEP */
 			double scale;	  /* factor for a gradient that the script kept */
 		} summed;
 		struct {
@@ -156,6 +156,6 @@ struct note {
 		} ddp_step;
 	};
 };
-_Static_assert(sizeof(struct note) == 56, "dstrain/_messages.py expects this size");
+_Static_assert(sizeof(struct link_message) == 56, "dstrain/_messages.py expects this size");
 
 #endif

@@ -1,4 +1,4 @@
-/* Reads a script's description of its model and optimizer: the JSON text of NOTE_ATTACH. */
+/* Reads a script's description of its model and optimizer: the JSON text of MESSAGE_ATTACH. */
 #ifndef DSTRAIN_RUNTIME_SCRIPT_OUTLINE_H
 #define DSTRAIN_RUNTIME_SCRIPT_OUTLINE_H
 

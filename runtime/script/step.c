@@ -9,14 +9,15 @@
 
 /* Writes the samples of steps from `step` on, each after their number, as many as there is room
  * for. */
-static int tell_order(struct script *script, uint64_t step, struct error *err)
+static int send_sample_order(struct script *script, uint64_t step, struct error *err)
 {
 	struct shard *shard = script->backend.shard;
-	struct note note = { .type = NOTE_ORDERED, .ordered = { .first_step = step } };
+	struct link_message message = { .type = MESSAGE_ORDERED,
+					.ordered = { .first_step = step } };
 	size_t used = 0, most = shard_most(shard) + 1;
 
-	for (; used + most <= script->order_room; note.ordered.steps++) {
-		size_t count, first, total, at = (size_t)(step + note.ordered.steps);
+	for (; used + most <= script->order_room; message.ordered.steps++) {
+		size_t count, first, total, at = (size_t)(step + message.ordered.steps);
 		const uint32_t *index = shard_step(shard, at, &count, &first, &total);
 		size_t position = at % shard_steps_per_epoch(shard) * total + first;
 
@@ -25,10 +26,10 @@ static int tell_order(struct script *script, uint64_t step, struct error *err)
 			script->order[used++] =
 				script->ordered ? (uint32_t)(position + i) : index[i];
 	}
-	return link_send(&script->link, &note, NULL, err);
+	return link_send(&script->link, &message, NULL, err);
 }
 
-/* Waits until the other ranks have made the same call, and gathers the last note's text unless
+/* Waits until the other ranks have made the same call, and gathers the last message's text unless
  * `all` is NULL. Meanwhile this rank must not be taken for a straggler. */
 static int await_peers(struct script *script, struct buf *all, struct error *err)
 {
@@ -46,30 +47,30 @@ static int await_peers(struct script *script, struct buf *all, struct error *err
 
 static int gather(struct script *script, enum peers_call call, struct error *err)
 {
-	struct note note = { .type = NOTE_GATHERED };
+	struct link_message message = { .type = MESSAGE_GATHERED };
 	struct buf all = { 0 };
 	int status = -1;
 
 	if (peers_announce(&script->peers, call, script->step, err) == 0 &&
 	    await_peers(script, &all, err) == 0) {
-		note.length = all.length;
-		status = link_send(&script->link, &note, all.data, err);
+		message.length = all.length;
+		status = link_send(&script->link, &message, all.data, err);
 	}
 	buf_release(&all);
 	return status;
 }
 
-/* Waits for a note that is not a request. */
-static int hear_any(struct script *script, struct note *note, struct error *err)
+/* Waits for a message that is not a request. */
+static int receive_reply(struct script *script, struct link_message *message, struct error *err)
 {
 	int status = 0;
 
-	while (status == 0 && link_receive(&script->link, note, err) == 0) {
-		if (note->type == NOTE_ORDER)
-			status = tell_order(script, note->order.first_step, err);
-		else if (note->type == NOTE_GATHER)
-			status = gather(script, (enum peers_call)note->gather.purpose, err);
-		else if (note->type == NOTE_FINISH)
+	while (status == 0 && link_receive(&script->link, message, err) == 0) {
+		if (message->type == MESSAGE_ORDER)
+			status = send_sample_order(script, message->order.first_step, err);
+		else if (message->type == MESSAGE_GATHER)
+			status = gather(script, (enum peers_call)message->gather.purpose, err);
+		else if (message->type == MESSAGE_FINISH)
 			script->backend.finished = true;
 		else
 			return 0;
@@ -77,27 +78,29 @@ static int hear_any(struct script *script, struct note *note, struct error *err)
 	return -1;
 }
 
-static int expect(const struct note *note, enum note_type type, struct error *err)
+static int expect(const struct link_message *message, enum link_message_type type,
+		  struct error *err)
 {
-	if (note->type == type)
+	if (message->type == type)
 		return 0;
 	return error_set(err,
 			 "the script sent message type %u instead of %d; it may be importing a "
 			 "different version of the dstrain package (protocol error)",
-			 note->type, (int)type);
+			 message->type, (int)type);
 }
 
-int script_hear(struct script *script, enum note_type type, struct note *note, struct error *err)
+int script_receive(struct script *script, enum link_message_type type, struct link_message *message,
+		   struct error *err)
 {
-	return hear_any(script, note, err) < 0 ? -1 : expect(note, type, err);
+	return receive_reply(script, message, err) < 0 ? -1 : expect(message, type, err);
 }
 
-int script_ask(struct script *script, const struct note *question, enum note_type answer,
-	       struct note *note, struct error *err)
+int script_request(struct script *script, const struct link_message *request,
+		   enum link_message_type reply, struct link_message *message, struct error *err)
 {
-	return link_send(&script->link, question, NULL, err) < 0
+	return link_send(&script->link, request, NULL, err) < 0
 		       ? -1
-		       : script_hear(script, answer, note, err);
+		       : script_receive(script, reply, message, err);
 }
 
 int script_join(struct backend *backend, const struct backend_peers *peers,
@@ -115,13 +118,13 @@ int script_join(struct backend *backend, const struct backend_peers *peers,
 int script_begin(struct backend *backend, struct sync *sync, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_START };
+	struct link_message message = { .type = MESSAGE_START };
 
 	script->sync = sync;
 	script->wants = !sync_leaves_weights(sync);
 	script->changed = true;
 	script->stale = false;
-	return script_ask(script, &note, NOTE_INITIAL, &note, err);
+	return script_request(script, &message, MESSAGE_INITIAL, &message, err);
 }
 
 /* Number of this rank's samples in a step, and their part of the batch. */
@@ -144,31 +147,32 @@ static bool is_on_gpu(const struct script *script)
 int script_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_STEP, .step = { .index = step } };
+	struct link_message message = { .type = MESSAGE_STEP, .step = { .index = step } };
 
-	note.step.flags = link_step_flags(script->changed, &backend->shares_state);
+	message.step.flags = link_step_flags(script->changed, &backend->shares_state);
 	script->step = step;
-	note.step.samples = count_samples(script, step, part);
-	note.step.fraction = *part;
+	message.step.samples = count_samples(script, step, part);
+	message.step.fraction = *part;
 	script->keeps = script->sync && is_on_gpu(script) && !backend->tolerates &&
 			!(script->mode & SCRIPT_REPLICATED) && sync_leaves_gradient(script->sync);
-	note.step.keeps_gradient = script->keeps;
-	return backend->continues ? 0 : link_send(&script->link, &note, NULL, err);
+	message.step.keeps_gradient = script->keeps;
+	return backend->continues ? 0 : link_send(&script->link, &message, NULL, err);
 }
 
-/* Passes the gradients from the offset in `note` to `end` to the strategy, or skips them. */
-static int take_range(struct script *script, const struct note *note, size_t end, struct error *err)
+/* Passes the gradients from the offset in `message` to `end` to the strategy, or skips them. */
+static int take_range(struct script *script, const struct link_message *message, size_t end,
+		      struct error *err)
 {
-	size_t offset = (size_t)note->ready.offset;
+	size_t offset = (size_t)message->ready.offset;
 
-	script->backend.gradient_scale = note->ready.loss_scale;
-	if (!note->ready.skipped)
+	script->backend.gradient_scale = message->ready.loss_scale;
+	if (!message->ready.skipped)
 		script->ready(script->ready_arg, offset, end - offset);
-	if ((note->ready.skipped || offset == 0) && await_peers(script, NULL, err) < 0)
+	if ((message->ready.skipped || offset == 0) && await_peers(script, NULL, err) < 0)
 		return -1;
-	if (note->ready.skipped && script->sync)
+	if (message->ready.skipped && script->sync)
 		sync_seek(script->sync, offset);
-	if (offset > 0 || note->length == 0)
+	if (offset > 0 || message->length == 0)
 		return 0;
 	return peers_gather(&script->peers, &script->link.text, &script->gathered, err);
 }
@@ -187,25 +191,25 @@ static int find_cause(struct script *script, struct error *err)
 	return -1;
 }
 
-/* Takes a backward pass, which begins with *note. Reads all of its notes even after losing a peer,
- * so that an elastic run can still ask the script for its state. */
-static int take_pass(struct script *script, struct note *note, struct error *err)
+/* Takes a backward pass, which begins with *message. Reads all of its messages even after losing a
+ * peer, so that an elastic run can still ask the script for its state. */
+static int take_pass(struct script *script, struct link_message *message, struct error *err)
 {
 	size_t end = model_count(script->backend.model);
-	bool silent = note->ready.skipped && note->ready.offset == 0 &&
-		      note->length == 0; /* a step within no_sync */
+	bool silent = message->ready.skipped && message->ready.offset == 0 &&
+		      message->length == 0; /* a step within no_sync */
 	int status = silent ? 0 : peers_announce(&script->peers, PEERS_BACKWARD, script->step, err);
 
 	for (;;) {
-		if (note->ready.offset > end)
+		if (message->ready.offset > end)
 			return error_set(err, "internal error: the dstrain Python package reported "
 					      "gradients in an unexpected order");
 		if (status == 0)
-			status = take_range(script, note, end, err);
-		end = (size_t)note->ready.offset;
+			status = take_range(script, message, end, err);
+		end = (size_t)message->ready.offset;
 		if (end == 0)
 			return status < 0 ? find_cause(script, err) : 0;
-		if (script_hear(script, NOTE_READY, note, err) < 0)
+		if (script_receive(script, MESSAGE_READY, message, err) < 0)
 			return -1;
 	}
 }
@@ -214,38 +218,40 @@ int script_gradients(struct backend *backend, model_ready *ready, void *arg,
 		     struct backend_step *out, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note;
+	struct link_message message;
 
 	(void)out; /* the score comes with the update */
 	script->ready = ready;
 	script->ready_arg = arg;
 	script->scale = script->keeps ? sync_take_scale(script->sync) : 1;
-	return script_hear(script, NOTE_READY, &note, err) < 0 ? -1 : take_pass(script, &note, err);
+	return script_receive(script, MESSAGE_READY, &message, err) < 0
+		       ? -1
+		       : take_pass(script, &message, err);
 }
 
 /* Exchanges a further backward pass of the same step. */
-static int repeat_pass(struct script *script, struct note *note, struct error *err)
+static int repeat_pass(struct script *script, struct link_message *message, struct error *err)
 {
 	if (script->sync)
 		sync_seek(script->sync, model_count(script->backend.model));
-	if (take_pass(script, note, err) < 0)
+	if (take_pass(script, message, err) < 0)
 		return -1;
 	return script->sync ? sync_gradients(script->sync, err) : 0;
 }
 
-/* Releases the script after each backward pass, until it ends the step with *note. */
-static int await_update(struct script *script, struct note *summed, struct note *note,
-			struct error *err)
+/* Releases the script after each backward pass, until it ends the step with *message. */
+static int await_update(struct script *script, struct link_message *summed,
+			struct link_message *message, struct error *err)
 {
 	for (;;) {
 		summed->length = script->gathered.length;
 		script->gathered.length = 0;
 		if (link_send(&script->link, summed, script->gathered.data, err) < 0 ||
-		    hear_any(script, note, err) < 0)
+		    receive_reply(script, message, err) < 0)
 			return -1;
-		if (note->type != NOTE_READY)
-			return expect(note, NOTE_UPDATED, err);
-		if (repeat_pass(script, note, err) < 0)
+		if (message->type != MESSAGE_READY)
+			return expect(message, MESSAGE_UPDATED, err);
+		if (repeat_pass(script, message, err) < 0)
 			return -1;
 	}
 }
@@ -255,50 +261,51 @@ int script_update(struct backend *backend, size_t done, struct backend_step *out
 	struct script *script = script_of(backend);
 	bool reads = script->wants &&
 		     (!is_on_gpu(script) || sync_reads_weights(script->sync, script->step));
-	struct note release = { .type = NOTE_SUMMED,
-				.summed = { .sends_weights = reads,
-					    .continues = backend->continues,
-					    .scale = script->scale } };
-	struct note note;
+	struct link_message release = { .type = MESSAGE_SUMMED,
+					.summed = { .sends_weights = reads,
+						    .continues = backend->continues,
+						    .scale = script->scale } };
+	struct link_message message;
 
 	if (backend->continues)
 		release.summed.next_samples =
 			count_samples(script, done + 1, &release.summed.next_fraction);
-	if (await_update(script, &release, &note, err) < 0)
+	if (await_update(script, &release, &message, err) < 0)
 		return -1;
 	script->changed = reads;
 	script->stale = !reads;
-	if (note.updated.has_loss && !isfinite(note.updated.mean_loss) && !backend->tolerates)
+	if (message.updated.has_loss && !isfinite(message.updated.mean_loss) && !backend->tolerates)
 		return error_diverged(err,
 				      "the loss became NaN or infinite at step %zu; try a lower "
 				      "learning rate or gradient clipping",
 				      done + 1);
-	*out = (struct backend_step){ .score = { .loss_sum = note.updated.mean_loss *
-							     note.updated.samples,
-						 .correct = (size_t)note.updated.correct,
-						 .count = (size_t)note.updated.samples },
-				      .lr = note.updated.lr,
+	*out = (struct backend_step){ .score = { .loss_sum = message.updated.mean_loss *
+							     message.updated.samples,
+						 .correct = (size_t)message.updated.correct,
+						 .count = (size_t)message.updated.samples },
+				      .lr = message.updated.lr,
 				      .norm = NAN };
-	script->lr = note.updated.lr;
+	script->lr = message.updated.lr;
 	return 0;
 }
 
 int script_meet(struct backend *backend, size_t completed, size_t *finished, struct error *err)
 {
-	struct note note = { .type = NOTE_MEET, .meet = { .completed_steps = completed } };
+	struct link_message message = { .type = MESSAGE_MEET,
+					.meet = { .completed_steps = completed } };
 
-	if (script_ask(script_of(backend), &note, NOTE_MET, &note, err) < 0)
+	if (script_request(script_of(backend), &message, MESSAGE_MET, &message, err) < 0)
 		return -1;
-	*finished = (size_t)note.met.fewest_steps;
+	*finished = (size_t)message.met.fewest_steps;
 	return 0;
 }
 
 int script_finish(struct backend *backend, bool stopped, struct error *err)
 {
 	struct script *script = script_of(backend);
-	struct note note = { .type = NOTE_END, .end = { .stopped = stopped } };
+	struct link_message message = { .type = MESSAGE_END, .end = { .stopped = stopped } };
 
 	/* The script never answers; this serves its requests until it exits. */
-	script_ask(script, &note, NOTE_END, &note, err);
+	script_request(script, &message, MESSAGE_END, &message, err);
 	return script->link.finished ? 0 : error_prefix(err, "error after training finished");
 }

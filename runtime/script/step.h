@@ -4,11 +4,12 @@
 
 #include "runtime/script/script.h"
 
-/* Waits for a note of this type, and meanwhile serves the script's requests. */
-int script_hear(struct script *script, enum note_type type, struct note *note, struct error *err);
-/* Sends a question, then calls script_hear. */
-int script_ask(struct script *script, const struct note *question, enum note_type answer,
-	       struct note *note, struct error *err);
+/* Waits for a message of this type, and meanwhile serves the script's requests. */
+int script_receive(struct script *script, enum link_message_type type, struct link_message *message,
+		   struct error *err);
+/* Sends a request, then calls script_receive. */
+int script_request(struct script *script, const struct link_message *request,
+		   enum link_message_type reply, struct link_message *message, struct error *err);
 
 int script_join(struct backend *backend, const struct backend_peers *peers,
 		const struct group **summing, struct error *err);

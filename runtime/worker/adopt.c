@@ -122,7 +122,7 @@ static int start_service(struct adopted *adopted, struct error *err)
 /* Returns 1 if a script has connected, or 0 if the command has ended without one. */
 static int accept_script(struct adopted *adopted, struct error *err)
 {
-	struct note note = { .type = NOTE_COLLECTED };
+	struct link_message message = { .type = MESSAGE_COLLECTED };
 	int socket, status = door_accept(&adopted->door, &socket, err);
 
 	if (status > 0) {
@@ -131,7 +131,7 @@ static int accept_script(struct adopted *adopted, struct error *err)
 		if (adopted->ended)
 			shutdown(socket, SHUT_RD);
 		pthread_mutex_unlock(&adopted->lock);
-		link_send_memory(&adopted->ddp.link, &note, adopted->group_socket, err);
+		link_send_memory(&adopted->ddp.link, &message, adopted->group_socket, err);
 	}
 	file_close(&adopted->group_socket);
 	return status;
