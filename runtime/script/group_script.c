@@ -1,4 +1,6 @@
 /* Serves a model.script that calls dstrain.init_process_group. */
+#include "runtime/script/group_script.h"
+
 #include <errno.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -6,7 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/system/file.h"
 #include "runtime/script/group.h"
-#include "runtime/script/script.h"
+#include "runtime/script/step.h"
 #include "runtime/transport/transport.h"
 
 static int share_socket(struct group_service **service, struct link *link, struct net *net,
@@ -44,7 +46,7 @@ static int await_leave(struct link *link, struct net *net, struct error *err)
 int script_serve(struct backend *backend, struct net *net, const struct group *world,
 		 bool (*stops)(void *arg), void *arg, struct error *err)
 {
-	struct link *link = &((struct script *)(void *)backend)->link;
+	struct link *link = &script_of(backend)->link;
 	struct group_service *service = NULL;
 	int status;
 

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from ._messages import HEAD, TYPES, Attach, DdpMemory, Failed, M, Memory, Message, Warn
 
-REPLICATED, SUMS, ASYNC, COMPRESSES = 1, 2, 4, 8  # enum script_mode in runtime/script/script.h
+REPLICATED, SUMS, ASYNC, COMPRESSES = 1, 2, 4, 8  # enum script_mode in runtime/script/step.h
 WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
 
 Layout = TypeVar("Layout", Memory, DdpMemory)
