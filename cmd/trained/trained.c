@@ -1,9 +1,8 @@
-/* Finds the trained model that a command names by a run, a checkpoint or a file. */
+/* Loads the job of a trained model, and passes both to a command. */
 #include "cmd/trained/trained.h"
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
@@ -17,182 +16,12 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/path.h"
-#include "lib/checkpoint/manifest.h"
-#include "lib/checkpoint/private.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
-#include "lib/rundir/collect.h"
-#include "lib/rundir/run_file.h"
-#include "lib/rundir/rundir.h"
-#include "lib/rundir/runs.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/table/stored.h"
 #include "runtime/infer/predict.h"
-
-#define MODEL "model.safetensors"
-
-/* Sets the run and the recipe, if `dir` is RUN/checkpoints/step-N. */
-static void find_run_of(struct trained *out, const char *dir)
-{
-	char *recipe = path_join(dir, "../../" RUNDIR_RECIPE);
-
-	if (file_exists(recipe)) {
-		out->run = path_join(dir, "../..");
-		out->recipe = recipe;
-	} else {
-		free(recipe);
-	}
-}
-
-/* Names the checkpoint, where the run has compared its evaluations. */
-static void log_best(const struct manifest *manifest)
-{
-	char text[BEST_TEXT];
-
-	if (manifest->best.step == manifest->step)
-		log_info("step %llu has the best validation score, %s",
-			 (unsigned long long)manifest->step, best_show(text, &manifest->best));
-}
-
-static int find_in_run(struct trained *out, const char *word, struct error *err)
-{
-	char *run = run_path(word, err), *chosen;
-	struct manifest manifest = { 0 };
-
-	if (!run && (run_file_exists(word, "config.json") ||
-		     run_file_exists(word, "adapter_config.json"))) {
-		error_set(err,
-			  "'%s' is a folder for Transformers or peft, not a run; pass the run that "
-			  "it was exported from (see `dstrain ps`)",
-			  word);
-		return EXIT_USAGE;
-	}
-	if (!run) {
-		error_prefix(err, "no safetensors file or checkpoint");
-		return EXIT_USAGE;
-	}
-	chosen = rundir_best_checkpoint(run, &manifest, err);
-	if (chosen) {
-		out->model = path_join(chosen, MODEL);
-		out->recipe = path_join(run, RUNDIR_RECIPE);
-		out->run = xstrdup(run);
-		out->step = manifest.step;
-		out->samples = manifest.samples;
-		log_best(&manifest);
-	}
-	manifest_release(&manifest);
-	free(chosen);
-	free(run);
-	return out->model ? EXIT_DONE : EXIT_FAILED;
-}
-
-static int find_in_checkpoint(struct trained *out, const char *dir, struct error *err)
-{
-	struct manifest manifest = { 0 };
-	int status = EXIT_DONE;
-
-	if (manifest_read(&manifest, dir, err) < 0) {
-		error_prefix(err, "checkpoint '%s'", dir);
-		status = EXIT_FAILED;
-	} else {
-		out->model = path_join(dir, MODEL);
-		find_run_of(out, dir);
-		out->step = manifest.step;
-		out->samples = manifest.samples;
-	}
-	manifest_release(&manifest);
-	return status;
-}
-
-static int refuse_recipe(const char *path, struct error *err)
-{
-	struct job_load load = { .trained = true, .alone = true };
-	const struct job_flags none = { 0 };
-	const char *name = job_load(&load, path, &none) == 0 ? load.job.params.name : NULL;
-
-	error_set(err,
-		  "'%s' is a recipe, not a trained model; pass the name of its run%s%s%s (see "
-		  "`dstrain ps`)",
-		  path, name ? ", such as '" : "", name ? name : "", name ? "'" : "");
-	job_load_release(&load);
-	return EXIT_USAGE;
-}
-
-static int trained_find(struct trained *out, const char *word, struct error *err)
-{
-	struct stat about;
-	char *dir;
-
-	if (run_file_exists(word, "manifest.json"))
-		return find_in_checkpoint(out, word, err);
-	if (stat(word, &about) < 0 || S_ISDIR(about.st_mode))
-		return find_in_run(out, word, err);
-	dir = path_parent(word);
-	out->model = xstrdup(word);
-	find_run_of(out, dir);
-	free(dir);
-	return EXIT_DONE;
-}
-
-/* `recipe` (may be NULL) is used in place of the run's. */
-static int find_with_recipe(struct trained *out, const char *word, const char *recipe,
-			    struct error *err)
-{
-	int status = trained_find(out, word, err);
-
-	if (status == EXIT_DONE && recipe) {
-		free(out->recipe);
-		out->recipe = xstrdup(recipe);
-	}
-	if (status == EXIT_DONE && !out->recipe &&
-	    (path_has_suffix(word, ".yaml") || path_has_suffix(word, ".yml")))
-		return refuse_recipe(word, err);
-	if (status == EXIT_DONE && !out->recipe) {
-		error_set(err, "'%s' is not in a run directory; specify its recipe with --recipe",
-			  word);
-		status = EXIT_USAGE;
-	}
-	return status;
-}
-
-/* Selects the private layers of `host` (may be NULL) in the checkpoint of the model. */
-static int find_private(struct trained *out, const char *host, struct error *err)
-{
-	char *dir = path_parent(out->model);
-	struct manifest manifest = { 0 };
-	struct error ignored;
-	const char *name;
-	int status = EXIT_USAGE;
-
-	if (strcmp(path_base(out->model), MODEL) == 0 &&
-	    manifest_parse(&manifest, dir, &ignored) == 0 && private_in(&manifest)) {
-		name = private_select(&manifest, host, err);
-		out->private_file = name ? path_join(dir, name) : NULL;
-		status = name ? EXIT_DONE : EXIT_USAGE;
-	} else if (host) {
-		error_set(err, "--host: '%s' has no private layers (sync.only); omit --host",
-			  out->model);
-	} else {
-		status = EXIT_DONE;
-	}
-	manifest_release(&manifest);
-	free(dir);
-	return status;
-}
-
-static void trained_release(struct trained *trained)
-{
-	free(trained->model);
-	free(trained->private_file);
-	free(trained->recipe);
-	free(trained->run);
-	free(trained->data);
-	json_free(trained->schema);
-	*trained = (struct trained){ 0 };
-}
 
 /* True if the model's file records that its inputs are scaled. */
 static bool has_scale(const char *model)
@@ -336,10 +165,10 @@ static int run_with(const struct trained_flags *flags, bool alone, trained_use *
 {
 	struct trained trained = { 0 };
 	struct error err;
-	int status = find_with_recipe(&trained, flags->common.operands[0], flags->job.recipe, &err);
+	int status = trained_find(&trained, flags->common.operands[0], flags->job.recipe, &err);
 
 	if (status == EXIT_DONE)
-		status = find_private(&trained, flags->host, &err);
+		status = trained_find_private(&trained, flags->host, &err);
 	if (status == EXIT_DONE)
 		status = use_with_job(&trained, flags, alone, use);
 	else

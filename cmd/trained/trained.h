@@ -3,13 +3,12 @@
 #define DSTRAIN_CMD_TRAINED_TRAINED_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "cmd/cli/job_flags.h"
+#include "cmd/trained/trained_find.h"
 
 struct error;
 struct job;
-struct json;
 
 struct trained_flags {
 	struct flags common;
@@ -21,18 +20,6 @@ struct trained_flags {
 #define FLAG_HOST(at)                                                                          \
 	.opt = { "host", OPT_TEXT, at, "", "use this host's personalised model (sync.only)" }, \
 	.metavar = "NAME"
-
-struct trained {
-	char *model;		/* the safetensors file */
-	char *private_file;	/* the private layers that complete it; NULL: none */
-	char *recipe;		/* recipe of its run, or --recipe */
-	char *run;		/* its run directory; NULL: not part of a run */
-	uint64_t step, samples; /* as in its manifest; 0: unknown */
-	char *data;		/* --data without folders that only wrap its images; may be NULL */
-	struct job_flags flags; /* those of the command, with `data` */
-	struct json *schema;	/* stored in the file; NULL: none */
-	bool overlap;		/* the test samples may have been trained on */
-};
 
 typedef int trained_use(const struct trained *trained, const struct job *job,
 			const struct trained_flags *flags, struct error *err);

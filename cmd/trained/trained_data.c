@@ -6,7 +6,7 @@
 
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
-#include "cmd/trained/trained.h"
+#include "cmd/trained/trained_find.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/rundir/inputs.h"
