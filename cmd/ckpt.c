@@ -14,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/checkpoint/manifest.h"
@@ -338,21 +339,15 @@ static int ckpt(const struct flags *flags)
 {
 	const char *word = flags->operands[0];
 	bool verify = strcmp(word, "verify") == 0;
-	int status = EXIT_USAGE;
 	struct error err;
-	char *dir;
+	SCOPED_FREE char *dir = NULL;
 
 	if (!verify && strcmp(word, "list") != 0) {
 		log_error("unknown ckpt subcommand '%s'; use list or verify", word);
 		return EXIT_USAGE;
 	}
 	dir = dir_of(flags->operands[1], &err);
-	if (dir)
-		status = ckpt_show(dir, flags, verify);
-	else
-		log_error("%s", err.text);
-	free(dir);
-	return status;
+	return dir ? ckpt_show(dir, flags, verify) : output_failure(EXIT_USAGE, &err);
 }
 
 static const struct help_item ckpt_examples[] = {

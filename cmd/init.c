@@ -16,6 +16,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -273,8 +274,8 @@ static void init_print_json(const struct init *init)
 static int write_recipe(struct init *init, struct error *err)
 {
 	const struct init_flags *flags = init->flags;
-	char *samples;
-	int status = 0;
+	bool prints = strcmp(init->recipe, "-") == 0;
+	SCOPED_FREE char *samples = NULL;
 
 	if (draft_samples(init, err) < 0)
 		return -1;
@@ -288,23 +289,23 @@ static int write_recipe(struct init *init, struct error *err)
 					   flags->model, init->whole.count)
 			       : describe_samples(&init->draft, &init->whole);
 	init->text = draft_text(&init->draft, init->name, samples);
-	status = draft_override(&init->draft, &init->text, err) < 0 ? -1 : check_text(init, err);
-	if (status == 0 && flags->common.json && strcmp(init->recipe, "-") == 0)
-		status = error_set(
+	if (draft_override(&init->draft, &init->text, err) < 0 || check_text(init, err) < 0)
+		return -1;
+	if (prints && flags->common.json)
+		return error_set(
 			err,
 			"cannot combine --json with --output -: both write to standard output");
-	else if (status == 0 && strcmp(init->recipe, "-") == 0)
+	if (prints)
 		fputs(init->text, stdout);
-	else if (status == 0)
-		status = file_save(init->recipe, init->text, strlen(init->text), err);
-	if (status == 0 && flags->common.json)
+	else if (file_save(init->recipe, init->text, strlen(init->text), err) < 0)
+		return -1;
+	if (flags->common.json)
 		init_print_json(init);
-	else if (status == 0 && !flags->common.quiet && strcmp(init->recipe, "-") != 0)
+	else if (!flags->common.quiet && !prints)
 		print_result(init, samples);
-	else if (status == 0 && !flags->common.quiet)
+	else if (!flags->common.quiet)
 		print_choices(&init->draft, stderr);
-	free(samples);
-	return status;
+	return 0;
 }
 
 /* True if an error suggests a recipe key, although there is no recipe to edit yet. */

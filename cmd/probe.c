@@ -18,6 +18,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
@@ -262,22 +263,20 @@ static int save(const struct probe *probe, const char *why, struct error *err)
 {
 	const struct survey_report *report = &probe->launched.report;
 	const char *path = probe->flags->save;
-	struct json *json;
-	struct buf text = { 0 };
-	int status;
+	SCOPED_JSON struct json *json = NULL;
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (!path || !report->has_links)
 		return 0;
 	json = result_json(&report->links, why);
 	json_print(json, 1, &text);
-	status = file_write(path, text.data, text.length, err);
-	if (status == 0 && why)
+	if (file_write(path, text.data, text.length, err) < 0)
+		return -1;
+	if (why)
 		log_warn("'%s' is incomplete: it contains only the measurements made before the "
 			 "probe ended",
 			 path);
-	json_free(json);
-	buf_release(&text);
-	return status;
+	return 0;
 }
 
 static size_t count_measured(const struct survey_report *report)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
@@ -54,25 +55,20 @@ static char *free_name(const struct subject *subjects, size_t count)
 static int report_write(const struct report_flags *flags, const struct subject *subjects,
 			size_t count)
 {
-	struct buf page = { 0 };
+	SCOPED_BUF struct buf page = { 0 };
 	struct error err;
-	char *path;
-	int status = EXIT_DONE;
+	SCOPED_FREE char *path = NULL;
 
 	page_print(subjects, count, false, &page);
 	if (flags->output && strcmp(flags->output, "-") == 0) {
 		fwrite(page.data, 1, page.length, stdout);
-		buf_release(&page);
 		return EXIT_DONE;
 	}
 	path = flags->output ? xstrdup(flags->output) : free_name(subjects, count);
 	if (file_save(path, page.data, page.length, &err) < 0)
-		status = output_failure(EXIT_FAILED, &err);
-	else
-		printf("%s\n", path);
-	free(path);
-	buf_release(&page);
-	return status;
+		return output_failure(EXIT_FAILED, &err);
+	printf("%s\n", path);
+	return EXIT_DONE;
 }
 
 static int report_runs(const struct report_flags *flags, const char *const *runs, size_t count)

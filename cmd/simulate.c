@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/system/file.h"
 
@@ -36,26 +37,21 @@ static int refuse_policy(const char *name, struct error *err)
 /* "fifo,least" */
 static int read_policies(struct policies *policies, const char *text, struct error *err)
 {
-	int status = 0;
-
-	while (status == 0) {
+	for (;;) {
 		size_t length = strcspn(text, ",");
-		char *name = xstrndup(text, length);
+		SCOPED_FREE char *name = xstrndup(text, length);
 		const struct entry *entry = registry_find(&schedule_policies, name);
 
 		if (!entry)
-			status = refuse_policy(name, err);
-		else if (policies->count == POLICIES)
-			status = error_set(err, "--policy lists more than %d policies", POLICIES);
-		else
-			policies->items[policies->count++] =
-				(const struct schedule_policy *)(const void *)entry;
-		free(name);
+			return refuse_policy(name, err);
+		if (policies->count == POLICIES)
+			return error_set(err, "--policy lists more than %d policies", POLICIES);
+		policies->items[policies->count++] =
+			(const struct schedule_policy *)(const void *)entry;
 		if (!text[length])
-			break;
+			return 0;
 		text += length + 1;
 	}
-	return status;
 }
 
 static void print_text(const struct scenario *scenario, const struct outcome *outcomes,
@@ -93,15 +89,13 @@ static void print_json(const struct scenario *scenario, const struct outcome *ou
 static int write_page(const struct scenario *scenario, const struct outcome *outcomes, size_t count,
 		      const char *notes)
 {
-	struct buf page = { 0 };
+	SCOPED_BUF struct buf page = { 0 };
 	struct error err;
-	int status = EXIT_DONE;
 
 	simulate_page(scenario, outcomes, count, notes, &page);
 	if (file_save(scenario->flags->output, page.data, page.length, &err) < 0)
-		status = output_failure(EXIT_FAILED, &err);
-	buf_release(&page);
-	return status;
+		return output_failure(EXIT_FAILED, &err);
+	return EXIT_DONE;
 }
 
 static int simulate(const struct flags *common)

@@ -14,6 +14,7 @@
 #include "cmd/sweep/sweep_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/grid.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/layout.h"
@@ -95,22 +96,18 @@ static int print_results(const struct sweep *sweep, const struct sweep_flags *fl
 {
 	const struct comparison_format format = { .sort = flags->sort,
 						  .json = flags->train.common.json };
-	const char **dirs = xcalloc(sweep->count, sizeof(*dirs));
+	SCOPED_FREE const char **dirs = xcalloc(sweep->count, sizeof(*dirs));
 	size_t count = 0;
-	int status = EXIT_DONE;
 	struct error err;
 
-	for (size_t i = 0; i < sweep->count && status == EXIT_DONE; i++) {
+	for (size_t i = 0; i < sweep->count; i++) {
 		if (!flags->train.allow_changes &&
 		    sweep_run_check_recorded(&sweep->runs[i], &err) < 0)
-			status = output_failure(EXIT_FAILED, &err);
+			return output_failure(EXIT_FAILED, &err);
 		if (run_file_exists(sweep->runs[i].dir, RUNDIR_RECIPE))
 			dirs[count++] = sweep->runs[i].dir;
 	}
-	if (count && status == EXIT_DONE)
-		status = comparison_print(dirs, count, &format);
-	free(dirs);
-	return status;
+	return count ? comparison_print(dirs, count, &format) : EXIT_DONE;
 }
 
 static int compare_runs(struct sweep *sweep, const struct sweep_flags *flags)

@@ -18,6 +18,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/elastic/members.h"
 #include "lib/hosts/hosts.h"
 #include "lib/queue/job_ids.h"
@@ -107,29 +108,27 @@ static void add_place(struct adding *adding)
 static int add_run_dir(struct adding *adding, struct job_queue *queue, struct error *err)
 {
 	const char *run_dir = adding->flags->train.run_dir;
-	char *path;
-	int status;
+	SCOPED_FREE char *path = NULL;
 
 	json_add_bool(adding->facts, "new_run", !adding->name);
 	if (!run_dir)
 		return 0;
 	path = path_absolute(run_dir);
 	json_add_text(adding->facts, "run_dir", path);
-	status = adding->name ? 0 : rundir_check_free(run_dir, err);
-	if (status == 0 && job_queue_read(queue, err) < 0)
-		status = -1;
-	for (size_t i = 0; !adding->name && status == 0 && i < queue->count; i++) {
+	if ((!adding->name && rundir_check_free(run_dir, err) < 0) ||
+	    job_queue_read(queue, err) < 0)
+		return -1;
+	for (size_t i = 0; !adding->name && i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
 		const char *other = json_get_text(job->facts, "run_dir");
 
 		if (other && strcmp(other, path) == 0 && !queue_job_is_over(job))
-			status = error_set(err,
-					   "'%s' is the run directory of job %u; choose another "
-					   "directory",
-					   run_dir, job->id);
+			return error_set(err,
+					 "'%s' is the run directory of job %u; choose another "
+					 "directory",
+					 run_dir, job->id);
 	}
-	free(path);
-	return status;
+	return 0;
 }
 
 /* Adds --after and --retries. */
@@ -311,20 +310,18 @@ static bool adds_run(const struct queue_flags *flags)
 /* Refuses a program that would fail when its job starts. */
 static int check_program(const char *program, struct error *err)
 {
-	char *path = strchr(program, '/') ? xstrdup(program)
-					  : path_find_program(program, getenv("PATH"));
-	int status = 0;
+	SCOPED_FREE char *path = strchr(program, '/') ? xstrdup(program)
+						      : path_find_program(program, getenv("PATH"));
 
 	if (path && access(path, X_OK) < 0)
-		status = error_set(err, "cannot run '%s': %s", path, strerror(errno));
-	else if (!path && file_exists(program))
-		status = error_set(
+		return error_set(err, "cannot run '%s': %s", path, strerror(errno));
+	if (!path && file_exists(program))
+		return error_set(
 			err, "program '%s' not found in PATH; to run the local file, use './%s'",
 			program, program);
-	else if (!path)
-		status = error_set(err, "program '%s' not found in PATH", program);
-	free(path);
-	return status;
+	if (!path)
+		return error_set(err, "program '%s' not found in PATH", program);
+	return 0;
 }
 
 /* "eval.sh", or "python3 train.py". Caller frees. */

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/process_limits.h"
 #include "lib/queue/queue_lock.h"
@@ -83,9 +84,9 @@ static bool is_earlier_release(const char *path)
 
 int server_retire(const struct job_queue *queue, bool chained, struct error *err)
 {
-	char *path = path_join(queue->journal.dir, LOCK_FILE);
+	SCOPED_FREE char *path = path_join(queue->journal.dir, LOCK_FILE);
 	bool earlier = is_earlier_release(path);
-	int pid = queue_lock_local_pid(path), status = 0;
+	int pid = queue_lock_local_pid(path);
 	double deadline = clock_now() + STOP_S;
 
 	if (pid && (earlier || has_deleted_program(pid) || is_too_restricted(pid)) &&
@@ -93,11 +94,10 @@ int server_retire(const struct job_queue *queue, bool chained, struct error *err
 		while (queue_lock_local_pid(path) == pid && clock_now() < deadline)
 			clock_sleep(LOOK_S);
 	if (earlier && chained && is_earlier_release(path))
-		status = error_set(err,
-				   "the running queue server (lock file '%s') is from an older "
-				   "version of dstrain that ignores --after and --retries; stop "
-				   "the server on the machine where it runs",
-				   path);
-	free(path);
-	return status;
+		return error_set(err,
+				 "the running queue server (lock file '%s') is from an older "
+				 "version of dstrain that ignores --after and --retries; stop "
+				 "the server on the machine where it runs",
+				 path);
+	return 0;
 }

@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
@@ -327,7 +328,7 @@ static void sort_by(struct comparison *c, const struct column *column)
 /* `word` is the heading of a column, or the whole key of the recipe; NULL: as given. */
 static int comparison_sort(struct comparison *c, const char *word, struct error *err)
 {
-	struct buf known = { 0 };
+	SCOPED_BUF struct buf known = { 0 };
 
 	for (size_t i = 0; i < c->count; i++)
 		c->order[i] = i;
@@ -337,16 +338,14 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 		if (suggest_same(column->name, word) ||
 		    (column->key && suggest_same(column->key, word))) {
 			sort_by(c, column);
-			buf_release(&known);
 			return 0;
 		}
 		buf_addf(&known, "%s'%s'", i ? ", " : "", column->name);
 	}
 	if (word)
-		error_set(err, "--sort: unknown column '%s'; choose from %s", word,
-			  buf_text(&known));
-	buf_release(&known);
-	return word ? -1 : 0;
+		return error_set(err, "--sort: unknown column '%s'; choose from %s", word,
+				 buf_text(&known));
+	return 0;
 }
 
 static void print_table(const struct comparison *c, bool markdown)

@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/result.h"
@@ -39,19 +40,14 @@ struct finished {
 
 static int finished_read(struct finished *run, const char *dir, struct error *err)
 {
-	char *recipe = path_join(dir, RUNDIR_RECIPE);
-	char *checkpoint = rundir_newest_checkpoint(dir, &run->manifest, err);
-	struct buf text = { 0 };
-	int status = checkpoint ? file_read(&text, recipe, SIZE_MAX / 2, err) : -1;
+	SCOPED_FREE char *recipe = path_join(dir, RUNDIR_RECIPE);
+	SCOPED_FREE char *checkpoint = rundir_newest_checkpoint(dir, &run->manifest, err);
+	SCOPED_BUF struct buf text = { 0 };
 
-	if (status == 0) {
-		run->model = path_join(checkpoint, MODEL);
-		status = job_parse(&run->job, buf_text(&text), err);
-	}
-	buf_release(&text);
-	free(checkpoint);
-	free(recipe);
-	return status;
+	if (!checkpoint || file_read(&text, recipe, SIZE_MAX / 2, err) < 0)
+		return -1;
+	run->model = path_join(checkpoint, MODEL);
+	return job_parse(&run->job, buf_text(&text), err);
 }
 
 static void finished_release(struct finished *run)
@@ -237,24 +233,24 @@ static int move_file(const char *from, const char *to, struct error *err)
 /* Renames the ensemble of an earlier search, unless its model equals the file `model`. */
 static int keep_earlier(const char *dir, const char *model, struct error *err)
 {
-	char *earlier = path_join(dir, CHECKPOINT "/" MODEL), *name = NULL;
+	SCOPED_FREE char *earlier = path_join(dir, CHECKPOINT "/" MODEL);
+	SCOPED_FREE char *name = NULL;
 	char digests[2][DIGEST_HEX];
-	int status = 0;
 
-	if (digest_file(digests[0], earlier, err) == 0 &&
-	    (status = digest_file(digests[1], model, err)) == 0 &&
-	    strcmp(digests[0], digests[1]) != 0) {
-		for (size_t n = 1; !name || file_exists(name); n++) {
-			free(name);
-			name = xasprintf("%s-%zu", dir, n);
-		}
-		status = move_file(dir, name, err);
-		if (status == 0)
-			log_info("the previous ensemble is now %s", name);
+	if (digest_file(digests[0], earlier, err) < 0)
+		return 0;
+	if (digest_file(digests[1], model, err) < 0)
+		return -1;
+	if (strcmp(digests[0], digests[1]) == 0)
+		return 0;
+	for (size_t n = 1; !name || file_exists(name); n++) {
+		free(name);
+		name = xasprintf("%s-%zu", dir, n);
 	}
-	free(name);
-	free(earlier);
-	return status;
+	if (move_file(dir, name, err) < 0)
+		return -1;
+	log_info("the previous ensemble is now %s", name);
+	return 0;
 }
 
 static int write_checkpoint(const char *dir, const struct model *model, const float *weight,
@@ -291,20 +287,18 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 static int write_records(const char *dir, const char *first, const struct buf *recipe,
 			 struct error *err)
 {
-	char *from = path_join(first, RUNDIR_INPUTS), *to = path_join(dir, RUNDIR_INPUTS);
-	char *path = path_join(dir, RUNDIR_RECIPE);
-	struct buf inputs = { 0 };
-	int status = file_write(path, recipe->data, recipe->length, err);
+	SCOPED_FREE char *from = path_join(first, RUNDIR_INPUTS);
+	SCOPED_FREE char *to = path_join(dir, RUNDIR_INPUTS);
+	SCOPED_FREE char *path = path_join(dir, RUNDIR_RECIPE);
+	SCOPED_BUF struct buf inputs = { 0 };
 
-	if (status == 0 && file_exists(from) &&
-	    (file_read(&inputs, from, SIZE_MAX / 2, err) < 0 ||
-	     file_write(to, inputs.data, inputs.length, err) < 0))
-		status = -1;
-	buf_release(&inputs);
-	free(path);
-	free(to);
-	free(from);
-	return status;
+	if (file_write(path, recipe->data, recipe->length, err) < 0)
+		return -1;
+	if (!file_exists(from))
+		return 0;
+	if (file_read(&inputs, from, SIZE_MAX / 2, err) < 0)
+		return -1;
+	return file_write(to, inputs.data, inputs.length, err);
 }
 
 int ensemble_write(const char *dir, const struct member *members, const double *weights,

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/config/difference.h"
 #include "lib/config/grid.h"
@@ -167,25 +168,20 @@ static int check_earlier(const struct sweep_run *run, const struct train_flags *
 static int settle(struct sweep_run *run, struct job_load *load, const struct train_flags *flags,
 		  struct error *err)
 {
-	char *base = flags->run_dir ? xstrdup(flags->run_dir)
-				    : xasprintf("runs/%s-sweep", load->job.params.name);
-	int status = 0;
+	SCOPED_FREE char *base = flags->run_dir ? xstrdup(flags->run_dir)
+						: xasprintf("runs/%s-sweep", load->job.params.name);
 
 	run->dir = path_join(base, run->name);
 	run->record = xasprintf("%s/.recipes/%s.yaml", base, run->name);
 	settings_print(&load->resolved, &run->recipe);
 	run->source = train_snapshot_source(&load->job);
 	if (run_file_exists(base, RUNDIR_RECIPE))
-		status = error_set(err, "'%s' is already a run directory; choose another --run-dir",
-				   base);
-	else
-		status = find_state(run, &load->resolved, err);
-	if (status == 0)
-		status = job_record_collect(&run->inputs, load, err);
-	if (status == 0)
-		status = check_earlier(run, flags, err);
-	free(base);
-	return status;
+		return error_set(err, "'%s' is already a run directory; choose another --run-dir",
+				 base);
+	if (find_state(run, &load->resolved, err) < 0 ||
+	    job_record_collect(&run->inputs, load, err) < 0)
+		return -1;
+	return check_earlier(run, flags, err);
 }
 
 void sweep_run_assign(struct sweep_run *run, const struct settings *grid, size_t i)

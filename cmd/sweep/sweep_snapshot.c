@@ -8,6 +8,7 @@
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -30,17 +31,12 @@ static char *packed_path(const struct sweep_run *run)
 
 static int write_packed(const struct sweep_run *run, struct error *err)
 {
-	char *records = path_parent(run->record);
-	struct buf packed = { 0 };
-	int status = dir_make(records, err);
+	SCOPED_FREE char *records = path_parent(run->record);
+	SCOPED_BUF struct buf packed = { 0 };
 
-	if (status == 0)
-		status = train_snapshot_pack(&run->source, &packed, err);
-	if (status == 0)
-		status = file_write(run->snapshot, packed.data, packed.length, err);
-	buf_release(&packed);
-	free(records);
-	return status;
+	if (dir_make(records, err) < 0 || train_snapshot_pack(&run->source, &packed, err) < 0)
+		return -1;
+	return file_write(run->snapshot, packed.data, packed.length, err);
 }
 
 static int check_packed(const struct sweep_run *run, struct error *err)

@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/private.h"
 #include "lib/rundir/collect.h"
@@ -25,14 +26,12 @@
 /* Sets the run and the recipe, if `dir` is RUN/checkpoints/step-N. */
 static void find_run_of(struct trained *out, const char *dir)
 {
-	char *recipe = path_join(dir, "../../" RUNDIR_RECIPE);
+	SCOPED_FREE char *recipe = path_join(dir, "../../" RUNDIR_RECIPE);
 
-	if (file_exists(recipe)) {
-		out->run = path_join(dir, "../..");
-		out->recipe = recipe;
-	} else {
-		free(recipe);
-	}
+	if (!file_exists(recipe))
+		return;
+	out->run = path_join(dir, "../..");
+	out->recipe = TAKE(recipe);
 }
 
 /* Names the checkpoint, where the run has compared its evaluations. */

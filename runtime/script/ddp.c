@@ -8,6 +8,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/job.h"
@@ -89,31 +90,23 @@ static int check_obstacles(struct ddp *ddp, const struct json *json, struct erro
 int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err)
 {
 	struct backend *backend = &ddp->backend;
-	struct json *json = json_parse(backend->outline, strlen(backend->outline), err);
-	int status = json ? outline_read(backend, json, err) : -1;
+	SCOPED_JSON struct json *json = json_parse(backend->outline, strlen(backend->outline), err);
 
-	if (status == 0)
-		status = outline_optimizer(backend, json, job, world, &ddp->leaves, err);
-	if (status < 0) {
-		json_free(json);
+	if (!json || outline_read(backend, json, err) < 0 ||
+	    outline_optimizer(backend, json, job, world, &ddp->leaves, err) < 0)
 		return -1;
-	}
 	ddp->job = job = backend->job;
 	ddp->world = world;
 	ddp->observes = !ddp_needs_exchange(job);
-	if (!ddp->observes)
-		status = check_obstacles(ddp, json, err);
-	if (status < 0 && world == 1) { /* there is nothing to exchange */
-		ddp->observes = true;
-		status = 0;
+	if (!ddp->observes && check_obstacles(ddp, json, err) < 0) {
+		if (world > 1)
+			return -1;
+		ddp->observes = true; /* there is nothing to exchange */
 	}
-	if (status == 0) {
-		ddp->nccl = json_get_bool(json, "nccl", false) && job_strategy(job)->only_sums;
-		ddp->follows = ddp->nccl && json_get_bool(json, "follows", false);
-		backend->steps = job->params.steps;
-	}
-	json_free(json);
-	return status;
+	ddp->nccl = json_get_bool(json, "nccl", false) && job_strategy(job)->only_sums;
+	ddp->follows = ddp->nccl && json_get_bool(json, "follows", false);
+	backend->steps = job->params.steps;
+	return 0;
 }
 
 /* Where NCCL sums gradients within hosts, one rank of each exchanges them with the other hosts. */

@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/transport/transport.h"
@@ -83,13 +84,13 @@ static int run_exchange(const struct group_coll *coll, struct error *err)
 {
 	size_t count = coll->body.length / TRANSFER_BYTES;
 	struct wire wire = wire_reader(coll->body.data, coll->body.length);
-	struct transfer *transfers = xcalloc(count, sizeof(*transfers));
-	struct net_request *requests = xcalloc(count, sizeof(*requests));
-	int status = 0;
+	SCOPED_FREE struct transfer *transfers = xcalloc(count, sizeof(*transfers));
+	SCOPED_FREE struct net_request *requests = xcalloc(count, sizeof(*requests));
 
-	for (size_t i = 0; i < count && status == 0; i++)
-		status = take_transfer(coll, &wire, &transfers[i]) ? 0 : invalid_request(err);
-	for (size_t i = 0; i < count && status == 0; i++) {
+	for (size_t i = 0; i < count; i++)
+		if (!take_transfer(coll, &wire, &transfers[i]))
+			return invalid_request(err);
+	for (size_t i = 0; i < count; i++) {
 		const struct transfer *transfer = &transfers[i];
 		unsigned char *bytes = transfer->length ? coll->memory + transfer->offset : NULL;
 
@@ -100,11 +101,7 @@ static int run_exchange(const struct group_coll *coll, struct error *err)
 			net_post_recv(coll->net, (int)transfer->peer, request_tag(coll), bytes,
 				      transfer->length, &requests[i]);
 	}
-	if (status == 0)
-		status = net_wait_all(coll->net, requests, count, err);
-	free(requests);
-	free(transfers);
-	return status;
+	return net_wait_all(coll->net, requests, count, err);
 }
 
 /* The root announces the size first. It does not wait for replies, so this adds no latency. */
@@ -112,8 +109,8 @@ static int run_broadcast(const struct group_coll *coll, const struct group *grou
 			 struct error *err)
 {
 	const struct group_request *request = &coll->request;
-	struct net_request *requests = xcalloc((size_t)group->count, sizeof(*requests));
-	int root = (int)request->peer, status;
+	SCOPED_FREE struct net_request *requests = xcalloc((size_t)group->count, sizeof(*requests));
+	int root = (int)request->peer;
 	uint64_t total = request->total;
 	size_t posted = 0;
 
@@ -123,15 +120,13 @@ static int run_broadcast(const struct group_coll *coll, const struct group *grou
 	for (int i = 1; i < group->count && group->index == root; i++)
 		net_post_send(coll->net, group_neighbour(group, i), request_tag(coll), &total,
 			      sizeof(total), &requests[posted++]);
-	status = net_wait_all(coll->net, requests, posted, err);
-	free(requests);
-	if (status == 0 && total != request->total)
+	if (net_wait_all(coll->net, requests, posted, err) < 0)
+		return -1;
+	if (total != request->total)
 		return error_set(err, "rank %d sent a message of %llu bytes instead of %llu",
 				 group->ranks[root], (unsigned long long)total,
 				 (unsigned long long)request->total);
-	return status < 0
-		       ? -1
-		       : coll_broadcast(coll->net, group, root, coll->memory, request->bytes, err);
+	return coll_broadcast(coll->net, group, root, coll->memory, request->bytes, err);
 }
 
 static int run_sum(const struct group_coll *coll, struct group group, struct error *err)
@@ -169,20 +164,17 @@ int group_coll_run(struct group_coll *coll, struct error *err)
 			       .index = -1,
 			       .id = request_id(coll),
 			       .cost = &coll->plan.cost };
-	int *ranks, status;
+	SCOPED_FREE int *ranks = NULL;
 
 	if (request->kind == GROUP_EXCHANGE)
 		return run_exchange(coll, err);
 	group.ranks = ranks = xcalloc((size_t)group.count, sizeof(*ranks));
 	if (!take_members(coll, &group, ranks) || request->bytes > coll->memory_bytes ||
 	    request->peer >= (uint32_t)group.count || request->kind > GROUP_EXCHANGE)
-		status = invalid_request(err);
-	else if (request->kind == GROUP_SUM)
-		status = run_sum(coll, group, err);
-	else if (request->kind == GROUP_BROADCAST)
-		status = run_broadcast(coll, &group, err);
-	else
-		status = coll_barrier(coll->net, &group, err);
-	free(ranks);
-	return status;
+		return invalid_request(err);
+	if (request->kind == GROUP_SUM)
+		return run_sum(coll, group, err);
+	if (request->kind == GROUP_BROADCAST)
+		return run_broadcast(coll, &group, err);
+	return coll_barrier(coll->net, &group, err);
 }

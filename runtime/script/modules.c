@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -70,22 +71,19 @@ static const char *next_string(const char *string)
 static int write_module(const char *dir, const char *name, const char *text, unsigned rank,
 			struct error *err)
 {
-	char *path = path_join(dir, name), *own = xasprintf("%s.%d-%u", path, (int)getpid(), rank);
+	SCOPED_FREE char *path = path_join(dir, name);
+	SCOPED_FREE char *own = xasprintf("%s.%d-%u", path, (int)getpid(), rank);
+	SCOPED_FREE char *parent = path_parent(path);
 	struct error ignored;
 	uint64_t bytes;
-	int status = 0;
 
-	if (file_size(&bytes, path, &ignored) < 0 || bytes != strlen(text)) {
-		char *parent = path_parent(path);
-
-		status = dir_make(parent, err) < 0 ? -1 : file_write(own, text, strlen(text), err);
-		free(parent);
-		if (status == 0 && rename(own, path) < 0)
-			status = error_set(err, "cannot rename '%s': %s", own, strerror(errno));
-	}
-	free(own);
-	free(path);
-	return status;
+	if (file_size(&bytes, path, &ignored) == 0 && bytes == strlen(text))
+		return 0;
+	if (dir_make(parent, err) < 0 || file_write(own, text, strlen(text), err) < 0)
+		return -1;
+	if (rename(own, path) < 0)
+		return error_set(err, "cannot rename '%s': %s", own, strerror(errno));
+	return 0;
 }
 
 /* The directory is named after its contents, so that versions never share one. */

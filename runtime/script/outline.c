@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/feedback.h"
@@ -40,18 +41,16 @@ int outline_model(struct model **out, const struct json *json, struct error *err
 {
 	const struct json *list = json_get(json, "tensors");
 	size_t count = json_size(list), offset = 0;
-	struct tensor *tensors = xcalloc(count, sizeof(*tensors));
-	int status = 0;
+	SCOPED_FREE struct tensor *tensors = xcalloc(count, sizeof(*tensors));
 
-	for (size_t i = 0; i < count && status == 0; i++) {
-		status = take_tensor(&tensors[i], json_at(list, i), err);
+	for (size_t i = 0; i < count; i++) {
+		if (take_tensor(&tensors[i], json_at(list, i), err) < 0)
+			return -1;
 		tensors[i].offset = offset;
 		offset += tensors[i].count;
 	}
-	if (status == 0)
-		*out = model_outline(tensors, count);
-	free(tensors);
-	return status;
+	*out = model_outline(tensors, count);
+	return 0;
 }
 
 static char *take_text(const struct json *json, const char *key)

@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 
 /* Group ids that nothing else uses; the second only provides the tag of announcements. */
@@ -85,22 +86,21 @@ static void add_part(struct buf *out, const void *bytes, size_t length)
 int peers_gather(struct script_peers *peers, const struct buf *own, struct buf *out,
 		 struct error *err)
 {
-	size_t count = (size_t)peers->world.count, *starts;
-	unsigned char *all = NULL;
-	int status;
+	size_t count = (size_t)peers->world.count;
+	SCOPED_FREE size_t *starts = NULL;
+	SCOPED_FREE unsigned char *all = NULL;
 
 	if (!peers->net) {
 		add_part(out, own->data, own->length);
 		return 0;
 	}
 	starts = xcalloc(2 * count, sizeof(*starts));
-	status = coll_allgather_bytes(peers->net, &peers->world, own->data, own->length, &all,
-				      starts, starts + count, err);
-	for (size_t i = 0; i < count && status == 0; i++)
+	if (coll_allgather_bytes(peers->net, &peers->world, own->data, own->length, &all, starts,
+				 starts + count, err) < 0)
+		return -1;
+	for (size_t i = 0; i < count; i++)
 		add_part(out, all + starts[i], starts[count + i]);
-	free(all);
-	free(starts);
-	return status;
+	return 0;
 }
 
 void peers_release(struct script_peers *peers)

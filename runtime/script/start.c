@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/device.h"
@@ -70,13 +71,14 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 	const struct script_params *params = &env->job->script;
 	const char *python = getenv("DSTRAIN_PYTHON"); /* of the hosts file */
 	size_t words = (python && *python) || !params->python.count ? 1 : params->python.count;
-	char **argv = xcalloc(words + params->arguments.count + 3, sizeof(*argv));
-	char *modules = modules_install(env->rank, err), *directory = job_directory(env->job);
-	char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
+	SCOPED_FREE char **argv = xcalloc(words + params->arguments.count + 3, sizeof(*argv));
+	SCOPED_FREE char *modules = modules_install(env->rank, err);
+	SCOPED_FREE char *directory = job_directory(env->job);
+	SCOPED_FREE char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
 	char **environment = variables(env, modules);
-	char *program = path_expand(python && *python	   ? python
-				    : params->python.count ? params->python.values[0]
-							   : "python3");
+	SCOPED_FREE char *program = path_expand(python && *python      ? python
+						: params->python.count ? params->python.values[0]
+								       : "python3");
 	struct link_env start = { .argv = argv,
 				  .environment = environment,
 				  .directory = directory,
@@ -105,10 +107,5 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 	for (size_t i = 0; environment[i]; i++)
 		free(environment[i]);
 	free(environment);
-	free(program);
-	free(directory);
-	free(module);
-	free(modules);
-	free(argv);
 	return status;
 }

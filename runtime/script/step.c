@@ -3,6 +3,7 @@
 
 #include <math.h>
 
+#include "lib/base/scoped.h"
 #include "runtime/data/core/data.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
@@ -48,16 +49,13 @@ static int await_peers(struct script *script, struct buf *all, struct error *err
 static int gather(struct script *script, enum peers_call call, struct error *err)
 {
 	struct link_message message = { .type = MESSAGE_GATHERED };
-	struct buf all = { 0 };
-	int status = -1;
+	SCOPED_BUF struct buf all = { 0 };
 
-	if (peers_announce(&script->peers, call, script->step, err) == 0 &&
-	    await_peers(script, &all, err) == 0) {
-		message.length = all.length;
-		status = link_send(&script->link, &message, all.data, err);
-	}
-	buf_release(&all);
-	return status;
+	if (peers_announce(&script->peers, call, script->step, err) < 0 ||
+	    await_peers(script, &all, err) < 0)
+		return -1;
+	message.length = all.length;
+	return link_send(&script->link, &message, all.data, err);
 }
 
 /* Waits for a message that is not a request. */
