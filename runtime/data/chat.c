@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
@@ -110,7 +111,7 @@ static int open_tokens(const struct chat_params *params, struct chat_encoder *en
 		       const char *path, size_t vocabulary, struct cache_file **out,
 		       struct error *err)
 {
-	char *copy = NULL;
+	SCOPED_FREE char *copy = NULL;
 	int status;
 
 	if (is_tokenised(path))
@@ -123,11 +124,12 @@ static int open_tokens(const struct chat_params *params, struct chat_encoder *en
 	} else {
 		status = chat_encoder_convert(encoder, path, out, err);
 	}
-	if (status == 0 &&
-	    (status = chat_record_check((*out)->bytes, (*out)->length, vocabulary, path, err)) < 0)
-		cache_file_close(*out);
-	free(copy);
-	return status;
+	if (status < 0)
+		return -1;
+	if (chat_record_check((*out)->bytes, (*out)->length, vocabulary, path, err) == 0)
+		return 0;
+	cache_file_close(*out);
+	return -1;
 }
 
 static int open_files(const struct chat_params *params, const struct opt_texts *paths,
@@ -354,13 +356,11 @@ static int chat_prepare(const void *params_of_format, const char *path, struct c
 static int chat_store(const void *params, const char *path, const struct cache_file *prepared,
 		      const char *directory, struct error *err)
 {
-	char *copy = stored_path(params, directory, path, err);
-	int status = copy ? dir_make(directory, err) : -1;
+	SCOPED_FREE char *copy = stored_path(params, directory, path, err);
 
-	if (status == 0 && !file_exists(copy))
-		status = file_write(copy, prepared->bytes, prepared->length, err);
-	free(copy);
-	return status;
+	if (!copy || dir_make(directory, err) < 0)
+		return -1;
+	return file_exists(copy) ? 0 : file_write(copy, prepared->bytes, prepared->length, err);
 }
 
 static void chat_use_store(void *params_of_format, const char *directory)

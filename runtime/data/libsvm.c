@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/decode.h"
@@ -267,15 +268,12 @@ static int libsvm_learn_classes(const struct libsvm *train, struct label_classes
 {
 	size_t first = train->samples.count < LABEL_LOOKED ? train->samples.count : LABEL_LOOKED;
 	size_t count = first + (train->samples.count > first ? train->labels.count : 0), at;
-	char **labels = xcalloc(count, sizeof(*labels));
-	int status;
+	SCOPED_FREE char **labels = xcalloc(count, sizeof(*labels));
 
 	for (size_t i = 0; i < count; i++)
 		labels[i] = train->labels.words[i < first ? train->first[i] : i - first].text;
-	status = label_classes_find(classes, labels, count,
-				    libsvm_label_rules(train->params, labels, count), &at, err);
-	free(labels);
-	if (status < 0)
+	if (label_classes_find(classes, labels, count,
+			       libsvm_label_rules(train->params, labels, count), &at, err) < 0)
 		return libsvm_blame(train->origins[at < first ? train->first[at] : at - first],
 				    err);
 	return classes->kind == LABEL_WORDS ? check_words(train, err) : 0;
@@ -286,14 +284,15 @@ static int number_labels(const struct libsvm *file, const struct label_classes *
 			 struct error *err)
 {
 	struct spool *spool = file->samples.arrays[ARRAY_TARGETS];
-	float *numbers = xcalloc(file->labels.count, sizeof(*numbers));
+	SCOPED_FREE float *numbers = xcalloc(file->labels.count, sizeof(*numbers));
 	float *targets = spool_map(spool, err);
-	int status = targets ? 0 : -1;
 
-	for (size_t i = 0; status == 0 && i < file->labels.count; i++)
+	if (!targets)
+		return -1;
+	for (size_t i = 0; i < file->labels.count; i++)
 		if (label_number(classes, file->labels.words[i].text, &numbers[i], err) < 0)
-			status = libsvm_blame(file->origins[i], err);
-	for (size_t i = 0; status == 0 && i < file->samples.count; i++) {
+			return libsvm_blame(file->origins[i], err);
+	for (size_t i = 0; i < file->samples.count; i++) {
 		uint32_t id;
 
 		memcpy(&id, &targets[i], sizeof(id));
@@ -301,8 +300,7 @@ static int number_labels(const struct libsvm *file, const struct label_classes *
 		if (i % FORGET_ROWS == 0)
 			spool_forget(spool);
 	}
-	free(numbers);
-	return status;
+	return 0;
 }
 
 /* A conversion of both splits. */
@@ -394,8 +392,7 @@ static int take_training(struct libsvm_splits *s, uint64_t seed, struct dataset 
 {
 	const struct libsvm_params *params = s->params;
 	struct dataset all = { 0 }, *train = out[DATA_TRAIN];
-	bool *held;
-	int status;
+	SCOPED_FREE bool *held = NULL;
 
 	if (libsvm_finish(s, &s->train, &all, err) < 0)
 		return -1;
@@ -415,9 +412,7 @@ static int take_training(struct libsvm_splits *s, uint64_t seed, struct dataset 
 		return -1;
 	held = holdout_choose(all.count, params->test_share, seed, all.classes ? all.targets : NULL,
 			      all.classes);
-	status = split_samples(&s->train, &all, held, out, err);
-	free(held);
-	return status;
+	return split_samples(&s->train, &all, held, out, err);
 }
 
 static int convert_splits(struct libsvm_splits *s, uint64_t seed, struct dataset *train,

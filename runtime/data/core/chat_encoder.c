@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/build.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest_cache.h"
@@ -94,9 +95,8 @@ static int add_completion(struct conversion *c, const char *prompt, const char *
 {
 	const char *eos = chat_template_token(c->encoder->template, "eos_token");
 	size_t length = strlen(completion);
-	struct json *parts;
-	char *answer;
-	int status;
+	SCOPED_JSON struct json *parts = json_array_new();
+	SCOPED_FREE char *answer = NULL;
 
 	if (!eos)
 		return error_set(
@@ -107,31 +107,26 @@ static int add_completion(struct conversion *c, const char *prompt, const char *
 	if (length >= strlen(eos) && strcmp(completion + length - strlen(eos), eos) == 0)
 		eos = "";
 	answer = xasprintf("%s%s", completion, eos);
-	parts = json_array_new();
 	json_add_text(parts, NULL, prompt);
 	json_add_text(parts, NULL, answer);
-	status = add_sample(c, parts, true, err);
-	json_free(parts);
-	free(answer);
-	return status;
+	return add_sample(c, parts, true, err);
 }
 
 /* The record is parsed from the line that ends at c->lines.next, and starts at or after `start`. */
 static int add_conversation(struct conversion *c, const char *start, struct error *err)
 {
 	const char *end = c->lines.next - (c->lines.next[-1] == '\n'), *line = end;
-	struct json *samples;
-	int status = 0;
+	SCOPED_JSON struct json *samples = NULL;
 
 	while (line > start && line[-1] != '\n')
 		line--;
 	samples = chat_template_samples(c->encoder->template, line, (size_t)(end - line), err);
 	if (!samples)
 		return -1;
-	for (size_t i = 0; i < json_size(samples) && status == 0; i++)
-		status = add_sample(c, json_at(samples, i), false, err);
-	json_free(samples);
-	return status;
+	for (size_t i = 0; i < json_size(samples); i++)
+		if (add_sample(c, json_at(samples, i), false, err) < 0)
+			return -1;
+	return 0;
 }
 
 /* True if the record has a system prompt that is not among its messages. */
@@ -222,20 +217,18 @@ static int flush_records(struct conversion *c, struct cache_writer *writer, stru
 static int convert_stream(struct conversion *c, struct text_stream *stream,
 			  struct cache_writer *writer, struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	double done, total;
 	int status;
 
 	buf_add(&c->records, CHAT_MAGIC, CHAT_MAGIC_BYTES);
 	while ((status = text_stream_read(stream, &text, err)) > 0) {
 		input_progress(stream->input, &done, &total);
-		if ((status = add_lines(c, &text, err)) < 0 ||
-		    (status = flush_records(c, writer, err)) < 0 ||
-		    (status = cache_progress(writer, (uint64_t)done, err)) < 0)
-			break;
+		if (add_lines(c, &text, err) < 0 || flush_records(c, writer, err) < 0 ||
+		    cache_progress(writer, (uint64_t)done, err) < 0)
+			return -1;
 		text.length = 0;
 	}
-	buf_release(&text);
 	chat_record_put_header(&c->records, &(struct chat_record){ 0 });
 	return status < 0 ? -1 : flush_records(c, writer, err);
 }

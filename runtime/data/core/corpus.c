@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/decode.h"
@@ -244,19 +245,18 @@ static int visit_records(struct corpus *c, bool *found, struct buf *notes, struc
 static int read_records(struct corpus *c, struct buf *notes, struct error *err)
 {
 	const struct opt_texts *fields = &c->params->fields;
-	bool *found = xcalloc(fields->count, sizeof(*found));
-	int status = visit_records(c, found, notes, err);
+	SCOPED_FREE bool *found = xcalloc(fields->count, sizeof(*found));
 
-	for (size_t i = 0; status == 0 && i < fields->count; i++)
+	if (visit_records(c, found, notes, err) < 0)
+		return -1;
+	for (size_t i = 0; i < fields->count; i++)
 		if (!found[i]) {
-			char *problem =
+			SCOPED_FREE char *problem =
 				xasprintf("has no text in the field '%s'", fields->values[i]);
 
-			status = refuse_fields(c, problem, err);
-			free(problem);
+			return refuse_fields(c, problem, err);
 		}
-	free(found);
-	return status;
+	return 0;
 }
 
 /* True for JSON Lines whose first line is invalid. */

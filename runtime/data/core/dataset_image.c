@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
@@ -68,22 +69,22 @@ static void list_arrays(struct span out[ARRAYS], const struct dataset *data)
 static int copy_span(struct spool *output, struct span *span, struct error *err)
 {
 	static const char zeros[ALIGNMENT];
-	char *piece = span->spool ? xmalloc(COPY_BYTES) : NULL;
-	int status = spool_append(output, zeros, -spool_length(output) % ALIGNMENT, err);
+	SCOPED_FREE char *piece = span->spool ? xmalloc(COPY_BYTES) : NULL;
 	uint64_t from = span->offset;
 
+	if (spool_append(output, zeros, -spool_length(output) % ALIGNMENT, err) < 0)
+		return -1;
 	span->offset = spool_length(output);
-	if (!span->spool && status == 0)
+	if (!span->spool)
 		return spool_append(output, span->start, span->length, err);
-	for (uint64_t at = 0; at < span->length && status == 0; at += COPY_BYTES) {
+	for (uint64_t at = 0; at < span->length; at += COPY_BYTES) {
 		size_t length = span->length - at < COPY_BYTES ? span->length - at : COPY_BYTES;
 
-		status = spool_read(span->spool, from + at, piece, length, err);
-		if (status == 0)
-			status = spool_append(output, piece, length, err);
+		if (spool_read(span->spool, from + at, piece, length, err) < 0 ||
+		    spool_append(output, piece, length, err) < 0)
+			return -1;
 	}
-	free(piece);
-	return status;
+	return 0;
 }
 
 /* Copies the arrays that are not in the output yet, and sets their offsets. */
@@ -134,8 +135,7 @@ int dataset_image_write(struct cache_writer *writer, const struct dataset *split
 			const struct opt_texts *paths, struct error *err)
 {
 	struct span spans[2 * ARRAYS];
-	struct buf trailer = { 0 };
-	int status;
+	SCOPED_BUF struct buf trailer = { 0 };
 
 	list_arrays(spans, &splits[DATA_TRAIN]);
 	list_arrays(spans + ARRAYS, &splits[DATA_TEST]);
@@ -143,7 +143,7 @@ int dataset_image_write(struct cache_writer *writer, const struct dataset *split
 		return -1;
 	wire_put_u8(&trailer, splits[DATA_TRAIN].tokenizer || splits[DATA_TEST].tokenizer);
 	for (size_t part = 0; part < 2; part++) {
-		struct buf fields = { 0 };
+		SCOPED_BUF struct buf fields = { 0 };
 
 		put_fields(&fields, &splits[part]);
 		for (size_t i = part * ARRAYS; i < (part + 1) * ARRAYS; i++) {
@@ -154,12 +154,9 @@ int dataset_image_write(struct cache_writer *writer, const struct dataset *split
 		for (size_t i = 0; splits[part].notes && i < paths->count; i++)
 			wire_put_text(&fields, paths->values[i]);
 		wire_put_bytes(&trailer, fields.data, fields.length);
-		buf_release(&fields);
 	}
 	wire_put_u64(&trailer, trailer.length);
-	status = spool_append(cache_output(writer), trailer.data, trailer.length, err);
-	buf_release(&trailer);
-	return status;
+	return spool_append(cache_output(writer), trailer.data, trailer.length, err);
 }
 
 static void get_fields(struct wire *wire, struct dataset *out)

@@ -9,6 +9,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/decompress.h"
 #include "lib/system/file.h"
@@ -42,17 +43,15 @@ static bool map(struct mapped *out, const char *path, size_t length)
 
 static int write_decompressed(void *file, struct cache_writer *writer, struct error *err)
 {
-	char *piece = xmalloc(PIECE_BYTES);
+	SCOPED_FREE char *piece = xmalloc(PIECE_BYTES);
 	size_t got = PIECE_BYTES;
-	int status = 0;
 
-	while (status == 0 && got == PIECE_BYTES)
+	while (got == PIECE_BYTES)
 		if (decompress_read(file, piece, PIECE_BYTES, &got, err) < 0 ||
 		    spool_append(cache_output(writer), piece, got, err) < 0 ||
 		    cache_progress(writer, decompress_offset(file), err) < 0)
-			status = -1;
-	free(piece);
-	return status;
+			return -1;
+	return 0;
 }
 
 /* Reads at most `limit` bytes into private memory. Leaves `err` unchanged for a longer file. */
@@ -60,7 +59,7 @@ static int mapped_read_all(struct mapped *out, const char *path, size_t limit, s
 {
 	struct decompress *file;
 	size_t length;
-	char *bytes;
+	SCOPED_FREE char *bytes = NULL;
 	int status;
 
 	if (decompress_open(&file, path, err) < 0)
@@ -68,11 +67,9 @@ static int mapped_read_all(struct mapped *out, const char *path, size_t limit, s
 	bytes = xmalloc(limit + 1);
 	status = decompress_read(file, bytes, limit + 1, &length, err);
 	decompress_close(file);
-	if (status < 0 || length > limit) {
-		free(bytes);
+	if (status < 0 || length > limit)
 		return -1;
-	}
-	*out = mapped_own(bytes, length);
+	*out = mapped_own(TAKE(bytes), length);
 	return 0;
 }
 

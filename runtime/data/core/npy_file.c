@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
 #include "runtime/data/core/npz_file.h"
@@ -133,8 +134,7 @@ static int parse(struct npy_file *out, uint64_t bytes, struct error *err)
 {
 	struct wire wire = wire_reader(out->file.bytes, out->file.length);
 	size_t length, start;
-	char *header;
-	int status;
+	SCOPED_FREE char *header = NULL;
 
 	if (out->file.length < MAGIC || memcmp(out->file.bytes, "\x93NUMPY", MAGIC) != 0)
 		return signature_check(out->file.bytes, out->file.length, true, out->path, err) < 0
@@ -154,9 +154,7 @@ static int parse(struct npy_file *out, uint64_t bytes, struct error *err)
 		return error_set(err, "%s is truncated: its header is incomplete", out->name);
 	header = xstrndup((const char *)wire.next, length);
 	start = out->file.length - wire.left + length;
-	status = npy_file_read_header(out, header, err);
-	free(header);
-	if (status < 0 || check_length(out, bytes - start, err) < 0)
+	if (npy_file_read_header(out, header, err) < 0 || check_length(out, bytes - start, err) < 0)
 		return -1;
 	out->elements = out->file.bytes + start;
 	out->present = (out->file.length - start) / out->width;

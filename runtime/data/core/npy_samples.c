@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/file.h"
 #include "lib/system/spool.h"
@@ -133,26 +134,26 @@ static int write_samples(void *arg, struct cache_writer *writer, struct error *e
 	size_t bytes = sample_bytes(x), samples = x->dim[0], unforgotten = 0;
 	size_t most =
 		1 + (16 * bytes < BLOCK ? BLOCK / bytes : numbers_min(15, LARGE_BLOCK / bytes));
-	char *block = xcalloc(numbers_min(most, samples), bytes);
+	SCOPED_FREE char *block = xcalloc(numbers_min(most, samples), bytes);
 	uint64_t source;
-	int status = file_size(&source, x->path, err);
 
-	for (size_t first = 0; status == 0 && first < samples; first += most) {
+	if (file_size(&source, x->path, err) < 0)
+		return -1;
+	for (size_t first = 0; first < samples; first += most) {
 		size_t count = numbers_min(most, samples - first);
 		double done = (double)first / (double)samples * (double)source;
 
 		convert_block(x, first, count, block);
 		if (spool_append(cache_output(writer), block, count * bytes, err) < 0 ||
 		    cache_progress(writer, (uint64_t)done, err) < 0)
-			status = -1;
+			return -1;
 		unforgotten += count * features_of(x) * x->width;
 		if (unforgotten >= RESIDENT) {
 			mapped_forget(&x->file);
 			unforgotten = 0;
 		}
 	}
-	free(block);
-	return status;
+	return 0;
 }
 
 static int convert(struct npy_file *x, struct mapped *out, struct error *err)
@@ -163,8 +164,7 @@ static int convert(struct npy_file *x, struct mapped *out, struct error *err)
 					 .write = write_samples,
 					 .arg = x };
 	struct cache_file *cached;
-	struct buf key = { 0 };
-	int status;
+	SCOPED_BUF struct buf key = { 0 };
 
 	buf_addf(&key, "npy samples");
 	for (size_t i = 0; i < x->rank; i++)
@@ -172,11 +172,10 @@ static int convert(struct npy_file *x, struct mapped *out, struct error *err)
 	buf_addf(&key, " of %s", x->array ? x->array : "");
 	request.key = key.data;
 	request.keep = request.estimate >= CACHE_SMALL_BYTES;
-	status = cache_file_open(&cached, &request, err);
-	if (status == 0)
-		*out = mapped_cached(cached);
-	buf_release(&key);
-	return status;
+	if (cache_file_open(&cached, &request, err) < 0)
+		return -1;
+	*out = mapped_cached(cached);
+	return 0;
 }
 
 static int refuse_value(const struct npy_file *x, size_t sample, size_t feature, double value,

@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/decompress.h"
@@ -317,7 +318,7 @@ int npz_file_map(const struct npz_file *file, const struct npz_array *array, str
 		 struct error *err)
 {
 	struct extraction from = { file, array };
-	char *key = xasprintf("npz member %s", array->name);
+	SCOPED_FREE char *key = xasprintf("npz member %s", array->name);
 	const struct cache_request request = { .key = key,
 					       .sources = &file->path,
 					       .source_count = 1,
@@ -326,14 +327,12 @@ int npz_file_map(const struct npz_file *file, const struct npz_array *array, str
 					       .write = extract,
 					       .arg = &from };
 	struct cache_file *cached;
-	int status = decompress_check_ratio(file->path, array->packed, array->bytes, err) < 0
-			     ? -1
-			     : cache_file_open(&cached, &request, err);
 
-	if (status == 0)
-		*out = mapped_cached(cached);
-	free(key);
-	return status;
+	if (decompress_check_ratio(file->path, array->packed, array->bytes, err) < 0 ||
+	    cache_file_open(&cached, &request, err) < 0)
+		return -1;
+	*out = mapped_cached(cached);
+	return 0;
 }
 
 int npz_file_head(const struct npz_file *file, const struct npz_array *array, struct mapped *out,
@@ -341,7 +340,7 @@ int npz_file_head(const struct npz_file *file, const struct npz_array *array, st
 {
 	struct extraction from = { file, array };
 	size_t length = numbers_min(HEAD, array->bytes);
-	char *bytes;
+	SCOPED_FREE char *bytes = NULL;
 	int status;
 
 	if (decompress_check_ratio(file->path, array->packed, array->bytes, err) < 0)
@@ -350,9 +349,7 @@ int npz_file_head(const struct npz_file *file, const struct npz_array *array, st
 	status = start_array(&from, err) < 0 ? -1 : read_block(&from, bytes, length, err);
 	end_array(&from);
 	if (status == 0)
-		*out = mapped_own(bytes, length);
-	else
-		free(bytes);
+		*out = mapped_own(TAKE(bytes), length);
 	return status;
 }
 

@@ -11,6 +11,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
 #include "lib/system/build.h"
@@ -104,8 +105,8 @@ static int check_classes(const struct packing *p, struct error *err)
 static int finish_pack(struct packing *p, struct error *err)
 {
 	struct spool *out = cache_output(p->writer);
-	struct buf header = { 0 }, notes = { 0 };
-	int status = -1;
+	SCOPED_BUF struct buf header = { 0 };
+	SCOPED_BUF struct buf notes = { 0 };
 
 	for (size_t i = 0; i < p->folder.loose; i++)
 		tally_add(&p->tally, "left out: not in a class subfolder",
@@ -121,14 +122,13 @@ static int finish_pack(struct packing *p, struct error *err)
 	wire_put_u32(&header, (uint32_t)p->params->background);
 	wire_put_u32(&header, (uint32_t)p->count);
 	if (p->count == 0)
-		error_set(err, "'%s' has no readable JPEG or PNG images in its subfolders: %.*s",
-			  p->root, (int)strcspn(buf_text(&notes), "\n"), buf_text(&notes));
-	else if (spool_append(out, p->trailer.data, p->trailer.length, err) == 0 &&
-		 spool_flush(out, err) == 0)
-		status = spool_write(out, 0, header.data, header.length, err);
-	buf_release(&header);
-	buf_release(&notes);
-	return status;
+		return error_set(err,
+				 "'%s' has no readable JPEG or PNG images in its subfolders: %.*s",
+				 p->root, (int)strcspn(buf_text(&notes), "\n"), buf_text(&notes));
+	if (spool_append(out, p->trailer.data, p->trailer.length, err) < 0 ||
+	    spool_flush(out, err) < 0)
+		return -1;
+	return spool_write(out, 0, header.data, header.length, err);
 }
 
 static int write_pack(void *arg, struct cache_writer *writer, struct error *err)

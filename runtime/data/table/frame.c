@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "runtime/data/core/statistics.h"
 #include "runtime/data/table/label.h"
@@ -217,26 +218,23 @@ static int add_squares(void *arg, const struct row_block *block, size_t thread, 
 int frame_learn_scaling(const struct frame *train, struct schema_table *schema, bool imputes,
 			struct error *err)
 {
-	struct column_sums sums = { .frame = train,
-				    .mean = xcalloc(train->numbers, sizeof(*sums.mean)),
-				    .squares = xcalloc(train->numbers, sizeof(*sums.squares)),
-				    .missing = xcalloc(train->numbers, sizeof(*sums.missing)) };
+	SCOPED_FREE double *mean = xcalloc(train->numbers, sizeof(*mean));
+	SCOPED_FREE double *squares = xcalloc(train->numbers, sizeof(*squares));
+	SCOPED_FREE size_t *missing = xcalloc(train->numbers, sizeof(*missing));
+	struct column_sums sums = { train, mean, squares, missing };
 	struct row_scan scan = { .fields = train->numbers, .visit = add_squares, .arg = &sums };
-	int status = find_means(&sums, err);
 
-	if (status == 0 && schema->standardises)
-		status = scan_members(train, scan, err);
-	for (size_t k = 0; k < train->numbers && status == 0; k++) {
-		struct statistics moments = { .mean = sums.mean[k], .squares = sums.squares[k] };
+	if (find_means(&sums, err) < 0 ||
+	    (schema->standardises && scan_members(train, scan, err) < 0))
+		return -1;
+	for (size_t k = 0; k < train->numbers; k++) {
+		struct statistics moments = { .mean = mean[k], .squares = squares[k] };
 
 		schema_table_learn_number(schema, k, moments.mean,
 					  statistics_deviation(&moments, (double)train->count),
 					  imputes);
 	}
-	free(sums.mean);
-	free(sums.squares);
-	free(sums.missing);
-	return status;
+	return 0;
 }
 
 static int count_strings(void *arg, const struct row_block *block, size_t thread, struct error *err)

@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/table/frame.h"
 
 /* The assignment of roles to the columns of a frame. */
@@ -27,20 +28,19 @@ static int find_range(const struct choice *choice, const char *wanted, size_t *f
 		      struct error *err)
 {
 	const char *dash = strchr(wanted, '-');
-	char *start;
-	int status;
+	SCOPED_FREE char *start = NULL;
 
 	if (!dash || strspn(wanted, "0123456789") != (size_t)(dash - wanted) || dash == wanted ||
 	    !dash[1] || dash[1 + strspn(dash + 1, "0123456789")] ||
 	    column_names_find(&choice->names, wanted) != SIZE_MAX) {
-		status = find_column(choice, wanted, first, err);
+		if (find_column(choice, wanted, first, err) < 0)
+			return -1;
 		*last = *first;
-		return status;
+		return 0;
 	}
 	start = xstrndup(wanted, (size_t)(dash - wanted));
-	status = find_column(choice, start, first, err);
-	free(start);
-	if (status < 0 || find_column(choice, dash + 1, last, err) < 0)
+	if (find_column(choice, start, first, err) < 0 ||
+	    find_column(choice, dash + 1, last, err) < 0)
 		return -1;
 	if (*last < *first)
 		return error_set(err,

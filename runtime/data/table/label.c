@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "runtime/data/text/numeral.h"
 #include "runtime/data/text/vocabulary.h"
@@ -150,14 +151,12 @@ static int check_word(const struct label_classes *classes, const char *label, st
 static int find_distinct(struct label_classes *out, char *const *labels, size_t count, size_t *at,
 			 struct error *err)
 {
-	struct label_class *all = xcalloc(count, sizeof(*all));
+	SCOPED_FREE struct label_class *all = xcalloc(count, sizeof(*all));
 
 	for (*at = 0; *at < count; ++*at)
 		if ((out->kind == LABEL_WORDS && check_word(out, labels[*at], err) < 0) ||
-		    read_class(out, labels[*at], &all[*at], err) < 0) {
-			free(all);
+		    read_class(out, labels[*at], &all[*at], err) < 0)
 			return -1;
-		}
 	out->entries = xcalloc(count, sizeof(*out->entries));
 	memcpy(out->entries, all, count * sizeof(*all));
 	qsort(out->entries, count, sizeof(*all), compare_classes);
@@ -167,7 +166,6 @@ static int find_distinct(struct label_classes *out, char *const *labels, size_t 
 	for (size_t i = count; i-- > 0;) /* qsort is not stable */
 		find_class(out, &all[i])->text = all[i].text;
 	out->entries = xrealloc(out->entries, out->count, sizeof(*out->entries));
-	free(all);
 	return 0;
 }
 

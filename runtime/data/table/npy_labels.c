@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/npy_file.h"
 #include "runtime/data/core/statistics.h"
@@ -102,23 +103,23 @@ static void add_label(struct npy_labels *labels, const char *text, double value)
 
 int npy_labels_scan(struct npy_labels *labels, const struct npy_file *y, struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct label_class label;
-	int status = check_layout(y, true, err);
 
-	for (size_t i = 0; status == 0 && i < y->dim[0]; i++) {
-		status = read_label(y, i, true, &label, &text, err);
+	if (check_layout(y, true, err) < 0)
+		return -1;
+	for (size_t i = 0; i < y->dim[0]; i++) {
+		int status = read_label(y, i, true, &label, &text, err);
+
 		if (status == 0 && label.text && labels->seen.count > NPY_MOST_CLASSES)
 			status = error_set(err, "there are more than %d classes", NPY_MOST_CLASSES);
-		if (status == 0)
-			add_label(labels, label.text, label.value);
-		else
-			error_prefix(err, "'%s': sample %zu", y->path, i + 1);
+		if (status < 0)
+			return error_prefix(err, "'%s': sample %zu", y->path, i + 1);
+		add_label(labels, label.text, label.value);
 	}
-	if (status == 0 && is_one_hot(y)) /* the last class may have no sample */
+	if (is_one_hot(y)) /* the last class may have no sample */
 		add_label(labels, NULL, (double)(y->dim[1] - 1));
-	buf_release(&text);
-	return status;
+	return 0;
 }
 
 void npy_labels_add_list(struct npy_labels *labels, const struct json *list)
@@ -207,18 +208,20 @@ int npy_labels_encode(const struct npy_labels *labels, const struct npy_file *y,
 		      struct buf *note, struct error *err)
 {
 	bool classifies = labels->classes.count > 0;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct label_class label;
 	struct error first;
 	size_t unseen = 0;
-	int status = check_layout(y, classifies, err);
 
-	if (status == 0 && is_one_hot(y) && labels->classes.entries)
+	if (check_layout(y, classifies, err) < 0)
+		return -1;
+	if (is_one_hot(y) && labels->classes.entries)
 		return error_set(err,
 				 "%s has one-hot labels, but the classes are not indices from 0",
 				 y->name);
-	for (size_t i = 0; status == 0 && i < y->dim[0]; i++) {
-		status = read_label(y, i, classifies, &label, &text, err);
+	for (size_t i = 0; i < y->dim[0]; i++) {
+		int status = read_label(y, i, classifies, &label, &text, err);
+
 		if (status == 0)
 			status = encode_label(labels, &label, &targets[i], err);
 		if (status > 0 && unseen++ == 0)
@@ -226,15 +229,14 @@ int npy_labels_encode(const struct npy_labels *labels, const struct npy_file *y,
 		if (status > 0 && note && unseen < y->dim[0])
 			status = 0;
 		if (status != 0)
-			status = error_prefix(err, "'%s': sample %zu", y->path, i + 1);
+			return error_prefix(err, "'%s': sample %zu", y->path, i + 1);
 	}
-	if (status == 0 && unseen)
+	if (unseen)
 		buf_addf(note,
 			 "%s has unseen classes in %zu of %zu samples (%s); they count as wrong "
 			 "predictions, and are left out of the loss",
 			 y->name, unseen, y->dim[0], first.text);
-	buf_release(&text);
-	return status;
+	return 0;
 }
 
 struct json *npy_labels_disclose(const struct npy_labels *labels, const struct dataset *train,

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_load.h"
@@ -53,17 +54,14 @@ static const struct json *classes_of(const struct json *schema)
 /* A value that only one side has is no difference. */
 static bool values_differ(const struct json *a, const struct json *b)
 {
-	struct buf one = { 0 }, two = { 0 };
-	bool differ;
+	SCOPED_BUF struct buf one = { 0 };
+	SCOPED_BUF struct buf two = { 0 };
 
 	if (!a || !b)
 		return false;
 	json_print(a, 0, &one);
 	json_print(b, 0, &two);
-	differ = strcmp(buf_text(&one), buf_text(&two)) != 0;
-	buf_release(&one);
-	buf_release(&two);
-	return differ;
+	return strcmp(buf_text(&one), buf_text(&two)) != 0;
 }
 
 static bool members_differ(const struct json *a, const struct json *b, const char *key)

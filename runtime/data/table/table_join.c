@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/system/digest.h"
 #include "runtime/data/core/holdout.h"
@@ -262,24 +263,23 @@ int table_join_select(struct table_join *join, size_t part, struct frame *frame,
 		      double share, uint64_t seed, struct error *err)
 {
 	const char *matched = join->matched[part];
-	struct row_id *ids;
+	SCOPED_FREE struct row_id *ids = NULL;
 	size_t dropped = 0;
-	int status = list_ids(&ids, &dropped, join, frame, err);
 
-	if (status == 0 && join->key) {
+	if (list_ids(&ids, &dropped, join, frame, err) < 0)
+		return -1;
+	if (join->key) {
 		join->digests[part] = digest_ids(join->key, ids, frame->count + dropped);
 		join->dropped[part] = dropped;
-	} else if (status == 0 && !join->alone &&
+	} else if (!join->alone &&
 		   (!matched || strlen(matched) != (frame->count + SET_BITS - 1) / SET_BITS)) {
 		join->discreet = true;
-		status =
-			error_set(err, "'%s' has changed since its rows were matched", frame->path);
-	} else if (status == 0) {
+		return error_set(err, "'%s' has changed since its rows were matched", frame->path);
+	} else {
 		keep_matched(frame, ids, matched);
 		order_splits(join->order + part, ids, frame, test, test ? share : 0, seed);
 	}
-	free(ids);
-	return status;
+	return 0;
 }
 
 void table_join_release(struct table_join *join)

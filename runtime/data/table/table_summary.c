@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/log.h"
@@ -95,7 +96,7 @@ static bool header_is_confirmed(const struct frame *train, char *label)
 int table_summarise(struct json **out, const struct frame *train, const struct schema_table *schema,
 		    const struct table_rules *rules, size_t least, struct error *err)
 {
-	struct json *columns;
+	SCOPED_JSON struct json *columns = json_array_new();
 	struct spool *spool;
 
 	if (!header_is_confirmed(train, rules->frame->label))
@@ -104,18 +105,15 @@ int table_summarise(struct json **out, const struct frame *train, const struct s
 	if (!spool || frame_count_words(train, err) < 0 ||
 	    (!rules->regress && frame_count_labels(train, NULL, err) < 0))
 		return -1;
-	columns = json_array_new();
 	for (size_t i = 0; i < train->width; i++)
 		if (summarise_column(columns, train, &schema->columns[i], rules, spool, least,
-				     err) < 0) {
-			json_free(columns);
+				     err) < 0)
 			return -1;
-		}
 	*out = json_object_new();
 	json_add_count(*out, "samples", train->count);
 	json_add_count(*out, "decimal", train->dialect.decimal);
 	json_add_count(*out, "delimiter", (unsigned char)train->dialect.delimiter);
-	json_add(*out, "columns", columns);
+	json_add(*out, "columns", TAKE(columns));
 	return 0;
 }
 
@@ -313,19 +311,18 @@ static int agree_column(struct agreement *agreed, size_t index, struct error *er
 static int agree_classes(struct agreement *agreed, struct error *err)
 {
 	size_t count = agreed->labels.count, at;
-	char **texts = xcalloc(count, sizeof(*texts));
+	SCOPED_FREE char **texts = xcalloc(count, sizeof(*texts));
 	struct label_classes classes = { 0 };
-	int status = 0;
+	int status;
 
+	if (count == 0)
+		return 0;
 	for (size_t i = 0; i < count; i++)
 		texts[i] = agreed->labels.words[i].text;
-	if (count)
-		status =
-			label_classes_find(&classes, texts, count, agreed->rules->labels, &at, err);
-	if (status == 0 && classes.count)
+	status = label_classes_find(&classes, texts, count, agreed->rules->labels, &at, err);
+	if (status == 0)
 		agreed->schema.classes = schema_classes(&classes, agreed->rules->labels.classes);
 	label_classes_release(&classes);
-	free(texts);
 	return status;
 }
 

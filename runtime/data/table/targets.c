@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/holdout.h"
@@ -224,29 +225,26 @@ static int spool_group(void *arg, double id, struct error *err)
 int targets_hold_out(const struct targets *targets, struct frame *train, struct frame *test,
 		     double share, bool by_group, uint64_t seed, struct error *err)
 {
+	SCOPED_FREE uint32_t *groups =
+		xcalloc(train->rows->strings[FIELD_GROUP].count, sizeof(*groups));
+	SCOPED_FREE float *classes = NULL;
+	SCOPED_FREE bool *held = NULL;
 	struct holdout_keys keys = {
-		.spool = cache_scratch(train->rows->store.conversion->writer, err),
-		.groups = xcalloc(train->rows->strings[FIELD_GROUP].count, sizeof(*keys.groups))
+		.spool = cache_scratch(train->rows->store.conversion->writer, err), .groups = groups
 	};
 	const void *mapped = NULL;
-	int status =
-		keys.spool ? targets_map_classes(&keys.classes, targets, train, NULL, err) : -1;
 
-	if (status == 0 && (by_group || !targets->regress) &&
+	if (!keys.spool || targets_map_classes(&classes, targets, train, NULL, err) < 0)
+		return -1;
+	keys.classes = classes;
+	if ((by_group || !targets->regress) &&
 	    (frame_each(train, train->numbers + (by_group ? FIELD_GROUP : FIELD_LABEL),
 			by_group ? spool_group : spool_class, &keys, err) < 0 ||
 	     !(mapped = spool_map(keys.spool, err))))
-		status = -1;
-	if (status == 0) {
-		bool *held = by_group ? holdout_choose_groups(train->count, share, seed, mapped)
-				      : holdout_choose(train->count, share, seed, mapped,
-						       targets_class_count(targets));
-
-		frame_split(train, held, test);
-		free(held);
-		status = spool_resize(keys.spool, 0, err);
-	}
-	free(keys.classes);
-	free(keys.groups);
-	return status;
+		return -1;
+	held = by_group ? holdout_choose_groups(train->count, share, seed, mapped)
+			: holdout_choose(train->count, share, seed, mapped,
+					 targets_class_count(targets));
+	frame_split(train, held, test);
+	return spool_resize(keys.spool, 0, err);
 }

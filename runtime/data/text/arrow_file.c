@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest.h"
@@ -134,9 +135,10 @@ static int converter_open(struct converter *c, struct cache_file **out, const ch
 					 .keep = true,
 					 .write = write_converted,
 					 .arg = c };
-	char *path, *key, digest[DIGEST_HEX];
+	SCOPED_FREE char *path = NULL;
+	SCOPED_FREE char *key = NULL;
+	char digest[DIGEST_HEX];
 	uint64_t bytes;
-	int status;
 
 	*out = NULL;
 	if (!arrow_file_is(source))
@@ -149,10 +151,7 @@ static int converter_open(struct converter *c, struct cache_file **out, const ch
 	path = path_absolute(c->path);
 	request.key = key =
 		xasprintf("arrow %s %d %s", digest, c->form, strchr(path, '=') ? path : "");
-	status = cache_file_open(out, &request, err);
-	free(key);
-	free(path);
-	return status;
+	return cache_file_open(out, &request, err);
 }
 
 int arrow_file_open(struct cache_file **out, const char *path, enum arrow_form form,

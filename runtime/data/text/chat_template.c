@@ -72,38 +72,34 @@ static void add_templates(struct chat_template *template, const struct json *giv
 /* The file is optional. Python may have written Infinity in it, which json_line_parse accepts. */
 static int read_config(struct chat_template *template, const char *name, struct error *err)
 {
-	char *path = path_join(template->folder, name);
-	struct json *config = NULL;
-	struct buf text = { 0 };
-	int status = 0;
+	SCOPED_FREE char *path = path_join(template->folder, name);
+	SCOPED_JSON struct json *config = NULL;
+	SCOPED_BUF struct buf text = { 0 };
 
-	if (file_exists(path) && (status = file_read(&text, path, FILE_BYTES, err)) == 0 &&
-	    !(config = json_line_parse(buf_text(&text), text.length, err)))
-		status = error_prefix(err, "%s", path);
-	if (config)
-		add_tokens(template->tokens, config);
+	if (!file_exists(path))
+		return 0;
+	if (file_read(&text, path, FILE_BYTES, err) < 0)
+		return -1;
+	config = json_line_parse(buf_text(&text), text.length, err);
+	if (!config)
+		return error_prefix(err, "%s", path);
+	add_tokens(template->tokens, config);
 	if (!template->source)
 		add_templates(template, json_get(config, "chat_template"), path);
-	json_free(config);
-	buf_release(&text);
-	free(path);
-	return status;
+	return 0;
 }
 
 static int read_template(struct chat_template *template, const char *path, struct error *err)
 {
-	struct buf text = { 0 };
-	int status = model_folder_read(&text, path, FILE_BYTES, err);
+	SCOPED_BUF struct buf text = { 0 };
 
-	if (status == 0 &&
-	    (strlen(text.data) < text.length || !utf8_is_valid(text.data, text.length)))
-		status = error_set(err, "the chat template '%s' is not UTF-8 text", path);
-	if (status == 0) {
-		json_add_text(template->templates, "default", buf_text(&text));
-		template->source = xstrdup(path);
-	}
-	buf_release(&text);
-	return status;
+	if (model_folder_read(&text, path, FILE_BYTES, err) < 0)
+		return -1;
+	if (strlen(text.data) < text.length || !utf8_is_valid(text.data, text.length))
+		return error_set(err, "the chat template '%s' is not UTF-8 text", path);
+	json_add_text(template->templates, "default", buf_text(&text));
+	template->source = xstrdup(path);
+	return 0;
 }
 
 static int explain_exit(struct interpreter *interpreter, struct error *err)

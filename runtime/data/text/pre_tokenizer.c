@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/bpe.h"
 #include "runtime/data/text/component.h"
@@ -87,19 +88,16 @@ static int read_split(struct pre_tokenizer *pre, const struct json *step, struct
 {
 	const char *pattern = json_get_text(json_get(step, "pattern"), "Regex");
 	const char *behavior = json_get_text(step, "behavior");
-	struct buf translated = { 0 };
-	int status;
+	SCOPED_BUF struct buf translated = { 0 };
 
 	if (!pattern)
 		return component_refuse(err, "the pre-tokenizer 'Split' without a Regex pattern");
 	/* Isolated keeps both the matches and the text between them, so `invert` has no effect. */
 	if (!component_has(step, "behavior", "Isolated"))
 		return component_refuse(err, "the Split behavior '%s'", behavior ? behavior : "");
-	status = translate(pattern, &translated, err);
-	if (status == 0)
-		status = add_split(pre, buf_text(&translated), err);
-	buf_release(&translated);
-	return status;
+	if (translate(pattern, &translated, err) < 0)
+		return -1;
+	return add_split(pre, buf_text(&translated), err);
 }
 
 static int read_metaspace(struct pre_tokenizer *pre, const struct json *step, struct error *err)
