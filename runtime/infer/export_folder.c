@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -53,47 +54,38 @@ struct export
 static int save(const struct export *export, const char *name, const struct buf *bytes,
 		struct error *err)
 {
-	char *path = path_join(export->staging.path, name);
-	int status = file_save(path, bytes->data, bytes->length, err);
+	SCOPED_FREE char *path = path_join(export->staging.path, name);
 
-	free(path);
-	return status;
+	return file_save(path, bytes->data, bytes->length, err);
 }
 
 static int save_json(const struct export *export, const char *name, const struct json *json,
 		     struct error *err)
 {
-	struct buf text = { 0 };
-	int status;
+	SCOPED_BUF struct buf text = { 0 };
 
 	json_print(json, 2, &text);
-	status = save(export, name, &text, err);
-	buf_release(&text);
-	return status;
+	return save(export, name, &text, err);
 }
 
 /* The tokenizer and the template are those that the run was trained with. */
 static int copy(const struct export *export, const char *name, struct error *err)
 {
 	const struct job *job = export->job;
-	char *folder = strcmp(name, ORIGIN_GENERATION) == 0
-			       ? xstrdup(job->model_params.pretrained_folder)
-			       : origin_tokenizer_folder(job);
-	char *path = path_join(folder, name);
+	SCOPED_FREE char *folder = strcmp(name, ORIGIN_GENERATION) == 0
+					   ? xstrdup(job->model_params.pretrained_folder)
+					   : origin_tokenizer_folder(job);
+	SCOPED_FREE char *path = path_join(folder, name);
 	const char *own = strcmp(name, MODEL_FOLDER_TOKENIZER) == 0 ? origin_tokenizer(job)
 			  : strcmp(name, ORIGIN_TEMPLATE) == 0	    ? chat_template_path(&job->data)
 								    : NULL;
-	struct buf bytes = { 0 };
-	int status = 0;
+	SCOPED_BUF struct buf bytes = { 0 };
 
-	if ((own || file_exists(path)) &&
-	    (model_folder_read(&bytes, own ? own : path, LONGEST_COPY, err) < 0 ||
-	     save(export, name, &bytes, err) < 0))
-		status = -1;
-	buf_release(&bytes);
-	free(path);
-	free(folder);
-	return status;
+	if (!own && !file_exists(path))
+		return 0;
+	if (model_folder_read(&bytes, own ? own : path, LONGEST_COPY, err) < 0)
+		return -1;
+	return save(export, name, &bytes, err);
 }
 
 /* Replaces the copied generation configuration if it would not stop at the end of an answer. */
@@ -156,15 +148,12 @@ static struct json *adapter_config(const struct export *export)
 
 static int write_adapters(struct export *export, struct error *err)
 {
-	char *path = path_join(export->staging.path, ADAPTER_WEIGHTS);
-	struct json *config = adapter_config(export);
-	int status = tuned_write_adapters(&export->tuned, export->dtype, path, err);
+	SCOPED_FREE char *path = path_join(export->staging.path, ADAPTER_WEIGHTS);
+	SCOPED_JSON struct json *config = adapter_config(export);
 
-	if (status == 0)
-		status = save_json(export, ADAPTER_CONFIG, config, err);
-	json_free(config);
-	free(path);
-	return status;
+	if (tuned_write_adapters(&export->tuned, export->dtype, path, err) < 0)
+		return -1;
+	return save_json(export, ADAPTER_CONFIG, config, err);
 }
 
 static bool is_same_folder(const char *a, const char *b)

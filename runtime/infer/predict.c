@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/system/input.h"
 #include "lib/system/log.h"
@@ -297,8 +298,7 @@ static int predict_rows(struct predictor *p, const struct rows *rows, struct err
 /* Later files must have the columns that the header names. */
 static int emit_header(struct predictor *p, size_t file, struct error *err)
 {
-	struct buf header = { 0 };
-	int status;
+	SCOPED_BUF struct buf header = { 0 };
 
 	if (p->predict->json)
 		return 0;
@@ -311,9 +311,7 @@ static int emit_header(struct predictor *p, size_t file, struct error *err)
 		return 0;
 	buf_addf(&p->names, "%s", buf_text(&p->reader->names));
 	prediction_header(&p->output_format, &p->reader->names, &header);
-	status = emit(p, &header);
-	buf_release(&header);
-	return status;
+	return emit(p, &header);
 }
 
 static void report_escape(struct predictor *p)

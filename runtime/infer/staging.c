@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
@@ -27,52 +28,49 @@ enum { LONGEST_MARK = 1 << 16 };
 /* Appends the file's line in the format of sha256sum, or nothing if the file does not exist. */
 static int add_digest(struct buf *out, const char *folder, const char *name, struct error *err)
 {
-	char *path = path_join(folder, name), digest[DIGEST_HEX];
+	SCOPED_FREE char *path = path_join(folder, name);
+	char digest[DIGEST_HEX];
 	struct file_stamp stamp;
-	int status = 0;
 
-	if (file_exists(path) && (status = digest_cached(digest, &stamp, path, err)) == 0)
-		buf_addf(out, "%s  %s\n", digest, name);
-	free(path);
-	return status;
+	if (!file_exists(path))
+		return 0;
+	if (digest_cached(digest, &stamp, path, err) < 0)
+		return -1;
+	buf_addf(out, "%s  %s\n", digest, name);
+	return 0;
 }
 
 /* The mark lists the files, so that a later export can tell whether the user has changed them. */
 static int write_digests(const struct staging *staging, struct error *err)
 {
-	char *mark = path_join(staging->path, OWNED_MARK KIND);
-	struct buf lines = { 0 };
-	int status = 0;
+	SCOPED_FREE char *mark = path_join(staging->path, OWNED_MARK KIND);
+	SCOPED_BUF struct buf lines = { 0 };
 
-	for (const char *const *name = staging->names; *name && status == 0; name++)
-		status = add_digest(&lines, staging->path, *name, err);
-	if (status == 0)
-		status = file_save(mark, lines.data, lines.length, err);
-	buf_release(&lines);
-	free(mark);
-	return status;
+	for (const char *const *name = staging->names; *name; name++)
+		if (add_digest(&lines, staging->path, *name, err) < 0)
+			return -1;
+	return file_save(mark, lines.data, lines.length, err);
 }
 
 static int check_digests(const struct staging *staging, struct error *err)
 {
-	char *mark = path_join(staging->target, OWNED_MARK KIND);
-	struct buf written = { 0 };
-	int status = file_read(&written, mark, LONGEST_MARK, err);
+	SCOPED_FREE char *mark = path_join(staging->target, OWNED_MARK KIND);
+	SCOPED_BUF struct buf written = { 0 };
 
-	for (const char *const *name = staging->names; *name && status == 0; name++) {
-		struct buf line = { 0 };
+	if (file_read(&written, mark, LONGEST_MARK, err) < 0)
+		return -1;
+	for (const char *const *name = staging->names; *name; name++) {
+		SCOPED_BUF struct buf line = { 0 };
 
-		status = add_digest(&line, staging->target, *name, err);
-		if (status == 0 && !strstr(buf_text(&written), buf_text(&line)))
-			status = error_set(err,
-					   "'%s/%s' was changed or added after the earlier export; "
-					   "move it, or pass a new folder to -o",
-					   staging->target, *name);
-		buf_release(&line);
+		if (add_digest(&line, staging->target, *name, err) < 0)
+			return -1;
+		if (!strstr(buf_text(&written), buf_text(&line)))
+			return error_set(err,
+					 "'%s/%s' was changed or added after the earlier export; "
+					 "move it, or pass a new folder to -o",
+					 staging->target, *name);
 	}
-	buf_release(&written);
-	free(mark);
-	return status;
+	return 0;
 }
 
 static int check_target(const struct staging *staging, struct error *err)
@@ -158,21 +156,19 @@ static void discard(const struct staging *staging, const char *path)
 /* The earlier export stays complete until the new one has its name. */
 static int replace_earlier(const struct staging *staging, struct error *err)
 {
-	char *old = xasprintf("%s.old" FILE_TEMPORARY, staging->target);
+	SCOPED_FREE char *old = xasprintf("%s.old" FILE_TEMPORARY, staging->target);
 	struct error ignored;
-	int status;
 
 	log_info("replacing the earlier export in '%s'", staging->target);
 	discard(staging, old);
-	status = move(staging->target, old, err);
-	if (status == 0 && move(staging->path, staging->target, err) < 0) {
+	if (move(staging->target, old, err) < 0)
+		return -1;
+	if (move(staging->path, staging->target, err) < 0) {
 		move(old, staging->target, &ignored);
-		status = -1;
+		return -1;
 	}
-	if (status == 0)
-		discard(staging, old);
-	free(old);
-	return status;
+	discard(staging, old);
+	return 0;
 }
 
 int staging_commit(struct staging *staging, struct error *err)

@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
@@ -158,11 +159,10 @@ static int check_checkpoint(const struct tuned *tuned, struct error *err)
 int tuned_open(struct tuned *tuned, const struct opt_texts *base, const char *checkpoint,
 	       struct error *err)
 {
-	char *path = xstrdup(checkpoint);
-	int status = pretrained_open(&tuned->checkpoint, &path, 1, err);
+	SCOPED_FREE char *path = xstrdup(checkpoint);
 
-	free(path);
-	if (status < 0 || pretrained_open(&tuned->base, base->values, base->count, err) < 0)
+	if (pretrained_open(&tuned->checkpoint, &path, 1, err) < 0 ||
+	    pretrained_open(&tuned->base, base->values, base->count, err) < 0)
 		return -1;
 	if (check_checkpoint(tuned, err) < 0)
 		return error_prefix(err, "'%s' does not match model.pretrained and model.lora",
@@ -225,8 +225,7 @@ static int put_bytes(const struct output *out, const void *bytes, size_t length,
 static int put_floats(const struct output *out, const char *name, const float *x, size_t count,
 		      struct error *err)
 {
-	unsigned char *packed;
-	int status;
+	SCOPED_FREE unsigned char *packed = NULL;
 
 	for (size_t i = 0; i < count; i++)
 		if (!(fabsf(x[i]) < formats[out->dtype].limit))
@@ -238,9 +237,7 @@ static int put_floats(const struct output *out, const char *name, const float *x
 	packed = xmalloc(count * sizeof(uint16_t));
 	(out->dtype == TUNED_FLOAT16 ? kernels()->half_pack : kernels()->bfloat_pack)(packed, x,
 										      count);
-	status = put_bytes(out, packed, count * sizeof(uint16_t), err);
-	free(packed);
-	return status;
+	return put_bytes(out, packed, count * sizeof(uint16_t), err);
 }
 
 /* The rows of a transposed tensor are not contiguous, so it is one block. Only GPT-2 has them. */
