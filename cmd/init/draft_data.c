@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/system/decompress.h"
 #include "runtime/data/table/frame_params.h"
 #include "runtime/data/table/profile.h"
@@ -226,35 +227,33 @@ static void note_test_file(struct draft *draft)
 static int draft_file(struct draft *draft, struct error *err)
 {
 	const char *wanted = draft_given(draft, "data.format");
-	struct head *head = xmalloc(sizeof(*head));
-	int status = draft_shards(draft, err) < 0 ? -1 : draft_read_head(head, draft->path, err);
+	SCOPED_FREE struct head *head = xmalloc(sizeof(*head));
 	size_t i = 0;
 
-	if (status == 0 && !wanted && (is_jsonl(head) || arrow_file_is(draft->path)))
-		status = draft_jsonl_format(draft, &wanted, err);
-	while (status == 0 && i < ARRAY_SIZE(formats) &&
+	if (draft_shards(draft, err) < 0 || draft_read_head(head, draft->path, err) < 0)
+		return -1;
+	if (!wanted && (is_jsonl(head) || arrow_file_is(draft->path)) &&
+	    draft_jsonl_format(draft, &wanted, err) < 0)
+		return -1;
+	while (i < ARRAY_SIZE(formats) &&
 	       !(wanted ? strcmp(wanted, formats[i].format) == 0 : formats[i].knows(head)))
 		i++;
-	if (status == 0 && !wanted &&
-	    (i == ARRAY_SIZE(formats) || formats[i].write == draft_write_text) &&
+	if (!wanted && (i == ARRAY_SIZE(formats) || formats[i].write == draft_write_text) &&
 	    draft_refuse_text_classes(draft, err) < 0)
-		status = -1;
-	else if (i == ARRAY_SIZE(formats) && wanted)
-		status = error_set(err,
-				   "--set data.format: '%s' is not a format of files; see `dstrain "
-				   "list data`",
-				   wanted);
-	else if (i == ARRAY_SIZE(formats))
-		status = refuse_format(head, err);
-	free(head);
-	if (status < 0)
 		return -1;
+	if (i == ARRAY_SIZE(formats) && wanted)
+		return error_set(err,
+				 "--set data.format: '%s' is not a format of files; see `dstrain "
+				 "list data`",
+				 wanted);
+	if (i == ARRAY_SIZE(formats))
+		return refuse_format(head, err);
 	draft->format = formats[i].format;
 	draft_add(&draft->data, NULL, "  format: %s", draft->format);
-	status = formats[i].write(draft, err);
-	if (status == 0)
-		note_test_file(draft);
-	return status;
+	if (formats[i].write(draft, err) < 0)
+		return -1;
+	note_test_file(draft);
+	return 0;
 }
 
 int draft_data(struct draft *draft, struct error *err)

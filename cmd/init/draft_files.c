@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/config/registry.h"
 #include "lib/system/file.h"
@@ -108,7 +109,8 @@ char *draft_find_labels(const struct draft *draft, const struct swap *swaps, siz
 int draft_add_pairs(struct draft *draft, const struct swap *swaps, size_t count,
 		    const char *const key[2], struct error *err)
 {
-	char *labels, *test_labels = NULL;
+	SCOPED_FREE char *labels = NULL;
+	SCOPED_FREE char *test_labels = NULL;
 
 	if (draft->shards.count)
 		return draft_shards_add_pairs(draft, swaps, count, key, err);
@@ -118,14 +120,12 @@ int draft_add_pairs(struct draft *draft, const struct swap *swaps, size_t count,
 				 "no label file found for '%s'; specify one with --label FILE "
 				 "(data.train.%s in a recipe)",
 				 draft->path, key[1] + strspn(key[1], " "));
-	if (!file_exists(labels)) {
-		error_set(err,
-			  "label file '%s' does not exist; for %s data, --label takes a file, not "
-			  "a column",
-			  labels, draft->format);
-		free(labels);
-		return -1;
-	}
+	if (!file_exists(labels))
+		return error_set(
+			err,
+			"label file '%s' does not exist; for %s data, --label takes a file, not "
+			"a column",
+			labels, draft->format);
 	draft_add(&draft->data, NULL, "  train:");
 	draft_add_path(draft, key[0], draft->path, NULL);
 	draft_add_path(draft, key[1], labels, NULL);
@@ -140,7 +140,5 @@ int draft_add_pairs(struct draft *draft, const struct swap *swaps, size_t count,
 	} else {
 		draft_add_test_share(draft, "0.2");
 	}
-	free(labels);
-	free(test_labels);
 	return 0;
 }

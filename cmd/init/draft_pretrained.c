@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
@@ -123,13 +124,10 @@ static void add_model(struct draft *draft, const char *model)
 /* Loads the sections so far, with --set. The first call may download the model. */
 static int load_draft(const struct draft *draft, struct job_load *load, struct error *err)
 {
-	char *text = draft_text(draft, "draft", "");
+	SCOPED_FREE char *text = draft_text(draft, "draft", "");
 	struct job_flags flags = { .set = *draft->set };
-	int status =
-		job_load_text(load, text, draft->recipe, &flags) < 0 ? draft_problem(load, err) : 0;
 
-	free(text);
-	return status;
+	return job_load_text(load, text, draft->recipe, &flags) < 0 ? draft_problem(load, err) : 0;
 }
 
 static int add_context(struct draft *draft, struct error *err)

@@ -7,6 +7,7 @@
 #include "cmd/recipe/job_load.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
@@ -162,15 +163,15 @@ static int find_range(const struct profile *profile, const char *wanted, size_t 
 {
 	const char *dash = strchr(wanted, '-');
 	int status = profile_find(profile, wanted, &range[0], err);
-	char *first;
+	SCOPED_FREE char *first = NULL;
 
 	range[1] = range[0];
 	if (status == 0 || !dash || strspn(wanted, "0123456789-") < strlen(wanted))
 		return status;
 	first = xstrndup(wanted, (size_t)(dash - wanted));
-	status = profile_find(profile, first, &range[0], err);
-	free(first);
-	return status < 0 ? -1 : profile_find(profile, dash + 1, &range[1], err);
+	if (profile_find(profile, first, &range[0], err) < 0)
+		return -1;
+	return profile_find(profile, dash + 1, &range[1], err);
 }
 
 /* Gives a kind to the columns that --set lists under `key`. The others keep their detected kind. */

@@ -4,6 +4,7 @@
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/data/core/sequence.h"
 
@@ -56,14 +57,14 @@ static void write_raw(struct draft *draft, const struct head *head)
 
 int draft_write_tokens(struct draft *draft, struct error *err)
 {
-	struct head *head = xmalloc(sizeof(*head));
-	int status = draft_read_head(head, draft->path, err);
+	SCOPED_FREE struct head *head = xmalloc(sizeof(*head));
 
-	if (status == 0 && has_header(head))
+	if (draft_read_head(head, draft->path, err) < 0)
+		return -1;
+	if (has_header(head))
 		draft_add_files(draft, "0.1");
-	else if (status == 0)
+	else
 		write_raw(draft, head);
 	draft_add(&draft->data, "context length, in tokens", "  context: 64");
-	free(head);
-	return status;
+	return 0;
 }
