@@ -137,6 +137,24 @@ void sync_share(struct sync *sync, double share)
 	sync->scale = (float)scale;
 }
 
+static void allocate_state(struct sync *sync, const void *params, const struct sync_env *env)
+{
+	struct sync_sizes sizes = { .count = env->count,
+				    .ranks = (size_t)env->world->count,
+				    .slots = env->slot_count,
+				    .lossy = env->exchange && exchange_is_lossy(env->exchange),
+				    .velocity = env->velocity,
+				    .uneven = env->samples || env->share };
+
+	sync->state = xcalloc(1, sync->strategy->state_size);
+	sync->arrays = sync_arrays_new(sync->state, sync->strategy->arrays, params, &sizes);
+}
+
+void *sync_own(const struct sync_env *env, void *block)
+{
+	return sync_arrays_own(&env->sync->arrays, block);
+}
+
 /* `sync` is zeroed. sync_end undoes this, also after a failure. */
 static int sync_start(struct sync *sync, const struct part *strategy,
 		      const struct sync_params *params, const struct sync_env *env,
@@ -151,7 +169,7 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	if (sync->specialised.follow_plan && env->plan)
 		sync->specialised.follow_plan(strategy->params, env->plan, &sync->specialised);
 	sync->strategy = &sync->specialised;
-	sync->state = xcalloc(1, sync->strategy->state_size);
+	allocate_state(sync, strategy->params, env);
 	sync->net = env->net;
 	sync->world = env->world;
 	sync->count = env->count;
@@ -193,6 +211,7 @@ static void sync_end(struct sync *sync)
 		net_serve(sync->net, NULL, NULL);
 	if (sync->strategy->fini)
 		sync->strategy->fini(sync->state);
+	sync_arrays_release(&sync->arrays);
 	velocity_free(sync->velocity);
 	pace_free(sync->pace);
 	pthread_cond_destroy(&sync->woken);
@@ -536,7 +555,8 @@ struct sync_times sync_times(const struct sync *sync)
 
 size_t sync_state(struct sync *sync, struct state_array *arrays)
 {
-	size_t count = sync->strategy->state ? sync->strategy->state(sync->state, arrays) : 0;
+	size_t count = sync->strategy->state ? sync->strategy->state(sync->state, arrays)
+					     : sync_arrays_list(&sync->arrays, arrays);
 
 	assert(count + 1 < STATE_ARRAYS);
 	if (sync->pace)

@@ -12,7 +12,7 @@
 #include "lib/protocol/drift.h"
 #include "runtime/coll/coll.h"
 #include "runtime/exchange/buckets.h"
-#include "runtime/exchange/state_array.h"
+#include "runtime/sync/core/arrays.h"
 #include "runtime/sync/core/feature.h"
 
 struct aggregation_env;
@@ -135,14 +135,6 @@ enum sync_payload {
 	SYNC_PAYLOAD_RAW_GRADIENTS
 };
 
-/* The inputs of a strategy's memory use. */
-struct sync_sizes {
-	size_t count, ranks, slots; /* parameters, ranks, and arrays of optimizer state */
-	bool lossy;		    /* some tensor is compressed */
-	bool velocity;		    /* sync_env.velocity is set */
-	bool uneven;		    /* the ranks have different numbers of samples */
-};
-
 /* Memory of the rank that needs most, in copies of the weights. */
 struct sync_memory {
 	double arrays;	 /* allocated until fini */
@@ -190,7 +182,8 @@ struct sync_async {
 
 struct sync_strategy {
 	struct entry entry;
-	size_t state_size; /* `sync` allocates the state zeroed, and frees it */
+	size_t state_size;		 /* `sync` allocates the state zeroed, and frees it */
+	const struct sync_array *arrays; /* of the state; may be NULL */
 	enum sync_payload payload;
 	/* Optional. Defaults of the `compress` section: NULL-terminated pairs of key and value,
 	 * starting with the scheme. */
@@ -330,6 +323,8 @@ void sync_reject(struct sync *sync, int peer, const char *activity);
 void sync_wake_at(struct sync *sync, double time);
 /* Adds the time of background communication to the step's comm_s. Call it from weights(). */
 void sync_overlapped(struct sync *sync, double seconds);
+/* Frees a block from malloc after fini, and returns it. Call it from init. */
+void *sync_own(const struct sync_env *env, void *block);
 /* Declares that gradients() does nothing on this rank. Call it from init. */
 void sync_skip_gradients(const struct sync_env *env);
 /* Makes a range of the state accessible until the next call or step. Call it on the training

@@ -11,6 +11,7 @@ struct sync {
 	const struct sync_strategy *strategy; /* points to `specialised` */
 	struct sync_strategy specialised;
 	void *state;
+	struct sync_arrays arrays;
 	struct net *net;
 	const struct group *world;
 	size_t count, bucket;	   /* floats */

@@ -89,13 +89,8 @@ static void witness_serve(void *state, int peer, uint64_t tag, const void *bytes
 	pthread_mutex_unlock(&notes->lock);
 }
 
-static size_t witness_state(void *state, struct state_array *arrays)
-{
-	struct witness *witness = state;
-
-	arrays[0] = (struct state_array){ "array", witness->array, 3 };
-	return 1;
-}
+static const struct sync_array witness_arrays[] = { { "array", SYNC_FLOATS(struct witness, array) },
+						    { 0 } };
 
 static void witness_fini(void *state)
 {
@@ -107,7 +102,7 @@ static const struct sync_strategy witness_gradient = {
 	.state_size = sizeof(struct witness),
 	.init = witness_init,
 	.gradients = witness_gradients,
-	.state = witness_state,
+	.arrays = witness_arrays,
 	.fini = witness_fini,
 };
 
