@@ -12,10 +12,8 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 
@@ -27,6 +25,13 @@ struct state {
 			    */
 };
 
+static const struct sync_array arrays[] = {
+	{ "shared", SYNC_VECTOR(struct state, shared) },
+	{ "has_shared", SYNC_FLOATS(struct state, has_shared) },
+	{ SYNC_VECTOR(struct state, difference) },
+	{ 0 },
+};
+
 static int updates_init(void *memory, const void *params, const struct sync_env *env,
 			struct error *err)
 {
@@ -35,8 +40,6 @@ static int updates_init(void *memory, const void *params, const struct sync_env 
 	(void)params;
 	(void)err;
 	state->env = *env;
-	state->shared = xaligned(env->count * sizeof(float));
-	state->difference = xaligned(env->count * sizeof(float));
 	return 0;
 }
 
@@ -83,33 +86,14 @@ static int updates_weights(void *memory, size_t step, float *weight, struct erro
 	return 0;
 }
 
-static size_t updates_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-
-	arrays[0] = (struct state_array){ "shared", state->shared, state->env.count };
-	arrays[1] = (struct state_array){ "has_shared", &state->has_shared, 1 };
-	return 2;
-}
-
-static void updates_fini(void *memory)
-{
-	struct state *state = memory;
-
-	free(state->shared);
-	free(state->difference);
-}
-
 const struct sync_strategy sync_bsp_updates = {
 	.entry = { .name = "bsp", .summary = "bulk synchronous: averages updates every step" },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.own_samples = true,
 	.with_updates = &sync_bsp_updates,
 	.follows = true,
-	.copies = 2,
 	.init = updates_init,
 	.average = updates_begin,
 	.weights = updates_weights,
-	.state = updates_state,
-	.fini = updates_fini,
 };

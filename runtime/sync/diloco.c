@@ -9,10 +9,8 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/sync/rounds/streaming.h"
 
 struct params {
@@ -43,6 +41,13 @@ struct state {
 	float *before;	 /* [count] the model at the start of the round */
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, round, round_arrays) },
+	{ "velocity", SYNC_VECTOR(struct state, velocity) },
+	{ SYNC_VECTOR(struct state, before) },
+	{ 0 },
+};
+
 static int diloco_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
@@ -51,8 +56,6 @@ static int diloco_init(void *memory, const void *params, const struct sync_env *
 
 	state->lr = (float)given->outer_lr;
 	state->momentum = (float)given->outer_momentum;
-	state->velocity = xaligned(env->count * sizeof(*state->velocity));
-	state->before = xaligned(env->count * sizeof(*state->before));
 	return round_init(&state->round, &given->stream.round, env, err);
 }
 
@@ -83,25 +86,6 @@ static int diloco_weights(void *memory, size_t step, float *weight, struct error
 	return 0;
 }
 
-static size_t diloco_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = round_state(&state->round, arrays);
-
-	arrays[count++] =
-		(struct state_array){ "velocity", state->velocity, state->round.env.count };
-	return count;
-}
-
-static void diloco_fini(void *memory)
-{
-	struct state *state = memory;
-
-	round_release(&state->round);
-	free(state->velocity);
-	free(state->before);
-}
-
 static int diloco_stream(void *memory, const void *params, const struct sync_env *env,
 			 struct error *err)
 {
@@ -118,7 +102,8 @@ static void diloco_specialise(const void *params, struct sync_strategy *copy)
 	if (!streaming_is_wanted(params))
 		return;
 	streaming_specialise(params, copy);
-	copy->copies = ((const struct params *)params)->outer_momentum > 0;
+	if (((const struct params *)params)->outer_momentum > 0)
+		copy->arrays = streaming_momentum_arrays;
 	copy->init = diloco_stream;
 }
 
@@ -128,10 +113,10 @@ const struct sync_strategy sync_diloco = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
-	.copies = 2,
 	.memory = round_memory,
 	.planning = { .advise = round_advise,
 		      .check = streaming_check,
@@ -142,6 +127,5 @@ const struct sync_strategy sync_diloco = {
 	.weights = diloco_weights,
 	.skips = round_skips,
 	.report = round_report,
-	.state = diloco_state,
-	.fini = diloco_fini,
+	.fini = round_fini,
 };

@@ -14,7 +14,6 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -79,6 +78,19 @@ struct state {
 	struct ds_adapt *adapt;	      /* NULL: groups follow the schedule alone */
 	size_t blocks; /* averaged arrays: the weights, and the optimizer state if requested */
 	float *fused;  /* [blocks * count]; NULL: the weights are averaged where they are */
+};
+
+static size_t list_groups(void *memory, struct state_array *out)
+{
+	struct state *state = memory;
+
+	return state->adapt ? ds_adapt_state(state->adapt, &state->schedule.fixed, out) : 0;
+}
+
+static const struct sync_array arrays[] = {
+	{ SYNC_LIST(struct state, references, references_list) },
+	{ .list = list_groups },
+	{ 0 },
 };
 
 static bool wants_plan(const void *params)
@@ -176,7 +188,7 @@ static int ds_sync_init(void *memory, const void *params, const struct sync_env 
 	if (exchange_is_lossy(env->exchange) && prepare_references(state, given, err) < 0)
 		return -1;
 	if (state->blocks > 1 || state->variant == OVERLAP)
-		state->fused = xaligned(state->blocks * env->count * sizeof(float));
+		state->fused = sync_own(env, xaligned(state->blocks * env->count * sizeof(float)));
 	return start_adapting(state, given, err);
 }
 
@@ -296,23 +308,12 @@ static void ds_sync_serve(void *memory, int peer, uint64_t tag, const void *byte
 		ds_adapt_serve(state->adapt, peer, NET_TAG_UNSOLICITED | tag, bytes, length);
 }
 
-static size_t ds_sync_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-
-	if (state->adapt)
-		return ds_adapt_state(state->adapt, &state->schedule.fixed, arrays);
-	return references_state(&state->references, arrays);
-}
-
 static void ds_sync_fini(void *memory)
 {
 	struct state *state = memory;
 
 	ds_adapt_free(state->adapt);
-	references_release(&state->references);
 	ds_schedule_release(&state->schedule);
-	free(state->fused);
 }
 
 static void ds_sync_advise(const void *params, const struct sync_conditions *conditions,
@@ -330,15 +331,15 @@ static void ds_sync_advise(const void *params, const struct sync_conditions *con
 static struct sync_memory ds_sync_memory(const void *params, const struct sync_sizes *sizes)
 {
 	const struct params *given = params;
-	size_t phases = given->schedule.radix.count, arrays = given->variant == OVERLAP;
+	size_t phases = given->schedule.radix.count, copies = given->variant == OVERLAP;
 
 	if (phases == 0)
 		phases = sizes->ranks > 3 ? 2 : 1;
 	if (given->momentum && sizes->slots)
-		arrays = 1 + sizes->slots;
+		copies = 1 + sizes->slots;
 	if (sizes->lossy)
-		arrays += phases + (sizes->ranks > 1);
-	return (struct sync_memory){ .arrays = (double)arrays,
+		copies += phases + (sizes->ranks > 1);
+	return (struct sync_memory){ .arrays = (double)copies,
 				     .messages =
 					     allows_islands(given) && sizes->slots > 1 ? 3 : 0 };
 }
@@ -349,6 +350,7 @@ const struct sync_strategy sync_ds_sync = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.memory = ds_sync_memory,
@@ -361,6 +363,5 @@ const struct sync_strategy sync_ds_sync = {
 	.average = ds_sync_average,
 	.weights = ds_sync_weights,
 	.serve = ds_sync_serve,
-	.state = ds_sync_state,
 	.fini = ds_sync_fini,
 };

@@ -24,6 +24,7 @@ const struct sync_strategy sync_fedavg = {
 		   .options = options,
 		   .params_size = sizeof(struct round_params) },
 	.state_size = sizeof(struct round),
+	.arrays = round_arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
@@ -36,6 +37,5 @@ const struct sync_strategy sync_fedavg = {
 	.skips = round_skips,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.state = round_state,
-	.fini = round_release,
+	.fini = round_fini,
 };

@@ -9,7 +9,6 @@
 #include "runtime/sync/core/sync.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -50,6 +49,13 @@ struct state {
 	float *first;	/* [count] initial weights */
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, round, round_arrays) },
+	{ "first", SYNC_VECTOR(struct state, first) },
+	{ "switched", SYNC_FLOATS(struct state, switched) },
+	{ 0 },
+};
+
 /* Rounds up or down by half a period at most. */
 static size_t whole_rounds(double part, size_t steps, size_t period)
 {
@@ -66,7 +72,6 @@ static int fedchain_init(void *memory, const void *params, const struct sync_env
 	state->acceleration = (float)given->acceleration;
 	state->local_steps = whole_rounds(given->change_over, env->budget.steps,
 					  round_period(&given->round, env));
-	state->first = xaligned(env->count * sizeof(*state->first));
 	return round_init(&state->round, &given->round, env, err);
 }
 
@@ -165,24 +170,6 @@ static int fedchain_weights(void *memory, size_t step, float *weight, struct err
 	return 0;
 }
 
-static size_t fedchain_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = round_state(&state->round, arrays);
-
-	arrays[count++] = (struct state_array){ "first", state->first, state->round.env.count };
-	arrays[count++] = (struct state_array){ "switched", &state->switched, 1 };
-	return count;
-}
-
-static void fedchain_fini(void *memory)
-{
-	struct state *state = memory;
-
-	round_release(&state->round);
-	free(state->first);
-}
-
 const struct sync_strategy sync_fedchain = {
 	.entry = { .name = "fedchain",
 		   .summary = "fedavg, then bsp; discards fedavg's result if the initial weights "
@@ -190,11 +177,11 @@ const struct sync_strategy sync_fedchain = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.own_samples = true,
 	.weighs = true,
 	.evaluates = true,
 	.changes_slots = true,
-	.copies = 1,
 	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
@@ -203,6 +190,5 @@ const struct sync_strategy sync_fedchain = {
 	.gradients = fedchain_gradients,
 	.weights = fedchain_weights,
 	.report = round_report,
-	.state = fedchain_state,
-	.fini = fedchain_fini,
+	.fini = round_fini,
 };

@@ -11,7 +11,6 @@
 #include "runtime/sync/core/sync.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -57,6 +56,20 @@ struct state {
 	float *records; /* for each client: its head, then its label counts */
 };
 
+static size_t list_generator(void *memory, struct state_array *out)
+{
+	struct state *state = memory;
+
+	*out = generator_state(state->generator);
+	return 1;
+}
+
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, round, round_arrays) },
+	{ .list = list_generator },
+	{ 0 },
+};
+
 static int fedgen_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
@@ -70,11 +83,11 @@ static int fedgen_init(void *memory, const void *params, const struct sync_env *
 	state->coefficient = given->coefficient;
 	state->decay = given->decay;
 	state->generator = generator_new(&given->generator, head, env->seed);
-	state->extra = xcalloc(floats, sizeof(float));
-	state->counts = xcalloc(head->classes, sizeof(float));
+	state->extra = sync_own(env, xcalloc(floats, sizeof(float)));
+	state->counts = sync_own(env, xcalloc(head->classes, sizeof(float)));
 	memcpy(state->counts, head->label_counts, head->classes * sizeof(float));
-	state->records =
-		xcalloc((size_t)env->world->count * (floats + head->classes), sizeof(float));
+	state->records = sync_own(
+		env, xcalloc((size_t)env->world->count * (floats + head->classes), sizeof(float)));
 	return round_init(&state->round, &given->round, env, err);
 }
 
@@ -140,24 +153,12 @@ static int fedgen_weights(void *memory, size_t step, float *weight, struct error
 	return round_average(memory, step, weight, err);
 }
 
-static size_t fedgen_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = round_state(&state->round, arrays);
-
-	arrays[count] = generator_state(state->generator);
-	return count + 1;
-}
-
 static void fedgen_fini(void *memory)
 {
 	struct state *state = memory;
 
-	round_release(&state->round);
+	round_fini(&state->round);
 	generator_free(state->generator);
-	free(state->extra);
-	free(state->counts);
-	free(state->records);
 }
 
 const struct sync_strategy sync_fedgen = {
@@ -166,6 +167,7 @@ const struct sync_strategy sync_fedgen = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
@@ -179,6 +181,5 @@ const struct sync_strategy sync_fedgen = {
 	.weights = fedgen_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.state = fedgen_state,
 	.fini = fedgen_fini,
 };

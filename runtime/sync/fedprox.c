@@ -72,6 +72,7 @@ const struct sync_strategy sync_fedprox = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = round_arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
@@ -84,6 +85,5 @@ const struct sync_strategy sync_fedprox = {
 	.weights = round_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.state = round_state,
-	.fini = round_release,
+	.fini = round_fini,
 };

@@ -7,7 +7,6 @@
 #include "runtime/sync/core/sync.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -53,6 +52,27 @@ struct state {
 
 enum { PERIOD, SINCE };
 
+static bool adapts_period(const void *params, const struct sync_sizes *sizes)
+{
+	(void)sizes;
+	return ((const struct params *)params)->divergence > 0;
+}
+
+static bool has_velocity(const void *params, const struct sync_sizes *sizes)
+{
+	(void)params;
+	return sizes->velocity;
+}
+
+static const struct sync_array arrays[] = {
+	{ SYNC_LIST(struct state, references, references_list) },
+	{ "pace", SYNC_FLOATS(struct state, pace), .is_needed = adapts_period },
+	{ SYNC_VECTOR(struct state, before), .is_needed = adapts_period },
+	{ "origin", SYNC_VECTOR(struct state, origin), .is_needed = has_velocity },
+	{ "met_before", SYNC_FLOATS(struct state, has_origin), .is_needed = has_velocity },
+	{ 0 },
+};
+
 static int local_sgd_init(void *memory, const void *params, const struct sync_env *env,
 			  struct error *err)
 {
@@ -68,11 +88,8 @@ static int local_sgd_init(void *memory, const void *params, const struct sync_en
 					 "sync.longest: the maximum period (%zu) must be at least "
 					 "sync.period (%zu)",
 					 state->params.longest, state->params.stream.round.period);
-		state->before = xaligned(env->count * sizeof(*state->before));
 		state->pace[PERIOD] = (float)state->params.stream.round.period;
 	}
-	if (env->velocity)
-		state->origin = xaligned(env->count * sizeof(*state->origin));
 	state->references = references_new(env, 1);
 	return 0;
 }
@@ -188,29 +205,6 @@ static void local_sgd_report(void *memory, struct drift *drift)
 	drift->consensus = state->distance;
 }
 
-static size_t local_sgd_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = references_state(&state->references, arrays);
-
-	if (state->before)
-		arrays[count++] = (struct state_array){ "pace", state->pace, 2 };
-	if (state->origin) {
-		arrays[count++] = (struct state_array){ "origin", state->origin, state->env.count };
-		arrays[count++] = (struct state_array){ "met_before", &state->has_origin, 1 };
-	}
-	return count;
-}
-
-static void local_sgd_fini(void *memory)
-{
-	struct state *state = memory;
-
-	references_release(&state->references);
-	free(state->before);
-	free(state->origin);
-}
-
 static int local_sgd_stream(void *memory, const void *params, const struct sync_env *env,
 			    struct error *err)
 {
@@ -241,10 +235,8 @@ static int local_sgd_check(const void *params, struct error *err)
 /* Compression adds a reference, and the difference of exchange_average. */
 static struct sync_memory local_sgd_memory(const void *params, const struct sync_sizes *sizes)
 {
-	const struct params *given = params;
-
-	return (struct sync_memory){ .arrays = (given->divergence > 0) + sizes->velocity +
-					       sizes->lossy * (sizes->ranks > 1 ? 2 : 1) };
+	(void)params;
+	return (struct sync_memory){ .arrays = sizes->lossy * (sizes->ranks > 1 ? 2 : 1) };
 }
 
 const struct sync_strategy sync_local_sgd = {
@@ -253,6 +245,7 @@ const struct sync_strategy sync_local_sgd = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
@@ -265,6 +258,4 @@ const struct sync_strategy sync_local_sgd = {
 	.weights = local_sgd_weights,
 	.skips = local_sgd_skips,
 	.report = local_sgd_report,
-	.state = local_sgd_state,
-	.fini = local_sgd_fini,
 };

@@ -11,11 +11,9 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/rounds/round.h"
@@ -31,16 +29,20 @@ struct state {
 	float *sent;	  /* [count] mean as sent; NULL: uncompressed */
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, round, round_arrays) },
+	{ "own", SYNC_VECTOR(struct state, own) },
+	{ "all", SYNC_VECTOR(struct state, all) },
+	{ "sum", SYNC_VECTOR(struct state, sum) },
+	{ SYNC_VECTOR(struct state, sent), .is_needed = sync_is_lossy },
+	{ 0 },
+};
+
 static int scaffold_init(void *memory, const void *params, const struct sync_env *env,
 			 struct error *err)
 {
 	struct state *state = memory;
 
-	state->own = xaligned(env->count * sizeof(float));
-	state->all = xaligned(env->count * sizeof(float));
-	state->sum = xaligned(env->count * sizeof(float));
-	if (exchange_is_lossy(env->exchange))
-		state->sent = xaligned(env->count * sizeof(*state->sent));
 	if (round_init(&state->round, params, env, err) < 0)
 		return -1;
 	state->round.env.velocity =
@@ -117,28 +119,6 @@ static int scaffold_weights(void *memory, size_t step, float *weight, struct err
 	return move_variates(state, step, err);
 }
 
-static size_t scaffold_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = round_state(&state->round, arrays), each = state->round.env.count;
-
-	arrays[count++] = (struct state_array){ "own", state->own, each };
-	arrays[count++] = (struct state_array){ "all", state->all, each };
-	arrays[count++] = (struct state_array){ "sum", state->sum, each };
-	return count;
-}
-
-static void scaffold_fini(void *memory)
-{
-	struct state *state = memory;
-
-	round_release(&state->round);
-	free(state->own);
-	free(state->all);
-	free(state->sum);
-	free(state->sent);
-}
-
 static void scaffold_advise(const void *params, const struct sync_conditions *conditions,
 			    struct buf *out)
 {
@@ -148,25 +128,17 @@ static void scaffold_advise(const void *params, const struct sync_conditions *co
 			      "adaptive optimizer; set sync.strategy=fedavg");
 }
 
-static struct sync_memory scaffold_memory(const void *params, const struct sync_sizes *sizes)
-{
-	struct sync_memory memory = round_memory(params, sizes);
-
-	memory.arrays += sizes->lossy;
-	return memory;
-}
-
 const struct sync_strategy sync_scaffold = {
 	.entry = { .name = "scaffold",
 		   .summary = "fedavg with control variates that correct client drift",
 		   .options = options,
 		   .params_size = sizeof(struct round_params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.weighs = true,
-	.copies = 3,
-	.memory = scaffold_memory,
+	.memory = round_memory,
 	.planning = { .advise = scaffold_advise, ROUND_PLANNING },
 	.specialise = round_specialise,
 	.init = scaffold_init,
@@ -175,6 +147,5 @@ const struct sync_strategy sync_scaffold = {
 	.weights = scaffold_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.state = scaffold_state,
-	.fini = scaffold_fini,
+	.fini = round_fini,
 };

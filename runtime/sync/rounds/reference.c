@@ -1,7 +1,6 @@
 /* References of compressed averages: each group's last result, to which differences are sent. */
 #include "runtime/sync/rounds/reference.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -14,8 +13,8 @@ struct references references_new(const struct sync_env *env, size_t groups)
 
 	if (!exchange_is_lossy(env->exchange))
 		return (struct references){ 0 };
-	references.x = xaligned(groups * env->count * sizeof(*references.x));
-	references.valid = xcalloc(groups, sizeof(*references.valid));
+	references.x = sync_own(env, xaligned(groups * env->count * sizeof(*references.x)));
+	references.valid = sync_own(env, xcalloc(groups, sizeof(*references.valid)));
 	for (size_t i = 0; i < groups && env->common; i++) {
 		memcpy(references.x + i * env->count, env->common, env->count * sizeof(float));
 		references.valid[i] = 1;
@@ -48,19 +47,14 @@ int reference_average(struct references *references, const struct sync_env *env,
 	return average_first(env, group, reference, x, err);
 }
 
-size_t references_state(const struct references *references, struct state_array *arrays)
+size_t references_list(void *member, struct state_array *arrays)
 {
+	const struct references *references = member;
+
 	if (!references->x)
 		return 0;
 	arrays[0] = (struct state_array){ "reference", references->x,
 					  references->groups * references->count };
 	arrays[1] = (struct state_array){ "met", references->valid, references->groups };
 	return 2;
-}
-
-void references_release(struct references *references)
-{
-	free(references->x);
-	free(references->valid);
-	*references = (struct references){ 0 };
 }

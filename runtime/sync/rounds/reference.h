@@ -13,15 +13,14 @@ struct references {
 	float *valid; /* [groups] 1: x holds that group's last result */
 };
 
-/* Allocates one reference per group that this rank joins, or none without lossy compression. */
+/* Allocates one reference per group that this rank joins, or none without lossy compression. `sync`
+ * frees them. */
 struct references references_new(const struct sync_env *env, size_t groups);
 /* Approximately averages x[count] over group number `which`, using exchange_average. A group's
  * first average is uncompressed. */
 int reference_average(struct references *references, const struct sync_env *env,
 		      const struct group *group, size_t which, size_t step, float *x,
 		      struct error *err);
-/* Implements sync_strategy.state. */
-size_t references_state(const struct references *references, struct state_array *arrays);
-void references_release(struct references *references);
+size_t references_list(void *references, struct state_array *arrays); /* for SYNC_LIST */
 
 #endif

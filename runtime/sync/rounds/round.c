@@ -1,7 +1,6 @@
 /* Rounds of local training, each followed by an average over its clients. */
 #include "runtime/sync/rounds/round.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -15,6 +14,13 @@
 
 enum { CLIENTS = 2, AUDIENCE };			 /* group ids */
 enum { PERIOD_SHARED = 16, PERIOD_SHARDED = 4 }; /* defaults */
+
+const struct sync_array round_arrays[] = {
+	{ "begun", SYNC_FLOATS(struct round, begun) },
+	{ "model", SYNC_VECTOR(struct round, model) },
+	{ "debt", SYNC_VECTOR(struct round, residual), .is_needed = sync_is_lossy },
+	{ 0 },
+};
 
 size_t round_period(const struct round_params *params, const struct sync_env *env)
 {
@@ -87,13 +93,13 @@ void round_specialise(const void *params, struct sync_strategy *copy)
 	copy->report = service_report;
 }
 
-/* Compression adds a residual, and the difference of exchange_average. An aggregator's shard is at
+/* Compression adds the difference of exchange_average. An aggregator's shard is at
  * most the whole model. */
 struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes)
 {
 	if (round_aggregates(params))
-		return (struct sync_memory){ .arrays = 2, .messages = 1 };
-	return (struct sync_memory){ .arrays = 1 + sizes->lossy * (sizes->ranks > 1 ? 2 : 1) };
+		return (struct sync_memory){ .arrays = 1, .messages = 1 };
+	return (struct sync_memory){ .arrays = sizes->lossy && sizes->ranks > 1 };
 }
 
 int round_init(struct round *round, const struct round_params *params, const struct sync_env *env,
@@ -109,12 +115,9 @@ int round_init(struct round *round, const struct round_params *params, const str
 	round->params.period = round_period(params, env);
 	if (params->clients == 0)
 		round->params.clients = world;
-	round->model = xaligned(env->count * sizeof(*round->model));
-	if (exchange_is_lossy(env->exchange))
-		round->residual = xaligned(env->count * sizeof(*round->residual));
-	round->drawn = xcalloc(world, sizeof(*round->drawn));
-	round->not_drawn = xcalloc(world, sizeof(*round->not_drawn));
-	round->listeners = xcalloc(world, sizeof(*round->listeners));
+	round->drawn = sync_own(env, xcalloc(world, sizeof(*round->drawn)));
+	round->not_drawn = sync_own(env, xcalloc(world, sizeof(*round->not_drawn)));
+	round->listeners = sync_own(env, xcalloc(world, sizeof(*round->listeners)));
 	return round_aggregates(params) ? service_new(round, err) : 0;
 }
 
@@ -265,27 +268,9 @@ void round_report(void *state, struct drift *drift)
 		drift->participants = round->clients.count;
 }
 
-size_t round_state(void *state, struct state_array *arrays)
-{
-	struct round *round = state;
-	size_t count = 0;
-
-	arrays[count++] = (struct state_array){ "begun", &round->begun, 1 };
-	arrays[count++] = (struct state_array){ "model", round->model, round->env.count };
-	if (round->residual)
-		arrays[count++] = (struct state_array){ "debt", round->residual, round->env.count };
-	return count;
-}
-
-void round_release(void *state)
+void round_fini(void *state)
 {
 	struct round *round = state;
 
 	service_free(round->service);
-	free(round->model);
-	free(round->residual);
-	free(round->drawn);
-	free(round->not_drawn);
-	free(round->listeners);
-	*round = (struct round){ 0 };
 }

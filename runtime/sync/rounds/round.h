@@ -69,6 +69,8 @@ struct round {
 	int *listeners;		/* [world] members of the audience */
 };
 
+extern const struct sync_array round_arrays[];
+
 /* Returns the period in steps. The default is shorter for ranks with separate shards, because
  * they diverge during local training and local momentum prolongs that after an average. */
 size_t round_period(const struct round_params *params, const struct sync_env *env);
@@ -100,8 +102,7 @@ void round_aggregation(const void *params, struct aggregation_env *env);
 void round_specialise(const void *params, struct sync_strategy *copy);
 struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes);
 void round_report(void *state, struct drift *drift);
-size_t round_state(void *state, struct state_array *arrays);
-void round_release(void *state); /* fini */
+void round_fini(void *state);
 
 static inline float *round_aggregate(void *state)
 {

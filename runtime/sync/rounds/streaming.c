@@ -6,7 +6,6 @@
  */
 #include "runtime/sync/rounds/streaming.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -266,25 +265,44 @@ static int streaming_drain(void *state, struct error *err)
 	return background_wait(stream->background, stream->jobs, err);
 }
 
-static size_t streaming_state(void *state, struct state_array *arrays)
+/* Waits for the background thread, which writes to the arrays that follow. */
+static size_t list_pending(void *state, struct state_array *arrays)
 {
 	struct stream *stream = state;
-	size_t floats = stream->env.count, count = 0;
 	struct error ignored; /* a checkpoint begins with sync_mean, which reports it */
 
 	streaming_drain(stream, &ignored);
-	arrays[count++] = (struct state_array){ "pending", stream->flags, stream->count + 1 };
-	arrays[count++] = (struct state_array){ "model", stream->model, floats };
-	if (stream->delay > 0)
-		arrays[count++] = (struct state_array){ "sent", stream->sent, floats };
-	if (stream->delay > 0 && stream->env.velocity)
-		arrays[count++] = (struct state_array){ "mean", stream->mean, floats };
-	if (stream->error)
-		arrays[count++] = (struct state_array){ "debt", stream->error, floats };
-	if (stream->velocity)
-		arrays[count++] = (struct state_array){ "velocity", stream->velocity, floats };
-	return count;
+	arrays[0] = (struct state_array){ "pending", stream->flags, stream->count + 1 };
+	return 1;
 }
+
+/* Lists the inputs of the merges that are still due. */
+static size_t list_unmerged(void *state, struct state_array *arrays)
+{
+	struct stream *stream = state;
+
+	if (stream->delay == 0)
+		return 0;
+	arrays[0] = (struct state_array){ "sent", stream->sent, stream->env.count };
+	arrays[1] = (struct state_array){ "mean", stream->mean, stream->env.count };
+	return stream->env.velocity ? 2 : 1;
+}
+
+static const struct sync_array streaming_arrays[] = {
+	{ .list = list_pending },
+	{ "model", SYNC_VECTOR(struct stream, model) },
+	{ SYNC_VECTOR(struct stream, sent) },
+	{ SYNC_VECTOR(struct stream, mean) },
+	{ .list = list_unmerged },
+	{ "debt", SYNC_VECTOR(struct stream, error), .is_needed = sync_is_lossy },
+	{ 0 },
+};
+
+const struct sync_array streaming_momentum_arrays[] = {
+	{ .table = streaming_arrays },
+	{ "velocity", SYNC_VECTOR(struct stream, velocity) },
+	{ 0 },
+};
 
 static void streaming_fini(void *state)
 {
@@ -294,21 +312,14 @@ static void streaming_fini(void *state)
 	if (stream->background)
 		exchange_set_background(stream->env.exchange, false);
 	islands_release(&stream->islands);
-	free(stream->fragments);
-	free(stream->queue);
-	free(stream->flags);
-	free(stream->model);
-	free(stream->sent);
-	free(stream->mean);
-	free(stream->error);
-	free(stream->velocity);
 }
 
 static void cut_fragments(struct stream *stream)
 {
 	size_t offset = 0;
 
-	stream->fragments = xcalloc(stream->count, sizeof(*stream->fragments));
+	stream->fragments =
+		sync_own(&stream->env, xcalloc(stream->count, sizeof(*stream->fragments)));
 	for (size_t i = 0; i < stream->count; i++) {
 		size_t count, start = slice_start(stream->env.count, stream->count, i, &count);
 		size_t end = exchange_boundary(stream->env.exchange, start + count);
@@ -345,7 +356,6 @@ int streaming_init(void *state, const struct streaming_params *params,
 		   const struct streaming_rule *rule, const struct sync_env *env, struct error *err)
 {
 	struct stream *stream = state;
-	size_t bytes = env->count * sizeof(float);
 
 	stream->env = *env;
 	stream->rule = *rule;
@@ -355,13 +365,8 @@ int streaming_init(void *state, const struct streaming_params *params,
 		return -1;
 	stream->count = numbers_min(numbers_min(params->fragments, stream->period), env->count);
 	cut_fragments(stream);
-	stream->queue = xcalloc(stream->count, sizeof(*stream->queue));
-	stream->flags = xcalloc(stream->count + 1, sizeof(*stream->flags));
-	stream->model = xaligned(bytes);
-	stream->sent = xaligned(bytes);
-	stream->mean = xaligned(bytes);
-	stream->error = exchange_is_lossy(env->exchange) ? xaligned(bytes) : NULL;
-	stream->velocity = rule->momentum > 0 ? xaligned(bytes) : NULL;
+	stream->queue = sync_own(env, xcalloc(stream->count, sizeof(*stream->queue)));
+	stream->flags = sync_own(env, xcalloc(stream->count + 1, sizeof(*stream->flags)));
 	stream->islands = islands_new((enum islands_kind)params->islands, env);
 	if (stream->islands.own.count == 1)
 		sync_skip_gradients(env);
@@ -377,24 +382,18 @@ bool streaming_is_wanted(const struct streaming_params *params)
 	return params->fragments > 1 || params->delay > 0 || params->islands != ISLANDS_NONE;
 }
 
-static struct sync_memory streaming_memory(const void *params, const struct sync_sizes *sizes)
-{
-	(void)params;
-	return (struct sync_memory){ .arrays = 3 + sizes->lossy };
-}
-
 void streaming_specialise(const void *params, struct sync_strategy *strategy)
 {
 	if (((const struct streaming_params *)params)->islands != ISLANDS_NONE)
 		strategy->gradients = streaming_gradients;
 	strategy->state_size = sizeof(struct stream);
+	strategy->arrays = streaming_arrays;
 	strategy->borrows = true;
-	strategy->memory = streaming_memory;
+	strategy->memory = NULL;
 	strategy->average = streaming_begin;
 	strategy->weights = streaming_weights;
 	strategy->skips = streaming_skips;
 	strategy->report = streaming_report;
-	strategy->state = streaming_state;
 	strategy->drain = streaming_drain;
 	strategy->fini = streaming_fini;
 }

@@ -47,6 +47,7 @@ struct streaming_rule {
 bool streaming_is_wanted(const struct streaming_params *params);
 /* Replaces the state and all hooks except init, which must call streaming_init. */
 void streaming_specialise(const void *params, struct sync_strategy *strategy);
+extern const struct sync_array streaming_momentum_arrays[]; /* for a rule with momentum */
 int streaming_init(void *state, const struct streaming_params *params,
 		   const struct streaming_rule *rule, const struct sync_env *env,
 		   struct error *err);
