@@ -10,7 +10,6 @@
 #include "runtime/sync/core/sync.h"
 
 #include <stddef.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -54,6 +53,11 @@ struct state {
 	double consensus;
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_VECTOR(struct state, other) },
+	{ 0 },
+};
+
 static int adpsgd_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
@@ -64,11 +68,10 @@ static int adpsgd_init(void *memory, const void *params, const struct sync_env *
 	state->most_alone = ((const struct params *)params)->alone;
 	state->env = *env;
 	state->active = env->world->index % 2 == 0;
-	state->other = xaligned(bytes);
 	if (state->active)
 		return 0;
-	state->published = xaligned(bytes);
-	state->moved = xaligned(bytes);
+	state->published = sync_own(env, xaligned(bytes));
+	state->moved = sync_own(env, xaligned(bytes));
 	return 0;
 }
 
@@ -210,26 +213,18 @@ static void adpsgd_report(void *memory, struct drift *drift)
 	drift->staleness_most = drift->staleness;
 }
 
-static void adpsgd_fini(void *memory)
-{
-	struct state *state = memory;
-
-	free(state->other);
-	free(state->published);
-	free(state->moved);
-}
-
 static const struct sync_async async = { .may_step = may_step,
 					 .settle = adpsgd_settle,
 					 .needs_partners = true };
 
-/* A passive rank holds a request and its reply for each active rank that it serves. */
+/* A passive rank has `published` and `moved`, and holds a request and its reply for each active
+ * rank that it serves. */
 static struct sync_memory adpsgd_memory(const void *params, const struct sync_sizes *sizes)
 {
 	(void)params;
 	if (sizes->ranks == 1)
-		return (struct sync_memory){ .arrays = 1 };
-	return (struct sync_memory){ .arrays = 3, .messages = sizes->ranks == 2 ? 2 : 3 };
+		return (struct sync_memory){ 0 };
+	return (struct sync_memory){ .arrays = 2, .messages = sizes->ranks == 2 ? 2 : 3 };
 }
 
 const struct sync_strategy sync_adpsgd = {
@@ -238,6 +233,7 @@ const struct sync_strategy sync_adpsgd = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.async = &async,
@@ -247,5 +243,4 @@ const struct sync_strategy sync_adpsgd = {
 	.weights = adpsgd_weights,
 	.report = adpsgd_report,
 	.serve = adpsgd_serve,
-	.fini = adpsgd_fini,
 };

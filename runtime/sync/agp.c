@@ -16,7 +16,6 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -53,6 +52,12 @@ struct state {
 	double consensus;
 };
 
+static const struct sync_array arrays[] = {
+	{ "mass", SYNC_FLOATS(struct state, mass) },
+	{ SYNC_VECTOR(struct state, sum) },
+	{ 0 },
+};
+
 static double mass_of(const struct state *state)
 {
 	return (double)state->mass[0] + (double)state->mass[1];
@@ -72,8 +77,7 @@ static int agp_init(void *memory, const void *params, const struct sync_env *env
 	(void)err;
 	state->env = *env;
 	state->graph = topology_directed(&given->graph, env, 0);
-	state->message = xaligned((1 + env->count) * sizeof(float));
-	state->sum = xaligned(env->count * sizeof(float));
+	state->message = sync_own(env, xaligned((1 + env->count) * sizeof(float)));
 	set_mass(state, 1);
 	return 0;
 }
@@ -189,21 +193,11 @@ static void agp_report(void *memory, struct drift *drift)
 		drift->consensus = state->consensus;
 }
 
-static size_t agp_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-
-	arrays[0] = (struct state_array){ "mass", state->mass, 2 };
-	return 1;
-}
-
 static void agp_fini(void *memory)
 {
 	struct state *state = memory;
 
 	graph_release(&state->graph);
-	free(state->message);
-	free(state->sum);
 }
 
 /* Four ranks on Fashion-MNIST sorted by label reach 79 % without momentum, and less than 60 % with
@@ -224,7 +218,8 @@ static struct sync_memory agp_memory(const void *params, const struct sync_sizes
 {
 	const struct params *given = params;
 
-	return (struct sync_memory){ .messages = 3.0 * topology_most_pushed(&given->graph,
+	return (struct sync_memory){ .arrays = 1, /* `message` */
+				     .messages = 3.0 * topology_most_pushed(&given->graph,
 									    sizes->ranks) };
 }
 
@@ -234,10 +229,10 @@ const struct sync_strategy sync_agp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.follows = true,
-	.copies = 2,
 	.memory = agp_memory,
 	.planning = { .advise = agp_advise, TOPOLOGY_DIRECTED_PLANNING },
 	.async = &async,
@@ -245,6 +240,5 @@ const struct sync_strategy sync_agp = {
 	.weights = agp_weights,
 	.report = agp_report,
 	.serve = agp_serve,
-	.state = agp_state,
 	.fini = agp_fini,
 };

@@ -12,10 +12,8 @@
 #include "runtime/sync/core/sync.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/sync/gossip/estimate.h"
 #include "runtime/sync/gossip/topology.h"
@@ -36,6 +34,13 @@ struct state {
 	double consensus;
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, estimate, estimate_arrays) },
+	{ "before", SYNC_VECTOR(struct state, before) },
+	{ "met", SYNC_FLOATS(struct state, primed) },
+	{ 0 },
+};
+
 static int choco_init(void *memory, const void *params, const struct sync_env *env,
 		      struct error *err)
 {
@@ -46,10 +51,9 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 	state->consensus = NAN;
 	if (topology_undirected(&graph, &given->topology, env, err) < 0)
 		return -1;
-	state->estimate =
-		estimate_new(env, mixing_metropolis(&graph, env->world->index), given->gamma);
+	estimate_init(&state->estimate, env, mixing_metropolis(&graph, env->world->index),
+		      given->gamma);
 	graph_release(&graph);
-	state->before = xaligned(env->count * sizeof(float));
 	return 0;
 }
 
@@ -80,39 +84,19 @@ static void choco_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static size_t choco_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = estimate_state(&state->estimate, arrays);
-
-	arrays[count++] =
-		(struct state_array){ "before", state->before, state->estimate.env.count };
-	arrays[count++] = (struct state_array){ "met", &state->primed, 1 };
-	return count;
-}
-
-static void choco_fini(void *memory)
-{
-	struct state *state = memory;
-
-	estimate_release(&state->estimate);
-	free(state->before);
-}
-
 const struct sync_strategy sync_choco = {
 	.entry = { .name = "choco",
 		   .summary = "decentralised SGD with compressed gossip",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_NEIGHBOUR_DELTAS,
 	.own_samples = true,
 	.follows = true,
-	.copies = 4,
 	.planning = { TOPOLOGY_UNDIRECTED_PLANNING },
 	.init = choco_init,
 	.weights = choco_weights,
 	.report = choco_report,
-	.state = choco_state,
-	.fini = choco_fini,
+	.fini = estimate_fini,
 };

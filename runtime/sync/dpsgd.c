@@ -10,10 +10,8 @@
 #include "runtime/sync/core/sync.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/gossip/mixing.h"
 #include "runtime/sync/gossip/topology.h"
@@ -31,6 +29,11 @@ struct state {
 	double consensus;
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_VECTOR(struct state, mix) },
+	{ 0 },
+};
+
 static int dpsgd_init(void *memory, const void *params, const struct sync_env *env,
 		      struct error *err)
 {
@@ -42,7 +45,6 @@ static int dpsgd_init(void *memory, const void *params, const struct sync_env *e
 	if (topology_undirected(&graph, &((const struct params *)params)->topology, env, err) < 0)
 		return -1;
 	state->mixing = mixing_metropolis(&graph, env->world->index);
-	state->mix = xaligned(env->count * sizeof(*state->mix));
 	graph_release(&graph);
 	return 0;
 }
@@ -76,7 +78,6 @@ static void dpsgd_fini(void *memory)
 	struct state *state = memory;
 
 	mixing_release(&state->mixing);
-	free(state->mix);
 }
 
 const struct sync_strategy sync_dpsgd = {
@@ -85,10 +86,10 @@ const struct sync_strategy sync_dpsgd = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.follows = true,
-	.copies = 1,
 	.planning = { TOPOLOGY_UNDIRECTED_PLANNING },
 	.init = dpsgd_init,
 	.weights = dpsgd_weights,

@@ -18,7 +18,6 @@
 
 #include <assert.h>
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "runtime/device/cpu.h"
@@ -41,6 +40,12 @@ struct state {
 	double consensus;
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, pushing, pushing_arrays) },
+	{ SYNC_STRUCT(struct state, estimate, estimate_arrays) },
+	{ 0 },
+};
+
 static int push_sum_compressed_init(void *memory, const void *params, const struct sync_env *env,
 				    struct error *err)
 {
@@ -50,9 +55,9 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 
 	(void)err;
 	state->consensus = NAN;
-	state->estimate = estimate_new(env, mixing_push(&graph, env->world->index), given->gamma);
+	estimate_init(&state->estimate, env, mixing_push(&graph, env->world->index), given->gamma);
 	graph_release(&graph);
-	state->pushing = pushing_new(env->count);
+	state->pushing.count = env->count;
 	return 0;
 }
 
@@ -102,36 +107,19 @@ static void push_sum_compressed_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static size_t push_sum_compressed_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-	size_t count = pushing_state(&state->pushing, arrays);
-
-	return count + estimate_state(&state->estimate, arrays + count);
-}
-
-static void push_sum_compressed_fini(void *memory)
-{
-	struct state *state = memory;
-
-	estimate_release(&state->estimate);
-	pushing_release(&state->pushing);
-}
-
 const struct sync_strategy sync_push_sum_compressed = {
 	.entry = { .name = "push_sum_compressed",
 		   .summary = "stochastic gradient push with compressed gossip",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_NEIGHBOUR_DELTAS,
 	.own_samples = true,
 	.follows = true,
-	.copies = 5,
 	.planning = { TOPOLOGY_DIRECTED_PLANNING },
 	.init = push_sum_compressed_init,
 	.weights = push_sum_compressed_weights,
 	.report = push_sum_compressed_report,
-	.state = push_sum_compressed_state,
-	.fini = push_sum_compressed_fini,
+	.fini = estimate_fini,
 };

@@ -37,6 +37,11 @@ struct state {
 	double consensus;
 };
 
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, pushing, pushing_arrays) },
+	{ 0 },
+};
+
 static int sgp_init(void *memory, const void *params, const struct sync_env *env, struct error *err)
 {
 	const struct topology_params *topology = &((const struct params *)params)->topology;
@@ -45,7 +50,7 @@ static int sgp_init(void *memory, const void *params, const struct sync_env *env
 	(void)err;
 	state->env = *env;
 	state->consensus = NAN;
-	state->pushing = pushing_new(env->count);
+	state->pushing.count = env->count;
 	state->mixing_count = topology_period(topology, env->world->count);
 	state->mixings = xcalloc(state->mixing_count, sizeof(*state->mixings));
 	for (size_t i = 0; i < state->mixing_count; i++) {
@@ -98,13 +103,6 @@ static void sgp_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static size_t sgp_state(void *memory, struct state_array *arrays)
-{
-	struct state *state = memory;
-
-	return pushing_state(&state->pushing, arrays);
-}
-
 static void sgp_fini(void *memory)
 {
 	struct state *state = memory;
@@ -112,7 +110,6 @@ static void sgp_fini(void *memory)
 	for (size_t i = 0; i < state->mixing_count; i++)
 		mixing_release(&state->mixings[i]);
 	free(state->mixings);
-	pushing_release(&state->pushing);
 }
 
 const struct sync_strategy sync_sgp = {
@@ -121,14 +118,13 @@ const struct sync_strategy sync_sgp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.follows = true,
-	.copies = 2,
 	.planning = { TOPOLOGY_DIRECTED_PLANNING },
 	.init = sgp_init,
 	.weights = sgp_weights,
 	.report = sgp_report,
-	.state = sgp_state,
 	.fini = sgp_fini,
 };

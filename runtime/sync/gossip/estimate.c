@@ -1,32 +1,33 @@
 /* Compressed gossip: sends and receives compressed differences. */
 #include "runtime/sync/gossip/estimate.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 
 enum { REFRESH_STEPS = 1024 }; /* steps between uncompressed messages */
 
-struct estimate estimate_new(const struct sync_env *env, struct mixing mixing, double gamma)
-{
-	size_t bytes = env->count * sizeof(float);
+const struct sync_array estimate_arrays[] = {
+	{ "known", SYNC_VECTOR(struct estimate, own_copy) },
+	{ "heard", SYNC_VECTOR(struct estimate, neighbour_sum) },
+	{ "gamma", SYNC_FLOATS(struct estimate, gamma.state) },
+	{ SYNC_VECTOR(struct estimate, change) },
+	{ 0 },
+};
 
-	return (struct estimate){ .env = *env,
-				  .mixing = mixing,
-				  .gamma = gamma_new(gamma, env->world->count),
-				  .own_copy = xaligned(bytes),
-				  .neighbour_sum = xaligned(bytes),
-				  .change = xaligned(bytes) };
+void estimate_init(struct estimate *estimate, const struct sync_env *env, struct mixing mixing,
+		   double gamma)
+{
+	estimate->env = *env;
+	estimate->mixing = mixing;
+	estimate->gamma = gamma_new(gamma, env->world->count);
 }
 
-void estimate_release(struct estimate *estimate)
+void estimate_fini(void *state)
 {
+	struct estimate *estimate = state;
+
 	mixing_release(&estimate->mixing);
-	free(estimate->own_copy);
-	free(estimate->neighbour_sum);
-	free(estimate->change);
 }
 
 double estimate_subtract(struct estimate *estimate, const float *a, const float *b)
@@ -74,14 +75,4 @@ double estimate_mix(struct estimate *estimate, float *x)
 
 	cpu_axpy(x, estimate->gamma.state.value, estimate->change, estimate->env.count);
 	return square;
-}
-
-size_t estimate_state(struct estimate *estimate, struct state_array *arrays)
-{
-	size_t count = estimate->env.count;
-
-	arrays[0] = (struct state_array){ "known", estimate->own_copy, count };
-	arrays[1] = (struct state_array){ "heard", estimate->neighbour_sum, count };
-	arrays[2] = gamma_array(&estimate->gamma);
-	return 3;
 }

@@ -27,9 +27,12 @@ struct estimate {
 	float *change;	      /* [env.count], scratch */
 };
 
+extern const struct sync_array estimate_arrays[];
+
 /* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */
-struct estimate estimate_new(const struct sync_env *env, struct mixing mixing, double gamma);
-void estimate_release(struct estimate *estimate);
+void estimate_init(struct estimate *estimate, const struct sync_env *env, struct mixing mixing,
+		   double gamma);
+void estimate_fini(void *state); /* for a state that begins with a struct estimate */
 /* Exchanges corrections, blocking until all neighbours have sent theirs. Unless `mass` is NULL,
  * sends *mass too and replaces it with the weighted sum. `first`: no estimate exists yet. */
 int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bool first,
@@ -38,7 +41,5 @@ int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bo
 double estimate_mix(struct estimate *estimate, float *x);
 /* Computes change = a - b. Returns its squared norm. */
 double estimate_subtract(struct estimate *estimate, const float *a, const float *b);
-/* Fills three arrays for sync_strategy.state. */
-size_t estimate_state(struct estimate *estimate, struct state_array *arrays);
 
 #endif

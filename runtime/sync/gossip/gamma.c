@@ -63,9 +63,3 @@ void gamma_step(struct gamma *gamma, size_t step, double mixed, double stepped)
 	state->before = state->mixed;
 	state->mixed = state->stepped = 0;
 }
-
-struct state_array gamma_array(struct gamma *gamma)
-{
-	return (struct state_array){ "gamma", (float *)(void *)&gamma->state,
-				     sizeof(gamma->state) / sizeof(float) };
-}

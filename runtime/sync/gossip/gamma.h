@@ -9,8 +9,6 @@
 
 #include <stddef.h>
 
-#include "runtime/exchange/state_array.h"
-
 struct error;
 struct sync_env;
 
@@ -42,6 +40,5 @@ int gamma_begin(struct gamma *gamma, const struct sync_env *env, double sent, do
 /* Call after a step in which state.flagged was exchanged and replaced with the neighbours'
  * weighted sum. Takes the squared weight change from mixing and from the optimizer. */
 void gamma_step(struct gamma *gamma, size_t step, double mixed, double stepped);
-struct state_array gamma_array(struct gamma *gamma);
 
 #endif

@@ -5,24 +5,21 @@
 
 #include <stddef.h>
 
-#include "runtime/exchange/state_array.h"
+#include "runtime/sync/core/arrays.h"
 
-/* A zeroed struct is valid and empty. */
 struct pushing {
-	size_t count;
+	size_t count;	/* set by the strategy's init */
 	float *x;	/* [count] */
 	float *scratch; /* [count] */
 	float y;	/* 0: pushing_take has not been called yet */
 };
 
-struct pushing pushing_new(size_t count);
-void pushing_release(struct pushing *pushing);
+extern const struct sync_array pushing_arrays[];
+
 /* Adds the change of the weights since pushing_unbias to x. The first call sets x to the weights
  * and y to 1. Overwrites `weight` and `scratch`. */
 void pushing_take(struct pushing *pushing, float *weight);
 /* weight = x / y. */
 void pushing_unbias(const struct pushing *pushing, float *weight);
-/* Fills two arrays for sync_strategy.state. */
-size_t pushing_state(struct pushing *pushing, struct state_array *arrays);
 
 #endif
