@@ -37,6 +37,7 @@ const struct sync_strategy sync_asp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct server *),
+	.arrays = server_arrays,
 	.memory = server_memory,
 	.planning = { .advise = asp_advise },
 	.init = asp_init,

@@ -36,6 +36,7 @@ const struct sync_strategy sync_bsp_ps = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct server *),
+	.arrays = server_arrays,
 	.memory = bsp_ps_memory,
 	.init = bsp_ps_init,
 	SERVER_STRATEGY,

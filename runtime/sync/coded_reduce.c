@@ -305,20 +305,20 @@ static int coded_init(void *memory, const void *params, const struct sync_env *e
 	(void)err;
 	state->env = *env;
 	state->params = *(const struct params *)params;
-	state->tree = coded_tree((size_t)env->world->count, state->params.fanout,
-				 state->params.stragglers);
+	state->tree = sync_own(env, coded_tree((size_t)env->world->count, state->params.fanout,
+					       state->params.stragglers));
 	state->node = &state->tree[rank];
-	state->ranges = coded_ranges(state->tree, rank, env->batch.size, env->batch.most,
-				     &state->range_count);
+	state->ranges = sync_own(env, coded_ranges(state->tree, rank, env->batch.size,
+						   env->batch.most, &state->range_count));
 	children = state->node->children;
 	state->bytes = sizeof(struct sum) + env->count * sizeof(float);
-	state->sum = xaligned(state->bytes);
-	state->used = xcalloc(children, sizeof(*state->used));
-	state->absent = xcalloc(children, sizeof(*state->absent));
-	state->results = xcalloc(state->params.backlog, sizeof(*state->results));
+	state->sum = sync_own(env, xaligned(state->bytes));
+	state->used = sync_own(env, xcalloc(children, sizeof(*state->used)));
+	state->absent = sync_own(env, xcalloc(children, sizeof(*state->absent)));
+	state->results = sync_own(env, xcalloc(state->params.backlog, sizeof(*state->results)));
 	state->taken = state->known = state->taken_by_all = env->budget.first;
-	state->sums = xcalloc(children, sizeof(*state->sums));
-	state->taken_below = xcalloc(children, sizeof(*state->taken_below));
+	state->sums = sync_own(env, xcalloc(children, sizeof(*state->sums)));
+	state->taken_below = sync_own(env, xcalloc(children, sizeof(*state->taken_below)));
 	for (size_t i = 0; i < children; i++)
 		state->taken_below[i] = env->budget.first;
 	return 0;
@@ -332,14 +332,6 @@ static void coded_fini(void *memory)
 		free(state->results[step % state->params.backlog]);
 	for (size_t i = 0; i < state->node->children; i++)
 		free(state->sums[i]);
-	free(state->taken_below);
-	free(state->sums);
-	free(state->results);
-	free(state->absent);
-	free(state->used);
-	free(state->sum);
-	free(state->ranges);
-	free(state->tree);
 }
 
 static int coded_check(const void *params, struct error *err)
@@ -371,7 +363,8 @@ static struct sync_memory coded_memory(const void *params, const struct sync_siz
 {
 	const struct params *given = params;
 
-	return (struct sync_memory){ .messages = 1 + (double)numbers_min(given->fanout,
+	return (struct sync_memory){ .arrays = 1, /* `sum` */
+				     .messages = 1 + (double)numbers_min(given->fanout,
 									 sizes->ranks - 1) };
 }
 
@@ -383,7 +376,6 @@ const struct sync_strategy sync_coded_reduce = {
 	.state_size = sizeof(struct state),
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
-	.copies = 1,
 	.memory = coded_memory,
 	.planning = { .advise = coded_advise, .check = coded_check },
 	.init = coded_init,

@@ -11,7 +11,6 @@
  * update replaces it.
  */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -61,6 +60,13 @@ struct state {
 	size_t total;
 	float *from_before, *update_before; /* [total] of the rank's previous step */
 	bool stepped;
+};
+
+static const struct sync_array arrays[] = {
+	{ SYNC_STRUCT(struct state, server, server_arrays) },
+	{ SYNC_VECTOR(struct state, from_before) },
+	{ SYNC_VECTOR(struct state, update_before) },
+	{ 0 },
 };
 
 static double kardam_distance(const float *a, const float *b, size_t count)
@@ -170,11 +176,9 @@ static int kardam_init(void *memory, const void *params, const struct sync_env *
 	    server_init(state, &given->server, &rule, env, err) < 0)
 		return -1;
 	state->count = server_holds(state->server);
-	state->given = xaligned(state->ranks * state->count * sizeof(float));
-	state->distance = xcalloc(state->ranks, sizeof(*state->distance));
-	state->last = xaligned(state->count * sizeof(float));
-	state->from_before = xaligned(state->total * sizeof(float));
-	state->update_before = xaligned(state->total * sizeof(float));
+	state->given = sync_own(env, xaligned(state->ranks * state->count * sizeof(float)));
+	state->distance = sync_own(env, xcalloc(state->ranks, sizeof(*state->distance)));
+	state->last = sync_own(env, xaligned(state->count * sizeof(float)));
 	return 0;
 }
 
@@ -184,11 +188,6 @@ static void kardam_fini(void *memory)
 
 	server_fini(state);
 	kardam_filter_free(state->filter);
-	free(state->given);
-	free(state->distance);
-	free(state->last);
-	free(state->from_before);
-	free(state->update_before);
 }
 
 static void kardam_advise(const void *params, const struct sync_conditions *conditions,
@@ -218,7 +217,7 @@ const struct sync_strategy sync_kardam = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
-	.copies = 2,
+	.arrays = arrays,
 	.memory = kardam_memory,
 	.planning = { .advise = kardam_advise },
 	.init = kardam_init,

@@ -5,7 +5,6 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -60,10 +59,10 @@ static int robust_init(void *memory, const void *params, const struct sync_env *
 	if (!state->aggregate)
 		return error_prefix(err, "sync.tolerate");
 	state->round = coll_round_new((int)n);
-	state->rows = xcalloc(n, sizeof(*state->rows));
-	state->in = xcalloc(n, sizeof(*state->in));
-	state->out = xcalloc(n, sizeof(*state->out));
-	state->distance = xcalloc(n * n, sizeof(*state->distance));
+	state->rows = sync_own(env, xcalloc(n, sizeof(*state->rows)));
+	state->in = sync_own(env, xcalloc(n, sizeof(*state->in)));
+	state->out = sync_own(env, xcalloc(n, sizeof(*state->out)));
+	state->distance = sync_own(env, xcalloc(n * n, sizeof(*state->distance)));
 	return 0;
 }
 
@@ -178,10 +177,6 @@ static void robust_fini(void *memory)
 
 	aggregate_free(state->aggregate);
 	coll_round_free(state->round);
-	free(state->rows);
-	free(state->in);
-	free(state->out);
-	free(state->distance);
 }
 
 static void robust_advise(const void *params, const struct sync_conditions *conditions,

@@ -43,6 +43,7 @@ const struct sync_strategy sync_ssp = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct server *),
+	.arrays = server_arrays,
 	.memory = server_memory,
 	.init = ssp_init,
 	SERVER_STRATEGY,

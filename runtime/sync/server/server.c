@@ -78,8 +78,9 @@ static void lay_out_counts(struct server *server)
 	uint64_t *next;
 
 	server->count_count = (server->rule.judge ? 5 : 4) * server->ranks + 2;
-	next = server->counts = xcalloc(server->count_count, sizeof(*next));
-	server->record = xcalloc(2 * server->count_count, sizeof(*server->record));
+	next = server->counts = sync_own(&server->env, xcalloc(server->count_count, sizeof(*next)));
+	server->record =
+		sync_own(&server->env, xcalloc(2 * server->count_count, sizeof(*server->record)));
 	server->shard.ledger.clock = next;
 	server->shard.ledger.pending = next + server->ranks;
 	server->replied = next + 2 * server->ranks;
@@ -109,12 +110,10 @@ int server_init(void *memory, const struct server_params *params, const struct s
 		const struct sync_env *env, struct error *err)
 {
 	size_t bytes = env->count * sizeof(float);
-	struct server *server = xcalloc(1, sizeof(*server));
+	struct server *server = sync_own(env, xcalloc(1, sizeof(*server)));
 
-	if (param_map_make(&server->param_map, &params->servers, env, err) < 0) {
-		free(server);
+	if (param_map_make(&server->param_map, &params->servers, env, err) < 0)
 		return -1;
-	}
 	*(struct server **)memory = server;
 	server->env = *env;
 	server->rule = *rule;
@@ -124,10 +123,10 @@ int server_init(void *memory, const struct server_params *params, const struct s
 	server->own = (size_t)net_rank(env->net);
 	lay_out_counts(server);
 	open_param_shard(server, params);
-	server->from = xaligned(bytes);
-	server->update = xaligned(bytes);
-	server->pulled = xaligned(bytes);
-	server->incoming = xaligned(server->shard.count * sizeof(float));
+	server->from = sync_own(env, xaligned(bytes));
+	server->update = sync_own(env, xaligned(bytes));
+	server->pulled = sync_own(env, xaligned(bytes));
+	server->incoming = sync_own(env, xaligned(server->shard.count * sizeof(float)));
 	return 0;
 }
 
@@ -454,7 +453,7 @@ void server_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_
 }
 
 /* State after settle(): the weights include the holders' values. */
-size_t server_state(void *memory, struct state_array *arrays)
+static size_t server_list(void *memory, struct state_array *arrays)
 {
 	struct server *server = server_of(memory);
 	const struct param_shard *shard = &server->shard;
@@ -463,6 +462,8 @@ size_t server_state(void *memory, struct state_array *arrays)
 	arrays[1] = (struct state_array){ "held", shard->held, server->ranks * shard->count };
 	return shard->held ? 2 : 1;
 }
+
+const struct sync_array server_arrays[] = { { .list = server_list }, { 0 } };
 
 void server_fini(void *memory)
 {
@@ -474,13 +475,6 @@ void server_fini(void *memory)
 	param_map_release(&server->param_map);
 	buf_release(&server->out);
 	buf_release(&server->reply);
-	free(server->counts);
-	free(server->record);
-	free(server->from);
-	free(server->update);
-	free(server->pulled);
-	free(server->incoming);
-	free(server);
 }
 
 const struct sync_async server_async = {

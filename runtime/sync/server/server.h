@@ -56,9 +56,9 @@ struct server_rule {
 /* Members of strategies whose state begins with a pointer to their server. */
 #define SERVER_STRATEGY                                                               \
 	.payload = SYNC_PAYLOAD_UPDATES, .own_samples = true, .async = &server_async, \
-	.weights = server_weights, .report = server_report, .serve = server_serve,    \
-	.state = server_state
+	.weights = server_weights, .report = server_report, .serve = server_serve
 extern const struct sync_async server_async;
+extern const struct sync_array server_arrays[];
 
 int server_init(void *memory, const struct server_params *params, const struct server_rule *rule,
 		const struct sync_env *env, struct error *err);
@@ -78,6 +78,5 @@ void server_fini(void *memory);
 int server_weights(void *memory, size_t step, float *weight, struct error *err);
 void server_report(void *memory, struct drift *drift);
 void server_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_t length);
-size_t server_state(void *memory, struct state_array *arrays);
 
 #endif
