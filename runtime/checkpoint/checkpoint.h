@@ -12,31 +12,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/job/job_parallel.h"
+#include "runtime/checkpoint/checkpoint_parts.h"
 
 struct checkpoint_memory;
 struct checkpoint_sender;
 struct error;
-struct exchange;
-struct group;
-struct net;
-struct sync;
-struct backend;
 struct view_state_source;
-
-/* Contents of a checkpoint. All pointers are borrowed. */
-struct checkpoint_parts {
-	struct backend *backend;
-	struct sync *sync;
-	struct exchange *exchange;
-	float *shares; /* [world] samples per batch; NULL: equal shares */
-	size_t world;
-	struct position position;
-	struct net *all; /* all ranks, of all replicas */
-	const struct group *everyone;
-	bool pretrained; /* the run begins, and every rank has read the initial weights itself */
-	bool replicated; /* weights and optimizer state are the same on all ranks */
-};
 
 /* Collective: every rank calls it at the same step. If `continues`,
  * the state is copied and sent in the background, memory permitting. A script's is copied to disk.

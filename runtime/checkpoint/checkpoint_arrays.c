@@ -7,7 +7,7 @@
 #include "lib/base/memory.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
-#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/checkpoint/checkpoint_parts.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
 #include "runtime/model/model.h"

@@ -12,7 +12,7 @@
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/system/digest.h"
-#include "runtime/checkpoint/checkpoint.h"
+#include "runtime/checkpoint/checkpoint_parts.h"
 #include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/coll/coll.h"
 #include "runtime/exchange/state_array.h"
