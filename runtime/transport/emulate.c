@@ -26,7 +26,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
 #include "runtime/transport/paths.h"
-#include "runtime/transport/transport.h"
+#include "runtime/transport/transport_ops.h"
 
 /* A message in flight. */
 struct shipment {

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "runtime/transport/transport.h"
+#include "runtime/transport/transport_ops.h"
 
 struct queue {
 	struct net_request *first, *last; /* `last` is undefined while the queue is empty */

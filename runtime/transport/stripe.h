@@ -6,7 +6,7 @@
 #ifndef DSTRAIN_RUNTIME_STRIPE_H
 #define DSTRAIN_RUNTIME_STRIPE_H
 
-#include "runtime/transport/transport.h"
+#include "runtime/transport/transport_ops.h"
 
 struct striper;
 
