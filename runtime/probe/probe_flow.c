@@ -12,7 +12,6 @@
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "runtime/probe/probe_pace.h"
-#include "runtime/probe/probe_threads.h"
 #include "runtime/transport/transport.h"
 
 enum { SLOTS = PROBE_SLOTS, WORD = 8 }; /* messages in flight; bytes of a request */

@@ -7,7 +7,20 @@
 #include <stdint.h>
 
 struct error;
-struct probe_site;
+struct net;
+
+/* Results of earlier steps for a peer. */
+struct probe_path {
+	double rtt_min_s;   /* INFINITY: unknown */
+	double bytes_per_s; /* rate of the last flow from the peer; 0: unknown */
+};
+
+/* State that outlives a step. Borrowed by the threads. */
+struct probe_site {
+	struct net *net;
+	const void *noise;	  /* PROBE_CHUNK_MOST incompressible bytes */
+	struct probe_path *paths; /* [world]; written only by probe_threads_end */
+};
 
 /* One end of a ping, or of one stream of a flow. */
 struct probe_flow {

@@ -9,7 +9,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
-#include "runtime/probe/probe_flow.h"
 #include "runtime/probe/probe_tally.h"
 #include "runtime/transport/transport.h"
 

@@ -10,23 +10,10 @@
 #include <stdint.h>
 
 #include "lib/survey/survey.h"
+#include "runtime/probe/probe_flow.h"
 
 struct error;
-struct net;
 struct probe_threads;
-
-/* Results of earlier steps for a peer. */
-struct probe_path {
-	double rtt_min_s;   /* INFINITY: unknown */
-	double bytes_per_s; /* rate of the last flow from the peer; 0: unknown */
-};
-
-/* State that outlives a step. Borrowed by the threads. */
-struct probe_site {
-	struct net *net;
-	const void *noise;	  /* PROBE_CHUNK_MOST incompressible bytes */
-	struct probe_path *paths; /* [world]; written only by probe_threads_end */
-};
 
 /* Starts this rank's part; borrows `step` and its flows until probe_threads_end. `number`
  * identifies the step. */
