@@ -127,5 +127,4 @@ const struct sync_strategy sync_diloco = {
 	.weights = diloco_weights,
 	.skips = round_skips,
 	.report = round_report,
-	.fini = round_fini,
 };

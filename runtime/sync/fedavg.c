@@ -5,7 +5,7 @@
  */
 #include "runtime/sync/core/sync.h"
 
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/round_service.h"
 
 static const struct opt options[] = { { ROUND_PERIOD },	     { ROUND_CLIENTS },
 				      { ROUND_AGGREGATION }, { ROUND_MEMORY },
@@ -15,7 +15,7 @@ static const struct opt options[] = { { ROUND_PERIOD },	     { ROUND_CLIENTS },
 static int fedavg_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
-	return round_init(memory, params, env, err);
+	return service_init(memory, params, env, err);
 }
 
 const struct sync_strategy sync_fedavg = {
@@ -30,12 +30,12 @@ const struct sync_strategy sync_fedavg = {
 	.weighs = true,
 	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
-	.specialise = round_specialise,
+	.specialise = service_specialise,
 	.init = fedavg_init,
 	.average = round_begin,
 	.weights = round_weights,
 	.skips = round_skips,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.fini = round_fini,
+	.fini = service_fini,
 };

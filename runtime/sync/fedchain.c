@@ -14,7 +14,7 @@
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/round_service.h"
 
 struct params {
 	struct round_params round;
@@ -72,7 +72,7 @@ static int fedchain_init(void *memory, const void *params, const struct sync_env
 	state->acceleration = (float)given->acceleration;
 	state->local_steps = whole_rounds(given->change_over, env->budget.steps,
 					  round_period(&given->round, env));
-	return round_init(&state->round, &given->round, env, err);
+	return service_init(&state->round, &given->round, env, err);
 }
 
 static int fedchain_average(void *memory, size_t step, const float *weight, struct error *err)
@@ -184,11 +184,11 @@ const struct sync_strategy sync_fedchain = {
 	.changes_slots = true,
 	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
-	.specialise = round_specialise,
+	.specialise = service_specialise,
 	.init = fedchain_init,
 	.average = fedchain_average,
 	.gradients = fedchain_gradients,
 	.weights = fedchain_weights,
 	.report = round_report,
-	.fini = round_fini,
+	.fini = service_fini,
 };

@@ -17,7 +17,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "runtime/sync/rounds/generator.h"
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/round_service.h"
 
 struct params {
 	struct round_params round;
@@ -88,7 +88,7 @@ static int fedgen_init(void *memory, const void *params, const struct sync_env *
 	memcpy(state->counts, head->label_counts, head->classes * sizeof(float));
 	state->records = sync_own(
 		env, xcalloc((size_t)env->world->count * (floats + head->classes), sizeof(float)));
-	return round_init(&state->round, &given->round, env, err);
+	return service_init(&state->round, &given->round, env, err);
 }
 
 /* Runs concurrently with the forward pass. */
@@ -157,7 +157,7 @@ static void fedgen_fini(void *memory)
 {
 	struct state *state = memory;
 
-	round_fini(&state->round);
+	service_fini(&state->round);
 	generator_free(state->generator);
 }
 
@@ -174,7 +174,7 @@ const struct sync_strategy sync_fedgen = {
 	.uses_head = true,
 	.memory = round_memory,
 	.planning = { .advise = round_advise, ROUND_PLANNING },
-	.specialise = round_specialise,
+	.specialise = service_specialise,
 	.init = fedgen_init,
 	.average = fedgen_begin,
 	.gradients = fedgen_gradients,

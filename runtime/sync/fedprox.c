@@ -6,7 +6,7 @@
 #include "runtime/sync/core/sync.h"
 
 #include "lib/base/buf.h"
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/round_service.h"
 
 struct params {
 	struct round_params round;
@@ -36,7 +36,7 @@ static int fedprox_init(void *memory, const void *params, const struct sync_env 
 	const struct params *given = params;
 
 	state->mu = (float)given->mu;
-	return round_init(&state->round, &given->round, env, err);
+	return service_init(&state->round, &given->round, env, err);
 }
 
 static int fedprox_gradients(void *memory, size_t step, const struct buckets *batch,
@@ -78,12 +78,12 @@ const struct sync_strategy sync_fedprox = {
 	.weighs = true,
 	.memory = round_memory,
 	.planning = { .advise = fedprox_advise, ROUND_PLANNING },
-	.specialise = round_specialise,
+	.specialise = service_specialise,
 	.init = fedprox_init,
 	.average = round_begin,
 	.gradients = fedprox_gradients,
 	.weights = round_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.fini = round_fini,
+	.fini = service_fini,
 };

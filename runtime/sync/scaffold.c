@@ -16,7 +16,7 @@
 #include "lib/base/buf.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
-#include "runtime/sync/rounds/round.h"
+#include "runtime/sync/rounds/round_service.h"
 
 static const struct opt options[] = {
 	{ ROUND_PERIOD }, { ROUND_CLIENTS }, { ROUND_AGGREGATION }, { ROUND_MEMORY }, { 0 }
@@ -43,7 +43,7 @@ static int scaffold_init(void *memory, const void *params, const struct sync_env
 {
 	struct state *state = memory;
 
-	if (round_init(&state->round, params, env, err) < 0)
+	if (service_init(&state->round, params, env, err) < 0)
 		return -1;
 	state->round.env.velocity =
 		NULL; /* the corrected gradients of all ranks have the same direction */
@@ -140,12 +140,12 @@ const struct sync_strategy sync_scaffold = {
 	.weighs = true,
 	.memory = round_memory,
 	.planning = { .advise = scaffold_advise, ROUND_PLANNING },
-	.specialise = round_specialise,
+	.specialise = service_specialise,
 	.init = scaffold_init,
 	.average = round_begin,
 	.gradients = scaffold_gradients,
 	.weights = scaffold_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.fini = round_fini,
+	.fini = service_fini,
 };

@@ -10,7 +10,6 @@
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/velocity.h"
-#include "runtime/sync/rounds/round_service.h"
 
 enum { CLIENTS = 2, AUDIENCE };			 /* group ids */
 enum { PERIOD_SHARED = 16, PERIOD_SHARDED = 4 }; /* defaults */
@@ -79,22 +78,8 @@ void round_aggregation(const void *params, struct aggregation_env *env)
 	env->memory = (double)given->aggregator_memory;
 }
 
-void round_specialise(const void *params, struct sync_strategy *copy)
-{
-	if (!round_aggregates(params))
-		return;
-	copy->payload = SYNC_PAYLOAD_RAW_UPDATES;
-	copy->serve = service_serve;
-	if (!round_is_open(params))
-		return;
-	copy->async = &service_async;
-	copy->aggregate = NULL; /* ranks receive it at different steps */
-	copy->weights = service_count_step;
-	copy->report = service_report;
-}
-
-/* Compression adds the difference of exchange_average. An aggregator's shard is at
- * most the whole model. */
+/* Compression adds the difference of exchange_average. Aggregation has a vector instead, and an
+ * aggregator's shard is at most the whole model. */
 struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes)
 {
 	if (round_aggregates(params))
@@ -118,7 +103,7 @@ int round_init(struct round *round, const struct round_params *params, const str
 	round->drawn = sync_own(env, xcalloc(world, sizeof(*round->drawn)));
 	round->not_drawn = sync_own(env, xcalloc(world, sizeof(*round->not_drawn)));
 	round->listeners = sync_own(env, xcalloc(world, sizeof(*round->listeners)));
-	return round_aggregates(params) ? service_new(round, err) : 0;
+	return 0;
 }
 
 int round_begin(void *state, size_t step, const float *weight, struct error *err)
@@ -234,8 +219,8 @@ int round_broadcast(struct round *round, float *x, struct error *err)
 
 static int update_model(struct round *round, size_t step, float *weight, struct error *err)
 {
-	if (round->service)
-		return service_average(round, weight, round->model, err);
+	if (round->aggregate)
+		return round->aggregate(round, weight, err);
 	if (round->is_client && round_average_weights(round, step, weight, err) < 0)
 		return -1;
 	return round_broadcast(round, round->model, err);
@@ -266,11 +251,4 @@ void round_report(void *state, struct drift *drift)
 
 	if (round->ended)
 		drift->participants = round->clients.count;
-}
-
-void round_fini(void *state)
-{
-	struct round *round = state;
-
-	service_free(round->service);
 }

@@ -28,7 +28,7 @@ struct round_params {
 #define ROUND_CLIENTS                                                      \
 	"clients", OPT_COUNT, offsetof(struct round_params, clients), "0", \
 		"ranks sampled for each round; 0: all", .min = 0, .max = 65535
-/* These rows require round_specialise and ROUND_PLANNING. */
+/* These rows require ROUND_PLANNING and the hooks of round_service.h. */
 #define ROUND_AGGREGATION                                                                    \
 	"aggregation", OPT_CHOICE, offsetof(struct round_params, aggregation), "allreduce",  \
 		"how a round's updates are added up; auto: the planner chooses the fastest", \
@@ -57,8 +57,13 @@ struct round {
 	float *model;	 /* [count] weights at the start of the round, bit-identical on all ranks */
 	float *residual; /* [count] error feedback of this rank; NULL: uncompressed */
 	float begun;	 /* 1: `model` is valid */
-	const float *weight;	 /* initial weights of a step, until its gradients are exchanged */
-	struct service *service; /* NULL: the clients use an allreduce */
+	const float *weight; /* initial weights of a step, until its gradients are exchanged */
+
+	/* Both are NULL if the clients use an allreduce; see round_service.h. */
+	struct service *service;
+	/* Collective. Adds the weighted mean of the clients' weight[count] - model[count] to
+	 * `model` on all ranks. */
+	int (*aggregate)(struct round *round, const float *weight, struct error *err);
 
 	/* State of the last completed round. */
 	bool ended; /* the round ended with the last step */
@@ -99,10 +104,8 @@ bool round_skips(const void *state, size_t step);
 void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out);
 int round_check(const void *params, struct error *err);
 void round_aggregation(const void *params, struct aggregation_env *env);
-void round_specialise(const void *params, struct sync_strategy *copy);
 struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes);
 void round_report(void *state, struct drift *drift);
-void round_fini(void *state);
 
 static inline float *round_aggregate(void *state)
 {

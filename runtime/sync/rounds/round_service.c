@@ -97,53 +97,6 @@ static int plan_rounds(struct aggregation *plan, const struct round *round, stru
 	return 0;
 }
 
-int service_new(struct round *round, struct error *err)
-{
-	const struct sync_env *env = &round->env;
-	size_t world = (size_t)env->world->count;
-	struct aggregation plan;
-	struct service *service;
-
-	if (plan_rounds(&plan, round, err) < 0)
-		return -1;
-	if (plan.mode == AGGREGATION_ALLREDUCE) {
-		aggregation_release(&plan);
-		return 0;
-	}
-	service = round->service = xcalloc(1, sizeof(*service));
-	service->plan = plan;
-	service->round = round;
-	service->rank = net_rank(env->net);
-	service->samples = xcalloc(world, sizeof(*service->samples));
-	for (int rank = 0; rank < plan.world; rank++)
-		service->samples[rank] = sync_samples(env, rank);
-	service->last = drift_none();
-	service->vector = xaligned(env->count * sizeof(*service->vector));
-	service->roles = xcalloc(world, sizeof(*service->roles));
-	service->quorum =
-		(struct quorum){ .world = world,
-				 .needed = quorum_size(round->params.quorum, world),
-				 .max_staleness = round->params.max_staleness,
-				 .clients = xcalloc(world, sizeof(struct quorum_client)) };
-	service->aggregator = aggregator_new(&(struct aggregator_env){
-		&service->plan, service->rank, env->count, service->samples, service->vector,
-		service_send, service });
-	return 0;
-}
-
-void service_free(struct service *service)
-{
-	if (!service)
-		return;
-	aggregator_free(service->aggregator);
-	aggregation_release(&service->plan);
-	free(service->samples);
-	free(service->vector);
-	free(service->roles);
-	free(service->quorum.clients);
-	free(service);
-}
-
 static void set_update(struct service *service, const float *weight, const float *model,
 		       double factor)
 {
@@ -156,8 +109,9 @@ static bool round_is_done(const void *aggregator)
 	return !aggregator_is_busy(aggregator);
 }
 
-int service_average(struct round *round, const float *weight, float *model, struct error *err)
+static int service_average(struct round *round, const float *weight, struct error *err)
 {
+	float *model = round->model;
 	struct service *service = round->service;
 	const struct sync_env *env = &round->env;
 	int done;
@@ -179,6 +133,61 @@ int service_average(struct round *round, const float *weight, float *model, stru
 	if (done == 0)
 		return error_peer(err, "a round did not finish within %g s", net_timeout(env->net));
 	return done < 0 ? -1 : 0;
+}
+
+/* Sets round->service, unless the planner chooses an allreduce. */
+static int service_new(struct round *round, struct error *err)
+{
+	const struct sync_env *env = &round->env;
+	size_t world = (size_t)env->world->count;
+	struct aggregation plan;
+	struct service *service;
+
+	if (plan_rounds(&plan, round, err) < 0)
+		return -1;
+	if (plan.mode == AGGREGATION_ALLREDUCE) {
+		aggregation_release(&plan);
+		return 0;
+	}
+	service = round->service = sync_own(env, xcalloc(1, sizeof(*service)));
+	round->aggregate = service_average;
+	service->plan = plan;
+	service->round = round;
+	service->rank = net_rank(env->net);
+	service->samples = sync_own(env, xcalloc(world, sizeof(*service->samples)));
+	for (int rank = 0; rank < plan.world; rank++)
+		service->samples[rank] = sync_samples(env, rank);
+	service->last = drift_none();
+	service->vector = sync_own(env, xaligned(env->count * sizeof(*service->vector)));
+	service->roles = sync_own(env, xcalloc(world, sizeof(*service->roles)));
+	service->quorum = (struct quorum){
+		.world = world,
+		.needed = quorum_size(round->params.quorum, world),
+		.max_staleness = round->params.max_staleness,
+		.clients = sync_own(env, xcalloc(world, sizeof(struct quorum_client)))
+	};
+	service->aggregator = aggregator_new(&(struct aggregator_env){
+		&service->plan, service->rank, env->count, service->samples, service->vector,
+		service_send, service });
+	return 0;
+}
+
+int service_init(struct round *round, const struct round_params *params, const struct sync_env *env,
+		 struct error *err)
+{
+	if (round_init(round, params, env, err) < 0)
+		return -1;
+	return round_aggregates(params) ? service_new(round, err) : 0;
+}
+
+void service_fini(void *state)
+{
+	struct service *service = service_of(state);
+
+	if (!service)
+		return;
+	aggregator_free(service->aggregator);
+	aggregation_release(&service->plan);
 }
 
 /* Handles a client's or an aggregator's report, on the coordinator. */
@@ -278,7 +287,7 @@ static bool take_message(struct service *service, int peer, uint64_t tag, const 
 	return true;
 }
 
-void service_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length)
+static void service_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length)
 {
 	struct round *round = state;
 	struct service *service = round->service;
@@ -302,7 +311,7 @@ static int service_begin(void *state, const float *weight, struct error *err)
 	return 0;
 }
 
-int service_count_step(void *state, size_t step, float *weight, struct error *err)
+static int service_count_step(void *state, size_t step, float *weight, struct error *err)
 {
 	(void)step;
 	(void)weight;
@@ -426,12 +435,26 @@ static int service_settle(void *state, float *weight, struct error *err)
 	return close_round(state, weight, err);
 }
 
-const struct sync_async service_async = { .begin = service_begin,
-					  .may_step = service_may_step,
-					  .settle = service_settle,
-					  .needs_partners = true };
+static const struct sync_async service_async = { .begin = service_begin,
+						 .may_step = service_may_step,
+						 .settle = service_settle,
+						 .needs_partners = true };
 
-void service_report(void *state, struct drift *drift)
+static void service_report(void *state, struct drift *drift)
 {
 	*drift = service_of(state)->last;
+}
+
+void service_specialise(const void *params, struct sync_strategy *copy)
+{
+	if (!round_aggregates(params))
+		return;
+	copy->payload = SYNC_PAYLOAD_RAW_UPDATES;
+	copy->serve = service_serve;
+	if (!round_is_open(params))
+		return;
+	copy->async = &service_async;
+	copy->aggregate = NULL; /* ranks receive it at different steps */
+	copy->weights = service_count_step;
+	copy->report = service_report;
 }

@@ -4,18 +4,12 @@
 
 #include "runtime/sync/rounds/round.h"
 
-/* Plans the aggregation and sets round->service, unless an allreduce is chosen. */
-int service_new(struct round *round, struct error *err);
-void service_free(struct service *service); /* may be NULL */
-/* Collective. Adds the weighted mean of the clients' weight[count] - model[count] to `model` on all
- * ranks. */
-int service_average(struct round *round, const float *weight, float *model, struct error *err);
+/* Calls round_init, then plans the aggregation if the options ask for it. */
+int service_init(struct round *round, const struct round_params *params, const struct sync_env *env,
+		 struct error *err);
 
 /* sync_strategy callbacks, for a `state` that begins with a struct round. */
-void service_serve(void *state, int peer, uint64_t tag, const void *bytes, size_t length);
-/* The rest applies to rounds that close on a quorum or a deadline. */
-int service_count_step(void *state, size_t step, float *weight, struct error *err);
-void service_report(void *state, struct drift *drift);
-extern const struct sync_async service_async;
+void service_specialise(const void *params, struct sync_strategy *copy);
+void service_fini(void *state);
 
 #endif
