@@ -6,7 +6,7 @@
 #include "lib/base/slice.h"
 
 /* Encodes a segment, and sends it to all members. */
-static int exchange_gather_begin(struct exchange *exchange, const struct segment *segment,
+static int exchange_gather_begin(struct exchange *exchange, const struct pipeline_segment *segment,
 				 struct error *err)
 {
 	const struct exchange_codec *codec = segment->transfer->arg;
@@ -29,7 +29,7 @@ static int exchange_gather_begin(struct exchange *exchange, const struct segment
 }
 
 /* Decodes all members' messages of a segment, in the group's order. */
-static int exchange_gather_finish(struct exchange *exchange, const struct segment *segment,
+static int exchange_gather_finish(struct exchange *exchange, const struct pipeline_segment *segment,
 				  struct error *err)
 {
 	const struct exchange_codec *codec = segment->transfer->arg;

@@ -34,7 +34,7 @@ struct vector exchange_part(const struct vector *of, size_t start, size_t count)
 	return part;
 }
 
-struct vector exchange_segment(const struct vector *vector, const struct segment *segment)
+struct vector exchange_segment(const struct vector *vector, const struct pipeline_segment *segment)
 {
 	size_t count, start;
 
@@ -43,7 +43,7 @@ struct vector exchange_segment(const struct vector *vector, const struct segment
 }
 
 enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
-					    const struct segment *segment, size_t bytes)
+					    const struct pipeline_segment *segment, size_t bytes)
 {
 	const struct group *group = segment->transfer->sum.group;
 	const struct coll_cost *cost = coll_cost_of(group);

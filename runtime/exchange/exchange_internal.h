@@ -55,11 +55,11 @@ float *exchange_scratch(struct exchange *exchange);
 /* Returns `count` elements of the vector, starting at `start`. */
 struct vector exchange_part(const struct vector *of, size_t start, size_t count);
 /* Returns the segment's part of the vector. */
-struct vector exchange_segment(const struct vector *vector, const struct segment *segment);
+struct vector exchange_segment(const struct vector *vector, const struct pipeline_segment *segment);
 /* Chooses the algorithm for an allgather of `bytes` in total. Prefers a ring unless it is
  * slower, because a ring crosses shared links least often. */
 enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
-					    const struct segment *segment, size_t bytes);
+					    const struct pipeline_segment *segment, size_t bytes);
 /* Aborts the network after a failure, so that nothing remains in flight. */
 int exchange_abort(struct exchange *exchange, const struct error *err);
 

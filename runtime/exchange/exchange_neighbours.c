@@ -51,8 +51,8 @@ static size_t write_message(const struct call *call, const struct vector *segmen
 	return length ? ahead + length : 0;
 }
 
-static int exchange_neighbours_begin(struct exchange *exchange, const struct segment *segment,
-				     struct error *err)
+static int exchange_neighbours_begin(struct exchange *exchange,
+				     const struct pipeline_segment *segment, struct error *err)
 {
 	const struct call *call = segment->transfer->arg;
 	struct vector due = exchange_segment(&segment->transfer->due, segment);
@@ -119,8 +119,8 @@ static void add_own(const struct call *call, const struct vector *sum, size_t k,
 		riders[r] += weight * call->gossip->riders[r];
 }
 
-static int exchange_neighbours_finish(struct exchange *exchange, const struct segment *segment,
-				      struct error *err)
+static int exchange_neighbours_finish(struct exchange *exchange,
+				      const struct pipeline_segment *segment, struct error *err)
 {
 	const struct call *call = segment->transfer->arg;
 	struct vector sum = exchange_segment(&segment->transfer->sum, segment);

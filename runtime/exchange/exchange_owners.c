@@ -7,7 +7,7 @@
 #include "lib/base/slice.h"
 
 /* The segment within a member's slice of the vector. */
-static struct vector owned_by(const struct vector *vector, const struct segment *segment,
+static struct vector owned_by(const struct vector *vector, const struct pipeline_segment *segment,
 			      int member)
 {
 	size_t count, start;
@@ -18,18 +18,19 @@ static struct vector owned_by(const struct vector *vector, const struct segment 
 	return exchange_segment(&slice, segment);
 }
 
-static const struct exchange_codec *codec_of(const struct segment *segment)
+static const struct exchange_codec *codec_of(const struct pipeline_segment *segment)
 {
 	return segment->transfer->arg;
 }
 
 /* An empty part has no message. */
-static size_t extra_of(const struct segment *segment, const struct vector *part)
+static size_t extra_of(const struct pipeline_segment *segment, const struct vector *part)
 {
 	return part->count ? codec_of(segment)->extra : 0;
 }
 
-static size_t bound_of(const struct exchange *exchange, const struct segment *segment, int member)
+static size_t bound_of(const struct exchange *exchange, const struct pipeline_segment *segment,
+		       int member)
 {
 	struct vector part = owned_by(&segment->transfer->due, segment, member);
 
@@ -41,7 +42,7 @@ static int member_after(const struct group *group, int distance)
 	return (group->index + group->count + distance) % group->count;
 }
 
-static int exchange_owners_encode(struct exchange *exchange, const struct segment *segment,
+static int exchange_owners_encode(struct exchange *exchange, const struct pipeline_segment *segment,
 				  const struct vector *part, int to, struct error *err)
 {
 	const struct exchange_codec *codec = codec_of(segment);
@@ -58,8 +59,8 @@ static int exchange_owners_encode(struct exchange *exchange, const struct segmen
 }
 
 /* Encodes the segment of each other member's slice: each is sent while the next one is encoded. */
-static int exchange_owners_scatter(struct exchange *exchange, const struct segment *segment,
-				   struct error *err)
+static int exchange_owners_scatter(struct exchange *exchange,
+				   const struct pipeline_segment *segment, struct error *err)
 {
 	const struct vector *due = &segment->transfer->due;
 	const struct group *group = due->group;
@@ -82,7 +83,7 @@ static int exchange_owners_scatter(struct exchange *exchange, const struct segme
 }
 
 /* Starts the round that sends the sums of the segment to all members. */
-static void begin_sums(struct exchange *exchange, const struct segment *segment)
+static void begin_sums(struct exchange *exchange, const struct pipeline_segment *segment)
 {
 	const struct vector *due = &segment->transfer->due;
 	size_t *most = exchange->numbers, bytes = 0;
@@ -99,7 +100,7 @@ static void begin_sums(struct exchange *exchange, const struct segment *segment)
 			 most);
 }
 
-static int exchange_owners_decode(struct exchange *exchange, const struct segment *segment,
+static int exchange_owners_decode(struct exchange *exchange, const struct pipeline_segment *segment,
 				  int from, const struct vector *part, struct error *err)
 {
 	size_t length;
@@ -113,7 +114,7 @@ static int exchange_owners_decode(struct exchange *exchange, const struct segmen
 
 /* Adds the received messages for this rank's slice to its own value, or to its votes, in a fixed
  * order, and encodes the sum. */
-static int exchange_owners_add(struct exchange *exchange, const struct segment *segment,
+static int exchange_owners_add(struct exchange *exchange, const struct pipeline_segment *segment,
 			       struct error *err)
 {
 	const struct group *group = segment->transfer->due.group;
@@ -132,8 +133,8 @@ static int exchange_owners_add(struct exchange *exchange, const struct segment *
 }
 
 /* Decodes the sums of the segment of all slices. */
-static int exchange_owners_collect(struct exchange *exchange, const struct segment *segment,
-				   struct error *err)
+static int exchange_owners_collect(struct exchange *exchange,
+				   const struct pipeline_segment *segment, struct error *err)
 {
 	const struct vector *sum = &segment->transfer->sum;
 

@@ -48,7 +48,7 @@ static int pipeline_advance(struct pipeline *pipeline, size_t stage, struct erro
 {
 	struct cursor *cursor = &pipeline->cursors[stage];
 	size_t position = cursor->done++;
-	struct segment segment = {
+	struct pipeline_segment segment = {
 		.round = stage < HOPS ? round_of(pipeline, position, stage) : NULL,
 		.number = pipeline->mixed ? stage : position,
 		.begun = stage > 0 ? round_of(pipeline, position, stage - 1) : NULL,

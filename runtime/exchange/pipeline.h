@@ -18,7 +18,7 @@
 struct error;
 struct exchange;
 struct pipeline;
-struct segment;
+struct pipeline_segment;
 
 enum { PIPELINE_STAGES = 3 };
 
@@ -30,7 +30,7 @@ struct vector {
 	size_t count;
 };
 
-typedef int pipeline_stage(struct exchange *exchange, const struct segment *segment,
+typedef int pipeline_stage(struct exchange *exchange, const struct pipeline_segment *segment,
 			   struct error *err);
 
 /* The exchange of one vector. */
@@ -44,7 +44,7 @@ struct transfer {
 	const void *arg; /* for the stages */
 };
 
-struct segment {
+struct pipeline_segment {
 	const struct transfer *transfer;
 	size_t index;		  /* within the transfer */
 	struct coll_round *round; /* started by this stage for the next; NULL in the third */

@@ -28,7 +28,7 @@ static const struct opt options[] = { TOPOLOGY_UNDIRECTED(params, topology),
 				      { 0 } };
 
 struct state {
-	struct estimate estimate;
+	struct gossip_estimate estimate;
 	float *before; /* [count], the weights after the last mixing */
 	float primed;  /* 1: `before` and all copies are known */
 	double consensus;
@@ -60,7 +60,7 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 static int choco_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	struct estimate *estimate = &state->estimate;
+	struct gossip_estimate *estimate = &state->estimate;
 	size_t count = estimate->env.count;
 	bool primed = state->primed != 0;
 	double stepped = primed ? estimate_subtract(estimate, weight, state->before) : 0, mixed;

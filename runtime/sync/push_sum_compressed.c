@@ -35,7 +35,7 @@ static const struct opt options[] = { TOPOLOGY_PUSHED(params, topology),
 				      { 0 } };
 
 struct state {
-	struct estimate estimate; /* gossip of x */
+	struct gossip_estimate estimate; /* gossip of x */
 	struct pushing pushing;
 	double consensus;
 };
@@ -64,7 +64,7 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 /* Distance between the copy of this rank's weights and the mix of its in-neighbours' copies. */
 static double push_sum_compressed_distance(struct state *state, float mass)
 {
-	struct estimate *estimate = &state->estimate;
+	struct gossip_estimate *estimate = &state->estimate;
 	size_t count = estimate->env.count;
 	float *own = state->pushing.scratch;
 
@@ -78,7 +78,7 @@ static double push_sum_compressed_distance(struct state *state, float mass)
 static int push_sum_compressed_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	struct estimate *estimate = &state->estimate;
+	struct gossip_estimate *estimate = &state->estimate;
 	struct pushing *pushing = &state->pushing;
 	bool first = pushing->y == 0;
 	double stepped, mixed;

@@ -8,15 +8,15 @@
 enum { REFRESH_STEPS = 1024 }; /* steps between uncompressed messages */
 
 const struct sync_array estimate_arrays[] = {
-	{ "known", SYNC_VECTOR(struct estimate, own_copy) },
-	{ "heard", SYNC_VECTOR(struct estimate, neighbour_sum) },
-	{ "gamma", SYNC_FLOATS(struct estimate, gamma.state) },
-	{ SYNC_VECTOR(struct estimate, change) },
+	{ "known", SYNC_VECTOR(struct gossip_estimate, own_copy) },
+	{ "heard", SYNC_VECTOR(struct gossip_estimate, neighbour_sum) },
+	{ "gamma", SYNC_FLOATS(struct gossip_estimate, gamma.state) },
+	{ SYNC_VECTOR(struct gossip_estimate, change) },
 	{ 0 },
 };
 
-void estimate_init(struct estimate *estimate, const struct sync_env *env, struct mixing mixing,
-		   double gamma)
+void estimate_init(struct gossip_estimate *estimate, const struct sync_env *env,
+		   struct mixing mixing, double gamma)
 {
 	estimate->env = *env;
 	estimate->mixing = mixing;
@@ -25,19 +25,19 @@ void estimate_init(struct estimate *estimate, const struct sync_env *env, struct
 
 void estimate_fini(void *state)
 {
-	struct estimate *estimate = state;
+	struct gossip_estimate *estimate = state;
 
 	mixing_release(&estimate->mixing);
 }
 
-double estimate_subtract(struct estimate *estimate, const float *a, const float *b)
+double estimate_subtract(struct gossip_estimate *estimate, const float *a, const float *b)
 {
 	memcpy(estimate->change, a, estimate->env.count * sizeof(*a));
 	cpu_axpy(estimate->change, -1, b, estimate->env.count);
 	return cpu_sum_squares(estimate->change, estimate->env.count);
 }
 
-int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bool first,
+int estimate_exchange(struct gossip_estimate *estimate, size_t step, const float *x, bool first,
 		      float *mass, struct error *err)
 {
 	const struct sync_env *env = &estimate->env;
@@ -69,7 +69,7 @@ int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bo
 			   whole, err);
 }
 
-double estimate_mix(struct estimate *estimate, float *x)
+double estimate_mix(struct gossip_estimate *estimate, float *x)
 {
 	double square = estimate_subtract(estimate, estimate->neighbour_sum, estimate->own_copy);
 

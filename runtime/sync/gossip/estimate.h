@@ -18,7 +18,7 @@
 #include "runtime/sync/gossip/gamma.h"
 #include "runtime/sync/gossip/mixing.h"
 
-struct estimate {
+struct gossip_estimate {
 	struct sync_env env;
 	struct mixing mixing;
 	struct gamma gamma;
@@ -30,16 +30,16 @@ struct estimate {
 extern const struct sync_array estimate_arrays[];
 
 /* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */
-void estimate_init(struct estimate *estimate, const struct sync_env *env, struct mixing mixing,
-		   double gamma);
-void estimate_fini(void *state); /* for a state that begins with a struct estimate */
+void estimate_init(struct gossip_estimate *estimate, const struct sync_env *env,
+		   struct mixing mixing, double gamma);
+void estimate_fini(void *state); /* for a state that begins with a struct gossip_estimate */
 /* Exchanges corrections, blocking until all neighbours have sent theirs. Unless `mass` is NULL,
  * sends *mass too and replaces it with the weighted sum. `first`: no estimate exists yet. */
-int estimate_exchange(struct estimate *estimate, size_t step, const float *x, bool first,
+int estimate_exchange(struct gossip_estimate *estimate, size_t step, const float *x, bool first,
 		      float *mass, struct error *err);
 /* Computes x += gamma (s - xhat). Returns the squared norm of s - xhat. */
-double estimate_mix(struct estimate *estimate, float *x);
+double estimate_mix(struct gossip_estimate *estimate, float *x);
 /* Computes change = a - b. Returns its squared norm. */
-double estimate_subtract(struct estimate *estimate, const float *a, const float *b);
+double estimate_subtract(struct gossip_estimate *estimate, const float *a, const float *b);
 
 #endif
