@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/system/digest.h"
@@ -231,20 +232,20 @@ static int gather(const struct checkpoint_parts *parts, const struct summary *ow
 		  struct summary *all, struct error *err)
 {
 	size_t world = (size_t)parts->everyone->count;
-	size_t *starts = xcalloc(2 * world, sizeof(*starts)), *lengths = starts + world;
-	unsigned char *bytes = NULL;
-	int status = coll_allgather_bytes(parts->all, parts->everyone, own, sizeof(*own), &bytes,
-					  starts, lengths, err);
+	SCOPED_FREE size_t *starts = xcalloc(2 * world, sizeof(*starts));
+	size_t *lengths = starts + world;
+	SCOPED_FREE unsigned char *bytes = NULL;
 
-	for (size_t i = 0; i < world && status == 0; i++)
-		if (lengths[i] == sizeof(*own))
-			memcpy(&all[i], bytes + starts[i], sizeof(*own));
-		else
-			status = error_set(
-				err, "rank %zu is not saving a checkpoint (protocol error)", i);
-	free(bytes);
-	free(starts);
-	return status;
+	if (coll_allgather_bytes(parts->all, parts->everyone, own, sizeof(*own), &bytes, starts,
+				 lengths, err) < 0)
+		return -1;
+	for (size_t i = 0; i < world; i++) {
+		if (lengths[i] != sizeof(*own))
+			return error_set(err,
+					 "rank %zu is not saving a checkpoint (protocol error)", i);
+		memcpy(&all[i], bytes + starts[i], sizeof(*own));
+	}
+	return 0;
 }
 
 static const struct flat *find_flat(const struct summary *summary, const char *name)

@@ -17,6 +17,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
 #include "lib/checkpoint/names.h"
@@ -70,27 +71,28 @@ static int collect_parts(struct checkpoint_file *files, const struct checkpoint_
 static int write_parts(int fd, const struct checkpoint_memory *memory,
 		       const struct checkpoint_file *files)
 {
-	struct buf about = { 0 }, head = { 0 };
-	int status;
+	SCOPED_BUF struct buf about = { 0 };
+	SCOPED_BUF struct buf head = { 0 };
 
 	view_put_kept(&about, &memory->about);
 	for (size_t i = 0; i < FILES; i++)
 		wire_put_u64(&about, checkpoint_file_bytes(&files[i]));
 	wire_put_bytes(&head, about.data, about.length);
-	status = file_write_all(fd, head.data, head.length);
-	for (size_t i = 0; i < FILES && status == 0; i++) {
+	if (file_write_all(fd, head.data, head.length) < 0)
+		return -1;
+	for (size_t i = 0; i < FILES; i++) {
 		const struct checkpoint_arrays *arrays = &files[i].arrays;
 
-		status = file_write_all(fd, files[i].head.data, files[i].head.length);
-		for (size_t k = 0; k < arrays->count && status == 0; k++)
-			status = file_write_all(fd, arrays->entries[k].x,
-						arrays->entries[k].count * sizeof(float));
-		if (status == 0)
-			status = state_spool_copy(&files[i].spool, fd);
+		if (file_write_all(fd, files[i].head.data, files[i].head.length) < 0)
+			return -1;
+		for (size_t k = 0; k < arrays->count; k++)
+			if (file_write_all(fd, arrays->entries[k].x,
+					   arrays->entries[k].count * sizeof(float)) < 0)
+				return -1;
+		if (state_spool_copy(&files[i].spool, fd) < 0)
+			return -1;
 	}
-	buf_release(&about);
-	buf_release(&head);
-	return status;
+	return 0;
 }
 
 int checkpoint_memory_write(struct checkpoint_memory *memory, const struct checkpoint_parts *parts,

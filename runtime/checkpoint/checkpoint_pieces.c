@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint_file.h"
 #include "runtime/checkpoint/checkpoint_parts.h"
@@ -125,37 +126,34 @@ static int pieces_agree(const struct checkpoint_pieces *pieces, uint64_t count, 
 			size_t files, struct error *err)
 {
 	size_t world = (size_t)pieces->world->count;
-	float *rates = xcalloc(world, sizeof(*rates));
-	int status;
+	SCOPED_FREE float *rates = xcalloc(world, sizeof(*rates));
 
 	rates[pieces->world->index] = own_rate(pieces);
-	status = coll_allreduce(pieces->net, pieces->world, COLL_AUTO, rates, world, err);
-	if (status == 0) {
-		checkpoint_pieces_share(rates, world, count, agreed + files);
-		status = coll_broadcast(pieces->net, pieces->world, 0, agreed,
-					(files + world) * sizeof(*agreed), err);
-	}
-	free(rates);
-	return status;
+	if (coll_allreduce(pieces->net, pieces->world, COLL_AUTO, rates, world, err) < 0)
+		return -1;
+	checkpoint_pieces_share(rates, world, count, agreed + files);
+	return coll_broadcast(pieces->net, pieces->world, 0, agreed,
+			      (files + world) * sizeof(*agreed), err);
 }
 
 int checkpoint_pieces_cut(const struct checkpoint_pieces *pieces, struct checkpoint_file *files,
 			  size_t count, struct error *err)
 {
 	size_t rank = (size_t)pieces->world->index;
-	uint64_t *agreed = xcalloc(count + (size_t)pieces->world->count, sizeof(*agreed));
+	SCOPED_FREE uint64_t *agreed =
+		xcalloc(count + (size_t)pieces->world->count, sizeof(*agreed));
 	const uint64_t *ends = agreed + count;
 	uint64_t numbers = 0, first, end;
-	int status;
 
 	for (size_t i = 0; i < count; i++) {
 		agreed[i] = files[i].head.length;
 		numbers += (files[i].size - files[i].head.length) / sizeof(float);
 	}
-	status = pieces_agree(pieces, numbers, agreed, count, err);
+	if (pieces_agree(pieces, numbers, agreed, count, err) < 0)
+		return -1;
 	first = rank ? ends[rank - 1] : 0;
 	end = ends[rank];
-	for (size_t i = 0; i < count && status == 0; i++) {
+	for (size_t i = 0; i < count; i++) {
 		struct checkpoint_file *file = &files[i];
 		uint64_t length = (file->size - file->head.length) / sizeof(float);
 
@@ -168,6 +166,5 @@ int checkpoint_pieces_cut(const struct checkpoint_pieces *pieces, struct checkpo
 		first = first > length ? first - length : 0;
 		end = end > length ? end - length : 0;
 	}
-	free(agreed);
-	return status;
+	return 0;
 }

@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/checkpoint/safetensors_stream.h"
@@ -307,29 +308,30 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 static int share_spool(struct state_spool *spool, struct net *net, const struct group *world,
 		       int root, struct error *err)
 {
-	struct buf piece = { 0 }, pieces = { 0 };
+	SCOPED_BUF struct buf piece = { 0 };
+	SCOPED_BUF struct buf pieces = { 0 };
 	uint64_t length = spool->length;
-	int status = coll_broadcast(net, world, root, &length, sizeof(length), err);
 
+	if (coll_broadcast(net, world, root, &length, sizeof(length), err) < 0)
+		return -1;
 	if (world->index != root)
 		state_spool_release(spool);
-	for (size_t at = 0; at < length && status == 0; at += BROADCAST_BYTES) {
+	for (size_t at = 0; at < length; at += BROADCAST_BYTES) {
 		size_t bytes = numbers_min(length - at, BROADCAST_BYTES);
 
 		pieces.length = 0;
 		buf_reserve(&pieces, bytes);
-		while (world->index == root && pieces.length < bytes && status == 0) {
-			status = state_spool_read(spool, at + pieces.length, &piece, err);
+		while (world->index == root && pieces.length < bytes) {
+			if (state_spool_read(spool, at + pieces.length, &piece, err) < 0)
+				return -1;
 			buf_add(&pieces, piece.data, piece.length);
 		}
-		if (status == 0)
-			status = coll_broadcast(net, world, root, pieces.data, bytes, err);
-		if (status == 0 && world->index != root)
-			status = state_spool_add(spool, pieces.data, bytes, err);
+		if (coll_broadcast(net, world, root, pieces.data, bytes, err) < 0)
+			return -1;
+		if (world->index != root && state_spool_add(spool, pieces.data, bytes, err) < 0)
+			return -1;
 	}
-	buf_release(&piece);
-	buf_release(&pieces);
-	return status;
+	return 0;
 }
 
 /* Rank `from` has the common state of a backend that reads its own. */
@@ -508,10 +510,9 @@ static int hand_over_residuals(struct checkpoint_reader *reader,
 			       const struct view_state_source *state_source, struct error *err)
 {
 	uint32_t own = (uint32_t)net_rank(reader->net);
-	struct buf mine = { 0 };
-	int status = 0;
+	SCOPED_BUF struct buf mine = { 0 };
 
-	for (uint32_t from = 0; from < state_source->count && status == 0; from++) {
+	for (uint32_t from = 0; from < state_source->count; from++) {
 		uint32_t to = state_source->ranks[from];
 		int pair[] = { (int)from, (int)to };
 		struct group group = { .ranks = pair, .count = 2, .index = to == own, .id = PAIR };
@@ -520,14 +521,13 @@ static int hand_over_residuals(struct checkpoint_reader *reader,
 			continue;
 		if (from == to)
 			buf_add(&mine, reader->residuals.data, reader->residuals.length);
-		else
-			status = coll_broadcast_buf(reader->net, &group, 0,
-						    own == from ? &reader->residuals : &mine, err);
+		else if (coll_broadcast_buf(reader->net, &group, 0,
+					    own == from ? &reader->residuals : &mine, err) < 0)
+			return -1;
 	}
-	if (status == 0 && mine.length)
+	if (mine.length)
 		reader_add(reader, RESIDUALS, mine.length, mine.data, mine.length);
-	buf_release(&mine);
-	return status;
+	return 0;
 }
 
 int checkpoint_reader_inherit(struct checkpoint_reader *reader,

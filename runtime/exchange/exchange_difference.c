@@ -2,11 +2,11 @@
 #include "runtime/exchange/exchange_internal.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/coll/coll_volume.h"
 #include "runtime/device/cpu.h"
 
@@ -120,10 +120,9 @@ static int sum_differences(struct exchange *exchange, const struct vector *diffe
 					      .decode = add_difference,
 					      .keep = keep_own,
 					      .encode_sum = send_sum };
-	struct transfer *transfers = NULL;
+	SCOPED_FREE struct transfer *transfers = NULL;
 	size_t count = 0;
 	struct vector run;
-	int status = 0;
 
 	for (size_t span = 0; exchange_next_opaque(exchange, difference, &span, &run); count++) {
 		transfers = xgrow(transfers, count, sizeof(*transfers));
@@ -133,9 +132,8 @@ static int sum_differences(struct exchange *exchange, const struct vector *diffe
 	if (pipeline_start(exchange->pipeline, transfers, count, false, err) < 0 ||
 	    exchange_factors(exchange, difference, 1, x, err) < 0 ||
 	    pipeline_finish(exchange->pipeline, err) < 0)
-		status = exchange_abort(exchange, err);
-	free(transfers);
-	return status;
+		return exchange_abort(exchange, err);
+	return 0;
 }
 
 int exchange_average(struct exchange *exchange, const struct group *group, size_t step, float *x,

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/device/low_rank.h"
 #include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/residual.h"
@@ -262,9 +263,8 @@ static int sum_factors(struct exchange *exchange, const struct group *group, boo
 		       struct error *err)
 {
 	const struct factors *factors = exchange->factors;
-	struct coll_span *spans = xcalloc(factors->count, sizeof(*spans));
+	SCOPED_FREE struct coll_span *spans = xcalloc(factors->count, sizeof(*spans));
 	size_t count = 0;
-	int status;
 
 	for (size_t i = 0; i < factors->count; i++) {
 		const struct term *term = &factors->terms[i];
@@ -273,10 +273,8 @@ static int sum_factors(struct exchange *exchange, const struct group *group, boo
 			spans[count++].x = right ? term->right : term->left;
 		spans[count - 1].count += right ? term->rank * term->columns : left_count(term);
 	}
-	status = coll_allreduce_many(exchange->env.net, group, exchange->env.algorithm, spans,
-				     count, err);
-	free(spans);
-	return status;
+	return coll_allreduce_many(exchange->env.net, group, exchange->env.algorithm, spans, count,
+				   err);
 }
 
 static int exchange_factors_add_up(struct exchange *exchange, const struct group *group,

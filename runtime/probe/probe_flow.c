@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "runtime/probe/probe_pace.h"
@@ -260,15 +261,12 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 static int send_ping(struct probe_flow *flow, uint64_t kind, double value, struct error *err)
 {
 	struct net_request request;
-	struct buf word = { 0 };
-	int status;
+	SCOPED_BUF struct buf word = { 0 };
 
 	wire_put_f64(&word, value);
 	net_post_send(flow->site->net, flow->peer, probe_flow_tag_of(flow, kind), word.data, WORD,
 		      &request);
-	status = net_wait(flow->site->net, &request, err);
-	buf_release(&word);
-	return status;
+	return net_wait(flow->site->net, &request, err);
 }
 
 /* A ping carries 0; the last one has no reply, and carries the minimum round-trip time. */

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/device/rng.h"
 #include "runtime/probe/probe_pace.h"
@@ -48,36 +49,30 @@ static int probe_step_broadcast(const struct probe_team *team, uint64_t tag, con
 				struct error *err)
 {
 	int world = net_world(team->net);
-	struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
-	int status;
+	SCOPED_FREE struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
 
 	for (int i = 1; i < world; i++)
 		net_post_send(team->net, i, tag, text->data, text->length, &requests[i - 1]);
-	status = net_wait_all(team->net, requests, (size_t)world - 1, err);
-	free(requests);
-	return status;
+	return net_wait_all(team->net, requests, (size_t)world - 1, err);
 }
 
 static int send_command(const struct probe_team *team, enum word word,
 			const struct survey_step *step, struct error *err)
 {
-	struct buf text = { 0 }, flows = { 0 };
-	int status;
+	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_BUF struct buf flows = { 0 };
 
 	wire_put_u32(&text, word);
 	wire_put_u32(&text, step ? step->kind : 0);
 	wire_put_u32(&text, step ? (uint32_t)step->count : 0);
 	wire_put_f64(&text, step ? step->seconds : 0);
-	status = probe_step_broadcast(team, TAG_WORD, &text, err);
+	if (probe_step_broadcast(team, TAG_WORD, &text, err) < 0)
+		return -1;
 	for (size_t i = 0; step && i < step->count; i++) {
 		wire_put_u32(&flows, (uint32_t)step->flows[i].from);
 		wire_put_u32(&flows, (uint32_t)step->flows[i].to);
 	}
-	if (status == 0 && word == WORD_BEGIN)
-		status = probe_step_broadcast(team, TAG_FLOWS, &flows, err);
-	buf_release(&text);
-	buf_release(&flows);
-	return status;
+	return word == WORD_BEGIN ? probe_step_broadcast(team, TAG_FLOWS, &flows, err) : 0;
 }
 
 static int probe_step_receive(const struct probe_team *team, int peer, uint64_t tag, void *bytes,
@@ -172,8 +167,7 @@ static int probe_step_report(const struct probe_team *team, const struct buf *te
 static int report_results(const struct probe_team *team, const struct survey_step *step,
 			  const struct survey_result *results, double bytes, struct error *err)
 {
-	struct buf text = { 0 };
-	int status;
+	SCOPED_BUF struct buf text = { 0 };
 
 	wire_put_f64(&text, bytes);
 	for (size_t i = 0; i < step->count; i++) {
@@ -185,22 +179,18 @@ static int report_results(const struct probe_team *team, const struct survey_ste
 		wire_put_f64(&text, results[i].spread);
 		wire_put_u32(&text, (uint32_t)results[i].streams);
 	}
-	status = probe_step_report(team, &text, err);
-	buf_release(&text);
-	return status;
+	return probe_step_report(team, &text, err);
 }
 
 static int gather_results(struct probe_team *team, const struct survey_step *step, int rank,
 			  struct survey_result *results, struct error *err)
 {
 	size_t length = TOTAL_BYTES + judged_by(step, rank) * RESULT_BYTES;
-	unsigned char *bytes = xmalloc(length);
+	SCOPED_FREE unsigned char *bytes = xmalloc(length);
 	struct wire wire;
 
-	if (probe_step_receive(team, rank, TAG_REPORT, bytes, length, err) < 0) {
-		free(bytes);
+	if (probe_step_receive(team, rank, TAG_REPORT, bytes, length, err) < 0)
 		return -1;
-	}
 	wire = wire_reader(bytes, length);
 	team->bytes += wire_get_f64(&wire);
 	for (size_t i = 0; i < step->count; i++) {
@@ -212,7 +202,6 @@ static int gather_results(struct probe_team *team, const struct survey_step *ste
 		results[i].spread = wire_get_f64(&wire);
 		results[i].streams = (int)wire_get_u32(&wire);
 	}
-	free(bytes);
 	return 0;
 }
 

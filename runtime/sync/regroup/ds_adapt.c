@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/links/links.h"
 #include "lib/plan/groups.h"
@@ -238,8 +239,7 @@ static void keep_report(struct ds_adapt *adapt, int rank, uint64_t number, const
 
 static int ds_adapt_report(struct ds_adapt *adapt, uint64_t number, struct error *err)
 {
-	struct buf message = { 0 };
-	int status;
+	SCOPED_BUF struct buf message = { 0 };
 
 	if (leads(adapt)) {
 		keep_report(adapt, 0, number, adapt->own);
@@ -248,9 +248,7 @@ static int ds_adapt_report(struct ds_adapt *adapt, uint64_t number, struct error
 	wire_put_u64(&message, number);
 	for (size_t i = 0; i < adapt->params.every; i++)
 		wire_put_f64(&message, (double)adapt->own[i]);
-	status = net_notify(adapt->env->net, 0, REPORT, message.data, message.length, err);
-	buf_release(&message);
-	return status;
+	return net_notify(adapt->env->net, 0, REPORT, message.data, message.length, err);
 }
 
 int ds_adapt_took(struct ds_adapt *adapt, uint64_t step, double seconds, struct error *err)

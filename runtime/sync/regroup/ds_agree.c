@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/plan/groups.h"
 #include "lib/system/clock.h"
@@ -139,9 +140,8 @@ int ds_agree_propose(struct ds_agree *agree, const struct schedule *schedule, ui
 		     struct error *err)
 {
 	size_t count = (size_t)schedule->phases * (size_t)schedule->world;
-	uint32_t *codes = xcalloc(count, sizeof(*codes));
-	struct buf message = { 0 };
-	int status;
+	SCOPED_FREE uint32_t *codes = xcalloc(count, sizeof(*codes));
+	SCOPED_BUF struct buf message = { 0 };
 
 	assert(schedule->phases <= DS_PHASES);
 	ds_agree_encode(schedule, codes);
@@ -159,10 +159,7 @@ int ds_agree_propose(struct ds_agree *agree, const struct schedule *schedule, ui
 	wire_put_u32(&message, (uint32_t)schedule->phases);
 	for (size_t i = 0; i < count; i++)
 		wire_put_u32(&message, codes[i]);
-	status = broadcast(agree, PROPOSAL, &message, err);
-	buf_release(&message);
-	free(codes);
-	return status;
+	return broadcast(agree, PROPOSAL, &message, err);
 }
 
 bool ds_agree_was_refused(struct ds_agree *agree)
@@ -354,16 +351,13 @@ static int ds_agree_get(struct schedule *out, int world, float phases, const flo
 			struct error *err)
 {
 	size_t count = (size_t)DS_PHASES * (size_t)world;
-	uint32_t *codes = xcalloc(count, sizeof(*codes));
-	int status;
+	SCOPED_FREE uint32_t *codes = xcalloc(count, sizeof(*codes));
 
 	for (size_t i = 0; i < count; i++)
 		codes[i] = numbers[i] >= 0 && numbers[i] < 2 * (float)world ? (uint32_t)numbers[i]
 									    : 2 * (uint32_t)world;
-	status = ds_agree_decode(
-		out, world, phases > 0 && phases <= DS_PHASES ? (uint32_t)phases : 0, codes, err);
-	free(codes);
-	return status;
+	return ds_agree_decode(out, world, phases > 0 && phases <= DS_PHASES ? (uint32_t)phases : 0,
+			       codes, err);
 }
 
 static uint64_t whole(float number)

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "runtime/sync/core/sync.h"
 
@@ -60,12 +61,11 @@ int param_map_make(struct param_map *out, const struct opt_counts *ranks,
 		   const struct sync_env *env, struct error *err)
 {
 	size_t n = (size_t)env->world->count;
-	double *parts = xcalloc(n, sizeof(*parts)), sum = 0, so_far = 0;
+	SCOPED_FREE double *parts = xcalloc(n, sizeof(*parts));
+	double sum = 0, so_far = 0;
 
-	if (param_map_choose(parts, ranks, n, err) < 0) {
-		free(parts);
+	if (param_map_choose(parts, ranks, n, err) < 0)
 		return -1;
-	}
 	param_map_weigh(env, parts);
 	for (size_t r = 0; r < n; r++)
 		sum += parts[r];
@@ -74,7 +74,6 @@ int param_map_make(struct param_map *out, const struct opt_counts *ranks,
 		so_far += parts[r];
 		out->bounds[r + 1] = (size_t)llround((double)env->count * (so_far / sum));
 	}
-	free(parts);
 	return 0;
 }
 

@@ -15,12 +15,12 @@
 #include "runtime/sync/server/server.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/velocity.h"
@@ -309,34 +309,30 @@ static int server_may_step(void *memory, size_t step, float *weight, struct erro
 static int server_gather(struct server *server, float *weight, struct error *err)
 {
 	const struct group *world = server->env.world;
-	size_t *starts = xcalloc(server->ranks, sizeof(*starts));
-	size_t *lengths = xcalloc(server->ranks, sizeof(*lengths));
-	unsigned char *all = NULL;
-	int status;
+	SCOPED_FREE size_t *starts = xcalloc(server->ranks, sizeof(*starts));
+	SCOPED_FREE size_t *lengths = xcalloc(server->ranks, sizeof(*lengths));
+	SCOPED_FREE unsigned char *all = NULL;
 
 	server->out.length = 0;
 	wire_put_u64(&server->out, *server->shard.version);
 	buf_add(&server->out, server->shard.values, server->shard.count * sizeof(float));
-	status = coll_allgather_bytes(server->env.net, world, server->out.data, server->out.length,
-				      &all, starts, lengths, err);
-	for (size_t i = 0; i < server->ranks && status == 0; i++) {
+	if (coll_allgather_bytes(server->env.net, world, server->out.data, server->out.length, &all,
+				 starts, lengths, err) < 0)
+		return -1;
+	for (size_t i = 0; i < server->ranks; i++) {
 		size_t rank = (size_t)world->ranks[i];
 		struct wire wire = wire_reader(all + starts[i], lengths[i]);
 
 		server->version[rank] = wire_get_u64(&wire);
 		if (wire.left != held_by(server, rank) * sizeof(float))
-			status = error_peer(
+			return error_peer(
 				err,
 				"rank %zu sent a parameter shard of the wrong size; check that all "
 				"hosts run the same dstrain version (protocol error)",
 				rank);
-		else
-			memcpy(weight + start_of(server, rank), wire.next, wire.left);
+		memcpy(weight + start_of(server, rank), wire.next, wire.left);
 	}
-	free(all);
-	free(starts);
-	free(lengths);
-	return status;
+	return 0;
 }
 
 /* Caller holds the lock. All ranks have the holders' values. */
