@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/flags_read.h"
 #include "cmd/commands.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/cli/flags_read.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/error.h"

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cmd/cli/flags_read.h"
 #include "cmd/commands.h"
 #include "cmd/help.h"
 #include "cmd/internal/commands.h"

@@ -1,4 +1,4 @@
-/* Parses the command line. A table row gives a flag's name, type, default, range and help text. */
+/* The flags of commands. A table row gives a flag's name, type, default, range and help text. */
 #ifndef DSTRAIN_CMD_CLI_FLAGS_H
 #define DSTRAIN_CMD_CLI_FLAGS_H
 
@@ -6,8 +6,6 @@
 #include <stddef.h>
 
 #include "lib/config/opt.h"
-
-struct command;
 
 /* The operands and output flags of any command. A command with more flags declares a struct that
  * starts with this one. Strings that were not given are NULL. */
@@ -54,17 +52,5 @@ struct flag {
 #define FLAG_MARKDOWN(at) .opt = { "markdown", OPT_BOOL, at, "no", "print a Markdown table" }
 #define FLAG_JSON \
 	.opt = { "json", OPT_BOOL, offsetof(struct flags, json), "no", "print results as JSON" }
-
-/* Iterates over the command's table, then the flags that all commands have. Pass NULL for the
- * first row; returns NULL after the last. */
-const struct flag *flags_next(const struct command *command, const struct flag *previous);
-
-/*
- * Parses argv[0 .. argc) into a new struct of the command; free it with flags_free. Flags may
- * appear anywhere before "--", as --key value or --key=value, with '_' for '-'. Returns NULL after
- * printing all errors to stderr, including a wrong number of operands.
- */
-struct flags *flags_read(const struct command *command, int argc, char **argv);
-void flags_free(struct flags *flags, const struct command *command);
 
 #endif

@@ -1,5 +1,6 @@
 /* The parser of command lines. */
 /* tags: quick */
+#include "cmd/cli/flags_read.h"
 #include "tests/support/unit.h"
 
 #include <fcntl.h>

@@ -1,5 +1,5 @@
-/* Parses the command line. A table row gives a flag's name, type, default, range and help text. */
-#include "cmd/cli/flags.h"
+/* Parses the command line according to a command's table of flags. */
+#include "cmd/cli/flags_read.h"
 
 #include <stdio.h>
 #include <stdlib.h>
