@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/doctor.h"
@@ -178,7 +179,7 @@ bool hosts_check_applies(const struct job *job)
 int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t fanout,
 		const struct flags *flags)
 {
-	struct json *script =
+	SCOPED_JSON struct json *script =
 		load && hosts_check_applies(&load->job) ? script_request(&load->job) : NULL;
 	struct provision_files files = { 0 };
 	struct findings findings = { 0 };
@@ -188,7 +189,6 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 	if (provision_collect(&files, NULL, 0, hosts_remote(hosts), &err) < 0 ||
 	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0)) {
 		provision_files_release(&files);
-		json_free(script);
 		return output_failure(EXIT_FAILED, &err);
 	}
 	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
@@ -198,7 +198,6 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 		hosts_check_print_json(&findings);
 	else
 		print_text(&findings, script, flags);
-	json_free(script);
 	findings_release(&findings);
 	provision_files_release(&files);
 	return status;

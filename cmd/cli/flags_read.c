@@ -8,6 +8,7 @@
 #include "cmd/cli/cmd.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/suggest.h"
 #include "lib/config/opt.h"
@@ -111,19 +112,17 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 static void read_long(struct reading *r, const char *text)
 {
 	size_t length = strcspn(text, "=");
-	char *name = xstrndup(text, length);
+	SCOPED_FREE char *name = xstrndup(text, length);
 
 	for (char *c = name; (c = strchr(c, '_'));)
 		*c = '-';
 	for (const struct flag *f = NULL; (f = flags_next(r->command, f));) {
 		if (strcmp(f->opt.key, name) == 0) {
 			set_flag(r, f, text[length] ? text + length + 1 : NULL);
-			free(name);
 			return;
 		}
 	}
 	report_unknown(r, name);
-	free(name);
 }
 
 static void read_letters(struct reading *r, const char *letters)

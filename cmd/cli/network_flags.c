@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
@@ -49,12 +50,9 @@ int network_flags_classes(struct links *out, struct links_script *script, const 
 int network_flags_select(struct links *out, const struct links *all, const struct hosts *hosts,
 			 struct error *err)
 {
-	const char **names = xcalloc(hosts->count, sizeof(*names));
-	int status;
+	SCOPED_FREE const char **names = xcalloc(hosts->count, sizeof(*names));
 
 	for (size_t i = 0; i < hosts->count; i++)
 		names[i] = hosts->entries[i].name;
-	status = links_select(out, all, names, hosts->count, err);
-	free(names);
-	return status;
+	return links_select(out, all, names, hosts->count, err);
 }

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/yaml.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
@@ -89,7 +90,7 @@ static void report_unreadable(struct job_load *load, const struct setting *setti
 static void check_row(void *arg, const char *prefix, const struct opt *row, void *params)
 {
 	struct job_load *load = arg;
-	char *key = xasprintf("%s.%s", prefix, row->key);
+	SCOPED_FREE char *key = xasprintf("%s.%s", prefix, row->key);
 	struct setting *setting = settings_find(&load->resolved, key);
 	const struct data_format *format = PART_AS(&load->job.data, struct data_format);
 	bool is_data = strcmp(prefix, "data") == 0;
@@ -103,10 +104,8 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 	 */
 	if ((is_data && job_data_on_hosts(&load->job)) ||
 	    (row->type == OPT_PATHS && setting && !load->deferred &&
-	     expand_row(load, setting, (void *)((char *)params + row->offset), is_data) < 0)) {
-		free(key);
+	     expand_row(load, setting, (void *)((char *)params + row->offset), is_data) < 0))
 		return;
-	}
 	paths = opt_files(row, params, &count);
 	for (size_t i = 0; paths && i < count; i++) {
 		char *absolute;
@@ -129,7 +128,6 @@ static void check_row(void *arg, const char *prefix, const struct opt *row, void
 		free(setting->values[i]);
 		setting->values[i] = xstrdup(absolute);
 	}
-	free(key);
 }
 
 /* A pattern or folder of training files may include the test files. */

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/hub/hub.h"
@@ -72,21 +73,21 @@ static int translate(struct settings *out, const struct json *config, struct err
 /* Adds the settings that config.json determines to `out`, and sets the default context length. */
 static int read_config(struct settings *out, size_t *context, const char *folder, struct error *err)
 {
-	struct json *config = model_folder_json(folder, MODEL_FOLDER_CONFIG, err);
-	int status = config ? 0 : -1;
+	SCOPED_JSON struct json *config = model_folder_json(folder, MODEL_FOLDER_CONFIG, err);
 	struct error why;
 
-	if (config && translate(out, config, &why) < 0)
-		status = error_set(err,
-				   "'%s/%s': %s; train this model with a PyTorch script instead "
-				   "(see dstrain-pytorch(7))",
-				   folder, MODEL_FOLDER_CONFIG, why.text);
 	*context =
 		json_get_count(config, "n_positions",
 			       json_get_count(config, "max_position_embeddings", DEFAULT_CONTEXT));
 	*context = *context < DEFAULT_CONTEXT ? *context : DEFAULT_CONTEXT;
-	json_free(config);
-	return status;
+	if (!config)
+		return -1;
+	if (translate(out, config, &why) < 0)
+		return error_set(err,
+				 "'%s/%s': %s; train this model with a PyTorch script instead "
+				 "(see dstrain-pytorch(7))",
+				 folder, MODEL_FOLDER_CONFIG, why.text);
+	return 0;
 }
 
 static int check_config(const char *folder, struct error *err)
@@ -136,25 +137,23 @@ static int set_tokenizer(struct settings *given, const char *folder, struct erro
 	const char *name = value_of(given, "data.format"), *own = value_of(given, "data.tokenizer");
 	const char *previous = value_of(given, "model.pretrained_folder");
 	const struct entry *format = name ? registry_find(&data_formats, name) : NULL;
-	char *path = path_join(folder, MODEL_FOLDER_TOKENIZER);
-	char *replaced = path_join(previous ? previous : folder, MODEL_FOLDER_TOKENIZER);
+	SCOPED_FREE char *path = path_join(folder, MODEL_FOLDER_TOKENIZER);
+	SCOPED_FREE char *replaced =
+		path_join(previous ? previous : folder, MODEL_FOLDER_TOKENIZER);
 	bool wanted = format && (!own || strcmp(own, replaced) == 0);
-	int status = 0;
 
 	if (format && !recipe_option(format->options, "tokenizer"))
-		status = error_set(err,
-				   "a language model cannot be trained on data.format '%s'; use "
-				   "chat, text or tokens",
-				   name);
-	else if (wanted && file_exists(path))
+		return error_set(err,
+				 "a language model cannot be trained on data.format '%s'; use "
+				 "chat, text or tokens",
+				 name);
+	if (wanted && file_exists(path))
 		set_text(given, "data.tokenizer", path);
 	else if (wanted && strcmp(name, "tokens") != 0)
-		status = error_set(
+		return error_set(
 			err, "'%s' does not exist; name the model's tokenizer with data.tokenizer",
 			path);
-	free(replaced);
-	free(path);
-	return status;
+	return 0;
 }
 
 static int set_files(struct settings *given, const struct hub_model *model, struct error *err)

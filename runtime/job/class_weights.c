@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "lib/protocol/class_scores.h"
@@ -145,20 +146,15 @@ static int take_given(struct class_weights *out, const struct opt_texts *texts, 
 	for (size_t i = 0; i < texts->count; i++) {
 		size_t length, class;
 		double weight;
-		char *name;
-		int status = parse_weight(texts->values[i], &length, &weight, err);
+		SCOPED_FREE char *name = NULL;
 
-		if (status < 0)
+		if (parse_weight(texts->values[i], &length, &weight, err) < 0)
 			return -1;
 		name = xstrndup(texts->values[i], length);
 		class = weighted_class(names, train->classes, name);
 		if (class == train->classes)
-			status = refuse_class(train, names, name, err);
-		else
-			out->weights[class] = (float)weight;
-		free(name);
-		if (status < 0)
-			return -1;
+			return refuse_class(train, names, name, err);
+		out->weights[class] = (float)weight;
 	}
 	return 0;
 }

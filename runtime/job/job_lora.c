@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
@@ -77,20 +78,20 @@ int job_lora_check_adapter(const struct job *job, struct error *err)
 {
 	const char *file = job->model_params.init_from;
 	struct model_lora lora = job_lora(job);
-	struct json *config = NULL;
-	char *folder, *path;
-	int status = 0;
+	SCOPED_JSON struct json *config = NULL;
+	SCOPED_FREE char *folder = NULL;
+	SCOPED_FREE char *path = NULL;
 
 	if (!file || !lora.rank)
 		return 0;
 	folder = path_parent(file);
 	path = path_join(folder, ADAPTER_CONFIG);
-	if (file_exists(path) && !(config = model_folder_json(folder, ADAPTER_CONFIG, err)))
-		status = error_prefix(err, "model.init_from");
-	else if (config && compare_config(config, &lora, err) < 0)
-		status = error_prefix(err, "model.init_from: '%s'", path);
-	json_free(config);
-	free(path);
-	free(folder);
-	return status;
+	if (!file_exists(path))
+		return 0;
+	config = model_folder_json(folder, ADAPTER_CONFIG, err);
+	if (!config)
+		return error_prefix(err, "model.init_from");
+	if (compare_config(config, &lora, err) < 0)
+		return error_prefix(err, "model.init_from: '%s'", path);
+	return 0;
 }
