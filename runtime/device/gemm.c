@@ -3,12 +3,12 @@
  * pool. All of this follows from the shape alone, except for the parts of our kernels, which do not
  * change the order of any sum.
  */
-#include "runtime/device/gemm.h"
 
 #include <stdint.h>
 
 #include "lib/base/slice.h"
 #include "runtime/device/cpu.h"
+#include "runtime/device/gemm_part.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/openblas.h"
 #include "runtime/device/stored.h"

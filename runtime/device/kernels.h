@@ -138,7 +138,7 @@ struct stored;
 #define GEMM_KERNELS(X) \
 	/* converts `count` elements of a stored row to floats */ \
 	X(void, widen, (float *to, const struct stored *matrix, size_t row, size_t column, size_t count)) \
-	X(void, gemm, (const struct gemm_part *part)) /* see runtime/device/gemm.h */ \
+	X(void, gemm, (const struct gemm_part *part)) /* see runtime/device/gemm_part.h */ \
 	X(void, dots, (const struct gemm_part *part)) /* like gemm, with contiguous k (s_k and v_k are 1) */
 
 #define KERNELS(X) \

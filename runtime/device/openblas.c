@@ -16,7 +16,7 @@
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/log.h"
-#include "runtime/device/gemm.h"
+#include "runtime/device/gemm_part.h"
 #include "runtime/device/kernels.h"
 
 /* Dimensions below which our kernels are as fast, and multiplications below which a run hardly

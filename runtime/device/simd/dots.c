@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/device/gemm.h"
+#include "runtime/device/gemm_part.h"
 
 enum { ROWS = 4, COLUMNS = 4 };
 

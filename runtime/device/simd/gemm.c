@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/device/gemm.h"
+#include "runtime/device/gemm_part.h"
 #include "runtime/device/stored.h"
 
 /* Size of a tile: its sums, a row of V and an element of S fill the registers. */

@@ -1,6 +1,6 @@
 /* Parameters of the GEMM kernel. */
-#ifndef DSTRAIN_RUNTIME_GEMM_H
-#define DSTRAIN_RUNTIME_GEMM_H
+#ifndef DSTRAIN_RUNTIME_DEVICE_GEMM_PART_H
+#define DSTRAIN_RUNTIME_DEVICE_GEMM_PART_H
 
 #include <stdbool.h>
 #include <stddef.h>
