@@ -6,7 +6,7 @@
 #include "lib/base/memory.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/gpu/gpu_mirror.h"
-#include "runtime/optim/optim.h"
+#include "runtime/optim/optim_update.h"
 
 enum { ALL_SUMS = OPTIM_SUMS + 1 }; /* those of `measure`, and the squares of the gradient */
 
