@@ -10,6 +10,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/device/rng.h"
+#include "runtime/model/model.h"
 #include "runtime/model/node.h"
 
 /* Applies the recipe's scheme instead of the layer's own. */

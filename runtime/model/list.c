@@ -8,6 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
 #include "runtime/model/layer.h"
+#include "runtime/model/model.h"
 
 enum { NAME_BYTES = 40 }; /* leaves room for ".running_mean" in a tensor's name */
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "runtime/model/model.h"
 #include "runtime/model/node.h"
 
 static const struct loss own_loss = { .entry = { .name = "loss",

@@ -1,6 +1,7 @@
 /* All layers, losses and presets. To add one, write a file and add one word here. */
 #include "lib/config/registry.h"
 #include "runtime/model/layer.h"
+#include "runtime/model/model.h"
 
 /* clang-format off */
 #define LAYERS(X) \

@@ -1,6 +1,7 @@
 /* Tensor parallelism: the sums over the members that turn a node's partial results into whole ones.
  * A transformer block needs two in each direction. */
 #include "runtime/model/gpu_model.h"
+#include "runtime/model/model.h"
 #include "runtime/model/node.h"
 
 void model_set_members(struct model *model, const struct model_peers *members)

@@ -31,7 +31,7 @@ bool stage_sends_gradient(const struct model *model)
 
 static size_t boundary_bytes(const struct model *model, const struct batch *batch)
 {
-	size_t length = model->env.part.stage ? batch->length : stage_length(model, batch);
+	size_t length = model->env.part.stage ? batch->length : model_batch_length(model, batch);
 
 	assert(batch->count <= model->env.max_batch && length > 0 && length <= model_labels(model));
 	return batch->count * length * node_width(received_node(model)) * sizeof(float);

@@ -1,4 +1,5 @@
 /* The cost of a model and of its layers. */
+#include "runtime/model/model.h"
 #include "runtime/model/node.h"
 
 /* The gradients of the weights and of the inputs cost a forward pass each; those of adapters are

@@ -359,7 +359,7 @@ static size_t divide_batch(struct stages *stages, const struct batch *batch)
 		assert(count < stages->micro_batches);
 		stages->micro[count] = micro;
 		stages->micro[count++].length =
-			stages->ring->index == 0 ? stage_length(model, &micro) : 0;
+			stages->ring->index == 0 ? model_batch_length(model, &micro) : 0;
 	}
 	return count;
 }

@@ -11,6 +11,7 @@
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/head.h"
 #include "runtime/model/layer_params.h"
+#include "runtime/model/model.h"
 #include "runtime/model/node.h"
 
 enum { SAMPLES = 5, MOST_SAMPLES = 40, POSITIONS = 131, WORDS = 37, WIDTH = 12 };

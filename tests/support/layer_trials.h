@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_TESTS_SUPPORT_LAYER_TRIALS_H
 #define DSTRAIN_TESTS_SUPPORT_LAYER_TRIALS_H
 
+#include "runtime/model/model.h"
 #include "tests/support/layer_bench.h"
 #include "tests/support/unit.h"
 

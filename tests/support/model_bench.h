@@ -10,6 +10,7 @@
 #include "lib/config/recipe.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/list.h"
+#include "runtime/model/model.h"
 #include "runtime/model/node.h"
 #include "tests/support/difference.h"
 #include "tests/support/part.h"

@@ -64,7 +64,7 @@ static inline struct stage_call call_of(struct chain *c, size_t stage, size_t m,
 {
 	*batch = c->micro[m];
 	if (stage > 0) {
-		batch->length = stage_length(c->stage[0].model, batch);
+		batch->length = model_batch_length(c->stage[0].model, batch);
 		batch->x = batch->targets = NULL;
 	}
 	return (struct stage_call){ .weight = c->stage[stage].weight,
@@ -118,7 +118,7 @@ static inline void chain_run(struct chain *c, const struct batch *batch)
 	c->score = (struct score){ 0 };
 	for (size_t m = 0; model_micro_batch(first, batch, &micro); m++) {
 		c->micro[m] = micro;
-		c->message[m] = xcalloc(micro.count * stage_length(first, &micro),
+		c->message[m] = xcalloc(micro.count * model_batch_length(first, &micro),
 					stage_width(first) * sizeof(float));
 	}
 	for (size_t m = 0; m < MICRO_BATCHES + IN_FLIGHT; m++) {

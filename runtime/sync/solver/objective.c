@@ -11,6 +11,7 @@
 #include "lib/system/clock.h"
 #include "runtime/data/core/data.h"
 #include "runtime/model/layer.h"
+#include "runtime/model/model.h"
 
 /* The largest change of an output, or of a weight, in a central difference. */
 static const double OUTPUT_STEP = 1e-2, WEIGHT_STEP = 1e-3;

@@ -1,6 +1,7 @@
 /* What dropout leaves out, and what decides that. */
 #include "tests/support/unit.h"
 
+#include "runtime/model/model.h"
 #include "tests/support/layer_bench.h"
 
 static struct bench dropout(size_t batch, bool training)

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "runtime/model/layer.h"
+#include "runtime/model/model.h"
 #include "tests/support/part.h"
 
 enum { BATCH = 9, MOST = 10 };

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/layer.h"
+#include "runtime/model/model.h"
 #include "tests/support/part.h"
 
 enum { BATCH = 3, POSITIONS = 9, WORDS = 11 };
