@@ -4,6 +4,7 @@
 #define DSTRAIN_LIB_PLAN_COST_WORK_H
 
 #define COST_ADD_S     0.15e-9 /* summing one byte */
+#define COST_CODING_S  4e-9    /* typical encoding and decoding of one float */
 #define COST_MESSAGE_S 5e-6    /* each additional concurrent message */
 #define COST_PACK_S    18e-9   /* packing and unpacking an index-value pair */
 #define COST_DECODE_S  12e-9   /* decoding a coordinate of a sparse payload */

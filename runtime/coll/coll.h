@@ -23,9 +23,9 @@
 #include <stdint.h>
 
 #include "lib/checkpoint/placement.h"
+#include "lib/plan/coll_rules.h"
 
 struct buf;
-struct coll_cost;
 struct coll_parts;
 struct error;
 struct net;
@@ -38,16 +38,6 @@ struct group {
 	uint64_t id;		      /* groups in use at the same time need different ids */
 	const struct coll_cost *cost; /* message cost, the same on every member; NULL: default */
 	struct coll_parts *parts;     /* for COLL_HIERARCHICAL; NULL falls back to a ring */
-};
-
-enum coll_algorithm {
-	COLL_AUTO, /* shared memory if all members have it; else the fastest by group->cost */
-	COLL_RING,
-	COLL_HALVING_DOUBLING,
-	COLL_TREE,
-	COLL_DIRECT,	  /* slices directly to their owners, sums directly back */
-	COLL_FLAT,	  /* an allgather of whole vectors */
-	COLL_HIERARCHICAL /* within the parts of the group, then across them */
 };
 
 extern const char *const coll_algorithm_names[]; /* NULL-terminated, for option tables */

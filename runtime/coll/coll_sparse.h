@@ -13,18 +13,13 @@
 
 #include <stddef.h>
 
-struct coll_cost;
+#include "lib/plan/coll_rules.h"
+
 struct coll_sparse;
 struct error;
 struct group;
 struct net;
 struct sparse_vector;
-
-enum coll_sparse_algorithm {
-	COLL_SPARSE_AUTO,		/* the fastest by group->cost, after an exchange of sizes */
-	COLL_SPARSE_RECURSIVE_DOUBLING, /* partial sums, to partners at doubling distances */
-	COLL_SPARSE_SPLIT_ALLGATHER	/* slices to their owners, sums to all */
-};
 
 extern const char *const coll_sparse_names[]; /* NULL-terminated, for option tables */
 
@@ -40,20 +35,5 @@ void coll_sparse_free(struct coll_sparse *sparse); /* may be NULL */
 int coll_sparse_allreduce(struct coll_sparse *sparse, struct net *net, const struct group *group,
 			  enum coll_sparse_algorithm algorithm, struct sparse_vector *vector,
 			  struct error *err);
-
-/* Expected number of pairs in a sum of n vectors with `count` independently placed pairs each. This
- * overestimates for correlated vectors, such as gradients. */
-double coll_sparse_fill(size_t space, double count, int n);
-
-/* Cost if each of n members has `count` pairs. */
-struct coll_sparse_cost {
-	enum coll_sparse_algorithm algorithm;
-	double seconds;
-	double bytes; /* sent by all members together */
-};
-/* Returns the cost of the algorithm; for AUTO, the fastest algorithm and its cost. Pure. */
-struct coll_sparse_cost coll_sparse_cost(const struct coll_cost *cost, int n,
-					 enum coll_sparse_algorithm algorithm, size_t space,
-					 double count);
 
 #endif

@@ -10,12 +10,12 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/indices.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/cutoff.h"
-#include "runtime/compress/core/indices.h"
 #include "runtime/compress/core/network.h"
 #include "runtime/compress/core/probabilities.h"
 #include "runtime/compress/core/sparse.h"

@@ -15,9 +15,6 @@
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
 
-/* Typical seconds to encode and decode one float. */
-static const double CODING_S = 4e-9;
-
 /* Names of enum feedback, after "auto". */
 static const char *const feedbacks[] = { "auto",     "none", "classic", "momentum-corrected",
 					 "momentum", NULL };
@@ -301,6 +298,6 @@ double exchange_float_s(const struct exchange *exchange, const struct coll_cost 
 
 	if (!exchange_is_lossy(exchange))
 		return sizeof(float) * cost->beta_s;
-	return CODING_S +
+	return COST_CODING_S +
 	       (double)coder_bound(exchange->coder, 0, count) / (double)count * cost->beta_s;
 }

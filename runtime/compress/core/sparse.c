@@ -6,8 +6,8 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/indices.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/compress/core/indices.h"
 
 size_t sparse_share(double share, size_t count)
 {

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/indices.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/compress/core/indices.h"
 
 enum { LARGE = 1, NEGATIVE = 2, PER_BYTE = 4, LEVELS = 2 * sizeof(float), ITERATIONS = 4 };
 

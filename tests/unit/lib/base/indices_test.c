@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/indices.h"
 #include "lib/base/memory.h"
-#include "runtime/compress/core/indices.h"
 #include "runtime/device/rng.h"
 
 /* As many bytes as the bound says, so that a sanitizer sees one too many. */

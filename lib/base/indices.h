@@ -3,8 +3,8 @@
  * only on `chosen` and `count`. For random sets, the mean is within 0.1 bit per index of the
  * optimum; fixed-width blocks would need slightly more. A full or empty set takes no bytes.
  */
-#ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_INDICES_H
-#define DSTRAIN_RUNTIME_COMPRESS_CORE_INDICES_H
+#ifndef DSTRAIN_LIB_BASE_INDICES_H
+#define DSTRAIN_LIB_BASE_INDICES_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* Ascending indices as Rice codes: the high part of a difference in unary, its low bits
  * unchanged. */
-#include "runtime/compress/core/indices.h"
+#include "lib/base/indices.h"
 
 #include <assert.h>
 #include <string.h>
