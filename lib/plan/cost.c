@@ -9,19 +9,44 @@
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
 
+/* An allgather of whole vectors in rounds of doubling distance, as in coll_flat. */
+static void run_doubling_gather(struct cost_total *total, const struct partition *groups,
+				double bytes)
+{
+	for (int distance = 1; distance < cost_largest_group(groups); distance *= 2) {
+		const int *ranks = groups->ranks;
+
+		PARTITION_GROUPS (groups, g, ranks) {
+			int size = groups->sizes[g];
+
+			for (int i = 0; i < size && distance < size; i++)
+				cost_add_message(total, g % total->groups,
+						 ranks[(i + distance) % size], ranks[i],
+						 fmin(distance, size - distance) * bytes);
+		}
+		cost_run_stage(total);
+	}
+}
+
 /* Runs an allreduce of `bytes` in each group. Returns the bytes that a rank sends. */
 static double run_allreduce(struct cost_total *total, const struct partition *groups,
-			    enum cost_algorithm algorithm, double bytes)
+			    enum coll_algorithm algorithm, double bytes)
 {
 	int size = cost_largest_group(groups);
-	double slice = bytes / size, segment = cost_segment(&total->env->measured);
+	struct coll_cost known = cost_of_ranks(&total->env->measured);
+	double slice = bytes / size, segment = (double)coll_cost_segment(&known);
 
 	switch (algorithm) {
-	case COST_FLAT: cost_run_pairs(total, groups, bytes); return (size - 1) * bytes;
-	case COST_DIRECT:
+	case COLL_FLAT:
+		if (known.alpha_s > 0 && coll_cost_doubles(&known, size))
+			run_doubling_gather(total, groups, bytes);
+		else
+			cost_run_pairs(total, groups, bytes);
+		return (size - 1) * bytes;
+	case COLL_DIRECT:
 		cost_run_phases(total, groups, (struct cost_phases){ slice, slice, segment });
 		break;
-	case COST_RING:
+	default: /* COLL_RING */
 		cost_add_rings(total, groups, 2, bytes);
 		cost_run_stage(total);
 		break;
@@ -30,7 +55,7 @@ static double run_allreduce(struct cost_total *total, const struct partition *gr
 }
 
 static struct cost cost_of(const struct cost_env *env, const struct partition *partition,
-			   enum cost_algorithm algorithm)
+			   enum coll_algorithm algorithm)
 {
 	struct cost_total total = cost_total_new(env, partition->groups, env->world);
 	double sent = run_allreduce(&total, partition, algorithm, env->bytes);
@@ -40,17 +65,17 @@ static struct cost cost_of(const struct cost_env *env, const struct partition *p
 
 struct cost cost_ring(const struct cost_env *env, const struct partition *partition)
 {
-	return cost_of(env, partition, COST_RING);
+	return cost_of(env, partition, COLL_RING);
 }
 
 struct cost cost_direct(const struct cost_env *env, const struct partition *partition)
 {
-	return cost_of(env, partition, COST_DIRECT);
+	return cost_of(env, partition, COLL_DIRECT);
 }
 
 struct cost cost_flat(const struct cost_env *env, const struct partition *partition)
 {
-	return cost_of(env, partition, COST_FLAT);
+	return cost_of(env, partition, COLL_FLAT);
 }
 
 struct cost cost_auto(const struct cost_env *env, const struct partition *partition)

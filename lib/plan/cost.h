@@ -1,4 +1,4 @@
-/* Predicts the time of collectives on given links: latency of the rounds as in coll_cost, and
+/* Predicts the time of collectives on given links: latency of the rounds as in coll_rules.h, and
  * bandwidth by the flow model, with all groups of a partition active at once. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_COST_H
 #define DSTRAIN_LIB_PLAN_COST_H
@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/plan/coll_rules.h"
 #include "lib/plan/groups.h"
 
 struct flow_net;
@@ -32,9 +33,6 @@ struct cost_codec {
 	double bucket_bytes; /* float32 bytes per exchange; 0: the whole vector */
 };
 
-/* Algorithms among which `allreduce: auto` chooses. */
-enum cost_algorithm { COST_RING, COST_DIRECT, COST_FLAT };
-
 /* Latency above which ranks take the network parameters from the plan, because their own short
  * measurement is noisy on such links. On faster links their measurement also reflects their CPUs,
  * but covers only a ring. */
@@ -45,6 +43,15 @@ struct cost_measured {
 	double alpha_s;		    /* latency of a message */
 	double beta_s, ring_beta_s; /* seconds per byte sent to all others, and to the next rank */
 };
+
+/* Returns the cost of messages as the ranks know it. */
+static inline struct coll_cost cost_of_ranks(const struct cost_measured *measured)
+{
+	return (struct coll_cost){ .alpha_s = measured->alpha_s,
+				   .beta_s = measured->beta_s,
+				   .message_s = COST_MESSAGE_S,
+				   .ring_beta_s = measured->ring_beta_s };
+}
 
 /* Ranks on hosts. All borrowed. */
 struct cost_env {
@@ -95,9 +102,7 @@ struct cost cost_differences(const struct cost_env *env, const struct partition 
 /* Computes the network parameters for all ranks, in the order of the single group `all`. */
 struct cost_measured cost_measure(const struct cost_env *env, const struct partition *all);
 /* The algorithm that n ranks choose for an allreduce of `bytes`; not always the fastest. */
-enum cost_algorithm cost_choose(const struct cost_measured *measured, int n, double bytes);
-/* Bytes of one message of a pipelined transfer. */
-double cost_segment(const struct cost_measured *measured);
+enum coll_algorithm cost_choose(const struct cost_measured *measured, int n, double bytes);
 /* Number of successive exchanges in which a step sends its `buckets` of gradients. */
 int cost_batches(const struct cost_env *env, bool compressed, int buckets, double bucket_bytes);
 

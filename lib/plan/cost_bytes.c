@@ -26,12 +26,6 @@ static double owners_codec_s(const struct cost_codec *codec, int n, double bytes
 	return bytes * (codec->encode_s + decoded * codec->decode_s);
 }
 
-/* Latency of simultaneous messages to all others. */
-static double latency_s(const struct cost_pace *pace)
-{
-	return pace->alpha_s + (pace->n - 2) * COST_MESSAGE_S;
-}
-
 static double sum_ratio(const struct cost_codec *codec)
 {
 	return codec->sum_ratio > 0 ? codec->sum_ratio : codec->ratio;
@@ -45,28 +39,24 @@ static double bucket_of(const struct cost_env *env)
 	return bucket > 0 ? fmin(env->bytes, bucket) : env->bytes;
 }
 
-/* Applies the rules of runtime/exchange/exchange_choice.c to one bucket. */
-static enum cost_method cost_bytes_choose(const struct cost_env *env, const struct cost_pace *pace)
+/* Returns the method that n ranks choose for one bucket. */
+static enum cost_method cost_bytes_choose(const struct cost_env *env, int n)
 {
+	static const enum cost_method methods[] = { [COLL_METHOD_GATHER] = COST_GATHER,
+						    [COLL_METHOD_OWNERS] = COST_OWNERS,
+						    [COLL_METHOD_SPARSE] = COST_SPARSE };
 	const struct cost_codec *codec = &env->codec;
-	double n = pace->n, bytes = bucket_of(env), payload = bytes * codec->ratio;
-	double gather = latency_s(pace) + (n - 1) * payload * pace->beta_s;
-	double both = payload + bytes * sum_ratio(codec);
-	double owners = 2 * latency_s(pace) + (n - 1) / n * both * pace->beta_s;
-	double sparse = INFINITY;
+	size_t count = cost_coordinates(bucket_of(env));
+	double bytes = (double)count * sizeof(float);
+	struct coll_payload payload = {
+		.bytes = bytes * codec->ratio,
+		.sum_bytes = bytes * sum_ratio(codec),
+		.count = count,
+		.chosen = codec->chosen > 0 ? (size_t)ceil(codec->chosen * (double)count) : count,
+		.loses_sums = codec->chosen > 0 && !codec->feedback,
+	};
 
-	if (codec->way != COST_CHOSEN)
-		return codec->way;
-	if (codec->chosen > 0) {
-		double decode_s = codec->chosen * bytes / sizeof(float) * COST_DECODE_S;
-
-		gather += n * decode_s;
-		owners = codec->feedback ? owners + 2 * decode_s : INFINITY;
-		sparse = cost_sparse_seconds(codec, pace, bytes);
-	}
-	if (sparse < gather && sparse < owners)
-		return COST_SPARSE;
-	return owners < gather ? COST_OWNERS : COST_GATHER;
+	return codec->way != COST_CHOSEN ? codec->way : methods[coll_cost_method(&payload, n)];
 }
 
 /* Slices go to their owners, then the encoded sums to all: directly, or around a ring. */
@@ -78,7 +68,7 @@ static void run_owners(struct cost_total *total, const struct cost_env *env,
 	struct cost_phases phases = { slice * codec->ratio, slice * sum_ratio(codec),
 				      segment * codec->ratio };
 
-	if (cost_choose(&env->measured, n, n * segment * sum_ratio(codec)) != COST_RING) {
+	if (cost_choose(&env->measured, n, n * segment * sum_ratio(codec)) != COLL_RING) {
 		cost_run_phases(total, groups, phases);
 		return;
 	}
@@ -93,15 +83,13 @@ static struct cost cost_bytes_run(struct cost_total *total, const struct cost_en
 {
 	int n = cost_largest_group(groups);
 	double payload = env->bytes * env->codec.ratio;
-	struct cost_pace measured = { n, env->measured.alpha_s, env->measured.beta_s };
-	struct cost_pace reference = { n, COST_REFERENCE_ALPHA_S, COST_REFERENCE_BETA_S };
 
 	if (n == 1)
 		return (struct cost){ 0 };
 	if (way == COST_CHOSEN)
-		way = cost_bytes_choose(env, &reference);
+		way = cost_bytes_choose(env, n);
 	if (way == COST_SPARSE)
-		return cost_run_sparse(total, env, groups, &measured);
+		return cost_run_sparse(total, env, groups);
 	if (way == COST_OWNERS) {
 		run_owners(total, env, groups, n);
 		return (struct cost){ .bytes_sent = (n - 1) / (double)n *

@@ -4,6 +4,7 @@
 
 #include <math.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "lib/base/memory.h"
 #include "lib/plan/cost_work.h"
@@ -43,36 +44,6 @@ static double split_work(const struct cost_codec *codec, int n, double bytes)
 {
 	return cost_sparse_pairs(codec, 1, bytes) * (COST_PACK_S + ceil(log2(n)) * COST_MERGE_S) +
 	       cost_sparse_pairs(codec, n, bytes) * COST_PACK_S;
-}
-
-static double doubling_seconds(const struct cost_codec *codec, const struct cost_pace *pace,
-			       double bytes)
-{
-	int n = pace->n, power = cost_doubling_members(n);
-	double seconds = doubling_work(codec, n, bytes);
-
-	for (int bit = 1; bit < power; bit *= 2)
-		seconds += pace->alpha_s + packed(codec, bit, bytes) * pace->beta_s;
-	if (power < n)
-		seconds += 2 * pace->alpha_s +
-			   (packed(codec, 1, bytes) + packed(codec, n, bytes)) * pace->beta_s;
-	return seconds;
-}
-
-static double split_seconds(const struct cost_codec *codec, const struct cost_pace *pace,
-			    double bytes)
-{
-	int n = pace->n;
-	double sent = (packed(codec, 1, bytes) + packed(codec, n, bytes)) * (n - 1) / n;
-
-	return 2 * pace->alpha_s + 4 * (n - 1.5) * COST_MESSAGE_S + sent * pace->beta_s +
-	       split_work(codec, n, bytes);
-}
-
-double cost_sparse_seconds(const struct cost_codec *codec, const struct cost_pace *pace,
-			   double bytes)
-{
-	return fmin(doubling_seconds(codec, pace, bytes), split_seconds(codec, pace, bytes));
 }
 
 /* Round of recursive doubling: ranks exchange partial sums with the partner `bit` places away. Bit
@@ -126,16 +97,24 @@ static double run_split(struct cost_total *total, const struct cost_env *env,
 	return (n - 1) * (first + sums);
 }
 
+size_t cost_coordinates(double bytes)
+{
+	return (size_t)fmin(ceil(bytes / sizeof(float)), UINT32_MAX);
+}
+
 struct cost cost_run_sparse(struct cost_total *total, const struct cost_env *env,
-			    const struct partition *groups, const struct cost_pace *pace)
+			    const struct partition *groups)
 {
 	const struct cost_codec *codec = &env->codec;
 	double bytes = env->bytes;
-	int n = pace->n;
-	bool split;
+	struct coll_cost known = cost_of_ranks(&env->measured);
+	size_t space = cost_coordinates(bytes);
+	int n = cost_largest_group(groups);
+	bool split =
+		coll_sparse_cost(&known, n, COLL_SPARSE_AUTO, space, codec->chosen * (double)space)
+			.algorithm == COLL_SPARSE_SPLIT_ALLGATHER;
 	struct cost cost = { 0 };
 
-	split = split_seconds(codec, pace, bytes) < doubling_seconds(codec, pace, bytes);
 	cost.bytes_sent =
 		split ? run_split(total, env, groups, n) : run_doubling(total, env, groups, n);
 	cost.codec_s = bytes * (codec->encode_s + (1 + codec->feedback) * codec->decode_s) +

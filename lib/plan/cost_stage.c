@@ -174,7 +174,9 @@ static void add_ring_latency(struct cost_total *total, int group, const struct f
 {
 	const struct cost_env *env = total->env;
 	double size = (double)flow->count, rounds = passes * (size - 1);
-	double slice = flow->bytes / rounds, segment = fmin(slice, cost_segment(&env->measured));
+	struct coll_cost known = cost_of_ranks(&env->measured);
+	double slice = flow->bytes / rounds,
+	       segment = fmin(slice, (double)coll_cost_segment(&known));
 	double delay_s = 0, byte_s = 0, slowest_s = 0;
 
 	for (size_t i = 0; i < flow->count; i++) {

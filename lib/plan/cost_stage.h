@@ -63,17 +63,11 @@ struct cost_phases {
 void cost_run_phases(struct cost_total *total, const struct partition *groups,
 		     struct cost_phases phases);
 
-/* The network for which n ranks choose an algorithm. */
-struct cost_pace {
-	int n;
-	double alpha_s, beta_s; /* latency of a message; seconds per byte */
-};
-/* Time of a sparse sum on this network, including the encoding of index-value pairs. */
-double cost_sparse_seconds(const struct cost_codec *codec, const struct cost_pace *pace,
-			   double bytes);
-/* Runs the stages of the faster algorithm for this network. Returns bytes_sent and codec_s. */
+/* Returns the coordinates in `bytes` of float32, up to the most that one exchange can have. */
+size_t cost_coordinates(double bytes);
+/* Runs the stages of the sparse sum that the ranks choose. Returns bytes_sent and codec_s. */
 struct cost cost_run_sparse(struct cost_total *total, const struct cost_env *env,
-			    const struct partition *groups, const struct cost_pace *pace);
+			    const struct partition *groups);
 
 /* Latency of the first byte of a message between two hosts. */
 double cost_latency(const struct cost_env *env, int from, int to);

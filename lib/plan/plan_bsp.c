@@ -58,7 +58,7 @@ static bool is_automatic(const struct plan_draft *draft, const struct way *way,
 			 const struct partition *all)
 {
 	static const int chosen[] = {
-		[COST_RING] = RING, [COST_DIRECT] = DIRECT, [COST_FLAT] = FLAT
+		[COLL_RING] = RING, [COLL_DIRECT] = DIRECT, [COLL_FLAT] = FLAT
 	};
 	struct cost_measured measured;
 

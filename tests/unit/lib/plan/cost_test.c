@@ -138,14 +138,35 @@ static void direct_and_flat_wait_for_the_pair_that_finishes_last(void **state)
 	env.measured = cost_measure(&env, &all);
 	assert_near(cost_flat(&env, &all).seconds, 0.1 + more_s + 4e-3);
 	assert_near(cost_direct(&env, &all).seconds, 2 * (0.1 + more_s + 1e-3));
-	assert_int_equal(cost_choose(&env.measured, 4, 4e3), COST_FLAT);
-	assert_int_equal(cost_choose(&env.measured, 4, 1e6), COST_DIRECT);
-	assert_int_equal(cost_choose(&env.measured, 4, 1e8), COST_RING);
+	assert_int_equal(cost_choose(&env.measured, 4, 4e3), COLL_FLAT);
+	assert_int_equal(cost_choose(&env.measured, 4, 1e6), COLL_DIRECT);
+	assert_int_equal(cost_choose(&env.measured, 4, 1e8), COLL_RING);
 	env.bytes = 4e6; /* the second phase begins while the first is still being sent */
 	assert_near(cost_direct(&env, &all).seconds, 0.1 + more_s + 2);
 	*links_pair(&links, 0, 1) = (struct link_pair){ .rtt_s = 0, .bytes_per_s = 1e4 };
 	env.bytes = 4e3; /* a slow pair without delay */
 	assert_near(cost_flat(&env, &all).seconds, more_s + 0.4);
+	partition_release(&all);
+	flow_net_free(env.net);
+	links_release(&links);
+}
+
+/* The ranks receive 1, 2, ..., 32 vectors in six rounds, instead of 63 messages at once. */
+static void flat_allreduce_doubles_among_many_near_ranks(void **state)
+{
+	static const size_t sizes[] = { 64 };
+	struct links links = racks_of(sizes, 1, 1e9, 0);
+	struct cost_env env = env_of(&links, 1e3);
+	struct partition all = partition_flat(64, NULL);
+	int host_of[64];
+
+	(void)state;
+	for (int rank = 0; rank < 64; rank++)
+		host_of[rank] = rank;
+	env.host_of = host_of;
+	env.measured = cost_measure(&env, &all);
+	assert_int_equal(cost_choose(&env.measured, 64, env.bytes), COLL_FLAT);
+	assert_near(cost_auto(&env, &all).seconds, 6 * MESSAGE_S + 63e-6);
 	partition_release(&all);
 	flow_net_free(env.net);
 	links_release(&links);
@@ -260,6 +281,7 @@ int main(void)
 		cmocka_unit_test(bytes_sent_are_those_of_the_algorithm),
 		cmocka_unit_test(a_ring_pays_the_delay_of_every_round_unless_it_is_pipelined),
 		cmocka_unit_test(direct_and_flat_wait_for_the_pair_that_finishes_last),
+		cmocka_unit_test(flat_allreduce_doubles_among_many_near_ranks),
 		cmocka_unit_test(buckets_are_sent_together_on_long_links),
 		cmocka_unit_test(rounds_of_halving_and_of_trees_follow_each_other),
 		cmocka_unit_test(hierarchical_takes_its_three_stages_in_turn),
