@@ -28,27 +28,6 @@ enum {
 	BARRIER_LATENCIES = 4
 }; /* latencies that a slice must take to be worth a barrier before it */
 
-struct group group_world(int *ranks, int world, int rank)
-{
-	for (int i = 0; i < world; i++)
-		ranks[i] = i;
-	return (struct group){ .ranks = ranks, .count = world, .index = rank };
-}
-
-int group_neighbour(const struct group *group, int distance)
-{
-	return group->ranks[(group->index + distance + group->count) % group->count];
-}
-
-int group_index(const struct group *group, int rank)
-{
-	int index = 0;
-
-	while (group->ranks[index] != rank)
-		index++;
-	return index;
-}
-
 /* Dissemination barrier: after round k each rank knows, directly or indirectly, that 2^(k+1) - 1
  * others have arrived. */
 int coll_barrier(struct net *net, const struct group *group, struct error *err)
@@ -215,6 +194,18 @@ int coll_allgather(struct net *net, const struct group *group, float *x, size_t 
 	if (coll_goes_direct(group, count * sizeof(*x)))
 		return coll_direct_phases(&call, COLL_GATHERS, x, count, err);
 	return ring_steps(&call, x, count, steps, 2 * steps, err);
+}
+
+int coll_broadcast(struct net *net, const struct group *group, int root_index, void *bytes,
+		   size_t length, struct error *err)
+{
+	struct coll_call call = { .net = net, .group = group, .kind = COLL_BROADCAST };
+
+	if (group->count == 1 || length == 0)
+		return 0;
+	if (coll_channel_serves(net, group))
+		return coll_shared_broadcast(net, group, root_index, bytes, length, err);
+	return coll_tree_broadcast(&call, root_index, bytes, length, err);
 }
 
 int coll_broadcast_buf(struct net *net, const struct group *group, int root_index,

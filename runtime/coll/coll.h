@@ -24,29 +24,15 @@
 
 #include "lib/checkpoint/placement.h"
 #include "lib/plan/coll_rules.h"
+#include "runtime/coll/group.h"
 
 struct buf;
-struct coll_parts;
 struct error;
 struct net;
 struct partition;
 
-struct group {
-	const int *ranks; /* [count], borrowed; the same order on every member */
-	int count;
-	int index;		      /* this rank's index in `ranks` */
-	uint64_t id;		      /* groups in use at the same time need different ids */
-	const struct coll_cost *cost; /* message cost, the same on every member; NULL: default */
-	struct coll_parts *parts;     /* for COLL_HIERARCHICAL; NULL falls back to a ring */
-};
-
 extern const char *const coll_algorithm_names[]; /* NULL-terminated, for option tables */
 
-/* The ranks 0 .. world-1 as group 0. The caller provides the array ranks[world]. */
-struct group group_world(int *ranks, int world, int rank);
-int group_index(const struct group *group, int rank); /* index of a member */
-/* Returns the rank `distance` positions after this rank; negative distances go backwards. */
-int group_neighbour(const struct group *group, int distance);
 /* Parts of one group; also caches state of its collectives. Borrows `partition`. */
 struct coll_parts *coll_parts_new(const struct partition *partition);
 void coll_parts_free(struct coll_parts *parts); /* may be NULL */

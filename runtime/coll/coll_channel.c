@@ -19,7 +19,7 @@
 #include "lib/base/error.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
-#include "runtime/coll/coll.h"
+#include "runtime/coll/group.h"
 
 /* A waiting rank spins for a few microseconds, unless that keeps an awaited rank from its CPU. It
  * then yields for about the cost of a wake-up, and finally sleeps. */

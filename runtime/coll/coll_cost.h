@@ -5,7 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/coll/coll.h"
+#include "lib/plan/coll_rules.h"
+#include "runtime/coll/group.h"
 
 const struct coll_cost *coll_cost_of(const struct group *group); /* the group's, or the default */
 bool coll_is_far(const struct group *group);			 /* its slowest path is long */

@@ -15,9 +15,9 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
-#include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
+#include "runtime/coll/group.h"
 #include "runtime/device/cpu.h"
 #include "runtime/transport/transport.h"
 

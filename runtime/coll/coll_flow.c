@@ -9,8 +9,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
-#include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
+#include "runtime/coll/group.h"
 #include "runtime/device/cpu.h"
 #include "runtime/transport/transport.h"
 

@@ -11,8 +11,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/slice.h"
-#include "runtime/coll/coll.h"
 #include "runtime/coll/coll_channel.h"
+#include "runtime/coll/group.h"
 #include "runtime/device/cpu.h"
 #include "runtime/transport/transport.h"
 

@@ -6,11 +6,9 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
-#include "runtime/coll/coll.h"
-#include "runtime/coll/coll_channel.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
-#include "runtime/coll/coll_shared.h"
+#include "runtime/coll/group.h"
 #include "runtime/transport/transport.h"
 
 /* A member's neighbours in a tree, as ranks. */
@@ -96,16 +94,12 @@ int coll_tree(const struct coll_call *call, float *x, size_t count, struct error
 	return -1;
 }
 
-int coll_broadcast(struct net *net, const struct group *group, int root_index, void *bytes,
-		   size_t length, struct error *err)
+int coll_tree_broadcast(const struct coll_call *call, int root_index, void *bytes, size_t length,
+			struct error *err)
 {
-	struct coll_call call = { .net = net, .group = group, .kind = COLL_BROADCAST };
-	int fanout;
+	const struct group *group = call->group;
+	int fanout =
+		coll_cost_fanout(coll_cost_of(group), group->count, length, coll_segment(group));
 
-	if (group->count == 1 || length == 0)
-		return 0;
-	if (coll_channel_serves(net, group))
-		return coll_shared_broadcast(net, group, root_index, bytes, length, err);
-	fanout = coll_cost_fanout(coll_cost_of(group), group->count, length, coll_segment(group));
-	return pass_down(&call, complete_node(group, root_index, fanout), bytes, length, err);
+	return pass_down(call, complete_node(group, root_index, fanout), bytes, length, err);
 }

@@ -5,7 +5,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/coll/coll.h"
+#include "lib/plan/coll_rules.h"
+#include "runtime/coll/group.h"
+
+struct net;
 
 /* Return the payload bytes, as counted by net_bytes, that this rank sends in the corresponding
  * collective with the same arguments. */

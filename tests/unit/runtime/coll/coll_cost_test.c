@@ -3,6 +3,7 @@
 
 #include <math.h>
 
+#include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_measure.h"
 #include "tests/support/cluster.h"
