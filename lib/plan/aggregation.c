@@ -12,6 +12,7 @@
 #include "lib/base/units.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
+#include "lib/plan/cost.h"
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
 #include "lib/plan/plan.h"

@@ -12,7 +12,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/links/links.h"
-#include "lib/plan/choice_methods.h"
 
 enum { RELIABLE = 3, WINDOW = 5 }; /* samples for the first median, and for later ones */
 
@@ -314,29 +313,15 @@ double choice_memory_handicap(const struct choice *choice, const struct choice_e
 	return record->futile ? HANDICAP : 1;
 }
 
-/* The cost model need not offer a setting again, because its periods depend on compute times. */
-void choice_memory_offer(struct choice *best, const struct choice_env *env, double compute_s)
+bool choice_memory_recall(struct choice *out, const struct choice_env *env, size_t *next)
 {
-	for (size_t i = 0; env->memory && i < env->memory->count; i++) {
-		const struct record *record = &env->memory->records[i];
-		struct choice choice = record->choice, *rival = &best[choice.level];
+	while (env->memory && *next < env->memory->count) {
+		const struct record *record = &env->memory->records[(*next)++];
 
-		if (!is_timed(env->memory, record) || choice.world != env->world ||
-		    choice.level > env->most || !rival->world ||
-		    strcmp(rival->settings, choice.settings) == 0 ||
-		    (env->most <= CHOICE_QUANTISED && choice.prior_factor >= CHOICE_FREE))
-			continue;
-		choice.most = env->most;
-		choice.compute_s = compute_s;
-		choice.exact_s = best[CHOICE_EXACT].step_s;
-		choice.pause_s = rival->pause_s;
-		choice.why = rival->why;
-		choice_memory_correct(&choice, env);
-		if (choice_time(&choice, env) < choice_time(rival, env)) {
-			struct choice beaten = *rival;
-
-			choice_copy(rival, &choice);
-			choice_release(&beaten);
+		if (is_timed(env->memory, record)) {
+			*out = record->choice;
+			return true;
 		}
 	}
+	return false;
 }

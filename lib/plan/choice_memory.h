@@ -3,7 +3,7 @@
 #ifndef DSTRAIN_LIB_PLAN_CHOICE_MEMORY_H
 #define DSTRAIN_LIB_PLAN_CHOICE_MEMORY_H
 
-#include "lib/plan/choice_search.h"
+#include "lib/plan/choice_env.h"
 
 struct choice_memory *choice_memory_new(const struct choice_env *env);
 void choice_memory_free(struct choice_memory *memory);
@@ -31,7 +31,8 @@ void choice_memory_correct(struct choice *choice, const struct choice_env *env);
 /* Returns a multiplier of the choice's time. It exceeds 1 if the choice measured no faster than a
  * safer one, or if it is untried and there are doubts. */
 double choice_memory_handicap(const struct choice *choice, const struct choice_env *env);
-/* Replaces each of best[CHOICE_LEVELS] that a measured setting of its level beats. */
-void choice_memory_offer(struct choice *best, const struct choice_env *env, double compute_s);
+/* Sets *out to the next setting with a reliable time, from position *next on. It borrows its texts
+ * and its plan. Returns false after the last. */
+bool choice_memory_recall(struct choice *out, const struct choice_env *env, size_t *next);
 
 #endif

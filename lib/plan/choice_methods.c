@@ -269,6 +269,34 @@ static void offer_weights(struct pricing *pricing)
 		pricing_streams(pricing);
 }
 
+/* Replaces each of best[CHOICE_LEVELS] that a measured setting of its level beats. The cost model
+ * need not offer a setting again, because its periods depend on compute times. */
+static void offer_measured(struct choice *best, const struct choice_env *env, double compute_s)
+{
+	struct choice choice;
+
+	for (size_t next = 0; choice_memory_recall(&choice, env, &next);) {
+		struct choice *rival = &best[choice.level];
+
+		if (choice.world != env->world || choice.level > env->most || !rival->world ||
+		    strcmp(rival->settings, choice.settings) == 0 ||
+		    (env->most <= CHOICE_QUANTISED && choice.prior_factor >= CHOICE_FREE))
+			continue;
+		choice.most = env->most;
+		choice.compute_s = compute_s;
+		choice.exact_s = best[CHOICE_EXACT].step_s;
+		choice.pause_s = rival->pause_s;
+		choice.why = rival->why;
+		choice_memory_correct(&choice, env);
+		if (choice_time(&choice, env) < choice_time(rival, env)) {
+			struct choice beaten = *rival;
+
+			choice_copy(rival, &choice);
+			choice_release(&beaten);
+		}
+	}
+}
+
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s)
 {
 	struct plan_list unused = { 0 };
@@ -296,7 +324,7 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 	pricing.sums_s = env->sums ? (double)env->sums * cost_auto(&tiny, &pricing.all).seconds : 0;
 	offer_gradients(&pricing);
 	offer_weights(&pricing);
-	choice_memory_offer(pricing.best, env, pricing.draft.compute_s);
+	offer_measured(pricing.best, env, pricing.draft.compute_s);
 	for (int level = 0; level < CHOICE_LEVELS; level++) {
 		pricing.best[level].exact_s = pricing.best[CHOICE_EXACT].step_s;
 		if (pricing.best[level].world)

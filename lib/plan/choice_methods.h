@@ -2,9 +2,7 @@
 #ifndef DSTRAIN_LIB_PLAN_CHOICE_METHODS_H
 #define DSTRAIN_LIB_PLAN_CHOICE_METHODS_H
 
-#include "lib/plan/choice_search.h"
-
-#define CHOICE_NO_GAIN 0.98 /* a step this long relative to another is no faster */
+#include "lib/plan/choice_env.h"
 
 /* Appends at most one choice per level for steps that compute for `compute_s`, which is NAN if it
  * is unknown. Leaves `shares`, `keeps` and `single_s` to the caller. */

@@ -2,7 +2,7 @@
 #ifndef DSTRAIN_LIB_PLAN_CHOICE_QUALITY_H
 #define DSTRAIN_LIB_PLAN_CHOICE_QUALITY_H
 
-#include "lib/plan/choice_search.h"
+#include "lib/plan/choice_env.h"
 
 /* A way to synchronise. */
 struct choice_method {

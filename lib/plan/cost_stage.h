@@ -3,7 +3,7 @@
 #define DSTRAIN_LIB_PLAN_COST_STAGE_H
 
 #include "lib/links/flow.h"
-#include "lib/plan/cost.h"
+#include "lib/plan/cost_env.h"
 
 /*
  * A rank's own work for a message: wake-up, system calls, encryption. Measured: 16 us per round

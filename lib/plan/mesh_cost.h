@@ -2,7 +2,7 @@
 #ifndef DSTRAIN_LIB_PLAN_MESH_COST_H
 #define DSTRAIN_LIB_PLAN_MESH_COST_H
 
-#include "lib/plan/mesh.h"
+#include "lib/plan/mesh_env.h"
 
 /* Working state, reused for many orders. */
 struct mesh_trial {

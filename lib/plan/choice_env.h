@@ -1,0 +1,36 @@
+/* The inputs of the search of `--auto`; see choice_search.h. */
+#ifndef DSTRAIN_LIB_PLAN_CHOICE_ENV_H
+#define DSTRAIN_LIB_PLAN_CHOICE_ENV_H
+
+#include "lib/plan/choice.h"
+
+struct choice_memory;
+
+#define CHOICE_NO_GAIN 0.98 /* a step this long relative to another is no faster */
+
+/* All pointers are borrowed. */
+struct choice_env {
+	const struct links *links; /* unknown rates are assumed to be the lowest known one */
+	const int *host_of;	   /* [world] */
+	int world;
+	const double
+		*compute_s;  /* [world] compute time of a step with an equal share; NULL: unknown */
+	double bytes;	     /* size of the parameters */
+	double bucket_bytes; /* minimum size of a bucket of gradients */
+	size_t batch;	     /* samples per step; 0: the shares must stay as they are */
+	size_t steps;	     /* length of the run; 0: unknown */
+	size_t sums; /* small allreduces per step for batch normalisation, if gradients are summed
+		      */
+	double averages; /* evaluations and checkpoints per step */
+	int fewest;	 /* fewest ranks that may train; 0: no host may be left out */
+	bool adam;	 /* the optimizer normalises its updates, or is unknown */
+	enum choice_level most;
+	const struct choice
+		*current; /* in force, and kept unless another is clearly better; or NULL */
+	double slowdown;  /* measured time of exchanges, relative to the cost model; 0: unknown */
+	const struct choice_memory *memory; /* the run's measurements; or NULL */
+	bool ending;   /* so few steps remain that lost progress shows in the final loss */
+	bool measured; /* the ranks have just measured the links themselves */
+};
+
+#endif
