@@ -7,7 +7,7 @@
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
-#include "cmd/train/decisions.h"
+#include "cmd/train/auto/decisions.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"

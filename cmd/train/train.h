@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
+#include "cmd/train/auto/train_auto.h"
 #include "cmd/train/train_advice.h"
-#include "cmd/train/train_auto.h"
 #include "cmd/train/train_layout.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"

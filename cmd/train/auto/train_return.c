@@ -1,5 +1,5 @@
 /* The decisions tell which hosts are left out, and how often they have been tried. */
-#include "cmd/train/train_return.h"
+#include "cmd/train/auto/train_return.h"
 
 #include <math.h>
 #include <stdlib.h>

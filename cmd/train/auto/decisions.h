@@ -1,6 +1,6 @@
 /* The history of a run with `--auto`: its decisions, with the hosts that they were made for. */
-#ifndef DSTRAIN_CMD_TRAIN_DECISIONS_H
-#define DSTRAIN_CMD_TRAIN_DECISIONS_H
+#ifndef DSTRAIN_CMD_TRAIN_AUTO_DECISIONS_H
+#define DSTRAIN_CMD_TRAIN_AUTO_DECISIONS_H
 
 #include "lib/plan/choice.h"
 

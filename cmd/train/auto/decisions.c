@@ -1,5 +1,5 @@
 /* The history of a run with `--auto`, and its JSON form. */
-#include "cmd/train/decisions.h"
+#include "cmd/train/auto/decisions.h"
 
 #include <math.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Repeats the decisions of another run with `--auto` (plan.replay). */
-#ifndef DSTRAIN_CMD_TRAIN_TRAIN_REPLAY_H
-#define DSTRAIN_CMD_TRAIN_TRAIN_REPLAY_H
+#ifndef DSTRAIN_CMD_TRAIN_AUTO_TRAIN_REPLAY_H
+#define DSTRAIN_CMD_TRAIN_AUTO_TRAIN_REPLAY_H
 
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /* Brings back the hosts that `--auto` has left out. The run restarts on all former hosts, whose
  * ranks measure the links and decide again. */
-#ifndef DSTRAIN_CMD_TRAIN_TRAIN_RETURN_H
-#define DSTRAIN_CMD_TRAIN_TRAIN_RETURN_H
+#ifndef DSTRAIN_CMD_TRAIN_AUTO_TRAIN_RETURN_H
+#define DSTRAIN_CMD_TRAIN_AUTO_TRAIN_RETURN_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* Repeats the decisions of another run. Its restarts divide them into parts, one for each attempt.
  */
-#include "cmd/train/train_replay.h"
+#include "cmd/train/auto/train_replay.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,9 +8,9 @@
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/train/auto/train_return.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_network.h"
-#include "cmd/train/train_return.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"

@@ -1,9 +1,9 @@
 /* The orchestrator's part of `--auto`. The ranks make the decisions; this passes them the links and
  * the earlier decisions, records the new ones, and carries out those that need a restart. */
-#ifndef DSTRAIN_CMD_TRAIN_TRAIN_AUTO_H
-#define DSTRAIN_CMD_TRAIN_TRAIN_AUTO_H
+#ifndef DSTRAIN_CMD_TRAIN_AUTO_TRAIN_AUTO_H
+#define DSTRAIN_CMD_TRAIN_AUTO_TRAIN_AUTO_H
 
-#include "cmd/train/decisions.h"
+#include "cmd/train/auto/decisions.h"
 #include "lib/config/opt.h"
 #include "lib/links/links.h"
 

@@ -1,5 +1,5 @@
 /* Passes links and earlier decisions to the ranks of a run with `--auto`, and records new ones. */
-#include "cmd/train/train_auto.h"
+#include "cmd/train/auto/train_auto.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -8,12 +8,12 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/attempt.h"
+#include "cmd/train/auto/train_replay.h"
+#include "cmd/train/auto/train_return.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_estimate.h"
 #include "cmd/train/train_links.h"
 #include "cmd/train/train_network.h"
-#include "cmd/train/train_replay.h"
-#include "cmd/train/train_return.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
