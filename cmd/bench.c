@@ -8,6 +8,8 @@
 #include "cmd/commands.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_files.h"
+#include "cmd/train/train_setup.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"

@@ -14,7 +14,10 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_layout.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_plan.h"
+#include "cmd/train/train_setup.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -156,7 +159,7 @@ static void check_print_layout(const struct train *train)
 
 	if (layout)
 		printf("layout: %s%s\n", layout,
-		       train->plan.source == TRAIN_LINKS_PROBE
+		       train->plan.source == NETWORK_PROBE
 			       ? "; a run measures the hosts, and may choose another"
 			       : "");
 	free(layout);

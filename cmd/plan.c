@@ -11,9 +11,10 @@
 #include "cmd/commands.h"
 #include "cmd/plan/plan_auto.h"
 #include "cmd/plan/plan_candidates.h"
-#include "cmd/plan/plan_links.h"
 #include "cmd/plan/plan_stages.h"
-#include "cmd/recipe/job_aggregation.h"
+#include "cmd/planning/network.h"
+#include "cmd/planning/planning.h"
+#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
@@ -51,24 +52,18 @@ struct plan_flags {
 };
 
 /* Request and result. */
-struct planning {
+struct query {
 	const struct plan_flags *flags;
 	struct job_load load;
-	struct links links; /* links of the hosts that take part */
-	size_t *slots;	    /* [hosts] */
-	int *host_of;	    /* [world] */
-	struct plan_env env;
-	struct plan_list list;
-	char *advice, *verdict; /* NULL: none */
-	bool measured;		/* compute_s, on this machine */
-	bool adapts;		/* the recipe has both sync and compress auto */
-	double *compute_s;	/* [world]; NULL without a recipe */
-	struct choice_env choice_env;
-	struct choices choices; /* of `--auto`; empty without a recipe */
-	char *speedup;		/* NULL: none */
-	struct buf overlay;	/* of the recipe's strategy; empty: none */
-	struct aggregation_env rounds;
-	struct aggregation aggregation; /* zeroed unless the recipe may have aggregators */
+	struct rank_plan network; /* of the hosts that take part */
+	size_t *slots;		  /* [hosts] */
+	struct workload workload;
+	double *rank_s; /* [world] compute times; NULL if `--auto` does not apply */
+	bool measured;	/* the compute time, on this machine */
+	bool adapts;	/* the recipe has both sync and compress auto */
+	struct planning_survey survey;
+	char *speedup;	    /* NULL: none */
+	struct buf overlay; /* of the recipe's strategy; empty: none */
 };
 
 /* True if the links file has the compute time of a host. */
@@ -80,92 +75,85 @@ static bool links_have_compute(const struct links *links)
 	return false;
 }
 
-static int find_overlay(struct planning *planning, const struct job *job, struct error *err)
+static int find_overlay(struct query *query, const struct job *job, struct error *err)
 {
 	const struct sync_planning *sync = &job_strategy(job)->planning;
 	double bytes =
-		planning->flags->bytes ? (double)planning->flags->bytes : planning->env.bytes;
-	struct compress_network network = { .links = &planning->links,
-					    .host_of = planning->host_of,
-					    .world = planning->env.world,
+		query->flags->bytes ? (double)query->flags->bytes : query->workload.plan.bytes;
+	struct compress_network network = { .links = &query->network.links,
+					    .host_of = query->network.host_of,
+					    .world = query->network.world,
 					    .count = (size_t)bytes / sizeof(float) };
 
 	if (network.world > OVERLAY_RANKS && sync->describe && sync->wants_links(job->sync.params))
 		return error_set(err,
 				 "too many ranks to plan an overlay graph: %d; the limit is %d",
 				 network.world, OVERLAY_RANKS);
-	job_network_describe_sync(&job->sync, &network, &planning->overlay);
+	job_network_describe_sync(&job->sync, &network, &query->overlay);
 	return 0;
 }
 
 /* Frees the model if a host cannot hold it. */
-static int require_memory(const struct planning *planning, struct model *model, struct error *err)
+static int require_memory(const struct query *query, struct model *model, struct error *err)
 {
 	struct error why;
 
-	if (planning->flags->bytes ||
-	    train_memory_check_links(&planning->load, &planning->links, planning->slots,
-				     (size_t)planning->env.world, &why) == 0)
+	if (query->flags->bytes ||
+	    train_memory_check_links(&query->load, &query->network.links, query->slots,
+				     (size_t)query->network.world, &why) == 0)
 		return 0;
 	error_set(err, "%s%s", why.text,
-		  model_blocks(model) > 0 && planning->env.world > 1
+		  model_blocks(model) > 0 && query->network.world > 1
 			  ? "; to divide the model among the hosts, set parallel.stages=auto"
 			  : "");
 	model_free(model);
 	return -1;
 }
 
-static int judge_recipe(struct planning *planning, struct job_load *load, struct error *err)
+static int describe_recipe(struct query *query, struct error *err)
 {
+	struct job_load *load = &query->load;
 	const struct job *job = &load->job;
-	size_t world = (size_t)planning->env.world;
+	struct workload *workload = &query->workload;
+	struct plan_env *env = &workload->plan;
+	size_t world = (size_t)env->world;
 	struct model *model;
 
 	if (job_load_fits(load, world, err) < 0 || job_load_build(load, world, &model, err) < 0)
 		return -1;
 	if (!model)
 		return 0; /* reported with the recipe's other problems */
-	if (require_memory(planning, model, err) < 0)
+	if (require_memory(query, model, err) < 0)
 		return -1;
-	model = job_shared_part(job, model);
-	job_plan_inputs(job, model, &planning->env);
-	if (find_overlay(planning, job, err) < 0) {
-		model_free(model);
+	workload->env.ranks_here = job->params.emulate ? world : query->slots[0];
+	workload_describe(workload, model);
+	if (find_overlay(query, job, err) < 0)
 		return -1;
-	}
-	calibrate_buckets(&planning->env, job, model);
-	planning->choice_env.world = planning->env.world;
-	job_choice_model(job, model, &planning->choice_env);
 	if (!job_chooses_scheme(job))
-		calibrate_codec(&planning->env.codec, job, model, load->steps,
-				job->params.emulate ? world : planning->slots[0]);
-	model_free(model);
-	planning->measured =
-		isnan(planning->env.compute_s) && !links_have_compute(&planning->links);
-	if (planning->measured &&
-	    calibrate_job(job, world, planning->slots[0], &planning->env.compute_s, err) < 0)
+		workload_time_codec(workload);
+	query->measured = isnan(env->compute_s) && !links_have_compute(env->links);
+	if (query->measured && calibrate_job(job, world, query->slots[0], &env->compute_s, err) < 0)
 		return -1;
-	planning->adapts = job_adapts(job);
-	planning->rounds = job_aggregation(job);
-	planning->compute_s = calibrate_ranks(&planning->env, job);
-	job_choice_steps(job, load->steps, load->epoch_steps, &planning->choice_env);
+	query->adapts = job_adapts(job);
+	if (!job_selects_tensors(job))
+		query->rank_s = workload_rank_seconds(workload, env->compute_s);
 	if (job_trains_subnets(job))
 		log_warn("the plans below exchange the whole model, so they do not predict 'ist'; "
 			 "to measure it on this network, use `dstrain run --emulate`");
 	if (job->plan.hosts.count)
 		log_warn("plan.hosts applies only to runs; to plan for fewer hosts, use --hosts");
-	calibrate_faults(&planning->env, job);
+	workload_add_faults(workload, env);
 	return 0;
 }
 
-static int read_recipe(struct planning *planning, const char *path)
+static int read_recipe(struct query *query, const char *path)
 {
-	struct job_load *load = &planning->load;
+	struct job_load *load = &query->load;
 	struct error err;
 	int status = EXIT_DONE;
 
-	if (job_load(load, path, &planning->flags->job) == 0 && !job_has_layout(&load->job) &&
-	    judge_recipe(planning, load, &err) < 0)
+	if (job_load(load, path, &query->flags->job) == 0 && !job_has_layout(&load->job) &&
+	    describe_recipe(query, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	if (load->problems.count > 0)
 		status = EXIT_USAGE;
@@ -174,23 +162,22 @@ static int read_recipe(struct planning *planning, const char *path)
 }
 
 /* "h1", or "h1:0" where a host has several. */
-static void plan_add_rank(const struct planning *planning, int rank, struct buf *out)
+static void plan_add_rank(const struct query *query, int rank, struct buf *out)
 {
-	int host = planning->host_of[rank], first = rank;
+	int host = query->network.host_of[rank], first = rank;
 
-	buf_addf(out, "%s", planning->links.names[host]);
-	while (first > 0 && planning->host_of[first - 1] == host)
+	buf_addf(out, "%s", query->network.links.names[host]);
+	while (first > 0 && query->network.host_of[first - 1] == host)
 		first--;
-	if (planning->slots[host] > 1)
+	if (query->slots[host] > 1)
 		buf_addf(out, ":%d", rank - first);
 }
 
 /* "h1 h2 | h3 h4", truncated unless --verbose. */
-static void add_groups(const struct planning *planning, const struct partition *phase,
-		       struct buf *out)
+static void add_groups(const struct query *query, const struct partition *phase, struct buf *out)
 {
 	const int *ranks = phase->ranks;
-	bool all = planning->flags->common.verbose;
+	bool all = query->flags->common.verbose;
 
 	PARTITION_GROUPS (phase, g, ranks) {
 		if (g == GROUPS_SHOWN && !all) {
@@ -204,23 +191,23 @@ static void add_groups(const struct planning *planning, const struct partition *
 				break;
 			}
 			buf_addf(out, "%s", i ? " " : "");
-			plan_add_rank(planning, ranks[i], out);
+			plan_add_rank(query, ranks[i], out);
 		}
 	}
 }
 
 /* Prints all candidates, the chosen one first. */
-static void plan_print_table(const struct planning *planning)
+static void plan_print_table(const struct query *query)
 {
-	struct style style = terminal_style(STDOUT_FILENO, planning->flags->common.color);
+	struct style style = terminal_style(STDOUT_FILENO, query->flags->common.color);
 	struct table table = { 0 };
 	struct buf out = { 0 };
 	char *choice, *rest;
 
-	if (planning->adapts)
-		plan_auto_table(&table, &planning->choices);
+	if (query->adapts)
+		plan_auto_table(&table, &query->survey.choices);
 	else
-		plan_candidates_table(&table, &planning->list, planning->verdict);
+		plan_candidates_table(&table, &query->survey.list, query->survey.verdict);
 	table_print(&table, &out);
 	choice = strchr(out.data, '\n') + 1;
 	rest = strchr(choice, '\n');
@@ -239,9 +226,9 @@ static bool is_reference(const struct plan *plan)
 }
 
 /* Speed-up of a step over the baseline. */
-static double gain(const struct planning *planning)
+static double gain(const struct query *query)
 {
-	const struct plan_list *list = &planning->list;
+	const struct plan_list *list = &query->survey.list;
 
 	for (size_t i = 0; i < list->count; i++)
 		if (is_reference(&list->plans[i]))
@@ -251,7 +238,7 @@ static double gain(const struct planning *planning)
 	return 1;
 }
 
-static void print_groups(const struct planning *planning, const struct plan *chosen)
+static void print_groups(const struct query *query, const struct plan *chosen)
 {
 	struct buf out = { 0 };
 
@@ -262,201 +249,173 @@ static void print_groups(const struct planning *planning, const struct plan *cho
 			buf_addf(&out, "order: ");
 		else if (!plan_label_steps(&chosen->schedule, p, &out))
 			continue;
-		add_groups(planning, &chosen->schedule.phase[p], &out);
+		add_groups(query, &chosen->schedule.phase[p], &out);
 		buf_addf(&out, "\n");
 	}
 	fputs(buf_text(&out), stdout);
 	buf_release(&out);
 }
 
-static void print_choice(const struct planning *planning)
+static void print_choice(const struct query *query)
 {
-	const struct plan *chosen = &planning->list.plans[0];
+	const struct plan *chosen = &query->survey.list.plans[0];
 	char *label = plan_label(chosen->name);
 
 	printf("\nchosen: %s", label);
 	free(label);
 	if (!is_reference(chosen))
-		printf(", %.2f times as fast as a ring in the given order", gain(planning));
+		printf(", %.2f times as fast as a ring in the given order", gain(query));
 	printf("\n");
 	if (chosen->factor >= CHOICE_FREE)
 		printf("quality: expect about %.0f %% more steps than bsp needs for the same "
 		       "loss\n",
 		       100 * (chosen->factor - 1));
-	print_groups(planning, chosen);
-	if (planning->overlay.length)
-		printf("sync.graph: %s\n", planning->overlay.data);
-	if (planning->verdict)
-		printf("note: %s\n", planning->verdict);
-	if (planning->advice)
-		printf("note: %s\n", planning->advice);
-	if (planning->speedup)
-		printf("note: %s than the chosen plan; add --auto for details\n",
-		       planning->speedup);
-	if (!planning->flags->common.quiet)
-		plan_label_legend(&planning->list);
+	print_groups(query, chosen);
+	if (query->overlay.length)
+		printf("sync.graph: %s\n", query->overlay.data);
+	if (query->survey.verdict)
+		printf("note: %s\n", query->survey.verdict);
+	if (query->survey.advice)
+		printf("note: %s\n", query->survey.advice);
+	if (query->speedup)
+		printf("note: %s than the chosen plan; add --auto for details\n", query->speedup);
+	if (!query->flags->common.quiet)
+		plan_label_legend(&query->survey.list);
 }
 
-static void print_decision(const struct planning *planning)
+static void print_decision(const struct query *query)
 {
-	const struct choice *choice = &planning->choices.entries[0];
+	const struct choice *choice = &query->survey.choices.entries[0];
 
-	plan_auto_print_choice(&planning->choices, &planning->choice_env, &planning->list);
+	plan_auto_print_choice(&query->survey.choices, &query->workload.choice,
+			       &query->survey.list);
 	if (choice->plan.schedule.phases && !choice->keeps)
-		print_groups(planning, &choice->plan);
-	if (!planning->flags->common.quiet)
+		print_groups(query, &choice->plan);
+	if (!query->flags->common.quiet)
 		plan_auto_print_legend();
 }
 
-static void plan_print_text(const struct planning *planning)
+static void plan_print_text(const struct query *query)
 {
-	double compute_s = planning->list.plans[0].compute_s;
+	double compute_s = query->survey.list.plans[0].compute_s;
 	const char *source = compute_s > 0 ? "" : " (set it with --compute)";
 	char bytes[TEXT], compute[TEXT];
 
-	if (planning->measured)
+	if (query->measured)
 		source = " (measured on this machine)";
 	printf("%d rank%s on %zu host%s, %s of parameters, %s of compute per step%s\n\n",
-	       planning->env.world, planning->env.world == 1 ? "" : "s", planning->links.hosts,
-	       planning->links.hosts == 1 ? "" : "s",
-	       units_show_bytes(bytes, sizeof(bytes), planning->env.bytes),
+	       query->network.world, query->network.world == 1 ? "" : "s",
+	       query->network.links.hosts, query->network.links.hosts == 1 ? "" : "s",
+	       units_show_bytes(bytes, sizeof(bytes), query->workload.plan.bytes),
 	       units_show_step(compute, sizeof(compute), compute_s), source);
-	if (planning->aggregation.world) {
-		char *why = aggregation_explain(&planning->aggregation, &planning->rounds);
+	if (query->survey.aggregation.world) {
+		char *why = aggregation_explain(&query->survey.aggregation, &query->survey.rounds);
 
 		printf("aggregation: %s\n", why);
 		free(why);
 		return;
 	}
-	plan_print_table(planning);
-	if (planning->adapts)
-		print_decision(planning);
+	plan_print_table(query);
+	if (query->adapts)
+		print_decision(query);
 	else
-		print_choice(planning);
+		print_choice(query);
 }
 
 /* Ratio and speed of the recipe's compressor, measured here. */
-static struct json *codec_json(const struct planning *planning)
+static struct json *codec_json(const struct query *query)
 {
-	const struct cost_codec *codec = &planning->env.codec;
+	const struct cost_codec *codec = &query->workload.plan.codec;
 	struct json *json = json_object_new();
 
-	json_add_text(json, "scheme", planning->env.scheme);
+	json_add_text(json, "scheme", query->workload.plan.scheme);
 	json_add_real(json, "ratio", codec->ratio);
 	json_add_real(json, "encode_bytes_per_s", 1 / codec->encode_s);
 	json_add_real(json, "decode_bytes_per_s", 1 / codec->decode_s);
-	json_add_text(json, "verdict", planning->verdict);
+	json_add_text(json, "verdict", query->survey.verdict);
 	return json;
 }
 
-static void plan_print_json(const struct planning *planning)
+static void plan_print_json(const struct query *query)
 {
 	struct json *result = json_object_new(), *ranks = json_array_new();
 	struct json *candidates = json_array_new();
 
-	for (int rank = 0; rank < planning->env.world; rank++)
-		json_add_text(ranks, NULL, planning->links.names[planning->host_of[rank]]);
-	for (size_t i = 0; i < planning->list.count; i++)
-		json_add(candidates, NULL, plan_json(&planning->list.plans[i]));
-	json_add_count(result, "world", (uint64_t)planning->env.world);
+	for (int rank = 0; rank < query->network.world; rank++)
+		json_add_text(ranks, NULL,
+			      query->network.links.names[query->network.host_of[rank]]);
+	for (size_t i = 0; i < query->survey.list.count; i++)
+		json_add(candidates, NULL, plan_json(&query->survey.list.plans[i]));
+	json_add_count(result, "world", (uint64_t)query->network.world);
 	json_add(result, "ranks", ranks);
-	json_add_real(result, "bytes", planning->env.bytes);
-	json_add_real(result, "compute_s", planning->list.plans[0].compute_s);
-	json_add_count(result, "consensus_period", (uint64_t)planning->env.consensus_period);
-	json_add(result, "chosen", plan_json(&planning->list.plans[0]));
-	json_add_real(result, "gain", gain(planning));
-	json_add_text(result, "note", planning->advice);
-	if (planning->verdict)
-		json_add(result, "codec", codec_json(planning));
+	json_add_real(result, "bytes", query->workload.plan.bytes);
+	json_add_real(result, "compute_s", query->survey.list.plans[0].compute_s);
+	json_add_count(result, "consensus_period", (uint64_t)query->workload.plan.consensus_period);
+	json_add(result, "chosen", plan_json(&query->survey.list.plans[0]));
+	json_add_real(result, "gain", gain(query));
+	json_add_text(result, "note", query->survey.advice);
+	if (query->survey.verdict)
+		json_add(result, "codec", codec_json(query));
 	json_add(result, "candidates", candidates);
-	if (planning->overlay.length)
-		json_add_text(result, "overlay", planning->overlay.data);
-	if (planning->aggregation.world)
-		json_add(result, "aggregation", aggregation_json(&planning->aggregation));
-	if (planning->speedup)
-		json_add_text(result, "advice", planning->speedup);
-	if (planning->adapts)
-		plan_auto_add_json(result, &planning->choices, &planning->choice_env);
+	if (query->overlay.length)
+		json_add_text(result, "overlay", query->overlay.data);
+	if (query->survey.aggregation.world)
+		json_add(result, "aggregation", aggregation_json(&query->survey.aggregation));
+	if (query->speedup)
+		json_add_text(result, "advice", query->speedup);
+	if (query->adapts)
+		plan_auto_add_json(result, &query->survey.choices, &query->workload.choice);
 	output_json(result);
 	json_free(result);
 }
 
-/* Finds the decision of `--auto`, or its gain if the recipe does not use it. */
-static void search_choices(struct planning *planning)
-{
-	struct choice_env *env = &planning->choice_env;
-
-	env->links = &planning->links;
-	env->host_of = planning->host_of;
-	env->world = planning->env.world;
-	env->compute_s = planning->compute_s;
-	env->bytes = planning->env.bytes;
-	if (planning->links.hosts == 1) /* such a run is plain bsp */
-		env->most = CHOICE_EXACT;
-	choice_search(&planning->choices, env);
-	if (!planning->adapts && planning->links.hosts > 1)
-		planning->speedup =
-			speedup_advice(&planning->choices.entries[0],
-				       plan_seconds(&planning->list.plans[0]), WORTH_NOTE);
-}
-
-static int choose_aggregators(struct planning *planning, struct error *err)
-{
-	struct aggregation_env *env = &planning->rounds;
-
-	if (env->mode == AGGREGATION_ALLREDUCE)
-		return 0;
-	env->links = &planning->links;
-	env->host_of = planning->host_of;
-	env->world = planning->env.world;
-	env->bytes = planning->env.bytes;
-	env->plan = job_choose_plan(&planning->load.job, &planning->list);
-	return aggregation_choose(&planning->aggregation, env, err);
-}
-
 /* Exit status. */
-static int make_plan(struct planning *planning)
+static int make_plan(struct query *query)
 {
-	const struct plan_flags *flags = planning->flags;
+	const struct plan_flags *flags = query->flags;
+	struct rank_plan *network = &query->network;
+	struct planning_survey *survey = &query->survey;
+	struct plan_env *env = &query->workload.plan;
+	int status = EXIT_DONE;
 	struct error err;
-	int status = plan_links_read(&planning->links, &planning->slots, &flags->job, flags->rtt);
 
-	if (status != EXIT_DONE)
-		return status;
-	planning->host_of =
-		rank_plan_spread(planning->slots, planning->links.hosts, &planning->env.world);
-	if (planning->env.world > UINT16_MAX) {
-		log_error("too many ranks: %d; the limit is %d", planning->env.world, UINT16_MAX);
+	if (network_from_flags(network, &query->slots, &flags->job, flags->rtt, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	if (network->world > UINT16_MAX) {
+		log_error("too many ranks: %d; the limit is %d", network->world, UINT16_MAX);
 		return EXIT_USAGE;
 	}
-	planning->env.host_of = planning->host_of;
-	planning->env.bytes = DEFAULT_BYTES;
-	planning->env.compute_s = flags->compute_s > 0 ? flags->compute_s : NAN;
+	query->workload = workload_new(&(struct workload_env){ .load = &query->load,
+							       .links = &network->links,
+							       .host_of = network->host_of,
+							       .world = network->world,
+							       .faults = &query->load.job.fault });
+	env->bytes = DEFAULT_BYTES;
+	env->consensus_period = PERIOD;
+	env->search_s = flags->search_s;
+	if (flags->compute_s > 0)
+		env->compute_s = flags->compute_s;
 	if (flags->common.operand_count > 0)
-		status = read_recipe(planning, flags->common.operands[0]);
-	if (status != EXIT_DONE || job_has_layout(&planning->load.job))
+		status = read_recipe(query, flags->common.operands[0]);
+	if (status != EXIT_DONE || job_has_layout(&query->load.job))
 		return status;
 	if (flags->bytes > 0)
-		planning->env.bytes = (double)flags->bytes;
+		env->bytes = (double)flags->bytes;
 	if (flags->period > 0)
-		planning->env.consensus_period = (int)flags->period;
-	if (plan_build(&planning->list, &planning->env, &err) < 0)
-		return output_failure(EXIT_FAILED, &err);
-	if (choose_aggregators(planning, &err) < 0)
-		return output_failure(EXIT_USAGE, &err);
-	planning->advice = plan_advice(&planning->env, &planning->list.plans[0]);
-	planning->verdict = plan_verdict(planning->env.scheme, &planning->list);
-	if (planning->compute_s && !job_selects_tensors(&planning->load.job))
-		search_choices(planning);
-	return EXIT_DONE;
+		env->consensus_period = (int)flags->period;
+	status = planning_survey(survey, &query->workload, query->rank_s);
+	if (survey->choices.count && !query->adapts && network->links.hosts > 1)
+		query->speedup = speedup_advice(&survey->choices.entries[0],
+						plan_seconds(&survey->list.plans[0]), WORTH_NOTE);
+	return status;
 }
 
-static int plan_layout(struct planning *planning)
+static int plan_layout(struct query *query)
 {
-	const struct plan_flags *flags = planning->flags;
+	const struct plan_flags *flags = query->flags;
 
 	if (flags->bytes == 0 && flags->compute_s == 0)
-		return plan_stages(&planning->load, &planning->env, planning->slots[0],
+		return plan_stages(&query->load, &query->workload.plan, query->slots[0],
 				   flags->common.json);
 	log_error("%s cannot be used with parallel.stages or parallel.tensor; the recipe gives the "
 		  "model's size, and the links file may give the speed of each host",
@@ -467,10 +426,7 @@ static int plan_layout(struct planning *planning)
 static int plan_main(const struct flags *common)
 {
 	const struct plan_flags *flags = FLAGS_AS(common, struct plan_flags);
-	struct planning planning = { .flags = flags,
-				     .env = { .links = &planning.links,
-					      .consensus_period = PERIOD,
-					      .search_s = flags->search_s } };
+	struct query query = { .flags = flags };
 	int status;
 
 	if (!flags->job.links) {
@@ -482,25 +438,21 @@ static int plan_main(const struct flags *common)
 		log_error("%s needs a RECIPE argument", flags->job.adapts ? "--auto" : "--set");
 		return EXIT_USAGE;
 	}
-	status = make_plan(&planning);
-	if (status == EXIT_DONE && job_has_layout(&planning.load.job))
-		status = plan_layout(&planning);
+	status = make_plan(&query);
+	if (status == EXIT_DONE && job_has_layout(&query.load.job))
+		status = plan_layout(&query);
 	else if (status == EXIT_DONE && flags->common.json)
-		plan_print_json(&planning);
+		plan_print_json(&query);
 	else if (status == EXIT_DONE)
-		plan_print_text(&planning);
-	free(planning.slots);
-	free(planning.host_of);
-	free(planning.advice);
-	free(planning.verdict);
-	free(planning.compute_s);
-	free(planning.speedup);
-	buf_release(&planning.overlay);
-	choices_release(&planning.choices);
-	plan_list_release(&planning.list);
-	aggregation_release(&planning.aggregation);
-	links_release(&planning.links);
-	job_load_release(&planning.load);
+		plan_print_text(&query);
+	free(query.slots);
+	free(query.rank_s);
+	free(query.speedup);
+	buf_release(&query.overlay);
+	planning_survey_release(&query.survey);
+	workload_release(&query.workload);
+	rank_plan_release(&query.network);
+	job_load_release(&query.load);
 	return status;
 }
 

@@ -14,7 +14,8 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/probe_launch.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_network.h"
+#include "cmd/train/train_files.h"
+#include "cmd/train/train_setup.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -87,7 +88,7 @@ static int check_flags(const struct probe_flags *flags, struct error *err)
 /* Names each rank after its host, with a number if the host has several. Caller releases. */
 static struct opt_texts name_ranks(const struct train *train)
 {
-	struct opt_texts ranks = train_network_names(train),
+	struct opt_texts ranks = train_rank_hosts(train),
 			 names = { .values = xcalloc(ranks.count, sizeof(char *)),
 				   .count = ranks.count };
 

@@ -8,14 +8,20 @@
 #include "cmd/commands.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
+#include "cmd/train/drive.h"
+#include "cmd/train/dry_run.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
+#include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
+#include "cmd/train/train_layout.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_plan.h"
 #include "cmd/train/train_privacy.h"
+#include "cmd/train/train_setup.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -32,10 +38,8 @@
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_solver.h"
 #include "runtime/optim/optim.h"
-#include "runtime/sync/core/sync.h"
 
 #define JUMP 0.1 /* relative change of the learning rate that is reported */
 
@@ -240,29 +244,6 @@ static void log_complete(const struct train *train)
 		 train->load->job.params.steps ? "steps" : "epochs");
 }
 
-/* True if flags ask for a new plan; otherwise the run's plan stays. */
-static bool replans(const struct train *train)
-{
-	const struct sync_strategy *sync = job_strategy(&train->load->job);
-	const struct train_flags *flags = train->flags;
-
-	if (sync && sync->chosen_by_plan)
-		return true;
-	for (size_t i = 0; i < flags->job.set.count; i++)
-		if (strncmp(flags->job.set.values[i], "plan.", 5) == 0)
-			return true;
-	return false;
-}
-
-static int prepare_plan(struct train *train, struct error *err)
-{
-	if (job_adapts(&train->load->job) && train_auto_restore(train, err) < 0)
-		return -1;
-	if (train->elastic) /* it plans for who is there */
-		return 0;
-	return replans(train) ? train_plan_prepare(train, err) : train_plan_restore(train, err);
-}
-
 /* Files of a run directory that define its training. The recipe comes first. */
 static const char *const records[] = { RUNDIR_RECIPE, RUNDIR_HOSTS,   RUNDIR_LINKS,
 				       RUNDIR_PLAN,   RUNDIR_ELASTIC, RUNDIR_POOL,
@@ -389,7 +370,7 @@ static int launch_again(struct train *train)
 {
 	struct error err;
 
-	if ((job_adopts(&train->load->job) && prepare_plan(train, &err) < 0) ||
+	if ((job_adopts(&train->load->job) && train_plan_restore(train, &err) < 0) ||
 	    train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->load->job.params.outputs.count == 0)
@@ -441,7 +422,7 @@ static int show_plan(struct train *train)
 {
 	struct error err;
 
-	if (!train->plan.restored && train->plan.source != TRAIN_LINKS_PROBE && !train->elastic &&
+	if (!train->plan.restored && train->plan.source != NETWORK_PROBE && !train->elastic &&
 	    train_layout_choose(train, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (train_memory_admit(train, NULL, &err) < 0)
@@ -465,7 +446,7 @@ static int resume_start(struct train *train)
 		return launch_again(train);
 	if ((find_checkpoint(train, &err) < 0 &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
-	    prepare_plan(train, &err) < 0 || train_files(train, &err) < 0 ||
+	    train_plan_restore(train, &err) < 0 || train_files(train, &err) < 0 ||
 	    train_inputs_resume(train, &err) < 0 || train_census_open(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->restore_dir &&

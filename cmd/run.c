@@ -3,10 +3,15 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/train/drive.h"
+#include "cmd/train/dry_run.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
+#include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_plan.h"
+#include "cmd/train/train_setup.h"
 #include "lib/base/error.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
@@ -15,8 +20,7 @@
 /* Prints a plan only if the links and the model are known. */
 static int dry_run(struct train *train)
 {
-	bool known =
-		train->plan.source != TRAIN_LINKS_PROBE && !job_data_on_hosts(&train->load->job);
+	bool known = train->plan.source != NETWORK_PROBE && !job_data_on_hosts(&train->load->job);
 	int status = known ? train_plan_choose(train) : EXIT_DONE;
 	struct error err;
 

@@ -7,6 +7,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/layout_text.h"
 #include "cmd/cli/output.h"
+#include "cmd/planning/mesh_layout.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_mesh.h"
 #include "lib/base/error.h"
@@ -63,30 +64,31 @@ static void print_layout_json(const struct json *layout, const struct plan_env *
 }
 
 /* Like a run, it cuts a given number of stages without timing this machine. */
-static struct json *plan_and_time(struct job_mesh *request, size_t ranks_here, struct error *err)
+static struct json *plan_and_time(struct mesh_request *request, size_t ranks_here,
+				  struct error *err)
 {
 	struct job_load *load = request->load;
 	struct json *layout;
 
 	if (job_stages(&load->job) > 0 && !has_speeds(request->links)) {
-		layout = job_mesh_plan(request, err);
+		layout = mesh_layout_plan(request, err);
 		if (!layout)
 			return NULL;
 		job_mesh_apply(load, layout);
 		json_free(layout);
 	}
 	request->ranks_here = ranks_here;
-	return job_mesh_plan(request, err);
+	return mesh_layout_plan(request, err);
 }
 
 int plan_stages(struct job_load *load, const struct plan_env *env, size_t ranks_here, bool as_json)
 {
-	struct job_mesh request = { .load = load,
-				    .links = env->links,
-				    .host_of = env->host_of,
-				    .world = (size_t)env->world,
-				    .faults = &load->job.fault,
-				    .search_s = env->search_s };
+	struct mesh_request request = { .load = load,
+					.links = env->links,
+					.host_of = env->host_of,
+					.world = (size_t)env->world,
+					.faults = &load->job.fault,
+					.search_s = env->search_s };
 	struct json *layout = NULL;
 	struct error err;
 

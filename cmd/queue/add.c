@@ -14,7 +14,8 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_links.h"
+#include "cmd/train/train_setup.h"
+#include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -202,7 +203,7 @@ static void add_links(struct json *facts, const char *links)
 {
 	char *path = path_absolute(links);
 
-	if (train_links_is_file(links))
+	if (network_is_file(links))
 		json_add_text(facts, "links", path);
 	free(path);
 }

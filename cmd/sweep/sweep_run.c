@@ -10,6 +10,8 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_setup.h"
+#include "cmd/train/train_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"

@@ -6,16 +6,17 @@
 #include <unistd.h>
 
 #include "cmd/cli/train_flags.h"
-#include "cmd/recipe/job_aggregation.h"
+#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/detach.h"
-#include "cmd/train/elastic.h"
 #include "cmd/train/restart.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_network.h"
+#include "cmd/train/train_layout.h"
+#include "cmd/train/train_plan.h"
 #include "cmd/train/train_privacy.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/config/opt.h"
 #include "lib/elastic/members.h"
@@ -25,7 +26,6 @@
 #include "lib/rundir/layout.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_vertical.h"
@@ -70,7 +70,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
 	bool of_command = job_adopts(&train->load->job); /* struct programs shows its progress */
-	struct opt_texts names = train_network_names(train);
+	struct opt_texts names = train_rank_hosts(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
 				       .recipe = &train->load->resolved,
@@ -78,15 +78,13 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	struct progress_env env = {
 		.rundir = &train->rundir,
 		.world = (uint32_t)hosts_slots(&train->hosts),
-		.most = train->elastic ? (uint32_t)members_most(elastic_members(train->elastic))
-				       : 0,
+		.most = train->elastic ? (uint32_t)members_most(&train->pool->members) : 0,
 		.hosts = (const char *const *)names.values,
 		.census =
 			job_selects_tensors(&train->load->job) ? list_owners(train) : train->census,
 		.live = shows_live(flags) && !of_command,
 		.quiet = flags->common.quiet || of_command,
 		.of_command = of_command,
-		.adapts = job_adapts(&train->load->job),
 		.unprotected = !train_is_private(train),
 		.start_step = step,
 		.elapsed_s = of_command ? train->totals.elapsed_s : train->restore.elapsed_s
@@ -95,15 +93,14 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 
 	if (job_is_vertical(&train->load->job))
 		env.census = NULL; /* the hosts have no scores of their own */
-	train_network_record(train);
+	train_plan_record_network(train);
 	env.plan = train_plan_prediction(train);
-	train_advice_watch(train, &env);
 	if (train->restore.best.by == (uint32_t)params->best)
 		env.best = train->restore.best;
 	metrics_close(train->metrics, NULL); /* an earlier attempt's */
 	env.metrics = train->metrics = metrics_open(&params->metrics, &metrics, err);
 	if (env.metrics) {
-		train_auto_write_rows(train);
+		train->plan.planner->watch(train, &env);
 		progress = progress_open(&env);
 	}
 	opt_texts_release(&names);
@@ -122,7 +119,7 @@ static void digest_recipe(struct collect *collect, const struct train *train)
 static void copy_decisions(struct collect *collect, const struct train *train)
 {
 	json_free(collect->likeness.decisions);
-	collect->likeness.decisions = decisions_json(&train->adaptive.decisions, true);
+	collect->likeness.decisions = train_plan_decisions(train, true);
 }
 
 struct collect attempt_collect(const struct train *train)
@@ -145,28 +142,21 @@ struct collect attempt_collect(const struct train *train)
 static void log_aggregation(const struct train *train, const struct progress *progress)
 {
 	const struct rank_plan *rank_plan = &train->plan.rank_plan;
-	struct aggregation_env env = job_aggregation(&train->load->job);
-	size_t count = train->plan.count;
-	struct aggregation plan;
-	struct error ignored; /* the ranks report it */
-	char *why;
+	struct workload_env env = { .load = train->load,
+				    .links = rank_plan->world ? &rank_plan->links : NULL,
+				    .host_of = rank_plan->host_of,
+				    .world = train_layout_world(train) };
+	size_t count = train->plan.result.count;
+	SCOPED_FREE char *why = NULL;
 
-	if (env.mode == AGGREGATION_ALLREDUCE || !progress)
+	if (!progress)
 		return;
 	/* The totals include private tensors. Rank 0 logs the choice in any case. */
 	if (count == 0 && train->load->job.sync_params.only.count == 0)
 		count = progress_totals(progress).parameters;
-	env.plan = train_plan_chosen(train);
-	env.links = rank_plan->world ? &rank_plan->links : NULL;
-	env.host_of = rank_plan->host_of;
-	env.world = train_layout_world(train);
-	env.bytes = (double)(count * sizeof(float));
-	if (env.bytes == 0 || aggregation_choose(&plan, &env, &ignored) < 0)
-		return;
-	why = aggregation_explain(&plan, &env);
-	log_info("aggregation: %s", why);
-	free(why);
-	aggregation_release(&plan);
+	why = planning_explain_aggregation(&env, train_plan_chosen(train), count);
+	if (why)
+		log_info("aggregation: %s", why);
 }
 
 static void begun(void *arg)
@@ -199,7 +189,7 @@ static void log_faults(const struct train *train)
 	buf_release(&what);
 }
 
-static void log_compression(const struct train_plan *plan)
+static void log_compression(const struct planning *plan)
 {
 	if (plan->compression && plan->warns)
 		log_warn("%s", plan->compression);
@@ -211,8 +201,8 @@ static void log_compression(const struct train_plan *plan)
 static void log_derived(const struct train *train)
 {
 	const struct job *job = &train->load->job;
-	struct compress_network network = job_network(job, &train->plan.rank_plan,
-						      train_layout_world(train), train->plan.count);
+	struct compress_network network = job_network(
+		job, &train->plan.rank_plan, train_layout_world(train), train->plan.result.count);
 	struct buf text = { 0 }, graph = { 0 };
 
 	if (train->plan.pending || job_launches(job))
@@ -235,12 +225,12 @@ static void log_choices(const struct train *train)
 	if (layout)
 		log_info("layout: %s", layout);
 	free(layout);
-	if (train->plan.why)
-		log_info("plan: %s", train->plan.why);
+	if (train->plan.result.why)
+		log_info("plan: %s", train->plan.result.why);
 	log_derived(train);
 	if (train->begun) /* it continues with other hosts */
 		return;
-	log_compression(&train->plan);
+	log_compression(&train->plan.result);
 	log_faults(train);
 	job_load_advise(train->load, hosts_slots(&train->hosts));
 }
@@ -250,9 +240,8 @@ static void print_recipe(const struct train *train, struct buf *out)
 {
 	struct settings recipe = settings_clone(&train->load->resolved);
 
-	train_subset_recipe(train, &recipe);
-	train_auto_recipe(train, &recipe);
-	train_layout_recipe(train, &recipe);
+	train_subset_recipe(&train->subset, &recipe);
+	train->plan.planner->recipe(train, &recipe);
 	settings_print(&recipe, out);
 	settings_release(&recipe);
 }
@@ -278,10 +267,10 @@ static int complete_plan(struct attempt *attempt, struct buf *answer, struct err
 
 	if (train_plan_complete(train, err) < 0)
 		return -1;
-	if (train->plan.why)
-		log_info("plan: %s", train->plan.why);
+	if (train->plan.result.why)
+		log_info("plan: %s", train->plan.result.why);
 	log_derived(train);
-	log_compression(&train->plan);
+	log_compression(&train->plan.result);
 	digest_recipe(&attempt->collect, train);
 	progress_plan(attempt->launched.supervise.progress, train_plan_prediction(train));
 	put_settled(train, answer);
@@ -304,15 +293,10 @@ static int outlined(void *arg, const char *outline, struct buf *answer, struct e
 	return status;
 }
 
-static int decided(void *arg, const struct json *message, struct error *err)
+void attempt_refresh(struct attempt *attempt)
 {
-	struct attempt *attempt = arg;
-	int status = train_auto_take(attempt->train, message,
-				     attempt->launched.supervise.steps_before, err);
-
 	copy_decisions(&attempt->collect, attempt->train);
 	digest_recipe(&attempt->collect, attempt->train);
-	return status;
 }
 
 static void watch_command(struct attempt *attempt, const struct train *train)
@@ -364,19 +348,13 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .script = { .has_stacks = job->script.file || job_adopts(job),
 					   .stall_s = job->params.stall_s,
 					   .restarts = train->elastic && job_adopts(job) },
-			       .decided =
-				       job_adapts(job) && !train->adaptive.plain ? decided : NULL,
-			       .decided_arg = attempt,
-			       .until = train->adaptive.until,
 			       .begun = begun,
 			       .begun_arg = attempt },
 	};
 }
 
-int attempt_run(struct attempt *attempt, struct train *train)
+void attempt_prepare(struct attempt *attempt, struct train *train)
 {
-	struct supervise *supervise = &attempt->launched.supervise;
-
 	attempt->train = train;
 	attempt->programs = (struct programs){ .command = train->load->command,
 					       .rundir = &train->rundir,
@@ -388,8 +366,15 @@ int attempt_run(struct attempt *attempt, struct train *train)
 	else if (train->plan.pending)
 		buf_addf(&attempt->plan, CONTROL_PLAN_PENDING);
 	attempt->launched = new_launch(attempt, train);
-	if (train->elastic)
-		elastic_launch(train->elastic, &attempt->launched);
+	if (train->plan.planner->launch)
+		train->plan.planner->launch(train, attempt);
+}
+
+int attempt_run(struct attempt *attempt)
+{
+	struct supervise *supervise = &attempt->launched.supervise;
+	struct train *train = attempt->train;
+
 	train_privacy_restart(train);
 	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);

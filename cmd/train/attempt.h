@@ -22,9 +22,12 @@ struct attempt {
 	struct error err; /* set unless `end` is DONE or STOPPED */
 };
 
-/* Trains with the hosts, plan and checkpoint of `train`. Returns -1 with attempt->err if no worker
- * was launched. */
-int attempt_run(struct attempt *attempt, struct train *train);
+/* Fills a zeroed attempt from the hosts, plan and checkpoint of `train`. */
+void attempt_prepare(struct attempt *attempt, struct train *train);
+/* Trains. Returns -1 with attempt->err if no worker was launched. */
+int attempt_run(struct attempt *attempt);
+/* Describes later checkpoints by the recipe and the decisions as they are now. */
+void attempt_refresh(struct attempt *attempt);
 /* Returns a checkpoint collector for the current recipe and hosts. The caller releases it. */
 struct collect attempt_collect(const struct train *train);
 struct progress_totals attempt_totals(const struct attempt *attempt);

@@ -1,9 +1,11 @@
 /* Carries out the decisions of the driver (lib/elastic/driver.h), for fixed and elastic runs. */
+#include "cmd/train/drive.h"
+
 #include <math.h>
-#include <poll.h>
 #include <signal.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/attempt.h"
@@ -14,8 +16,10 @@
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"
-#include "cmd/train/train_estimate.h"
+#include "cmd/train/train_files.h"
+#include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
@@ -28,11 +32,6 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-#define LINK_S	20.0  /* longest wait for a host whose link is down: longer than TCP's own pauses */
-#define HOSTS_S 600.0 /* the same for enough hosts, with --ranks */
-
-enum { WAIT_MS = 100 };
-
 struct drive {
 	struct train *train;
 	struct driver driver;
@@ -42,19 +41,6 @@ struct drive {
 	bool waits;		/* logged, for this wait */
 	int status; /* of a failure before an attempt, which is logged; else EXIT_DONE */
 };
-
-static double link_patience(const struct train *train)
-{
-	if (train->flags->patience_s > 0)
-		return train->flags->patience_s;
-	return fmin(LINK_S, train->load->job.params.timeout_s / 3);
-}
-
-double train_patience(const struct train *train)
-{
-	return train->flags->job.ranks && train->flags->patience_s == 0 ? HOSTS_S
-									: link_patience(train);
-}
 
 static void drive_status(void *arg, struct json *status)
 {
@@ -91,16 +77,6 @@ static void drive_observe(struct drive *drive)
 		elastic_observe(train->elastic, &drive->facts, &drive->shortage);
 }
 
-void train_serve(struct train *train)
-{
-	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
-
-	control_server_polls(train->server, polls);
-	polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = stop_fd(), .events = POLLIN };
-	if (poll(polls, CONTROL_SERVER_POLLS + 1, WAIT_MS) > 0)
-		control_server_move(train->server, polls);
-}
-
 static void drive_wait(struct drive *drive)
 {
 	const struct driver *driver = &drive->driver;
@@ -130,10 +106,9 @@ static int drive_prepare(struct drive *drive)
 		train_census_renew(train);
 	if (train->elastic) {
 		status = elastic_prepare(train->elastic, drive->driver.inherits);
-	} else if (train->plan.restored) {
-		train_estimate_scheme(train);
 	} else {
-		train_continue(train);
+		if (!train->plan.restored)
+			train_continue(train);
 		status = train_plan_make(train);
 	}
 	if (!train->elastic && drive->driver.attempts && status == EXIT_DONE)
@@ -156,6 +131,7 @@ static void drive_report(struct drive *drive)
 					 .step = totals.step,
 					 .saved = attempt->collect.last_step,
 					 .stepped = attempt->launched.supervise.stepped };
+	const struct planner *planner = train->plan.planner;
 	const char *why;
 
 	train->saved_step = report.saved;
@@ -163,7 +139,7 @@ static void drive_report(struct drive *drive)
 		train->totals.traffic = (struct traffic){ 0 };
 	progress_totals_merge(&train->totals, &totals);
 	report.steps = train->totals.steps;
-	why = train_auto_conclude(train, attempt);
+	why = planner->conclude ? planner->conclude(train, attempt) : NULL;
 	report.again = why != NULL;
 	driver_report(&drive->driver, &report);
 	if (why)
@@ -192,7 +168,10 @@ static void drive_train(struct drive *drive)
 	}
 	if (status == EXIT_DONE) {
 		attempt_release(attempt);
-		if (attempt_run(attempt, train) == 0) {
+		attempt_prepare(attempt, train);
+		if (train->elastic)
+			elastic_launch(train->elastic, &attempt->launched);
+		if (attempt_run(attempt) == 0) {
 			drive_report(drive);
 			return;
 		}
@@ -200,6 +179,61 @@ static void drive_train(struct drive *drive)
 	}
 	drive->status = status;
 	driver_abandon(&drive->driver, train->gave_up);
+}
+
+/* Result of the run as JSON; caller frees. */
+static struct json *train_result(const struct train *train, struct summary *summary)
+{
+	struct json *json, *decisions = train_plan_decisions(train, false);
+	struct error why;
+
+	summary->name = train->load->job.params.name;
+	summary->rundir = train->rundir.path;
+	summary->hosts = train->hosts.count;
+	summary->world = hosts_slots(&train->hosts);
+	summary->plan = train_plan_chosen(train);
+	summary->strategy = train_plan_prediction(train) ? NULL : train->load->job.sync.entry->name;
+	summary->started = train->started;
+	summary->patience = train->load->job.params.patience;
+	summary->exit_status = train_exit_status(summary->end);
+	json = summary_json(summary);
+	if (input_history_overlaps(&train->history, &train->inputs, &why))
+		json_add_bool(json, "test_may_overlap_train", true);
+	json_copy_member(json, train->load->census, "unmatched");
+	json_copy_member(json, train->load->census, "dropped");
+	if (decisions)
+		json_add(json, "decisions", decisions);
+	if (train->elastic)
+		elastic_add_status(train->elastic, json);
+	return json;
+}
+
+/* Prints and records the end of the run. Returns the exit status. */
+static int train_finish(struct train *train, struct summary *summary, struct collect *collect)
+{
+	struct json *result;
+
+	if (rundir_check(&train->rundir, &train->gone) < 0) {
+		summary->end = SUPERVISE_FAILED;
+		summary->why = &train->gone;
+		summary->checkpoint_step = 0;
+	}
+	collect_abandon(collect); /* it may have filled the disk */
+	result = train_result(train, summary);
+	progress_hide();
+	if (train->flags->common.json) {
+		output_json(result);
+	} else if (summary->end == SUPERVISE_DONE && !train->flags->common.quiet) {
+		summary_print(result);
+		changes_print(result);
+	}
+	summary_log(result);
+	if (summary->end == SUPERVISE_DONE)
+		train_advice_end(&train->advice, &summary->totals);
+	train_inputs_warn(train,
+			  summary->end == SUPERVISE_FAILED || summary->end == SUPERVISE_LOST);
+	train_close(train, result);
+	return summary->exit_status;
 }
 
 /* Records the end of the run, and prints it unless it is logged already. */
@@ -262,7 +296,7 @@ static void drive_begin(struct drive *drive)
 
 	drive->driver = (struct driver){ .elastic = train->elastic,
 					 .patience_s = train_patience(train),
-					 .link_s = link_patience(train),
+					 .link_s = train_link_patience(train),
 					 .step = train->restore.step,
 					 .restarts = job_adopts(&train->load->job),
 					 .max_restarts = train->load->job.params.max_restarts };
@@ -280,7 +314,8 @@ static void drive_begin(struct drive *drive)
 	error_set(&train->reason, "cannot choose a synchronisation plan; see %s/" RUNDIR_LOG,
 		  train->rundir.path);
 	train_open(train);
-	train_auto_begin(train);
+	if (train->plan.planner->begin)
+		train->plan.planner->begin(train);
 	drive_observe(drive);
 	if (train->elastic) {
 		drive->driver.unsaved = elastic_begin(train->elastic);

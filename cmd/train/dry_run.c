@@ -1,4 +1,6 @@
 /* Prints the steps of a run without taking them, as text or JSON. */
+#include "cmd/train/dry_run.h"
+
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,9 +12,10 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_directory.h"
 #include "cmd/train/train_environment.h"
+#include "cmd/train/train_layout.h"
+#include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
-#include "runtime/job/job_auto.h"
 
 /* Path of a file as the recipe names it. */
 static const char *shown_path(const struct provision_files *files, size_t i)
@@ -47,12 +50,12 @@ static void print_files(const struct provision_files *files)
 /* True if the links have to be measured before a plan can be made. */
 static bool measures(const struct train *train)
 {
-	return train->plan.source == TRAIN_LINKS_PROBE;
+	return train->plan.source == NETWORK_PROBE;
 }
 
 static bool plans_later(const struct train *train)
 {
-	return job_adopts(&train->load->job) && train->plan.source != TRAIN_LINKS_NONE;
+	return job_adopts(&train->load->job) && train->plan.source != NETWORK_NONE;
 }
 
 static void dry_run_print_text(const struct train *train)
@@ -84,15 +87,16 @@ static void dry_run_print_text(const struct train *train)
 		       train->hosts.count, train->load->job.plan.probe_s);
 	if (plans_later(train))
 		printf("plan: chosen once the script has built its model\n");
-	if (job_adapts(&train->load->job) && train->plan.rank_plan.world)
-		printf("plan: the strategy and compression are chosen during the run\n");
+	if (train->plan.outlook)
+		printf("plan: %s\n", train->plan.outlook);
 	if (layout)
 		printf("layout: %s\n", layout);
 	free(layout);
-	if (train->plan.why)
-		printf("plan: %s\n", train->plan.why);
-	if (train->plan.compression)
-		printf("%s: %s\n", train->plan.warns ? "warning" : "note", train->plan.compression);
+	if (train->plan.result.why)
+		printf("plan: %s\n", train->plan.result.why);
+	if (train->plan.result.compression)
+		printf("%s: %s\n", train->plan.result.warns ? "warning" : "note",
+		       train->plan.result.compression);
 }
 
 static struct json *dry_run_host_json(const struct host *host, size_t first_rank)

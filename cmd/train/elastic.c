@@ -13,6 +13,8 @@
 #include "cmd/train/changes.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_layout.h"
+#include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
@@ -40,13 +42,11 @@ enum { CHANGES_SHOWN = 100 };
 
 struct elastic {
 	struct train *train;
-	struct members members;
-	struct supervise_elastic hooks;
+	struct train_pool pool;
 	struct views views;
 	/* Step and best score at the resume; changed test data reset the score. */
 	uint64_t first_step;
 	struct best first_best;
-	struct hosts former;  /* of the last orchestrator */
 	struct hosts next;    /* of the next attempt, as last observed */
 	struct hosts unasked; /* as in struct driver_facts */
 	struct json *changes; /* array of the membership changes */
@@ -68,7 +68,7 @@ static struct views_run run_state_of(const struct train *train)
 	return (struct views_run){ .totals = &train->totals,
 				   .saved_step = train->saved_step,
 				   .replicated = feedback_is_replicated(&train->load->job) ||
-						 train_auto_is_idle(train),
+						 train_plan_is_plain(train),
 				   .asynchronous = strategy.async,
 				   .server = train->server };
 }
@@ -77,7 +77,7 @@ static struct views_run run_state_of(const struct train *train)
 static bool settles(const struct elastic *elastic)
 {
 	return elastic->resized > 0 ? clock_now() < elastic->resized + PREPARE_S &&
-					      members_prepare(&elastic->members)
+					      members_prepare(&elastic->pool.members)
 				    : clock_now() < elastic->began + SETTLE_S;
 }
 
@@ -91,21 +91,21 @@ static enum supervise_pause elastic_pauses(void *arg)
 {
 	struct elastic *elastic = arg;
 	struct train *train = elastic->train;
-	const char *owner = owners_reason(&elastic->members, &train->hosts);
+	const char *owner = owners_reason(&elastic->pool.members, &train->hosts);
 	struct error ignored;
 	struct driver_change change = {
 		.ranks = elastic->offered,
-		.next_ranks = members_ranks(&elastic->members, &ignored),
+		.next_ranks = members_ranks(&elastic->pool.members, &ignored),
 		.evicted = owner,
-		.removed = members_miss(&elastic->members, &train->hosts),
+		.removed = members_miss(&elastic->pool.members, &train->hosts),
 		.settling = settles(elastic),
 		.identical = run_state_of(train).replicated &&
-			     (train->adaptive.plain || !job_compresses(&train->load->job)),
+			     (train_plan_is_plain(train) || !job_compresses(&train->load->job)),
 	};
-	struct hosts next = members_next(&elastic->members, change.next_ranks);
+	struct hosts next = members_next(&elastic->pool.members, change.next_ranks);
 	enum supervise_pause pause;
 
-	members_announce(&elastic->members);
+	members_announce(&elastic->pool.members);
 	change.staying = members_staying(&train->hosts, &next);
 	free(next.entries);
 	pause = driver_pause(&change);
@@ -129,8 +129,9 @@ static void elastic_record(const struct elastic *elastic)
 	const struct train *train = elastic->train;
 	char ranks[64];
 
-	snprintf(ranks, sizeof(ranks), "%zu..%zu", elastic->members.least, elastic->members.most);
-	members_record(&elastic->members, &train->rundir);
+	snprintf(ranks, sizeof(ranks), "%zu..%zu", elastic->pool.members.least,
+		 elastic->pool.members.most);
+	members_record(&elastic->pool.members, &train->rundir);
 	terms_record(&train->rundir, train->flags, ranks);
 }
 
@@ -149,7 +150,7 @@ static int read_hosts(struct hosts *hosts, const char *spec, struct error *err)
 static int elastic_resize(void *arg, const struct json *question, struct error *err)
 {
 	struct elastic *elastic = arg;
-	struct members *members = &elastic->members;
+	struct members *members = &elastic->pool.members;
 	struct members wanted = { .least = members->least, .most = members->most };
 	const char *spec = json_get_text(question, "hosts");
 	const char *range = json_get_text(question, "ranks");
@@ -168,7 +169,7 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 	} else if (elastic->alone) {
 		error_set(err, "the script runs its own training loop, so dstrain has no "
 			       "checkpoints from which to restart it on other hosts or ranks");
-	} else if (spec && hosts_remote(&hosts) && !elastic_remote(elastic)) {
+	} else if (spec && hosts_remote(&hosts) && !train_is_remote(elastic->train)) {
 		error_set(err, "the run was started locally and cannot add remote hosts; stop it, "
 			       "then resume it with --hosts");
 	} else {
@@ -176,8 +177,8 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 		members->most = wanted.most;
 		if (spec) {
 			members_replace(members, &hosts, !file_exists(spec));
-			train_subset_store(elastic->train, NULL, NULL, 0);
-			train_subset_apply(elastic->train);
+			train_subset_store(&elastic->train->subset, NULL, NULL, 0);
+			train_subset_apply(&elastic->train->subset);
 		}
 		elastic_record(elastic);
 		elastic->resized = clock_now();
@@ -191,28 +192,28 @@ static void elastic_lose(void *arg, const struct host *host, bool answers, const
 {
 	struct elastic *elastic = arg;
 
-	members_lose(&elastic->members, host->name, answers, why);
+	members_lose(&elastic->pool.members, host->name, answers, why);
 }
 
 static bool elastic_reject(void *arg, const struct host *host, const char *why)
 {
 	struct elastic *elastic = arg;
 
-	return members_reject(&elastic->members, host->name, why);
+	return members_reject(&elastic->pool.members, host->name, why);
 }
 
 static void elastic_lose_gpu(void *arg, const struct host *host)
 {
 	struct elastic *elastic = arg;
 
-	members_drop_slot(&elastic->members, host);
+	members_drop_slot(&elastic->pool.members, host);
 }
 
 static void elastic_yield(void *arg, const struct host *host, const char *why)
 {
 	struct elastic *elastic = arg;
 
-	owners_yield(&elastic->members, host->name, why);
+	owners_yield(&elastic->pool.members, host->name, why);
 }
 
 void elastic_add_status(const struct elastic *elastic, struct json *to)
@@ -223,17 +224,12 @@ void elastic_add_status(const struct elastic *elastic, struct json *to)
 	for (size_t i = count > CHANGES_SHOWN ? count - CHANGES_SHOWN : 0; i < count; i++)
 		json_add(members, NULL, json_clone(json_at(elastic->changes, i)));
 	json_add(to, "members", members);
-	members_add_lost(&elastic->members, to);
+	members_add_lost(&elastic->pool.members, to);
 }
 
 static void add_status(void *arg, struct json *status)
 {
 	elastic_add_status(arg, status);
-}
-
-const struct supervise_elastic *elastic_hooks(const struct elastic *elastic)
-{
-	return &elastic->hooks;
 }
 
 /* Longest wait of workers that have lost contact with this process. */
@@ -246,7 +242,7 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 {
 	struct views_run run = run_state_of(elastic->train);
 
-	launch->supervise.elastic = &elastic->hooks;
+	launch->supervise.elastic = &elastic->pool.hooks;
 	if (elastic->restarts)
 		return;
 	views_launch(&elastic->views, &run, launch);
@@ -256,26 +252,13 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 	launch->outlives = elastic->train->flags->orphans_s > 0;
 }
 
-bool elastic_remote(const struct elastic *elastic)
-{
-	for (size_t i = 0; i < elastic->members.count; i++)
-		if (!elastic->members.entries[i].host.local)
-			return true;
-	return hosts_remote(&elastic->former);
-}
-
-const struct members *elastic_members(const struct elastic *elastic)
-{
-	return &elastic->members;
-}
-
 /* Moves the next hosts to train->hosts. */
 static void elastic_choose(struct elastic *elastic)
 {
 	elastic->resized = 0;
 	elastic->offered = hosts_slots(&elastic->next);
 	views_keep_hosts(&elastic->views, &elastic->train->hosts);
-	members_choose(&elastic->members, &elastic->next);
+	members_choose(&elastic->pool.members, &elastic->next);
 	elastic->train->hosts = elastic->next;
 	elastic->next = (struct hosts){ 0 };
 }
@@ -318,7 +301,7 @@ int elastic_open(struct train *train, struct error *err)
 {
 	uint64_t orphans = train->flags->orphans_s > 0 ? FEATURE(ORPHANS) : 0;
 	struct elastic *elastic = xcalloc(1, sizeof(*elastic));
-	struct members *members = &elastic->members;
+	struct members *members = &elastic->pool.members;
 	struct error ignored;
 	size_t ranks;
 
@@ -327,24 +310,26 @@ int elastic_open(struct train *train, struct error *err)
 		.changes = json_array_new(),
 		.restarts = job_adopts(&train->load->job),
 		.keeps = !job_adopts(&train->load->job) && !job_divides_state(&train->load->job),
-		.members = { .files = &train->files,
-			     .only = &train->subset.names,
-			     .fits = train_layout_allows,
-			     .arg = train },
-		.hooks = { .pauses = elastic_pauses,
-			   .begun = elastic_begun,
-			   .add_status = add_status,
-			   .lost = elastic_lose,
-			   .rejected = elastic_reject,
-			   .lost_gpu = elastic_lose_gpu,
-			   .owned = elastic_yield },
+		.pool.members = { .files = &train->files,
+				  .only = &train->subset.names,
+				  .fits = train_layout_allows,
+				  .arg = train },
+		.pool.hooks = { .pauses = elastic_pauses,
+				.begun = elastic_begun,
+				.add_status = add_status,
+				.lost = elastic_lose,
+				.rejected = elastic_reject,
+				.lost_gpu = elastic_lose_gpu,
+				.owned = elastic_yield },
 	};
-	elastic->hooks.arg = elastic;
+	elastic->pool.hooks.arg = elastic;
 	members_take(members, &train->hosts);
 	train->elastic = elastic;
+	train->pool = &elastic->pool;
+	train->subset.members = members;
 	/* A resume may have replaced the hosts on which workers are waiting. */
 	if (train->rundir.path && orphans_may_wait(train->rundir.path))
-		run_file_hosts(&elastic->former, train->rundir.path, RUNDIR_POOL, &ignored);
+		run_file_hosts(&elastic->pool.former, train->rundir.path, RUNDIR_POOL, &ignored);
 	if (conflicts_check(&train->load->job, FEATURE(ELASTIC) | orphans, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
@@ -365,22 +350,22 @@ static void ask_owners(struct elastic *elastic)
 {
 	double deadline = clock_now() + PREPARE_S;
 
-	if (!owners_ask(&elastic->members))
+	if (!owners_ask(&elastic->pool.members))
 		return;
-	while (members_prepare(&elastic->members) && clock_now() < deadline && !stop_signal())
+	while (members_prepare(&elastic->pool.members) && clock_now() < deadline && !stop_signal())
 		train_serve(elastic->train);
-	owners_log(&elastic->members);
+	owners_log(&elastic->pool.members);
 }
 
 /* The hosts on which workers of the last orchestrator may wait. Free only the entries. */
 static struct hosts former_hosts(const struct elastic *elastic)
 {
-	struct hosts copy = { .count = elastic->former.count };
+	struct hosts copy = { .count = elastic->pool.former.count };
 
 	if (copy.count == 0)
-		return members_hosts(&elastic->members);
+		return members_hosts(&elastic->pool.members);
 	copy.entries = xcalloc(copy.count, sizeof(*copy.entries));
-	memcpy(copy.entries, elastic->former.entries, copy.count * sizeof(*copy.entries));
+	memcpy(copy.entries, elastic->pool.former.entries, copy.count * sizeof(*copy.entries));
 	return copy;
 }
 
@@ -391,8 +376,8 @@ bool elastic_begin(struct elastic *elastic)
 	elastic->first_step = train->restore.step;
 	elastic->first_best = train->restore.best;
 	control_resize(train->server, elastic_resize, elastic);
-	if (elastic->keeps &&
-	    (train->flags->orphans_s > 0 || elastic_remote(elastic) || elastic->former.count))
+	if (elastic->keeps && (train->flags->orphans_s > 0 || train_is_remote(elastic->train) ||
+			       elastic->pool.former.count))
 		elastic->takes_over =
 			orphans_begin(&train->rundir, train->flags->job.ranks,
 				      train->flags->orphans_s, elastic->views.survivors.mark);
@@ -411,11 +396,11 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 
 	control_server_poll(elastic->train->server);
 	facts->stop = stop_signal();
-	facts->ranks = members_ranks(&elastic->members, shortage);
-	facts->owned = facts->ranks == 0 && owners_hold(&elastic->members, shortage);
+	facts->ranks = members_ranks(&elastic->pool.members, shortage);
+	facts->owned = facts->ranks == 0 && owners_hold(&elastic->pool.members, shortage);
 	facts->kept = views_kept(&elastic->views, &run);
 	facts->unasked = elastic->unasked.count;
-	next = members_next(&elastic->members, facts->ranks);
+	next = members_next(&elastic->pool.members, facts->ranks);
 	if (facts->ranks && elastic->why && train_layout_fits(elastic->train, &next, shortage) < 0)
 		facts->ranks = 0;
 	facts->kept_next = survivors_step(survivors, &next) == survivors_step(survivors, NULL);
@@ -469,7 +454,7 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why)
 {
 	struct supervise *supervise = &attempt->launched.supervise;
-	const char *owner = owners_reason(&elastic->members, &elastic->train->hosts);
+	const char *owner = owners_reason(&elastic->pool.members, &elastic->train->hosts);
 
 	if (supervise->stepped > 0)
 		elastic->stepped = supervise->stepped;
@@ -501,10 +486,10 @@ void elastic_adopt(struct elastic *elastic)
 	for (size_t i = 0; i < asked.count; i++)
 		if (!reached[i]) {
 			rest->entries[rest->count++] = asked.entries[i];
-			members_lose(&elastic->members, asked.entries[i].name, false,
+			members_lose(&elastic->pool.members, asked.entries[i].name, false,
 				     "host unreachable");
 		} else if (found) {
-			members_regain(&elastic->members, asked.entries[i].name);
+			members_regain(&elastic->pool.members, asked.entries[i].name);
 		}
 	if (found) {
 		log_info("reconnected to %zu worker%s", found, found == 1 ? "" : "s");
@@ -558,9 +543,9 @@ void elastic_free(struct elastic *elastic)
 		return;
 	views_keep_hosts(&elastic->views, &elastic->train->hosts);
 	views_release(&elastic->views);
-	members_release(&elastic->members);
+	members_release(&elastic->pool.members);
 	json_free(elastic->changes);
-	hosts_release(&elastic->former);
+	hosts_release(&elastic->pool.former);
 	free(elastic->next.entries);
 	free(elastic->unasked.entries);
 	free(elastic->why);

@@ -15,16 +15,11 @@ struct elastic;
 struct error;
 struct json;
 struct launch;
-struct members;
-struct supervise_elastic;
 struct train;
 
-/* Takes ownership of the hosts, sets train->elastic, and leaves the initial hosts in train->hosts.
- * Any error is a usage error. */
+/* Takes ownership of the hosts, sets train->elastic and train->pool, and leaves the initial hosts
+ * in train->hosts. Any error is a usage error. */
 int elastic_open(struct train *train, struct error *err);
-bool elastic_remote(
-	const struct elastic *elastic); /* true if any current or former host is remote */
-const struct members *elastic_members(const struct elastic *elastic);
 
 /* Call once the run is open. Records the run and checks whether the hosts' owners need them.
  * Returns true if workers of the previous orchestrator may be waiting. */
@@ -41,7 +36,6 @@ void elastic_save(struct elastic *elastic, uint64_t step, bool failed); /* DRIVE
 /* `abandoned`: workers on hosts that cannot be reached may still hold weights. */
 void elastic_end(struct elastic *elastic, bool abandoned);
 
-const struct supervise_elastic *elastic_hooks(const struct elastic *elastic);
 /* Adds the settings that are specific to elastic runs. */
 void elastic_launch(struct elastic *elastic, struct launch *launch);
 /* Adds the membership history and the lost hosts to a status or result. */

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/elastic.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"

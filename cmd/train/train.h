@@ -1,19 +1,19 @@
-/* Runs a validated job on its hosts and prints the summary; shared by `run` and `resume`. */
+/* The state of a run, shared by `run` and `resume`. See train_setup.h to fill it, and drive.h to
+ * train. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_H
 
 #include <stdbool.h>
 
-#include "cmd/train/auto/train_auto.h"
+#include "cmd/train/planner.h"
 #include "cmd/train/train_advice.h"
-#include "cmd/train/train_layout.h"
-#include "cmd/train/train_plan.h"
-#include "cmd/train/train_snapshot.h"
 #include "cmd/train/train_subset.h"
 #include "lib/base/error.h"
 #include "lib/checkpoint/manifest.h"
+#include "lib/elastic/members.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/supervise.h"
+#include "lib/provision/code_snapshot.h"
 #include "lib/provision/provision.h"
 #include "lib/rundir/inputs.h"
 #include "lib/rundir/progress.h"
@@ -23,11 +23,28 @@ struct train_flags;
 struct job_load;
 struct control_server;
 struct json;
-struct collect;
 struct elastic;
 struct metrics;
 struct outputs;
-struct summary;
+
+/* Zeroed is valid and empty. */
+struct train_snapshot {
+	struct code_source source;
+	struct code_snapshot code;
+	char *warning; /* lists changed files that a resumed run ignores; NULL: none */
+};
+
+/* Zeroed is valid and means that the recipe asks for no layout. */
+struct train_layout {
+	struct json *record; /* of the current attempt */
+};
+
+/* The hosts of an elastic run. */
+struct train_pool {
+	struct members members;
+	struct hosts former; /* of the last orchestrator */
+	struct supervise_elastic hooks;
+};
 
 /* Zeroed is valid and empty. */
 struct train {
@@ -45,7 +62,6 @@ struct train {
 	struct rundir rundir;
 	struct train_plan plan;
 	struct train_layout layout;
-	struct train_auto adaptive;
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
 	bool unprotected;	       /* an epsilon would not cover the earlier steps */
@@ -54,6 +70,7 @@ struct train {
 	double started;		       /* start of the run in Unix time; 0: not open yet */
 	struct json *result;	       /* set by train_close, for --notify */
 	struct elastic *elastic;       /* NULL: a fixed run */
+	const struct train_pool *pool; /* part of `elastic` */
 	struct outputs *outputs;       /* during train_launch; NULL: the recipe names none */
 	struct error gone;	       /* set if the run directory is no longer usable */
 	struct progress_totals totals; /* summed over all attempts */
@@ -64,44 +81,29 @@ struct train {
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
 };
 
-/*
- * Implements --detach by forking a background process for the run. The parent waits until training
- * has begun, prints the run directory, and returns true; it must then exit with *status. Call this
- * before anything else.
- */
-bool train_detach(const struct train_flags *flags, int *status);
-/* Reads the hosts from --hosts or else from `fallback`. Prints problems to stderr. */
-int train_hosts(struct train *train, const char *fallback, struct error *err);
-/* Collects the files that workers need. */
-int train_files(struct train *train, struct error *err);
+struct network_env train_network(const struct train *train); /* of the hosts that train */
+/* Returns the name of each rank's host. The caller releases the list. */
+struct opt_texts train_rank_hosts(const struct train *train);
+/* Returns true if any current or former host is remote. */
+bool train_is_remote(const struct train *train);
 /* Sets restore_dir and restore to the newest valid checkpoint. If there is none, sets restore_dir
  * to NULL and `why` to the reason. */
 void train_find_checkpoint(struct train *train, struct error *why);
 /* Like train_find_checkpoint, for a further attempt of a fixed run. */
 void train_continue(struct train *train);
-/* Writes the recipe, hosts and inputs to the existing run directory. */
-int train_record(struct train *train, struct error *err);
+/* Returns the maximum time in seconds to wait for a host whose link is down. */
+double train_link_patience(const struct train *train);
+/* Likewise, for enough hosts to train. */
+double train_patience(const struct train *train);
 /* Opens the control server, so that other commands can watch and stop the run. Idempotent. */
 void train_open(struct train *train);
-/* Logs why no attempt can be launched, and records it for the run's result. Returns `status`. */
-int train_give_up(struct train *train, int status, const struct error *why);
-/* Returns the maximum time in seconds to wait for unreachable hosts. */
-double train_patience(const struct train *train);
 /* Serves control clients briefly, between attempts. */
 void train_serve(struct train *train);
-/* Opens the run, plans, trains to the end and prints the summary. Returns the exit status, with any
- * failure logged. */
-int train_launch(struct train *train);
-void train_dry_run(const struct train *train); /* prints what train_launch would do */
-/* Prints and records the end of the run. `collect` may be NULL. Returns the exit status. */
-int train_finish(struct train *train, struct summary *summary, struct collect *collect);
-/* Completes `summary` from the run, and returns it as JSON, which the caller frees. */
-struct json *train_result(const struct train *train, struct summary *summary);
+/* Logs why no attempt can be launched, and records it for the run's result. Returns `status`. */
+int train_give_up(struct train *train, int status, const struct error *why);
 /* Records the result and sends it to all attached clients. Takes ownership of `result`. */
 void train_close(struct train *train, struct json *result);
 void train_store_result(const struct train *train, const struct json *result); /* as result.json */
 int train_exit_status(enum supervise_end end);
-/* Releases the run, then executes the --notify command, which may reuse the run directory. */
-void train_release(struct train *train);
 
 #endif

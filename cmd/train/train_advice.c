@@ -4,10 +4,12 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "cmd/recipe/job_load.h"
-#include "cmd/train/train.h"
-#include "cmd/train/train_network.h"
+#include "lib/base/error.h"
+#include "lib/hosts/hosts.h"
+#include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
+#include "lib/protocol/rank_plan.h"
+#include "lib/rundir/progress.h"
 #include "lib/rundir/waiting.h"
 #include "lib/system/log.h"
 #include "runtime/job/job.h"
@@ -16,45 +18,43 @@
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_solver.h"
 
-static char *advice_of(const struct train *train, const struct waiting *waiting,
-		       struct choice_env env)
+static char *advice_of(const struct train_advice *advice, struct choice_env env)
 {
-	const struct links *planned = &train->plan.rank_plan.links;
+	const struct links *planned = advice->planned;
 	struct links emulated = { 0 };
 	struct error ignored;
-	char *advice = NULL;
+	char *text = NULL;
 	int *host_of;
 
-	if (!train->load->job.params.emulate) {
-		host_of = rank_plan_host_of(&train->hosts);
+	if (!advice->env.job->params.emulate) {
+		host_of = rank_plan_host_of(advice->env.hosts);
 		env.links = links_have_any_rate(planned) ? planned : NULL;
-	} else if (train_network_load(train, &emulated, &host_of, &ignored) == 0) {
+	} else if (network_emulated(&emulated, &host_of, &advice->env, &ignored) == 0) {
 		env.links = &emulated;
 	} else {
 		return NULL;
 	}
 	env.host_of = host_of;
 	if (host_of[0] != host_of[env.world - 1])
-		advice = waiting_advice(waiting, &env);
+		text = waiting_advice(advice->waiting, &env);
 	links_release(&emulated);
 	free(host_of);
-	return advice;
+	return text;
 }
 
 /* Differentially private runs get no advice, as `--auto` would replace their scheme. */
 static const char *advise(void *arg, const struct control_step *parts,
 			  const struct progress_totals *totals)
 {
-	struct train *train = arg;
-	struct train_advice *advice = &train->advice;
+	struct train_advice *advice = arg;
 	struct choice_env env = { .steps = (size_t)totals->steps };
 
-	if (advice->text || job_privacy(&train->load->job) != JOB_NO_NOISE ||
+	if (advice->text || job_privacy(advice->env.job) != JOB_NO_NOISE ||
 	    totals->parameters == 0 || !waiting_add(advice->waiting, parts))
 		return advice->text;
-	env.world = (int)hosts_slots(&train->hosts);
-	job_choice_inputs(&train->load->job, (double)totals->parameters * sizeof(float), &env);
-	advice->text = advice_of(train, advice->waiting, env);
+	env.world = (int)hosts_slots(advice->env.hosts);
+	job_choice_inputs(advice->env.job, (double)totals->parameters * sizeof(float), &env);
+	advice->text = advice_of(advice, env);
 	if (advice->text)
 		log_info("%s", advice->text);
 	return advice->text;
@@ -74,38 +74,37 @@ static const char *watch_solver(void *arg, const struct control_step *parts,
 }
 
 /* A small rise is normal, because ranks that disagree fit their own shards better. */
-void train_advice_end(const struct train *train, const struct progress_totals *totals)
+void train_advice_end(const struct train_advice *advice, const struct progress_totals *totals)
 {
-	const struct train_advice *advice = &train->advice;
 	double before = advice->objective, last = totals->last_loss;
 	bool falls = last<0.995 * before, rises = last> 1.1 * before;
 
 	if (advice->step && (falls || rises) && fabs(last - before) > 1e-6)
 		log_warn("sync.strategy=%s has not converged: the objective %s from %.4g to %.4g "
 			 "after step %llu; %sraise train.epochs",
-			 train->load->job.sync.entry->name, falls ? "fell" : "rose", before, last,
+			 advice->env.job->sync.entry->name, falls ? "fell" : "rose", before, last,
 			 (unsigned long long)advice->step,
 			 falls ? "" : "use the solver's default settings, or ");
 }
 
 /* Strategies that need every rank's own gradient defend against faulty ranks, which `--auto` does
  * not. It does not support sync.only or divided models either. */
-void train_advice_watch(struct train *train, struct progress_env *env)
+void train_advice_watch(struct train_advice *advice, struct progress_env *env)
 {
-	const struct job *job = &train->load->job;
+	const struct job *job = advice->env.job;
 
 	if (job_solver(job)) {
 		env->advise = watch_solver;
-		env->advise_arg = &train->advice;
+		env->advise_arg = advice;
 		return;
 	}
-	if (job_adapts(job) || job_selects_tensors(job) || job_divides_model(job) ||
+	if (job_selects_tensors(job) || job_divides_model(job) ||
 	    job_strategy(job)->payload == SYNC_PAYLOAD_RAW_GRADIENTS)
 		return;
-	waiting_free(train->advice.waiting);
-	train->advice.waiting = waiting_new(env->world);
+	waiting_free(advice->waiting);
+	advice->waiting = waiting_new(env->world);
 	env->advise = advise;
-	env->advise_arg = train;
+	env->advise_arg = advice;
 }
 
 void train_advice_release(struct train_advice *advice)

@@ -5,24 +5,27 @@
 
 #include <stdint.h>
 
+#include "cmd/planning/network.h"
+
 struct progress_env;
 struct progress_totals;
-struct train;
 struct waiting;
 
 /* Zeroed is valid. */
 struct train_advice {
-	struct waiting *waiting; /* of the current attempt */
-	char *text;		 /* logged once in all attempts; NULL: none yet */
+	struct network_env env;	     /* of the run */
+	const struct links *planned; /* borrowed; may have no rates */
+	struct waiting *waiting;     /* of the current attempt */
+	char *text;		     /* logged once in all attempts; NULL: none yet */
 	/* A solver's objective at the start of the last quarter, or after a later resume. */
 	uint64_t step;
 	double objective;
 };
 
-/* Sets env->advise for a new attempt, if the run may get advice. */
-void train_advice_watch(struct train *train, struct progress_env *env);
+/* Sets env->advise for a new attempt, if the run may get advice. Needs `env` and `planned`. */
+void train_advice_watch(struct train_advice *advice, struct progress_env *env);
 /* Call it when the run has completed. */
-void train_advice_end(const struct train *train, const struct progress_totals *totals);
+void train_advice_end(const struct train_advice *advice, const struct progress_totals *totals);
 void train_advice_release(struct train_advice *advice);
 
 #endif

@@ -8,7 +8,6 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
-#include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_match.h"
 #include "lib/base/json.h"
@@ -349,7 +348,7 @@ int train_census_open(struct train *train, struct error *err)
 		return -1;
 	if (job_is_vertical(&load->job) && train_match_check(load->census, &train->hosts, err) < 0)
 		return -1;
-	all = train->elastic ? members_hosts(elastic_members(train->elastic)) : train->hosts;
+	all = train->elastic ? members_hosts(&train->pool->members) : train->hosts;
 	agents = open_agents(train, &all);
 	status = job_is_vertical(&load->job) ? match_rows(&agents, train, err) : 0;
 	if (status == 0 && !load->recorded)
@@ -368,7 +367,7 @@ static int admit_host(struct train *train, struct host *host)
 {
 	struct hosts one = { .entries = host, .count = 1 };
 	struct agents agents = open_agents(train, &one);
-	const struct supervise_elastic *hooks = elastic_hooks(train->elastic);
+	const struct supervise_elastic *hooks = &train->pool->hooks;
 	struct error why;
 	int verdict;
 

@@ -6,7 +6,6 @@
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
-#include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/shell.h"
@@ -22,7 +21,7 @@ static void name_secrets(struct train *train)
 	struct hosts members = { 0 };
 
 	if (train->elastic)
-		members = members_hosts(elastic_members(train->elastic));
+		members = members_hosts(&train->pool->members);
 	secret_files_add(secrets, train->flags->job.hosts, SECRECY_HOSTS);
 	secret_files_add(secrets, train->load->job.params.hosts, SECRECY_HOSTS);
 	secret_files_add_hosts(secrets, &train->hosts);

@@ -8,6 +8,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_snapshot.h"
 #include "lib/base/json.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/orphans.h"

@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "cmd/cli/layout_text.h"
+#include "cmd/planning/mesh_layout.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_network.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
@@ -28,7 +28,7 @@ static const char *const deciding_keys[] = { "parallel.stages", "parallel.blocks
 /* Returns the deciding keys and the host of each rank, as text. The caller frees it. */
 static char *describe_request(const struct train *train)
 {
-	struct opt_texts ranks = train_network_names(train);
+	struct opt_texts ranks = train_rank_hosts(train);
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(deciding_keys); i++) {
@@ -51,8 +51,9 @@ static char *describe_request(const struct train *train)
 static int *list_hosts(struct links *out, const struct train *train, const struct hosts *hosts,
 		       const struct links *known)
 {
-	struct opt_texts ranks = train_network_place(train, hosts, &train->subset.names), used;
-	int *host_of = train_network_group(&used, &ranks);
+	struct network_env env = { &train->load->job, hosts, &train->subset.names };
+	struct opt_texts ranks = network_rank_hosts(&env), used;
+	int *host_of = network_group(&used, &ranks);
 	const char *const *names = (const char *const *)used.values;
 	size_t count = used.count;
 	struct error unknown;
@@ -83,16 +84,16 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 			     const struct links *known, bool decides, struct error *err)
 {
 	const struct job *job = &train->load->job;
-	struct fault_params faults = train_subset_faults(train);
+	struct fault_params faults = train_subset_faults(&train->subset);
 	struct links links;
 	int *host_of = list_hosts(&links, train, hosts, known);
-	struct job_mesh request = { .load = train->load,
-				    .links = &links,
-				    .host_of = host_of,
-				    .world = hosts_slots(hosts),
-				    .faults = &faults,
-				    .elastic = train->elastic,
-				    .search_s = decides ? SEARCH_S : 0 };
+	struct mesh_request request = { .load = train->load,
+					.links = &links,
+					.host_of = host_of,
+					.world = hosts_slots(hosts),
+					.faults = &faults,
+					.elastic = train->elastic,
+					.search_s = decides ? SEARCH_S : 0 };
 	struct json *layout;
 	size_t replica;
 
@@ -104,7 +105,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	/* Given stages are cut without timing this machine, so that runs are reproducible. */
 	if (decides && job_stages(job) == 0 && links_have_any_rate(&links))
 		request.ranks_here = job->params.emulate ? request.world : hosts->entries[0].slots;
-	layout = job_mesh_plan(&request, err);
+	layout = mesh_layout_plan(&request, err);
 	job_mesh_apply(train->load, train->layout.record);
 	fault_release(&faults);
 	links_release(&links);
@@ -150,7 +151,7 @@ static void adopt_layout(struct train *train, struct json *layout)
 	for (size_t i = 0; i < json_size(ranks); i++)
 		hosts[i] = json_get_text(json_at(ranks, i), "host");
 	if (json_size(ranks) < hosts_slots(&train->hosts))
-		train_subset_narrow(train, hosts, json_size(ranks));
+		train_subset_narrow(&train->subset, hosts, json_size(ranks));
 	free(hosts);
 }
 

@@ -1,4 +1,4 @@
-/* Places the replicas and stages of a run on its hosts; see job_mesh.h. */
+/* Places the replicas and stages of a run on its hosts; see cmd/planning/mesh_layout.h. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_LAYOUT_H
 
@@ -10,11 +10,6 @@ struct hosts;
 struct json;
 struct settings;
 struct train;
-
-/* Zeroed is valid and means that the recipe asks for no layout. */
-struct train_layout {
-	struct json *record; /* of the current attempt */
-};
 
 /* Plans with the known links, applies the result to the job, and removes the spare ranks from
  * train->hosts. Does nothing if the recipe asks for no layout. */

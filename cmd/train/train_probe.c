@@ -9,7 +9,6 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
-#include "cmd/train/elastic.h"
 #include "cmd/train/probe_launch.h"
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
@@ -50,6 +49,7 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
 		      const struct error *why)
 {
 	struct survey_report *report = &probe->report;
+	struct network_env env = train_network(train);
 	struct error err;
 
 	if (end == SUPERVISE_LOST && train->elastic) {
@@ -63,7 +63,8 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
 		train->gave_up = end;
 		return status;
 	}
-	if (train_links_measured(train, report->has_links ? &report->links : NULL, &err) < 0)
+	if (network_measured(&train->plan.rank_plan, &env,
+			     report->has_links ? &report->links : NULL, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	train->load->outline = report->outline;
 	report->outline = NULL;
@@ -115,7 +116,7 @@ int train_probe(struct train *train)
 	for (size_t i = 0; i < hosts_slots(&hosts); i++)
 		slots[i] = job->params.emulate ? 1 : train->hosts.entries[i].slots;
 	probe.server = train->server;
-	probe.elastic = train->elastic ? elastic_hooks(train->elastic) : NULL;
+	probe.elastic = train->elastic ? &train->pool->hooks : NULL;
 	print_recipe(&train->load->resolved, &recipe);
 	probe.recipe = buf_text(&recipe);
 	end = probe_launch(&probe, &err);

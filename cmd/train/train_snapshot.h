@@ -9,13 +9,6 @@ struct inputs;
 struct job;
 struct train;
 
-/* Zeroed is valid and empty. */
-struct train_snapshot {
-	struct code_source source;
-	struct code_snapshot code;
-	char *warning; /* lists changed files that a resumed run ignores; NULL: none */
-};
-
 struct code_source train_snapshot_source(const struct job *job); /* caller releases */
 /* Packs a snapshot for a run that starts later, from RUNDIR_SNAPSHOT or from the current files.
  * Adds nothing for a built-in model, or for a script that does not exist yet. */

@@ -4,12 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/cli/train_flags.h"
+#include "cmd/planning/network.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
-#include "cmd/train/elastic.h"
-#include "cmd/train/train.h"
-#include "cmd/train/train_network.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/config/opt.h"
@@ -19,22 +17,23 @@
 static const char key[] = "plan.hosts";
 
 /* Returns the host of each rank of the run without plan.hosts. */
-static struct opt_texts all_ranks(const struct train *train)
+static struct opt_texts all_ranks(const struct train_subset *subset)
 {
-	struct hosts pool = train->elastic ? members_full(elastic_members(train->elastic))
-					   : (struct hosts){ 0 };
-	const struct hosts *all = train->elastic	    ? &pool
-				  : train->subset.all.count ? &train->subset.all
-							    : &train->hosts;
-	struct opt_texts ranks = train_network_place(train, all, NULL);
+	struct hosts pool = subset->members ? members_full(subset->members) : (struct hosts){ 0 };
+	const struct hosts *all = subset->members     ? &pool
+				  : subset->all.count ? &subset->all
+						      : subset->hosts;
+	struct opt_texts ranks =
+		network_rank_hosts(&(struct network_env){ &subset->load->job, all });
 
 	free(pool.entries);
 	return ranks;
 }
 
-void train_subset_store(struct train *train, char *const *hosts, const bool *keeps, size_t world)
+void train_subset_store(struct train_subset *subset, char *const *hosts, const bool *keeps,
+			size_t world)
 {
-	struct setting *setting = settings_find(&train->load->resolved, key);
+	struct setting *setting = settings_find(&subset->load->resolved, key);
 	const char *last = "";
 
 	setting_replace(setting, "[]");
@@ -44,16 +43,15 @@ void train_subset_store(struct train *train, char *const *hosts, const bool *kee
 		last = hosts[rank];
 		setting_add_value(setting, last, strlen(last));
 	}
-	settings_remove(&train->load->given, key);
-	settings_copy(&train->load->given, key, setting);
+	settings_remove(&subset->load->given, key);
+	settings_copy(&subset->load->given, key, setting);
 }
 
 /* All ranks of an emulated network are slots of this machine. */
-static void select_hosts(struct train *train)
+static void select_hosts(struct train_subset *subset)
 {
-	const struct train_subset *subset = &train->subset;
-	struct opt_texts ranks = all_ranks(train);
-	struct hosts *hosts = &train->hosts;
+	struct opt_texts ranks = all_ranks(subset);
+	struct hosts *hosts = subset->hosts;
 	size_t rank = 0;
 
 	hosts->count = 0;
@@ -71,23 +69,22 @@ static void select_hosts(struct train *train)
 	opt_texts_release(&ranks);
 }
 
-void train_subset_apply(struct train *train)
+void train_subset_apply(struct train_subset *subset)
 {
-	const struct setting *setting = settings_find(&train->load->resolved, key);
-	struct train_subset *subset = &train->subset;
+	const struct setting *setting = settings_find(&subset->load->resolved, key);
 
 	opt_texts_release(&subset->names);
 	for (size_t i = 0; i < setting->count; i++)
 		if (setting->values[i][0])
 			opt_texts_add(&subset->names, setting->values[i]);
-	if (train->flags->job.ranks) /* the members follow the names */
+	if (subset->elastic) /* the members follow the names */
 		return;
 	if (subset->all.count == 0) {
-		subset->all = train->hosts;
-		train->hosts = (struct hosts){ .entries = xcalloc(subset->all.count,
-								  sizeof(struct host)) };
+		subset->all = *subset->hosts;
+		*subset->hosts = (struct hosts){ .entries = xcalloc(subset->all.count,
+								    sizeof(struct host)) };
 	}
-	select_hosts(train);
+	select_hosts(subset);
 }
 
 static size_t count_name(const char *const *names, size_t count, const char *name)
@@ -99,26 +96,25 @@ static size_t count_name(const char *const *names, size_t count, const char *nam
 	return found;
 }
 
-void train_subset_narrow(struct train *train, const char *const *hosts, size_t world)
+void train_subset_narrow(struct train_subset *subset, const char *const *hosts, size_t world)
 {
-	struct train_subset *subset = &train->subset;
 	struct opt_texts kept = { 0 };
-	bool emulated = train->load->job.params.emulate;
+	bool emulated = subset->load->job.params.emulate;
 	size_t count = 0, left = world;
 
-	if (!train->elastic && subset->all.count == 0)
-		train_subset_apply(train);
-	for (size_t i = 0; i < train->hosts.count; i++) {
-		struct host host = train->hosts.entries[i];
+	if (!subset->elastic && subset->all.count == 0)
+		train_subset_apply(subset);
+	for (size_t i = 0; i < subset->hosts->count; i++) {
+		struct host host = subset->hosts->entries[i];
 
 		host.slots = emulated ? numbers_min(host.slots, left)
 				      : count_name(hosts, world, host.name);
 		left -= host.slots;
 		if (host.slots)
-			train->hosts.entries[count++] = host;
+			subset->hosts->entries[count++] = host;
 	}
-	train->hosts.count = count;
-	if (train->elastic) /* its members follow the names, and the spare ones must return */
+	subset->hosts->count = count;
+	if (subset->elastic) /* its members follow the names, and the spare ones must return */
 		return;
 	for (size_t i = 0; i < world; i++)
 		if (!opt_texts_contain(&kept, hosts[i]))
@@ -128,10 +124,10 @@ void train_subset_narrow(struct train *train, const char *const *hosts, size_t w
 }
 
 /* Returns the first name in plan.hosts that is not a host of the run, or NULL. */
-static const char *find_unknown(const struct train *train, struct buf *known)
+static const char *find_unknown(const struct train_subset *subset, struct buf *known)
 {
-	const struct setting *setting = settings_find(&train->load->resolved, key);
-	struct opt_texts ranks = all_ranks(train);
+	const struct setting *setting = settings_find(&subset->load->resolved, key);
+	struct opt_texts ranks = all_ranks(subset);
 	const char *unknown = NULL;
 
 	for (size_t i = 0; i < setting->count && !unknown; i++)
@@ -145,50 +141,50 @@ static const char *find_unknown(const struct train *train, struct buf *known)
 }
 
 /* A resumed run forgets its choice if it has other hosts. */
-int train_subset_open(struct train *train, struct error *err)
+int train_subset_open(struct train_subset *subset, bool named, struct error *err)
 {
-	const struct setting *setting = settings_find(&train->load->resolved, key);
+	const struct setting *setting = settings_find(&subset->load->resolved, key);
 	struct buf known = { 0 };
 	const char *unknown;
 	int status = 0;
 
 	if (!setting || setting->count == 0)
 		return 0;
-	unknown = find_unknown(train, &known);
-	if (train->load->recorded && !job_record_is_set(train->load, key) &&
-	    (unknown || train->flags->job.hosts))
-		train_subset_store(train, NULL, NULL, 0);
+	unknown = find_unknown(subset, &known);
+	if (subset->load->recorded && !job_record_is_set(subset->load, key) && (unknown || named))
+		train_subset_store(subset, NULL, NULL, 0);
 	else if (unknown)
 		status = error_set(err, "%s: '%s' is not a host of this run; its hosts are %s", key,
 				   unknown, buf_text(&known));
 	if (status == 0)
-		train_subset_apply(train);
+		train_subset_apply(subset);
 	buf_release(&known);
 	return status;
 }
 
-struct fault_params train_subset_faults(const struct train *train)
+struct fault_params train_subset_faults(const struct train_subset *subset)
 {
-	struct opt_texts ranks = all_ranks(train), training = train_network_names(train);
+	struct network_env env = { &subset->load->job, subset->hosts, &subset->names };
+	struct opt_texts ranks = all_ranks(subset), training = network_rank_hosts(&env);
 	bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
 	struct fault_params faults;
 
 	for (size_t rank = 0; rank < ranks.count; rank++) /* a host's first slots train */
 		keeps[rank] =
-			train->subset.names.count == 0 ||
+			subset->names.count == 0 ||
 			count_name((const char *const *)ranks.values, rank, ranks.values[rank]) <
 				count_name((const char *const *)training.values, training.count,
 					   ranks.values[rank]);
-	faults = fault_select(&train->load->job.fault, keeps, ranks.count);
+	faults = fault_select(&subset->load->job.fault, keeps, ranks.count);
 	free(keeps);
 	opt_texts_release(&ranks);
 	opt_texts_release(&training);
 	return faults;
 }
 
-void train_subset_recipe(const struct train *train, struct settings *recipe)
+void train_subset_recipe(const struct train_subset *subset, struct settings *recipe)
 {
-	const struct opt_texts *names = &train->subset.names;
+	const struct opt_texts *names = &subset->names;
 	struct setting *setting = settings_find(recipe, key);
 	struct fault_params faults;
 
@@ -197,17 +193,16 @@ void train_subset_recipe(const struct train *train, struct settings *recipe)
 	setting_replace(setting, "[]");
 	for (size_t i = 0; i < names->count; i++)
 		setting_add_value(setting, names->values[i], strlen(names->values[i]));
-	faults = train_subset_faults(train);
+	faults = train_subset_faults(subset);
 	fault_write(&faults, recipe);
 	fault_release(&faults);
 }
 
-void train_subset_release(struct train *train)
+void train_subset_release(struct train_subset *subset)
 {
-	opt_texts_release(&train->subset.names);
-	if (train->subset.all.count) {
-		free(train->hosts.entries);
-		train->hosts = train->subset.all;
+	opt_texts_release(&subset->names);
+	if (subset->all.count) {
+		free(subset->hosts->entries);
+		*subset->hosts = subset->all;
 	}
-	hosts_release(&train->hosts);
 }

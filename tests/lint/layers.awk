@@ -35,7 +35,9 @@ BEGIN {
 		"runtime/worker\n" \
 		"cmd/cli\n" \
 		"cmd/recipe\n" \
+		"cmd/planning\n" \
 		"cmd/train\n" \
+		"cmd/train/auto\n" \
 		"cmd/check cmd/init cmd/internal cmd/plan cmd/queue cmd/report cmd/trained\n" \
 		"cmd/sweep cmd/simulate\n" \
 		"cmd"

@@ -1,19 +1,21 @@
-/* Passes links and earlier decisions to the ranks of a run with `--auto`, and records new ones. */
-#include "cmd/train/auto/train_auto.h"
-
+/* The planner of a run with `--auto`. The ranks make the decisions; this passes them the links and
+ * the earlier decisions, records the new ones, and carries out those that need a restart. */
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/train_flags.h"
+#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/attempt.h"
+#include "cmd/train/auto/state.h"
 #include "cmd/train/auto/train_replay.h"
 #include "cmd/train/auto/train_return.h"
-#include "cmd/train/train.h"
-#include "cmd/train/train_estimate.h"
-#include "cmd/train/train_links.h"
-#include "cmd/train/train_network.h"
+#include "cmd/train/train_files.h"
+#include "cmd/train/train_inputs.h"
+#include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
@@ -25,17 +27,19 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_memory.h"
 
 #define ROUNDING 1e-6 /* relative error of a rate that has passed through JSON */
 
 /* A checkpoint has the decisions that led to it. Later ones matter to commands, and to workers that
  * have outlived their orchestrator. */
-int train_auto_restore(struct train *train, struct error *err)
+static int read_decisions(struct train *train, struct error *err)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	struct json *plan = run_file_json(train->rundir.path, RUNDIR_PLAN);
 	struct json *links = run_file_json(train->rundir.path, RUNDIR_LINKS);
 	struct error ignored; /* the ranks measure the links again */
@@ -58,57 +62,47 @@ int train_auto_restore(struct train *train, struct error *err)
 	return status;
 }
 
-/* Compute times are for an equal share of the batch, and so only for the same hosts. */
-static int take_links(struct links *links, const struct links *from, struct error *err)
+/* Sets the links of the hosts that train, and the host of each rank, in a zeroed rank plan. Rates
+ * may be unknown. The world stays 0 if there is only one host. */
+static int find_network(struct train *train, struct error *err)
 {
-	struct links chosen;
+	const struct train_auto *state = train_auto_of(train);
+	struct rank_plan *rank_plan = &train->plan.rank_plan;
+	struct network_env env = train_network(train);
 
-	if (links_select(&chosen, from, (const char *const *)links->names, links->hosts, err) < 0)
-		return -1;
-	if (chosen.hosts != from->hosts) {
-		free(chosen.compute_s);
-		chosen.compute_s = NULL;
-	}
-	links_release(links);
-	*links = chosen;
-	return 0;
-}
-
-/* Leaves the rates unknown if no source has them. */
-static int find_rates(const struct train *train, struct links *links, struct error *err)
-{
-	const struct job *job = &train->load->job;
-	struct links all = { 0 };
-	int status;
-
-	if (take_links(links, &train->adaptive.known, err) == 0 || train->adaptive.measures)
+	network_outline(rank_plan, &env);
+	if (rank_plan->world == 0)
 		return 0;
-	status = train_links_given(train, &all, err);
-	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
-		links_cache_load(&all, &train->hosts,
-				 job_adapts(job) ? LINKS_CACHE_FRESH_S : LINKS_CACHE_LIFETIME_S);
-	if (status == 0 && all.hosts && take_links(links, &all, err) < 0)
-		status = error_prefix(err, "%s", job->plan.links);
-	if (job_adopts(job)) { /* a file of links may have the times of another model */
-		free(links->compute_s);
-		links->compute_s = NULL;
-	}
-	links_release(&all);
-	return status;
+	train->plan.outlook = "the strategy and compression are chosen during the run";
+	if (network_take_rates(&rank_plan->links, &state->known, err) == 0 || state->measures)
+		return 0;
+	return network_find_rates(&rank_plan->links, &env, LINKS_CACHE_FRESH_S, err);
 }
 
-int train_auto_network(const struct train *train, struct rank_plan *rank_plan, struct error *err)
+static int auto_prepare(struct train *train, struct error *err)
 {
-	struct opt_texts ranks = train_network_names(train), hosts;
+	if (!train->load->recorded && train_replay_check(train, err) < 0)
+		return -1;
+	return find_network(train, err);
+}
 
-	rank_plan->host_of = train_network_group(&hosts, &ranks);
-	if (hosts.count >= 2) {
-		rank_plan->world = (int)ranks.count;
-		links_init(&rank_plan->links, (const char *const *)hosts.values, hosts.count);
-	}
-	opt_texts_release(&hosts);
-	opt_texts_release(&ranks);
-	return rank_plan->world ? find_rates(train, &rank_plan->links, err) : 0;
+static int auto_restore(struct train *train, struct error *err)
+{
+	if (read_decisions(train, err) < 0)
+		return -1;
+	return train->elastic ? 0 : auto_prepare(train, err);
+}
+
+static bool auto_is_plain(const struct train *train)
+{
+	return train_auto_of(train)->plain && train_auto_of(train)->decisions.count == 0;
+}
+
+static struct json *auto_decisions(const struct train *train, bool groups)
+{
+	const struct decisions *decisions = &train_auto_of(train)->decisions;
+
+	return decisions->count ? decisions_json(decisions, groups) : NULL;
 }
 
 static int write_plan(const struct train *train, struct error *err)
@@ -119,7 +113,7 @@ static int write_plan(const struct train *train, struct error *err)
 	json_add_text(json, "kind", TRAIN_PLAN_AUTO);
 	if (!job_adopts(&train->load->job))
 		json_add_count(json, "batch", train->load->job.params.batch);
-	json_add(json, "decisions", decisions_json(&train->adaptive.decisions, true));
+	json_add(json, "decisions", decisions_json(&train_auto_of(train)->decisions, true));
 	status = run_file_write_json(train->rundir.path, RUNDIR_PLAN, json, err);
 	json_free(json);
 	return status;
@@ -136,7 +130,7 @@ static bool still_applies(const struct train *train, const struct decision *deci
 	job_choice_inputs(&train->load->job, 0, &env);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		batch += choice->shares[rank];
-	return !train->adaptive.replans && !decision_restarts(decision) &&
+	return !train_auto_of(train)->replans && !decision_restarts(decision) &&
 	       decision_is_for(decision, hosts, hosts_slots(&train->hosts)) &&
 	       choice->level <= env.most && (!choice->shares || batch == env.batch);
 }
@@ -146,7 +140,7 @@ static bool still_applies(const struct train *train, const struct decision *deci
 static void pass_decisions(struct train *train, char *const *hosts)
 {
 	const struct job *job = &train->load->job;
-	const struct decisions *decisions = &train->adaptive.decisions;
+	const struct decisions *decisions = &train_auto_of(train)->decisions;
 	const struct decision *last = decisions_last(decisions);
 	struct choices *choices = &train->plan.rank_plan.choices;
 	struct choice marker;
@@ -160,7 +154,7 @@ static void pass_decisions(struct train *train, char *const *hosts)
 	if (still_applies(train, last, hosts))
 		return;
 	marker = decision_exact(choices->entries[choices->count - 1].step, 1, last->choice.most);
-	if (train->adaptive.replans && job_record_is_set(train->load, "plan.max_level"))
+	if (train_auto_of(train)->replans && job_record_is_set(train->load, "plan.max_level"))
 		marker.most = (enum choice_level)job->plan.max_level;
 	choices_add(choices, &marker);
 }
@@ -168,7 +162,7 @@ static void pass_decisions(struct train *train, char *const *hosts)
 /* Ends the last decision, whose state the checkpoints of a run on one host do not have. */
 static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 {
-	struct decisions *decisions = &train->adaptive.decisions;
+	struct decisions *decisions = &train_auto_of(train)->decisions;
 	const struct decision *last = decisions_last(decisions);
 	struct choice choice;
 
@@ -183,8 +177,9 @@ static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 /* Adds a decision for the hosts that train. */
 static struct decision *add_decision(struct train *train, const struct choice *choice)
 {
-	struct opt_texts hosts = train_network_names(train);
-	struct decision *added = decisions_add(&train->adaptive.decisions, choice, hosts.values);
+	struct opt_texts hosts = train_rank_hosts(train);
+	struct decision *added =
+		decisions_add(&train_auto_of(train)->decisions, choice, hosts.values);
 
 	opt_texts_release(&hosts);
 	return added;
@@ -192,30 +187,91 @@ static struct decision *add_decision(struct train *train, const struct choice *c
 
 static void store_kept(struct train *train, const struct decision *decision)
 {
-	train_subset_store(train, decision->hosts, decision->choice.keeps,
+	train_subset_store(&train->subset, decision->hosts, decision->choice.keeps,
 			   (size_t)decision->choice.world);
 }
 
-void train_auto_begin(struct train *train)
+/* Assumes that the hosts have as much memory as this machine. If their workers fail nevertheless,
+ * the run returns to its former hosts. */
+static bool has_memory(const struct train *train, size_t ranks)
+{
+	const struct job_load *load = train->load;
+	struct memory_env env = { .position.count = { ranks, 1, 1 },
+				  .elastic = train->elastic != NULL };
+	struct job_memory memory;
+	struct error ignored;
+	size_t slots = 1;
+
+	if (!load->model_env.plan_only ||
+	    job_memory_at(&memory, &load->job, &load->model_env, &env, &ignored) < 0)
+		return true;
+	for (size_t i = 0; i < train->hosts.count; i++)
+		slots = train->hosts.entries[i].slots > slots ? train->hosts.entries[i].slots
+							      : slots;
+	return (double)(slots < ranks ? slots : ranks) * memory.host + memory.frozen <=
+	       (double)limit_memory().bytes / 2;
+}
+
+/* Returns the fewest ranks that the run may continue with; 0: no host may be left out. */
+static int fewest_ranks(const struct train *train)
+{
+	size_t world = hosts_slots(&train->hosts), fewest;
+	struct choice_env env = { 0 };
+
+	job_choice_inputs(&train->load->job, 0, &env);
+	if (env.fewest == 0 || train_auto_of(train)->stays || train_auto_of(train)->replay.count)
+		return 0;
+	fewest = (size_t)env.fewest;
+	if (train->elastic && train->pool->members.least > fewest)
+		fewest = train->pool->members.least;
+	while (fewest < world && !has_memory(train, fewest))
+		fewest++;
+	return fewest < world ? (int)fewest : 0;
+}
+
+/* Returns true and sets *out if the links that are already known favour fewer hosts. */
+static bool choose_hosts(struct train *train, struct choice *out)
+{
+	const struct rank_plan *rank_plan = &train->plan.rank_plan;
+	struct fault_params faults = train_subset_faults(&train->subset);
+	struct workload_env env = { .load = train->load,
+				    .links = &rank_plan->links,
+				    .host_of = rank_plan->host_of,
+				    .world = rank_plan->world,
+				    .faults = &faults,
+				    .small_data = train_inputs_are_small(train) };
+	struct workload workload = workload_new(&env);
+	bool fewer = links_have_all_rates(env.links) && fewest_ranks(train) > 0 &&
+		     workload_outline(&workload, &train->load->job);
+
+	if (fewer) /* the model's memory is known now, and may raise the fewest ranks */
+		fewer = planning_choose_hosts(out, &workload, fewest_ranks(train),
+					      hosts_remote(&train->hosts));
+	workload_release(&workload);
+	fault_release(&faults);
+	return fewer;
+}
+
+/* Leaves out the hosts that are known to slow a new run down. */
+static void auto_begin(struct train *train)
 {
 	struct choice choice;
 	struct decision *added;
 
-	if (!job_adapts(&train->load->job) || train->load->recorded ||
-	    !train_estimate_hosts(train, &choice))
+	if (train->load->recorded || !choose_hosts(train, &choice))
 		return;
 	added = add_decision(train, &choice);
-	decisions_log(&train->adaptive.decisions);
+	decisions_log(&train_auto_of(train)->decisions);
 	store_kept(train, added);
-	train_subset_apply(train);
-	train->adaptive.shrunk = true;
+	train_subset_apply(&train->subset);
+	train_auto_of(train)->shrunk = true;
 	choice_release(&choice);
 }
 
 /* Notes the step at which the hosts of a decision were left out. */
 static void note_restart(struct train *train, uint64_t step, char *const *hosts)
 {
-	const struct decisions *decisions = &train->adaptive.decisions;
+	const struct decisions *decisions = &train_auto_of(train)->decisions;
 
 	for (size_t i = 0; i < decisions->count; i++) {
 		struct decision *decision = &decisions->entries[i];
@@ -232,12 +288,12 @@ static void note_restart(struct train *train, uint64_t step, char *const *hosts)
 
 static void fill_plan(struct train *train, uint64_t step)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	struct opt_texts hosts = train_network_names(train);
+	struct opt_texts hosts = train_rank_hosts(train);
 
 	state->plain = rank_plan->world == 0;
-	rank_plan->fewest = train_estimate_fewest(train);
+	rank_plan->fewest = fewest_ranks(train);
 	rank_plan->trained_s = train->totals.here_s;
 	note_restart(train, step, hosts.values);
 	state->until =
@@ -255,8 +311,8 @@ static void fill_plan(struct train *train, uint64_t step)
 /* Discards the link rates if a host joins, because they may be the reason why it was left out. */
 static void note_hosts(struct train *train)
 {
-	struct train_auto *state = &train->adaptive;
-	struct opt_texts hosts = train_network_names(train);
+	struct train_auto *state = train_auto_of(train);
+	struct opt_texts hosts = train_rank_hosts(train);
 
 	for (size_t i = 0; state->hosts.count && !state->replay.count && i < hosts.count; i++)
 		if (!opt_texts_contain(&state->hosts, hosts.values[i])) {
@@ -268,9 +324,10 @@ static void note_hosts(struct train *train)
 	state->hosts = hosts;
 }
 
-int train_auto_prepare(struct train *train, struct error *err)
+/* Makes the rank plan for an attempt that starts from train->restore. */
+static int make_plan(struct train *train, struct error *err)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	uint64_t step = job_adopts(&train->load->job) ? train->totals.step : train->restore.step;
 
@@ -279,22 +336,26 @@ int train_auto_prepare(struct train *train, struct error *err)
 	train_replay_advance(train, step);
 	note_hosts(train);
 	rank_plan_release(rank_plan);
-	if (train_replay_check(train, err) < 0 || train_auto_network(train, rank_plan, err) < 0)
+	if (train_replay_check(train, err) < 0 || find_network(train, err) < 0)
 		return -1;
 	fill_plan(train, step);
-	if (!state->plain && train_links_write(train, &rank_plan->links, err) < 0)
+	if (!state->plain && train_plan_write_links(train, &rank_plan->links, err) < 0)
 		return -1;
-	return train_auto_is_idle(train) ? 0 : write_plan(train, err);
+	return auto_is_plain(train) ? 0 : write_plan(train, err);
 }
 
-bool train_auto_is_idle(const struct train *train)
+static int auto_make(struct train *train)
 {
-	return train->adaptive.plain && train->adaptive.decisions.count == 0;
+	struct error err;
+
+	if (train->flags->dry_run || make_plan(train, &err) == 0)
+		return EXIT_DONE;
+	return train_give_up(train, EXIT_FAILED, &err);
 }
 
-void train_auto_recipe(const struct train *train, struct settings *recipe)
+static void auto_recipe(const struct train *train, struct settings *recipe)
 {
-	if (!train->adaptive.plain)
+	if (!train_auto_of(train)->plain)
 		return;
 	setting_replace(settings_find(recipe, "sync.strategy"), "bsp");
 	setting_replace(settings_find(recipe, "compress.scheme"), "none");
@@ -315,14 +376,21 @@ static int write_row(const struct train *train, const struct decision *decision,
 	return status;
 }
 
-void train_auto_write_rows(struct train *train)
+/* Adds the new decisions to the open metrics. */
+static void write_rows(struct train *train)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	struct error err;
 
 	while (state->written < state->decisions.count)
 		if (write_row(train, &state->decisions.entries[state->written++], &err) < 0)
 			log_warn("%s", err.text);
+}
+
+static void auto_watch(struct train *train, struct progress_env *env)
+{
+	env->adapts = true;
+	write_rows(train);
 }
 
 static bool may_shrink(const struct train *train, const struct decision *decision)
@@ -331,7 +399,7 @@ static bool may_shrink(const struct train *train, const struct decision *decisio
 
 	for (int rank = 0; rank < decision->choice.world; rank++)
 		kept += decision->choice.keeps[rank];
-	return !train->adaptive.shrinks && fewest > 0 && kept >= fewest &&
+	return !train_auto_of(train)->shrinks && fewest > 0 && kept >= fewest &&
 	       decision_keeps_hosts(decision);
 }
 
@@ -339,7 +407,7 @@ static bool may_shrink(const struct train *train, const struct decision *decisio
  * that cannot be written does not end the run. Returns 1 if the ranks must stop. */
 static int record(struct train *train, const struct choice *choice)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	struct decision *added = add_decision(train, choice);
 	struct error err;
 
@@ -355,13 +423,13 @@ static int record(struct train *train, const struct choice *choice)
 	}
 	if (write_plan(train, &err) < 0 || (choice->keeps && train_record(train, &err) < 0))
 		log_warn("%s", err.text);
-	train_auto_write_rows(train);
+	write_rows(train);
 	return choice->keeps != NULL;
 }
 
 static int check_choice(const struct train *train, const struct choice *choice, struct error *err)
 {
-	const struct decision *last = decisions_last(&train->adaptive.decisions);
+	const struct decision *last = decisions_last(&train_auto_of(train)->decisions);
 
 	if (choice->world != train->plan.rank_plan.world)
 		return error_set(err, "it is for %d ranks, but the run has %d", choice->world,
@@ -402,10 +470,11 @@ static void rename_in(char **text, const struct links *before, const struct link
 
 static void name_racks(struct train *train, struct links *reported, struct choice *choice)
 {
-	struct links *given = &train->adaptive.given, measured;
+	struct links *given = &train_auto_of(train)->given, measured;
+	struct network_env env = train_network(train);
 	struct error ignored; /* the names are only for display */
 
-	if (given->hosts == 0 && train_links_given(train, given, &ignored) < 0)
+	if (given->hosts == 0 && network_given(given, &env, &ignored) < 0)
 		return;
 	links_copy(&measured, reported);
 	rack_names_restore(reported, given);
@@ -428,37 +497,51 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 	name_racks(train, &reported, choice);
 	if (!train->load->job.params.emulate && has_changed(links, &reported))
 		links_cache_store(&reported, &train->hosts);
-	status = take_links(links, &reported, err);
+	status = network_take_rates(links, &reported, err);
 	links_release(&reported);
 	if (status < 0)
 		return -1;
-	links_release(&train->adaptive.known);
-	links_copy(&train->adaptive.known, links);
-	if (train_links_write(train, links, &failure) < 0)
+	links_release(&train_auto_of(train)->known);
+	links_copy(&train_auto_of(train)->known, links);
+	if (train_plan_write_links(train, links, &failure) < 0)
 		log_warn("%s", failure.text);
 	return 0;
 }
 
-int train_auto_take(struct train *train, const struct json *message, uint64_t steps_before,
-		    struct error *err)
+/* Validates, logs and records a CONTROL_DECISION. Returns 1 if the ranks must save a checkpoint and
+ * stop. */
+static int take_decision(void *arg, const struct json *message, struct error *err)
 {
+	struct attempt *attempt = arg;
+	struct train *train = attempt->train;
 	struct choice choice;
 	int status = choice_from_json(&choice, json_get(message, "decision"), err);
 
-	choice.step += steps_before;
+	choice.step += attempt->launched.supervise.steps_before;
 	if (status == 0 && (check_choice(train, &choice, err) < 0 ||
 			    take_reported(train, json_get(message, "links"), &choice, err) < 0))
 		status = error_prefix(err, "invalid decision");
 	if (status == 0)
 		status = record(train, &choice);
 	choice_release(&choice);
+	attempt_refresh(attempt);
 	return status;
+}
+
+static void auto_launch(struct train *train, struct attempt *attempt)
+{
+	const struct train_auto *state = train_auto_of(train);
+	struct supervise *supervise = &attempt->launched.supervise;
+
+	supervise->decided = state->plain ? NULL : take_decision;
+	supervise->decided_arg = attempt;
+	supervise->until = state->until;
 }
 
 /* Forbids the level at which training has diverged. Returns false if there is no safer one. */
 static bool fall_back(struct train *train, struct attempt *attempt)
 {
-	struct decisions *decisions = &train->adaptive.decisions;
+	struct decisions *decisions = &train_auto_of(train)->decisions;
 	bool command = job_adopts(&train->load->job);
 	uint64_t step = command ? train->totals.step : train->saved_step;
 	enum choice_level level = CHOICE_EXACT;
@@ -469,7 +552,8 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	for (size_t i = 0; i < decisions->count; i++)
 		if (!decisions->entries[i].choice.keeps)
 			level = decisions->entries[i].choice.level;
-	if (level == CHOICE_EXACT || train->adaptive.plain || train->adaptive.replay.count)
+	if (level == CHOICE_EXACT || train_auto_of(train)->plain ||
+	    train_auto_of(train)->replay.count)
 		return false;
 	log_warn("training diverged at level '%s' of --auto; %s with at most level '%s'%s%s",
 		 choice_levels[level], command ? "the next start continues" : "continuing",
@@ -479,7 +563,8 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	choice.why = xasprintf("level '%s' diverged after step %llu", choice_levels[level],
 			       (unsigned long long)train->totals.step);
 	decisions_trim(decisions, step);
-	train->adaptive.written = numbers_min(train->adaptive.written, decisions->count);
+	train_auto_of(train)->written =
+		numbers_min(train_auto_of(train)->written, decisions->count);
 	added = add_decision(train, &choice);
 	added->diverged = added->restarted = true;
 	added->restart_step = step;
@@ -493,7 +578,7 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 /* Withdraws the last decision, whose hosts cannot train by themselves: they may lack the memory. */
 static bool grow_back(struct train *train, const struct error *why)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	struct decision *decision = NULL;
 
 	for (size_t i = 0; i < state->decisions.count; i++)
@@ -503,8 +588,8 @@ static bool grow_back(struct train *train, const struct error *why)
 		return false;
 	log_warn("cannot train on fewer hosts, so the run returns to its former ones: %s",
 		 why->text);
-	train_subset_store(train, decision->hosts, NULL, (size_t)decision->choice.world);
-	train_subset_apply(train);
+	train_subset_store(&train->subset, decision->hosts, NULL, (size_t)decision->choice.world);
+	train_subset_apply(&train->subset);
 	while (decisions_last(&state->decisions) != decision)
 		decisions_remove(&state->decisions, decisions_last(&state->decisions));
 	decisions_remove(&state->decisions, decision);
@@ -515,7 +600,7 @@ static bool grow_back(struct train *train, const struct error *why)
 /* Returns the reason to continue after the ranks have stopped, or NULL. */
 static const char *after_stop(struct train *train, bool shrinks)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 
 	if (shrinks || (state->until && state->replay.count))
 		return shrinks ? "fewer hosts are faster" : "the replayed run was restarted";
@@ -527,10 +612,10 @@ static const char *after_stop(struct train *train, bool shrinks)
 	return "hosts that were left out are tried again";
 }
 
-const char *train_auto_conclude(struct train *train, struct attempt *attempt)
+static const char *auto_conclude(struct train *train, struct attempt *attempt)
 {
 	const struct supervise *supervise = &attempt->launched.supervise;
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	bool shrunk = state->shrunk, shrinks = state->shrinks, returned = state->returned;
 
 	state->shrunk = shrinks;
@@ -538,14 +623,14 @@ const char *train_auto_conclude(struct train *train, struct attempt *attempt)
 	if (attempt->end == SUPERVISE_DONE || stop_signal())
 		return NULL;
 	if (supervise->diverged && shrinks) /* the decision was for later steps than the restart */
-		train_subset_store(train, train->subset.names.values, NULL,
+		train_subset_store(&train->subset, train->subset.names.values, NULL,
 				   train->subset.names.count);
 	if (supervise->diverged) {
 		state->shrunk = false;
 		return fall_back(train, attempt) ? "training diverged" : NULL;
 	}
 	if (shrinks)
-		train_subset_apply(train);
+		train_subset_apply(&train->subset);
 	if (attempt->end == SUPERVISE_STOPPED)
 		return after_stop(train, shrinks);
 	if (returned && (!train->elastic || attempt->end == SUPERVISE_FAILED) &&
@@ -559,11 +644,29 @@ const char *train_auto_conclude(struct train *train, struct attempt *attempt)
 	return grow_back(train, &attempt->err) ? "fewer hosts could not train" : NULL;
 }
 
-void train_auto_release(struct train_auto *state)
+static void auto_release(void *arg)
 {
+	struct train_auto *state = arg;
+
 	decisions_release(&state->replay);
 	decisions_release(&state->decisions);
 	links_release(&state->known);
 	links_release(&state->given);
 	opt_texts_release(&state->hosts);
 }
+
+const struct planner auto_planner = {
+	.state_size = sizeof(struct train_auto),
+	.open = train_replay_open,
+	.prepare = auto_prepare,
+	.restore = auto_restore,
+	.make = auto_make,
+	.recipe = auto_recipe,
+	.watch = auto_watch,
+	.begin = auto_begin,
+	.launch = auto_launch,
+	.conclude = auto_conclude,
+	.decisions = auto_decisions,
+	.is_plain = auto_is_plain,
+	.release = auto_release,
+};

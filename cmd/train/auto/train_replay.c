@@ -8,9 +8,8 @@
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/train/auto/state.h"
 #include "cmd/train/auto/train_return.h"
-#include "cmd/train/train.h"
-#include "cmd/train/train_network.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
@@ -104,7 +103,7 @@ static int check_decisions(const struct job *job, const struct decisions *replay
 static int read_replay(struct train *train, const char *path, struct error *err)
 {
 	const struct job *job = &train->load->job;
-	struct decisions *replay = &train->adaptive.replay;
+	struct decisions *replay = &train_auto_of(train)->replay;
 	struct buf text = { 0 };
 	struct json *json = file_read(&text, path, SIZE_MAX / 2, err) == 0
 				    ? json_parse(buf_text(&text), text.length, err)
@@ -125,14 +124,15 @@ static int read_replay(struct train *train, const char *path, struct error *err)
 /* The recipe of the other run may name the hosts on which it ended. */
 static void start_alike(struct train *train)
 {
-	const struct decision *first = &train->adaptive.replay.entries[0];
-	struct opt_texts ranks = train_network_names(train);
+	const struct decision *first = &train_auto_of(train)->replay.entries[0];
+	struct opt_texts ranks = train_rank_hosts(train);
 	size_t world = (size_t)first->choice.world, found = 0;
 
 	for (size_t rank = 0; rank < world; rank++)
 		found += opt_texts_contain(&ranks, first->hosts[rank]);
 	if (found == world)
-		train_subset_store(train, first->hosts, NULL, world < ranks.count ? world : 0);
+		train_subset_store(&train->subset, first->hosts, NULL,
+				   world < ranks.count ? world : 0);
 	opt_texts_release(&ranks);
 }
 
@@ -145,9 +145,6 @@ int train_replay_open(struct train *train, struct error *err)
 
 	if (!job->plan.replay)
 		return 0;
-	if (!job_adapts(job))
-		return error_set(err, "plan.replay: requires --auto; to use a named strategy, set "
-				      "plan.replay to \"\"");
 	path = path_absolute(job->plan.replay);
 	inside = path_join(path, RUNDIR_PLAN);
 	status = read_replay(train, stat(path, &info) == 0 && S_ISDIR(info.st_mode) ? inside : path,
@@ -193,7 +190,7 @@ static size_t count_hosts(char *const *hosts, size_t world)
 /* The names of the hosts may differ. */
 int train_replay_check(const struct train *train, struct error *err)
 {
-	const struct train_auto *state = &train->adaptive;
+	const struct train_auto *state = train_auto_of(train);
 	size_t world = hosts_slots(&train->hosts), at = part_start(state), other;
 	const struct decision *first;
 	struct opt_texts hosts;
@@ -203,7 +200,7 @@ int train_replay_check(const struct train *train, struct error *err)
 		return 0;
 	first = &state->replay.entries[at];
 	other = (size_t)first->choice.world;
-	hosts = train_network_names(train);
+	hosts = train_rank_hosts(train);
 	alike = other == world;
 	for (size_t rank = 1; alike && rank < world; rank++)
 		alike = (strcmp(hosts.values[rank], hosts.values[rank - 1]) == 0) ==
@@ -221,8 +218,8 @@ int train_replay_check(const struct train *train, struct error *err)
 /* The ranks report no decision that they start with after a restart. */
 static void add_initial(struct train *train, const struct decision *next, uint64_t step)
 {
-	struct train_auto *state = &train->adaptive;
-	struct opt_texts hosts = train_network_names(train);
+	struct train_auto *state = train_auto_of(train);
+	struct opt_texts hosts = train_rank_hosts(train);
 	size_t world = hosts_slots(&train->hosts);
 
 	if (step > 0 && next <= decisions_last(&state->replay) && next->choice.step == step &&
@@ -235,11 +232,11 @@ static void add_initial(struct train *train, const struct decision *next, uint64
 
 static void repeat_restart(struct train *train, const struct decision *due, uint64_t step)
 {
-	struct decisions *decisions = &train->adaptive.decisions;
+	struct decisions *decisions = &train_auto_of(train)->decisions;
 	size_t world = hosts_slots(&train->hosts);
 	bool applies = world == (size_t)due->choice.world; /* else it was, before a resume */
 	const struct decision *last = decisions_last(decisions);
-	struct opt_texts hosts = train_network_names(train);
+	struct opt_texts hosts = train_rank_hosts(train);
 	struct choice choice = due->choice;
 	struct decision *added;
 
@@ -250,15 +247,15 @@ static void repeat_restart(struct train *train, const struct decision *due, uint
 	added->restarted = true;
 	added->restart_step = step;
 	if (applies && choice.keeps) {
-		train_subset_store(train, hosts.values, choice.keeps, world);
-		train_subset_apply(train);
+		train_subset_store(&train->subset, hosts.values, choice.keeps, world);
+		train_subset_apply(&train->subset);
 	}
 	opt_texts_release(&hosts);
 }
 
 void train_replay_advance(struct train *train, uint64_t step)
 {
-	struct train_auto *state = &train->adaptive;
+	struct train_auto *state = train_auto_of(train);
 	const struct decision *due;
 
 	while ((due = part_end(state)) && due->restart_step <= step) {
@@ -271,7 +268,7 @@ void train_replay_advance(struct train *train, uint64_t step)
 
 uint64_t train_replay_pass(struct train *train)
 {
-	const struct train_auto *state = &train->adaptive;
+	const struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	uint64_t before = job_adopts(&train->load->job) ? train->totals.step : 0;
 

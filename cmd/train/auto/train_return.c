@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "cmd/recipe/job_load.h"
-#include "cmd/train/train.h"
+#include "cmd/train/auto/state.h"
 #include "lib/base/memory.h"
 #include "lib/plan/choice_return.h"
 #include "lib/system/log.h"
@@ -60,7 +60,7 @@ static uint64_t last_step(const struct train *train, uint64_t step, double step_
 
 uint64_t train_return_step(const struct train *train, uint64_t step)
 {
-	const struct train_auto *state = &train->adaptive;
+	const struct train_auto *state = train_auto_of(train);
 	struct departures left = find_departures(&state->decisions);
 	size_t kept = left.last ? kept_ranks(train, left.last) : 0;
 
@@ -78,7 +78,7 @@ uint64_t train_return_step(const struct train *train, uint64_t step)
 struct decision *train_return_begin(struct train *train, uint64_t step)
 {
 	static char why[] = "their links may have recovered";
-	struct decisions *decisions = &train->adaptive.decisions;
+	struct decisions *decisions = &train_auto_of(train)->decisions;
 	const struct decision *first = find_departures(decisions).first;
 	struct decision *added;
 	struct choice choice;
@@ -92,15 +92,15 @@ struct decision *train_return_begin(struct train *train, uint64_t step)
 	added = decisions_add(decisions, &choice, first->hosts);
 	added->returns = added->restarted = true;
 	added->restart_step = step;
-	train_subset_store(train, added->hosts, NULL, (size_t)choice.world);
-	train_subset_apply(train);
+	train_subset_store(&train->subset, added->hosts, NULL, (size_t)choice.world);
+	train_subset_apply(&train->subset);
 	free(choice.summary);
 	return added;
 }
 
 bool train_return_withdraw(struct train *train, const struct error *why)
 {
-	struct decisions *decisions = &train->adaptive.decisions;
+	struct decisions *decisions = &train_auto_of(train)->decisions;
 	const struct decision *last;
 	size_t at = decisions->count;
 
@@ -115,8 +115,9 @@ bool train_return_withdraw(struct train *train, const struct error *why)
 		return false;
 	log_warn("cannot train on the former hosts, so the run continues without them: %s",
 		 why->text);
-	train_subset_store(train, last->hosts, last->choice.keeps, (size_t)last->choice.world);
-	train_subset_apply(train);
-	train->adaptive.failed_returns++;
+	train_subset_store(&train->subset, last->hosts, last->choice.keeps,
+			   (size_t)last->choice.world);
+	train_subset_apply(&train->subset);
+	train_auto_of(train)->failed_returns++;
 	return true;
 }

@@ -1,0 +1,292 @@
+/* Selects the links from which a job is planned, and maps its ranks to their hosts. */
+#include "cmd/planning/network.h"
+
+#include <math.h>
+#include <string.h>
+
+#include "cmd/cli/job_flags.h"
+#include "cmd/cli/network_flags.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/hosts/hosts.h"
+#include "lib/links/links.h"
+#include "lib/links/links_file.h"
+#include "lib/protocol/rank_plan.h"
+#include "lib/provision/links_cache.h"
+#include "runtime/job/job.h"
+#include "runtime/transport/emulate.h"
+
+bool network_is_file(const char *links)
+{
+	return strcmp(links, "auto") != 0 && strcmp(links, "probe") != 0 &&
+	       strcmp(links, "none") != 0;
+}
+
+/* Emulated links are measured only on request. */
+enum network_source network_source(const struct network_env *env, bool wanted)
+{
+	const char *links = env->job->plan.links;
+	bool emulated = env->job->params.emulate;
+
+	if (strcmp(links, "none") == 0 || (env->hosts->count < 2 && !emulated))
+		return NETWORK_NONE;
+	if (strcmp(links, "auto") == 0 && !wanted)
+		return NETWORK_NONE;
+	if (strcmp(links, "probe") == 0 && hosts_slots(env->hosts) > 1)
+		return NETWORK_PROBE;
+	return network_is_file(links) || emulated ? NETWORK_FILE : NETWORK_PROBE;
+}
+
+int network_emulated(struct links *links, int **host_of, const struct network_env *env,
+		     struct error *err)
+{
+	const struct job_params *params = &env->job->params;
+
+	return emulator_network(links, host_of, (int)hosts_slots(env->hosts), params->emulate,
+				params->emulate_rtt, env->only, err);
+}
+
+struct opt_texts network_rank_hosts(const struct network_env *env)
+{
+	size_t world = hosts_slots(env->hosts);
+	struct opt_texts ranks = { .values = xcalloc(world, sizeof(char *)), .count = world };
+	SCOPED_FREE int *host_of = NULL;
+	struct links links = { 0 };
+	struct error ignored; /* the file can no longer be read */
+	bool emulated =
+		env->job->params.emulate && network_emulated(&links, &host_of, env, &ignored) == 0;
+
+	if (!emulated)
+		host_of = rank_plan_host_of(env->hosts);
+	for (size_t i = 0; i < world; i++)
+		ranks.values[i] = xstrdup(emulated ? links.names[host_of[i]]
+						   : env->hosts->entries[host_of[i]].name);
+	links_release(&links);
+	return ranks;
+}
+
+int *network_group(struct opt_texts *hosts, const struct opt_texts *ranks)
+{
+	int *host_of = xcalloc(ranks->count, sizeof(*host_of));
+
+	*hosts = (struct opt_texts){ 0 };
+	for (size_t rank = 0; rank < ranks->count; rank++) {
+		if (rank == 0 || strcmp(ranks->values[rank - 1], ranks->values[rank]) != 0)
+			opt_texts_add(hosts, ranks->values[rank]);
+		host_of[rank] = (int)hosts->count - 1;
+	}
+	return host_of;
+}
+
+int network_given(struct links *out, const struct network_env *env, struct error *err)
+{
+	const char *path = env->job->plan.links;
+	SCOPED_FREE int *host_of = NULL;
+
+	if (network_is_file(path))
+		return network_flags_links(out, NULL, path, NULL, err);
+	if (env->job->params.emulate && strcmp(path, "auto") == 0)
+		return network_emulated(out, &host_of, env, err);
+	return 0;
+}
+
+/* Names the hosts in out->links, and sets the host of each rank. */
+static int find_hosts(struct rank_plan *out, const struct network_env *env, struct error *err)
+{
+	SCOPED_FREE const char **names = xcalloc(env->hosts->count, sizeof(*names));
+	struct links emulated;
+
+	if (!env->job->params.emulate) {
+		for (size_t i = 0; i < env->hosts->count; i++)
+			names[i] = env->hosts->entries[i].name;
+		links_init(&out->links, names, env->hosts->count);
+		out->host_of = rank_plan_host_of(env->hosts);
+		return 0;
+	}
+	if (network_emulated(&emulated, &out->host_of, env, err) < 0)
+		return -1;
+	links_init(&out->links, (const char *const *)emulated.names, emulated.hosts);
+	links_release(&emulated);
+	return 0;
+}
+
+/* `known`: links from another file; NULL: those of the emulated network itself. */
+static int select_emulated(struct rank_plan *out, const struct network_env *env,
+			   const struct links *known, struct error *err)
+{
+	struct links emulated;
+	int status;
+
+	if (network_emulated(&emulated, &out->host_of, env, err) < 0)
+		return -1;
+	status = links_select(&out->links, known ? known : &emulated,
+			      (const char *const *)emulated.names, emulated.hosts, err);
+	links_release(&emulated);
+	return status;
+}
+
+int network_select(struct rank_plan *out, const struct network_env *env, const struct links *known,
+		   struct error *err)
+{
+	if (env->job->params.emulate)
+		return select_emulated(out, env, known, err);
+	out->host_of = rank_plan_host_of(env->hosts);
+	return network_flags_select(&out->links, known, env->hosts, err);
+}
+
+int network_read(struct rank_plan *out, const struct network_env *env, struct error *err)
+{
+	const char *path = env->job->plan.links;
+	struct links all = { 0 };
+	int status;
+
+	if (!network_is_file(path))
+		return select_emulated(out, env, NULL, err);
+	status = network_given(&all, env, err);
+	if (status == 0 && network_select(out, env, &all, err) < 0)
+		status = error_prefix(err, "%s", path);
+	links_release(&all);
+	return status;
+}
+
+/* Copies the measurements of each host's first rank, `first` [hosts]; -1: the host has no rank. */
+static void copy_measured(struct links *links, const struct links *measured, const int *first)
+{
+	for (size_t a = 0; a < links->hosts; a++)
+		for (size_t b = 0; b < links->hosts; b++)
+			if (first[a] >= 0 && first[b] >= 0)
+				*links_pair(links, a, b) =
+					*links_pair(measured, first[a], first[b]);
+	for (size_t s = 0; s < measured->segment_count; s++) {
+		const struct link_segment *from = &measured->segments[s];
+		struct link_segment *to = links_add_segment(links, from->name, from->bytes_per_s);
+
+		to->spread = from->spread;
+		for (size_t h = 0; h < links->hosts; h++) {
+			to->from[h] = first[h] >= 0 && from->from[first[h]];
+			to->to[h] = first[h] >= 0 && from->to[first[h]];
+		}
+	}
+	for (size_t h = 0; h < links->hosts; h++)
+		if (first[h] >= 0)
+			links->machines[h] = measured->machines[first[h]];
+	if (!measured->compute_s)
+		return;
+	links->compute_s = xcalloc(links->hosts, sizeof(*links->compute_s));
+	for (size_t h = 0; h < links->hosts; h++)
+		links->compute_s[h] = first[h] >= 0 ? measured->compute_s[first[h]] : NAN;
+}
+
+int network_measured(struct rank_plan *out, const struct network_env *env,
+		     const struct links *measured, struct error *err)
+{
+	SCOPED_FREE int *first = NULL;
+
+	if (find_hosts(out, env, err) < 0)
+		return -1;
+	if (!measured)
+		return 0;
+	first = xcalloc(out->links.hosts, sizeof(*first));
+	for (size_t h = 0; h < out->links.hosts; h++)
+		first[h] = -1;
+	for (size_t i = measured->hosts; i-- > 0;)
+		first[env->job->params.emulate ? (size_t)out->host_of[i] : i] = (int)i;
+	copy_measured(&out->links, measured, first);
+	return 0;
+}
+
+void network_outline(struct rank_plan *out, const struct network_env *env)
+{
+	struct opt_texts ranks = network_rank_hosts(env), hosts;
+
+	out->host_of = network_group(&hosts, &ranks);
+	if (hosts.count >= 2) {
+		out->world = (int)ranks.count;
+		links_init(&out->links, (const char *const *)hosts.values, hosts.count);
+	}
+	opt_texts_release(&hosts);
+	opt_texts_release(&ranks);
+}
+
+/* Selects the hosts of --hosts, in their order, from the links file. */
+static int select_hosts(struct links *links, size_t **slots, const struct job_flags *flags,
+			struct error *err)
+{
+	struct hosts hosts = { 0 };
+	struct links all = *links;
+	int status = network_flags_hosts(&hosts, flags->hosts, err);
+
+	if (status == 0 && network_flags_select(links, &all, &hosts, err) < 0)
+		status = error_prefix(err, "%s", flags->links);
+	if (status == 0) {
+		links_release(&all);
+		*slots = xrealloc(*slots, hosts.count, sizeof(size_t));
+		for (size_t i = 0; i < hosts.count; i++)
+			(*slots)[i] = hosts.entries[i].slots;
+	}
+	hosts_release(&hosts);
+	return status;
+}
+
+int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_flags *flags,
+		       const char *rtt, struct error *err)
+{
+	struct links *links = &out->links;
+	struct links_script script = { 0 };
+	int status = network_flags_classes(links, &script, flags->links, rtt, err);
+
+	if (status == 0) {
+		*slots = xcalloc(links->hosts, sizeof(size_t));
+		for (size_t h = 0; h < links->hosts; h++)
+			(*slots)[h] = script.slots ? script.slots[h] : 1;
+		if (flags->hosts)
+			status = select_hosts(links, slots, flags, err);
+	}
+	if (status == 0 && script.table && links_check_rated(links, err) < 0)
+		status = error_prefix(err, "%s", flags->links);
+	if (status == 0)
+		out->host_of = rank_plan_spread(*slots, links->hosts, &out->world);
+	links_script_release(&script);
+	return status;
+}
+
+/* Compute times are for an equal share of the batch, and so only for the same hosts. */
+int network_take_rates(struct links *links, const struct links *from, struct error *err)
+{
+	struct links chosen;
+
+	if (links_select(&chosen, from, (const char *const *)links->names, links->hosts, err) < 0)
+		return -1;
+	if (chosen.hosts != from->hosts) {
+		free(chosen.compute_s);
+		chosen.compute_s = NULL;
+	}
+	links_release(links);
+	*links = chosen;
+	return 0;
+}
+
+void network_drop_times(struct links *links, const struct job *job)
+{
+	if (!job_adopts(job))
+		return;
+	free(links->compute_s);
+	links->compute_s = NULL;
+}
+
+int network_find_rates(struct links *links, const struct network_env *env, double max_age_s,
+		       struct error *err)
+{
+	const struct job *job = env->job;
+	struct links all = { 0 };
+	int status = network_given(&all, env, err);
+
+	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
+		links_cache_load(&all, env->hosts, max_age_s);
+	if (status == 0 && all.hosts && network_take_rates(links, &all, err) < 0)
+		status = error_prefix(err, "%s", job->plan.links);
+	network_drop_times(links, job);
+	links_release(&all);
+	return status;
+}

@@ -1,0 +1,473 @@
+/* Calls the planners of lib/plan, and explains and records their choices. */
+#include "cmd/planning/planning.h"
+
+#include <math.h>
+#include <string.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/output.h"
+#include "cmd/cli/plan_label.h"
+#include "cmd/planning/workload.h"
+#include "cmd/recipe/job_aggregation.h"
+#include "cmd/recipe/job_load.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/links/links.h"
+#include "lib/system/log.h"
+#include "runtime/backend/calibrate.h"
+#include "runtime/sync/auto.h"
+
+#define FAST_FLOPS	200e9 /* of a CPU, for a lower bound of the compute time */
+#define MOST_FLOPS	2e9   /* of a step that can be timed within a second */
+#define MOST_BYTES	64e6  /* likewise, of its parameters */
+#define REMOTE_FACTOR	2.0   /* other hosts may be this much slower than this machine */
+#define SEARCH_S	2.0
+#define SCHEME_SEARCH_S 0.2
+
+enum { CANDIDATES_KEPT = 20 };
+
+static bool is_chosen_by_plan(const struct job *job)
+{
+	return job_strategy(job)->chosen_by_plan;
+}
+
+/* Only a script knows its optimizer, and whether its gradients can be summed. */
+static void read_outline(const char *outline, struct plan_env *env)
+{
+	struct error ignored; /* the outline has been checked */
+	SCOPED_JSON struct json *json = json_parse(outline, strlen(outline), &ignored);
+
+	env->adam = json_size(json_get(json, "momentum")) == 0;
+	env->islands &= !json_get_text(json_get(json, "obstacles"), "gradients");
+}
+
+/* Adds the computation on this machine to the predictions. The plans are ranked before, so that
+ * timing cannot change the result of a run on a given emulated network. */
+static void add_emulated_compute(const struct workload *workload, struct plan_list *list)
+{
+	const struct job *job = workload->job;
+	struct plan_env measured = workload->plan;
+	size_t world = (size_t)measured.world;
+	struct error ignored; /* training reports it */
+
+	if (measured.links->compute_s || !job->data.entry || workload->env.is_part ||
+	    calibrate_blocks_gpu(job) ||
+	    calibrate_job(job, world, world, &measured.compute_s, &ignored) < 0)
+		return;
+	measured.compute_s *= calibrate_crowding(world);
+	measured.bsp_overlap = plan_bsp_overlap(measured.bytes, measured.bucket_bytes);
+	workload_add_faults(workload, &measured);
+	for (size_t i = 0; i < list->count; i++)
+		plan_set_compute(&list->plans[i], &measured);
+}
+
+/* plan.json: the chosen plan in full, and the key metrics of the other candidates. */
+static struct json *record_of(const struct plan_list *list, const struct plan *chosen,
+			      const char *why)
+{
+	struct json *record = plan_json(chosen), *others = json_array_new();
+
+	for (size_t i = 0; i < list->count && i < CANDIDATES_KEPT; i++) {
+		const struct plan *plan = &list->plans[i];
+		struct json *json = json_object_new();
+
+		json_add_text(json, "name", plan->name);
+		json_add_real(json, "step_s", plan->step_s);
+		json_add_text(json, "bottleneck", plan->bottleneck);
+		json_add(others, NULL, json);
+	}
+	json_add_text(record, "why", why);
+	json_add(record, "candidates", others);
+	return record;
+}
+
+/* The best plan of another kind; NULL: none. */
+static const struct plan *rival_of(const struct plan_list *list, const struct plan *chosen)
+{
+	for (size_t i = 0; i < list->count; i++)
+		if (list->plans[i].kind != chosen->kind)
+			return &list->plans[i];
+	return NULL;
+}
+
+bool planning_predicts(const struct plan *plan, const struct job *job)
+{
+	const struct sync_strategy *strategy = job_strategy(job);
+
+	if (plan->kind == PLAN_DS_SYNC)
+		return strategy->planning.wants_plan || strategy->chosen_by_plan;
+	return strategy->only_sums || strategy->chosen_by_plan;
+}
+
+static char *reason(const struct plan_list *list, const struct plan *chosen, const struct job *job)
+{
+	const struct plan *rival = rival_of(list, chosen);
+	struct buf text = { 0 };
+
+	if (job_aggregation(job).mode != AGGREGATION_ALLREDUCE)
+		return xstrdup("the aggregation is chosen from the links");
+	plan_label_add(&text, chosen->name);
+	if (job_has_layout(job)) {
+		buf_addf(&text, " between the replicas");
+		return buf_take(&text);
+	}
+	if (isnan(chosen->step_s) || !planning_predicts(chosen, job)) {
+		buf_addf(&text, ", step time not predicted");
+		return buf_take(&text);
+	}
+	buf_addf(&text, ", predicted %.3g s%s per step, bottleneck %s", chosen->step_s,
+		 job_adopts(job) ? " of communication" : "", chosen->bottleneck);
+	if (chosen->factor >= CHOICE_FREE)
+		buf_addf(&text, ", expect about %.0f %% more steps than bsp for the same loss",
+			 100 * (chosen->factor - 1));
+	if (rival) {
+		buf_addf(&text, "; ");
+		plan_label_add(&text, rival->name);
+		buf_addf(&text, ": %.3g s", rival->step_s);
+	}
+	return buf_take(&text);
+}
+
+/* Takes ownership of `why`. */
+static void set_why(struct planning *out, char *why)
+{
+	free(out->why);
+	out->why = why;
+}
+
+void planning_skip(struct planning *out, struct job_load *load, const char *why)
+{
+	const struct job *job = &load->job;
+
+	if (!job_wants_plan(job))
+		return;
+	if (!is_chosen_by_plan(job)) {
+		set_why(out, xasprintf("none, because %s", why));
+		return;
+	}
+	job_load_settle(load, NULL, true);
+	set_why(out,
+		xasprintf("none, because %s; using sync.strategy %s", why, job->sync.entry->name));
+}
+
+void planning_record_none(struct planning *out)
+{
+	json_free(out->record);
+	out->record = json_object_new();
+	json_add_text(out->record, "kind", PLANNING_NONE);
+	json_add_text(out->record, "why", out->why);
+}
+
+static int give_up(struct planning *out, struct job_load *load, const char *why)
+{
+	planning_skip(out, load, why);
+	planning_record_none(out);
+	return EXIT_DONE;
+}
+
+/* No candidate fits the recipe, which is an error if the recipe asks for a planned order. */
+static int find_none(struct planning *out, const struct job *job)
+{
+	const char *strategy = job->sync.entry->name;
+	const char *sums = coll_algorithm_names[job->sync_params.allreduce];
+	struct error err;
+
+	if (job->sync_params.order == SYNC_ORDER_PLANNED) {
+		error_set(&err,
+			  "cannot optimise the rank order for sync.strategy '%s' with "
+			  "sync.allreduce '%s'; set sync.order=given",
+			  strategy, sums);
+		return output_failure(EXIT_USAGE, &err);
+	}
+	set_why(out, xasprintf("cannot optimise the rank order for sync.strategy '%s' with "
+			       "sync.allreduce '%s'; keeping the given rank order",
+			       strategy, sums));
+	planning_record_none(out);
+	return EXIT_DONE;
+}
+
+/* Reports the plan's choice of compression, or the cost of the recipe's own choice. */
+static void explain_compression(struct planning *out, const struct job *job,
+				const struct plan_list *list, const struct plan *chosen)
+{
+	const struct sync_strategy *strategy = job_strategy(job);
+	struct sync_wish wish = { &job->sync, &job->sync_params, false };
+	const char *scheme = job_scheme(job);
+	const struct plan *dense = sync_choose(list, &wish);
+	SCOPED_FREE char *costs = NULL;
+
+	if (is_chosen_by_plan(job)) {
+		out->compression = plan_verdict(scheme, list);
+		return;
+	}
+	if (!chosen->compressed || !dense ||
+	    (sync_sends_deltas(strategy) && !strategy->planning.wants_plan))
+		return; /* nothing to compare, or plans do not predict its steps */
+	costs = plan_compression(scheme, dense, chosen, true);
+	out->warns = chosen->step_s > dense->step_s;
+	out->compression =
+		xasprintf("%s%s", costs,
+			  out->warns ? "; training is faster with compress.scheme=none, or let "
+				       "sync.strategy=auto choose"
+				     : "");
+}
+
+static int choose_from(struct planning *out, struct plan *plan, struct job_load *load,
+		       const struct plan_list *list)
+{
+	const struct job *job = &load->job;
+	const struct plan *chosen = job_choose_plan(job, list);
+
+	if (!chosen)
+		return find_none(out, job);
+	json_free(out->record);
+	plan_release(plan);
+	plan_copy(plan, chosen);
+	set_why(out, reason(list, chosen, job));
+	out->record = record_of(list, chosen, out->why);
+	json_add_count(out->record, "parameters", out->count);
+	if (!isnan(chosen->step_s))
+		explain_compression(out, job, list, chosen);
+	if (out->compression)
+		json_add_text(out->record, "compression", out->compression);
+	if (is_chosen_by_plan(job))
+		job_load_settle(load, chosen, chosen->compressed || !plan_first(list, true));
+	return EXIT_DONE;
+}
+
+/* Without any rate, strategy auto becomes its default, and other strategies get their plan for
+ * equal links, which predicts nothing. */
+static int choose_unmeasured(struct planning *out, struct plan *plan, struct job_load *load,
+			     struct plan_list *list)
+{
+	if (is_chosen_by_plan(&load->job)) {
+		log_warn("no network link was measured, so the default sync strategy is used; pass "
+			 "saved measurements with --links FILE, or raise plan.probe_seconds");
+		return give_up(out, load, "no link was measured");
+	}
+	log_warn("no network link was measured, so all links are assumed to be equally fast; pass "
+		 "saved measurements with --links FILE, or raise plan.probe_seconds");
+	for (size_t i = 0; i < list->count; i++) {
+		struct plan *candidate = &list->plans[i];
+
+		candidate->step_s = candidate->comm_s = NAN;
+		free(candidate->bottleneck);
+		candidate->bottleneck = xstrdup("unknown");
+	}
+	return choose_from(out, plan, load, list);
+}
+
+static int choose(struct planning *out, struct plan *plan, struct job_load *load,
+		  struct plan_list *list)
+{
+	if (list->unmeasured > 0 && list->unmeasured == list->pairs)
+		return choose_unmeasured(out, plan, load, list);
+	if (list->unmeasured > 0)
+		log_warn("%zu of %zu links were not measured and are assumed to be as slow as the "
+			 "slowest measured link",
+			 list->unmeasured, list->pairs);
+	return choose_from(out, plan, load, list);
+}
+
+int planning_choose(struct planning *out, struct plan *plan, struct workload *workload)
+{
+	struct job_load *load = workload->env.load;
+	struct plan_env *env = &workload->plan;
+	struct plan_list list = { 0 };
+	struct error err;
+	int status;
+
+	out->count = model_count(workload->model);
+	workload_time_codec(workload);
+	workload_release(workload);
+	if (job_adopts(&load->job) && env->bytes == 0)
+		return give_up(out, load, "the script has no DistributedDataParallel model");
+	if (load->outline)
+		read_outline(load->outline, env);
+	env->search_s = SEARCH_S;
+	env->assumes_links = true;
+	workload_add_faults(workload, env);
+	if (plan_build(&list, env, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	if (load->job.params.emulate)
+		add_emulated_compute(workload, &list);
+	status = choose(out, plan, load, &list);
+	plan_list_release(&list);
+	return status;
+}
+
+void planning_release(struct planning *planning)
+{
+	json_free(planning->record);
+	free(planning->why);
+	free(planning->compression);
+	*planning = (struct planning){ 0 };
+}
+
+/* Reads the recipe with qsgd. Release `job` even after an error. */
+static int parse_quantised(struct job *job, const struct settings *resolved, struct error *err)
+{
+	struct settings recipe = settings_clone(resolved);
+	SCOPED_BUF struct buf text = { 0 };
+
+	setting_replace(settings_find(&recipe, "compress.scheme"), "qsgd");
+	settings_print(&recipe, &text);
+	settings_release(&recipe);
+	return job_parse(job, buf_text(&text), err);
+}
+
+/* Returns the planner's comparison, or NULL if the links or the model are unknown. */
+static char *compare_schemes(const struct workload_env *env, const struct job *quantised,
+			     bool *helps)
+{
+	struct workload workload = workload_new(env);
+	const struct plan *dense, *compressed;
+	struct plan_list list = { 0 };
+	struct error ignored;
+	char *verdict = NULL;
+
+	if (!links_have_all_rates(env->links) || !workload_outline(&workload, quantised))
+		return NULL;
+	workload_time_codec(&workload);
+	workload_release(&workload);
+	workload.plan.compute_s = 0;
+	workload.plan.search_s = SCHEME_SEARCH_S;
+	if (plan_build(&list, &workload.plan, &ignored) < 0)
+		return NULL;
+	dense = plan_first(&list, false);
+	compressed = plan_first(&list, true);
+	if (dense && compressed) {
+		*helps = compressed->step_s < dense->step_s;
+		verdict = plan_compression("qsgd", dense, compressed, *helps);
+	}
+	plan_list_release(&list);
+	return verdict;
+}
+
+void planning_choose_scheme(const struct workload_env *env)
+{
+	SCOPED_FREE char *why = NULL;
+	struct job quantised = { 0 };
+	struct error err;
+	bool helps = false;
+
+	if (env->world == 0) {
+		why = xstrdup("all ranks are on one host");
+	} else if (parse_quantised(&quantised, &env->load->resolved, &err) < 0) {
+		why = xasprintf("sync.strategy %s cannot use qsgd",
+				env->load->job.sync.entry->name);
+	} else {
+		helps = true;
+		why = compare_schemes(env, &quantised, &helps);
+	}
+	log_info("auto: compress.scheme is %s: %s", helps ? "qsgd" : "none",
+		 why ? why : "the ranks are on several hosts");
+	job_load_set(env->load, "compress.scheme", helps ? "qsgd" : "none");
+	job_release(&quantised);
+}
+
+static bool has_times(const struct links *links)
+{
+	for (size_t host = 0; links->compute_s && host < links->hosts; host++)
+		if (!(links->compute_s[host] > 0))
+			return false;
+	return links->compute_s;
+}
+
+/* Searches with `step_s` (NAN: the compute times of the links) plus the injected delays. An
+ * estimate from this machine justifies only a single host; other choices wait for real steps. */
+static bool find_fewer(struct choice *out, const struct workload *workload, double step_s)
+{
+	SCOPED_FREE double *rank_s = workload_rank_seconds(workload, step_s);
+	struct choice_env env = workload->choice;
+	struct choices found;
+	const struct choice *best;
+	bool fewer;
+
+	env.compute_s = rank_s;
+	choice_search(&found, &env);
+	best = &found.entries[0];
+	fewer = best->keeps && (isnan(step_s) || best->step_s == best->single_s);
+	if (fewer && out)
+		choice_copy(out, best);
+	choices_release(&found);
+	return fewer;
+}
+
+bool planning_choose_hosts(struct choice *out, struct workload *workload, int fewest, bool remote)
+{
+	size_t samples = workload_samples(workload);
+	double flops = model_flops(workload->model) * (double)samples, step_s;
+
+	workload->choice.fewest = fewest;
+	if (has_times(workload->env.links))
+		return find_fewer(out, workload, NAN);
+	if (flops > MOST_FLOPS || workload->choice.bytes > MOST_BYTES ||
+	    !find_fewer(NULL, workload, flops / FAST_FLOPS))
+		return false;
+	step_s = calibrate_passes(workload->job, &workload->env.load->model_env, samples);
+	return !isnan(step_s) && find_fewer(out, workload, step_s * (remote ? REMOTE_FACTOR : 1));
+}
+
+static struct aggregation_env rounds_of(const struct workload_env *env, double bytes)
+{
+	struct aggregation_env rounds = job_aggregation(&env->load->job);
+
+	rounds.links = env->links;
+	rounds.host_of = env->host_of;
+	rounds.world = env->world;
+	rounds.bytes = bytes;
+	return rounds;
+}
+
+char *planning_explain_aggregation(const struct workload_env *env, const struct plan *plan,
+				   size_t count)
+{
+	struct aggregation_env rounds = rounds_of(env, (double)(count * sizeof(float)));
+	struct aggregation chosen;
+	struct error ignored; /* the ranks report it */
+	char *why;
+
+	rounds.plan = plan;
+	if (rounds.mode == AGGREGATION_ALLREDUCE || count == 0 ||
+	    aggregation_choose(&chosen, &rounds, &ignored) < 0)
+		return NULL;
+	why = aggregation_explain(&chosen, &rounds);
+	aggregation_release(&chosen);
+	return why;
+}
+
+int planning_survey(struct planning_survey *out, struct workload *workload, const double *rank_s)
+{
+	const struct plan_env *env = &workload->plan;
+	struct error err;
+
+	if (plan_build(&out->list, env, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	out->rounds = rounds_of(&workload->env, env->bytes);
+	if (out->rounds.mode != AGGREGATION_ALLREDUCE) {
+		out->rounds.plan = job_choose_plan(workload->job, &out->list);
+		if (aggregation_choose(&out->aggregation, &out->rounds, &err) < 0)
+			return output_failure(EXIT_USAGE, &err);
+	}
+	out->advice = plan_advice(env, &out->list.plans[0]);
+	out->verdict = plan_verdict(env->scheme, &out->list);
+	if (!rank_s)
+		return EXIT_DONE;
+	workload->choice.compute_s = rank_s;
+	workload->choice.bytes = env->bytes;
+	if (env->links->hosts == 1) /* such a run is plain bsp */
+		workload->choice.most = CHOICE_EXACT;
+	choice_search(&out->choices, &workload->choice);
+	return EXIT_DONE;
+}
+
+void planning_survey_release(struct planning_survey *survey)
+{
+	free(survey->advice);
+	free(survey->verdict);
+	choices_release(&survey->choices);
+	plan_list_release(&survey->list);
+	aggregation_release(&survey->aggregation);
+}

@@ -1,0 +1,145 @@
+/* The files that the workers of a run need, and their record in the run directory. */
+#include "cmd/train/train_files.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_record.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_directory.h"
+#include "cmd/train/train_environment.h"
+#include "cmd/train/train_inputs.h"
+#include "cmd/train/train_snapshot.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
+#include "lib/system/file.h"
+#include "runtime/data/chat.h"
+#include "runtime/data/core/data.h"
+#include "runtime/gpu/device.h"
+
+/* Adds the directory of the user's program. */
+static int add_directory(struct train *train, struct error *err)
+{
+	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
+		return -1;
+	if (!train->snapshot.source.directory || !train_is_remote(train))
+		return 0;
+	return train_directory_add(train, err);
+}
+
+static int add_input(struct train *train, const struct input_file *input, struct error *err)
+{
+	const struct part *data = &train->load->job.data;
+	const struct data_format *format = PART_AS(data, struct data_format);
+	struct cache_file *prepared = NULL;
+
+	if (format && format->prepare && (train_is_remote(train) || format->store) &&
+	    strncmp(input->key, "data.", strlen("data.")) == 0 &&
+	    format->prepare(data->params, input->path, &prepared, err) < 0)
+		return -1;
+	return provision_add_input(&train->files, input, prepared, err);
+}
+
+int train_files(struct train *train, struct error *err)
+{
+	struct job *job = &train->load->job;
+	const struct device *device = PART_AS(&job->device, struct device);
+	size_t count;
+	char ***fields = job_files(job, &count);
+	int status = job_record_collect(&train->inputs, train->load, err);
+
+	if (status == 0)
+		status = provision_collect(&train->files, NULL, 0, train_is_remote(train), err);
+	for (size_t i = 0; i < train->inputs.count && status == 0; i++)
+		status = add_input(train, &train->inputs.files[i], err);
+	for (size_t i = 0; i < count && status == 0; i++)
+		if (fields[i] != &job->script.file) /* it is in the directory */
+			status = provision_add_file(&train->files, *fields[i],
+						    train_is_remote(train), err);
+	train->files.links = &train->plan.rank_plan.links;
+	if (train->rundir.path && !train->files.store) /* the run is being resumed */
+		train->files.store = rundir_file(&train->rundir, RUNDIR_TOKENS);
+	train->files.ports = job->params.port;
+	train->files.uses_gpus = device && device->has_gpus;
+	train->files.needs_gpus = device && device->needs_gpus;
+	if (status == 0)
+		status = add_directory(train, err);
+	free(fields);
+	return status;
+}
+
+/* Later commands read this copy of data.template. An equal copy is left alone, because it may be in
+ * use as an input. */
+static int store_template(const struct train *train, struct error *err)
+{
+	const char *path = chat_template_path(&train->load->job.data);
+	char *copy = rundir_file(&train->rundir, RUNDIR_TEMPLATE);
+	struct buf text = { 0 }, stored = { 0 };
+	struct error absent;
+	int status = path ? file_read(&text, path, SIZE_MAX / 2, err) : 0;
+
+	if (path && status == 0 &&
+	    (file_read(&stored, copy, SIZE_MAX / 2, &absent) < 0 ||
+	     strcmp(buf_text(&stored), buf_text(&text)) != 0))
+		status = file_write(copy, buf_text(&text), text.length, err);
+	buf_release(&stored);
+	buf_release(&text);
+	free(copy);
+	return status;
+}
+
+/* Saves the prepared inputs that could not be reproduced. Local workers read these copies. */
+static int store_prepared(struct train *train, struct error *err)
+{
+	const struct part *data = &train->load->job.data;
+	const struct data_format *format = PART_AS(data, struct data_format);
+	struct provision_files *files = &train->files;
+
+	if (!format || !format->store || train->inputs_recorded)
+		return 0;
+	if (!files->store)
+		files->store = rundir_file(&train->rundir, RUNDIR_TOKENS);
+	data_use_store(data, files->store);
+	for (const struct provision_file *f = files->entries; f < files->entries + files->count;
+	     f++)
+		if (f->prepared &&
+		    format->store(data->params, f->path, f->prepared, files->store, err) < 0)
+			return -1;
+	return store_template(train, err);
+}
+
+int train_record(struct train *train, struct error *err)
+{
+	struct buf recipe = { 0 }, hosts = { 0 };
+	int status;
+
+	settings_print(&train->load->resolved, &recipe);
+	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);
+	status = store_prepared(train, err);
+	if (status == 0)
+		status = rundir_record(&train->rundir, &recipe, &hosts, err);
+	if (status == 0)
+		status = train_snapshot_record(train, err);
+	if (status == 0)
+		status = environment_save(&train->files.environment, train->rundir.path, err);
+	if (status == 0)
+		status = train_inputs_record(train, err);
+	if (status == 0 && train->load->census)
+		status = run_file_write_json(train->rundir.path, RUNDIR_CENSUS, train->load->census,
+					     err);
+	buf_release(&recipe);
+	buf_release(&hosts);
+	return status;
+}
+
+void train_files_release(struct train *train)
+{
+	provision_files_release(&train->files);
+	inputs_release(&train->inputs);
+	json_free(train->census);
+	json_free(train->owners);
+	input_history_release(&train->history);
+}

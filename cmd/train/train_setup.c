@@ -1,0 +1,98 @@
+/* Sets up a run for a validated job, and releases it. */
+#include "cmd/train/train_setup.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/network_flags.h"
+#include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/train/detach.h"
+#include "cmd/train/elastic.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_files.h"
+#include "cmd/train/train_plan.h"
+#include "cmd/train/train_snapshot.h"
+#include "lib/base/json.h"
+#include "lib/base/shell.h"
+#include "lib/metrics/metrics.h"
+#include "lib/rundir/control_server.h"
+#include "lib/rundir/notify.h"
+#include "lib/system/log.h"
+
+static void print_detached(const struct train_flags *flags, const char *run_dir)
+{
+	struct json *json = json_object_new();
+
+	json_add_text(json, "run_dir", run_dir);
+	if (flags->common.json)
+		output_json(json);
+	else
+		printf("%s\n", run_dir);
+	log_info("the run has started in the background; to watch it: dstrain attach %s; to stop "
+		 "it: dstrain stop %s",
+		 shell_path(run_dir).text, shell_path(run_dir).text);
+	json_free(json);
+}
+
+bool train_detach(const struct train_flags *flags, int *status)
+{
+	struct error err;
+	char *run_dir;
+	int left;
+
+	if (!flags->detach || flags->dry_run)
+		return false;
+	left = detach_fork(status, &run_dir, &err);
+	if (left < 0) {
+		log_error("%s", err.text);
+		*status = EXIT_FAILED;
+	} else if (left > 0 && run_dir) {
+		print_detached(flags, run_dir);
+	}
+	free(run_dir);
+	return left != 0;
+}
+
+int train_hosts(struct train *train, const char *fallback, struct error *err)
+{
+	const char *spec = train->flags->job.hosts ? train->flags->job.hosts : fallback;
+
+	train->subset = (struct train_subset){ .load = train->load,
+					       .hosts = &train->hosts,
+					       .elastic = train->flags->job.ranks };
+	if (network_flags_hosts(&train->hosts, spec, err) < 0)
+		return -1;
+	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
+		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
+				 hosts_slots(&train->hosts));
+	if ((!train->flags->job.ranks &&
+	     job_load_fits(train->load, hosts_slots(&train->hosts), err) < 0) ||
+	    train_plan_open(train, err) < 0 ||
+	    train_subset_open(&train->subset, train->flags->job.hosts, err) < 0)
+		return -1;
+	return train->flags->job.ranks ? elastic_open(train, err) : 0;
+}
+
+void train_release(struct train *train)
+{
+	control_server_close(train->server, NULL);
+	metrics_close(train->metrics, NULL);
+	elastic_free(train->elastic); /* it has the hosts */
+	train_subset_release(&train->subset);
+	hosts_release(&train->hosts);
+	train_files_release(train);
+	train_snapshot_release(train);
+	rundir_release(&train->rundir);
+	train_plan_release(train);
+	train_advice_release(&train->advice);
+	progress_totals_release(&train->totals);
+	manifest_release(&train->restore);
+	free(train->restore_dir);
+	if (train->result && train->flags->notify)
+		notify(train->flags->notify, train->result);
+	json_free(train->result);
+	*train = (struct train){ 0 };
+}
