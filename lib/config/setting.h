@@ -7,7 +7,6 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
-#include "lib/config/setting_index.h"
 
 struct error;
 
@@ -32,6 +31,12 @@ struct setting {
 	struct location place, value_location; /* locations of the key and the value */
 	bool used;			       /* read by an option table */
 	bool boolean, truth; /* opt_read has resolved it as a boolean, with this value */
+};
+
+/* A hash table of the keys and of all sections above them. Zeroed is valid, and empty. */
+struct setting_index {
+	struct setting_extent *slots; /* [capacity] */
+	size_t capacity, used;
 };
 
 struct settings {
