@@ -306,3 +306,10 @@ struct links_change *links_compare(const struct links *before, const struct link
 	*count = c.count;
 	return c.changes;
 }
+
+void links_script_release(struct links_script *script)
+{
+	free(script->events);
+	free(script->slots);
+	*script = (struct links_script){ 0 };
+}

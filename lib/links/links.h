@@ -128,6 +128,25 @@ int links_from_json(struct links *out, const struct json *json, struct error *er
 void links_print(const struct links *links, struct buf *out);
 int links_parse(struct links *out, const char *text, size_t length, struct error *err);
 
+enum { LINKS_FILE_BYTES = 256 << 20 }; /* maximum size of a file of links */
+
+/* A change during a run: the new capacity of a segment. */
+struct links_event {
+	double at_s;
+	size_t segment;
+	double bytes_per_s;
+};
+
+struct links_script {
+	struct links_event *events; /* in order of time; owned */
+	size_t count;
+	double repeat_s; /* period of the events; 0: no repetition */
+	size_t *slots;	 /* [hosts] ranks per host; NULL: one each; owned */
+	bool table;	 /* the file is a CSV table */
+};
+
+void links_script_release(struct links_script *script);
+
 /* Difference between two measurements of the same hosts. */
 struct links_change {
 	size_t from, to;      /* hosts in `after`, unless it is a segment */

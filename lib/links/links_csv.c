@@ -16,7 +16,7 @@
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "lib/links/link_unit.h"
-#include "lib/links/links_file.h"
+#include "lib/links/links.h"
 #include "lib/links/sheet.h"
 #include "lib/system/decode.h"
 #include "lib/system/log.h"

@@ -92,13 +92,6 @@ int links_load_classes(struct links *out, struct links_script *script, const cha
 	return load_any(out, script, path, rtt_path, true, problems, err);
 }
 
-void links_script_release(struct links_script *script)
-{
-	free(script->events);
-	free(script->slots);
-	*script = (struct links_script){ 0 };
-}
-
 /* True if exactly the cells on one side of the diagonal are known. */
 static bool is_triangular(const struct links *links)
 {

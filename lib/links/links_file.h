@@ -14,23 +14,6 @@
 struct error;
 struct problems;
 
-enum { LINKS_FILE_BYTES = 256 << 20 }; /* maximum size of a file */
-
-/* A change during a run: the new capacity of a segment. */
-struct links_event {
-	double at_s;
-	size_t segment;
-	double bytes_per_s;
-};
-
-struct links_script {
-	struct links_event *events; /* in order of time; owned */
-	size_t count;
-	double repeat_s; /* period of the events; 0: no repetition */
-	size_t *slots;	 /* [hosts] ranks per host; NULL: one each; owned */
-	bool table;	 /* the file is a CSV table */
-};
-
 /*
  * Detects the format from the content. A topology specifies wire rates, as for `tc`, which are
  * converted to TCP payload rates. `rtt_path` and `script` may be NULL. Problems in a YAML file are
@@ -41,7 +24,6 @@ int links_load(struct links *out, struct links_script *script, const char *path,
 /* Like links_load, but the hosts of a topology are divided into classes; see struct links. */
 int links_load_classes(struct links *out, struct links_script *script, const char *path,
 		       const char *rtt_path, struct problems *problems, struct error *err);
-void links_script_release(struct links_script *script);
 /* Fails if no rate to a host, or none from it, is known. Accepts a triangular matrix. */
 int links_check_rated(const struct links *links, struct error *err);
 

@@ -11,7 +11,6 @@
 #include "lib/base/memory.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
-#include "lib/links/links_file.h"
 #include "lib/system/log.h"
 
 static bool is_in(const struct topology *t, int node, int ancestor)

@@ -9,7 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
-#include "lib/rundir/progress.h"
+#include "lib/rundir/progress_totals.h"
 #include "lib/rundir/result.h"
 #include "lib/system/log.h"
 

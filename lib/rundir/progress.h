@@ -9,6 +9,7 @@
 
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/traffic.h"
+#include "lib/rundir/progress_totals.h"
 
 struct buf;
 struct class_scores;
@@ -20,7 +21,6 @@ struct control_server;
 struct metrics;
 struct plan;
 struct progress;
-struct progress_totals;
 struct rundir;
 
 struct progress_env {
@@ -46,58 +46,11 @@ struct progress_env {
 	void *advise_arg;
 };
 
-/* One evaluation, or the state at the end. Accuracies are fractions; NAN: not known. */
-struct progress_eval {
-	uint64_t step, epoch;
-	double train_loss, loss, accuracy, elapsed_s;
-	double r2;			   /* NAN: classification */
-	double worst_loss, worst_accuracy; /* worst of the ranks' own weights, if they differ */
-	struct best best;		   /* of all evaluations up to this one */
-};
-
-/* Totals of a run so far. Samples, tokens, traffic and evals cover the steps after start_step. */
-struct progress_totals {
-	uint64_t step, steps, steps_per_epoch, samples_seen, tokens_seen, parameters;
-	struct traffic traffic;
-	uint64_t start_step;				 /* steps completed before this attempt */
-	double elapsed_s;				 /* over all resumes */
-	double here_s;					 /* since the start of this attempt */
-	double recent_steps_per_s, recent_samples_per_s; /* 0: no step yet */
-	double left_s;	    /* predicted time to the last step; 0: unknown or none */
-	const char *slow;   /* warning while steps are slow, else NULL; valid until the next step */
-	const char *advice; /* from progress_env.advise; NULL: none */
-	uint64_t tokens_per_sample; /* with padding; 0: the samples are not token sequences */
-	bool perplexity;	    /* the loss is the negative log-likelihood of tokens */
-	double last_loss;	    /* of the last batch */
-	double epoch_loss;	    /* mean over the targets of the last step's epoch so far */
-	uint64_t epoch_targets;	    /* their number; 0: epoch_loss is unknown */
-	bool validation;    /* the test data select the checkpoint, or the winner of a sweep */
-	double epsilon;	    /* privacy loss over all resumes; 0: no private messages */
-	double step_factor; /* estimated over all resumes; 0: exact, or not measured */
-	struct progress_eval *evals; /* [eval_count], owned by the progress */
-	size_t eval_count;
-	struct best best;	      /* of all evaluations, over all resumes */
-	struct json *model, *classes; /* as in struct evaluations; likewise owned */
-	double *step_s; /* [step_count] durations of the latest attempt's steps; likewise */
-	size_t step_count;
-	struct {
-		double step_s, comm_s, exposed_comm_s;
-	} times;		 /* sums over these steps, of the means over the ranks */
-	char *software, *device; /* of a script, and its first GPU; likewise owned, NULL: none */
-	const char *command;	 /* NULL unless the ranks run a command */
-	bool launched;		 /* by --launch; only the command and the elapsed times are set */
-};
-
 /* The model that a command has built on one rank. */
 struct progress_model {
 	uint64_t parameters;
 	const char *device, *software; /* as in struct control_ready */
 };
-
-/* Adds the next attempt of an elastic run to `all`, which starts zeroed and owns deep copies.
- * Ignores an attempt that never started training. */
-void progress_totals_merge(struct progress_totals *all, const struct progress_totals *next);
-void progress_totals_release(struct progress_totals *all); /* only for merged totals */
 
 struct progress *progress_open(const struct progress_env *env);
 /* Records a ready rank's GPU and the package versions of its script. */
@@ -115,9 +68,6 @@ int progress_eval(struct progress *progress, unsigned rank, const struct control
 /* Completes all steps up to `step` from the reports received, although some ranks were lost or
  * have taken fewer steps. */
 int progress_settle(struct progress *progress, uint64_t step, struct error *err);
-/* Adds the worst scores of the ranks' local weights, if these differ. */
-void progress_add_worst(struct json *to, const struct progress_eval *eval);
-void progress_add_r2(struct json *to, const struct progress_eval *eval); /* if it is known */
 /* Adds a rank's per-class scores. Call it before that rank's progress_eval. */
 int progress_classes(struct progress *progress, uint64_t step, const struct class_scores *part,
 		     struct error *err);

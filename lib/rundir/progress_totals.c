@@ -1,10 +1,11 @@
 /* Totals of a run and their evaluations, over consecutive attempts. */
+#include "lib/rundir/progress_totals.h"
+
 #include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/rundir/progress.h"
 
 void progress_add_worst(struct json *to, const struct progress_eval *eval)
 {

@@ -4,7 +4,7 @@
 #include <math.h>
 
 #include "lib/base/json.h"
-#include "lib/rundir/progress.h"
+#include "lib/rundir/progress_totals.h"
 #include "lib/rundir/result.h"
 
 struct control_step step_merge(const struct control_step *parts, uint32_t count)
