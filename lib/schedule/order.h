@@ -3,7 +3,7 @@
 #ifndef DSTRAIN_LIB_SCHEDULE_ORDER_H
 #define DSTRAIN_LIB_SCHEDULE_ORDER_H
 
-#include "lib/schedule/schedule.h"
+#include "lib/schedule/policy.h"
 
 const struct schedule_policy *order_policy(const struct schedule_env *env);
 

@@ -2,7 +2,7 @@
 #ifndef DSTRAIN_LIB_SCHEDULE_ROOM_H
 #define DSTRAIN_LIB_SCHEDULE_ROOM_H
 
-#include "lib/schedule/schedule.h"
+#include "lib/schedule/policy.h"
 
 static inline size_t room_for(const struct schedule_room *room, const struct schedule_job *job)
 {
