@@ -268,7 +268,7 @@ bool survey_next(struct survey *survey, struct survey_step *step)
 
 void survey_take(struct survey *survey, const struct survey_result *results)
 {
-	struct trial *trial = &survey->trials[survey->taken];
+	struct survey_trial *trial = &survey->trials[survey->taken];
 
 	assert(survey->taken < survey->trial_count);
 	survey_note(survey, trial, results);

@@ -6,12 +6,12 @@
 #include "lib/survey/survey_inside.h"
 
 /* Sums of the flows over a segment, measured and expected. */
-static struct sums segment_sums(struct survey *survey, const struct trial *trial, size_t s,
-				double *alone)
+static struct survey_sums segment_sums(struct survey *survey, const struct survey_trial *trial,
+				       size_t s, double *alone)
 {
 	const struct link_segment *segment = &survey->model.segments[s];
 	double *rates = xcalloc(trial->step.count, sizeof(*rates));
-	struct sums sums = { 0 };
+	struct survey_sums sums = { 0 };
 
 	*alone = 0;
 	survey_expect(survey, trial, rates, NULL);
@@ -30,7 +30,8 @@ static struct sums segment_sums(struct survey *survey, const struct trial *trial
 }
 
 /* True if a trial should have filled a segment: its sum is then a reading of the capacity. */
-static bool filled(struct survey *survey, const struct trial *trial, size_t s, struct sums *sums)
+static bool filled(struct survey *survey, const struct survey_trial *trial, size_t s,
+		   struct survey_sums *sums)
 {
 	double alone;
 
@@ -50,7 +51,7 @@ static bool keep_segment(struct survey *survey, size_t s, double *readings)
 	size_t count = 0;
 
 	for (size_t t = 0; t < survey->taken; t++) {
-		struct sums sums, other;
+		struct survey_sums sums, other;
 
 		if (!filled(survey, &survey->trials[t], s, &sums))
 			continue;

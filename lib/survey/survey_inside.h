@@ -15,7 +15,7 @@ enum { SURVEY_LARGE = 24 }; /* hosts, above which only some pairs are measured *
 struct flow_net;
 
 /* A step, queued or requested. */
-struct trial {
+struct survey_trial {
 	struct survey_step step; /* owns its flows */
 	double *rates;		 /* [count]; NAN: unknown */
 	bool repeated;		 /* by the search for segments */
@@ -66,7 +66,7 @@ struct ladder {
 };
 
 /* Hierarchy of clusters, from rates. */
-struct levels {
+struct survey_levels {
 	int *cluster;	   /* [hosts] of this level; NULL: not begun */
 	int count;	   /* clusters */
 	bool *doubtful;	   /* [hosts] its cluster could be in either of several */
@@ -150,7 +150,7 @@ struct survey {
 	double longest_rtt_s;	   /* longest minimum round trip of any pair */
 	unsigned *silent;	   /* [hosts] failures since its last success */
 
-	struct trial *trials;
+	struct survey_trial *trials;
 	size_t trial_count, taken, batch; /* batch: start of the last requested steps */
 	size_t stage;
 	double spent_s, done_s, spent_bytes; /* requested steps, completed ones, requested bytes */
@@ -165,7 +165,7 @@ struct survey {
 	size_t passes;	/* passes of the stage so far */
 
 	struct ladder ladder;
-	struct levels levels;
+	struct survey_levels levels;
 	struct suspect *suspects;
 	size_t suspect_count;
 	struct segment_test test;
@@ -183,13 +183,14 @@ size_t survey_add(struct survey *survey, enum survey_kind kind, const struct sur
 double survey_step_cost(const struct survey_step *step, double rtt_s);
 double survey_window(double bytes_per_s, double rtt_s);
 /* Sum of the successful flows, and the sum that the model expects. */
-struct sums {
+struct survey_sums {
 	double got, expected;
 	size_t flows;
 };
-struct sums survey_sums(struct survey *survey, const struct trial *trial);
+struct survey_sums survey_sums(struct survey *survey, const struct survey_trial *trial);
 /* rates[count] by the model; limits[count] as in flow_rates, or NULL. */
-void survey_expect(struct survey *survey, const struct trial *trial, double *rates, int *limits);
+void survey_expect(struct survey *survey, const struct survey_trial *trial, double *rates,
+		   int *limits);
 uint64_t survey_draw(struct survey *survey, uint64_t bound);
 void survey_shuffle(struct survey *survey, int *items, size_t count);
 /* Hosts that respond, in random order: hosts[*count], caller frees. */
@@ -199,7 +200,7 @@ size_t survey_random_flows(struct survey *survey, struct survey_flow *flows);
 /* Like survey_random_flows, but reuses the earlier step with the largest shortfall, once per step.
  */
 size_t survey_short_flows(struct survey *survey, size_t trials, struct survey_flow *flows);
-void survey_estimate(struct survey *survey, struct trial *trial); /* sets its cost */
+void survey_estimate(struct survey *survey, struct survey_trial *trial); /* sets its cost */
 void survey_set_limit(struct survey *survey); /* updates an adaptive time limit */
 /* Raises an adaptive limit to a multiple of the time so far, to follow up a finding. */
 void survey_extend(struct survey *survey, double factor);
@@ -218,7 +219,7 @@ double survey_site_rate(const struct survey *survey, int from, int to);
 
 /* survey_pairs.c: readings, and the rates of pairs and NICs derived from them. */
 struct measured *survey_measured(const struct survey *survey, int from, int to);
-void survey_note(struct survey *survey, const struct trial *trial,
+void survey_note(struct survey *survey, const struct survey_trial *trial,
 		 const struct survey_result *results);
 bool survey_works(const struct survey *survey, int from, int to);
 bool survey_unsettled(const struct survey *survey, int from, int to); /* to be read again */

@@ -66,10 +66,10 @@ static void survey_levels_read_pairs(const struct survey *survey, struct between
 
 static void read_trials(const struct survey *survey, struct between *between)
 {
-	const struct levels *levels = &survey->levels;
+	const struct survey_levels *levels = &survey->levels;
 
 	for (size_t t = survey_is_wide(survey) ? 0 : survey->batch; t < survey->trial_count; t++) {
-		const struct trial *trial = &survey->trials[t];
+		const struct survey_trial *trial = &survey->trials[t];
 
 		for (size_t i = 0; i < trial->step.count; i++) {
 			const struct survey_flow *flow = &trial->step.flows[i];
@@ -209,7 +209,7 @@ static int join(const struct between *between, int *group, bool *doubtful)
 
 static void hint(struct survey *survey, const struct between *between)
 {
-	const struct levels *levels = &survey->levels;
+	const struct survey_levels *levels = &survey->levels;
 
 	for (int from = 0; from < (int)survey->hosts; from++)
 		for (int to = 0; to < (int)survey->hosts; to++) {
@@ -227,7 +227,7 @@ static void hint(struct survey *survey, const struct between *between)
  * others in their cluster. */
 static void hint_within(struct survey *survey, const struct between *between, const int *group)
 {
-	const struct levels *levels = &survey->levels;
+	const struct survey_levels *levels = &survey->levels;
 
 	for (int from = 0; from < (int)survey->hosts; from++)
 		for (int to = 0; to < (int)survey->hosts; to++) {
@@ -241,7 +241,7 @@ static void hint_within(struct survey *survey, const struct between *between, co
 
 static void suspect_clusters(struct survey *survey)
 {
-	const struct levels *levels = &survey->levels;
+	const struct survey_levels *levels = &survey->levels;
 	bool *members = xcalloc(survey->hosts, sizeof(*members));
 
 	for (int cluster = 0; cluster < levels->count; cluster++) {
@@ -259,7 +259,7 @@ static void suspect_clusters(struct survey *survey)
 /* Lists the responding hosts of each cluster: members[c] [sizes[c]]. */
 static void list_members(const struct survey *survey, int *hosts, int **members, size_t *sizes)
 {
-	const struct levels *levels = &survey->levels;
+	const struct survey_levels *levels = &survey->levels;
 	size_t used = 0;
 
 	for (int c = 0; c < levels->count; c++) {
@@ -306,7 +306,7 @@ static bool add_rounds(struct survey *survey)
 /* Merges clusters with rates as high as those within: only competing flows had separated them. */
 static void merge_near(struct survey *survey, struct between *between)
 {
-	struct levels *levels = &survey->levels;
+	struct survey_levels *levels = &survey->levels;
 	int *group = xcalloc((size_t)levels->count, sizeof(*group));
 
 	for (int i = 0; i < levels->count; i++)
@@ -328,7 +328,7 @@ static void merge_near(struct survey *survey, struct between *between)
 /* Merges clusters to clusters of the next level. Returns false at the top. */
 static bool ascend(struct survey *survey, const struct between *between)
 {
-	struct levels *levels = &survey->levels;
+	struct survey_levels *levels = &survey->levels;
 	int *group = xcalloc((size_t)levels->count, sizeof(*group)), count;
 	bool *doubtful = xcalloc((size_t)levels->count, sizeof(*doubtful));
 	bool more;
@@ -352,7 +352,7 @@ static bool ascend(struct survey *survey, const struct between *between)
 
 static void survey_levels_begin(struct survey *survey)
 {
-	struct levels *levels = &survey->levels;
+	struct survey_levels *levels = &survey->levels;
 
 	levels->cluster = xcalloc(survey->hosts, sizeof(*levels->cluster));
 	levels->doubtful = xcalloc(survey->hosts, sizeof(*levels->doubtful));
@@ -365,7 +365,7 @@ static void survey_levels_begin(struct survey *survey)
 
 bool survey_levels(struct survey *survey)
 {
-	struct levels *levels = &survey->levels;
+	struct survey_levels *levels = &survey->levels;
 	struct between between;
 	bool more;
 

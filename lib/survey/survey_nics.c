@@ -137,8 +137,8 @@ static bool note_sum(struct survey *survey, int host, enum survey_direction way,
 }
 
 /* `single` is the rate of the fastest of the flows alone. */
-static void judge_host(struct survey *survey, int host, enum survey_direction way, struct sums sums,
-		       double single)
+static void judge_host(struct survey *survey, int host, enum survey_direction way,
+		       struct survey_sums sums, double single)
 {
 	struct nic_tests *nics = &survey->nics;
 	bool *done = &nics->done[way][host];
@@ -156,11 +156,11 @@ static void judge_host(struct survey *survey, int host, enum survey_direction wa
 	nics->fan[way][host] = count * 2 < survey->hosts ? count * 2 : survey->hosts - 1;
 }
 
-static void judge_trial(struct survey *survey, const struct trial *trial)
+static void judge_trial(struct survey *survey, const struct survey_trial *trial)
 {
 	for (int host = 0; host < (int)survey->hosts; host++)
 		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
-			struct sums sums = { 0 };
+			struct survey_sums sums = { 0 };
 			double single = 0;
 
 			for (size_t i = 0; i < trial->step.count; i++) {

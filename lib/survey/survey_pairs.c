@@ -134,7 +134,7 @@ static bool worked(enum survey_kind kind, const struct survey_result *result)
 	return isfinite(result->bytes_per_s) && result->bytes_per_s > 0;
 }
 
-void survey_note(struct survey *survey, const struct trial *trial,
+void survey_note(struct survey *survey, const struct survey_trial *trial,
 		 const struct survey_result *results)
 {
 	for (size_t i = 0; i < trial->step.count; i++) {
@@ -275,7 +275,7 @@ bool survey_crowded(const struct survey *survey, const struct survey_flow *flows
 static bool was_crowded(const struct survey *survey, const struct reading *reading, int from,
 			int to)
 {
-	const struct trial *trial = &survey->trials[reading->trial];
+	const struct survey_trial *trial = &survey->trials[reading->trial];
 	size_t i = 0;
 
 	if (trial->step.count > survey->at_once &&

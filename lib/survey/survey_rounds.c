@@ -141,7 +141,7 @@ static void tally(struct survey *survey, size_t rung)
 	       parts = (survey->hosts / 2 + ladder->sizes[rung] - 1) / ladder->sizes[rung];
 
 	for (size_t t = first; t < survey->trial_count; t++) {
-		const struct trial *trial = &survey->trials[t];
+		const struct survey_trial *trial = &survey->trials[t];
 		double sum = 0;
 
 		for (size_t i = 0; i < trial->step.count; i++) {
@@ -166,7 +166,7 @@ static bool some_are_full(const struct survey *survey, size_t rung)
 	size_t full = 0, once = 0, all = 0;
 
 	for (size_t t = ladder->firsts[rung]; t < ladder->firsts[rung] + parts; t++) {
-		const struct trial *trial = &survey->trials[t], *again = trial + parts;
+		const struct survey_trial *trial = &survey->trials[t], *again = trial + parts;
 
 		for (size_t i = 0; i < trial->step.count && i < again->step.count; i++, all++) {
 			bool first = trial->rates[i] >= SURVEY_FULL * ladder->best;
@@ -253,7 +253,7 @@ bool survey_climb(struct survey *survey)
 void survey_climb_again(struct survey *survey)
 {
 	struct ladder *ladder = &survey->ladder;
-	struct sums sums;
+	struct survey_sums sums;
 
 	if (ladder->rungs == 0 || survey->at_once >= ladder->sizes[0])
 		return;

@@ -13,7 +13,7 @@
 enum { BARREN = 6, SLOW_PAIRS = 3 };
 
 /* True if a flow that no known segment limits, or the sum of these, falls short. */
-static bool falls_short(struct survey *survey, const struct trial *trial)
+static bool falls_short(struct survey *survey, const struct survey_trial *trial)
 {
 	size_t count = trial->step.count;
 	double *rates = xcalloc(count, sizeof(*rates)), got = 0, expected = 0;
@@ -82,7 +82,7 @@ static int lower(const void *a, const void *b)
 static void rank_flows(struct survey *survey)
 {
 	struct search *search = &survey->search;
-	const struct trial *trial = &survey->trials[survey->trial_count - 1];
+	const struct survey_trial *trial = &survey->trials[survey->trial_count - 1];
 	struct ranked *ranked = xcalloc(trial->step.count, sizeof(*ranked));
 	double *rates = xcalloc(trial->step.count, sizeof(*rates));
 
@@ -373,7 +373,7 @@ static bool next_members(struct survey *survey)
 /* True if at least one of the tested hosts added nothing. */
 static bool some_add_nothing(struct survey *survey)
 {
-	const struct trial *trial = &survey->trials[survey->trial_count - 1];
+	const struct survey_trial *trial = &survey->trials[survey->trial_count - 1];
 	size_t count = trial->step.count;
 	double *rates = xcalloc(count, sizeof(*rates)), got = 0, expected = 0, least = INFINITY;
 
@@ -534,7 +534,8 @@ static bool done_more(struct survey *survey)
 /* One of many flows is often disturbed, but rarely the same one twice. */
 static bool short_twice(struct survey *survey)
 {
-	const struct trial *last = &survey->trials[survey->trial_count - 1], *before = last - 1;
+	const struct survey_trial *last = &survey->trials[survey->trial_count - 1],
+				  *before = last - 1;
 	double *rates = xcalloc(last->step.count, sizeof(*rates)), expected = 0, got = 0;
 	bool twice = false;
 

@@ -264,7 +264,7 @@ static bool survey_segments_start(struct survey *survey, enum segment_test_kind 
 }
 
 /* Threshold of the sum below which a trial falls short. */
-static double least(struct survey *survey, const struct trial *trial)
+static double least(struct survey *survey, const struct survey_trial *trial)
 {
 	const struct segment_test *test = &survey->test;
 	size_t count = trial->step.count;
@@ -287,7 +287,7 @@ static void count_short(struct survey *survey)
 	struct segment_test *test = &survey->test;
 
 	for (size_t t = survey->batch; t < survey->trial_count; t++) {
-		const struct trial *trial = &survey->trials[t];
+		const struct survey_trial *trial = &survey->trials[t];
 		double got = survey_sums(survey, trial).got;
 
 		if (got < least(survey, trial) && got < 0.75 * survey->ceiling)
@@ -305,7 +305,7 @@ static bool halves_fill(struct survey *survey)
 	bool fills[2] = { false, false };
 
 	for (size_t t = survey->batch; t < survey->trial_count; t++) {
-		struct sums sums = survey_sums(survey, &survey->trials[t]);
+		struct survey_sums sums = survey_sums(survey, &survey->trials[t]);
 
 		if (sums.got >= SURVEY_FULL * sums.expected)
 			fills[(t - survey->batch) % 2] = true;

@@ -36,7 +36,7 @@ double survey_step_cost(const struct survey_step *step, double rtt_s)
 							  : OVERHEAD_S + FLOW_TRIPS * trip);
 }
 
-static double slowest(const struct survey *survey, const struct trial *trial)
+static double slowest(const struct survey *survey, const struct survey_trial *trial)
 {
 	double least = INFINITY;
 
@@ -63,7 +63,7 @@ static double longest_trip(const struct survey *survey, const struct survey_step
 	return longest;
 }
 
-void survey_estimate(struct survey *survey, struct trial *trial)
+void survey_estimate(struct survey *survey, struct survey_trial *trial)
 {
 	const struct survey_step *step = &trial->step;
 	double rtt_s = longest_trip(survey, step);
@@ -79,7 +79,7 @@ size_t survey_add(struct survey *survey, enum survey_kind kind, const struct sur
 		  size_t count, const char *why)
 {
 	struct survey_flow *kept = xcalloc(count + 1, sizeof(*kept));
-	struct trial *trial;
+	struct survey_trial *trial;
 	size_t n = 0;
 
 	for (size_t i = 0; i < count; i++)
@@ -91,7 +91,7 @@ size_t survey_add(struct survey *survey, enum survey_kind kind, const struct sur
 	}
 	survey->trials = xgrow(survey->trials, survey->trial_count, sizeof(*survey->trials));
 	trial = &survey->trials[survey->trial_count++];
-	*trial = (struct trial){
+	*trial = (struct survey_trial){
 		{ kind, kept, n, 0.02, why }, xcalloc(n, sizeof(double)), false, 0
 	};
 	if (kind == SURVEY_FLOWS)
@@ -102,7 +102,8 @@ size_t survey_add(struct survey *survey, enum survey_kind kind, const struct sur
 	return n;
 }
 
-void survey_expect(struct survey *survey, const struct trial *trial, double *rates, int *limits)
+void survey_expect(struct survey *survey, const struct survey_trial *trial, double *rates,
+		   int *limits)
 {
 	size_t count = trial->step.count;
 	struct flow_hop *hops = xcalloc(count, sizeof(*hops));
@@ -121,10 +122,10 @@ void survey_expect(struct survey *survey, const struct trial *trial, double *rat
 	free(flows);
 }
 
-struct sums survey_sums(struct survey *survey, const struct trial *trial)
+struct survey_sums survey_sums(struct survey *survey, const struct survey_trial *trial)
 {
 	double *rates = xcalloc(trial->step.count, sizeof(*rates));
-	struct sums sums = { 0 };
+	struct survey_sums sums = { 0 };
 
 	survey_expect(survey, trial, rates, NULL);
 	for (size_t i = 0; i < trial->step.count; i++) {
@@ -208,10 +209,10 @@ size_t survey_random_flows(struct survey *survey, struct survey_flow *flows)
 }
 
 /* Ratio of the measured to the expected sum; 1 if a known segment limits a flow. */
-static double yield(struct survey *survey, const struct trial *trial)
+static double yield(struct survey *survey, const struct survey_trial *trial)
 {
 	const struct survey_step *step = &trial->step;
-	struct sums sums;
+	struct survey_sums sums;
 
 	if (step->kind != SURVEY_FLOWS || step->count < 2 || step->count > survey->at_once)
 		return 1;
@@ -224,7 +225,7 @@ static double yield(struct survey *survey, const struct trial *trial)
 
 size_t survey_short_flows(struct survey *survey, size_t trials, struct survey_flow *flows)
 {
-	struct trial *worst = NULL;
+	struct survey_trial *worst = NULL;
 	double least = SURVEY_DEFICIT;
 
 	for (size_t t = 0; t < trials; t++) {
