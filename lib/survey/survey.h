@@ -10,43 +10,9 @@
 #include <stddef.h>
 
 #include "lib/links/links.h"
+#include "lib/survey/survey_step.h"
 
 struct survey;
-
-struct survey_params {
-	double seconds;	   /* approximate time limit; 0: none */
-	bool adaptive;	   /* `seconds` suits a fast LAN, and is extended for slower networks */
-	double bytes;	   /* approximate limit of bytes sent; 0: none */
-	double precision;  /* 95 % interval of a rate, relative: 0.05 */
-	size_t concurrent; /* limit of concurrent flows; 0: none */
-	bool pairs_only;   /* no competing flows */
-	const char *const
-		*groups; /* [hosts] racks or sites if known, entries may be NULL; or NULL */
-};
-
-enum survey_kind {
-	SURVEY_PING, /* round trips of disjoint pairs, concurrently */
-	SURVEY_FLOWS /* one-way transfers, all concurrent */
-};
-
-/* A flow of the next step; all run concurrently. */
-struct survey_flow {
-	int from, to; /* hosts */
-};
-struct survey_step {
-	enum survey_kind kind;
-	struct survey_flow *flows; /* [count], owned by the survey until the next call */
-	size_t count;
-	double seconds;	 /* measured window, after the flows have reached their rates */
-	const char *why; /* short description, for the progress line */
-};
-
-/* Result of a flow. */
-struct survey_result {
-	double rtt_s, rtt_min_s;    /* round trip of a SURVEY_PING step */
-	double bytes_per_s, spread; /* rate within the window; spread as in struct link_pair */
-	int streams;		    /* connections that a flow uses */
-};
 
 /* Params and names [hosts] are copied. */
 struct survey *survey_new(const char *const *names, size_t hosts,

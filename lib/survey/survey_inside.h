@@ -4,7 +4,8 @@
 
 #include <stdint.h>
 
-#include "lib/survey/survey.h"
+#include "lib/links/links.h"
+#include "lib/survey/survey_step.h"
 
 enum { SURVEY_LARGE = 24 }; /* hosts, above which only some pairs are measured */
 #define SURVEY_FULL    0.85 /* fraction of the expected rate that counts as full, given noise */
