@@ -165,7 +165,7 @@ static bool is_fixed(struct server *server, const struct queue_job *job, double 
 }
 
 /* Mean duration of the jobs that are known. */
-static double usual_s(const struct decision *decision)
+static double usual_s(const struct queue_decision *decision)
 {
 	double sum_s = 0;
 	size_t count = 0;
@@ -184,15 +184,16 @@ static double usual_s(const struct decision *decision)
 	return count ? sum_s / (double)count : USUAL_S;
 }
 
-static struct decision decide_all(struct server *server)
+static struct queue_decision decide_all(struct server *server)
 {
 	const struct job_queue *queue = server->queue;
-	struct decision decision = { .queue = queue,
-				     .machines = &server->machines,
-				     .jobs = xcalloc(queue->count + 1, sizeof(*decision.jobs)),
-				     .count = queue->count,
-				     .pause_s = PAUSE_S,
-				     .now = clock_wall() };
+	struct queue_decision decision = { .queue = queue,
+					   .machines = &server->machines,
+					   .jobs = xcalloc(queue->count + 1,
+							   sizeof(*decision.jobs)),
+					   .count = queue->count,
+					   .pause_s = PAUSE_S,
+					   .now = clock_wall() };
 
 	for (size_t i = 0; i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
@@ -227,7 +228,7 @@ static void add_times(struct json *json, const struct queue_job *job,
 		json_add_real(json, "ends", now + decided->ends_s);
 }
 
-static struct json *view_job(struct server *server, const struct decision *decision, size_t i)
+static struct json *view_job(struct server *server, const struct queue_decision *decision, size_t i)
 {
 	const struct queue_job *job = &server->queue->jobs[i];
 	const struct live *live = lives_get(&server->lives, job->id);
@@ -251,7 +252,7 @@ static struct json *view_job(struct server *server, const struct decision *decis
 }
 
 /* Writes the state that `dstrain queue` shows, if it has changed. */
-static void show(struct server *server, const struct decision *decision)
+static void show(struct server *server, const struct queue_decision *decision)
 {
 	struct json *view = json_object_new(), *jobs = json_object_new();
 	struct buf text = { 0 };
@@ -292,7 +293,7 @@ static void show(struct server *server, const struct decision *decision)
 static void serve_turn(struct server *server)
 {
 	const struct dispatch_env env = { server->queue, &server->lives };
-	struct decision decision;
+	struct queue_decision decision;
 
 	find_interrupted(server);
 	stop_paused(server);

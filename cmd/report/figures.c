@@ -16,10 +16,10 @@ static double fact(const struct subject *subject, const char *key)
 	return json_get_real(subject->run.facts, key, NAN);
 }
 
-static void figure_add(struct figure **at, const char *label, const char *format, ...)
+static void figure_add(struct headline **at, const char *label, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-static void figure_add(struct figure **at, const char *label, const char *format, ...)
+static void figure_add(struct headline **at, const char *label, const char *format, ...)
 {
 	va_list args;
 
@@ -31,7 +31,7 @@ static void figure_add(struct figure **at, const char *label, const char *format
 }
 
 /* NAN: the run has none. */
-static void figure_add_real(struct figure **at, const char *label, double value, int decimals,
+static void figure_add_real(struct headline **at, const char *label, double value, int decimals,
 			    const char *unit)
 {
 	if (isnan(value))
@@ -40,7 +40,7 @@ static void figure_add_real(struct figure **at, const char *label, double value,
 		figure_add(at, label, "%.*f%s", decimals, value, unit);
 }
 
-static void figure_add_loss(struct figure **at, const char *label, double value)
+static void figure_add_loss(struct headline **at, const char *label, double value)
 {
 	char text[32];
 
@@ -48,7 +48,7 @@ static void figure_add_loss(struct figure **at, const char *label, double value)
 }
 
 /* Each score has a figure for either split, so that all runs have the same labels. */
-static void add_scores(struct figure **at, const struct json *model)
+static void add_scores(struct headline **at, const struct json *model)
 {
 	static const struct {
 		const char *key, *test, *validation, *unit;
@@ -77,7 +77,7 @@ static void add_scores(struct figure **at, const struct json *model)
 	figure_add_loss(at, "Validation loss", validation ? loss : NAN);
 }
 
-static void add_results(struct figure **at, const struct subject *subject)
+static void add_results(struct headline **at, const struct subject *subject)
 {
 	const struct json *model = subject_model(subject);
 
@@ -96,7 +96,7 @@ static void add_results(struct figure **at, const struct subject *subject)
 }
 
 /* The speed of a resumed run covers only its latest attempt. */
-static void add_rate(struct figure **at, const char *label, const struct subject *subject,
+static void add_rate(struct headline **at, const char *label, const struct subject *subject,
 		     const char *key)
 {
 	unsigned long long start = json_get_count(subject->run.facts, "start_step", 0);
@@ -109,7 +109,7 @@ static void add_rate(struct figure **at, const char *label, const struct subject
 }
 
 /* Only the results of commands have these means. */
-static void add_step_time(struct figure **at, const char *label, const struct subject *subject,
+static void add_step_time(struct headline **at, const char *label, const struct subject *subject,
 			  const char *key)
 {
 	double seconds = fact(subject, key);
@@ -120,7 +120,7 @@ static void add_step_time(struct figure **at, const char *label, const struct su
 		figure_add(at, label, "%.3g s", seconds);
 }
 
-static void add_cost(struct figure **at, const struct subject *subject)
+static void add_cost(struct headline **at, const struct subject *subject)
 {
 	double seconds = fact(subject, "elapsed_s"), steps = fact(subject, "step");
 	double planned = json_get_real(subject->run.facts, "steps", NAN);
@@ -149,7 +149,7 @@ static void add_cost(struct figure **at, const struct subject *subject)
 	figure_add(at, "Data sent", "%s%s", text, text[0] ? less : "");
 }
 
-static void add_strategy(struct figure **at, const struct subject *subject)
+static void add_strategy(struct headline **at, const struct subject *subject)
 {
 	const char *name = recipe_value(&subject->recipe, "sync.strategy", "");
 	char chosen[DECISION_NAME] = "bsp"; /* on one host */
@@ -162,12 +162,12 @@ static void add_strategy(struct figure **at, const struct subject *subject)
 		figure_add(at, "Strategy", "%s", name);
 }
 
-void subject_figures(const struct subject *subject, struct figure figures[FIGURES])
+void subject_figures(const struct subject *subject, struct headline figures[FIGURES])
 {
 	const struct json *run = subject->run.facts;
 	unsigned long long ranks = json_get_count(run, "world", 0);
 	unsigned long long parameters = json_get_count(run, "parameters", 0);
-	struct figure *at = figures;
+	struct headline *at = figures;
 	char text[32] = "";
 
 	add_results(&at, subject);

@@ -112,7 +112,7 @@ static void print_figure(struct buf *out, const char *tag, size_t run, size_t fi
 	buf_addf(out, "</%s>", tag);
 }
 
-static void print_one(const struct figure *figures, struct buf *out)
+static void print_one(const struct headline *figures, struct buf *out)
 {
 	buf_addf(out, "<dl class=\"figures\">\n");
 	for (size_t f = 0; f < FIGURES; f++) {
@@ -125,7 +125,7 @@ static void print_one(const struct figure *figures, struct buf *out)
 	buf_addf(out, "</dl>\n");
 }
 
-static void print_several(const struct page *page, struct figure (*figures)[FIGURES],
+static void print_several(const struct page *page, struct headline (*figures)[FIGURES],
 			  struct buf *out)
 {
 	bool hidden[FIGURES];
@@ -152,7 +152,7 @@ static void print_several(const struct page *page, struct figure (*figures)[FIGU
 static void print_results(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	struct figure(*figures)[FIGURES] = xcalloc(page->count, sizeof(*figures));
+	struct headline(*figures)[FIGURES] = xcalloc(page->count, sizeof(*figures));
 
 	for (size_t i = 0; i < page->count; i++)
 		subject_figures(&page->subjects[i], figures[i]);

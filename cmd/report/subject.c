@@ -152,7 +152,7 @@ static void add_if(struct json *to, const char *key, struct json *value)
 static struct json *figures_json(const struct subject *subject)
 {
 	struct json *json = json_array_new();
-	struct figure figures[FIGURES] = { 0 };
+	struct headline figures[FIGURES] = { 0 };
 
 	subject_figures(subject, figures);
 	for (size_t i = 0; i < FIGURES && figures[i].label; i++) {

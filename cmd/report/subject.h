@@ -38,10 +38,10 @@ void subjects_free(struct subject *subjects, size_t count);
 
 /* Summary values. Every run has the same labels in the same order; a missing value is "". */
 enum { FIGURES = 29, FIGURE_TEXT = 200 };
-struct figure {
+struct headline {
 	const char *label;
 	char text[FIGURE_TEXT];
 };
-void subject_figures(const struct subject *subject, struct figure figures[FIGURES]);
+void subject_figures(const struct subject *subject, struct headline figures[FIGURES]);
 
 #endif

@@ -45,7 +45,7 @@ int members_parse(struct members *members, const char *range, struct error *err)
 	return 0;
 }
 
-static struct member *members_find(const struct members *members, const char *name)
+static struct elastic_member *members_find(const struct members *members, const char *name)
 {
 	for (size_t i = 0; i < members->count; i++)
 		if (strcmp(members->entries[i].host.name, name) == 0)
@@ -53,11 +53,11 @@ static struct member *members_find(const struct members *members, const char *na
 	return NULL;
 }
 
-static void member_release(struct member *member)
+static void member_release(struct elastic_member *member)
 {
 	reconnect_free(member->lost);
 	free(member->why);
-	*member = (struct member){ 0 };
+	*member = (struct elastic_member){ 0 };
 }
 
 /* Takes ownership of the hosts, because sessions borrow their strings. */
@@ -76,12 +76,12 @@ void members_take(struct members *members, struct hosts *hosts)
 	keep_list(members, hosts, false);
 }
 
-static bool is_present(const struct member *member)
+static bool is_present(const struct elastic_member *member)
 {
 	return !member->lost || reconnect_done(member->lost);
 }
 
-static void ask_again(const struct members *members, struct member *member, double wait_s)
+static void ask_again(const struct members *members, struct elastic_member *member, double wait_s)
 {
 	struct error err;
 
@@ -114,11 +114,11 @@ static void keep_settings(struct host *host, const struct host *known)
 
 void members_replace(struct members *members, struct hosts *hosts, bool only_names)
 {
-	struct member *entries = xcalloc(hosts->count, sizeof(*entries));
+	struct elastic_member *entries = xcalloc(hosts->count, sizeof(*entries));
 	size_t count = hosts->count;
 
 	for (size_t i = 0; i < count; i++) {
-		const struct member *before = members_find(members, hosts->entries[i].name);
+		const struct elastic_member *before = members_find(members, hosts->entries[i].name);
 		const struct host *known = known_host(members, hosts->entries[i].name);
 
 		entries[i].host = hosts->entries[i];
@@ -155,7 +155,7 @@ bool members_miss(const struct members *members, const struct hosts *training)
 {
 	for (size_t i = 0; i < training->count; i++) {
 		const struct host *host = &training->entries[i];
-		const struct member *member = members_find(members, host->name);
+		const struct elastic_member *member = members_find(members, host->name);
 
 		if (!member || member->host.slots < host->slots)
 			return true;
@@ -207,7 +207,7 @@ static size_t slots_without_spares(const struct members *members)
 	size_t slots = 0;
 
 	for (size_t i = 0; members->only && i < members->count; i++) {
-		const struct member *member = &members->entries[i];
+		const struct elastic_member *member = &members->entries[i];
 
 		if (!opt_texts_contain(members->only, member->host.name))
 			continue;
@@ -239,7 +239,7 @@ size_t members_ranks(const struct members *members, struct error *err)
 }
 
 /* A host that is not needed yet, but may be soon. */
-static void prepare_spare(const struct members *members, struct member *member)
+static void prepare_spare(const struct members *members, struct elastic_member *member)
 {
 	if (member->prepared || member->host.local || !members->files->count)
 		return;
@@ -271,7 +271,7 @@ struct hosts members_next(const struct members *members, size_t ranks)
 	return next;
 }
 
-static void member_return(struct member *member)
+static void member_return(struct elastic_member *member)
 {
 	if (member->lost)
 		member->since = clock_now();
@@ -284,7 +284,7 @@ void members_choose(struct members *members, const struct hosts *next)
 	size_t chosen = 0;
 
 	for (size_t i = 0; i < members->count; i++) {
-		struct member *member = &members->entries[i];
+		struct elastic_member *member = &members->entries[i];
 
 		member->noted = member->owned = false;
 		if (chosen < next->count && next->entries[chosen].name == member->host.name) {
@@ -323,7 +323,7 @@ void members_record(const struct members *members, const struct rundir *rundir)
 
 void members_lose(struct members *members, const char *name, bool answers, const char *why)
 {
-	struct member *member = members_find(members, name);
+	struct elastic_member *member = members_find(members, name);
 	double now = clock_now(), wait_s = 0;
 	bool returns;
 
@@ -346,7 +346,7 @@ void members_lose(struct members *members, const char *name, bool answers, const
 
 bool members_reject(struct members *members, const char *name, const char *why)
 {
-	struct member *member = members_find(members, name);
+	struct elastic_member *member = members_find(members, name);
 	size_t slots = 0;
 
 	if (member && !member->rejected) {
@@ -365,7 +365,7 @@ bool members_reject(struct members *members, const char *name, const char *why)
 
 void members_drop_slot(struct members *members, const struct host *training)
 {
-	struct member *member = members_find(members, training->name);
+	struct elastic_member *member = members_find(members, training->name);
 	size_t left = member ? numbers_min(member->host.slots, training->slots) - 1 : 0;
 
 	if (left > 0 && members_slots(members) - member->host.slots + left >= members->least)
@@ -374,7 +374,7 @@ void members_drop_slot(struct members *members, const struct host *training)
 
 void members_regain(struct members *members, const char *name)
 {
-	struct member *member = members_find(members, name);
+	struct elastic_member *member = members_find(members, name);
 
 	if (member && !member->host.owner.given && !member->rejected)
 		member_return(member);
@@ -383,7 +383,7 @@ void members_regain(struct members *members, const char *name)
 void members_announce(struct members *members)
 {
 	for (size_t i = 0; i < members->count; i++) {
-		struct member *member = &members->entries[i];
+		struct elastic_member *member = &members->entries[i];
 		struct error err;
 
 		if (member->announced || is_present(member) || strcmp(member->why, PREPARED) != 0 ||
@@ -400,7 +400,7 @@ void members_add_lost(const struct members *members, struct json *to)
 	struct json *lost = json_array_new();
 
 	for (size_t i = 0; i < members->count; i++) {
-		const struct member *member = &members->entries[i];
+		const struct elastic_member *member = &members->entries[i];
 		struct json *json;
 		struct error err;
 

@@ -20,7 +20,7 @@ struct members_list {
 	bool only_names; /* given without their settings */
 };
 
-struct member {
+struct elastic_member {
 	struct host host;	/* with all its slots; strings are owned by a list */
 	struct reconnect *lost; /* reconnection in progress; NULL: available */
 	char *why;		/* reason for its last loss; NULL: none */
@@ -35,7 +35,7 @@ struct member {
 
 /* Zeroed is valid and empty. */
 struct members {
-	struct member *entries;
+	struct elastic_member *entries;
 	size_t count;
 	size_t least, most;	    /* minimum and maximum number of ranks */
 	struct members_list *lists; /* owned; old lists are kept because sessions borrow them */

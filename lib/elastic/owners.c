@@ -27,7 +27,7 @@ bool owners_ask(struct members *members)
 }
 
 /* True if the owner needs the host, with the reason. */
-static bool is_owned(const struct member *member, struct error *why)
+static bool is_owned(const struct elastic_member *member, struct error *why)
 {
 	if (!member->host.owner.given || !member->lost || reconnect_done(member->lost))
 		return false;
@@ -56,7 +56,7 @@ void owners_yield(struct members *members, const char *name, const char *why)
 const char *owners_reason(const struct members *members, const struct hosts *training)
 {
 	for (size_t i = 0; i < members->count; i++) {
-		const struct member *member = &members->entries[i];
+		const struct elastic_member *member = &members->entries[i];
 
 		for (size_t k = 0; member->owned && k < training->count; k++)
 			if (strcmp(training->entries[k].name, member->host.name) == 0)
@@ -71,7 +71,7 @@ bool owners_hold(const struct members *members, struct error *why)
 	struct error all = *why, one, before;
 
 	for (size_t i = 0; i < members->count; i++) {
-		const struct member *member = &members->entries[i];
+		const struct elastic_member *member = &members->entries[i];
 
 		before = all;
 		if (is_owned(member, &one))

@@ -44,7 +44,7 @@ static void ask(struct watch *w, enum stall_cause cause)
 	w->stall.cause = cause;
 	w->stall.deadline = clock_now() + ANSWER_S;
 	for (uint32_t rank = 0; rank < w->s->world; rank++) {
-		struct rank_state *state = &w->rank_states[rank];
+		struct watch_rank *state = &w->rank_states[rank];
 		struct channel *channel = channel_of(w, rank);
 
 		state->place[0] = '\0';
@@ -197,7 +197,7 @@ void stall_check(struct watch *w)
 
 void stall_take_place(struct watch *w, const struct control_frame *frame)
 {
-	struct rank_state *state = &w->rank_states[frame->rank];
+	struct watch_rank *state = &w->rank_states[frame->rank];
 
 	if (!state->asked)
 		return;

@@ -141,7 +141,7 @@ static const char *name_of_work(const struct watch *w)
 }
 
 static const char *state_of(const struct watch *w, const struct channel *channel,
-			    const struct rank_state *state)
+			    const struct watch_rank *state)
 {
 	if (channel->ended || channel->failed)
 		return "ended";

@@ -204,7 +204,7 @@ static int take_decision(struct watch *w, const struct control_frame *frame, str
 	return status < 0 ? -1 : 0;
 }
 
-static int take_suspended(const struct channel *channel, struct rank_state *state,
+static int take_suspended(const struct channel *channel, struct watch_rank *state,
 			  const struct control_frame *frame, struct error *err)
 {
 	uint64_t pid;
@@ -305,7 +305,7 @@ static void end_save(struct watch *w)
 
 /* Once each rank has reported a step that it has not begun, sends the largest of these to all: to
  * stop there, or only to write a checkpoint. */
-static int take_held(struct watch *w, struct rank_state *state, const struct control_frame *frame,
+static int take_held(struct watch *w, struct watch_rank *state, const struct control_frame *frame,
 		     struct error *err)
 {
 	uint64_t until = 0;
@@ -417,7 +417,7 @@ static void take_status(struct watch *w, const struct channel *channel,
 int watch_take(struct watch *w, struct channel *channel, const struct control_frame *frame,
 	       struct error *err)
 {
-	struct rank_state *state;
+	struct watch_rank *state;
 
 	/* A survivor may have sent more after it left its last view. */
 	if (!channel->hello.digest && frame->type != CONTROL_HELLO && frame->type != CONTROL_OUT)

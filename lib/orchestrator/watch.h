@@ -16,7 +16,7 @@ struct pollfd;
 struct restore;
 struct supervise;
 
-struct rank_state {
+struct watch_rank {
 	struct control_address address;
 	bool listening, ready, held, done;
 	bool suspended; /* its launched program is suspended */
@@ -27,7 +27,7 @@ struct rank_state {
 
 struct watch {
 	struct supervise *s;
-	struct rank_state *rank_states; /* [world] */
+	struct watch_rank *rank_states; /* [world] */
 	struct pollfd *polls;
 	uint32_t listening, ready, held, done;
 	struct restore_rank *restore_ranks; /* [world]; NULL until a rank is ready */
@@ -80,9 +80,9 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 /* Startup (watch_start.c): handlers for HELLO, LISTENING and READY. */
 int watch_take_hello(struct watch *w, struct channel *channel, const struct control_frame *frame,
 		     struct error *err);
-int watch_take_listening(struct watch *w, struct channel *channel, struct rank_state *state,
+int watch_take_listening(struct watch *w, struct channel *channel, struct watch_rank *state,
 			 const struct control_frame *frame, struct error *err);
-int watch_take_ready(struct watch *w, struct rank_state *state, const struct control_frame *frame,
+int watch_take_ready(struct watch *w, struct watch_rank *state, const struct control_frame *frame,
 		     struct error *err);
 /* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);

@@ -90,7 +90,7 @@ static void send_peers(struct watch *w)
 	free(peers);
 }
 
-int watch_take_listening(struct watch *w, struct channel *channel, struct rank_state *state,
+int watch_take_listening(struct watch *w, struct channel *channel, struct watch_rank *state,
 			 const struct control_frame *frame, struct error *err)
 {
 	if (state->listening)
@@ -206,7 +206,7 @@ static void restore_or_start(struct watch *w, const struct control_ready *ready)
 		start_ranks(w);
 }
 
-int watch_take_ready(struct watch *w, struct rank_state *state, const struct control_frame *frame,
+int watch_take_ready(struct watch *w, struct watch_rank *state, const struct control_frame *frame,
 		     struct error *err)
 {
 	struct control_ready ready;

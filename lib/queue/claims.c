@@ -41,7 +41,7 @@ void claims_take_turns(struct machines *machines, const struct job_queue *queue,
 	free(has);
 }
 
-void claims_update(struct machines *machines, const struct decision *decision, double now)
+void claims_update(struct machines *machines, const struct queue_decision *decision, double now)
 {
 	struct claim *claims = xcalloc(machines->count + 1, sizeof(*claims));
 

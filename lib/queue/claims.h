@@ -7,7 +7,7 @@
 #ifndef DSTRAIN_LIB_QUEUE_CLAIMS_H
 #define DSTRAIN_LIB_QUEUE_CLAIMS_H
 
-struct decision;
+struct queue_decision;
 struct job_queue;
 struct machines;
 
@@ -15,6 +15,6 @@ struct machines;
  * waits for. `now` is clock_now. */
 void claims_take_turns(struct machines *machines, const struct job_queue *queue, double now);
 /* After a decision: sets the claim for each machine. */
-void claims_update(struct machines *machines, const struct decision *decision, double now);
+void claims_update(struct machines *machines, const struct queue_decision *decision, double now);
 
 #endif

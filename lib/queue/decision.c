@@ -17,7 +17,7 @@ enum { EXPLAINED = 100 }; /* waiting jobs of a pool that get a reason, which tak
 
 /* Jobs that share machines, directly or through others: one pool of slots. */
 struct pool {
-	struct decision *decision;
+	struct queue_decision *decision;
 	size_t *free;	 /* [machines] slots that jobs of the pool can have */
 	size_t *members; /* [count] numbers of its jobs in the queue, without fixed ones */
 	struct schedule_job *jobs; /* [count] */
@@ -25,13 +25,13 @@ struct pool {
 	size_t count;
 };
 
-static size_t machine_of(const struct decision *decision, const struct queue_host *host)
+static size_t machine_of(const struct queue_decision *decision, const struct queue_host *host)
 {
 	return (size_t)(machines_find(decision->machines, host->machine) -
 			decision->machines->entries);
 }
 
-static const struct queue_job *job_of(const struct decision *decision, size_t i)
+static const struct queue_job *job_of(const struct queue_decision *decision, size_t i)
 {
 	return &decision->queue->jobs[i];
 }
@@ -45,7 +45,7 @@ static size_t room(const struct pool *pool, const struct queue_host *host)
 }
 
 /* Labels each machine with the lowest machine index in its pool. */
-static size_t *label_machines(const struct decision *decision)
+static size_t *label_machines(const struct queue_decision *decision)
 {
 	size_t count = decision->machines->count, *labels = xcalloc(count + 1, sizeof(*labels));
 	bool changes = true;
@@ -101,7 +101,7 @@ static void add_job(struct pool *pool, size_t i, size_t most)
 }
 
 /* Lists the job's machines that do not answer or have other users. */
-static void add_troubles(const struct decision *decision, const struct queue_job *job,
+static void add_troubles(const struct queue_decision *decision, const struct queue_job *job,
 			 struct buf *out)
 {
 	for (size_t i = 0; i < job->host_count; i++) {
@@ -318,7 +318,7 @@ static void decide_pool(struct pool *pool, size_t slots)
 }
 
 /* Lets fixed jobs keep what they have, and takes it out of the pool. */
-static void keep_fixed(struct decision *decision, size_t *free)
+static void keep_fixed(struct queue_decision *decision, size_t *free)
 {
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct queue_job *job = job_of(decision, i);
@@ -342,7 +342,7 @@ static void keep_fixed(struct decision *decision, size_t *free)
 }
 
 /* Slots for our jobs. These keep what they have if others came later, but take nothing again. */
-static size_t usable_now(const struct decision *decision, const struct machine *machine)
+static size_t usable_now(const struct queue_decision *decision, const struct machine *machine)
 {
 	size_t usable = machine_usable(machine), free = 0, has = 0;
 	size_t taken = machine->others + machine->claimed;
@@ -362,7 +362,7 @@ static size_t usable_now(const struct decision *decision, const struct machine *
 	return free > has ? free : has;
 }
 
-void decide(struct decision *decision)
+void decide(struct queue_decision *decision)
 {
 	size_t machines = decision->machines->count, count = decision->count;
 	size_t *labels = label_machines(decision);
@@ -397,7 +397,7 @@ void decide(struct decision *decision)
 	free(labels);
 }
 
-size_t decision_slots(const struct decision *decision, size_t job)
+size_t decision_slots(const struct queue_decision *decision, size_t job)
 {
 	size_t slots = 0;
 
@@ -406,7 +406,7 @@ size_t decision_slots(const struct decision *decision, size_t job)
 	return slots;
 }
 
-void decision_release(struct decision *decision)
+void decision_release(struct queue_decision *decision)
 {
 	for (size_t i = 0; i < decision->count; i++) {
 		free(decision->jobs[i].slots);

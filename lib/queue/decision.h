@@ -23,7 +23,7 @@ struct decision_job {
 	double ends_s; /* expected time until it finishes; NAN: unknown */
 };
 
-struct decision {
+struct queue_decision {
 	const struct job_queue *queue;
 	const struct machines *machines;
 	struct decision_job *jobs; /* [count], in queue order */
@@ -33,8 +33,9 @@ struct decision {
 	double now;		   /* Unix time */
 };
 
-void decide(struct decision *decision);
-size_t decision_slots(const struct decision *decision, size_t job); /* the job's new slot count */
-void decision_release(struct decision *decision); /* frees the outputs of decide() */
+void decide(struct queue_decision *decision);
+size_t decision_slots(const struct queue_decision *decision,
+		      size_t job);			/* the job's new slot count */
+void decision_release(struct queue_decision *decision); /* frees the outputs of decide() */
 
 #endif

@@ -93,7 +93,7 @@ static char *choose_dir(const struct job_queue *queue, const struct queue_job *j
 	return xasprintf("%s/runs/%s-job-%u", from, job->name, job->id);
 }
 
-static struct json *new_event(const struct decision *decision, size_t i, const char *name)
+static struct json *new_event(const struct queue_decision *decision, size_t i, const char *name)
 {
 	const struct queue_job *job = &decision->queue->jobs[i];
 	struct json *event = journal_event(name, job->id);
@@ -146,7 +146,7 @@ static struct queue_job *note(const struct dispatch_env *env, size_t i, struct j
 	return NULL;
 }
 
-static void dispatch_start(const struct dispatch_env *env, const struct decision *decision,
+static void dispatch_start(const struct dispatch_env *env, const struct queue_decision *decision,
 			   size_t i)
 {
 	struct queue_job *job = &env->queue->jobs[i];
@@ -177,7 +177,7 @@ static void dispatch_start(const struct dispatch_env *env, const struct decision
 	free(hosts);
 }
 
-static void dispatch_resize(const struct dispatch_env *env, const struct decision *decision,
+static void dispatch_resize(const struct dispatch_env *env, const struct queue_decision *decision,
 			    size_t i)
 {
 	struct queue_job *job = note(env, i, new_event(decision, i, "resize"));
@@ -198,7 +198,7 @@ static void dispatch_resize(const struct dispatch_env *env, const struct decisio
 	free(hosts);
 }
 
-static void dispatch_yield(const struct dispatch_env *env, const struct decision *decision,
+static void dispatch_yield(const struct dispatch_env *env, const struct queue_decision *decision,
 			   size_t i)
 {
 	struct json *event = new_event(decision, i, "yield");
@@ -248,7 +248,8 @@ void dispatch_stop(const struct dispatch_env *env)
 }
 
 /* True if the job's new machines have answered since it was chosen. Otherwise requests that. */
-static bool are_fresh(const struct dispatch_env *env, const struct decision *decision, size_t i)
+static bool are_fresh(const struct dispatch_env *env, const struct queue_decision *decision,
+		      size_t i)
 {
 	const struct queue_job *job = &env->queue->jobs[i];
 	struct live *live = lives_get(env->lives, job->id);
@@ -268,7 +269,8 @@ static bool are_fresh(const struct dispatch_env *env, const struct decision *dec
 }
 
 /* True if this queue has claimed the slots that the job is to get, and no other job uses them. */
-static bool are_free(const struct dispatch_env *env, const struct decision *decision, size_t i)
+static bool are_free(const struct dispatch_env *env, const struct queue_decision *decision,
+		     size_t i)
 {
 	const struct queue_job *job = &env->queue->jobs[i];
 
@@ -310,7 +312,7 @@ static bool is_changed(const struct queue_job *job, const size_t *slots, bool *g
 	return changed;
 }
 
-void dispatch(const struct dispatch_env *env, const struct decision *decision)
+void dispatch(const struct dispatch_env *env, const struct queue_decision *decision)
 {
 	for (int growth = 0; growth < 2; growth++) /* free slots first */
 		for (size_t i = 0; i < decision->count; i++) {

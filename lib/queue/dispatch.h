@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct decision;
+struct queue_decision;
 struct job_queue;
 struct lives;
 struct queue_job;
@@ -21,6 +21,6 @@ bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *j
 /* Resends stop requests that have not been delivered. */
 void dispatch_stop(const struct dispatch_env *env);
 /* Starts, stops and resizes jobs as decided. */
-void dispatch(const struct dispatch_env *env, const struct decision *decision);
+void dispatch(const struct dispatch_env *env, const struct queue_decision *decision);
 
 #endif

@@ -51,7 +51,7 @@ static void kernels_are_compared_in_whatever_order_hosts_report(void **state)
 	const struct host host = { .name = name };
 	struct channel channels[4] = { 0 };
 	struct supervise s = { .channels = channels, .count = 4, .world = 4, .plan_of = plan_of };
-	struct rank_state rank_states[4] = { 0 };
+	struct watch_rank rank_states[4] = { 0 };
 	struct watch w = { .s = &s, .rank_states = rank_states };
 
 	(void)state;
@@ -94,7 +94,7 @@ static void hosts_without_slots_are_told_their_number_of_workers(void **state)
 	const struct host host = { .name = name, .one_slot = true };
 	struct channel channels[2] = { 0 };
 	struct supervise s = { .channels = channels, .count = 2, .world = 2, .plan_of = plan_of };
-	struct rank_state rank_states[2] = { 0 };
+	struct watch_rank rank_states[2] = { 0 };
 	struct watch w = { .s = &s, .rank_states = rank_states };
 
 	(void)state;
@@ -134,7 +134,7 @@ static void a_reason_for_leaving_outranks_a_lost_peer_in_either_order(void **sta
 		struct supervise s = {
 			.channels = &channel, .count = 1, .world = 2, .plan_of = plan_of
 		};
-		struct rank_state rank_states[2] = { 0 };
+		struct watch_rank rank_states[2] = { 0 };
 		struct watch w = { .s = &s, .rank_states = rank_states };
 		struct control_frame frame;
 		struct error err;

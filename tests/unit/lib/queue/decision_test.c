@@ -64,7 +64,7 @@ static void draw_job(struct drawn *drawn, size_t i, size_t *free)
 						  .steps_left = (double)below(drawn, 1000) };
 }
 
-static void check(const struct drawn *drawn, const struct decision *decision)
+static void check(const struct drawn *drawn, const struct queue_decision *decision)
 {
 	size_t used[MACHINES] = { 0 };
 
@@ -92,13 +92,13 @@ static void no_slot_is_given_twice(void **state)
 		struct drawn drawn = { .draw = { .seed = i } };
 		struct machines machines = { .entries = drawn.machines, .count = MACHINES };
 		struct job_queue queue = { .jobs = drawn.jobs, .count = JOBS };
-		struct decision decision = { .queue = &queue,
-					     .machines = &machines,
-					     .jobs = drawn.wanted,
-					     .count = JOBS,
-					     .pause_s = 2,
-					     .usual_s = 600,
-					     .now = 1e5 };
+		struct queue_decision decision = { .queue = &queue,
+						   .machines = &machines,
+						   .jobs = drawn.wanted,
+						   .count = JOBS,
+						   .pause_s = 2,
+						   .usual_s = 600,
+						   .now = 1e5 };
 		size_t free[MACHINES];
 
 		for (size_t m = 0; m < MACHINES; m++) {

@@ -71,13 +71,13 @@ static size_t long_job_slots(double uplink)
 	struct decision_job wanted[2] = { { .steps_left = 9000 }, { .steps_left = 3000 } };
 	struct machines machines = { .entries = entries, .count = HOSTS };
 	struct job_queue queue = { .jobs = jobs, .count = 2 };
-	struct decision decision = { .queue = &queue,
-				     .machines = &machines,
-				     .jobs = wanted,
-				     .count = 2,
-				     .pause_s = 2,
-				     .usual_s = 600,
-				     .now = 100 };
+	struct queue_decision decision = { .queue = &queue,
+					   .machines = &machines,
+					   .jobs = wanted,
+					   .count = 2,
+					   .pause_s = 2,
+					   .usual_s = 600,
+					   .now = 100 };
 	size_t slots;
 
 	for (size_t i = 0; i < HOSTS; i++) {
