@@ -44,7 +44,7 @@ static void read_one(struct channel *channel)
 	if (status == 0)
 		return;
 	channel->left = status > 0 && frame.type == CONTROL_OUT &&
-			view_get_out(&channel->kept, &channel->kept_count, &frame, &err) == 0;
+			control_get_out(&channel->kept, &channel->kept_count, &frame, &err) == 0;
 	channel->ended |= !channel->left;
 }
 

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/supervise_env.h"
 
 #define FAILURE_BLAME_S 2.0 /* time to wait for the root cause of a failure */
 #define FAILURE_REAP_S	1.0 /* time to wait for a worker's exit status */

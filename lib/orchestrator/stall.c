@@ -6,10 +6,9 @@
 #include <string.h>
 
 #include "lib/base/units.h"
-#include "lib/base/utf8.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/supervise_env.h"
 #include "lib/orchestrator/watch.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -193,18 +192,6 @@ void stall_check(struct watch *w)
 	} else {
 		check_idle(w);
 	}
-}
-
-void stall_take_place(struct watch *w, const struct control_frame *frame)
-{
-	struct watch_rank *state = &w->rank_states[frame->rank];
-
-	if (!state->asked)
-		return;
-	state->asked = false;
-	snprintf(state->place, sizeof(state->place), "%.*s", (int)frame->length,
-		 (const char *)frame->payload);
-	utf8_mask_controls(state->place);
 }
 
 void stall_explain(struct watch *w, struct error *err)

@@ -22,6 +22,7 @@
 #include "lib/orchestrator/halt.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/restore.h"
+#include "lib/orchestrator/stall.h"
 #include "lib/orchestrator/status.h"
 #include "lib/orchestrator/watch.h"
 #include "lib/protocol/control.h"

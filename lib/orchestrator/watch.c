@@ -13,7 +13,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/heartbeat.h"
-#include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/supervise_env.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/progress.h"
@@ -376,7 +376,7 @@ static int watch_take_out(struct watch *w, struct channel *channel,
 	free(channel->kept);
 	channel->kept = NULL;
 	channel->kept_count = 0;
-	if (view_get_out(&channel->kept, &channel->kept_count, frame, err) < 0)
+	if (control_get_out(&channel->kept, &channel->kept_count, frame, err) < 0)
 		return -1;
 	channel->left = true;
 	return 0;
@@ -455,7 +455,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_STATUS: take_status(w, channel, frame); return 0;
 	case CONTROL_OUTLINE: return watch_take_outline(w, frame, err);
 	case CONTROL_DECISION: return take_decision(w, frame, err);
-	case CONTROL_PLACE: stall_take_place(w, frame); return 0;
+	case CONTROL_PLACE: watch_take_place(w, frame); return 0;
 	case CONTROL_FINISH: w->halt.ends = clock_now(); return 0;
 	case CONTROL_IN_USE: take_in_use(channel, frame); return 0;
 	case CONTROL_OWNER: return take_owner(w, channel, frame);

@@ -7,7 +7,6 @@
 
 #include "lib/base/error.h"
 #include "lib/orchestrator/halt.h"
-#include "lib/orchestrator/stall.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/straggler.h"
 
@@ -23,6 +22,26 @@ struct watch_rank {
 	uint64_t held_step;
 	bool asked;	 /* for its Python stack */
 	char place[160]; /* its answer, as in CONTROL_PLACE */
+};
+
+/* Why ranks were asked for their stacks. */
+enum stall_cause {
+	STALL_NONE,
+	STALL_STRAGGLER, /* others wait for one rank */
+	STALL_IDLE,	 /* no rank makes progress */
+	STALL_TIMEOUT,	 /* the same, for longer than the limit */
+	STALL_GRACE	 /* the grace period of a stop is about to expire */
+};
+
+/* Zeroed is valid. */
+struct stall {
+	enum stall_cause cause; /* of the requests that are under way */
+	double deadline;	/* for their answers */
+	double straggler_s;	/* straggler.said when last seen */
+	unsigned rank;		/* the straggler that was last asked, */
+	uint64_t step;		/* and its step plus 1 */
+	double idle_s;		/* duration of the last stall, when it was reported */
+	bool reported;		/* the current stall has been */
 };
 
 struct watch {
@@ -87,7 +106,8 @@ int watch_take_ready(struct watch *w, struct watch_rank *state, const struct con
 /* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);
 
-/* Scripts (watch_script.c): handlers for WARNING and OUTLINE. */
+/* Scripts (watch_script.c): handlers for WARNING, PLACE and OUTLINE. */
+void watch_take_place(struct watch *w, const struct control_frame *frame);
 void watch_take_warning(struct watch *w, const struct control_frame *frame);
 int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err);
 /* Prints the new output of rank 0, if it is echoed. `last`: with its incomplete line. */

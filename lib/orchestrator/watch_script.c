@@ -1,6 +1,8 @@
 /* Handles what users' scripts send besides steps: warnings, models and output. */
+#include "lib/base/utf8.h"
 #include "lib/orchestrator/watch.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
-#include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/supervise_env.h"
 #include "lib/rundir/programs.h"
 #include "lib/rundir/progress.h"
 #include "lib/system/log.h"
@@ -130,4 +132,16 @@ void watch_show_programs(struct watch *w)
 			  first->echoes ? buf_text(&first->unshown) : first->tail[CHANNEL_TAIL - 1],
 			  w->s->server, &err) < 0)
 		watch_fail_here(w, &err);
+}
+
+void watch_take_place(struct watch *w, const struct control_frame *frame)
+{
+	struct watch_rank *state = &w->rank_states[frame->rank];
+
+	if (!state->asked)
+		return;
+	state->asked = false;
+	snprintf(state->place, sizeof(state->place), "%.*s", (int)frame->length,
+		 (const char *)frame->payload);
+	utf8_mask_controls(state->place);
 }

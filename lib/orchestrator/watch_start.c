@@ -11,7 +11,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/restore.h"
-#include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/supervise_env.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/programs.h"
 #include "lib/rundir/progress.h"

@@ -487,3 +487,34 @@ int control_get_survey(char **out, const struct control_frame *frame, struct err
 	*out = text;
 	return 0;
 }
+
+void control_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count)
+{
+	struct buf payload = { 0 };
+
+	wire_put_u32(&payload, count);
+	for (uint32_t i = 0; i < count; i++)
+		view_put_kept(&payload, &kept[i]);
+	control_put(frames, CONTROL_OUT, 0, payload.data, payload.length);
+	buf_release(&payload);
+}
+
+int control_get_out(struct view_kept **out, uint32_t *count, const struct control_frame *frame,
+		    struct error *err)
+{
+	struct wire wire = wire_reader(frame->payload, frame->length);
+	uint32_t wanted = wire_get_u32(&wire);
+
+	*count = 0;
+	*out = NULL;
+	while (*count < wanted && !wire.failed) {
+		*out = xgrow(*out, *count, sizeof(**out));
+		(*out)[(*count)++] = view_get_kept(&wire);
+	}
+	if (!wire.failed && !wire.left)
+		return 0;
+	free(*out);
+	*out = NULL;
+	*count = 0;
+	return error_set(err, "malformed report of the ranks' in-memory state (protocol error)");
+}

@@ -46,7 +46,7 @@ enum control_type {
 	CONTROL_FILES_END, /* u64 step: this rank's part of the checkpoint is complete */
 	CONTROL_HELD,	   /* u64 step: answer to HOLD; the rank will not begin that step */
 	CONTROL_DONE,	   /* u64 step: steps completed */
-	CONTROL_FAILED,	   /* u64 step: reply to HOLD; the rank will not begin that step */
+	CONTROL_FAILED,	   /* struct control_failure */
 	CONTROL_BEAT,	   /* struct control_beat from a worker; empty from the orchestrator */
 	CONTROL_ROW,	   /* struct control_row: a benchmark result; from rank 0 */
 	CONTROL_SURVEY,	   /* text: progress of a probe, as JSON; from rank 0 */
@@ -256,6 +256,7 @@ void control_put_failure(struct buf *out, unsigned rank, const struct control_fa
 void control_put_beat(struct buf *out, const struct control_beat *beat);
 void control_put_row(struct buf *out, unsigned rank, const struct control_row *row);
 void control_put_survey(struct buf *out, unsigned rank, const char *text);
+void control_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count);
 
 /* Decode payloads. On a malformed payload, they return -1, set err and allocate nothing. */
 int control_get_hello(struct control_hello *out, const struct control_frame *frame,
@@ -279,6 +280,9 @@ int control_get_beat(struct control_beat *out, const struct control_frame *frame
 		     struct error *err);
 int control_get_row(struct control_row *out, const struct control_frame *frame, struct error *err);
 int control_get_survey(char **out, const struct control_frame *frame, struct error *err);
+/* The caller frees *out, which is NULL after a failure. */
+int control_get_out(struct view_kept **out, uint32_t *count, const struct control_frame *frame,
+		    struct error *err);
 
 void control_hello_release(struct control_hello *hello);
 void control_ready_release(struct control_ready *ready);

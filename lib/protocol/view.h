@@ -6,8 +6,6 @@
 #include <stdint.h>
 
 struct buf;
-struct control_frame;
-struct error;
 struct wire;
 
 #define VIEW_NONE UINT32_MAX /* no rank */
@@ -39,12 +37,6 @@ struct view_state_source {
 	/* The evaluation and the checkpoint at the view's starting step are already done. */
 	bool evaluated, saved;
 };
-
-/* Appends a CONTROL_OUT frame. */
-void view_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count);
-/* The caller frees *out, which is NULL after a failure. */
-int view_get_out(struct view_kept **out, uint32_t *count, const struct control_frame *frame,
-		 struct error *err);
 
 /* Serialized as part of struct control_plan. */
 void view_put_state_source(struct buf *out, const struct view_state_source *state_source);

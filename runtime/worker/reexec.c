@@ -45,7 +45,7 @@ void reexec_report(const struct reexec *reexec)
 	checkpoint_memory_sort(memories, reexec->memory_count);
 	for (; count < reexec->memory_count && memories[count].fd; count++)
 		kept[count] = memories[count].about;
-	view_put_out(&frame, kept, count);
+	control_put_out(&frame, kept, count);
 	outbox_send(reexec->outbox, &frame);
 	free(kept);
 	free(memories);

@@ -170,7 +170,7 @@ static inline void worker_message(struct buf *frames, enum control_type type, un
 	case CONTROL_SURVEY: control_put_survey(frames, rank, "{}"); break;
 	case CONTROL_STATE: straggler_put(frames, rank, &(struct straggler_state){ 0 }); break;
 	case CONTROL_CLASSES: worker_classes(frames, rank, step); break;
-	case CONTROL_OUT: view_put_out(frames, &kept, 1); break;
+	case CONTROL_OUT: control_put_out(frames, &kept, 1); break;
 	case CONTROL_RELAY: control_put_number(frames, type, rank, (uint64_t)1 << 32); break;
 	default: control_put_number(frames, type, rank, step);
 	}

@@ -242,14 +242,14 @@ static void a_malformed_report_leaves_nothing_to_free(void **state)
 	uint32_t count;
 
 	(void)state;
-	view_put_out(&reader.in, sent, 2);
+	control_put_out(&reader.in, sent, 2);
 	assert_int_equal(control_next(&reader, &frame, &err), 1);
-	assert_int_equal(view_get_out(&kept, &count, &frame, &err), 0);
+	assert_int_equal(control_get_out(&kept, &count, &frame, &err), 0);
 	assert_int_equal(count, 2);
 	assert_int_equal(kept[1].rank, 1);
 	free(kept);
 	frame.length--;
-	assert_int_equal(view_get_out(&kept, &count, &frame, &err), -1);
+	assert_int_equal(control_get_out(&kept, &count, &frame, &err), -1);
 	assert_null(kept);
 	assert_int_equal(count, 0);
 	control_reader_release(&reader);
