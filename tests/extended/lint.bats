@@ -33,7 +33,7 @@ finds() { # CHECK MESSAGE-LINE
 @test "a clean tree has no problems" {
 	lint
 	assert_success
-	assert_output "lint: 13 checks, 0 problems"
+	assert_output "lint: 14 checks, 0 problems"
 }
 
 @test "format: differences from clang-format are reported" {
@@ -91,9 +91,30 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line "lint: 1 checks, 2 problems; see .github/CONTRIBUTING.md"
 }
 
-@test "lengths: a file of more than 600 lines" {
-	yes "" | head -601 >lib/links/links.c
-	finds lengths "lib/links/links.c:601: 601 lines; a file has at most 600"
+@test "modules: only listed modules may be in an include cycle" {
+	write lib/plan/a.c '#include "lib/plan/a.h"' '#include "lib/plan/b.h"'
+	write lib/plan/b.h '#include "lib/plan/a.h"'
+	write lib/plan/c.c '#include "lib/plan/a.h"'
+	write tests/lint/cycles.txt "lib/plan b c"
+	finds modules "lib/plan/a.c:1: include cycle: lib/plan/a -> lib/plan/b -> lib/plan/a"
+	assert_line "tests/lint/cycles.txt:1: lib/plan/c is no longer in a cycle; remove it"
+	assert_line --partial "2 problems"
+}
+
+@test "modules: two headers do not define the same struct" {
+	write lib/plan/plan.h "struct step {" "};"
+	write runtime/train/loop.h "struct step {" "};"
+	finds modules "runtime/train/loop.h:1: struct step is also defined in lib/plan/plan.h"
+}
+
+@test "lengths: a folder of more than 60 files" {
+	touch lib/plan/{1..61}.c
+	finds lengths "lib/plan:1: 61 files; a folder has at most 60"
+}
+
+@test "lengths: a file of more than 800 lines" {
+	yes "" | head -801 >lib/links/links.c
+	finds lengths "lib/links/links.c:801: 801 lines; a file has at most 800"
 }
 
 @test "lengths: a function of more than 60 lines, kernels excepted" {
@@ -106,9 +127,9 @@ finds() { # CHECK MESSAGE-LINE
 
 @test "lengths: Python files and functions" {
 	mkdir runtime/script
-	{ printf 'class A:\n    def long_one(self):\n' && yes "        pass" | head -599; } >runtime/script/a.py
-	finds lengths "runtime/script/a.py:601: 601 lines; a file has at most 600"
-	assert_line "runtime/script/a.py:2: long_one is 600 lines long; a function has at most 60"
+	{ printf 'class A:\n    def long_one(self):\n' && yes "        pass" | head -799; } >runtime/script/a.py
+	finds lengths "runtime/script/a.py:801: 801 lines; a file has at most 800"
+	assert_line "runtime/script/a.py:2: long_one is 800 lines long; a function has at most 60"
 }
 
 @test "assertions: negated commands and lists that cannot fail" {
