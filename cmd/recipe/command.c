@@ -1,6 +1,8 @@
 /* The command that a job runs on each rank: finds it in the operands, names it and checks it. */
+#define _DEFAULT_SOURCE /* realpath */
 #include "cmd/recipe/command.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -76,12 +78,39 @@ static void add_words(struct buf *out, const struct opt_texts *command, size_t f
 	}
 }
 
-char *command_describe(const struct opt_texts *command)
+/* Makes the directory of a launched command absolute, as a run may be resumed from another one. */
+static void settle_directory(struct job_load *load)
+{
+	struct launch_params *launch = &load->job.launch;
+	const char *key = job_kind(&load->job)->directory_key;
+	struct setting *setting = settings_find(&load->resolved, key);
+	char *path = path_expand(launch->directory ? launch->directory : ".");
+	char *inside = path_join(path, "."); /* is an error below a file */
+
+	free(launch->directory);
+	launch->directory = realpath(inside, NULL);
+	if (!launch->directory) {
+		problems_add(&load->problems, setting->value_location, "%s: cannot open '%s': %s",
+			     key, path, strerror(errno));
+	} else {
+		free(setting->values[0]);
+		setting->values[0] = xstrdup(launch->directory);
+	}
+	free(inside);
+	free(path);
+}
+
+void command_resolve(struct job_load *load)
 {
 	struct buf text = { 0 };
 
-	add_words(&text, command, 0);
-	return buf_take(&text);
+	if (!job_has_command(&load->job))
+		return;
+	if (!load->command) {
+		add_words(&text, &load->job.launch.command, 0);
+		load->command = buf_take(&text);
+	}
+	settle_directory(load);
 }
 
 /* Returns the stem of the first script, or else the module after -m or the program. */
@@ -235,7 +264,7 @@ static const char *missing_prefix(const struct launch_params *launch)
 	return prefix;
 }
 
-void command_check(struct job_load *load, const struct job_flags *flags)
+static void check_start(struct job_load *load, const struct job_flags *flags)
 {
 	const struct launch_params *launch = &load->job.launch;
 	struct location place = settings_find(&load->given, "model.command")->value_location;
@@ -255,4 +284,10 @@ void command_check(struct job_load *load, const struct job_flags *flags)
 			     launch->command.values[0], buf_text(&line), prefix, load->command);
 	}
 	buf_release(&line);
+}
+
+void command_check(struct job_load *load, const struct job_flags *flags)
+{
+	if (job_adopts(&load->job) && !load->recorded)
+		check_start(load, flags);
 }

@@ -1,5 +1,4 @@
 /* Makes a job from a recipe file and flags. */
-#define _DEFAULT_SOURCE /* realpath */
 #include "cmd/recipe/job_load.h"
 
 #include <errno.h>
@@ -311,28 +310,6 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 			     (struct location){ .file = "--links" });
 }
 
-/* Makes the directory of a launched command absolute, as a run may be resumed from another one. */
-static void settle_directory(struct job_load *load)
-{
-	struct launch_params *launch = &load->job.launch;
-	const char *key = launch->adopted ? "model.directory" : "launch.directory";
-	struct setting *setting = settings_find(&load->resolved, key);
-	char *path = path_expand(launch->directory ? launch->directory : ".");
-	char *inside = path_join(path, "."); /* is an error below a file */
-
-	free(launch->directory);
-	launch->directory = realpath(inside, NULL);
-	if (!launch->directory) {
-		problems_add(&load->problems, setting->value_location, "%s: cannot open '%s': %s",
-			     key, path, strerror(errno));
-	} else {
-		free(setting->values[0]);
-		setting->values[0] = xstrdup(launch->directory);
-	}
-	free(inside);
-	free(path);
-}
-
 /* Samples that data.test_share holds out are for tests only where data.test names no others. A run
  * keeps its choice, or else it would be tested on samples that it was trained on. */
 static void check_share(struct job_load *load)
@@ -377,10 +354,7 @@ static void use_stored_template(struct job_load *load)
 static void resolve(struct job_load *load)
 {
 	job_read(&load->job, &load->given, &load->resolved, &load->problems);
-	if (job_has_command(&load->job) && !load->command)
-		load->command = command_describe(&load->job.launch.command);
-	if (job_has_command(&load->job))
-		settle_directory(load);
+	command_resolve(load);
 	if (load->trained)
 		job_begun(&load->job);
 	if (load->recorded && is_set(&load->given, "sync.only"))
@@ -442,8 +416,7 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	if (job_pretrained_expand(load) < 0)
 		return -1;
 	resolve(load);
-	if (job_adopts(&load->job) && !load->recorded)
-		command_check(load, flags);
+	command_check(load, flags);
 	check_emulation(load);
 	check_adapter(load);
 	sort_problems(&load->problems, path);
@@ -529,7 +502,7 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 	size_t batch = load->job.params.batch; /* 0: it was refused already */
 	size_t replicas = 1;
 
-	if (job_launches(&load->job))
+	if (!job_kind(&load->job)->synchronises)
 		return 0;
 	if (load->room && load->room < ranks)
 		return error_set(
@@ -540,7 +513,7 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 			return -1;
 		replicas = job_replicas(&load->job, ranks);
 	}
-	if (batch < replicas && batch > 0 && !job_adopts(&load->job))
+	if (batch < replicas && batch > 0 && job_kind(&load->job)->divides_batch)
 		return error_set(err, "train.batch: %zu is smaller than the number of %s (%zu)",
 				 batch, replicas < ranks ? "replicas" : "ranks", replicas);
 	if (job_network_check(&load->job, replicas, err) < 0)

@@ -142,8 +142,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	bool usable;
 
 	load->sample_bytes = load->census ? 0 : dataset_bytes(data);
-	load->epoch_steps = shard_steps(data->count, batch,
-					job->loader_params.drop_last || job_has_program(job));
+	load->epoch_steps = shard_steps(data->count, batch, job->loader_params.drop_last);
 	load->steps =
 		job->params.steps ? job->params.steps : job->params.epochs * load->epoch_steps;
 	job_set_batch(job, job_rank_batch(job, ranks), &env);
@@ -197,7 +196,7 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 	const struct job *job = &load->job;
 	struct dataset data;
 
-	if (job_has_command(job) && !load->outline)
+	if (!job_kind(job)->model_is_known && !load->outline)
 		return error_set(err, "the size of a command's model is known only while it runs; "
 				      "omit the recipe and pass --bytes, four for each parameter");
 	if (!job->data.entry)

@@ -29,12 +29,13 @@ struct parallel {
 	size_t count;
 };
 
-/* The results of a command may depend on its number of ranks, and hosts may have their own data. */
+/* The results of a program that chooses its own batches may depend on its number of ranks, and
+ * hosts may have their own data. */
 static bool needs_all_slots(const char *recipe, const struct job_flags *flags)
 {
 	struct job_load load = { .alone = true };
 	bool needs = job_load(&load, recipe, flags) == 0 &&
-		     (job_has_command(&load.job) || job_data_on_hosts(&load.job));
+		     (!job_kind(&load.job)->divides_batch || job_data_on_hosts(&load.job));
 
 	job_load_release(&load);
 	return needs;

@@ -364,15 +364,7 @@ int work_copy_map(const struct control_plan *plan, struct job *job, struct error
 	free(directory);
 	if (!copy)
 		return -1;
-	if (job_has_command(job)) {
-		free(job->launch.directory);
-		job->launch.directory = copy;
-	} else {
-		char *file = path_join(copy, path_base(job->script.file));
-
-		free(job->script.file);
-		job->script.file = file;
-		free(copy);
-	}
+	job_set_directory(job, copy);
+	free(copy);
 	return 0;
 }

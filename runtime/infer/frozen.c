@@ -23,8 +23,7 @@ int frozen_load(struct frozen *frozen, const struct job *job, struct error *err)
 		return error_set(err,
 				 "this command supports only dstrain's built-in models, but this "
 				 "model was trained by the program '%s'",
-				 job_has_command(job) ? job->launch.command.values[0]
-						      : job->script.file);
+				 job_program(job));
 	return stored_load_train(&job->data, job->params.seed, &frozen->train, err);
 }
 

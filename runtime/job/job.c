@@ -12,6 +12,7 @@
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/output_files.h"
+#include "lib/system/file.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
@@ -19,7 +20,6 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_check.h"
-#include "runtime/job/job_command.h"
 #include "runtime/job/job_ist.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_network.h"
@@ -66,17 +66,17 @@ bool job_has_command(const struct job *job)
 
 bool job_has_program(const struct job *job)
 {
-	return job->script.file || job_has_command(job);
+	return job_program(job) != NULL;
 }
 
 bool job_launches(const struct job *job)
 {
-	return job_has_command(job) && !job->launch.adopted;
+	return job_has_command(job) && job->kind == JOB_KIND_LAUNCH;
 }
 
 bool job_adopts(const struct job *job)
 {
-	return job_has_command(job) && job->launch.adopted;
+	return job_has_command(job) && job->kind == JOB_KIND_COMMAND;
 }
 
 bool job_has_environment(const struct job *job)
@@ -139,13 +139,10 @@ static bool is_read(const char *key, enum job_owner owner)
 
 /* A script has its own data, optimizer and device, a launched command has everything: settings of
  * these would change nothing. */
-static void refuse(const struct job_section *section, enum job_owner owner, struct settings *given,
+static void refuse(const struct job_section *section, const struct job *job, struct settings *given,
 		   struct problems *problems)
 {
-	const char *why =
-		owner == JOB_SCRIPT
-			? "applies only to built-in models, not to a script (model.script)"
-			: "applies only to training, not to a launched command (launch.command)";
+	enum job_owner owner = job_kind_owner(job->kind);
 
 	for (size_t i = 0; i < given->count; i++) {
 		struct setting *entry = &given->entries[i];
@@ -160,7 +157,7 @@ static void refuse(const struct job_section *section, enum job_owner owner, stru
 				     "its own data, so give it a path that exists on each host");
 		else if (entry->kind != SETTING_SECTION)
 			problems_add(problems, entry->place, "%s: %s", entry->key,
-				     owner == JOB_COMMAND ? job_command_refusal(entry->key) : why);
+				     job_kind(job)->refusal(entry->key));
 	}
 }
 
@@ -178,19 +175,11 @@ static void read_section(const struct job_section *s, struct job *job, struct se
 		opt_read(s->options, given, s->prefix, base + s->params_offset, resolved, problems);
 }
 
-static enum job_owner owner_of(const struct settings *given)
-{
-	if (settings_has(given, "launch"))
-		return JOB_LAUNCH;
-	if (settings_has(given, "model.command"))
-		return JOB_COMMAND;
-	return settings_has(given, "model.script") ? JOB_SCRIPT : JOB_BUILTIN;
-}
-
 void job_read(struct job *job, struct settings *given, struct settings *resolved,
 	      struct problems *problems)
 {
-	enum job_owner owner = owner_of(given);
+	enum job_kind_id kind = job_kind_of(given);
+	enum job_owner owner = job_kind_owner(kind);
 	struct settings none = { 0 }, unused = { 0 };
 
 	given->version = defaults_version(given);
@@ -203,12 +192,12 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 		sync_default_scheme(given);
 	if (owner == JOB_BUILTIN)
 		job_solver_defaults(given);
-	job->launch.adopted = owner == JOB_COMMAND;
+	job->kind = kind;
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
 		if (s->owner & owner)
 			read_section(s, job, given, resolved, problems);
-		else if (owner != JOB_BUILTIN)
-			refuse(s, owner, given, problems);
+		else if (job_kind(job)->refusal)
+			refuse(s, job, given, problems);
 		if (!(s->owner & owner) && (s->owner & JOB_TRAINS) == JOB_TRAINS)
 			read_section(s, job, &none, &unused, problems); /* the defaults */
 	}
@@ -464,6 +453,20 @@ char *job_directory(const struct job *job)
 	if (job_has_command(job))
 		return xstrdup(job->launch.directory ? job->launch.directory : ".");
 	return job->script.file ? path_parent(job->script.file) : NULL;
+}
+
+void job_set_directory(struct job *job, const char *copy)
+{
+	char **field = job_has_command(job) ? &job->launch.directory : &job->script.file;
+	char *path = job_has_command(job) ? xstrdup(copy) : path_join(copy, path_base(*field));
+
+	free(*field);
+	*field = path;
+}
+
+const char *job_program(const struct job *job)
+{
+	return job_has_command(job) ? job->launch.command.values[0] : job->script.file;
 }
 
 void job_release(struct job *job)

@@ -12,6 +12,7 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/fault.h"
+#include "runtime/job/job_kind.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/model/list.h"
 #include "runtime/model/model.h"
@@ -94,7 +95,6 @@ struct script_params {
 struct launch_params {
 	struct opt_texts command; /* empty: the recipe has none */
 	char *directory;	  /* NULL: the working directory */
-	bool adopted;		  /* model.command: dstrain synchronises its training */
 };
 
 /* Planner options. */
@@ -111,6 +111,7 @@ struct job_plan {
 /* For a script, `data`, `model`, `device`, `optimizer` and `schedule` are empty. For a launched
  * command, the remaining parts also have their defaults. */
 struct job {
+	enum job_kind_id kind;
 	struct job_params params;
 	struct job_plan plan;
 	struct part data, model, device, optimizer, schedule, sync, compressor, transport;
@@ -130,17 +131,6 @@ struct job {
 	struct sync_params sync_params;
 	struct fault_params fault;
 	struct parallel_params parallel;
-};
-
-/* Bit set of the job kinds that a recipe section applies to. */
-enum job_owner {
-	JOB_BUILTIN = 1,
-	JOB_SCRIPT = 2,
-	JOB_TRAINS = JOB_BUILTIN | JOB_SCRIPT, /* dstrain runs the training loop */
-	JOB_LAUNCH = 4,
-	JOB_COMMAND = 8,
-	JOB_SYNCS = JOB_TRAINS | JOB_COMMAND, /* dstrain exchanges the gradients or weights */
-	JOB_ANY = JOB_SYNCS | JOB_LAUNCH
 };
 
 /* A recipe section: its prefix, its options, and the registry of its implementations. */
@@ -174,6 +164,12 @@ static inline const struct sync_strategy *job_strategy(const struct job *job)
 	return PART_AS(&job->sync, struct sync_strategy);
 }
 
+static inline const struct job_kind *job_kind(const struct job *job)
+{
+	return &job_kinds[job->kind];
+}
+
+/* The next four functions identify a kind. Shared code asks job_kind for a property instead. */
 /* Returns true if the ranks run a command, job->launch. */
 bool job_has_command(const struct job *job);
 /* Returns true if the ranks run a script or a command instead of a built-in model. */
@@ -240,6 +236,10 @@ char ***job_files(struct job *job, size_t *count);
 /* Returns the directory of the user's program, which is uploaded to the hosts, or NULL if the
  * recipe has no program. The caller frees it. */
 char *job_directory(const struct job *job);
+/* Makes the job use a copy of job_directory. */
+void job_set_directory(struct job *job, const char *copy);
+/* Returns the script or the first word of the command, or NULL if the recipe has no program. */
+const char *job_program(const struct job *job);
 void job_release(struct job *job);
 
 #endif

@@ -46,7 +46,7 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 	env->bytes = bytes;
 	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	env->batch = job_changes_shares(job) ? job->params.batch : 0;
-	env->fewest = job->plan.drop_hosts && common && !job_adopts(job);
+	env->fewest = job->plan.drop_hosts && common && job_kind(job)->has_checkpoints;
 	env->adam = !optimizer || !optimizer->momentum;
 	env->most = (enum choice_level)job->plan.max_level;
 	if (!common && env->most > CHOICE_QUANTISED)

@@ -101,10 +101,10 @@ static void check_metrics(const struct job *job, const struct settings *resolved
 void job_check(const struct job *job, const struct settings *resolved, struct problems *problems)
 {
 	const char *name = job->params.name;
-	const struct setting *where =
-		settings_find(resolved, job->launch.adopted ? "model.command" : "launch.command");
+	const char *command_key = job_kind(job)->command_key;
+	const struct setting *where = command_key ? settings_find(resolved, command_key) : NULL;
 
-	if (where && !job_has_command(job))
+	if (where && !job_program(job))
 		problems_add(problems, where->value_location, "%s: the program name is empty",
 			     where->key);
 	where = settings_find(resolved, "name");

@@ -8,6 +8,7 @@
 #include "runtime/worker/adopt.h"
 
 #include <errno.h>
+#include <math.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -240,6 +241,19 @@ static int prepare(struct adopted *adopted, struct error *err)
 	return finish_new(&adopted->ddp.finish, initial->net, err);
 }
 
+static void await_start(const struct rank *rank)
+{
+	const struct job *job = rank->env->job;
+	struct control_ready ready = { .steps = job->params.steps,
+				       .labels = 1,
+				       .asynchronous = sync_specialised(&job->sync).async,
+				       .mean_loss = NAN,
+				       .label_variance = NAN,
+				       .majority_accuracy = NAN };
+
+	rank_await_start(rank, &ready);
+}
+
 static void adopted_free(struct adopted *adopted)
 {
 	file_close(&adopted->group_socket);
@@ -267,7 +281,7 @@ void *adopt_main(void *arg)
 	adopted->parts.backend = &adopted->ddp.backend;
 	status = prepare(adopted, &err);
 	if (status == 0) {
-		rank_await_start(rank);
+		await_start(rank);
 		status = supervise(adopted, &err);
 		if (status < 0 && err.kind == ERROR_PEER && finish_is_uneven(adopted->ddp.finish))
 			err.kind = ERROR_UNEVEN;

@@ -212,7 +212,7 @@ void *bench_main(void *arg)
 	int status = bench_set_up(&bench, &err);
 
 	if (status == 0) {
-		rank_await_start(rank);
+		rank_await_start(rank, NULL);
 		status = measure_all(&bench, &err);
 	}
 	if (status == 0)

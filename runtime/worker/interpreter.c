@@ -76,7 +76,8 @@ int interpreter_path(char **out, const struct job *job, struct error *err)
 
 	path = path ? path : "/usr/local/bin:/usr/bin:/bin";
 	python = path_find_program("python", path);
-	is_fine = (!job_adopts(job) && !job_has_environment(job)) || (python && name != key);
+	is_fine = (!job_kind(job)->runs_python && !job_has_environment(job)) ||
+		  (python && name != key);
 	free(python);
 	*out = NULL;
 	if (is_fine)

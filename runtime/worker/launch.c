@@ -175,7 +175,7 @@ static int add_modules(struct environment *environment, const struct rank *rank,
 	char *variables[MODULES_VARIABLES] = { 0 };
 	char *modules = modules_install(rank->rank, err);
 
-	if (!modules && job_adopts(rank->env->job))
+	if (!modules && job_kind(rank->env->job)->runs_python)
 		return -1;
 	if (!modules) {
 		log_warn("Python programs will import the current source files instead of the "
@@ -356,7 +356,7 @@ void *launch_main(void *arg)
 
 	memory_wipe(rank->key, sizeof(rank->key));
 	file_close(&rank->listener); /* before any program starts, which may connect to it */
-	rank_await_start(rank);
+	rank_await_start(rank, NULL);
 	activity_waits(&rank->activity); /* otherwise it would be reported as still starting */
 	if (launch_run(rank, NULL, &err) == 0)
 		rank_done(rank, 0);

@@ -267,7 +267,7 @@ void *probe_main(void *arg)
 	int status = probe_set_up(&probe, &err);
 
 	if (status == 0) {
-		rank_await_start(rank);
+		rank_await_start(rank, NULL);
 		status = rank->rank == 0 ? run_survey(&probe, &err)
 					 : probe_team_follow(&probe.team, &err);
 	}

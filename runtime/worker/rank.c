@@ -411,19 +411,13 @@ void rank_watch(struct rank *rank, struct buf *frames)
 		straggler_put(frames, rank->rank, &state);
 }
 
-void rank_await_start(const struct rank *rank)
+void rank_await_start(const struct rank *rank, const struct control_ready *known)
 {
 	char none[] = "";
-	const struct job *job = rank->env->job;
-	struct control_ready ready = { .loss = none };
+	struct control_ready ready = known ? *known : (struct control_ready){ 0 };
 	struct buf frame = { 0 };
 
-	if (job_adopts(job)) {
-		ready.steps = job->params.steps;
-		ready.labels = 1;
-		ready.asynchronous = is_asynchronous(rank);
-		ready.mean_loss = ready.label_variance = ready.majority_accuracy = NAN;
-	}
+	ready.loss = none;
 	control_put_ready(&frame, rank->rank, &ready);
 	outbox_send(rank->env->outbox, &frame);
 	rank->env->wait_start(rank->env->arg);

@@ -84,8 +84,8 @@ size_t rank_count_local(const struct rank *rank, uint32_t limit);
 
 /* Connects to the peers, for any kind of rank; NULL and err if they cannot be reached. */
 struct net *rank_connect(struct rank *rank, struct error *err);
-/* Reports READY, and blocks until START. For ranks that do not train. */
-void rank_await_start(const struct rank *rank);
+/* Reports READY, and blocks until START. For ranks without a model. `known` may be NULL. */
+void rank_await_start(const struct rank *rank, const struct control_ready *known);
 void rank_done(const struct rank *rank,
 	       size_t completed);	      /* reports DONE after `completed` steps */
 void rank_warn(void *rank, const char *text); /* shows a warning on the user's terminal */
