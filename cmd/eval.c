@@ -58,7 +58,7 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 			log_info("this validation data was used to select the model, so the scores "
 				 "are optimistic; for a test score, pass --data with a file that "
 				 "the run has not used");
-		if (flags->host && job->shard.kind != SHARD_IID && job->shard.kind != SHARD_HOSTS)
+		if (flags->host && shard_splits_labels(&job->shard))
 			log_info("these scores cover all test samples, whereas the run tested this "
 				 "model on its own part of them (data.shard)");
 		scores_warn(json);

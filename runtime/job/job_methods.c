@@ -52,7 +52,7 @@ float *job_count_labels(const struct dataset *data, const struct shard *shard, s
 	for (size_t i = 0; i < count; i++)
 		exact[(size_t)data->targets[samples[i]]]++;
 	for (size_t c = 0; c < classes; c++)
-		counts[c] = (float)exact[c];
+		counts[c] = exact[c] < data->min_count ? 0 : (float)exact[c];
 	free(samples);
 	free(exact);
 	return counts;

@@ -152,10 +152,8 @@ static int place_model(struct rank_state *out, const struct backend_env *env,
 static void assign_tests(struct rank_state *out, const struct backend_env *env)
 {
 	const struct job *job = env->job;
-	int kind = job->shard.kind;
 
-	if (out->personal && env->test->count &&
-	    (kind == SHARD_BY_LABEL || kind == SHARD_CLASSES || kind == SHARD_DIRICHLET))
+	if (out->personal && env->test->count && shard_splits_labels(&job->shard))
 		out->test_rows =
 			partition_test(&job->shard, env->train, env->test, (int)env->rank,
 				       (int)env->world, job->params.seed, &out->test_count);

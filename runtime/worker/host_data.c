@@ -187,8 +187,8 @@ static void name_sources(const struct control_plan *plan, struct host_data *data
 	free(text);
 }
 
-int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
-		   struct error *err)
+static int load_recorded(struct host_data *data, const struct control_plan *plan, struct job *job,
+			 struct error *err)
 {
 	struct stored_schema *stored = stored_of(&job->data);
 	int status;
@@ -246,11 +246,13 @@ static int describe_hosts(struct host_data *data, const struct control_plan *pla
 	else if (census_pool_columns(&data->pooled, census, host, &data->join, err) < 0)
 		return -1;
 	data->train.pooled = data->pooled;
+	data->train.min_count = job->loader_params.min_count;
 	return 0;
 }
 
-int host_data_load_own(struct host_data *data, const struct control_plan *plan, struct job *job,
-		       const char *host, struct error *err)
+/* Loads the files that the census of the plan lists for `host`. */
+static int load_own(struct host_data *data, const struct control_plan *plan, struct job *job,
+		    const char *host, struct error *err)
 {
 	const struct json *census, *entry, *files;
 	int status;
@@ -281,6 +283,13 @@ int host_data_load_own(struct host_data *data, const struct control_plan *plan, 
 	mark_mapped(data->inputs, &data->train);
 	mark_mapped(data->inputs, &data->test);
 	return describe_hosts(data, plan, job, host, err);
+}
+
+int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
+		   host_data_name *name, void *arg, struct error *err)
+{
+	return job_data_on_hosts(job) ? load_own(data, plan, job, name(arg), err)
+				      : load_recorded(data, plan, job, err);
 }
 
 void host_data_release(struct host_data *data)

@@ -20,13 +20,14 @@ struct host_data {
 	struct file_watch *inputs; /* watches original files; cached copies cannot change */
 };
 
+/* Returns this host's name in the run. May block, so only data that depends on the host calls it.
+ */
+typedef const char *host_data_name(void *arg);
+
 /* Loads both splits, and checks that the files match those that the run recorded. Blocks until the
  * host's workers have them. The error is ERROR_PEER if another worker reports the cause. */
 int host_data_load(struct host_data *data, const struct control_plan *plan, struct job *job,
-		   struct error *err);
-/* Like host_data_load, for the files that the census of the plan lists for `host`. */
-int host_data_load_own(struct host_data *data, const struct control_plan *plan, struct job *job,
-		       const char *host, struct error *err);
+		   host_data_name *name, void *arg, struct error *err);
 void host_data_release(struct host_data *data);
 
 #endif

@@ -17,6 +17,7 @@ struct buf;
 struct checkpoint_memory;
 struct checkpoint_reader;
 struct control_plan;
+struct control_ready;
 struct dataset;
 struct error;
 struct fork_server;

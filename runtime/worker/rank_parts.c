@@ -137,9 +137,6 @@ static int add_head(struct rank *rank, struct parts *parts, struct error *err)
 		return 0;
 	parts->label_counts =
 		job_count_labels(rank->env->train, parts->backend->shard, head->classes);
-	for (size_t c = 0; c < head->classes && rank->env->train->pooled; c++)
-		if (parts->label_counts[c] < (float)rank->env->job->loader_params.min_count)
-			parts->label_counts[c] = 0; /* too few rows to disclose */
 	head->label_counts = parts->label_counts;
 	return 0;
 }

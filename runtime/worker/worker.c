@@ -5,7 +5,6 @@
  * wait for an orchestrator (contact.h).
  */
 #include "runtime/worker/worker.h"
-#include "runtime/job/census.h"
 #include "runtime/worker/adopt.h"
 
 #include <fcntl.h>
@@ -161,6 +160,14 @@ static void send_status(void *arg, const char *report)
 	outbox_send_text(worker->outbox, CONTROL_STATUS, worker->plan.first_rank, report);
 }
 
+static const char *await_host_name(void *arg)
+{
+	struct worker *worker = arg;
+
+	free(wait_peers(worker));
+	return worker->peers[worker->plan.first_rank].host;
+}
+
 /* Workers that only measure load no data, unless they measure training steps. */
 static int load_data(struct worker *worker, struct job *job, struct host_data *data,
 		     struct error *err)
@@ -170,10 +177,7 @@ static int load_data(struct worker *worker, struct job *job, struct host_data *d
 	if (!job->data.entry || !computes(plan))
 		return 0;
 	log_status_redirect(send_status, worker);
-	if (!job_data_on_hosts(job))
-		return host_data_load(data, plan, job, err);
-	free(wait_peers(worker)); /* they include this host's name */
-	return host_data_load_own(data, plan, job, worker->peers[plan->first_rank].host, err);
+	return host_data_load(data, plan, job, await_host_name, worker, err);
 }
 
 /* The hub of ranks that are threads of this process, with the emulated links of the recipe. */

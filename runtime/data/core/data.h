@@ -70,6 +70,7 @@ struct dataset {
 	char *notes; /* warnings about the data, one per line; NULL: none */
 	struct json *schema; /* maps features to columns; set only by describe; may be NULL */
 	const struct pooled *pooled; /* borrowed; set if other hosts hold further samples */
+	size_t min_count;	     /* smaller counts of samples must not be sent to other ranks */
 };
 
 /* The splits of a dataset. The test split may be empty (count 0). */
@@ -195,6 +196,13 @@ struct shard_params {
 	size_t classes; /* classes per rank */
 	double alpha;	/* parameter of the Dirichlet distribution */
 };
+
+/* Returns true if the samples are divided by their labels. */
+static inline bool shard_splits_labels(const struct shard_params *params)
+{
+	return params->kind == SHARD_BY_LABEL || params->kind == SHARD_CLASSES ||
+	       params->kind == SHARD_DIRICHLET;
+}
 
 /* Reads "data.shard" and "data.shuffle". */
 void shard_read(struct settings *given, struct shard_params *params, struct settings *resolved,
