@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/inputs.h"
 #include "lib/rundir/run_file.h"
@@ -58,18 +59,17 @@ static int by_path(const void *a, const void *b)
 static void add_left_out(struct caveats *out, const struct subject *run, const struct json *counts,
 			 const char *reason)
 {
-	char *rows = left_out_describe(counts);
+	SCOPED_FREE char *rows = left_out_describe(counts);
 
 	if (rows)
 		add_caveat(out, xasprintf("%s left out rows %s: %s", run->label, reason, rows));
-	free(rows);
 }
 
 /* With data.where: hosts, the inputs are the files of the hosts that trained last. */
 static void read_host_files(struct caveats *out, struct recorded_run *run)
 {
 	const char *share = recipe_value(&run->subject->recipe, "data.test_share", "");
-	struct json *census = run_file_json(run->subject->run.dir, RUNDIR_CENSUS);
+	SCOPED_JSON struct json *census = run_file_json(run->subject->run.dir, RUNDIR_CENSUS);
 	const struct json *hosts = json_get(census, "hosts");
 	struct inputs *inputs = &run->on_hosts;
 
@@ -86,7 +86,6 @@ static void read_host_files(struct caveats *out, struct recorded_run *run)
 	add_left_out(out, run->subject, json_get(census, "unmatched"),
 		     "whose IDs are not on all hosts");
 	add_left_out(out, run->subject, json_get(census, "dropped"), "that lack a value or label");
-	json_free(census);
 }
 
 static void read_record(struct caveats *out, struct recorded_run *run)
@@ -189,7 +188,7 @@ static void compare_scores(struct caveats *out, const struct recorded_run *first
 
 void caveats_find(struct caveats *out, const struct subject *runs, size_t count)
 {
-	struct recorded_run *all = xcalloc(count, sizeof(*all));
+	SCOPED_FREE struct recorded_run *all = xcalloc(count, sizeof(*all));
 	const struct recorded_run *first_recorded = NULL, *first_scored = NULL;
 
 	*out = (struct caveats){ 0 };
@@ -211,7 +210,6 @@ void caveats_find(struct caveats *out, const struct subject *runs, size_t count)
 		input_history_release(&all[i].history);
 		inputs_release(&all[i].on_hosts);
 	}
-	free(all);
 }
 
 void caveats_release(struct caveats *caveats)

@@ -8,6 +8,7 @@
 #include "cmd/cli/output.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
@@ -53,7 +54,7 @@ static bool still_adapts(const char *dir)
 
 bool decision_log_read(struct decision_log *log, const char *dir)
 {
-	struct json *plan = run_file_json(dir, RUNDIR_PLAN);
+	SCOPED_JSON struct json *plan = run_file_json(dir, RUNDIR_PLAN);
 	const struct json *list = json_get(plan, "decisions");
 	bool changed;
 
@@ -66,7 +67,6 @@ bool decision_log_read(struct decision_log *log, const char *dir)
 		log->list = json_clone(list);
 		log->steps = xcalloc(json_size(list), sizeof(*log->steps));
 	}
-	json_free(plan);
 	return changed;
 }
 

@@ -7,6 +7,7 @@
 #include "cmd/report/subject.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/difference.h"
 
 static void print_key(const struct setting *values, struct buf *out)
@@ -20,7 +21,7 @@ static void print_key(const struct setting *values, struct buf *out)
 
 static void print_differences(const struct subject *subjects, size_t count, struct buf *out)
 {
-	const struct settings **recipes = xcalloc(count, sizeof(*recipes));
+	SCOPED_FREE const struct settings **recipes = xcalloc(count, sizeof(*recipes));
 	struct settings keys = { 0 };
 
 	buf_addf(out, "<section><h2>Recipe differences</h2><div class=\"wide\">"
@@ -36,7 +37,6 @@ static void print_differences(const struct subject *subjects, size_t count, stru
 	buf_addf(out, "</tbody></table></div>%s</section>\n",
 		 keys.count ? "" : "<p class=\"note\">The recipes are identical.</p>");
 	settings_release(&keys);
-	free(recipes);
 }
 
 void differences_print(const struct subject *subjects, size_t count, struct buf *out)

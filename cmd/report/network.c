@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
 #include "lib/rundir/layout.h"
@@ -36,7 +37,7 @@ static double slowest_between(const struct links *links, const double *rates, si
 static struct json *bandwidth_json(const struct links *links)
 {
 	struct json *json, *names, *rows;
-	double *rates;
+	SCOPED_FREE double *rates = NULL;
 	size_t width;
 
 	rates = links_rates(links);
@@ -55,13 +56,12 @@ static struct json *bandwidth_json(const struct links *links)
 	json_add(json, "hosts", names);
 	json_add_count(json, "together", width);
 	json_add(json, "bytes_per_s", rows);
-	free(rates);
 	return json;
 }
 
 void network_add_links(struct json *to, const char *dir)
 {
-	struct json *json = run_file_json(dir, RUNDIR_LINKS);
+	SCOPED_JSON struct json *json = run_file_json(dir, RUNDIR_LINKS);
 	struct links links;
 	struct error ignored;
 
@@ -70,17 +70,15 @@ void network_add_links(struct json *to, const char *dir)
 		json_add(to, "topology", racks_json(&links));
 		links_release(&links);
 	}
-	json_free(json);
 }
 
 /* Adds the name of a plan as `dstrain plan` shows it. */
 static void add_label(struct json *to, const struct json *plan)
 {
 	const char *name = json_get_text(plan, "name");
-	char *label = plan_label(name ? name : "unknown");
+	SCOPED_FREE char *label = plan_label(name ? name : "unknown");
 
 	json_add_text(to, "name", label);
-	free(label);
 }
 
 struct json *network_plan_json(const struct json *plan)

@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 
 extern const char page_script[];
@@ -174,11 +175,10 @@ static void print_recipes(const void *arg, struct buf *out)
 static void print_json(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	page_print_figures(page->subjects, page->count, page->serves, &text);
 	html_json(out, buf_text(&text));
-	buf_release(&text);
 }
 
 static const struct template_field fields[] = {

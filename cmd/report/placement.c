@@ -8,6 +8,7 @@
 #include "cmd/report/network.h"
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
@@ -33,7 +34,7 @@ static void print_ranks(const struct json *layout, struct buf *out)
 /* `label` is NULL in the report of a single run. */
 static void print_placement(const struct json *layout, const char *label, struct buf *out)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	buf_addf(out, "<section><h2>Placement of the model%s", label ? ": " : "");
 	html_text(out, label ? label : "");
@@ -43,7 +44,6 @@ static void print_placement(const struct json *layout, const char *label, struct
 	buf_addf(&text, ". Memory and times per step are the planner's predictions.");
 	html_element(out, "p class=\"note\"", buf_text(&text));
 	buf_addf(out, "</section>\n");
-	buf_release(&text);
 }
 
 void placement_print(const struct subject *subjects, size_t count, struct buf *out)

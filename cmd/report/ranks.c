@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 
@@ -145,8 +146,8 @@ static struct json *lines_json(struct rank_lines *r)
 struct json *ranks_json(const char *dir)
 {
 	struct rank_lines r = { .starts = json_array_new() };
-	char *path = path_join(dir, RUNDIR_RANK_TIMES);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(dir, RUNDIR_RANK_TIMES);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 	struct json *json = NULL;
 
@@ -159,7 +160,5 @@ struct json *ranks_json(const char *dir)
 	lines_clear(&r);
 	json_free(r.starts);
 	free(r.lines);
-	buf_release(&text);
-	free(path);
 	return json;
 }

@@ -8,6 +8,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/metrics_scan.h"
 #include "lib/rundir/result.h"
 
@@ -263,13 +264,12 @@ static void add_value(struct json *array, double value, enum series_kind kind)
 static void add_array(struct json *to, const char *key, const char *end, struct json *array,
 		      bool useful)
 {
-	char *name = xasprintf("%s%s", key, end);
+	SCOPED_FREE char *name = xasprintf("%s%s", key, end);
 
 	if (useful)
 		json_add(to, name, array);
 	else
 		json_free(array);
-	free(name);
 }
 
 static void series_add_column(struct json *to, const struct series *series, size_t c)

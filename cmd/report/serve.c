@@ -19,6 +19,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/system/digest.h"
 #include "lib/system/log.h"
@@ -91,12 +92,11 @@ static void answer(struct evhttp_request *request, void *arg)
 	const char *host = evhttp_find_header(evhttp_request_get_input_headers(request), "Host");
 	const char *name = past_token(server, evhttp_request_get_uri(request));
 	bool figures = name && strcmp(name, "figures") == 0;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (!is_host_ours(host) || !name || (name[0] && !figures)) {
 		buf_addf(&text, "Not found. Open the full URL that dstrain printed.\n");
 		reply(request, HTTP_NOTFOUND, "text/plain; charset=utf-8", &text);
-		buf_release(&text);
 		return;
 	}
 	for (size_t i = 0; i < server->count; i++)
@@ -107,7 +107,6 @@ static void answer(struct evhttp_request *request, void *arg)
 		page_print(server->subjects, server->count, true, &text);
 	reply(request, HTTP_OK,
 	      figures ? "application/json; charset=utf-8" : "text/html; charset=utf-8", &text);
-	buf_release(&text);
 }
 
 static void stop_serving(evutil_socket_t fd, short what, void *arg)

@@ -14,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/layout.h"
@@ -179,8 +180,8 @@ static struct json *steps_json(const struct metrics_reader *metrics)
 static void add_cluster(struct json *to, const struct subject *subject)
 {
 	const struct json *result = json_get(subject->run.facts, "plan");
-	struct json *stored = run_file_json(subject->run.dir, RUNDIR_PLAN),
-		    *plan = network_plan_json(stored);
+	SCOPED_JSON struct json *stored = run_file_json(subject->run.dir, RUNDIR_PLAN);
+	struct json *plan = network_plan_json(stored);
 	struct json *ranks = ranks_json(subject->run.dir);
 	uint64_t world =
 		json_get_count(subject->run.facts, "world", json_size(json_get(ranks, "hosts")));
@@ -196,7 +197,6 @@ static void add_cluster(struct json *to, const struct subject *subject)
 		json_add_bool(plan, "communication_only", true);
 	add_if(to, "plan", plan);
 	add_if(to, "schedule", phases_json(&subject->recipe, stored, (int)world));
-	json_free(stored);
 }
 
 struct json *subject_json(const struct subject *subject)
