@@ -10,6 +10,7 @@
 #include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -37,19 +38,15 @@ static const struct field run_fields[] = {
 int manifest_add(struct manifest *manifest, const char *dir, const char *file, struct error *err)
 {
 	struct manifest_file entry = { 0 };
-	char *path = path_join(dir, file);
-	int status = file_size(&entry.bytes, path, err);
+	SCOPED_FREE char *path = path_join(dir, file);
 
-	if (status == 0)
-		status = digest_file(entry.digest, path, err);
-	if (status == 0) {
-		manifest->files = xrealloc(manifest->files, manifest->file_count + 1,
-					   sizeof(*manifest->files));
-		entry.name = xstrdup(file);
-		manifest->files[manifest->file_count++] = entry;
-	}
-	free(path);
-	return status;
+	if (file_size(&entry.bytes, path, err) < 0 || digest_file(entry.digest, path, err) < 0)
+		return -1;
+	manifest->files =
+		xrealloc(manifest->files, manifest->file_count + 1, sizeof(*manifest->files));
+	entry.name = xstrdup(file);
+	manifest->files[manifest->file_count++] = entry;
+	return 0;
 }
 
 static void add_decisions(struct json *to, const struct manifest *manifest)
@@ -67,10 +64,10 @@ static void add_decisions(struct json *to, const struct manifest *manifest)
 
 int manifest_write(const struct manifest *manifest, const char *dir, struct error *err)
 {
-	struct json *json = json_object_new(), *files = json_array_new();
-	struct buf text = { 0 };
-	char *path = path_join(dir, name);
-	int status;
+	SCOPED_JSON struct json *json = json_object_new();
+	struct json *files = json_array_new();
+	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(dir, name);
 
 	json_add_text(json, "format", format);
 	json_add_count(json, "version", VERSION);
@@ -97,32 +94,27 @@ int manifest_write(const struct manifest *manifest, const char *dir, struct erro
 	json_add(json, "files", files);
 	json_print(json, 2, &text);
 	buf_add(&text, "\n", 1);
-	status = file_write(path, text.data, text.length, err);
-	json_free(json);
-	buf_release(&text);
-	free(path);
-	return status;
+	return file_write(path, text.data, text.length, err);
 }
 
 int manifest_check(const char *dir, const struct manifest_file *file, bool quick, struct error *err)
 {
-	char *path = path_join(dir, file->name);
+	SCOPED_FREE char *path = path_join(dir, file->name);
 	char digest[DIGEST_HEX];
 	uint64_t bytes;
-	int status = file_size(&bytes, path, err);
 
-	if (status == 0 && bytes != file->bytes)
-		status = error_set(err, "'%s' has %llu bytes instead of %llu", file->name,
-				   (unsigned long long)bytes, (unsigned long long)file->bytes);
-	if (quick || status < 0) {
-		free(path);
-		return status;
-	}
-	status = digest_file(digest, path, err);
-	if (status == 0 && strcmp(digest, file->digest) != 0)
-		status = error_set(err, "checksum mismatch for '%s'", file->name);
-	free(path);
-	return status;
+	if (file_size(&bytes, path, err) < 0)
+		return -1;
+	if (bytes != file->bytes)
+		return error_set(err, "'%s' has %llu bytes instead of %llu", file->name,
+				 (unsigned long long)bytes, (unsigned long long)file->bytes);
+	if (quick)
+		return 0;
+	if (digest_file(digest, path, err) < 0)
+		return -1;
+	if (strcmp(digest, file->digest) != 0)
+		return error_set(err, "checksum mismatch for '%s'", file->name);
+	return 0;
 }
 
 static void copy_digest(char to[DIGEST_HEX], const char *from)
@@ -173,24 +165,19 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 int manifest_parse(struct manifest *out, const char *dir, struct error *err)
 {
 	struct manifest manifest = { 0 };
-	struct buf text = { 0 };
-	char *path = path_join(dir, name);
-	struct json *json = NULL;
-	int status = file_read(&text, path, LARGEST, err);
+	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(dir, name);
+	SCOPED_JSON struct json *json = NULL;
 
-	if (status == 0) {
-		json = json_parse(buf_text(&text), text.length, err);
-		status = json ? read_json(&manifest, json, err) : -1;
+	if (file_read(&text, path, LARGEST, err) < 0)
+		return -1;
+	json = json_parse(buf_text(&text), text.length, err);
+	if (!json || read_json(&manifest, json, err) < 0) {
+		manifest_release(&manifest);
+		return -1;
 	}
-	if (status == 0) {
-		*out = manifest;
-		manifest = (struct manifest){ 0 };
-	}
-	manifest_release(&manifest);
-	json_free(json);
-	buf_release(&text);
-	free(path);
-	return status;
+	*out = manifest;
+	return 0;
 }
 
 struct checking {

@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 
 #define PREFIX "private-"
@@ -63,7 +64,7 @@ static size_t slots_of(const struct manifest *manifest, const char *owner)
 
 const char *private_select(const struct manifest *manifest, const char *owner, struct error *err)
 {
-	struct buf owners = { 0 };
+	SCOPED_BUF struct buf owners = { 0 };
 	const char *found = NULL;
 
 	for (size_t i = 0; i < manifest->file_count && !found; i++) {
@@ -87,6 +88,5 @@ const char *private_select(const struct manifest *manifest, const char *owner, s
 			  "this run has private layers (sync.only), so each host has its own "
 			  "model; select one with --host: %s",
 			  buf_text(&owners));
-	buf_release(&owners);
 	return found;
 }

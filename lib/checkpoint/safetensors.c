@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 
 enum { ALIGNMENT = 8, LONGEST_HEADER = 100 * 1000 * 1000 }; /* limit of other readers */
@@ -119,8 +120,8 @@ static void add_metadata(struct json *header, const struct json *schema)
 static size_t add_header(struct buf *out, const struct safetensor *tensors, size_t count,
 			 const struct type *type, const struct json *schema)
 {
-	struct json *header = json_object_new();
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *header = json_object_new();
+	SCOPED_BUF struct buf text = { 0 };
 	size_t start = 0;
 
 	add_metadata(header, schema);
@@ -129,16 +130,12 @@ static size_t add_header(struct buf *out, const struct safetensor *tensors, size
 		start += tensors[i].count * type->bytes;
 	}
 	json_print(header, 0, &text);
-	json_free(header);
-	if (schema && text.length > LONGEST_HEADER - ALIGNMENT) {
-		buf_release(&text);
+	if (schema && text.length > LONGEST_HEADER - ALIGNMENT)
 		return add_header(out, tensors, count, type, NULL);
-	}
 	while (text.length % ALIGNMENT)
 		buf_add(&text, " ", 1);
 	wire_put_u64(out, text.length);
 	buf_add(out, text.data, text.length);
-	buf_release(&text);
 	return start;
 }
 
@@ -201,19 +198,17 @@ static int read_range(struct safetensor *tensor, const struct json *range, size_
 
 static int read_type(struct safetensor *tensor, const char *name, struct error *err)
 {
-	struct buf known = { 0 };
+	SCOPED_BUF struct buf known = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(types); i++) {
 		buf_addf(&known, "%s%s", i ? ", " : "", types[i].name);
 		if (name && strcmp(types[i].name, name) == 0) {
 			tensor->type = i;
-			buf_release(&known);
 			return 0;
 		}
 	}
 	error_set(err, "has unsupported dtype '%s'; expected one of %s", name ? name : "",
 		  buf_text(&known));
-	buf_release(&known);
 	return -1;
 }
 
@@ -240,29 +235,27 @@ static int by_start(const void *a, const void *b)
 /* Every byte of data belongs to exactly one tensor. */
 static int check_cover(const struct safetensors *file, size_t length, struct error *err)
 {
-	const struct safetensor **sorted = xcalloc(file->count, sizeof(struct safetensor *));
+	SCOPED_FREE const struct safetensor **sorted =
+		xcalloc(file->count, sizeof(struct safetensor *));
 	size_t expected = 0;
-	int status = 0;
 
 	for (size_t i = 0; i < file->count; i++)
 		sorted[i] = &file->entries[i];
 	qsort(sorted, file->count, sizeof(struct safetensor *), by_start);
-	for (size_t i = 0; status == 0 && i < file->count; i++) {
+	for (size_t i = 0; i < file->count; i++) {
 		size_t start = sorted[i]->start;
 
 		if (start < expected)
-			status = error_set(err, "tensor '%s' overlaps tensor '%s'", sorted[i]->name,
-					   sorted[i - 1]->name);
-		else if (start > expected)
-			status = error_set(err, "%zu unused bytes before tensor '%s'",
-					   start - expected, sorted[i]->name);
+			return error_set(err, "tensor '%s' overlaps tensor '%s'", sorted[i]->name,
+					 sorted[i - 1]->name);
+		if (start > expected)
+			return error_set(err, "%zu unused bytes before tensor '%s'",
+					 start - expected, sorted[i]->name);
 		expected = start + safetensor_size(sorted[i]);
 	}
-	if (status == 0 && expected != length)
-		status =
-			error_set(err, "%zu unused bytes after the last tensor", length - expected);
-	free(sorted);
-	return status;
+	if (expected != length)
+		return error_set(err, "%zu unused bytes after the last tensor", length - expected);
+	return 0;
 }
 
 static int read_entries(struct safetensors *out, const struct json *header, size_t length,

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -72,15 +73,13 @@ int state_spool_read(const struct state_spool *spool, size_t offset, struct buf 
 
 int state_spool_copy(const struct state_spool *spool, int fd)
 {
-	struct buf piece = { 0 };
-	int status = 0;
+	SCOPED_BUF struct buf piece = { 0 };
 
-	for (size_t at = 0; at < spool->length && status == 0; at += piece.length)
-		status = read_piece(spool, at, &piece) < 0
-				 ? -1
-				 : file_write_all(fd, piece.data, piece.length);
-	buf_release(&piece);
-	return status;
+	for (size_t at = 0; at < spool->length; at += piece.length)
+		if (read_piece(spool, at, &piece) < 0 ||
+		    file_write_all(fd, piece.data, piece.length) < 0)
+			return -1;
+	return 0;
 }
 
 /* Takes ownership of `fd`, which may be -1 for a failure. */
