@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/setting.h"
 
@@ -14,7 +15,7 @@ static void add_text(struct setting *to, const struct setting *setting)
 	bool is_command = setting && setting->kind == SETTING_LIST &&
 			  (strcmp(setting->key, "model.command") == 0 ||
 			   strcmp(setting->key, "launch.command") == 0);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	for (size_t i = 0; setting && i < setting->count; i++) {
 		if (is_command) {
@@ -25,7 +26,6 @@ static void add_text(struct setting *to, const struct setting *setting)
 		}
 	}
 	setting_add_value(to, buf_text(&text), text.length);
-	buf_release(&text);
 }
 
 static void compare_key(const struct settings *const *recipes, size_t count, const char *key,

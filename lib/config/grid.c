@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/difference.h"
 
@@ -65,7 +66,7 @@ int grid_add(struct settings *grid, const char *assignment, bool separable, stru
 	size_t key_length = strcspn(assignment, "=");
 	const char *text = assignment + key_length;
 	struct setting *entry;
-	char *key;
+	SCOPED_FREE char *key = NULL;
 
 	if (!key_length || !text[0] || !text[1])
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
@@ -73,11 +74,9 @@ int grid_add(struct settings *grid, const char *assignment, bool separable, stru
 	if (settings_find(grid, key)) {
 		error_set(err, "%s is set twice; to try several values, use --set %s=A,B", key,
 			  shell_quote(key).text);
-		free(key);
 		return -1;
 	}
 	entry = settings_add(grid, key, SETTING_LIST, (struct location){ .file = "--set" });
-	free(key);
 	text++;
 	if (!is_series(text) && (!separable || is_bracketed(text, strlen(text)))) {
 		setting_add_value(entry, text, strlen(text));

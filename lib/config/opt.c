@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
@@ -83,7 +84,7 @@ static bool extends_boolean(const struct opt *row)
 
 static int parse_choice(const struct opt *row, const char *text, int *out, struct error *err)
 {
-	struct buf all = { 0 };
+	SCOPED_BUF struct buf all = { 0 };
 	const char *near;
 	size_t count = 0;
 	struct error other;
@@ -94,7 +95,6 @@ static int parse_choice(const struct opt *row, const char *text, int *out, struc
 	for (; row->choices[count]; count++) {
 		if (strcasecmp(text, row->choices[count]) == 0) {
 			*out = (int)count;
-			buf_release(&all);
 			return 0;
 		}
 		buf_addf(&all, "%s%s", count ? ", " : "", row->choices[count]);
@@ -104,7 +104,6 @@ static int parse_choice(const struct opt *row, const char *text, int *out, struc
 		error_set(err, "unknown value '%s'; did you mean '%s'?", text, near);
 	else
 		error_set(err, "unknown value '%s'; expected one of %s", text, buf_text(&all));
-	buf_release(&all);
 	return -1;
 }
 

@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
@@ -22,31 +23,27 @@ int recipe_parse(struct settings *out, const char *text, size_t length, const ch
 int recipe_load(struct settings *out, const char *path, struct problems *problems,
 		struct error *err)
 {
-	struct buf text = { 0 };
-	int status = decode_file(&text, path, YAML_BYTES, err);
+	SCOPED_BUF struct buf text = { 0 };
 
-	if (status == 0)
-		status = recipe_parse(out, buf_text(&text), text.length, path, problems, err);
-	buf_release(&text);
-	return status;
+	if (decode_file(&text, path, YAML_BYTES, err) < 0)
+		return -1;
+	return recipe_parse(out, buf_text(&text), text.length, path, problems, err);
 }
 
 int recipe_set(struct settings *recipe, const char *assignment, struct error *err)
 {
 	static const struct location place = { .file = "--set" };
 	const char *equals = strchr(assignment, '=');
-	char *key;
+	SCOPED_FREE char *key = NULL;
 
 	if (!equals || equals[1] == '\0')
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
 	key = xstrndup(assignment, (size_t)(equals - assignment));
 	if (!key[0] || key[0] == '.' || equals[-1] == '.' || strstr(key, "..")) {
 		error_set(err, "invalid key '%s'; expected a key such as train.epochs", key);
-		free(key);
 		return -1;
 	}
 	settings_set(recipe, key, equals + 1, place);
-	free(key);
 	return 0;
 }
 

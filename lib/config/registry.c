@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
@@ -60,7 +61,7 @@ void registry_read(const struct registry *registry, struct settings *given, cons
 		{ .key = key, .type = OPT_PART, .fallback = fallback, .summary = registry->noun },
 		{ 0 }
 	};
-	char *full = xasprintf("%s.%s", prefix, key);
+	SCOPED_FREE char *full = xasprintf("%s.%s", prefix, key);
 	size_t before = problems->count;
 	const struct setting *name;
 
@@ -82,7 +83,6 @@ void registry_read(const struct registry *registry, struct settings *given, cons
 			if (strncmp(given->entries[i].key, prefix, strlen(prefix)) == 0)
 				given->entries[i].used = true;
 	}
-	free(full);
 }
 
 struct part part_default(const struct registry *registry, const char *name)

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/hash.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/utf8.h"
 
@@ -273,7 +274,7 @@ static void add_items(struct setting *setting, const char *text, size_t length)
  * iid". */
 static void remove_scalar_parents(struct settings *settings, const char *key)
 {
-	char *prefix = xstrdup(key);
+	SCOPED_FREE char *prefix = xstrdup(key);
 	char *dot;
 
 	while ((dot = strrchr(prefix, '.'))) {
@@ -284,7 +285,6 @@ static void remove_scalar_parents(struct settings *settings, const char *key)
 		if (above && above->kind != SETTING_SECTION)
 			settings_remove(settings, prefix);
 	}
-	free(prefix);
 }
 
 void setting_replace(struct setting *setting, const char *text)
