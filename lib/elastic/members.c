@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/provision/provision.h"
 #include "lib/provision/reconnect.h"
@@ -311,13 +312,12 @@ struct hosts members_hosts(const struct members *members)
 void members_record(const struct members *members, const struct rundir *rundir)
 {
 	struct hosts all = members_hosts(members);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	hosts_print(&all, &text);
 	if (rundir_write(rundir, RUNDIR_POOL, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
-	buf_release(&text);
 	free(all.entries);
 }
 

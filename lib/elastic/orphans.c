@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/digest.h"
@@ -23,15 +24,13 @@ enum { RECORD_BYTES = 1 << 16, MARK = 16 };
 /* Reads the mark of the run's workers. */
 static bool orphans_read(char mark[MARK + 1], const char *run_dir)
 {
-	char *path = path_join(run_dir, RUNDIR_ORPHANS);
-	struct json *json = file_read_json(path, RECORD_BYTES);
+	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_ORPHANS);
+	SCOPED_JSON struct json *json = file_read_json(path, RECORD_BYTES);
 	const char *run = json ? json_get_text(json, "run") : NULL;
 	bool valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
 
 	if (valid)
 		memcpy(mark, run, MARK + 1);
-	json_free(json);
-	free(path);
 	return valid;
 }
 
@@ -45,8 +44,8 @@ bool orphans_may_wait(const char *run_dir)
 static void orphans_record(const struct rundir *rundir, const char *ranks, double orphans_s,
 			   const char *run)
 {
-	struct json *json = json_object_new();
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *json = json_object_new();
+	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	json_add_text(json, "run", run);
@@ -55,8 +54,6 @@ static void orphans_record(const struct rundir *rundir, const char *ranks, doubl
 	json_print(json, 2, &text);
 	if (rundir_write(rundir, RUNDIR_ORPHANS, text.data, text.length, &err) < 0)
 		log_warn("%s", err.text);
-	buf_release(&text);
-	json_free(json);
 }
 
 bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphans_s,
@@ -74,8 +71,7 @@ bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphan
 
 void orphans_end(const struct rundir *rundir)
 {
-	char *path = rundir_file(rundir, RUNDIR_ORPHANS);
+	SCOPED_FREE char *path = rundir_file(rundir, RUNDIR_ORPHANS);
 
 	unlink(path);
-	free(path);
 }
