@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/host_names.h"
 #include "lib/hosts/hosts.h"
@@ -56,13 +57,12 @@ struct tasks {
 static uint64_t take_count(const char **text)
 {
 	size_t digits = strspn(*text, "0123456789");
-	char *copy = xstrndup(*text, digits);
+	SCOPED_FREE char *copy = xstrndup(*text, digits);
 	struct error ignored;
 	uint64_t count = 0;
 
 	if (units_count(&count, copy, &ignored) < 0)
 		count = 0;
-	free(copy);
 	*text += digits;
 	return count;
 }
@@ -145,23 +145,23 @@ static int read_pairs(struct allocation *out, const char *text, struct error *er
 /* Reads one line per slot or, with `counted`, lines whose second word is the number of slots. */
 static int read_node_file(struct allocation *out, const char *path, bool counted, struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	char *rest = NULL, *line, *word;
-	int status = file_read(&text, path, NODE_FILE_BYTES, err);
 
-	line = status == 0 && text.data ? strtok_r(text.data, "\r\n", &rest) : NULL;
-	for (; line && status == 0; line = strtok_r(NULL, "\r\n", &rest)) {
+	if (file_read(&text, path, NODE_FILE_BYTES, err) < 0)
+		return -1;
+	line = text.data ? strtok_r(text.data, "\r\n", &rest) : NULL;
+	for (; line; line = strtok_r(NULL, "\r\n", &rest)) {
 		char *name = strtok_r(line, " \t", &word);
 		char *count = counted && name ? strtok_r(NULL, " \t", &word) : NULL;
 		uint64_t slots = 1;
 
-		if (count)
-			status = units_count(&slots, count, err);
-		if (name && status == 0)
+		if (count && units_count(&slots, count, err) < 0)
+			return -1;
+		if (name)
 			add_slots(out, name, slots);
 	}
-	buf_release(&text);
-	return status;
+	return 0;
 }
 
 static int read_lines(struct allocation *out, const char *path, struct error *err)

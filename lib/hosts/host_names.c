@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 
 enum { RANGE_HOSTS = 10000 };
@@ -25,7 +26,8 @@ static int expand_range(struct host_names *out, const char *text, size_t before,
 	size_t digits = strspn(range, "0123456789");
 	bool wide = range[digits] == '-';
 	size_t more = wide ? strspn(range + digits + 1, "0123456789") : 0;
-	char *low = xstrndup(range, digits), *high = xstrndup(range + digits + wide, more);
+	SCOPED_FREE char *low = xstrndup(range, digits);
+	SCOPED_FREE char *high = xstrndup(range + digits + wide, more);
 	const char *end = range + digits + wide + more;
 	uint64_t first = 0, last = 0;
 	int status;
@@ -38,8 +40,6 @@ static int expand_range(struct host_names *out, const char *text, size_t before,
 					 units_count(&last, wide ? high : low, err) < 0
 				 ? -1
 				 : 0;
-	free(low);
-	free(high);
 	if (status < 0)
 		return -1;
 	if (first > last || last - first >= RANGE_HOSTS)

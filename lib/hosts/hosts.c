@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/config/yaml.h"
 #include "lib/hosts/allocation.h"
@@ -48,7 +49,7 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 		       struct location place, struct problems *problems)
 {
 	const char *colon = find_colon(item);
-	char *name = xstrndup(item, colon ? (size_t)(colon - item) : strlen(item));
+	SCOPED_FREE char *name = xstrndup(item, colon ? (size_t)(colon - item) : strlen(item));
 	struct settings given = { 0 };
 
 	if (colon && strchr(name, ':') && !strchr(name, ']')) {
@@ -56,7 +57,6 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 			     "'%s' is ambiguous: the part after the last colon could be part of an "
 			     "IPv6 address or the %s; write [ADDRESS] or [ADDRESS]:%s",
 			     item, what, strcmp(what, "port") == 0 ? "PORT" : "SLOTS");
-		free(name);
 		return;
 	}
 	if (colon)
@@ -67,7 +67,6 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 		settings_set(&given, "ssh.client", host_client_words[hosts->client], place);
 	hosts_add(hosts, name, place, &given, problems);
 	settings_release(&given);
-	free(name);
 }
 
 /* An inline form is short: the first problem is the error. */
@@ -84,18 +83,16 @@ static int first_problem(struct problems *problems, struct error *err)
 
 static int read_inline(struct hosts *hosts, const char *spec, struct error *err)
 {
-	char *copy = xstrdup(spec), *next = copy, *label = xasprintf("hosts '%s'", spec);
+	SCOPED_FREE char *copy = xstrdup(spec);
+	char *next = copy;
+	SCOPED_FREE char *label = xasprintf("hosts '%s'", spec);
 	struct location place = { .file = label };
 	struct problems problems = { 0 };
-	int status;
 
 	hosts->adds_up = true;
 	while (next)
 		add_inline(hosts, host_names_cut(&next), "slots", place, &problems);
-	status = first_problem(&problems, err);
-	free(copy);
-	free(label);
-	return status;
+	return first_problem(&problems, err);
 }
 
 /* `file` has the text of the file that the spec names; NULL: it is an inline form. */
@@ -128,17 +125,15 @@ static int load_spec(struct hosts *out, const char *spec, enum host_client clien
 	struct hosts hosts = { .resolver = &resolver, .client = client };
 	struct problems found = { 0 };
 	bool local = strcasecmp(spec, "local") == 0 || strncasecmp(spec, "local:", 6) == 0;
-	struct buf text = { 0 }, *file = !local && is_path(spec) ? &text : NULL;
+	SCOPED_BUF struct buf text = { 0 };
+	struct buf *file = !local && is_path(spec) ? &text : NULL;
 	int status;
 
-	if (file && decode_file(file, spec, YAML_BYTES, err) < 0) {
-		buf_release(&text);
+	if (file && decode_file(file, spec, YAML_BYTES, err) < 0)
 		return -1;
-	}
 	ssh_resolver_open(&resolver);
 	ask_for_all(&resolver, spec, file);
 	status = read_spec(&hosts, spec, file, &found, err);
-	buf_release(&text);
 	if (problems_move(problems, &found, spec, err) < 0)
 		status = -1;
 	hosts.resolver = NULL;
@@ -155,15 +150,12 @@ int hosts_load(struct hosts *out, const char *spec, struct problems *problems, s
 	enum host_client client = strcasecmp(spec, "slurm") == 0    ? HOST_CLIENT_SRUN
 				  : strcasecmp(spec, "mpirun") == 0 ? HOST_CLIENT_MPIRUN
 								    : HOST_CLIENT_AUTO;
-	char *job;
-	int status;
+	SCOPED_FREE char *job = NULL;
 
 	if (!client || is_path(spec))
 		return load_spec(out, spec, HOST_CLIENT_AUTO, problems, err);
 	job = client == HOST_CLIENT_SRUN ? allocation_slurm(err) : allocation_any(err);
-	status = job ? load_spec(out, job, client, problems, err) : -1;
-	free(job);
-	return status;
+	return job ? load_spec(out, job, client, problems, err) : -1;
 }
 
 int host_target(struct host *out, const char *target, struct error *err)

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/yaml.h"
 #include "lib/hosts/hosts.h"
@@ -53,8 +54,8 @@ static struct settings level_settings(const struct reading *r, const char *prefi
 static void read_host(struct reading *r, const struct setting *entry, const char *component,
 		      const struct settings *inherited)
 {
-	char *prefix = xasprintf("%s.", entry->key);
-	char *name = yaml_show_dots(xstrdup(component));
+	SCOPED_FREE char *prefix = xasprintf("%s.", entry->key);
+	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
 	bool item = strspn(name, "0123456789") == strlen(name);
 	struct settings own = level_settings(r, prefix, inherited);
 	const struct setting *named = settings_find(&own, "name");
@@ -76,8 +77,6 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 		hosts_add(r->hosts, name, entry->place, &own, r->problems);
 	}
 	settings_release(&own);
-	free(name);
-	free(prefix);
 }
 
 static void read_list(struct reading *r, const struct setting *list,
@@ -100,7 +99,7 @@ typedef void read_child(struct reading *r, const struct setting *entry, const ch
 static void each_child(struct reading *r, const char *section, const struct settings *inherited,
 		       read_child *child)
 {
-	char *prefix = xasprintf("%s.", section);
+	SCOPED_FREE char *prefix = xasprintf("%s.", section);
 
 	for (size_t i = 0; i < r->all->count; i++) {
 		const struct setting *entry = &r->all->entries[i];
@@ -109,7 +108,6 @@ static void each_child(struct reading *r, const char *section, const struct sett
 		if (starts(entry->key, prefix) && !strchr(component, '.'))
 			child(r, entry, component, inherited);
 	}
-	free(prefix);
 }
 
 static void hosts_file_read_hosts(struct reading *r, const char *key,
@@ -132,9 +130,9 @@ static void hosts_file_read_hosts(struct reading *r, const char *key,
 static void read_group(struct reading *r, const struct setting *entry, const char *component,
 		       const struct settings *inherited)
 {
-	char *prefix = xasprintf("%s.", entry->key);
-	char *hosts = xasprintf("%s.hosts", entry->key);
-	char *name = yaml_show_dots(xstrdup(component));
+	SCOPED_FREE char *prefix = xasprintf("%s.", entry->key);
+	SCOPED_FREE char *hosts = xasprintf("%s.hosts", entry->key);
+	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
 	struct settings own = level_settings(r, prefix, inherited);
 
 	if (!settings_find(&own, "group"))
@@ -143,9 +141,6 @@ static void read_group(struct reading *r, const struct setting *entry, const cha
 		problems_add(r->problems, entry->place, "group '%s' has no 'hosts:' section", name);
 	hosts_file_read_hosts(r, hosts, &own);
 	settings_release(&own);
-	free(name);
-	free(hosts);
-	free(prefix);
 }
 
 static int read_yaml(struct hosts *hosts, const struct buf *text, const char *path,
@@ -190,7 +185,7 @@ static void hosts_file_read_pair(struct settings *given, const char *word, struc
 				 struct problems *problems)
 {
 	const char *equals = strchr(word, '='), *own;
-	char *key = xstrndup(word, equals ? (size_t)(equals - word) : 0);
+	SCOPED_FREE char *key = xstrndup(word, equals ? (size_t)(equals - word) : 0);
 
 	for (char *c = key; *c && strncmp(key, "env.", 4) != 0; c++)
 		*c = *c == '-' ? '_' : (char)tolower((unsigned char)*c);
@@ -202,7 +197,6 @@ static void hosts_file_read_pair(struct settings *given, const char *word, struc
 		problems_add(problems, place, "duplicate key '%s'", key);
 	else if (own)
 		settings_set(given, own, equals + 1, place);
-	free(key);
 }
 
 /* Turns "slots = 2" into "slots=2  ", so that later words keep their columns. */
@@ -319,14 +313,13 @@ int hosts_read_text(struct hosts *hosts, const struct buf *text, const char *pat
 		    struct problems *problems, struct error *err)
 {
 	const char *plain = buf_text(text);
-	char *copy = NULL;
+	SCOPED_FREE char *copy = NULL;
 	int status = 0;
 
 	if (strlen(plain) < text->length || is_yaml(plain))
 		status = read_yaml(hosts, text, path, problems, err);
 	else
 		read_mpi(hosts, copy = xstrdup(plain), path, problems);
-	free(copy);
 	if (status == 0 && hosts->count == 0 && !hosts->only_names && problems->count == 0)
 		problems_add(problems, (struct location){ .file = path },
 			     "the file lists no hosts");

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/hosts/hosts.h"
@@ -180,15 +181,13 @@ static bool is_address(const char *text)
 static bool is_network(const char *text)
 {
 	const char *slash = strchr(text, '/');
-	char *address = xstrndup(text, slash ? (size_t)(slash - text) : 0);
+	SCOPED_FREE char *address = xstrndup(text, slash ? (size_t)(slash - text) : 0);
 	bool wide = strchr(address, ':') != NULL;
 	struct error ignored;
 	uint64_t bits;
-	bool fine = slash && is_address(address) && units_count(&bits, slash + 1, &ignored) == 0 &&
-		    bits <= (wide ? 128 : 32);
 
-	free(address);
-	return fine;
+	return slash && is_address(address) && units_count(&bits, slash + 1, &ignored) == 0 &&
+	       bits <= (wide ? 128 : 32);
 }
 
 static void hosts_options_report(struct problems *problems, const struct settings *given,
@@ -324,10 +323,9 @@ static char *gpus_text(const struct opt_counts *gpus)
 
 static char *take_path(char **text)
 {
-	char *taken = take_text(text), *path = taken ? path_expand(taken) : NULL;
+	SCOPED_FREE char *taken = take_text(text);
 
-	free(taken);
-	return path;
+	return taken ? path_expand(taken) : NULL;
 }
 
 /* The proxy that is given first counts, even if it is "none": a host's own one precedes that of its

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/host_names.h"
@@ -40,17 +41,16 @@ static void ask_release(char *program)
 {
 	char flag[] = "--version";
 	char *argv[] = { program, flag, NULL };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 
 	if (child_run(argv, REPLY_S, &text, &ignored) == 0)
 		sscanf(buf_text(&text), "%*s %4u", &release);
-	buf_release(&text);
 }
 
 static void ask_scontrol(void)
 {
-	char *program = path_find_program("scontrol", getenv("PATH"));
+	SCOPED_FREE char *program = path_find_program("scontrol", getenv("PATH"));
 	char flags[] = "-do", show[] = "show", job[] = "job";
 	char *argv[] = { program, flags, show, job, getenv("SLURM_JOB_ID"), NULL };
 	uint64_t all = number_of("SLURM_GPUS"), hosts = number_of("SLURM_JOB_NUM_NODES");
@@ -63,7 +63,6 @@ static void ask_scontrol(void)
 			why.text);
 	if (program && strstr(buf_text(&details), "gpu"))
 		ask_release(program);
-	free(program);
 }
 
 static bool lists_host(char *list, const char *host)

@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/hosts/ssh_lines.h"
 #include "lib/system/child.h"
@@ -32,11 +33,9 @@ char *ssh_client_path(void)
 
 bool ssh_client_exists(void)
 {
-	char *program = ssh_client_path();
-	bool found = program != NULL;
+	SCOPED_FREE char *program = ssh_client_path();
 
-	free(program);
-	return found;
+	return program != NULL;
 }
 
 /* As the value of an option, where "%" begins a token. */
@@ -165,7 +164,7 @@ int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lin
 {
 	char *argv[MOST_ARGUMENTS] = { copy(ssh), copy("-T"), copy("-G") };
 	struct location place = { .file = "ssh -G" };
-	struct buf answer = { 0 };
+	SCOPED_BUF struct buf answer = { 0 };
 	char *rest = NULL, *line;
 	int status;
 
@@ -183,7 +182,6 @@ int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lin
 		drop_defaults(out, lines, given->name);
 	else
 		shorten(err->text);
-	buf_release(&answer);
 	for (size_t i = 0; argv[i]; i++)
 		free(argv[i]);
 	return status;

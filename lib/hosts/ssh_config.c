@@ -11,6 +11,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/ssh_lines.h"
 #include "lib/system/digest.h"
@@ -62,12 +63,11 @@ char *ssh_login_name(void)
 
 char *ssh_login_here(void)
 {
-	char machine[HOST_NAME_MAX + 1] = "", *user = ssh_login_name(), *here;
+	char machine[HOST_NAME_MAX + 1] = "";
+	SCOPED_FREE char *user = ssh_login_name();
 
 	gethostname(machine, HOST_NAME_MAX);
-	here = xasprintf("%s@%s", user, machine);
-	free(user);
-	return here;
+	return xasprintf("%s@%s", user, machine);
 }
 
 static bool is_none(const struct ssh_line *line)
@@ -273,13 +273,12 @@ static char *jump_host(const struct settings *settings)
 /* Names a connection in ControlPath. Caller frees. */
 static char *connection_hash(const char *const parts[5])
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	char hex[DIGEST_HEX];
 
 	for (size_t i = 0; i < 5; i++)
 		buf_addf(&text, "%s", parts[i]);
 	digest_sha1(hex, buf_text(&text), text.length);
-	buf_release(&text);
 	return xstrdup(hex);
 }
 
@@ -295,13 +294,14 @@ static void expand_all(struct settings *settings, const struct ssh_given *given,
 		{ "proxy_jump", TOKENS },	{ "proxy_command", TOKENS },
 		{ "host_key_alias", TOKENS }, /* the last one, as it is a token, too */
 	};
-	char *local = ssh_login_name(), *uid = xasprintf("%lu", (unsigned long)geteuid());
+	SCOPED_FREE char *local = ssh_login_name();
+	SCOPED_FREE char *uid = xasprintf("%lu", (unsigned long)geteuid());
 	char machine[256] = "";
 	const char *address =
 		given->address ? given->address : value_or(settings, "address", given->name);
 	const char *user = given->user ? given->user : value_or(settings, "user", local);
 	const char *port = given->port ? given->port : value_or(settings, "port", "22");
-	char *jump = jump_host(settings), *hash, *old_hash;
+	SCOPED_FREE char *jump = jump_host(settings), *hash = NULL, *old_hash = NULL;
 	struct token tokens[] = {
 		{ '%', "%" },
 		{ 'h', address },
@@ -326,22 +326,14 @@ static void expand_all(struct settings *settings, const struct ssh_given *given,
 	tokens[ARRAY_SIZE(tokens) - 2].text = old_hash;
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		expand_setting(settings, rows[i].key, rows[i].parts, tokens, home);
-	free(local);
-	free(uid);
-	free(jump);
-	free(hash);
-	free(old_hash);
 }
 
 static bool is_list_of(const struct setting *entry, const char *file, const char *home)
 {
-	char *first = expand_home(file, home), *second = xasprintf("%s2", first);
-	bool same = entry->count == 2 && strcmp(entry->values[0], first) == 0 &&
-		    strcmp(entry->values[1], second) == 0;
+	SCOPED_FREE char *first = expand_home(file, home), *second = xasprintf("%s2", first);
 
-	free(first);
-	free(second);
-	return same;
+	return entry->count == 2 && strcmp(entry->values[0], first) == 0 &&
+	       strcmp(entry->values[1], second) == 0;
 }
 
 /* "none" names no file at all, the usual ones are the default. */

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 enum { CONFIG_BYTES = 1 << 20 };
@@ -189,7 +190,8 @@ static void find_files(struct ssh_lines *lines)
 {
 	const char *only = getenv("DSTRAIN_SSH_CONFIG");
 	struct passwd entry, *found = NULL;
-	char *home = path_expand("~"), *theirs, *ours = path_join(home, ".ssh/config");
+	SCOPED_FREE char *home = path_expand("~"), *theirs = NULL;
+	SCOPED_FREE char *ours = path_join(home, ".ssh/config");
 	char room[4096];
 
 	if (getpwuid_r(geteuid(), &entry, room, sizeof(room), &found) != 0 || !found)
@@ -203,26 +205,20 @@ static void find_files(struct ssh_lines *lines)
 		free(lines->home);
 		lines->home = xstrdup(home);
 	}
-	free(theirs);
-	free(ours);
-	free(home);
 }
 
 int ssh_lines_read(struct ssh_lines *out, struct error *err)
 {
-	char *directory, *own;
-	int status = 0;
+	SCOPED_FREE char *directory = NULL, *own = NULL;
 
 	find_files(out);
 	directory = path_join(out->home, ".ssh");
 	own = out->file ? xstrdup(out->file) : path_join(directory, "config");
-	if (file_exists(own))
-		status = read_file(out, own, directory, 0, err);
-	if (status == 0 && !out->file && file_exists("/etc/ssh/ssh_config"))
-		status = read_file(out, "/etc/ssh/ssh_config", "/etc/ssh", 0, err);
-	free(own);
-	free(directory);
-	return status;
+	if (file_exists(own) && read_file(out, own, directory, 0, err) < 0)
+		return -1;
+	if (out->file || !file_exists("/etc/ssh/ssh_config"))
+		return 0;
+	return read_file(out, "/etc/ssh/ssh_config", "/etc/ssh", 0, err);
 }
 
 void ssh_lines_release(struct ssh_lines *lines)
