@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/segment_index.h"
 
 const struct link_host link_host_unknown = { NAN, NAN, NAN, NAN, NAN };
@@ -113,7 +114,7 @@ double links_rate(const struct links *links, size_t from, size_t to)
 size_t links_slowest(const struct links *links, size_t from)
 {
 	size_t slowest = links->hosts;
-	bool *seen = xcalloc(links->classes, sizeof(*seen));
+	SCOPED_FREE bool *seen = xcalloc(links->classes, sizeof(*seen));
 	double least = INFINITY;
 
 	for (size_t to = 0; to < links->hosts; to++) {
@@ -128,7 +129,6 @@ size_t links_slowest(const struct links *links, size_t from)
 			slowest = to;
 		}
 	}
-	free(seen);
 	return slowest;
 }
 
@@ -142,13 +142,12 @@ bool links_have_any_rate(const struct links *links)
 
 bool links_have_all_rates(const struct links *links)
 {
-	double *rates = links_rates(links);
+	SCOPED_FREE double *rates = links_rates(links);
 	bool all = links->hosts > 1;
 
 	for (size_t from = 0; from < links->hosts; from++)
 		for (size_t to = 0; to < links->hosts; to++)
 			all &= from == to || rates[links_cell(links, from, to)] > 0;
-	free(rates);
 	return all;
 }
 
@@ -187,7 +186,7 @@ static void select_segment(struct links *out, const struct link_segment *old, co
 static void select_pairs(struct links *out, const struct links *links, const char *const *names,
 			 const size_t *chosen, size_t hosts)
 {
-	size_t *class_of = links->class_of ? xcalloc(hosts, sizeof(*class_of)) : NULL;
+	SCOPED_FREE size_t *class_of = links->class_of ? xcalloc(hosts, sizeof(*class_of)) : NULL;
 
 	for (size_t i = 0; class_of && i < hosts; i++)
 		class_of[i] = links->class_of[chosen[i]];
@@ -195,18 +194,16 @@ static void select_pairs(struct links *out, const struct links *links, const cha
 	for (size_t i = 0; i < hosts; i++)
 		for (size_t j = 0; j < hosts; j++)
 			*links_pair(out, i, j) = *links_pair(links, chosen[i], chosen[j]);
-	free(class_of);
 }
 
 int links_select(struct links *out, const struct links *links, const char *const *names,
 		 size_t hosts, struct error *err)
 {
-	size_t *chosen = xcalloc(hosts, sizeof(*chosen));
+	SCOPED_FREE size_t *chosen = xcalloc(hosts, sizeof(*chosen));
 
 	for (size_t i = 0; i < hosts; i++) {
 		chosen[i] = links_find(links, names[i]);
 		if (chosen[i] == links->hosts) {
-			free(chosen);
 			return error_set(err,
 					 "no link measurements for host '%s'; run `dstrain probe` "
 					 "to measure its links",
@@ -223,7 +220,6 @@ int links_select(struct links *out, const struct links *links, const char *const
 		for (size_t i = 0; i < hosts; i++)
 			out->compute_s[i] = links->compute_s[chosen[i]];
 	}
-	free(chosen);
 	return 0;
 }
 
@@ -282,7 +278,7 @@ struct links_change *links_compare(const struct links *before, const struct link
 				   double least, size_t *count)
 {
 	struct comparison c = { .least = least };
-	size_t *old = xcalloc(after->hosts, sizeof(*old));
+	SCOPED_FREE size_t *old = xcalloc(after->hosts, sizeof(*old));
 
 	for (size_t i = 0; i < after->hosts; i++)
 		old[i] = links_find(before, after->names[i]);
@@ -300,7 +296,6 @@ struct links_change *links_compare(const struct links *before, const struct link
 		if (isnan(segment_rate(after, before->segments[i].name)))
 			compare_rates(&c, 0, 0, before->segments[i].name,
 				      before->segments[i].bytes_per_s, NAN);
-	free(old);
 	if (c.count > 0)
 		qsort(c.changes, c.count, sizeof(*c.changes), by_size);
 	*count = c.count;

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
@@ -52,13 +53,12 @@ static double read_quantity(struct sheet *sheet, const struct sheet_row *row, si
 			    struct scale scale)
 {
 	const char *text = row->cells[cell].text, *unit = text + strspn(text, "0123456789.+-eE");
-	char *digits = xstrndup(text, (size_t)(unit - text));
+	SCOPED_FREE char *digits = xstrndup(text, (size_t)(unit - text));
 	struct location place = sheet_location(sheet, row, cell);
 	double value = NAN, least = scale.quantity == LINK_RATE ? DBL_MIN : 0;
 	struct error err;
 	int found = units_real(&value, digits, &err) == 0 && value >= least;
 
-	free(digits);
 	if (text[0] == '\0')
 		return NAN;
 	if (found && unit[0])
@@ -202,12 +202,11 @@ static size_t find_host(const struct links *links, const char *name)
 static void name_hosts(struct sheet *sheet, struct links *links)
 {
 	const struct sheet_row *header = &sheet->rows[0];
-	const char **names = xcalloc(header->count, sizeof(*names));
+	SCOPED_FREE const char **names = xcalloc(header->count, sizeof(*names));
 
 	for (size_t j = 1; j < header->count; j++)
 		names[j - 1] = header->cells[j].text;
 	links_init(links, names, header->count - 1);
-	free(names);
 	for (size_t j = 0; j < links->hosts; j++)
 		if (!links->names[j][0] || find_host(links, links->names[j]) != j)
 			problems_add(sheet->problems, sheet_location(sheet, header, j + 1),
@@ -225,8 +224,8 @@ static void name_hosts(struct sheet *sheet, struct links *links)
 static void read_matrix(struct sheet *sheet, struct links *links, enum link_quantity quantity)
 {
 	const struct sheet_row *header = &sheet->rows[0];
-	size_t *columns = xcalloc(header->count, sizeof(*columns));
-	double *factors = matrix_units(sheet, quantity);
+	SCOPED_FREE size_t *columns = xcalloc(header->count, sizeof(*columns));
+	SCOPED_FREE double *factors = matrix_units(sheet, quantity);
 
 	if (quantity == LINK_RATE)
 		name_hosts(sheet, links);
@@ -250,8 +249,6 @@ static void read_matrix(struct sheet *sheet, struct links *links, enum link_quan
 				put_quantity(links_pair(links, from, columns[j]), quantity, value);
 		}
 	}
-	free(factors);
-	free(columns);
 }
 
 /* The text after the name of a pair column in `heading`; NULL: it is another column. */
@@ -331,7 +328,7 @@ static bool find_pair_columns(const struct sheet *sheet, size_t column[PAIR_COLU
 /* Takes the names of the hosts in the order of their first rows. */
 static void name_regions(const struct sheet *sheet, const size_t *column, struct links *links)
 {
-	const char **names = xcalloc(2 * sheet->count, sizeof(*names));
+	SCOPED_FREE const char **names = xcalloc(2 * sheet->count, sizeof(*names));
 	size_t count = 0;
 
 	for (size_t i = 1; i < sheet->count; i++)
@@ -345,7 +342,6 @@ static void name_regions(const struct sheet *sheet, const size_t *column, struct
 				names[count++] = name;
 		}
 	links_init(links, names, count);
-	free(names);
 }
 
 /* A row is for both directions, unless the reverse one has a row, too. Its delay is the round-trip
@@ -355,7 +351,7 @@ static void links_csv_read_pairs(struct sheet *sheet, const size_t *column, stru
 	bool delays = column[PAIR_DELAY] < sheet->rows[0].count;
 	struct scale delay = delays ? pair_scale(sheet, column, PAIR_DELAY) : (struct scale){ 0 };
 	struct scale bandwidth = pair_scale(sheet, column, PAIR_BANDWIDTH);
-	bool *given; /* [hosts * hosts] */
+	SCOPED_FREE bool *given = NULL; /* [hosts * hosts] */
 
 	if (sheet->problems->count)
 		return;
@@ -392,7 +388,6 @@ static void links_csv_read_pairs(struct sheet *sheet, const size_t *column, stru
 		if (!given[b * links->hosts + a])
 			*links_pair(links, b, a) = *links_pair(links, a, b);
 	}
-	free(given);
 }
 
 static int read_rtts(struct links *links, const char *path, struct problems *problems,
@@ -400,7 +395,7 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 {
 	size_t column[PAIR_COLUMNS];
 	struct problems found = { 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct sheet sheet;
 	int status = decode_file(&text, path, LINKS_FILE_BYTES, err);
 
@@ -413,7 +408,6 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 	else
 		read_matrix(&sheet, links, LINK_TIME);
 	sheet_release(&sheet);
-	buf_release(&text);
 	return problems_move(problems, &found, path, err);
 }
 

@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links_csv.h"
 #include "lib/links/topology.h"
 #include "lib/system/decode.h"
@@ -51,7 +52,7 @@ static int load_any(struct links *out, struct links_script *script, const char *
 		    const char *rtt_path, bool classes, struct problems *problems,
 		    struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	const char *line;
 	int status = decode_file(&text, path, LINKS_FILE_BYTES, err);
 
@@ -76,7 +77,6 @@ static int load_any(struct links *out, struct links_script *script, const char *
 	} else {
 		status = read_tree(out, script, &text, path, classes, problems, err);
 	}
-	buf_release(&text);
 	return status;
 }
 

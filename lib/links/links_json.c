@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 
 /* The matrices of links.json, one for each number of a pair. */
@@ -138,10 +139,9 @@ struct json *links_json(const struct links *links)
 
 void links_print(const struct links *links, struct buf *out)
 {
-	struct json *json = links_json(links);
+	SCOPED_JSON struct json *json = links_json(links);
 
 	json_print(json, 1, out);
-	json_free(json);
 }
 
 static int links_json_read_number(double *out, const struct json *json, bool may_be_zero,
@@ -333,9 +333,7 @@ int links_from_json(struct links *out, const struct json *json, struct error *er
 
 int links_parse(struct links *out, const char *text, size_t length, struct error *err)
 {
-	struct json *json = json_parse(text, length, err);
-	int status = json ? links_from_json(out, json, err) : -1;
+	SCOPED_JSON struct json *json = json_parse(text, length, err);
 
-	json_free(json);
-	return status;
+	return json ? links_from_json(out, json, err) : -1;
 }

@@ -5,20 +5,20 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 
 /* Returns ".up" or ".down" within the name of a rack's segment; NULL for any other segment. */
 static const char *rack_suffix(const struct links *links, const struct link_segment *segment)
 {
 	const char *dot = strrchr(segment->name, '.');
-	char *owner;
+	SCOPED_FREE char *owner = NULL;
 	bool is_host;
 
 	if (!dot || (strcmp(dot, ".up") != 0 && strcmp(dot, ".down") != 0))
 		return NULL;
 	owner = xstrndup(segment->name, (size_t)(dot - segment->name));
 	is_host = links_find(links, owner) < links->hosts;
-	free(owner);
 	return is_host ? NULL : dot;
 }
 
@@ -65,7 +65,7 @@ static char *unused_name(const struct links *links, const struct links *named, c
 
 void rack_names_restore(struct links *links, const struct links *named)
 {
-	size_t *place = xcalloc(links->hosts, sizeof(*place));
+	SCOPED_FREE size_t *place = xcalloc(links->hosts, sizeof(*place));
 
 	for (size_t host = 0; host < links->hosts; host++)
 		place[host] = links_find(named, links->names[host]);
@@ -83,5 +83,4 @@ void rack_names_restore(struct links *links, const struct links *named)
 		free(segment->name);
 		segment->name = name;
 	}
-	free(place);
 }

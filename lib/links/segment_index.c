@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
 
@@ -108,7 +109,7 @@ double *segment_index_rates(const struct segment_index *index)
 {
 	const struct links *links = index->links;
 	double *rates = xcalloc(links_cells(links), sizeof(*rates));
-	int *crossed = xcalloc(index->count, sizeof(*crossed));
+	SCOPED_FREE int *crossed = xcalloc(index->count, sizeof(*crossed));
 	struct host_classes all = host_classes_new(links);
 
 	for (size_t h = 0; h < links->hosts; h++) {
@@ -129,7 +130,6 @@ double *segment_index_rates(const struct segment_index *index)
 			rates[links_cell(links, from, to)] = rate;
 		}
 	host_classes_release(&all);
-	free(crossed);
 	return rates;
 }
 

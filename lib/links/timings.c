@@ -11,6 +11,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 
 enum {
@@ -135,8 +136,9 @@ static size_t count_equal(const size_t *labels, size_t count, size_t label)
 static size_t *find_islands(const struct timings *t)
 {
 	size_t n = t->hosts;
-	size_t *island = xcalloc(n, sizeof(size_t)), *cluster = xcalloc(n, sizeof(size_t));
-	double *speeds = pair_speeds(t), *within = xcalloc(n, sizeof(*within));
+	size_t *island = xcalloc(n, sizeof(size_t));
+	SCOPED_FREE size_t *cluster = xcalloc(n, sizeof(size_t));
+	SCOPED_FREE double *speeds = pair_speeds(t), *within = xcalloc(n, sizeof(*within));
 
 	for (size_t h = 0; h < n; h++)
 		island[h] = cluster[h] = h;
@@ -157,9 +159,6 @@ static size_t *find_islands(const struct timings *t)
 			speeds[h * n + a] = speeds[a * n + h];
 		}
 	}
-	free(speeds);
-	free(within);
-	free(cluster);
 	return island;
 }
 
@@ -201,7 +200,7 @@ static bool needs_crowded_round(const struct timings *t, double aim_s)
 static void set_sparse_bytes(const struct timings *t, size_t *bytes, double aim_s)
 {
 	size_t n = t->hosts, filled = 0;
-	size_t *island = find_islands(t), *order = xcalloc(n, sizeof(*order));
+	SCOPED_FREE size_t *island = find_islands(t), *order = xcalloc(n, sizeof(*order));
 
 	for (size_t label = 0; label < n; label++)
 		for (size_t h = 0; h < n; h++)
@@ -214,8 +213,6 @@ static void set_sparse_bytes(const struct timings *t, size_t *bytes, double aim_
 			      numbers_min(next_bytes(t, pair, aim_s),
 					  2 * t->rounds[t->count - 1].bytes[pair]);
 	}
-	free(order);
-	free(island);
 }
 
 struct timings_round *timings_next(struct timings *timings, double budget_s)
@@ -287,7 +284,7 @@ static struct load load_of_segment(const struct timings *t, const struct timings
 				   const int *host_of, const struct link_segment *segment)
 {
 	size_t n = t->hosts, count = 0;
-	struct transfer *flows = xmalloc(n * n * sizeof(*flows));
+	SCOPED_FREE struct transfer *flows = xmalloc(n * n * sizeof(*flows));
 	struct load load;
 
 	for (size_t from = 0; from < n; from++) {
@@ -300,7 +297,6 @@ static struct load load_of_segment(const struct timings *t, const struct timings
 							   (double)round->bytes[p] };
 	}
 	load = load_of_flows(flows, count);
-	free(flows);
 	return load;
 }
 
@@ -357,7 +353,7 @@ static bool is_rack(const size_t *island, size_t n, size_t label)
 static void add_segments(const struct timings *t, const int *host_of, const size_t *island,
 			 struct links *links)
 {
-	bool *inside = xcalloc(links->hosts, sizeof(*inside));
+	SCOPED_FREE bool *inside = xcalloc(links->hosts, sizeof(*inside));
 	char name[32];
 	int racks = 0;
 
@@ -376,7 +372,6 @@ static void add_segments(const struct timings *t, const int *host_of, const size
 		while (links_find(links, name) < links->hosts);
 		add_link(t, host_of, links, name, inside);
 	}
-	free(inside);
 }
 
 /* True if the slowest flows of the sparse round gained nothing from the absence of the others. Each

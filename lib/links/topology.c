@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
 #include "lib/system/log.h"
@@ -55,7 +56,7 @@ static void add_segment(const struct topology *t, struct links *out, const int *
 			enum topology_direction way)
 {
 	const struct topology_node *n = &t->nodes[node];
-	char *name = xasprintf("%s.%s", n->name, topology_direction_names[way]);
+	SCOPED_FREE char *name = xasprintf("%s.%s", n->name, topology_direction_names[way]);
 	struct link_segment *segment = links_add_segment(out, name, n->bytes_per_s[way]);
 	bool *inside = way == TOPOLOGY_UP ? segment->from : segment->to;
 	bool *outside = way == TOPOLOGY_UP ? segment->to : segment->from;
@@ -66,7 +67,6 @@ static void add_segment(const struct topology *t, struct links *out, const int *
 			inside[i] = true;
 			outside[i] = false;
 		}
-	free(name);
 }
 
 /* Adds segments of the hosts, then of the racks; `numbers` [nodes][ways] receive their numbers. */
@@ -114,7 +114,7 @@ static void warn_extras(const struct topology *t)
 {
 	static const char *const names[] = { "jitter", "loss", "nat", "the link of 'ctl'" };
 	static atomic_flag warned = ATOMIC_FLAG_INIT; /* a command loads its file several times */
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < TOPOLOGY_EXTRAS; i++)
 		if (t->has_extra[i])
@@ -123,7 +123,6 @@ static void warn_extras(const struct topology *t)
 		log_warn("emulation and planning use only the rates and delays of a topology file; "
 			 "ignoring %s",
 			 buf_text(&list));
-	buf_release(&list);
 }
 
 static bool is_same_rate(double a, double b)
@@ -167,9 +166,10 @@ int topology_classify(struct topology *topology, struct error *err)
 void topology_links(const struct topology *topology, struct links *out, struct links_script *script)
 {
 	size_t(*numbers)[2] = xcalloc(topology->count, sizeof(*numbers));
-	const char **names = xcalloc(topology->hosts, sizeof(*names));
-	int *hosts = xcalloc(topology->hosts, sizeof(*hosts));
-	size_t *class_of = xcalloc(topology->hosts, sizeof(*class_of)), count = 0;
+	SCOPED_FREE const char **names = xcalloc(topology->hosts, sizeof(*names));
+	SCOPED_FREE int *hosts = xcalloc(topology->hosts, sizeof(*hosts));
+	SCOPED_FREE size_t *class_of = xcalloc(topology->hosts, sizeof(*class_of));
+	size_t count = 0;
 
 	for (size_t i = 0; i < topology->count; i++)
 		if (!topology->nodes[i].is_rack) {
@@ -184,7 +184,4 @@ void topology_links(const struct topology *topology, struct links *out, struct l
 	if (script)
 		make_script(topology, script, numbers);
 	free(numbers);
-	free(names);
-	free(hosts);
-	free(class_of);
 }

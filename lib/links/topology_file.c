@@ -1,4 +1,5 @@
 /* Parses a topology file: YAML to the tree of racks and hosts. */
+#include "lib/base/scoped.h"
 #include "lib/links/topology.h"
 
 #include <ctype.h>
@@ -154,13 +155,10 @@ static char *last_part(const char *key)
 /* Parent rack of a key such as "racks.row.r1". */
 static int rack_above(const struct reading *r, const char *key)
 {
-	char *above = xstrndup(key, (size_t)(strrchr(key, '.') - key));
-	char *name = strchr(above, '.') ? last_part(above) : NULL;
-	int rack = name ? find_node(r, name) : TOPOLOGY_CORE;
+	SCOPED_FREE char *above = xstrndup(key, (size_t)(strrchr(key, '.') - key));
+	SCOPED_FREE char *name = strchr(above, '.') ? last_part(above) : NULL;
 
-	free(name);
-	free(above);
-	return rack;
+	return name ? find_node(r, name) : TOPOLOGY_CORE;
 }
 
 static bool is_below(const char *key, const char *prefix)
@@ -212,20 +210,17 @@ static int read_rate(double *bytes_per_s, const char *text, struct error *err)
 		double bits;
 	} units[] = { { "kbit", 1e3 }, { "mbit", 1e6 }, { "gbit", 1e9 } };
 	size_t digits = strspn(text, "0123456789");
-	char *number = xstrndup(text, digits);
+	SCOPED_FREE char *number = xstrndup(text, digits);
 	uint64_t count = 0;
 	size_t unit = 0;
 	int status;
 
 	*bytes_per_s = NAN;
-	if (strcmp(text, "none") == 0) {
-		free(number);
+	if (strcmp(text, "none") == 0)
 		return 0;
-	}
 	while (unit < ARRAY_SIZE(units) && strcmp(text + digits, units[unit].unit) != 0)
 		unit++;
 	status = units_count(&count, number, err);
-	free(number);
 	if (status < 0 || count == 0 || text[0] == '0' || unit == ARRAY_SIZE(units))
 		return error_set(
 			err, "invalid rate '%s'; expected a value such as 100mbit, 1gbit or none",
@@ -327,7 +322,7 @@ static void read_loss(struct reading *r, const struct setting *entry)
 	const char *text = entry->kind == SETTING_SCALAR ? entry->values[0] : "";
 	size_t digits = strspn(text, "0123456789.");
 	const char *unit = text + digits + strspn(text + digits, " ");
-	char *number = xstrndup(text, digits);
+	SCOPED_FREE char *number = xstrndup(text, digits);
 	struct error ignored;
 	double percent;
 
@@ -337,7 +332,6 @@ static void read_loss(struct reading *r, const struct setting *entry)
 	else
 		problems_add(&r->problems, entry->value_location,
 			     "invalid loss '%s'; use a percentage below 100, such as 0.1%%", text);
-	free(number);
 }
 
 static void read_nat(struct reading *r, const struct setting *entry)
@@ -410,11 +404,13 @@ static void read_override(struct reading *r, const struct setting *entry)
 	static const char *const host_keys[] = { "nic", "delay", "jitter",    "loss",
 						 "nat", "slots", "home_files" };
 	static const char *const rack_keys[] = { "uplink", "delay", "jitter", "loss" };
-	char *name = last_part(entry->key);
+	SCOPED_FREE char *name = last_part(entry->key);
 	int number = find_node(r, name);
 	struct topology_node *node = number < 0 ? NULL : &r->out->nodes[number];
-	char *rates = xasprintf("%s.%s", entry->key, node && node->is_rack ? "uplink" : "nic");
-	char *delay = xasprintf("%s.delay", entry->key), *slots = xasprintf("%s.slots", entry->key);
+	SCOPED_FREE char *rates =
+		xasprintf("%s.%s", entry->key, node && node->is_rack ? "uplink" : "nic");
+	SCOPED_FREE char *delay = xasprintf("%s.delay", entry->key);
+	SCOPED_FREE char *slots = xasprintf("%s.slots", entry->key);
 
 	if (!node && strcmp(name, "ctl") != 0) {
 		problems_add(&r->problems, entry->place, "unknown host or rack '%s'", name);
@@ -426,10 +422,6 @@ static void read_override(struct reading *r, const struct setting *entry)
 		if (!node->is_rack)
 			read_slots(r, slots, node);
 	}
-	free(name);
-	free(rates);
-	free(delay);
-	free(slots);
 }
 
 static void read_overrides(struct reading *r)
@@ -484,10 +476,9 @@ static int read_link(struct reading *r, const struct setting *entry, bool ways[2
 static const struct setting *find_part(struct reading *r, const struct setting *entry,
 				       const char *part)
 {
-	char *key = xasprintf("%s.%s", entry->key, part);
+	SCOPED_FREE char *key = xasprintf("%s.%s", entry->key, part);
 	const struct setting *found = settings_find(r->all, key);
 
-	free(key);
 	if (found && found->kind == SETTING_SCALAR)
 		return found;
 	problems_add(&r->problems, entry->place,
