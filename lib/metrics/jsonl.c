@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/metrics/metrics.h"
 #include "lib/system/file.h"
 
@@ -40,7 +41,7 @@ static bool scan(FILE *in, FILE *out, uint64_t last, off_t *end)
 {
 	bool dropped = false, between = false;
 	size_t room = 0;
-	char *line = NULL;
+	SCOPED_FREE char *line = NULL;
 	off_t at = 0;
 	ssize_t got;
 
@@ -56,14 +57,13 @@ static bool scan(FILE *in, FILE *out, uint64_t last, off_t *end)
 		if (out)
 			fwrite(line, 1, (size_t)got, out);
 	}
-	free(line);
 	return between;
 }
 
 /* Replaces the file by the lines that stay. */
 static int rewrite(FILE *in, const char *path, uint64_t last)
 {
-	char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
+	SCOPED_FREE char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	FILE *out = fopen(temporary, "we");
 	int status = out ? 0 : -1;
 	off_t end;
@@ -78,7 +78,6 @@ static int rewrite(FILE *in, const char *path, uint64_t last)
 		status = rename(temporary, path);
 	if (status)
 		unlink(temporary);
-	free(temporary);
 	return status ? -1 : 0;
 }
 
@@ -130,7 +129,7 @@ struct jsonl *jsonl_open(const char *dir, const char *name, uint64_t last, struc
 
 int jsonl_write(struct jsonl *jsonl, const struct json *row, struct error *err)
 {
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 	int status = 0;
 
 	json_print(row, 0, &line);
@@ -138,7 +137,6 @@ int jsonl_write(struct jsonl *jsonl, const struct json *row, struct error *err)
 	if (fwrite(line.data, 1, line.length, jsonl->file) != line.length ||
 	    fflush(jsonl->file) != 0)
 		status = error_set(err, "cannot write '%s': %s", jsonl->path, strerror(errno));
-	buf_release(&line);
 	return status;
 }
 

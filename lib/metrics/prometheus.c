@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/metrics/figure.h"
 #include "lib/metrics/metrics.h"
 #include "lib/system/clock.h"
@@ -81,9 +82,9 @@ static void add_end(const struct prometheus *p, const struct json *result, struc
 /* Replaces the file, so that no reader sees half of it. node_exporter is another user. */
 static int replace(struct prometheus *p, const struct json *result, struct error *err)
 {
-	char *temporary = xasprintf("%s" FILE_TEMPORARY, p->path);
+	SCOPED_FREE char *temporary = xasprintf("%s" FILE_TEMPORARY, p->path);
 	FILE *file = fopen(temporary, "we");
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	int status = -1;
 
 	add_end(p, result, &text);
@@ -98,14 +99,12 @@ static int replace(struct prometheus *p, const struct json *result, struct error
 		unlink(temporary);
 	}
 	p->written = clock_now();
-	buf_release(&text);
-	free(temporary);
 	return status;
 }
 
 static void prometheus_close(void *state, const struct json *result)
 {
-	struct prometheus *p = state;
+	SCOPED_FREE struct prometheus *p = state;
 	struct error ignored; /* the disk may be full: then the old file is better than none */
 
 	if (result)
@@ -113,13 +112,12 @@ static void prometheus_close(void *state, const struct json *result)
 	free(p->path);
 	free(p->labels);
 	free(p->values);
-	free(p);
 }
 
 static void *prometheus_open(const struct metrics_env *env, struct error *err)
 {
 	struct prometheus *p = xcalloc(1, sizeof(*p));
-	char *dir = path_absolute(env->dir);
+	SCOPED_FREE char *dir = path_absolute(env->dir);
 	struct buf labels = { 0 };
 	size_t count = 0;
 
@@ -130,7 +128,6 @@ static void *prometheus_open(const struct metrics_env *env, struct error *err)
 	p->labels = buf_take(&labels);
 	p->path = path_join(env->dir, "metrics.prom");
 	p->values = xcalloc(count, sizeof(*p->values));
-	free(dir);
 	if (replace(p, NULL, err) == 0)
 		return p;
 	prometheus_close(p, NULL);

@@ -1,4 +1,5 @@
 /* Event files of TensorBoard: records of protocol buffers, a new file for each start of the run. */
+#include "lib/base/scoped.h"
 #include "lib/metrics/tensorboard.pb-c.h"
 
 #include <dirent.h>
@@ -50,7 +51,7 @@ static uint32_t masked_crc(const char *bytes, size_t length)
 static int write_event(struct tensorboard *to, const Event *event, struct error *err)
 {
 	size_t length = tensorboard__event__get_packed_size(event);
-	struct buf record = { 0 };
+	SCOPED_BUF struct buf record = { 0 };
 	int status = 0;
 
 	wire_put_u64(&record, length);
@@ -61,7 +62,6 @@ static int write_event(struct tensorboard *to, const Event *event, struct error 
 	if (fwrite(record.data, 1, record.length, to->file) != record.length ||
 	    fflush(to->file) != 0)
 		status = error_set(err, "cannot write '%s': %s", to->path, strerror(errno));
-	buf_release(&record);
 	return status;
 }
 
@@ -114,9 +114,8 @@ static int write_recipe(struct tensorboard *to, const struct metrics_env *env, s
 	Tensorboard__Tensor tensor;
 	Value value, *values = &value;
 	char tag[] = "recipe", name[] = "text";
-	struct buf plain = { 0 }, text = { 0 };
+	SCOPED_BUF struct buf plain = { 0 }, text = { 0 };
 	ProtobufCBinaryData content;
-	int status;
 
 	tensorboard__metadata__plugin_data__init(&plugin);
 	tensorboard__metadata__init(&metadata);
@@ -138,10 +137,7 @@ static int write_recipe(struct tensorboard *to, const struct metrics_env *env, s
 	value.metadata = &metadata;
 	value.value_case = TENSORBOARD__SUMMARY__VALUE__VALUE_TENSOR;
 	value.tensor = &tensor;
-	status = write_summary(to, env->start_step, &values, 1, err);
-	buf_release(&plain);
-	buf_release(&text);
-	return status;
+	return write_summary(to, env->start_step, &values, 1, err);
 }
 
 static void set_hyperparameter(Hyperparameter *to, const struct setting *setting)
@@ -191,8 +187,9 @@ static int write_hyperparameters(struct tensorboard *to, const struct settings *
 				 struct error *err)
 {
 	Tensorboard__Hyperparameters__Session session;
-	Tensorboard__Hyperparameters__Value *values = xcalloc(recipe->count, sizeof(*values));
-	Hyperparameter *all = xcalloc(recipe->count, sizeof(*all));
+	SCOPED_FREE Tensorboard__Hyperparameters__Value *values =
+		xcalloc(recipe->count, sizeof(*values));
+	SCOPED_FREE Hyperparameter *all = xcalloc(recipe->count, sizeof(*all));
 	int status;
 
 	tensorboard__hyperparameters__session__init(&session);
@@ -211,8 +208,6 @@ static int write_hyperparameters(struct tensorboard *to, const struct settings *
 	}
 	status = write_session(to, &session, err);
 	free(session.hparams);
-	free(values);
-	free(all);
 	return status;
 }
 
@@ -242,13 +237,12 @@ static char *next_path(const struct metrics_env *env)
 
 static void tensorboard_close(void *state, const struct json *result)
 {
-	struct tensorboard *to = state;
+	SCOPED_FREE struct tensorboard *to = state;
 
 	(void)result;
 	if (to->file)
 		fclose(to->file);
 	free(to->path);
-	free(to);
 }
 
 static void *tensorboard_open(const struct metrics_env *env, struct error *err)
@@ -293,18 +287,15 @@ static bool set_scalar(Value *value, const struct json *row, size_t i)
 static int tensorboard_write(void *state, const struct json *row, struct error *err)
 {
 	size_t size = json_size(row), count = 0;
-	Value *values = xcalloc(size, sizeof(*values)), **shown = xcalloc(size, sizeof(*shown));
-	int status;
+	SCOPED_FREE Value *values = xcalloc(size, sizeof(*values));
+	SCOPED_FREE Value **shown = xcalloc(size, sizeof(*shown));
 
 	for (size_t i = 0; i < size; i++)
 		if (set_scalar(&values[count], row, i)) {
 			shown[count] = &values[count];
 			count++;
 		}
-	status = write_summary(state, json_get_count(row, "step", 0), shown, count, err);
-	free(shown);
-	free(values);
-	return status;
+	return write_summary(state, json_get_count(row, "step", 0), shown, count, err);
 }
 
 const struct metrics_sink metrics_tensorboard = {
