@@ -13,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
 #include "lib/ssh/ssh.h"
@@ -95,20 +96,17 @@ static bool is_runnable(uint32_t pid)
 /* Asks the host. Its answer arrives after all earlier output of the worker. */
 static bool is_runnable_there(const struct channel *channel, bool *cut)
 {
-	char *script = xasprintf("grep -qs \"^State:.R\" /proc/%u/task/*/status && echo yes; :",
-				 (unsigned)channel->hello.pid);
+	SCOPED_FREE char *script =
+		xasprintf("grep -qs \"^State:.R\" /proc/%u/task/*/status && echo yes; :",
+			  (unsigned)channel->hello.pid);
 	struct ssh_command command = { .command = script,
 				       .timeout_s = RETURN_S,
 				       .stop = stop_flag() };
-	struct buf output = { 0 };
+	SCOPED_BUF struct buf output = { 0 };
 	struct error err;
-	bool runnable;
 
 	*cut = ssh_run(channel->ssh, &command, &output, &err) < 0;
-	runnable = !*cut && strstr(buf_text(&output), "yes");
-	buf_release(&output);
-	free(script);
-	return runnable;
+	return !*cut && strstr(buf_text(&output), "yes");
 }
 
 bool channel_await_link(struct channel *channel, bool reachable)
@@ -346,17 +344,15 @@ static uint64_t remote_kills(const struct channel *channel)
 	static const char plain[] =
 		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._@:-";
 	const char *path = channel->hello.kills_file;
-	char *script = xasprintf("grep \"^%s\" %s", LIMIT_KILLS_KEY, path);
+	SCOPED_FREE char *script = xasprintf("grep \"^%s\" %s", LIMIT_KILLS_KEY, path);
 	struct ssh_command command = { .command = script, .timeout_s = kill_time(channel) };
 	unsigned long long kills = UINT64_MAX;
-	struct buf output = { 0 };
+	SCOPED_BUF struct buf output = { 0 };
 	struct error err;
 
 	if (path[strspn(path, plain)] == '\0' &&
 	    ssh_run(channel->ssh, &command, &output, &err) == 0)
 		sscanf(buf_text(&output), LIMIT_KILLS_KEY "%llu", &kills);
-	buf_release(&output);
-	free(script);
 	return kills;
 }
 
@@ -382,18 +378,16 @@ static int kill_remote(void *arg, size_t i, struct error *err)
 {
 	const struct killing *killing = (const struct killing *)arg + i;
 	const struct channel *channel = killing->channel;
-	char *variable = xasprintf("DSTRAIN_RUN=%s", channel->mark);
-	int status = host_kill(channel->ssh, variable, killing->spared, kill_time(channel), err);
+	SCOPED_FREE char *variable = xasprintf("DSTRAIN_RUN=%s", channel->mark);
 
-	free(variable);
-	return status;
+	return host_kill(channel->ssh, variable, killing->spared, kill_time(channel), err);
 }
 
 /* Acts on all hosts in parallel, as one that does not answer uses up its time limit. */
 static void kill_all_remote(struct killing *hosts, size_t count)
 {
-	int *status = xcalloc(count, sizeof(*status));
-	struct error *errors = xcalloc(count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 
 	if (count)
 		fanout(count, count < KILL_WIDTH ? count : KILL_WIDTH, kill_remote, hosts, status,
@@ -401,8 +395,6 @@ static void kill_all_remote(struct killing *hosts, size_t count)
 	for (size_t i = 0; i < count; i++)
 		if (status[i] < 0)
 			log_debug("%s", errors[i].text);
-	free(errors);
-	free(status);
 }
 
 static bool waits(const struct channel *channel)
@@ -431,7 +423,7 @@ static char *pids_left(const struct channel *channels, size_t count, const struc
 
 void channels_kill(struct channel *channels, size_t count)
 {
-	struct killing *there = xcalloc(count, sizeof(*there)); /* one per host */
+	SCOPED_FREE struct killing *there = xcalloc(count, sizeof(*there)); /* one per host */
 	size_t hosts = 0;
 	bool continues = false; /* others wait: what is cut off ends by itself */
 
@@ -454,7 +446,6 @@ void channels_kill(struct channel *channels, size_t count)
 		if (!channels[i].gone && !channels[i].detached && !waits(&channels[i]) &&
 		    channels[i].process.ops)
 			process_kill(&channels[i].process, SIGKILL);
-	free(there);
 }
 
 int channel_renew(struct channel *channel, const char *log_path, struct error *err)

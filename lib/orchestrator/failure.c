@@ -3,6 +3,7 @@
 
 #include <math.h>
 
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
@@ -121,13 +122,12 @@ static void log_outage(struct watch *w)
 void failure_lose(const struct watch *w, struct channel *channel)
 {
 	const struct supervise_elastic *elastic = w->s->elastic;
-	struct buf why = { 0 };
+	SCOPED_BUF struct buf why = { 0 };
 
 	channel->failed = true;
 	postmortem_cause(channel, &why);
 	elastic->lost(elastic->arg, channel->host, channel->gone && !channel->status.reason[0],
 		      buf_text(&why));
-	buf_release(&why);
 }
 
 static void report_lost(struct watch *w, const struct channel *first)
@@ -153,7 +153,7 @@ static void report_lost(struct watch *w, const struct channel *first)
 enum supervise_end failure_blame(struct watch *w, struct error *err)
 {
 	struct channel *lost = NULL;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	for (size_t i = 0; i < w->s->count; i++) {
 		struct channel *channel = &w->s->channels[i];
@@ -179,7 +179,6 @@ enum supervise_end failure_blame(struct watch *w, struct error *err)
 		if (w->rejected && w->failing)
 			postmortem_log(w->failing, &w->s->report);
 	}
-	buf_release(&text);
 	return SUPERVISE_LOST;
 }
 

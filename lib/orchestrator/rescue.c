@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/private.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/hosts/hosts.h"
@@ -87,7 +88,8 @@ static int rescue_take_file(struct fetch *fetch, const struct control_frame *fra
 static int rescue_store_private(struct fetch *fetch, struct error *err)
 {
 	const struct buf *own = &fetch->own;
-	struct json *about = own->length ? safetensors_schema(own->data, own->length) : NULL;
+	SCOPED_JSON struct json *about =
+		own->length ? safetensors_schema(own->data, own->length) : NULL;
 	const char *name = json_get_text(about, "file");
 	int status = 0;
 
@@ -101,7 +103,6 @@ static int rescue_store_private(struct fetch *fetch, struct error *err)
 		status = rescue_store(fetch, &chunk, err);
 		free(chunk.name);
 	}
-	json_free(about);
 	return status;
 }
 

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/excerpt.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/private.h"
@@ -66,14 +67,13 @@ static const struct manifest_file *find_private(const struct restore *restore,
 {
 	size_t slot = rank - channel->first_rank;
 	const struct manifest_file *file;
-	char *name;
+	SCOPED_FREE char *name = NULL;
 
 	for (const struct channel *other = restore->env.channels; other < channel; other++)
 		if (strcmp(other->host->name, channel->host->name) == 0)
 			slot += other->ranks;
 	name = private_file(channel->host->name, slot);
 	file = manifest_find(restore->env.manifest, name);
-	free(name);
 	return file;
 }
 
@@ -125,7 +125,7 @@ static struct excerpt *open_sums(const struct restore *restore, uint32_t rank, s
 static int read_excerpt(const struct restore *restore, struct course *course,
 			const struct manifest_file *file, struct buf *out, struct error *err)
 {
-	char *path = file ? path_join(restore->env.dir, file->name) : NULL;
+	SCOPED_FREE char *path = file ? path_join(restore->env.dir, file->name) : NULL;
 	const struct json *selection = selection_of(restore, course->rank, course->kind);
 	int status;
 
@@ -135,7 +135,6 @@ static int read_excerpt(const struct restore *restore, struct course *course,
 				       : open_sums(restore, course->rank, err);
 	status = course->excerpt ? excerpt_read(course->excerpt, PIECE_BYTES, out, err) : -1;
 	heartbeat_back(restore->env.heartbeat);
-	free(path);
 	return status;
 }
 
@@ -172,7 +171,7 @@ static int send_piece(const struct restore *restore, struct channel *channel, st
 	char sums[] = "residuals.safetensors";
 	struct control_chunk chunk = { .step = restore->env.manifest->step,
 				       .name = file ? file->name : sums };
-	struct buf piece = { 0 };
+	SCOPED_BUF struct buf piece = { 0 };
 	int status = 0;
 
 	if (!file || selection_of(restore, course->rank, course->kind))
@@ -190,7 +189,6 @@ static int send_piece(const struct restore *restore, struct channel *channel, st
 		control_put_chunk(&channel->out, course->rank, &chunk);
 	}
 	course->offset += piece.length;
-	buf_release(&piece);
 	return status < 0 ? -1 : chunk.length > 0;
 }
 

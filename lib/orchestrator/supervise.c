@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/eviction.h"
@@ -312,7 +313,7 @@ static bool some_stay(const struct watch *w)
 static void break_view(struct watch *w)
 {
 	double deadline = clock_now() + BREAK_S;
-	struct buf frame = { 0 };
+	SCOPED_BUF struct buf frame = { 0 };
 
 	w->breaking = true;
 	w->failed = 0;
@@ -321,7 +322,6 @@ static void break_view(struct watch *w)
 	for (size_t i = 0; i < w->s->count; i++)
 		if (!w->s->channels[i].left && !w->s->channels[i].failed)
 			buf_add(&w->s->channels[i].out, frame.data, frame.length);
-	buf_release(&frame);
 	while (some_stay(w) && !w->broken && !w->halt.abort && clock_now() < deadline) {
 		poll_once(w);
 		halt_take_signal(&w->halt, true);

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
@@ -94,11 +95,10 @@ void watch_send_all(struct watch *w, const struct buf *frames)
 
 void watch_broadcast(struct watch *w, enum control_type type)
 {
-	struct buf frame = { 0 };
+	SCOPED_BUF struct buf frame = { 0 };
 
 	control_put(&frame, type, 0, NULL, 0);
 	watch_send_all(w, &frame);
-	buf_release(&frame);
 }
 
 static int take_step(struct watch *w, const struct control_frame *frame, struct error *err)
@@ -147,7 +147,7 @@ static int take_classes(struct watch *w, const struct control_frame *frame, stru
 static int take_file(struct watch *w, const struct control_frame *frame, struct error *err)
 {
 	struct control_chunk chunk;
-	void *bytes;
+	SCOPED_FREE void *bytes = NULL;
 	int status;
 
 	if (control_get_chunk(&chunk, frame, err) < 0)
@@ -163,7 +163,6 @@ static int take_file(struct watch *w, const struct control_frame *frame, struct 
 	if (status < 0)
 		watch_fail_here(w, err);
 	free(chunk.name);
-	free(bytes);
 	return 0;
 }
 
@@ -186,7 +185,7 @@ static int take_files_end(struct watch *w, const struct control_frame *frame, st
 
 static int take_decision(struct watch *w, const struct control_frame *frame, struct error *err)
 {
-	struct json *message;
+	SCOPED_JSON struct json *message = NULL;
 	int status;
 
 	if (frame->rank != 0)
@@ -198,7 +197,6 @@ static int take_decision(struct watch *w, const struct control_frame *frame, str
 	heartbeat_away(w->s->heartbeat); /* the disk may be slow */
 	status = w->s->decided(w->s->decided_arg, message, err);
 	heartbeat_back(w->s->heartbeat);
-	json_free(message);
 	if (status > 0 && !w->holding) /* the run is worth more than a slow checkpoint costs */
 		halt_pause(&w->halt, INFINITY);
 	return status < 0 ? -1 : 0;
@@ -309,7 +307,7 @@ static int take_held(struct watch *w, struct watch_rank *state, const struct con
 		     struct error *err)
 {
 	uint64_t until = 0;
-	struct buf frames = { 0 };
+	SCOPED_BUF struct buf frames = { 0 };
 
 	if (state->held || !(w->holding || w->saving))
 		return error_set(err,
@@ -332,7 +330,6 @@ static int take_held(struct watch *w, struct watch_rank *state, const struct con
 					     : CONTROL_SAVE,
 			   0, until);
 	watch_send_all(w, &frames);
-	buf_release(&frames);
 	log_debug("all ranks will %s after step %llu", w->holding ? "stop" : "save",
 		  (unsigned long long)until);
 	if (w->holding)
@@ -387,14 +384,14 @@ static int take_owner(const struct watch *w, const struct channel *channel,
 		      const struct control_frame *frame)
 {
 	const struct supervise_elastic *elastic = w->s->elastic;
-	char *why = xasprintf("host '%s' is reserved for its local user: %.*s", channel->host->name,
-			      (int)frame->length, (const char *)frame->payload);
+	SCOPED_FREE char *why =
+		xasprintf("host '%s' is reserved for its local user: %.*s", channel->host->name,
+			  (int)frame->length, (const char *)frame->payload);
 
 	if (elastic) {
 		elastic->owned(elastic->arg, channel->host, why);
 		eviction_begin(w->s->channels, w->s->count, channel->host);
 	}
-	free(why);
 	return 0;
 }
 

@@ -1,4 +1,5 @@
 /* Handles what users' scripts send besides steps: warnings, models and output. */
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/orchestrator/watch.h"
 
@@ -23,7 +24,7 @@ enum {
 
 void watch_take_warning(struct watch *w, const struct control_frame *frame)
 {
-	char *text = xstrndup(frame->payload, frame->length), *entry;
+	SCOPED_FREE char *text = xstrndup(frame->payload, frame->length), *entry = NULL;
 
 	for (char *c = text; *c; c++)
 		if ((unsigned char)*c < ' ' || *c == '\177')
@@ -34,8 +35,6 @@ void watch_take_warning(struct watch *w, const struct control_frame *frame)
 		if (w->warned.length < WARNED_BYTES)
 			buf_addf(&w->warned, "%s", entry);
 	}
-	free(entry);
-	free(text);
 }
 
 /* Each tensor is [name, whether it is a running statistic, shape]. */
@@ -57,8 +56,8 @@ static uint64_t count_parameters(const struct json *tensors)
 static void answer_outline(struct watch *w, const struct control_frame *frame)
 {
 	/* A copy, as further input may move the frame. */
-	char *outline = xstrndup(frame->payload, frame->length);
-	struct buf answer = { 0 };
+	SCOPED_FREE char *outline = xstrndup(frame->payload, frame->length);
+	SCOPED_BUF struct buf answer = { 0 };
 	struct error err;
 	int status;
 
@@ -69,13 +68,11 @@ static void answer_outline(struct watch *w, const struct control_frame *frame)
 		watch_fail_here(w, &err);
 	else if (answer.length)
 		watch_send_all(w, &answer);
-	buf_release(&answer);
-	free(outline);
 }
 
 int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err)
 {
-	struct json *json = json_parse(frame->payload, frame->length, err);
+	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);
 	const char *device = json_get_text(json, "device");
 	const char *software = json_get_text(json, "software");
 	struct progress_model model = { .parameters = count_parameters(json_get(json, "tensors")),
@@ -85,7 +82,6 @@ int watch_take_outline(struct watch *w, const struct control_frame *frame, struc
 	if (!json)
 		return error_prefix(err, "malformed description of the model (protocol error)");
 	progress_model(w->s->progress, frame->rank, &model);
-	json_free(json);
 	if (!w->outlined)
 		answer_outline(w, frame);
 	w->outlined = true;

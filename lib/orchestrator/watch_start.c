@@ -1,4 +1,5 @@
 /* Brings up the workers: hello, plan, address exchange, checkpoint restore and START. */
+#include "lib/base/scoped.h"
 #include "lib/orchestrator/watch.h"
 
 #include <stdlib.h>
@@ -79,15 +80,13 @@ static void report_slots(const struct watch *w)
 
 static void send_peers(struct watch *w)
 {
-	struct control_address *peers = xcalloc(w->s->world, sizeof(*peers));
-	struct buf frame = { 0 };
+	SCOPED_FREE struct control_address *peers = xcalloc(w->s->world, sizeof(*peers));
+	SCOPED_BUF struct buf frame = { 0 };
 
 	for (uint32_t i = 0; i < w->s->world; i++)
 		peers[i] = w->rank_states[i].address; /* borrowed */
 	control_put_peers(&frame, peers, w->s->world);
 	watch_send_all(w, &frame);
-	buf_release(&frame);
-	free(peers);
 }
 
 int watch_take_listening(struct watch *w, struct channel *channel, struct watch_rank *state,
