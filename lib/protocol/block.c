@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "lib/system/gzip.h"
@@ -44,7 +45,7 @@ static bool shrinks(struct buf *packed, const void *bytes, size_t length)
 
 void block_put(struct buf *out, struct block_packer *packer, const struct block *block)
 {
-	struct buf packed = { 0 };
+	SCOPED_BUF struct buf packed = { 0 };
 	double began = clock_now();
 
 	if (packer->debt_s < credit_s &&
@@ -55,7 +56,6 @@ void block_put(struct buf *out, struct block_packer *packer, const struct block 
 		put_block(out, block, block->payload, block->length);
 	if (packed.length)
 		packer->debt_s += clock_now() - began;
-	buf_release(&packed);
 }
 
 void block_packer_waited(struct block_packer *packer, double seconds)

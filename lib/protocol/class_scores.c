@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
 
@@ -160,7 +161,7 @@ static void add_mistakes(struct json *to, const struct class_scores *scores, siz
 {
 	const uint64_t *row = scores->confusion + i * scores->classes;
 	size_t most = i ? 0 : 1;
-	char *name;
+	SCOPED_FREE char *name = NULL;
 
 	for (size_t j = 0; j < scores->classes; j++)
 		if (j != i && row[j] > row[most])
@@ -170,7 +171,6 @@ static void add_mistakes(struct json *to, const struct class_scores *scores, siz
 	name = class_name(names, most);
 	json_add_text(to, "mistaken_for", name);
 	json_add_count(to, "mistaken", row[most]);
-	free(name);
 }
 
 struct json *class_scores_json(const struct class_scores *scores, const struct json *names)

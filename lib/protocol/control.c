@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fields.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 
 /* Appends the contents of `payload` as a frame, and empties it. */
@@ -490,13 +491,12 @@ int control_get_survey(char **out, const struct control_frame *frame, struct err
 
 void control_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count)
 {
-	struct buf payload = { 0 };
+	SCOPED_BUF struct buf payload = { 0 };
 
 	wire_put_u32(&payload, count);
 	for (uint32_t i = 0; i < count; i++)
 		view_put_kept(&payload, &kept[i]);
 	control_put(frames, CONTROL_OUT, 0, payload.data, payload.length);
-	buf_release(&payload);
 }
 
 int control_get_out(struct view_kept **out, uint32_t *count, const struct control_frame *frame,

@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
@@ -34,7 +35,7 @@ static bool is_plain(const char *name)
 
 int output_pattern_settle(char *pattern, struct error *err)
 {
-	struct buf plain = { 0 };
+	SCOPED_BUF struct buf plain = { 0 };
 	int status = 0;
 
 	for (const char *at = pattern; *at; at += strspn(at, "/")) {
@@ -51,7 +52,6 @@ int output_pattern_settle(char *pattern, struct error *err)
 				   pattern);
 	else
 		memcpy(pattern, plain.data, plain.length + 1);
-	buf_release(&plain);
 	return status;
 }
 

@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -61,13 +62,10 @@ int output_send(struct output_stream *stream, enum output_message type, const st
 int output_send_entry(struct output_stream *stream, enum output_message type,
 		      const struct output_file *file, struct error *err)
 {
-	struct buf payload = { 0 };
-	int status;
+	SCOPED_BUF struct buf payload = { 0 };
 
 	output_file_put(&payload, file);
-	status = output_send(stream, type, &payload, err);
-	buf_release(&payload);
-	return status;
+	return output_send(stream, type, &payload, err);
 }
 
 static bool is_version(int fd, const struct output_file *file)
@@ -87,7 +85,7 @@ int output_send_file(struct output_stream *stream, const char *root, const struc
 	int fd = output_open(root, file->name);
 	const char *problem = fd < 0 ? strerror(errno) : NULL;
 	int status = output_send_entry(stream, OUTPUT_FILE, file, err);
-	struct buf piece = { 0 };
+	SCOPED_BUF struct buf piece = { 0 };
 
 	while (status == 0 && !problem) {
 		ssize_t got = read(fd, buf_reserve(&piece, BLOCK_BYTES), BLOCK_BYTES);
@@ -105,7 +103,6 @@ int output_send_file(struct output_stream *stream, const char *root, const struc
 	wire_put_text(&piece, problem ? problem : "");
 	if (status == 0)
 		status = output_send(stream, OUTPUT_FINISH, &piece, err);
-	buf_release(&piece);
 	file_close(&fd);
 	return status;
 }
@@ -113,11 +110,10 @@ int output_send_file(struct output_stream *stream, const char *root, const struc
 /* Sets `err` to the text in the last message, and returns true unless it is empty. */
 static bool take_problem(struct output_stream *stream, struct error *err)
 {
-	char *text = wire_get_text(&stream->payload);
+	SCOPED_FREE char *text = wire_get_text(&stream->payload);
 
 	utf8_mask_controls(text);
 	error_set(err, "%s", text);
-	free(text);
 	return err->text[0] != '\0';
 }
 

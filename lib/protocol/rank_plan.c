@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 
 int *rank_plan_spread(const size_t *slots, size_t hosts, int *world)
@@ -26,13 +27,12 @@ int *rank_plan_spread(const size_t *slots, size_t hosts, int *world)
 
 int *rank_plan_host_of(const struct hosts *hosts)
 {
-	size_t *slots = xcalloc(hosts->count, sizeof(*slots));
+	SCOPED_FREE size_t *slots = xcalloc(hosts->count, sizeof(*slots));
 	int *host_of, world;
 
 	for (size_t i = 0; i < hosts->count; i++)
 		slots[i] = hosts->entries[i].slots;
 	host_of = rank_plan_spread(slots, hosts->count, &world);
-	free(slots);
 	return host_of;
 }
 
@@ -91,7 +91,7 @@ static int read_plan(struct rank_plan *out, const struct json *json, int world, 
 
 int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct error *err)
 {
-	struct json *json = json_parse(text, strlen(text), err);
+	SCOPED_JSON struct json *json = json_parse(text, strlen(text), err);
 	int status = json ? 0 : -1;
 
 	*out = (struct rank_plan){ .replays = json_get_bool(json, "replays", false),
@@ -105,7 +105,6 @@ int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct e
 		status = read_links(&out->links, json_get(json, "links"), err);
 	if (status == 0)
 		status = read_host_of(out, json_get(json, "host_of"), world, err);
-	json_free(json);
 	if (status == 0)
 		return 0;
 	rank_plan_release(out);

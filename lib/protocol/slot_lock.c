@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -137,7 +138,7 @@ static void write_line(int fd, const struct control_plan *plan, unsigned i)
 	const char *given = getenv("CUDA_VISIBLE_DEVICES");
 	unsigned count = 1, gpu = i;
 	struct utsname here;
-	char *line;
+	SCOPED_FREE char *line = NULL;
 
 	for (const char *at = given; at && *at; at++)
 		count += *at == ',';
@@ -149,7 +150,6 @@ static void write_line(int fd, const struct control_plan *plan, unsigned i)
 	line = xasprintf("%s %u" HOST_FIELD "%s\n", plan->owner, gpu, here.nodename);
 	if (ftruncate(fd, 0) == 0 && lseek(fd, 0, SEEK_SET) == 0)
 		file_write_all(fd, line, strlen(line));
-	free(line);
 }
 
 static char *list_users(const struct others *others)
@@ -198,14 +198,13 @@ char *slot_lock_take(const struct control_plan *plan)
 
 static int open_gpu(const char *uuid)
 {
-	char *name = xasprintf("gpu-%s", uuid);
+	SCOPED_FREE char *name = xasprintf("gpu-%s", uuid);
 	int directory = slot_lock_directory(), fd;
 
 	for (char *slash; (slash = strchr(name, '/'));) /* in MIG names of older drivers */
 		*slash = '-';
 	fd = directory < 0 ? -1 : open_lock(directory, name);
 	file_close(&directory);
-	free(name);
 	return fd;
 }
 

@@ -3,6 +3,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -15,14 +16,13 @@
 
 void straggler_put(struct buf *out, unsigned rank, const struct straggler_state *state)
 {
-	struct buf payload = { 0 };
+	SCOPED_BUF struct buf payload = { 0 };
 
 	wire_put_u8(&payload, state->computes);
 	wire_put_u64(&payload, state->step);
 	wire_put_f64(&payload, state->seconds);
 	wire_put_u32(&payload, state->gpu);
 	control_put(out, CONTROL_STATE, rank, payload.data, payload.length);
-	buf_release(&payload);
 }
 
 static bool is_fresh(const struct straggler_sight *sight)

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
@@ -20,14 +21,12 @@ enum { LARGE = 16 << 20, AHEAD = 1 << 18, TIMED = 1 << 20 };
 static void trial_put_frame(struct buf *out, unsigned rank, uint64_t checkpoint_bytes,
 			    size_t length)
 {
-	char *zeros = xcalloc(length, 1);
-	struct buf payload = { 0 };
+	SCOPED_FREE char *zeros = xcalloc(length, 1);
+	SCOPED_BUF struct buf payload = { 0 };
 
 	wire_put_u64(&payload, checkpoint_bytes);
 	buf_add(&payload, zeros, length);
 	control_put(out, CONTROL_TRIAL, rank, payload.data, payload.length);
-	buf_release(&payload);
-	free(zeros);
 }
 
 void trial_put(struct buf *out, unsigned rank, uint64_t checkpoint_bytes)
