@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/decision.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
@@ -22,7 +23,7 @@ static size_t index_of(const struct machines *machines, const struct queue_host 
 
 void claims_take_turns(struct machines *machines, const struct job_queue *queue, double now)
 {
-	size_t *has = xcalloc(machines->count + 1, sizeof(*has));
+	SCOPED_FREE size_t *has = xcalloc(machines->count + 1, sizeof(*has));
 
 	for (size_t i = 0; i < queue->count; i++)
 		for (size_t k = 0; k < queue->jobs[i].host_count; k++)
@@ -38,12 +39,11 @@ void claims_take_turns(struct machines *machines, const struct job_queue *queue,
 		machine->yields = machine->wanted && machine->released > 0 &&
 				  now < machine->released + TURN_S;
 	}
-	free(has);
 }
 
 void claims_update(struct machines *machines, const struct queue_decision *decision, double now)
 {
-	struct claim *claims = xcalloc(machines->count + 1, sizeof(*claims));
+	SCOPED_FREE struct claim *claims = xcalloc(machines->count + 1, sizeof(*claims));
 
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct queue_job *job = &decision->queue->jobs[i];
@@ -70,5 +70,4 @@ void claims_update(struct machines *machines, const struct queue_decision *decis
 			machine->waits_since = now;
 		machine->claim = *claim;
 	}
-	free(claims);
 }

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/forecast.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
@@ -127,7 +128,7 @@ static void admit(struct pool *pool, size_t i)
 {
 	const struct queue_job *job = job_of(pool->decision, i);
 	struct decision_job *out = &pool->decision->jobs[i];
-	struct buf why = { 0 };
+	SCOPED_BUF struct buf why = { 0 };
 	size_t most = 0;
 
 	for (size_t k = 0; k < job->host_count; k++)
@@ -142,7 +143,6 @@ static void admit(struct pool *pool, size_t i)
 		buf_addf(&why, "needs %zu slot%s, %s", job->least, job->least == 1 ? "" : "s",
 			 most ? "but fewer are free" : "but none is free");
 	out->why = buf_take(&why);
-	buf_release(&why);
 }
 
 /* Keeps slots that the job has, up to `wanted`: whole hosts before parts of some. */
@@ -217,7 +217,7 @@ static void clear_slots(struct pool *pool, size_t i)
 /* Running jobs keep their slots first, so that few jobs change hosts. */
 static void place(struct pool *pool)
 {
-	size_t *got = xcalloc(pool->count, sizeof(*got));
+	SCOPED_FREE size_t *got = xcalloc(pool->count, sizeof(*got));
 
 	for (size_t i = 0; i < pool->count; i++)
 		got[i] = keep_slots(pool, pool->members[i], pool->slots[i]);
@@ -227,7 +227,6 @@ static void place(struct pool *pool)
 	for (size_t i = 0; i < pool->count; i++)
 		if (got[i] && got[i] < pool->jobs[i].least)
 			clear_slots(pool, pool->members[i]);
-	free(got);
 }
 
 /* True if the job could have free slots, but would not finish sooner with them. */
@@ -244,9 +243,10 @@ static void explain(struct pool *pool, const struct schedule_env *env, size_t i)
 {
 	struct decision_job *out = &pool->decision->jobs[pool->members[i]];
 	const struct queue_job *job = job_of(pool->decision, pool->members[i]);
-	struct buf text = { 0 }, troubles = { 0 };
+	struct buf text = { 0 };
+	SCOPED_BUF struct buf troubles = { 0 };
 	bool guesses = pool->slots[i] > pool->jobs[i].least && !out->times.measured;
-	char *reason =
+	SCOPED_FREE char *reason =
 		guesses ? xasprintf("using idle slots") : schedule_reason(pool->slots, env, i);
 
 	buf_addf(&text, "%s%s", reason,
@@ -256,8 +256,6 @@ static void explain(struct pool *pool, const struct schedule_env *env, size_t i)
 	if (troubles.length)
 		buf_addf(&text, "; %s", buf_text(&troubles));
 	out->why = buf_take(&text);
-	buf_release(&troubles);
-	free(reason);
 }
 
 /* True if the same jobs would run as now, only on other numbers of slots, which would save less
@@ -289,7 +287,7 @@ static void decide_pool(struct pool *pool, size_t slots)
 				    .job_count = pool->count,
 				    .slots = slots,
 				    .pause_s = pool->decision->pause_s };
-	double *ends_s = xcalloc(pool->count, sizeof(*ends_s));
+	SCOPED_FREE double *ends_s = xcalloc(pool->count, sizeof(*ends_s));
 	bool measured = false;
 	size_t waiting = 0;
 
@@ -313,7 +311,6 @@ static void decide_pool(struct pool *pool, size_t slots)
 		out->ends_s = isnan(out->steps_left) || !measured ? NAN : ends_s[i];
 		free((void *)(uintptr_t)pool->jobs[i].step_s);
 	}
-	free(ends_s);
 	free(pool->slots);
 }
 
@@ -365,7 +362,7 @@ static size_t usable_now(const struct queue_decision *decision, const struct mac
 void decide(struct queue_decision *decision)
 {
 	size_t machines = decision->machines->count, count = decision->count;
-	size_t *labels = label_machines(decision);
+	SCOPED_FREE size_t *labels = label_machines(decision);
 	struct pool pool = { .decision = decision,
 			     .free = xcalloc(machines + 1, sizeof(*pool.free)),
 			     .members = xcalloc(count + 1, sizeof(*pool.members)),
@@ -394,7 +391,6 @@ void decide(struct queue_decision *decision)
 	free(pool.jobs);
 	free(pool.members);
 	free(pool.free);
-	free(labels);
 }
 
 size_t decision_slots(const struct queue_decision *decision, size_t job)

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
 #include "lib/queue/decision.h"
@@ -33,11 +34,11 @@ enum { NAMES = 10000 };
 static char *write_hosts(const struct job_queue *queue, const struct queue_job *job,
 			 struct error *err)
 {
-	char *all = job_queue_file(queue, job->id, "all-hosts.yaml");
+	SCOPED_FREE char *all = job_queue_file(queue, job->id, "all-hosts.yaml");
 	char *path = job_queue_file(queue, job->id, "hosts.yaml");
 	struct problems problems = { 0 };
 	struct hosts hosts = { 0 }, some = { 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	int status = hosts_load(&hosts, all, &problems, err);
 
 	some.entries = xcalloc(job->host_count, sizeof(*some.entries));
@@ -55,10 +56,8 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 		status = file_write(path, text.data, text.length, err);
 	}
 	free(some.entries);
-	buf_release(&text);
 	hosts_release(&hosts);
 	problems_release(&problems);
-	free(all);
 	if (status == 0)
 		return path;
 	free(path);
@@ -153,7 +152,7 @@ static void dispatch_start(const struct dispatch_env *env, const struct queue_de
 	struct json *event = new_event(decision, i, "start");
 	struct live *live = lives_get(env->lives, job->id);
 	struct error err;
-	char *hosts;
+	SCOPED_FREE char *hosts = NULL;
 
 	if (!queue_job_command(job)) {
 		char *dir = choose_dir(env->queue, job);
@@ -174,7 +173,6 @@ static void dispatch_start(const struct dispatch_env *env, const struct queue_de
 		log_error("cannot start job %u: %s", job->id, err.text);
 		job_queue_note(env->queue, "interrupted", job->id, err.text, &err);
 	}
-	free(hosts);
 }
 
 static void dispatch_resize(const struct dispatch_env *env, const struct queue_decision *decision,
@@ -183,7 +181,7 @@ static void dispatch_resize(const struct dispatch_env *env, const struct queue_d
 	struct queue_job *job = note(env, i, new_event(decision, i, "resize"));
 	struct error err = { .text = "" };
 	struct live *live;
-	char *hosts;
+	SCOPED_FREE char *hosts = NULL;
 
 	if (!job)
 		return;
@@ -195,7 +193,6 @@ static void dispatch_resize(const struct dispatch_env *env, const struct queue_d
 		log_error("%s", err.text);
 	else if (live_resize(job, hosts) != 0) /* it starts again with these hosts */
 		job_queue_note(env->queue, "yield", job->id, "moving to other hosts", &err);
-	free(hosts);
 }
 
 static void dispatch_yield(const struct dispatch_env *env, const struct queue_decision *decision,
@@ -211,8 +208,7 @@ static void dispatch_yield(const struct dispatch_env *env, const struct queue_de
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job)
 {
 	struct live *live = lives_get(env->lives, job->id);
-	char *path;
-	bool held;
+	SCOPED_FREE char *path = NULL;
 
 	if (live->process && waitpid(live->process, NULL, WNOHANG) == 0)
 		return true;
@@ -220,18 +216,15 @@ bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *j
 	if (job->state != QUEUE_RUNNING && !job->stops)
 		return false;
 	path = job_queue_file(env->queue, job->id, QUEUE_JOB_LOCK);
-	held = lock_is_held(path, NULL);
-	free(path);
-	return held;
+	return lock_is_held(path, NULL);
 }
 
 /* Returns false if the job's process does not run on this machine, or not yet. */
 static bool stop_command(const struct job_queue *queue, const struct queue_job *job)
 {
-	char *path = job_queue_file(queue, job->id, QUEUE_JOB_LOCK);
+	SCOPED_FREE char *path = job_queue_file(queue, job->id, QUEUE_JOB_LOCK);
 	int pid = queue_lock_local_pid(path);
 
-	free(path);
 	return pid && kill(pid, SIGTERM) == 0;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/schedule/schedule.h"
 
 enum {
@@ -48,9 +49,9 @@ static double pass(struct schedule_job *jobs, const size_t *slots, size_t count)
 
 void forecast(double *ends_s, const struct schedule_env *env)
 {
-	struct schedule_job *jobs = xcalloc(env->job_count, sizeof(*jobs));
-	size_t *slots = xcalloc(env->job_count, sizeof(*slots));
-	size_t *numbers = xcalloc(env->job_count, sizeof(*numbers));
+	SCOPED_FREE struct schedule_job *jobs = xcalloc(env->job_count, sizeof(*jobs));
+	SCOPED_FREE size_t *slots = xcalloc(env->job_count, sizeof(*slots));
+	SCOPED_FREE size_t *numbers = xcalloc(env->job_count, sizeof(*numbers));
 	struct schedule_env then = *env;
 	double at = 0;
 
@@ -76,7 +77,4 @@ void forecast(double *ends_s, const struct schedule_env *env)
 		}
 		then.job_count = kept;
 	}
-	free(numbers);
-	free(slots);
-	free(jobs);
 }

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/protocol/control.h"
@@ -40,11 +41,9 @@ enum { TAIL = 2048, STOPPED = 128 + SIGTERM };
 
 static struct json *read_job_file(const struct job_queue *queue, unsigned id, const char *name)
 {
-	char *path = job_queue_file(queue, id, name);
-	struct json *json = file_read_json(path, SIZE_MAX / 2);
+	SCOPED_FREE char *path = job_queue_file(queue, id, name);
 
-	free(path);
-	return json;
+	return file_read_json(path, SIZE_MAX / 2);
 }
 
 /* Locks the slots of this machine for a command, which has no workers to do so. */
@@ -81,19 +80,20 @@ static void await_end(struct process *process, struct process_status *status)
 static int run_job(const struct job_queue *queue, const struct queue_job *job,
 		   struct process_status *end, struct error *err)
 {
-	char *number = xasprintf("DSTRAIN_QUEUE_JOB=%u", job->id);
-	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
-	char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
-	char *key = queue_job_key(job), *mark = xasprintf(RUNDIR_CREATOR "=%s", key);
-	char *packed = job_queue_file(queue, job->id, "snapshot");
-	char *snapshot = xasprintf(RUNDIR_SNAPSHOT "=%s",
-				   queue_job_command(job) || job->unpinned ? "" : packed);
+	SCOPED_FREE char *number = xasprintf("DSTRAIN_QUEUE_JOB=%u", job->id);
+	SCOPED_FREE char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
+	SCOPED_FREE char *place = xasprintf("DSTRAIN_QUEUE_HOSTS=%s", hosts);
+	SCOPED_FREE char *key = queue_job_key(job);
+	SCOPED_FREE char *mark = xasprintf(RUNDIR_CREATOR "=%s", key);
+	SCOPED_FREE char *packed = job_queue_file(queue, job->id, "snapshot");
+	SCOPED_FREE char *snapshot = xasprintf(
+		RUNDIR_SNAPSHOT "=%s", queue_job_command(job) || job->unpinned ? "" : packed);
 	char *const variables[] = { number, place, mark, snapshot, NULL };
 	struct process_joining program = { .environment = variables,
 					   .directory = json_get_text(job->facts, "directory"),
 					   .passed = -1 };
 	struct process process = { 0 };
-	char **words;
+	SCOPED_FREE char **words = NULL;
 	int status;
 
 	/* The next orchestrator adopts orphaned workers, with their weights. */
@@ -108,14 +108,6 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 	process_release(&process);
 	for (size_t i = 0; words[i]; i++)
 		free(words[i]);
-	free(words);
-	free(snapshot);
-	free(packed);
-	free(mark);
-	free(key);
-	free(place);
-	free(hosts);
-	free(number);
 	return status;
 }
 
@@ -141,10 +133,9 @@ static char *last_line(const struct job_queue *queue, const struct queue_job *jo
 
 static struct json *result_of(const struct queue_job *job)
 {
-	char *path = job->run_dir ? path_join(job->run_dir, RUNDIR_RESULT) : NULL;
+	SCOPED_FREE char *path = job->run_dir ? path_join(job->run_dir, RUNDIR_RESULT) : NULL;
 	struct json *result = job_run_is_own(job) ? file_read_json(path, SIZE_MAX / 2) : NULL;
 
-	free(path);
 	if (result)
 		return result;
 	result = json_object_new();
@@ -159,7 +150,7 @@ static struct json *result_of(const struct queue_job *job)
 static void notify_end(struct job_queue *queue, unsigned id)
 {
 	const struct queue_job *job;
-	struct json *result;
+	SCOPED_JSON struct json *result = NULL;
 	struct error err;
 
 	job_queue_read(queue, &err);
@@ -169,18 +160,16 @@ static void notify_end(struct job_queue *queue, unsigned id)
 		return;
 	result = result_of(job);
 	notify(json_get_text(job->facts, "notify"), result);
-	json_free(result);
 }
 
 /* True if an earlier attempt completed the job's run, and was killed before it recorded that. */
 static bool is_complete(const struct queue_job *job)
 {
-	struct json *result = job->starts > 1 && job->run_dir ? result_of(job) : NULL;
+	SCOPED_JSON struct json *result = job->starts > 1 && job->run_dir ? result_of(job) : NULL;
 	const char *state = json_get_text(result, "state");
 	bool complete =
 		state && strcmp(state, "done") == 0 && json_get_bool(job->facts, "new_run", false);
 
-	json_free(result);
 	return complete;
 }
 
@@ -190,7 +179,7 @@ static struct json *make_attempt(const struct job_queue *queue, const struct que
 	struct process_status end = { .exited = true, .code = job->stops ? STOPPED : EXIT_DONE };
 	struct json *event;
 	struct error err;
-	char *why = NULL;
+	SCOPED_FREE char *why = NULL;
 
 	if (!job->stops && !is_complete(job) && run_job(queue, job, &end, &err) < 0) {
 		end.code = EXIT_FAILED;
@@ -214,15 +203,14 @@ static struct json *make_attempt(const struct job_queue *queue, const struct que
 		json_add_text(event, "why", why);
 	if (!end.exited && job_run_has_orphans(job))
 		json_add_bool(event, "orphans", true);
-	free(why);
 	return event;
 }
 
 /* Saves the event in the job's directory first, so that it survives a failed journal write. */
 static void record_end(struct job_queue *queue, unsigned id, const struct json *event)
 {
-	char *path = job_queue_file(queue, id, END_FILE);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = job_queue_file(queue, id, END_FILE);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	json_print(event, 0, &text);
@@ -230,23 +218,20 @@ static void record_end(struct job_queue *queue, unsigned id, const struct json *
 		log_warn("%s", err.text);
 	if (journal_add(&queue->journal, event, &err) < 0)
 		log_error("%s", err.text);
-	buf_release(&text);
-	free(path);
 }
 
 static struct lock *lock_job(const struct job_queue *queue, unsigned id, double wait_s)
 {
-	char *path = job_queue_file(queue, id, QUEUE_JOB_LOCK);
+	SCOPED_FREE char *path = job_queue_file(queue, id, QUEUE_JOB_LOCK);
 	struct lock *lock = queue_lock_take(path, wait_s);
 
-	free(path);
 	return lock;
 }
 
 int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 {
 	const struct queue_job *job = NULL;
-	struct json *limits, *event = NULL;
+	SCOPED_JSON struct json *limits = NULL, *event = NULL;
 	struct lock *lock;
 	struct error err;
 	int status;
@@ -254,7 +239,6 @@ int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 	stop_install(true);
 	limits = read_job_file(queue, id, PROCESS_LIMITS_FILE);
 	process_limits_apply(limits);
-	json_free(limits);
 	lock = lock_job(queue, id, LOCK_S);
 	/* Reads again, as an earlier process may have ended the attempt. */
 	if (lock && job_queue_read(queue, &err) >= 0)
@@ -266,7 +250,6 @@ int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 	}
 	lock_release(lock);
 	status = (int)json_get_count(event, "status", EXIT_DONE);
-	json_free(event);
 	return status;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/exit_status.h"
 #include "lib/queue/process_limits.h"
 #include "lib/queue/queue_lock.h"
@@ -359,32 +360,29 @@ int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct er
 		"|end.json)?(" FILE_TEMPORARY "|.tmp)",
 		QUEUE_JOB_LOCK "?(" LOCK_RECORD ")", "log", NULL
 	};
-	char *dir = job_queue_file(queue, id, "");
+	SCOPED_FREE char *dir = job_queue_file(queue, id, "");
 	const char *kind = owned_is_marked(dir, KIND) ? KIND : NULL; /* earlier releases: no mark */
-	int status = owned_remove(dir, kind, names, err);
 
-	free(dir);
-	return status;
+	return owned_remove(dir, kind, names, err);
 }
 
 static int write_files(const struct job_queue *queue, unsigned id, const struct queue_file *files,
 		       size_t count, struct error *err)
 {
-	char *jobs = path_join(queue->journal.dir, "jobs"), *dir = job_queue_file(queue, id, "");
-	int status = dir_make(jobs, err);
+	SCOPED_FREE char *jobs = path_join(queue->journal.dir, "jobs");
+	SCOPED_FREE char *dir = job_queue_file(queue, id, "");
 
-	if (status == 0) /* an add that was killed may have left files */
-		status = job_queue_remove_files(queue, id, err) < 0 ? -1
-								    : owned_create(dir, KIND, err);
-	free(jobs);
-	for (size_t i = 0; status == 0 && i < count; i++) {
-		char *path = path_join(dir, files[i].name);
+	/* An add that was killed may have left files. */
+	if (dir_make(jobs, err) < 0 || job_queue_remove_files(queue, id, err) < 0 ||
+	    owned_create(dir, KIND, err) < 0)
+		return -1;
+	for (size_t i = 0; i < count; i++) {
+		SCOPED_FREE char *path = path_join(dir, files[i].name);
 
-		status = file_write(path, files[i].content.data, files[i].content.length, err);
-		free(path);
+		if (file_write(path, files[i].content.data, files[i].content.length, err) < 0)
+			return -1;
 	}
-	free(dir);
-	return status;
+	return 0;
 }
 
 int job_queue_add(struct job_queue *queue, struct json *facts, const struct queue_file *files,
@@ -407,14 +405,11 @@ int job_queue_add(struct job_queue *queue, struct json *facts, const struct queu
 int job_queue_note(struct job_queue *queue, const char *event, unsigned id, const char *why,
 		   struct error *err)
 {
-	struct json *json = journal_event(event, id);
-	int status;
+	SCOPED_JSON struct json *json = journal_event(event, id);
 
 	if (why)
 		json_add_text(json, "why", why);
-	status = journal_add(&queue->journal, json, err);
-	json_free(json);
-	return status;
+	return journal_add(&queue->journal, json, err);
 }
 
 bool queue_job_is_over(const struct queue_job *job)

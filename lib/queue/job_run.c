@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/elastic/orphans.h"
 #include "lib/queue/job_queue.h"
 #include "lib/rundir/rundir.h"
@@ -35,11 +36,9 @@ static void add_flag(struct words *words, const char *flag, const char *value)
 
 static bool has_mark(const struct queue_job *job)
 {
-	char *key = queue_job_key(job);
-	bool marked = rundir_created_by(job->run_dir, key);
+	SCOPED_FREE char *key = queue_job_key(job);
 
-	free(key);
-	return marked;
+	return rundir_created_by(job->run_dir, key);
 }
 
 bool job_run_is_own(const struct queue_job *job)
@@ -78,8 +77,8 @@ static bool can_resume(const struct job_queue *queue, const struct queue_job *jo
 static void make_run(struct words *words, const struct job_queue *queue,
 		     const struct queue_job *job)
 {
-	char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
-	char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
+	SCOPED_FREE char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
+	SCOPED_FREE char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
 	bool resumes = can_resume(queue, job);
 	struct error ignored; /* `dstrain run` then refuses the directory */
 
@@ -96,8 +95,6 @@ static void make_run(struct words *words, const struct job_queue *queue,
 	add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
 	add_flag(words, "--patience", json_get_text(job->facts, "patience"));
 	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
-	free(hosts);
-	free(recipe);
 }
 
 char **job_run_prepare(const struct job_queue *queue, const struct queue_job *job)

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -39,7 +40,7 @@ int journal_open(struct journal *out, struct error *err)
 
 int journal_lock(struct journal *journal, struct error *err)
 {
-	char *path = path_join(journal->dir, "lock");
+	SCOPED_FREE char *path = path_join(journal->dir, "lock");
 	int status = 0;
 
 	journal->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -52,7 +53,6 @@ int journal_lock(struct journal *journal, struct error *err)
 					      : "");
 	if (status < 0)
 		file_close(&journal->lock);
-	free(path);
 	return status;
 }
 
@@ -83,10 +83,10 @@ static void end_cut_line(int fd, struct buf *line)
 
 static int append(const struct journal *journal, const struct json *event, struct error *err)
 {
-	char *path = path_join(journal->dir, JOURNAL_FILE);
+	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
 	bool is_new = !file_exists(path);
 	int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600), status = 0;
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 
 	if (fd >= 0)
 		end_cut_line(fd, &line);
@@ -96,9 +96,7 @@ static int append(const struct journal *journal, const struct json *event, struc
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	else if (is_new)
 		status = file_sync(journal->dir, err);
-	buf_release(&line);
 	file_close(&fd);
-	free(path);
 	return status;
 }
 
@@ -152,9 +150,9 @@ static size_t take_lines(const struct buf *text, unsigned only,
 int journal_read(struct journal *journal, void (*take)(void *arg, struct json *event),
 		 void (*reset)(void *arg), void *arg, struct error *err)
 {
-	char *path = path_join(journal->dir, JOURNAL_FILE);
+	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
 	int fd = open(path, O_RDONLY | O_CLOEXEC), status = 0;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct stat file;
 
 	if (fd < 0 && errno != ENOENT)
@@ -175,16 +173,14 @@ int journal_read(struct journal *journal, void (*take)(void *arg, struct json *e
 		text.length = got > 0 ? (size_t)got : 0;
 		journal->read += take_lines(&text, journal->only, take, arg);
 	}
-	buf_release(&text);
 	file_close(&fd);
-	free(path);
 	return status;
 }
 
 int journal_last_job(const struct journal *journal, unsigned *id, struct error *err)
 {
-	char *path = path_join(journal->dir, JOURNAL_FILE);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
+	SCOPED_BUF struct buf text = { 0 };
 	int status = file_exists(path) ? file_read(&text, path, SIZE_MAX / 2, err) : 0;
 
 	*id = 0;
@@ -199,8 +195,6 @@ int journal_last_job(const struct journal *journal, unsigned *id, struct error *
 		json_free(event);
 		end = start ? start - 1 : 0;
 	}
-	buf_release(&text);
-	free(path);
 	return status;
 }
 
@@ -224,9 +218,9 @@ static void compact(void *arg, struct json *event)
 int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struct json *event),
 		    void *arg, struct error *err)
 {
-	char *path = path_join(journal->dir, JOURNAL_FILE);
+	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
 	struct compaction compaction = { .keeps = keeps, .arg = arg };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	int status = file_read(&text, path, SIZE_MAX / 2, err);
 
 	if (status == 0) {
@@ -234,8 +228,6 @@ int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struc
 		status = file_write(path, compaction.kept.data, compaction.kept.length, err);
 	}
 	buf_release(&compaction.kept);
-	buf_release(&text);
-	free(path);
 	return status;
 }
 

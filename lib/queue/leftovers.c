@@ -19,6 +19,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
@@ -33,8 +34,8 @@
 
 static bool has_variable(int pid, const char *variable)
 {
-	char *path = xasprintf("/proc/%d/environ", pid);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = xasprintf("/proc/%d/environ", pid);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 	struct stat file;
 	bool found = false;
@@ -46,8 +47,6 @@ static bool has_variable(int pid, const char *variable)
 		for (size_t at = 0; at < text.length && !found; at += strlen(all + at) + 1)
 			found = strcmp(all + at, variable) == 0;
 	}
-	buf_release(&text);
-	free(path);
 	return found;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/job_run.h"
@@ -236,11 +237,9 @@ void lives_poll(struct lives *lives, const struct job_queue *queue)
 
 int live_stop(const struct queue_job *job)
 {
-	struct json *answer = ask(job, control_client_request("stop"), ANSWER_S);
-	int status = answer ? 0 : -1;
+	SCOPED_JSON struct json *answer = ask(job, control_client_request("stop"), ANSWER_S);
 
-	json_free(answer);
-	return status;
+	return answer ? 0 : -1;
 }
 
 int live_resize(const struct queue_job *job, const char *hosts_path)

@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/utf8.h"
 #include "lib/config/owner.h"
@@ -187,7 +188,7 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 		     const struct machine *machine)
 {
 	const struct queue_job *job = job_queue_find(queue, machine->job);
-	char *path = job_queue_file(queue, machine->job, "all-hosts.yaml");
+	SCOPED_FREE char *path = job_queue_file(queue, machine->job, "all-hosts.yaml");
 	struct problems problems = { 0 };
 	struct hosts hosts = { 0 };
 	int status = hosts_load(&hosts, path, &problems, &query->err);
@@ -204,7 +205,6 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 				   path, machine->job);
 	hosts_release(&hosts);
 	problems_release(&problems);
-	free(path);
 	return status;
 }
 
@@ -358,7 +358,7 @@ static void take_line(struct machine *machine, struct users *users, const char *
 static void take_answer(struct machine *machine, const struct buf *answer, const char *own)
 {
 	struct users users = { .count = 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	const char *line = buf_text(answer);
 
 	machine->others = machine->kept = machine->gpus = 0;
@@ -377,7 +377,6 @@ static void take_answer(struct machine *machine, const struct buf *answer, const
 	}
 	free(machine->users);
 	machine->users = users.count ? buf_take(&text) : NULL;
-	buf_release(&text);
 }
 
 /* Hours and OWNER_FILE count here; a run notices the rest when it begins there. */

@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/job_queue.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
@@ -53,8 +54,8 @@ static char **read_environment(struct buf *text, const char *path)
 
 static int spawn_process(const struct spawn *spawn, struct error *err)
 {
-	struct buf text = { 0 };
-	char **variables = read_environment(&text, spawn->environment);
+	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_FREE char **variables = read_environment(&text, spawn->environment);
 	posix_spawn_file_actions_t files;
 	posix_spawnattr_t attributes;
 	sigset_t none, usual;
@@ -83,8 +84,6 @@ static int spawn_process(const struct spawn *spawn, struct error *err)
 		pid = error_set(err, "cannot start '%s': %s", spawn->program, strerror(failure));
 	posix_spawn_file_actions_destroy(&files);
 	posix_spawnattr_destroy(&attributes);
-	free(variables);
-	buf_release(&text);
 	return pid;
 }
 
@@ -97,11 +96,9 @@ int spawn_server(const struct job_queue *queue, struct error *err)
 {
 	char name[] = "dstrain", command[] = "queue", word[] = "serve";
 	char *const argv[] = { name, command, word, NULL };
-	char *log = path_join(queue->journal.dir, "serve.log");
-	int pid = spawn_process(&(struct spawn){ SELF, argv, log, NULL, -1 }, err);
+	SCOPED_FREE char *log = path_join(queue->journal.dir, "serve.log");
 
-	free(log);
-	return pid;
+	return spawn_process(&(struct spawn){ SELF, argv, log, NULL, -1 }, err);
 }
 
 int spawn_job(const struct job_queue *queue, const struct queue_job *job, struct error *err)
@@ -109,9 +106,8 @@ int spawn_job(const struct job_queue *queue, const struct queue_job *job, struct
 	char name[] = "dstrain", command[] = "queue", word[] = "job", id[16], start[16];
 	char *const argv[] = { name, command, word, id, start, NULL };
 	const char *program = json_get_text(job->facts, "program");
-	char *log = job_queue_file(queue, job->id, "log");
-	char *environment = job_queue_file(queue, job->id, "environment");
-	int pid;
+	SCOPED_FREE char *log = job_queue_file(queue, job->id, "log");
+	SCOPED_FREE char *environment = job_queue_file(queue, job->id, "environment");
 
 	snprintf(id, sizeof(id), "%u", job->id);
 	snprintf(start, sizeof(start), "%u", job->starts);
@@ -121,11 +117,8 @@ int spawn_job(const struct job_queue *queue, const struct queue_job *job, struct
 			 job->id, program);
 		program = NULL;
 	}
-	pid = spawn_process(&(struct spawn){ program ? program : SELF, argv, log, environment, -1 },
-			    err);
-	free(environment);
-	free(log);
-	return pid;
+	return spawn_process(
+		&(struct spawn){ program ? program : SELF, argv, log, environment, -1 }, err);
 }
 
 /* A shell reads from a pipe, and gets end of file if the server dies. Any queue command starts a
@@ -134,7 +127,7 @@ int spawn_watchdog(void)
 {
 	char shell[] = "/bin/sh", flag[] = "-c";
 	char script[] = "read -r _ || { sleep 1; exec \"$0\" queue; }";
-	char *program = spawn_own_path();
+	SCOPED_FREE char *program = spawn_own_path();
 	char *const argv[] = { shell, flag, script, program, NULL };
 	int life[2] = { -1, -1 };
 	struct error err;
@@ -145,7 +138,6 @@ int spawn_watchdog(void)
 		file_close(&life[1]);
 	}
 	file_close(&life[0]);
-	free(program);
 	return life[1];
 }
 

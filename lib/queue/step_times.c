@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/plan_scaling.h"
 
 #define USUAL_S 1.0
@@ -73,7 +74,7 @@ const char *step_times_source(const struct step_times *times, size_t ranks)
 double *step_times_fill(const struct step_times *times, size_t most)
 {
 	size_t last = times->most > times->planned_most ? times->most : times->planned_most;
-	double *known = xcalloc(last + 1, sizeof(*known));
+	SCOPED_FREE double *known = xcalloc(last + 1, sizeof(*known));
 	double *step_s = xcalloc(most + 1, sizeof(*step_s));
 
 	for (size_t i = 1; i <= last; i++)
@@ -84,7 +85,6 @@ double *step_times_fill(const struct step_times *times, size_t most)
 
 		step_s[i] = known_s * pow((double)(nearest ? nearest : 1) / (double)i, GAIN);
 	}
-	free(known);
 	return step_s;
 }
 
