@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/names.h"
 #include "lib/system/file.h"
@@ -77,11 +78,9 @@ bool checkpoint_is_owned(const char *dir)
 
 bool checkpoint_is_pruned(const char *dir)
 {
-	char *path = path_join(dir, PRUNED);
-	bool pruned = file_exists(path);
+	SCOPED_FREE char *path = path_join(dir, PRUNED);
 
-	free(path);
-	return pruned;
+	return file_exists(path);
 }
 
 int checkpoint_remove(const char *dir, struct error *err)
@@ -125,31 +124,24 @@ int checkpoint_prune(const char *dir, const char *temporary, struct error *err)
 
 static int move_file(const char *from_dir, const char *to_dir, const char *name, struct error *err)
 {
-	char *from = path_join(from_dir, name), *to = path_join(to_dir, name);
-	int status = move(from, to, err);
+	SCOPED_FREE char *from = path_join(from_dir, name), *to = path_join(to_dir, name);
 
-	free(from);
-	free(to);
-	return status;
+	return move(from, to, err);
 }
 
 /* Moves the files into a directory that has files of the user's; the manifest comes last. */
 static int merge(const struct manifest *manifest, const char *temporary, const char *dir,
 		 struct error *err)
 {
-	char *note = path_join(dir, PRUNED);
-	int status = 0;
+	SCOPED_FREE char *note = path_join(dir, PRUNED);
 
-	for (size_t i = 0; i < manifest->file_count && status == 0; i++)
-		status = move_file(temporary, dir, manifest->files[i].name, err);
-	if (status == 0)
-		status = move_file(temporary, dir, CHECKPOINT_MANIFEST, err);
-	if (status == 0) {
-		unlink(note);
-		status = file_sync(dir, err);
-	}
-	free(note);
-	return status;
+	for (size_t i = 0; i < manifest->file_count; i++)
+		if (move_file(temporary, dir, manifest->files[i].name, err) < 0)
+			return -1;
+	if (move_file(temporary, dir, CHECKPOINT_MANIFEST, err) < 0)
+		return -1;
+	unlink(note);
+	return file_sync(dir, err);
 }
 
 int checkpoint_install(const struct manifest *manifest, const char *temporary, const char *dir,

@@ -13,6 +13,7 @@
 #include "lib/base/draw.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/checkpoint_removal.h"
 #include "lib/system/file.h"
@@ -148,7 +149,7 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 	struct collect_file *file = find_file(pending, chunk);
 	uint64_t written = file->written + chunk->length, ends = file->ends, at = chunk->offset;
 	size_t run = chunk->run ? chunk->run : chunk->length;
-	char *path;
+	SCOPED_FREE char *path = NULL;
 	int reason;
 
 	for (size_t done = 0; done < chunk->length; done += run, at += chunk->stride)
@@ -167,7 +168,6 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 		file->written = written;
 		file->ends = ends;
 	}
-	free(path);
 	return reason ? -1 : 0;
 }
 
@@ -183,14 +183,13 @@ static uint64_t step_of(const char *name, char *to_name(const char *dir, uint64_
 {
 	const char *digits = strpbrk(name, "0123456789");
 	unsigned long long step = 0;
-	char *path;
+	SCOPED_FREE char *path = NULL;
 
 	if (!digits || sscanf(digits, "%llu", &step) != 1)
 		return 0;
 	path = to_name("", step);
 	if (strcmp(path + 1, name) != 0)
 		step = 0;
-	free(path);
 	return step;
 }
 
@@ -225,7 +224,8 @@ static uint64_t *list_steps(const char *dir, char *to_name(const char *dir, uint
 /* Returns false if the directory is not proven to be a checkpoint of dstrain's, and stays. */
 static bool prune_step(const struct collect *collect, uint64_t step)
 {
-	char *dir = step_dir(collect->dir, step), *temporary = temporary_dir(collect->dir, step);
+	SCOPED_FREE char *dir = step_dir(collect->dir, step);
+	SCOPED_FREE char *temporary = temporary_dir(collect->dir, step);
 	bool owned = checkpoint_is_owned(dir);
 	struct error err;
 
@@ -233,8 +233,6 @@ static bool prune_step(const struct collect *collect, uint64_t step)
 		log_warn("%s", err.text);
 	else if (!owned && step > collect->reported_step)
 		log_warn("not removing '%s': it is a symbolic link or has no valid manifest", dir);
-	free(dir);
-	free(temporary);
 	return owned;
 }
 
@@ -243,7 +241,7 @@ static bool prune_step(const struct collect *collect, uint64_t step)
 static void prune(struct collect *collect)
 {
 	size_t count, kept = 0;
-	uint64_t *steps = list_steps(collect->dir, step_dir, &count);
+	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, step_dir, &count);
 	uint64_t reported = collect->reported_step;
 
 	for (size_t i = 0; i < count; i++) {
@@ -253,13 +251,12 @@ static void prune(struct collect *collect)
 			reported = steps[i];
 	}
 	collect->reported_step = reported;
-	free(steps);
 }
 
 void collect_remove_stale(struct collect *collect)
 {
 	size_t count;
-	uint64_t *steps = list_steps(collect->dir, temporary_dir, &count);
+	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, temporary_dir, &count);
 	struct error err;
 
 	for (size_t i = 0; i < count; i++) {
@@ -269,7 +266,6 @@ void collect_remove_stale(struct collect *collect)
 			log_warn("%s", err.text);
 		free(dir);
 	}
-	free(steps);
 }
 
 static int collect_add_file(struct manifest *manifest, const struct collect_pending *pending,
@@ -286,7 +282,7 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 		  struct error *err)
 {
 	struct manifest manifest = collect->likeness;
-	char *final = step_dir(collect->dir, pending->step);
+	SCOPED_FREE char *final = step_dir(collect->dir, pending->step);
 	int status = 0;
 
 	manifest.step = pending->step;
@@ -303,7 +299,6 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 		collect->last_bytes = manifest_bytes(&manifest);
 	manifest.decisions = NULL; /* borrowed */
 	manifest_release(&manifest);
-	free(final);
 	return status;
 }
 
@@ -350,7 +345,7 @@ static void add_found(struct collect_found **found, size_t *count, const char *d
 		      char *to_name(const char *dir, uint64_t step))
 {
 	size_t steps_count;
-	uint64_t *steps = list_steps(dir, to_name, &steps_count);
+	SCOPED_FREE uint64_t *steps = list_steps(dir, to_name, &steps_count);
 
 	*found = xrealloc(*found, *count + steps_count, sizeof(**found));
 	while (steps_count-- > 0) /* newest first before, oldest first after */
@@ -358,7 +353,6 @@ static void add_found(struct collect_found **found, size_t *count, const char *d
 			(struct collect_found){ .step = steps[steps_count],
 						.path = to_name(dir, steps[steps_count]),
 						.unfinished = to_name == temporary_dir };
-	free(steps);
 }
 
 struct collect_found *collect_list(const char *dir, size_t *count)
@@ -406,7 +400,7 @@ static int read_checkpoint(struct manifest *manifest, const char *dir, uint64_t 
 char *collect_newest(const char *dir, struct manifest *manifest, struct error *err)
 {
 	size_t count;
-	uint64_t *steps = list_steps(dir, step_dir, &count);
+	SCOPED_FREE uint64_t *steps = list_steps(dir, step_dir, &count);
 	char *found = NULL;
 
 	for (size_t i = 0; i < count && !found; i++) {
@@ -422,7 +416,6 @@ char *collect_newest(const char *dir, struct manifest *manifest, struct error *e
 	}
 	if (!found)
 		error_set(err, "no valid checkpoint in '%s'", dir);
-	free(steps);
 	return found;
 }
 

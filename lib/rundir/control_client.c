@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
@@ -29,7 +30,7 @@ struct json *control_client_request(const char *client)
 int control_client_open(struct control_client *client, const char *dir, const struct json *question,
 			struct error *err)
 {
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 	struct iovec part;
 	int status = 0;
 
@@ -45,7 +46,6 @@ int control_client_open(struct control_client *client, const char *dir, const st
 		status = error_set(err, "the orchestrator of '%s' is not accepting requests", dir);
 	if (status < 0)
 		control_client_close(client);
-	buf_release(&line);
 	return status;
 }
 

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -71,7 +72,7 @@ static struct json *new_message(const char *kind)
 /* Called by the log, from any thread. */
 static void forward_log(const char *text)
 {
-	struct json *json = new_message("message");
+	SCOPED_JSON struct json *json = new_message("message");
 
 	json_add_text(json, "text", text);
 	pthread_mutex_lock(&listening->lock);
@@ -80,7 +81,6 @@ static void forward_log(const char *text)
 				    file_write_all(listening->log, "\n", 1) < 0))
 		file_close(&listening->log); /* a full disk, which others report */
 	pthread_mutex_unlock(&listening->lock);
-	json_free(json);
 }
 
 static void drop(struct control_server *server, size_t i)
@@ -111,22 +111,20 @@ static void pass_on(struct control_server *server)
 
 static void answer_status(struct control_server *server, struct client *client)
 {
-	struct json *json = new_message("status");
+	SCOPED_JSON struct json *json = new_message("status");
 
 	json_add_count(json, "pid", (uint64_t)getpid());
 	json_add_real(json, "started", server->opened);
 	server->handlers.status(server->handlers.arg, json);
 	add_line(&client->out, json);
-	json_free(json);
 }
 
 static void control_server_refuse(struct client *client, const char *why)
 {
-	struct json *json = new_message("error");
+	SCOPED_JSON struct json *json = new_message("error");
 
 	json_add_text(json, "text", why);
 	add_line(&client->out, json);
-	json_free(json);
 }
 
 static int control_server_resize(struct control_server *server, const struct json *question,
@@ -176,7 +174,7 @@ static bool read_question(struct control_server *server, struct client *client)
 {
 	struct error ignored;
 	long got = sock_read(client->fd, buf_reserve(&client->in, QUESTION), QUESTION, &ignored);
-	struct json *question;
+	SCOPED_JSON struct json *question = NULL;
 	char *end;
 
 	if (got <= 0 || client->asked)
@@ -189,7 +187,6 @@ static bool read_question(struct control_server *server, struct client *client)
 	client->asked = true;
 	buf_release(&client->in);
 	control_server_answer(server, client, question);
-	json_free(question);
 	return true;
 }
 
@@ -321,13 +318,12 @@ bool control_server_wants_progress(const struct control_server *server)
 
 void control_server_progress(struct control_server *server, const char *full, const char *narrow)
 {
-	struct json *json = new_message("picture");
+	SCOPED_JSON struct json *json = new_message("picture");
 	struct buf line = { 0 };
 
 	json_add_text(json, "full", full);
 	json_add_text(json, "narrow", narrow);
 	add_line(&line, json);
-	json_free(json);
 	free(server->picture);
 	server->picture = buf_take(&line);
 	server->progress_sent = clock_now();
@@ -363,7 +359,7 @@ static void send_result(struct control_server *server, const struct json *result
 
 void control_server_close(struct control_server *server, const struct json *result)
 {
-	char *path;
+	SCOPED_FREE char *path = NULL;
 
 	if (!server)
 		return;
@@ -381,5 +377,4 @@ void control_server_close(struct control_server *server, const struct json *resu
 	free(server->picture);
 	free(server->dir);
 	free(server);
-	free(path);
 }

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/fanout.h"
@@ -245,10 +246,10 @@ static int parse_history(struct input_history *history, const struct json *json,
 int input_history_read(struct input_history *out, const char *run_dir, uint64_t step,
 		       struct error *err)
 {
-	char *path = path_join(run_dir, RUNDIR_INPUTS);
+	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_INPUTS);
 	struct input_history history = { 0 };
-	struct json *json = NULL;
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *json = NULL;
+	SCOPED_BUF struct buf text = { 0 };
 	int status = 0;
 
 	if (file_exists(path) && (status = file_read(&text, path, LARGEST, err)) == 0) {
@@ -263,9 +264,6 @@ int input_history_read(struct input_history *out, const char *run_dir, uint64_t 
 		*out = history;
 	else
 		input_history_release(&history);
-	json_free(json);
-	buf_release(&text);
-	free(path);
 	return status;
 }
 
@@ -378,9 +376,10 @@ static struct json *inputs_json(const struct inputs *inputs)
 
 int input_history_write(const struct input_history *history, const char *run_dir, struct error *err)
 {
-	struct json *json = json_object_new(), *versions = json_array_new();
-	char *path = path_join(run_dir, RUNDIR_INPUTS);
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *json = json_object_new();
+	struct json *versions = json_array_new();
+	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_INPUTS);
+	SCOPED_BUF struct buf text = { 0 };
 	int status = 0;
 
 	for (size_t i = 0; i < history->count; i++)
@@ -393,9 +392,6 @@ int input_history_write(const struct input_history *history, const char *run_dir
 		status = file_write(path, text.data, text.length, err);
 	else
 		unlink(path);
-	buf_release(&text);
-	json_free(json);
-	free(path);
 	return status;
 }
 

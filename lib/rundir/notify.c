@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -39,24 +40,21 @@ static char *number_fact(const char *name, const struct json *result, const char
 
 static char *directory_fact(const struct json *result)
 {
-	char *path = path_absolute(json_get_text(result, "run_dir"));
-	char *fact = xasprintf("DSTRAIN_DIRECTORY=%s", path);
+	SCOPED_FREE char *path = path_absolute(json_get_text(result, "run_dir"));
 
-	free(path);
-	return fact;
+	return xasprintf("DSTRAIN_DIRECTORY=%s", path);
 }
 
 /* A file in memory, as a pipe might not hold the result until the command reads it; -1: failed. */
 static int result_file(const struct json *result)
 {
 	int file = memfd_create("result.json", MFD_CLOEXEC);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	json_print(result, 2, &text);
 	if (file >= 0 &&
 	    (file_write_all(file, text.data, text.length) < 0 || lseek(file, 0, SEEK_SET) < 0))
 		file_close(&file);
-	buf_release(&text);
 	return file;
 }
 

@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
@@ -32,21 +33,17 @@ static double programs_elapsed(const struct programs *programs)
 
 static int write_launch(const struct programs *programs, uint32_t count, struct error *err)
 {
-	struct json *json = json_object_new();
-	struct buf line = { 0 };
-	int status;
+	SCOPED_JSON struct json *json = json_object_new();
+	SCOPED_BUF struct buf line = { 0 };
 
 	json_add_text(json, "kind", "launch");
 	json_add_text(json, "command", programs->command);
 	json_add_count(json, "world", count);
 	json_print(json, 0, &line);
 	buf_add(&line, "\n", 1);
-	status = programs->metrics ? metrics_write(programs->metrics, json, err)
-				   : rundir_write(programs->rundir, RUNDIR_METRICS, line.data,
-						  line.length, err);
-	buf_release(&line);
-	json_free(json);
-	return status;
+	return programs->metrics ? metrics_write(programs->metrics, json, err)
+				 : rundir_write(programs->rundir, RUNDIR_METRICS, line.data,
+						line.length, err);
 }
 
 int programs_begin(struct programs *programs, uint32_t count, struct error *err)
@@ -121,7 +118,7 @@ static void show_line(struct programs *programs, struct control_server *server)
 	double due = programs_totals(programs).step_count ? programs->logged + PLAIN_S
 							  : fmax(PLAIN_S, 2 * programs->logged);
 	bool plain = !programs->live && !programs->quiet && ran >= due;
-	char *full, *narrow;
+	SCOPED_FREE char *full = NULL, *narrow = NULL;
 
 	if (!live && !plain && !control_server_wants_progress(server))
 		return;
@@ -137,8 +134,6 @@ static void show_line(struct programs *programs, struct control_server *server)
 	}
 	if (control_server_wants_progress(server))
 		control_server_progress(server, full, narrow);
-	free(full);
-	free(narrow);
 }
 
 int programs_show(struct programs *programs, const char *output, struct control_server *server,

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/metrics/metrics.h"
 #include "lib/protocol/control.h"
@@ -293,24 +294,20 @@ static void progress_draw(const struct progress *progress, struct buf *full, str
 
 void progress_server(const struct progress *progress, struct control_server *server)
 {
-	struct buf full = { 0 }, narrow = { 0 };
+	SCOPED_BUF struct buf full = { 0 }, narrow = { 0 };
 
 	if (!control_server_wants_progress(server))
 		return;
 	progress_draw(progress, &full, &narrow);
 	control_server_progress(server, buf_text(&full), buf_text(&narrow));
-	buf_release(&full);
-	buf_release(&narrow);
 }
 
 static void show_live(struct progress *progress)
 {
-	struct buf full = { 0 }, narrow = { 0 };
+	SCOPED_BUF struct buf full = { 0 }, narrow = { 0 };
 
 	progress_draw(progress, &full, &narrow);
 	progress_show(buf_text(&full), buf_text(&narrow));
-	buf_release(&full);
-	buf_release(&narrow);
 	progress->shown = clock_now();
 }
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/eval_metrics.h"
@@ -41,13 +42,12 @@ static void add_fields(struct buf *line, const char *fields, size_t width)
 void progress_show(const char *full, const char *narrow)
 {
 	size_t width = terminal_width(STDERR_FILENO) - 1; /* a wrapped line cannot be rewritten */
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 
 	add_fields(&line, strlen(full) > width ? narrow : full, width);
 	terminal_write_trusted(STDERR_FILENO, "\r\033[K");
 	fputs(buf_text(&line), stderr);
 	line_is_shown = true;
-	buf_release(&line);
 }
 
 void progress_add_speed(struct buf *line, double samples_per_s, double tokens_per_s)
@@ -63,11 +63,10 @@ char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals
 {
 	bool tokens = totals->tokens_per_sample && totals->samples_seen;
 	double length = tokens ? (double)totals->tokens_seen / (double)totals->samples_seen : 0;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	progress_add_speed(&text, samples_per_s, samples_per_s * length);
 	snprintf(out, PROGRESS_SPEED, "%s", buf_text(&text));
-	buf_release(&text);
 	return out;
 }
 
@@ -93,7 +92,7 @@ void progress_add_score(const struct progress_totals *totals, struct buf *full, 
 void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,
 			double samples_per_s)
 {
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 	char loss[32], speed[PROGRESS_SPEED];
 
 	buf_addf(&line, "epoch %llu/%llu", (unsigned long long)eval->epoch,
@@ -115,7 +114,6 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 	if (!isnan(samples_per_s))
 		buf_addf(&line, ", %s", progress_show_speed(speed, totals, samples_per_s));
 	log_info("%s", buf_text(&line));
-	buf_release(&line);
 }
 
 void progress_log_header(const struct progress_env *env, const struct control_ready *ready,

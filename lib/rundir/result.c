@@ -8,6 +8,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/metrics_scan.h"
@@ -15,16 +16,12 @@
 
 bool result_in_sweep(const char *dir)
 {
-	char *real = realpath(dir, NULL), *record;
-	bool found;
+	SCOPED_FREE char *real = realpath(dir, NULL), *record = NULL;
 
 	if (!real)
 		return false;
 	record = xasprintf("%s/../.recipes%s.yaml", real, strrchr(real, '/'));
-	found = file_exists(record);
-	free(record);
-	free(real);
-	return found;
+	return file_exists(record);
 }
 
 bool result_is_validation(const char *dir)
@@ -112,7 +109,7 @@ static void upgrade_model(struct json *result, bool validation)
 	struct best best = best_get_json(result);
 	const struct json *eval = best.step ? find_evaluation(result, best.step)
 					    : json_at(evals, json_size(evals) - 1);
-	struct json *row = eval ? json_clone(eval) : json_object_new();
+	SCOPED_JSON struct json *row = eval ? json_clone(eval) : json_object_new();
 
 	json_add_real(row, "loss", json_get_real(row, "test_loss", NAN));
 	if (best.step) {
@@ -123,7 +120,6 @@ static void upgrade_model(struct json *result, bool validation)
 	json_copy_member(row, result, "majority_class");
 	json_copy_member(row, result, "majority_accuracy");
 	json_add(result, "model", result_model(row, best.step > 0));
-	json_free(row);
 }
 
 void result_upgrade(struct json *result, const char *dir)

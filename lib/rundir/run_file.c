@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/config/yaml.h"
@@ -18,65 +19,53 @@
 
 bool run_file_exists(const char *dir, const char *name)
 {
-	char *path = path_join(dir, name);
-	bool exists = file_exists(path);
+	SCOPED_FREE char *path = path_join(dir, name);
 
-	free(path);
-	return exists;
+	return file_exists(path);
 }
 
 void run_file_remove(const char *dir, const char *name)
 {
-	char *path = path_join(dir, name);
+	SCOPED_FREE char *path = path_join(dir, name);
 
 	unlink(path);
-	free(path);
 }
 
 struct json *run_file_json(const char *dir, const char *name)
 {
-	char *path = path_join(dir, name);
-	struct json *json = file_read_json(path, SIZE_MAX / 2);
+	SCOPED_FREE char *path = path_join(dir, name);
 
-	free(path);
-	return json;
+	return file_read_json(path, SIZE_MAX / 2);
 }
 
 int run_file_write_json(const char *dir, const char *name, const struct json *json,
 			struct error *err)
 {
-	char *path = path_join(dir, name);
-	struct buf text = { 0 };
-	int status;
+	SCOPED_FREE char *path = path_join(dir, name);
+	SCOPED_BUF struct buf text = { 0 };
 
 	json_print(json, 2, &text);
-	status = file_write(path, text.data, text.length, err);
-	buf_release(&text);
-	free(path);
-	return status;
+	return file_write(path, text.data, text.length, err);
 }
 
 void run_file_recipe(struct settings *out, const char *dir)
 {
-	char *path = path_join(dir, RUNDIR_RECIPE);
+	SCOPED_FREE char *path = path_join(dir, RUNDIR_RECIPE);
 	struct problems problems = { 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 
 	if (decode_file(&text, path, YAML_BYTES, &ignored) == 0) /* locations borrow the name */
 		recipe_parse(out, buf_text(&text), text.length, RUNDIR_RECIPE, &problems, &ignored);
 	problems_release(&problems);
-	buf_release(&text);
-	free(path);
 }
 
 int run_file_hosts(struct hosts *out, const char *dir, const char *name, struct error *err)
 {
-	char *path = path_join(dir, name);
+	SCOPED_FREE char *path = path_join(dir, name);
 	struct problems problems = { 0 };
 	int status = hosts_load(out, path, &problems, err);
 
 	problems_release(&problems);
-	free(path);
 	return status;
 }

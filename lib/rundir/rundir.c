@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/collect.h"
@@ -38,10 +39,9 @@ static int refuse_in_use(const char *path, struct error *err)
 /* Returns 0 with the lock; 1 with err if another dstrain has it; -1 if it cannot be locked. */
 static int lock(struct rundir *rundir, struct error *err)
 {
-	char *path = rundir_file(rundir, RUNDIR_LOCK);
+	SCOPED_FREE char *path = rundir_file(rundir, RUNDIR_LOCK);
 	int status = lock_take(&rundir->lock, path, err);
 
-	free(path);
 	if (status == 0 && !lock_has_flock(rundir->lock))
 		log_warn("the file system of '%s' does not support locks; using a lock file "
 			 "instead, which expires %d s after a crash",
@@ -53,41 +53,34 @@ static int lock(struct rundir *rundir, struct error *err)
 static bool rundir_is_empty(const char *path)
 {
 	static const char *const allowed[] = { RUNDIR_LOCK, RUNDIR_LOCK LOCK_RECORD, NULL };
-	char *inside = path_join(path, ".");
-	bool empty = !owned_has_others(inside, allowed);
+	SCOPED_FREE char *inside = path_join(path, ".");
 
-	free(inside);
-	return empty;
+	return !owned_has_others(inside, allowed);
 }
 
 bool rundir_has_checkpoint(const char *path)
 {
-	char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
+	SCOPED_FREE char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
 	size_t count;
 	struct collect_found *found = collect_list(checkpoints, &count);
 	bool finished = count > 0 && !found[0].unfinished; /* unfinished ones come last */
 
 	collect_found_free(found, count);
-	free(checkpoints);
 	return finished;
 }
 
 char *rundir_newest_checkpoint(const char *path, struct manifest *manifest, struct error *err)
 {
-	char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
-	char *newest = collect_newest(checkpoints, manifest, err);
+	SCOPED_FREE char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
 
-	free(checkpoints);
-	return newest;
+	return collect_newest(checkpoints, manifest, err);
 }
 
 char *rundir_best_checkpoint(const char *path, struct manifest *manifest, struct error *err)
 {
-	char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
-	char *best = collect_best(checkpoints, manifest, err);
+	SCOPED_FREE char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
 
-	free(checkpoints);
-	return best;
+	return collect_best(checkpoints, manifest, err);
 }
 
 int rundir_advise_restart(const char *path, struct error *err)
@@ -102,11 +95,10 @@ int rundir_advise_restart(const char *path, struct error *err)
 int rundir_check_resumable(const char *path, struct error *err)
 {
 	struct manifest manifest = { 0 };
-	char *newest = rundir_newest_checkpoint(path, &manifest, err);
+	SCOPED_FREE char *newest = rundir_newest_checkpoint(path, &manifest, err);
 	bool resumable = newest || rundir_launches(path);
 
 	manifest_release(&manifest);
-	free(newest);
 	return resumable ? 0 : rundir_advise_restart(path, err);
 }
 
@@ -114,18 +106,15 @@ int rundir_check_resumable(const char *path, struct error *err)
  * from a directory in which the user keeps a recipe. */
 static bool untrained(const char *path)
 {
-	char *recipe = path_join(path, RUNDIR_RECIPE), *metrics = path_join(path, RUNDIR_METRICS);
-	char *lock_file = path_join(path, RUNDIR_LOCK);
+	SCOPED_FREE char *recipe = path_join(path, RUNDIR_RECIPE);
+	SCOPED_FREE char *metrics = path_join(path, RUNDIR_METRICS);
+	SCOPED_FREE char *lock_file = path_join(path, RUNDIR_LOCK);
 	struct error ignored;
 	uint64_t bytes = 0;
-	bool empty = file_exists(recipe) && file_exists(lock_file) &&
-		     (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
-		     !rundir_has_checkpoint(path);
 
-	free(lock_file);
-	free(recipe);
-	free(metrics);
-	return empty;
+	return file_exists(recipe) && file_exists(lock_file) &&
+	       (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
+	       !rundir_has_checkpoint(path);
 }
 
 static bool is_free(const char *path)
@@ -171,14 +160,13 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 /* Leaves `recipe` empty if it cannot be read. */
 static void read_recipe(struct settings *recipe, const char *path)
 {
-	char *file = path_join(path, RUNDIR_RECIPE);
+	SCOPED_FREE char *file = path_join(path, RUNDIR_RECIPE);
 	struct problems problems = { 0 };
 	struct error ignored;
 
 	if (recipe_load(recipe, file, &problems, &ignored) < 0)
 		settings_release(recipe);
 	problems_release(&problems);
-	free(file);
 }
 
 char *rundir_name(const char *path)
@@ -208,7 +196,8 @@ bool rundir_launches(const char *path)
 /* Sets the reason why a new run cannot use the directory. Returns -1. */
 static int refuse(const char *path, struct error *err)
 {
-	char *recipe = path_join(path, RUNDIR_RECIPE), *metrics = path_join(path, RUNDIR_METRICS);
+	SCOPED_FREE char *recipe = path_join(path, RUNDIR_RECIPE);
+	SCOPED_FREE char *metrics = path_join(path, RUNDIR_METRICS);
 
 	if (!file_exists(recipe) ||
 	    !(file_exists(metrics) || rundir_in_use(path) || rundir_has_checkpoint(path)))
@@ -223,8 +212,6 @@ static int refuse(const char *path, struct error *err)
 			  "'%s' contains a run without a checkpoint to resume from; choose another "
 			  "directory, or remove it",
 			  path);
-	free(metrics);
-	free(recipe);
 	return -1;
 }
 
@@ -258,15 +245,12 @@ static int record_creator(const struct rundir *rundir, struct error *err)
 
 bool rundir_created_by(const char *path, const char *creator)
 {
-	char *lock_file = path_join(path, RUNDIR_LOCK);
-	struct buf text = { 0 };
+	SCOPED_FREE char *lock_file = path_join(path, RUNDIR_LOCK);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
-	bool same = file_read(&text, lock_file, strlen(creator) + 1, &ignored) == 0 &&
-		    strcmp(buf_text(&text), creator) == 0;
 
-	buf_release(&text);
-	free(lock_file);
-	return same;
+	return file_read(&text, lock_file, strlen(creator) + 1, &ignored) == 0 &&
+	       strcmp(buf_text(&text), creator) == 0;
 }
 
 int rundir_create(struct rundir *out, const char *path, const char *name, struct error *err)
@@ -299,8 +283,8 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 int rundir_open(struct rundir *out, const char *path, struct error *err)
 {
 	struct rundir rundir = { .path = xstrdup(path) };
-	char *recipe = rundir_file(&rundir, RUNDIR_RECIPE);
-	char *logs = rundir_file(&rundir, RUNDIR_LOGS);
+	SCOPED_FREE char *recipe = rundir_file(&rundir, RUNDIR_RECIPE);
+	SCOPED_FREE char *logs = rundir_file(&rundir, RUNDIR_LOGS);
 	int status = 0;
 
 	if (!file_exists(recipe))
@@ -309,8 +293,6 @@ int rundir_open(struct rundir *out, const char *path, struct error *err)
 		status = lock(&rundir, err);
 	if (status == 0) /* copies by git and some archives leave out an empty directory */
 		status = dir_make(logs, err);
-	free(logs);
-	free(recipe);
 	if (status != 0)
 		rundir_release(&rundir);
 	else
@@ -326,7 +308,7 @@ int rundir_reset(const char *path, struct error *err)
 					       RUNDIR_POOL,    NULL };
 	static const char *const folders[] = { RUNDIR_CHECKPOINTS, RUNDIR_LOGS };
 	struct rundir rundir = { .path = xstrdup(path) };
-	char *inside = path_join(path, ".");
+	SCOPED_FREE char *inside = path_join(path, ".");
 	bool locked = lock(&rundir, err) == 0;
 	int status = locked && owned_remove(inside, NULL, results, err) >= 0 ? 0 : -1;
 
@@ -337,17 +319,14 @@ int rundir_reset(const char *path, struct error *err)
 		free(folder);
 	}
 	rundir_release(&rundir);
-	free(inside);
 	return status;
 }
 
 bool rundir_holder(const char *path, struct lock_holder *holder)
 {
-	char *name = path_join(path, RUNDIR_LOCK);
-	bool held = lock_is_held(name, holder);
+	SCOPED_FREE char *name = path_join(path, RUNDIR_LOCK);
 
-	free(name);
-	return held;
+	return lock_is_held(name, holder);
 }
 
 bool rundir_in_use(const char *path)
@@ -357,14 +336,13 @@ bool rundir_in_use(const char *path)
 
 int rundir_check(const struct rundir *rundir, struct error *err)
 {
-	char *path = rundir_file(rundir, RUNDIR_LOCK);
+	SCOPED_FREE char *path = rundir_file(rundir, RUNDIR_LOCK);
 	struct stat ours, there;
 	bool gone = rundir->lock && fstat(lock_fd(rundir->lock), &ours) == 0 &&
 		    (stat(path, &there) < 0
 			     ? errno == ENOENT || errno == ENOTDIR
 			     : there.st_dev != ours.st_dev || there.st_ino != ours.st_ino);
 
-	free(path);
 	if (!gone && rundir->lock && lock_is_lost(rundir->lock))
 		return error_set(err,
 				 "another dstrain process took over '%s' after this run's lock "
@@ -385,18 +363,16 @@ char *rundir_file(const struct rundir *rundir, const char *name)
 int rundir_write(const struct rundir *rundir, const char *name, const void *bytes, size_t length,
 		 struct error *err)
 {
-	char *path = rundir_file(rundir, name);
-	int status = file_write(path, bytes, length, err);
+	SCOPED_FREE char *path = rundir_file(rundir, name);
 
-	free(path);
-	return status;
+	return file_write(path, bytes, length, err);
 }
 
 static int record(const struct rundir *rundir, const char *name, const struct buf *text,
 		  struct error *err)
 {
-	char *path = rundir_file(rundir, name);
-	struct buf before = { 0 };
+	SCOPED_FREE char *path = rundir_file(rundir, name);
+	SCOPED_BUF struct buf before = { 0 };
 	int status = 0;
 
 	if (!file_exists(path))
@@ -404,8 +380,6 @@ static int record(const struct rundir *rundir, const char *name, const struct bu
 	else if (file_read(&before, path, SIZE_MAX, err) < 0 || before.length != text->length ||
 		 memcmp(before.data, text->data, text->length) != 0)
 		status = file_write(path, text->data, text->length, err);
-	buf_release(&before);
-	free(path);
 	return status;
 }
 

@@ -18,6 +18,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/rundir/collect.h"
@@ -77,8 +78,8 @@ static struct json *read_object(const char *path)
 int runs_enter(const char *dir, const struct json *result, struct error *err)
 {
 	static const char *const kept[] = { "state", "error" };
-	char *registry = registry_dir(err);
-	char *real = realpath(dir, NULL), *path, *host;
+	SCOPED_FREE char *registry = registry_dir(err), *real = realpath(dir, NULL);
+	char *path, *host;
 	struct json *json;
 	struct buf text = { 0 };
 	int status = -1;
@@ -101,8 +102,6 @@ int runs_enter(const char *dir, const struct json *result, struct error *err)
 		free(path);
 		free(host);
 	}
-	free(real);
-	free(registry);
 	return status;
 }
 
@@ -110,12 +109,10 @@ int runs_enter(const char *dir, const struct json *result, struct error *err)
 static struct json *entry_of(const char *dir)
 {
 	struct error ignored;
-	char *registry = registry_dir(&ignored);
-	char *path = registry ? entry_path(registry, dir) : NULL;
+	SCOPED_FREE char *registry = registry_dir(&ignored);
+	SCOPED_FREE char *path = registry ? entry_path(registry, dir) : NULL;
 	struct json *json = path ? read_object(path) : NULL;
 
-	free(path);
-	free(registry);
 	return json ? json : json_object_new();
 }
 
@@ -168,30 +165,27 @@ int run_request(const struct run *run, const struct json *question, struct contr
 /* Modification time of a file in a run directory; 0 if there is none. */
 static double file_time(const char *dir, const char *name)
 {
-	char *path = path_join(dir, name);
+	SCOPED_FREE char *path = path_join(dir, name);
 	struct stat about = { 0 };
 
 	stat(path, &about);
-	free(path);
 	return (double)about.st_mtim.tv_sec + (double)about.st_mtim.tv_nsec * 1e-9;
 }
 
 /* A killed orchestrator died within one interval after the last renewal of its lock. */
 static bool has_orphans(const char *dir)
 {
-	char *path = path_join(dir, RUNDIR_ORPHANS);
-	struct json *record = read_object(path);
+	SCOPED_FREE char *path = path_join(dir, RUNDIR_ORPHANS);
+	SCOPED_JSON struct json *record = read_object(path);
 	double wait_s = record ? json_get_real(record, "orphans_s", 0) : 0;
 
-	json_free(record);
-	free(path);
 	return wait_s > 0 &&
 	       clock_wall() < file_time(dir, RUNDIR_LOCK LOCK_RECORD) + LOCK_RENEW_S + wait_s;
 }
 
 void run_refresh(struct run *run)
 {
-	char *result = path_join(run->dir, RUNDIR_RESULT);
+	SCOPED_FREE char *result = path_join(run->dir, RUNDIR_RESULT);
 	struct lock_holder holder;
 
 	json_free(run->facts);
@@ -207,7 +201,6 @@ void run_refresh(struct run *run)
 	result_upgrade(run->facts, run->dir);
 	json_add_text(run->facts, "name", run->name);
 	json_add_text(run->facts, "run_dir", run->dir);
-	free(result);
 }
 
 const char *run_state(const struct run *run)
@@ -253,8 +246,8 @@ bool run_await_end(struct run *run, double seconds)
 /* Returns false if `dir` is not a run directory. */
 static bool look_at(struct run *run, const char *dir)
 {
-	char *real = realpath(dir, NULL);
-	char *recipe = real ? path_join(real, RUNDIR_RECIPE) : NULL;
+	SCOPED_FREE char *real = realpath(dir, NULL);
+	SCOPED_FREE char *recipe = real ? path_join(real, RUNDIR_RECIPE) : NULL;
 	bool is_run = recipe && file_exists(recipe);
 
 	*run = (struct run){ 0 };
@@ -263,8 +256,6 @@ static bool look_at(struct run *run, const char *dir)
 		run->name = xstrdup(path_base(real));
 		run_refresh(run);
 	}
-	free(recipe);
-	free(real);
 	return is_run;
 }
 
@@ -300,16 +291,15 @@ static bool list_entry(const struct json *entry, const char *host, struct run **
 
 static void list_file(const char *path, const char *host, struct run **runs, size_t *count)
 {
-	struct json *entry = read_object(path);
+	SCOPED_JSON struct json *entry = read_object(path);
 
 	if (!entry || !list_entry(entry, host, runs, count))
 		unlink(path);
-	json_free(entry);
 }
 
 int runs_list(struct run **out, size_t *count, struct error *err)
 {
-	char *registry = registry_dir(err), *host;
+	SCOPED_FREE char *registry = registry_dir(err), *host = NULL;
 	struct dirent *file;
 	DIR *dir;
 
@@ -320,7 +310,6 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 	dir = opendir(registry);
 	if (!dir && errno != ENOENT) {
 		error_set(err, "cannot read '%s': %s", registry, strerror(errno));
-		free(registry);
 		return -1;
 	}
 	host = host_name();
@@ -336,8 +325,6 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 		closedir(dir);
 	if (*count)
 		qsort(*out, *count, sizeof(**out), compare_runs);
-	free(host);
-	free(registry);
 	return 0;
 }
 
@@ -391,13 +378,12 @@ static unsigned find_newer(const char *parent, const char *name, double since)
 /* `dir` is the directory that the run name `word` has resolved to. */
 static void warn_if_older(const char *dir, const char *word)
 {
-	char *parent = path_parent(dir);
+	SCOPED_FREE char *parent = path_parent(dir);
 	unsigned newer = find_newer(parent, word, file_time(dir, RUNDIR_LOCK));
 
 	if (newer)
 		log_warn("'%s' refers to '%s', but the newest run of that name is '%s/%s-%u'", word,
 			 dir, parent, word, newer);
-	free(parent);
 }
 
 /* A run of this machine hides those of the same name on other machines. */
@@ -411,7 +397,7 @@ static bool has_local(const struct run *runs, size_t count, const char *name)
 
 static int find_registered(struct run *out, const char *word, struct error *err)
 {
-	struct buf places = { 0 };
+	SCOPED_BUF struct buf places = { 0 };
 	struct run *runs;
 	size_t count, found = 0, last = 0;
 	bool local;
@@ -434,7 +420,6 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 	} else {
 		error_set(err, "no run or run directory named '%s'; see `dstrain ps`", word);
 	}
-	buf_release(&places);
 	runs_free(runs, count);
 	return found == 1 ? 0 : -1;
 }
@@ -442,13 +427,12 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 /* A run in ./runs comes before those of other directories. */
 static int find_by_name(struct run *out, const char *word, struct error *err)
 {
-	char *here = path_join("runs", word);
+	SCOPED_FREE char *here = path_join("runs", word);
 	bool is_here = !strchr(word, '/') && look_at(out, here);
 	int status = is_here ? 0 : find_registered(out, word, err);
 
 	if (status == 0)
 		warn_if_older(is_here ? here : out->dir, word);
-	free(here);
 	return status;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
 #include "lib/plan/speedup.h"
@@ -110,12 +111,11 @@ static double inferred_rate(const struct waiting *waiting)
 /* Gives every host an uplink and a downlink of this rate, without latency. */
 static void init_equal_links(struct links *links, size_t hosts, double bytes_per_s)
 {
-	const char **names = xcalloc(hosts, sizeof(*names));
+	SCOPED_FREE const char **names = xcalloc(hosts, sizeof(*names));
 
 	for (size_t h = 0; h < hosts; h++)
 		names[h] = "host";
 	links_init(links, names, hosts);
-	free(names);
 	for (size_t h = 0; h < hosts; h++) {
 		struct link_segment *up, *down;
 
@@ -150,7 +150,7 @@ static double *compute_times(const struct waiting *waiting)
 
 static void search(struct choices *out, const struct waiting *waiting, struct choice_env env)
 {
-	double *compute_s = compute_times(waiting);
+	SCOPED_FREE double *compute_s = compute_times(waiting);
 	struct links equal = { 0 };
 
 	if (!env.links) {
@@ -161,7 +161,6 @@ static void search(struct choices *out, const struct waiting *waiting, struct ch
 	env.compute_s = compute_s;
 	choice_search(out, &env);
 	links_release(&equal);
-	free(compute_s);
 }
 
 char *waiting_advice(const struct waiting *waiting, const struct choice_env *env)
