@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 const struct schedule_policy *order_policy(const struct schedule_env *env)
 {
@@ -101,21 +102,20 @@ static size_t merge_runs(struct order_place *merged, const struct order_place *p
 /* Natural merge sort: callers have most jobs in order. */
 static void sort_places(struct order_place *places, size_t count)
 {
-	struct order_place *merged = xcalloc(count, sizeof(*merged));
+	SCOPED_FREE struct order_place *merged = xcalloc(count, sizeof(*merged));
 	size_t pairs;
 
 	do {
 		pairs = merge_runs(merged, places, count);
 		memcpy(places, merged, count * sizeof(*places));
 	} while (pairs > 1);
-	free(merged);
 }
 
 void order_sort(struct order_place *places, size_t count, const struct schedule_env *env,
 		size_t taken)
 {
 	const struct schedule_policy *policy = order_policy(env);
-	struct order_place *aged = xcalloc(count, sizeof(*aged));
+	SCOPED_FREE struct order_place *aged = xcalloc(count, sizeof(*aged));
 	size_t aged_count = 0, others = 0;
 
 	for (size_t i = 0; i < count; i++) {
@@ -133,6 +133,5 @@ void order_sort(struct order_place *places, size_t count, const struct schedule_
 		taken += aged[i].turn ? needs : 0;
 		places[others + i] = aged[i];
 	}
-	free(aged);
 	sort_places(places, count);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/schedule/order.h"
 #include "lib/schedule/room.h"
 
@@ -82,7 +83,7 @@ static struct schedule_room start_jobs(size_t *slots, const struct schedule_env 
 	size_t own = env->slots - env->taken.own;
 	struct schedule_room room = { own,
 				      own + (policy->borrows ? env->lent - env->taken.lent : 0) };
-	struct order_place *places = xcalloc(2 * env->job_count, sizeof(*places));
+	SCOPED_FREE struct order_place *places = xcalloc(2 * env->job_count, sizeof(*places));
 	struct line staying = { .places = places, .passes = true };
 	struct line coming = { .places = places + env->job_count,
 			       .passes = policy->passes,
@@ -98,7 +99,6 @@ static struct schedule_room start_jobs(size_t *slots, const struct schedule_env 
 	}
 	give_least(slots, env, &staying, &room, 0);
 	give_least(slots, env, &coming, &room, occupy(&room, env, slots, &staying));
-	free(places);
 	return room;
 }
 
