@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
 
@@ -93,7 +94,7 @@ static const struct stage stages[] = {
 
 static void suspect_groups(struct survey *survey)
 {
-	bool *members = xcalloc(survey->hosts, sizeof(*members));
+	SCOPED_FREE bool *members = xcalloc(survey->hosts, sizeof(*members));
 
 	for (size_t host = 0; survey->groups && host < survey->hosts; host++) {
 		const char *group = survey->groups[host];
@@ -106,7 +107,6 @@ static void suspect_groups(struct survey *survey)
 		if (group)
 			survey_suspect(survey, members, SUSPECT_GUESSED);
 	}
-	free(members);
 }
 
 static void add_nics(struct survey *survey)

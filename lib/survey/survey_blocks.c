@@ -4,17 +4,16 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 static bool suspect_block(struct survey *survey, size_t first, size_t size, enum suspect_kind kind)
 {
-	bool *members = xcalloc(survey->hosts, sizeof(*members)), is_new;
+	SCOPED_FREE bool *members = xcalloc(survey->hosts, sizeof(*members));
 
 	for (size_t host = first; host < first + size; host++)
 		members[host] = true;
-	is_new = survey_suspect(survey, members, kind);
-	free(members);
-	return is_new;
+	return survey_suspect(survey, members, kind);
 }
 
 static bool in_a_row(const bool *members, size_t hosts)
@@ -43,7 +42,7 @@ void survey_suspect_siblings(struct survey *survey, size_t number)
 /* The hosts outside all proven clusters are probably a cluster, too, once they are few enough. */
 void survey_suspect_rest(struct survey *survey, size_t number)
 {
-	bool *rest = xcalloc(survey->hosts, sizeof(*rest));
+	SCOPED_FREE bool *rest = xcalloc(survey->hosts, sizeof(*rest));
 	size_t size = 0;
 
 	for (size_t host = 0; host < survey->hosts; host++) {
@@ -55,7 +54,6 @@ void survey_suspect_rest(struct survey *survey, size_t number)
 	}
 	if (size < 2 * survey->suspects[number].size)
 		survey_suspect(survey, rest, SUSPECT_GUESSED);
-	free(rest);
 }
 
 static bool has_segment(const struct survey *survey, const bool *members, enum survey_direction way)

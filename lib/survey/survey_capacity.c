@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 /* Sums of the flows over a segment, measured and expected. */
@@ -10,7 +11,7 @@ static struct survey_sums segment_sums(struct survey *survey, const struct surve
 				       size_t s, double *alone)
 {
 	const struct link_segment *segment = &survey->model.segments[s];
-	double *rates = xcalloc(trial->step.count, sizeof(*rates));
+	SCOPED_FREE double *rates = xcalloc(trial->step.count, sizeof(*rates));
 	struct survey_sums sums = { 0 };
 
 	*alone = 0;
@@ -25,7 +26,6 @@ static struct survey_sums segment_sums(struct survey *survey, const struct surve
 		sums.flows++;
 		*alone += links_rate(&survey->model, flow->from, flow->to);
 	}
-	free(rates);
 	return sums;
 }
 
@@ -119,10 +119,9 @@ void survey_assume_segments(struct survey *survey)
 
 void survey_refine(struct survey *survey)
 {
-	double *sums = xcalloc(survey->trial_count, sizeof(*sums));
+	SCOPED_FREE double *sums = xcalloc(survey->trial_count, sizeof(*sums));
 
 	for (size_t s = survey->model.segment_count; s-- > 2 * survey->hosts;)
 		if (!keep_segment(survey, s, sums))
 			survey_drop_segment(survey, s);
-	free(sums);
 }

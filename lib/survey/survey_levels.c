@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 /* Rates between the clusters of a level. */
@@ -168,8 +169,8 @@ static int join(const struct between *between, int *group, bool *doubtful)
 {
 	int count = between->count;
 	size_t edges_count;
-	struct edge *edges = full_edges(between, &edges_count);
-	double *strong = xcalloc((size_t)count, sizeof(*strong));
+	SCOPED_FREE struct edge *edges = full_edges(between, &edges_count);
+	SCOPED_FREE double *strong = xcalloc((size_t)count, sizeof(*strong));
 
 	for (int i = 0; i < count; i++) {
 		group[i] = i;
@@ -193,8 +194,6 @@ static int join(const struct between *between, int *group, bool *doubtful)
 		if (strength(between, b) < 0.8 * strong[group[b]])
 			doubtful[b] = true;
 	}
-	free(strong);
-	free(edges);
 	for (int i = 0; i < count; i++)
 		if (doubtful[i] && group[i] == i)
 			for (int j = 0, head = -1; j < count; j++)
@@ -242,7 +241,7 @@ static void hint_within(struct survey *survey, const struct between *between, co
 static void suspect_clusters(struct survey *survey)
 {
 	const struct survey_levels *levels = &survey->levels;
-	bool *members = xcalloc(survey->hosts, sizeof(*members));
+	SCOPED_FREE bool *members = xcalloc(survey->hosts, sizeof(*members));
 
 	for (int cluster = 0; cluster < levels->count; cluster++) {
 		bool doubtful = false;
@@ -253,7 +252,6 @@ static void suspect_clusters(struct survey *survey)
 		}
 		survey_suspect(survey, members, doubtful ? SUSPECT_DOUBTFUL : SUSPECT_SLOW);
 	}
-	free(members);
 }
 
 /* Lists the responding hosts of each cluster: members[c] [sizes[c]]. */
@@ -276,10 +274,11 @@ static void list_members(const struct survey *survey, int *hosts, int **members,
 static bool add_rounds(struct survey *survey)
 {
 	size_t count = (size_t)survey->levels.count, turns = count > 8 ? 1 : 2, rounds, added = 0;
-	struct survey_flow *flows = xcalloc(count, sizeof(*flows));
-	int *hosts = xcalloc(survey->hosts, sizeof(*hosts));
-	int **members = xcalloc(count, sizeof(*members));
-	size_t *sizes = xcalloc(count, sizeof(*sizes)), *shifts = survey_shifts(count, &rounds);
+	SCOPED_FREE struct survey_flow *flows = xcalloc(count, sizeof(*flows));
+	SCOPED_FREE int *hosts = xcalloc(survey->hosts, sizeof(*hosts));
+	SCOPED_FREE int **members = xcalloc(count, sizeof(*members));
+	SCOPED_FREE size_t *sizes = xcalloc(count, sizeof(*sizes));
+	SCOPED_FREE size_t *shifts = survey_shifts(count, &rounds);
 
 	list_members(survey, hosts, members, sizes);
 	for (size_t round = 0; round < turns * rounds; round++) {
@@ -295,11 +294,6 @@ static bool add_rounds(struct survey *survey)
 		}
 		added += survey_add(survey, SURVEY_FLOWS, flows, made, "rates between clusters");
 	}
-	free(flows);
-	free(hosts);
-	free(members);
-	free(sizes);
-	free(shifts);
 	return added > 0;
 }
 
@@ -307,7 +301,7 @@ static bool add_rounds(struct survey *survey)
 static void merge_near(struct survey *survey, struct between *between)
 {
 	struct survey_levels *levels = &survey->levels;
-	int *group = xcalloc((size_t)levels->count, sizeof(*group));
+	SCOPED_FREE int *group = xcalloc((size_t)levels->count, sizeof(*group));
 
 	for (int i = 0; i < levels->count; i++)
 		group[i] = i;
@@ -319,7 +313,6 @@ static void merge_near(struct survey *survey, struct between *between)
 	levels->count = numbered(group, levels->count);
 	for (size_t host = 0; host < survey->hosts; host++)
 		levels->cluster[host] = group[levels->cluster[host]];
-	free(group);
 	between_release(between);
 	*between = between_new(levels->count);
 	read_trials(survey, between);
@@ -329,8 +322,9 @@ static void merge_near(struct survey *survey, struct between *between)
 static bool ascend(struct survey *survey, const struct between *between)
 {
 	struct survey_levels *levels = &survey->levels;
-	int *group = xcalloc((size_t)levels->count, sizeof(*group)), count;
-	bool *doubtful = xcalloc((size_t)levels->count, sizeof(*doubtful));
+	SCOPED_FREE int *group = xcalloc((size_t)levels->count, sizeof(*group));
+	int count;
+	SCOPED_FREE bool *doubtful = xcalloc((size_t)levels->count, sizeof(*doubtful));
 	bool more;
 
 	count = join(between, group, doubtful);
@@ -345,8 +339,6 @@ static bool ascend(struct survey *survey, const struct between *between)
 	}
 	more = count > 1 && count < levels->count;
 	levels->count = count;
-	free(group);
-	free(doubtful);
 	return more;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 void survey_nics_init(struct survey *survey)
@@ -67,7 +68,7 @@ static int partner(const struct survey *survey, int host, enum survey_direction 
 static size_t add_fan(const struct survey *survey, int host, enum survey_direction way, bool *used,
 		      struct survey_flow *flows)
 {
-	bool *taken = xcalloc(survey->hosts, sizeof(*taken));
+	SCOPED_FREE bool *taken = xcalloc(survey->hosts, sizeof(*taken));
 	size_t fan = survey->nics.fan[way][host], count = 0;
 
 	for (size_t i = 0; i < survey->hosts; i++)
@@ -85,15 +86,14 @@ static size_t add_fan(const struct survey *survey, int host, enum survey_directi
 	if (count == fan)
 		for (size_t i = 0; i < survey->hosts; i++)
 			used[i] = taken[i];
-	free(taken);
 	return count == fan ? count : 0;
 }
 
 /* Adds a step with as many hosts as there are free peers for. */
 static bool add_step(struct survey *survey, bool *queued[SURVEY_DIRECTIONS])
 {
-	struct survey_flow *flows = xcalloc(survey->hosts * 2, sizeof(*flows));
-	bool *used = xcalloc(survey->hosts, sizeof(*used));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(survey->hosts * 2, sizeof(*flows));
+	SCOPED_FREE bool *used = xcalloc(survey->hosts, sizeof(*used));
 	size_t count = 0, tests = 0;
 
 	for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++)
@@ -112,8 +112,6 @@ static bool add_step(struct survey *survey, bool *queued[SURVEY_DIRECTIONS])
 		}
 	if (count)
 		survey_add(survey, SURVEY_FLOWS, flows, count, "concurrent flows per host");
-	free(flows);
-	free(used);
 	return count > 0;
 }
 

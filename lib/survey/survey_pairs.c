@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
 
@@ -400,8 +401,8 @@ static size_t far_readings(const struct survey *survey, int from, int to, struct
 static bool judge_far(const struct survey *survey, int from, int to, double *rate, double *spread)
 {
 	const struct measured *measured = survey_measured(survey, from, to);
-	struct reading *usable = xcalloc(measured->count + 1, sizeof(*usable));
-	double *rates = xcalloc(measured->count + 1, sizeof(*rates));
+	SCOPED_FREE struct reading *usable = xcalloc(measured->count + 1, sizeof(*usable));
+	SCOPED_FREE double *rates = xcalloc(measured->count + 1, sizeof(*rates));
 	double room = survey_room(survey, from, to), within = 0, between = 0, alike = 0;
 	size_t count = far_readings(survey, from, to, usable);
 	bool known = false;
@@ -419,8 +420,6 @@ static bool judge_far(const struct survey *survey, int from, int to, double *rat
 		known = known || alike > 0 || was_only_far(survey, &usable[i]);
 		alike++;
 	}
-	free(usable);
-	free(rates);
 	/* The variance within the windows counts as two degrees of freedom. */
 	*spread = count ? 2.2 * sqrt((2 * within / alike + between) / (alike + 1) / alike) : NAN;
 	known = known || *rate * (1 + fmax(*spread, AGREE)) >= room;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 /* Round `round` of a round-robin tournament (circle method): every pair meets once, and a host
@@ -29,7 +30,7 @@ static size_t survey_rounds_meet(const struct survey *survey, size_t round,
 static size_t survey_rounds_choose(const struct survey *survey, struct survey_flow *flows,
 				   size_t *left, size_t at_once, struct survey_flow *chosen)
 {
-	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
+	SCOPED_FREE bool *busy = xcalloc(survey->hosts, sizeof(*busy));
 	size_t count = 0, kept = 0;
 
 	for (size_t i = 0; i < *left; i++) {
@@ -43,7 +44,6 @@ static size_t survey_rounds_choose(const struct survey *survey, struct survey_fl
 		chosen[count++] = flow;
 	}
 	*left = kept;
-	free(busy);
 	return count;
 }
 
@@ -52,8 +52,8 @@ static void add_parts(struct survey *survey, enum survey_kind kind, const struct
 		      size_t count, size_t at_once, const char *why)
 {
 	size_t parts = (count + at_once - 1) / at_once, left = 0;
-	struct survey_flow *waiting = xcalloc(count + 1, sizeof(*waiting));
-	struct survey_flow *chosen = xcalloc(count + 1, sizeof(*chosen));
+	SCOPED_FREE struct survey_flow *waiting = xcalloc(count + 1, sizeof(*waiting));
+	SCOPED_FREE struct survey_flow *chosen = xcalloc(count + 1, sizeof(*chosen));
 
 	for (size_t part = 0; part < parts; part++)
 		for (size_t i = part; i < count; i += parts)
@@ -63,8 +63,6 @@ static void add_parts(struct survey *survey, enum survey_kind kind, const struct
 
 		survey_add(survey, kind, chosen, n, why);
 	}
-	free(waiting);
-	free(chosen);
 }
 
 static bool has(const size_t *shifts, size_t count, size_t shift)
@@ -101,7 +99,7 @@ bool survey_pings(struct survey *survey)
 {
 	size_t hosts = survey->hosts, rounds = hosts + hosts % 2 - 1, apart = 1, count = 0;
 	bool together = survey_is_wide(survey) && !survey->params.concurrent;
-	struct survey_flow *flows;
+	SCOPED_FREE struct survey_flow *flows = NULL;
 
 	if (survey->passes++ > 1)
 		return false;
@@ -120,18 +118,16 @@ bool survey_pings(struct survey *survey)
 		count = 0;
 	}
 	survey_add(survey, SURVEY_PING, flows, count, "round trips");
-	free(flows);
 	return true;
 }
 
 static void add_shift(struct survey *survey, size_t shift, size_t at_once, const char *why)
 {
-	struct survey_flow *flows = xcalloc(survey->hosts, sizeof(*flows));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(survey->hosts, sizeof(*flows));
 
 	for (size_t i = 0; i < survey->hosts; i++)
 		flows[i] = (struct survey_flow){ (int)i, (int)((i + shift) % survey->hosts) };
 	add_parts(survey, SURVEY_FLOWS, flows, survey->hosts, at_once, why);
-	free(flows);
 }
 
 static void tally(struct survey *survey, size_t rung)
@@ -208,7 +204,7 @@ static size_t neighbours(const struct survey *survey, size_t first, struct surve
 static void add_rung(struct survey *survey, size_t size)
 {
 	struct ladder *ladder = &survey->ladder;
-	struct survey_flow *flows = xcalloc(survey->hosts, sizeof(*flows));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(survey->hosts, sizeof(*flows));
 
 	ladder->sizes[ladder->rungs] = size;
 	ladder->firsts[ladder->rungs] = survey->trial_count;
@@ -217,7 +213,6 @@ static void add_rung(struct survey *survey, size_t size)
 		     first++)
 			add_parts(survey, SURVEY_FLOWS, flows, neighbours(survey, first, flows),
 				  size, "number of concurrent flows");
-	free(flows);
 	survey->at_once = size;
 }
 
@@ -268,20 +263,19 @@ void survey_climb_again(struct survey *survey)
  * direction follows later. */
 static void add_tournament(struct survey *survey)
 {
-	struct survey_flow *flows = xcalloc(survey->hosts, sizeof(*flows));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(survey->hosts, sizeof(*flows));
 
 	for (size_t round = 0;
 	     round < survey->hosts + survey->hosts % 2 - 1 && !survey_time_is_up(survey, 0.8);
 	     round++)
 		add_parts(survey, SURVEY_FLOWS, flows, survey_rounds_meet(survey, round, flows),
 			  survey->at_once, "pairs");
-	free(flows);
 }
 
 bool survey_rounds(struct survey *survey)
 {
 	size_t count, before = survey->trial_count;
-	size_t *shifts;
+	SCOPED_FREE size_t *shifts = NULL;
 
 	if (survey_is_wide(survey))
 		return survey_sites(survey);
@@ -294,6 +288,5 @@ bool survey_rounds(struct survey *survey)
 	shifts = survey_shifts(survey->hosts, &count);
 	for (size_t i = 0; i < count; i++)
 		add_shift(survey, shifts[i], survey->at_once, "pairs");
-	free(shifts);
 	return survey->trial_count > before;
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 enum { BARREN = 6, SLOW_PAIRS = 3 };
@@ -83,8 +84,8 @@ static void rank_flows(struct survey *survey)
 {
 	struct search *search = &survey->search;
 	const struct survey_trial *trial = &survey->trials[survey->trial_count - 1];
-	struct ranked *ranked = xcalloc(trial->step.count, sizeof(*ranked));
-	double *rates = xcalloc(trial->step.count, sizeof(*rates));
+	SCOPED_FREE struct ranked *ranked = xcalloc(trial->step.count, sizeof(*ranked));
+	SCOPED_FREE double *rates = xcalloc(trial->step.count, sizeof(*rates));
 
 	survey_expect(survey, trial, rates, NULL);
 	search->count = 0;
@@ -95,8 +96,6 @@ static void rank_flows(struct survey *survey)
 	qsort(ranked, search->count, sizeof(*ranked), lower);
 	for (size_t i = 0; i < search->count; i++)
 		search->flows[i] = ranked[i].flow;
-	free(ranked);
-	free(rates);
 }
 
 static bool ask_first(struct survey *survey, size_t count)
@@ -137,7 +136,7 @@ static int *other_hosts(struct survey *survey, size_t *count)
 {
 	const struct search *search = &survey->search;
 	int *hosts = survey_alive_hosts(survey, count);
-	bool *used = xcalloc(survey->hosts, sizeof(*used));
+	SCOPED_FREE bool *used = xcalloc(survey->hosts, sizeof(*used));
 	size_t outside = 0;
 
 	for (size_t i = 0; i < search->fixed; i++)
@@ -149,7 +148,6 @@ static int *other_hosts(struct survey *survey, size_t *count)
 			hosts[i] = hosts[outside];
 			hosts[outside++] = host;
 		}
-	free(used);
 	return hosts;
 }
 
@@ -162,10 +160,10 @@ static int *end_of(struct survey_flow *flow, enum survey_direction way)
 static void ask_side(struct survey *survey, enum survey_direction way)
 {
 	struct search *search = &survey->search;
-	struct survey_flow *flows = xcalloc(search->fixed, sizeof(*flows));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(search->fixed, sizeof(*flows));
 	size_t others, next = 0, count = 0;
-	int *hosts = other_hosts(survey, &others);
-	bool *near = xcalloc(survey->hosts, sizeof(*near));
+	SCOPED_FREE int *hosts = other_hosts(survey, &others);
+	SCOPED_FREE bool *near = xcalloc(survey->hosts, sizeof(*near));
 
 	for (size_t i = 0; i < search->fixed; i++)
 		near[*end_of(&search->flows[i], way)] = true;
@@ -178,9 +176,6 @@ static void ask_side(struct survey *survey, enum survey_direction way)
 		*end_of(&flows[count++], !way) = hosts[next++];
 	}
 	survey_search_ask(survey, flows, count);
-	free(flows);
-	free(hosts);
-	free(near);
 }
 
 static bool begin_sides(struct survey *survey)
@@ -243,8 +238,9 @@ static bool survey_search_give_up(struct survey *survey)
 static int *far_ends(struct survey *survey, size_t *count)
 {
 	struct search *search = &survey->search;
-	int *hosts = survey_alive_hosts(survey, count), *ends = xcalloc(*count, sizeof(*ends));
-	int *rank = xcalloc(survey->hosts, sizeof(*rank));
+	SCOPED_FREE int *hosts = survey_alive_hosts(survey, count);
+	int *ends = xcalloc(*count, sizeof(*ends));
+	SCOPED_FREE int *rank = xcalloc(survey->hosts, sizeof(*rank));
 	size_t used = 0;
 
 	for (size_t host = 0; host < survey->hosts; host++)
@@ -259,8 +255,6 @@ static int *far_ends(struct survey *survey, size_t *count)
 			if (rank[hosts[i]] == wanted)
 				ends[used++] = hosts[i];
 	*count = used;
-	free(hosts);
-	free(rank);
 	return ends;
 }
 
@@ -291,10 +285,9 @@ static size_t pick_end(struct survey *survey, struct survey_flow *flows, size_t 
 static bool ask_ends(struct survey *survey, const int *near, size_t count)
 {
 	size_t far_count;
-	int *far = far_ends(survey, &far_count);
-	struct survey_flow *flows = xcalloc(count + 1, sizeof(*flows));
+	SCOPED_FREE int *far = far_ends(survey, &far_count);
+	SCOPED_FREE struct survey_flow *flows = xcalloc(count + 1, sizeof(*flows));
 	size_t made = 0;
-	bool asked;
 
 	for (; made < count && far_count > 0; made++) {
 		size_t i = pick_end(survey, flows, made, near[made], far, far_count);
@@ -304,10 +297,7 @@ static bool ask_ends(struct survey *survey, const int *near, size_t count)
 		memmove(&far[i], &far[i + 1], (far_count - i - 1) * sizeof(*far));
 		far_count--;
 	}
-	asked = made == count && survey_search_ask(survey, flows, count);
-	free(far);
-	free(flows);
-	return asked;
+	return made == count && survey_search_ask(survey, flows, count);
 }
 
 /* Tests the next candidates: in place of one flow of the set, without which it is too small (if the
@@ -317,8 +307,7 @@ static bool ask_members(struct survey *survey)
 	struct search *search = &survey->search;
 	size_t left = search->candidate_count - search->candidate, count = 0, out;
 	size_t room = survey->at_once > search->fixed ? survey->at_once - search->fixed : 1;
-	int *near = xcalloc(survey->hosts + 1, sizeof(*near));
-	bool asked;
+	SCOPED_FREE int *near = xcalloc(survey->hosts + 1, sizeof(*near));
 
 	search->batch = search->batch < left ? search->batch : left;
 	search->batch = search->batch < room ? search->batch : room;
@@ -331,9 +320,7 @@ static bool ask_members(struct survey *survey)
 			near[count++] = host;
 	for (size_t i = 0; i < search->batch; i++)
 		near[count++] = search->candidates[search->candidate + i];
-	asked = ask_ends(survey, near, count);
-	free(near);
-	return asked;
+	return ask_ends(survey, near, count);
 }
 
 /* Lists hosts that are not members yet, in random order. */
@@ -393,7 +380,7 @@ static bool some_add_nothing(struct survey *survey)
 static void take_in(struct survey *survey, int host)
 {
 	struct search *search = &survey->search;
-	bool *joining;
+	SCOPED_FREE bool *joining = NULL;
 
 	search->members[host] = true;
 	if (search->phase == SEARCH_MEMBERS)
@@ -403,7 +390,6 @@ static void take_in(struct survey *survey, int host)
 	survey->suspects[search->suspect].members[host] = true;
 	survey->suspects[search->suspect].size++;
 	survey_join(survey, search->segments, search->way, joining);
-	free(joining);
 }
 
 /* Number of trials that prove a member. A non-member may fall short because of another segment,

@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 bool survey_suspect(struct survey *survey, const bool *members, enum suspect_kind kind)
@@ -68,14 +69,13 @@ static char *segment_name(const struct survey *survey, const bool *members,
 size_t survey_add_segment(struct survey *survey, const bool *members, enum survey_direction way,
 			  double bytes_per_s)
 {
-	char *name = segment_name(survey, members, way);
+	SCOPED_FREE char *name = segment_name(survey, members, way);
 	struct link_segment *segment = links_add_segment(&survey->model, name, bytes_per_s);
 
 	for (size_t host = 0; host < survey->hosts; host++) {
 		segment->from[host] = members[host] == (way == SURVEY_UP);
 		segment->to[host] = !segment->from[host];
 	}
-	free(name);
 	survey_remodel(survey);
 	return survey->model.segment_count - 1;
 }

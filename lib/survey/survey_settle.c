@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 enum { PASSES = 8, PASSES_LARGE = 3 };
@@ -34,7 +35,7 @@ static bool doubtful(const struct survey *survey, const struct survey_flow *flow
 static size_t pack(const struct survey *survey, struct candidate *waiting, size_t *left,
 		   struct survey_flow *flows)
 {
-	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
+	SCOPED_FREE bool *busy = xcalloc(survey->hosts, sizeof(*busy));
 	size_t count = 0, kept = 0, in_doubt = 0;
 
 	for (size_t i = 0; i < *left; i++) {
@@ -56,7 +57,6 @@ static size_t pack(const struct survey *survey, struct candidate *waiting, size_
 		count++;
 	}
 	*left = kept;
-	free(busy);
 	return count;
 }
 
@@ -103,8 +103,8 @@ static struct candidate *list_pairs(const struct survey *survey, size_t *count)
 static void read_segments(struct survey *survey)
 {
 	size_t first = 2 * survey->hosts, count = 0;
-	struct survey_flow *flows = xcalloc(survey->hosts + 1, sizeof(*flows));
-	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(survey->hosts + 1, sizeof(*flows));
+	SCOPED_FREE bool *busy = xcalloc(survey->hosts, sizeof(*busy));
 
 	for (size_t s = first; s < survey->model.segment_count; s++) {
 		if (survey->model.segments[s].spread <= survey->params.precision)
@@ -113,15 +113,13 @@ static void read_segments(struct survey *survey)
 	}
 	if (count > 1 && !survey_time_is_up(survey, 1))
 		survey_add(survey, SURVEY_FLOWS, flows, count, "rechecking shared links");
-	free(flows);
-	free(busy);
 }
 
 bool survey_settle(struct survey *survey)
 {
 	size_t hosts = survey->hosts, left, count, before = survey->trial_count;
-	struct survey_flow *flows;
-	struct candidate *waiting;
+	SCOPED_FREE struct survey_flow *flows = NULL;
+	SCOPED_FREE struct candidate *waiting = NULL;
 
 	if (survey->passes++ == (hosts > SURVEY_LARGE ? PASSES_LARGE : PASSES))
 		return false;
@@ -140,7 +138,5 @@ bool survey_settle(struct survey *survey)
 	while (!survey_time_is_up(survey, 1) && left > 0 &&
 	       (count = pack(survey, waiting, &left, flows)) > 0)
 		survey_add(survey, SURVEY_FLOWS, flows, count, "rechecking pairs");
-	free(waiting);
-	free(flows);
 	return survey->trial_count > before;
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/survey/survey_inside.h"
 
 bool survey_is_far(const struct survey *survey, int from, int to)
@@ -25,7 +26,7 @@ static void find_sites(struct survey *survey)
 {
 	int hosts = (int)survey->hosts, *sites = survey->sites;
 	double near_s = fmin(SURVEY_FAR_S, survey->longest_rtt_s / 4);
-	bool *members = xcalloc(survey->hosts, sizeof(*members));
+	SCOPED_FREE bool *members = xcalloc(survey->hosts, sizeof(*members));
 
 	for (int host = 0; host < hosts; host++) {
 		sites[host] = host;
@@ -38,7 +39,6 @@ static void find_sites(struct survey *survey)
 			members[host] = sites[host] == site;
 		survey_suspect(survey, members, SUSPECT_SLOW);
 	}
-	free(members);
 }
 
 /* True if both flows leave, or both enter, the set of hosts. */
@@ -105,8 +105,8 @@ static size_t add_unread(const struct survey *survey, bool essential, bool *busy
 /* Beyond half of the time, pairs are left to the last stage unless their sites have no reading. */
 bool survey_sites(struct survey *survey)
 {
-	struct survey_flow *flows = xcalloc(survey->hosts + 1, sizeof(*flows));
-	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
+	SCOPED_FREE struct survey_flow *flows = xcalloc(survey->hosts + 1, sizeof(*flows));
+	SCOPED_FREE bool *busy = xcalloc(survey->hosts, sizeof(*busy));
 	size_t count;
 
 	if (survey->passes++ == 0)
@@ -117,7 +117,5 @@ bool survey_sites(struct survey *survey)
 	count = survey_add(survey, SURVEY_FLOWS, flows, count, "pairs");
 	if (survey->params.adaptive) /* leaves time for one more step */
 		survey->least_s = survey->spent_s + (survey->spent_s - survey->done_s);
-	free(flows);
-	free(busy);
 	return count > 0;
 }

@@ -48,7 +48,7 @@ void survey_params_print(const struct survey_params *params, size_t hosts, struc
 int survey_params_parse(struct survey_params *params, char **groups, size_t hosts, const char *text,
 			struct error *err)
 {
-	struct json *json = json_parse(text, strlen(text), err);
+	SCOPED_JSON struct json *json = json_parse(text, strlen(text), err);
 	const struct json *named;
 
 	if (!json)
@@ -62,7 +62,6 @@ int survey_params_parse(struct survey_params *params, char **groups, size_t host
 		groups[i] = group ? xstrdup(group) : NULL;
 		params->groups = (const char *const *)groups;
 	}
-	json_free(json);
 	return 0;
 }
 
@@ -79,7 +78,7 @@ void survey_slots_print(const size_t *slots, size_t hosts, struct buf *out)
 size_t *survey_slots_parse(const char *text, size_t hosts)
 {
 	struct error ignored; /* survey_params_parse reports it */
-	struct json *json = json_parse(text, strlen(text), &ignored);
+	SCOPED_JSON struct json *json = json_parse(text, strlen(text), &ignored);
 	const struct json *list = json ? json_get(json, "slots") : NULL;
 	size_t *slots = NULL;
 
@@ -88,7 +87,6 @@ size_t *survey_slots_parse(const char *text, size_t hosts)
 		for (size_t i = 0; i < hosts; i++)
 			slots[i] = json_count(json_at(list, i), 1);
 	}
-	json_free(json);
 	return slots;
 }
 
@@ -122,7 +120,7 @@ static int *parse_streams(const struct json *rows, size_t hosts)
 void survey_report_print(const struct survey_report *report, const struct links *links,
 			 const int *streams, struct buf *out)
 {
-	struct json *json = json_object_new();
+	SCOPED_JSON struct json *json = json_object_new();
 
 	fields_add_json(json, report_fields, report);
 	if (links) {
@@ -130,7 +128,6 @@ void survey_report_print(const struct survey_report *report, const struct links 
 		json_add(json, "streams", survey_streams_json(streams, links->hosts));
 	}
 	json_print(json, 0, out);
-	json_free(json);
 }
 
 int survey_report_parse(struct survey_report *out, const char *text, struct error *err)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
 
@@ -106,8 +107,8 @@ void survey_expect(struct survey *survey, const struct survey_trial *trial, doub
 		   int *limits)
 {
 	size_t count = trial->step.count;
-	struct flow_hop *hops = xcalloc(count, sizeof(*hops));
-	struct flow *flows = xcalloc(count, sizeof(*flows));
+	SCOPED_FREE struct flow_hop *hops = xcalloc(count, sizeof(*hops));
+	SCOPED_FREE struct flow *flows = xcalloc(count, sizeof(*flows));
 
 	for (size_t i = 0; i < count; i++) {
 		hops[i] = (struct flow_hop){ trial->step.flows[i].from, trial->step.flows[i].to };
@@ -118,13 +119,11 @@ void survey_expect(struct survey *survey, const struct survey_trial *trial, doub
 	if (!survey->net)
 		survey->net = flow_net_new(&survey->model);
 	flow_rates(survey->net, flows, count, rates, limits);
-	free(hops);
-	free(flows);
 }
 
 struct survey_sums survey_sums(struct survey *survey, const struct survey_trial *trial)
 {
-	double *rates = xcalloc(trial->step.count, sizeof(*rates));
+	SCOPED_FREE double *rates = xcalloc(trial->step.count, sizeof(*rates));
 	struct survey_sums sums = { 0 };
 
 	survey_expect(survey, trial, rates, NULL);
@@ -135,7 +134,6 @@ struct survey_sums survey_sums(struct survey *survey, const struct survey_trial 
 		sums.expected += rates[i];
 		sums.flows++;
 	}
-	free(rates);
 	return sums;
 }
 
@@ -185,9 +183,9 @@ static bool has_reverse(const struct survey_flow *flows, size_t count)
 size_t survey_random_flows(struct survey *survey, struct survey_flow *flows)
 {
 	size_t senders, receivers, count = 0;
-	int *from = survey_alive_hosts(survey, &senders),
-	    *to = survey_alive_hosts(survey, &receivers);
-	bool *busy = xcalloc(survey->hosts, sizeof(*busy));
+	SCOPED_FREE int *from = survey_alive_hosts(survey, &senders);
+	SCOPED_FREE int *to = survey_alive_hosts(survey, &receivers);
+	SCOPED_FREE bool *busy = xcalloc(survey->hosts, sizeof(*busy));
 	bool apart = survey->hosts >= APART || survey_is_wide(survey);
 
 	for (size_t i = 0; i < senders && count < survey->at_once; i++)
@@ -202,9 +200,6 @@ size_t survey_random_flows(struct survey *survey, struct survey_flow *flows)
 			count++;
 			break;
 		}
-	free(busy);
-	free(from);
-	free(to);
 	return count;
 }
 
