@@ -10,9 +10,9 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/system/decompress.h"
-#include "runtime/data/table/frame_params.h"
-#include "runtime/data/table/profile.h"
-#include "runtime/data/table/table_layout.h"
+#include "runtime/data/table/profile/profile.h"
+#include "runtime/data/table/syntax/table_layout.h"
+#include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/data/text/signature.h"
 
@@ -135,7 +135,7 @@ static bool is_csv(const struct head *head)
 {
 	static const char *const extensions[] = { ".csv",     ".tsv",	  ".csv.gz", ".tsv.gz",
 						  ".csv.zst", ".tsv.zst", NULL };
-	static const struct frame_params params = { .quote = true, .version = TABLE_VERSION };
+	static const struct table_params params = { .quote = true, .version = TABLE_VERSION };
 	struct profile profile = { 0 };
 	struct error ignored;
 	bool fits;

@@ -9,10 +9,10 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
-#include "runtime/data/table/frame_params.h"
-#include "runtime/data/table/profile.h"
-#include "runtime/data/table/table_reader.h"
-#include "runtime/data/table/typed_table.h"
+#include "runtime/data/table/profile/profile.h"
+#include "runtime/data/table/syntax/table_params.h"
+#include "runtime/data/table/syntax/table_reader.h"
+#include "runtime/data/table/syntax/typed_table.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/data/text/json_line.h"
 #include "runtime/data/text/text_stream.h"
@@ -75,7 +75,7 @@ static void count_fields(struct field_census *census, const struct json *object,
 
 static void count_columns(struct field_census *census, const char *path)
 {
-	static const struct frame_params params = { .version = TABLE_VERSION };
+	static const struct table_params params = { .version = TABLE_VERSION };
 	struct table_reader *reader;
 	struct record record;
 	struct error ignored;

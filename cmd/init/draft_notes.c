@@ -7,8 +7,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/table/column.h"
-#include "runtime/data/table/profile.h"
+#include "runtime/data/schema/column.h"
+#include "runtime/data/table/profile/profile.h"
 
 enum { EXAMPLE_BYTES = 40, LISTED = 5 };
 

@@ -10,8 +10,8 @@
 #include "lib/system/file.h"
 #include "runtime/data/core/npy_file.h"
 #include "runtime/data/core/npz_file.h"
-#include "runtime/data/table/label.h"
-#include "runtime/data/table/npy_labels.h"
+#include "runtime/data/schema/label.h"
+#include "runtime/data/schema/npy_labels.h"
 #include "runtime/data/text/signature.h"
 
 enum {

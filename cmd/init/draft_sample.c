@@ -14,9 +14,9 @@
 #include "lib/system/spool.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/notes.h"
-#include "runtime/data/table/frame_params.h"
-#include "runtime/data/table/table_reader.h"
-#include "runtime/data/table/typed_table.h"
+#include "runtime/data/table/syntax/table_params.h"
+#include "runtime/data/table/syntax/table_reader.h"
+#include "runtime/data/table/syntax/typed_table.h"
 #include "runtime/data/text/arrow_file.h"
 
 enum {
@@ -101,7 +101,7 @@ static int read_lines(struct input *input, struct buf *out, double *scale, struc
 /* Writes the strings in a sample of a Parquet or Arrow file as JSON Lines. */
 static int read_rows(const char *path, struct buf *out, double *scale, struct error *err)
 {
-	static const struct frame_params params = { .version = TABLE_VERSION };
+	static const struct table_params params = { .version = TABLE_VERSION };
 	struct table_reader *reader;
 	struct record record;
 	double rows = 0;

@@ -11,11 +11,11 @@
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
-#include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame_params.h"
-#include "runtime/data/table/profile.h"
-#include "runtime/data/table/table_reader.h"
-#include "runtime/data/table/typed_table.h"
+#include "runtime/data/table/profile/profile.h"
+#include "runtime/data/table/syntax/dialect.h"
+#include "runtime/data/table/syntax/table_params.h"
+#include "runtime/data/table/syntax/table_reader.h"
+#include "runtime/data/table/syntax/typed_table.h"
 #include "runtime/data/text/numeral.h"
 
 /* Number of columns that `name` may mean: the format finds names before numbers, in any spelling.
@@ -284,9 +284,9 @@ int draft_table(struct draft *draft, struct error *err)
 
 	if (status == 0 && draft->shards.count)
 		status = profile_read_files(&profile, &draft->shards,
-					    csv_frame_params(load.job.data.params), err);
+					    csv_table_params(load.job.data.params), err);
 	else if (status == 0)
-		status = profile_read(&profile, draft->path, csv_frame_params(load.job.data.params),
+		status = profile_read(&profile, draft->path, csv_table_params(load.job.data.params),
 				      PROFILE_SAMPLE_BYTES, err);
 	if (status == 0 && (status = choose_columns(draft, &profile, err)) < 0) {
 		/* The columns that cannot be read may be the cause. */

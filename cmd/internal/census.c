@@ -24,7 +24,7 @@
 #include "lib/system/log.h"
 #include "runtime/agent/service.h"
 #include "runtime/data/core/dataset_load.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/data/table/table_join.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"

@@ -7,7 +7,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/system/log.h"
-#include "runtime/data/table/schema.h"
+#include "runtime/data/schema/schema.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_ist.h"

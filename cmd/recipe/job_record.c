@@ -16,7 +16,7 @@
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/npy.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/infer/origin.h"
 #include "runtime/infer/predict.h"
 #include "runtime/job/census.h"

@@ -14,8 +14,8 @@
 #include "lib/base/units.h"
 #include "lib/schedule/replay.h"
 #include "lib/system/log.h"
-#include "runtime/data/table/dialect.h"
-#include "runtime/data/table/record.h"
+#include "runtime/data/table/syntax/dialect.h"
+#include "runtime/data/table/syntax/record.h"
 #include "runtime/data/text/text_stream.h"
 
 #define ABSENT SIZE_MAX

@@ -28,7 +28,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/conflicts.h"
 

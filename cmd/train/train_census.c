@@ -21,7 +21,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
-#include "runtime/data/table/column.h"
+#include "runtime/data/schema/column.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job_vertical.h"
 

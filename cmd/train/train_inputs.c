@@ -17,7 +17,7 @@
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_load.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/job/census.h"
 
 #define SMALL_BYTES 4e6

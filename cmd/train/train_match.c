@@ -12,7 +12,8 @@
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/schema/column.h"
+#include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/table/table_join.h"
 #include "runtime/data/text/vocabulary.h"
 
@@ -281,7 +282,7 @@ static int add_schema(struct json *to, const char *key, const struct part *forma
 int train_match_columns(struct json *census, const struct part *format,
 			const struct json *summaries, struct error *err)
 {
-	const char *id = csv_frame_params(format->params)->id;
+	const char *id = csv_table_params(format->params)->id;
 	struct json *joined = json_clone(json_at(summaries, 0)), *columns = json_array_new();
 	struct json *schemas = json_object_new(), *first = json_object_new();
 	int status = 0;

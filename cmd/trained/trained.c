@@ -20,7 +20,7 @@
 #include "lib/config/recipe.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/infer/predict.h"
 
 /* True if the model's file records that its inputs are scaled. */

@@ -13,7 +13,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/chat.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job_inputs.h"
 

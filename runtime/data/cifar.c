@@ -9,8 +9,8 @@
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/table/schema.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/schema.h"
+#include "runtime/data/schema/stored.h"
 
 enum { PLANES = 3, SIDE = 32, PIXELS = PLANES * SIDE * SIDE };
 

@@ -14,18 +14,18 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/rows.h"
+#include "runtime/data/schema/label.h"
+#include "runtime/data/schema/schema.h"
+#include "runtime/data/schema/schema_match.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/csv_rows.h"
-#include "runtime/data/table/dialect.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_encode.h"
 #include "runtime/data/table/frame_read.h"
-#include "runtime/data/table/label.h"
-#include "runtime/data/table/schema.h"
-#include "runtime/data/table/schema_match.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/table/syntax/dialect.h"
+#include "runtime/data/table/syntax/table_sample.h"
 #include "runtime/data/table/table_join.h"
-#include "runtime/data/table/table_sample.h"
 #include "runtime/data/table/table_summary.h"
 #include "runtime/data/table/targets.h"
 #include "runtime/data/text/arrow_file.h"
@@ -37,7 +37,7 @@ static const char *const missing[] = { "error", "mean", "drop", NULL };
 struct csv_params {
 	struct opt_texts paths[2]; /* indexed by enum data_part */
 	double test_share;
-	struct frame_params frame;
+	struct table_params frame;
 	int task;
 	size_t classes;
 	bool standardise;
@@ -285,7 +285,7 @@ static int learn_tables(struct tables *tables, struct error *err)
 static int restore_schema(struct schema_table *schema, const struct csv_params *params,
 			  struct error *err)
 {
-	const struct frame_params *keys = &params->frame;
+	const struct table_params *keys = &params->frame;
 	const struct json *json = params->stored.schema;
 
 	if (schema_table_read(schema, json, &keys->text, !params->join, err) < 0)
@@ -499,7 +499,7 @@ static int csv_agree(const void *params, const struct json *summaries, struct js
 	return table_agree(out, summaries, &rules, err);
 }
 
-const struct frame_params *csv_frame_params(const void *params)
+const struct table_params *csv_table_params(const void *params)
 {
 	return &((const struct csv_params *)params)->frame;
 }
@@ -529,7 +529,7 @@ static int csv_prepare(const void *params, const char *path, struct cache_file *
 static int open_rows(const void *params, const struct rows_env *env, struct rows_reader **out,
 		     struct error *err)
 {
-	return csv_rows_open(csv_frame_params(params), env, out, err);
+	return csv_rows_open(csv_table_params(params), env, out, err);
 }
 
 static const struct rows_source csv_rows = { .tables = true, .open = open_rows };

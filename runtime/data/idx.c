@@ -11,8 +11,8 @@
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/table/schema.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/schema.h"
+#include "runtime/data/schema/stored.h"
 
 enum { TYPE_BYTE = 8, MOST_RANK = 4 };
 

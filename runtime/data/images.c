@@ -15,8 +15,8 @@
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/image/image_pack.h"
 #include "runtime/data/image/image_rows.h"
-#include "runtime/data/table/schema.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/schema.h"
+#include "runtime/data/schema/stored.h"
 
 struct images_params {
 	char *folders[2]; /* indexed by enum data_part */

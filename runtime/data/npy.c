@@ -19,9 +19,9 @@
 #include "runtime/data/core/rows.h"
 #include "runtime/data/core/scale.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/table/npy_labels.h"
-#include "runtime/data/table/schema.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/npy_labels.h"
+#include "runtime/data/schema/schema.h"
+#include "runtime/data/schema/stored.h"
 
 enum channel_axis { CHANNELS_FIRST, CHANNELS_LAST };
 

@@ -6,7 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/log.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/job/job.h"

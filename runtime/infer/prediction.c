@@ -10,8 +10,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/class_scores.h"
-#include "runtime/data/table/csv_writer.h"
-#include "runtime/data/table/label.h"
+#include "runtime/data/schema/label.h"
+#include "runtime/data/table/syntax/csv_writer.h"
 
 static void quote_json(char **text)
 {

@@ -13,7 +13,7 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/table/schema.h"
+#include "runtime/data/schema/schema.h"
 #include "runtime/data/table/table_join.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/job/job.h"

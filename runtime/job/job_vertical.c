@@ -6,7 +6,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
-#include "runtime/data/table/frame.h"
+#include "runtime/data/table/syntax/table_params.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/model/layer_params.h"
@@ -43,13 +43,13 @@ static bool starts_linear(const struct job *job)
 
 static const char *data_objection(const struct job *job)
 {
-	const struct frame_params *table;
+	const struct table_params *table;
 
 	if (!job->data.entry)
 		return NULL;
 	if (!is_named(&job->data, "csv") && !is_named(&job->data, "jsonl"))
 		return "needs tables; set data.format to csv or jsonl";
-	table = csv_frame_params(job->data.params);
+	table = csv_table_params(job->data.params);
 	if (!job_data_on_hosts(job))
 		return "needs a table on each host; set data.where to hosts, or set sync.strategy "
 		       "to bsp for a joined table";

@@ -14,7 +14,7 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/data/core/notes.h"
 #include "runtime/data/core/pooled.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/gpu/gpu_blas.h"

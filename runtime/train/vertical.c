@@ -16,7 +16,7 @@
 #include "lib/system/clock.h"
 #include "runtime/data/core/order.h"
 #include "runtime/data/core/pooled.h"
-#include "runtime/data/table/schema.h"
+#include "runtime/data/schema/schema.h"
 #include "runtime/device/cpu.h"
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"

@@ -21,7 +21,7 @@
 #include "runtime/data/core/dataset_image.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/mapped.h"
-#include "runtime/data/table/stored.h"
+#include "runtime/data/schema/stored.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_inputs.h"

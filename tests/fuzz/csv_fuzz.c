@@ -2,9 +2,9 @@
 #define _GNU_SOURCE
 #include "tests/fuzz/fuzz.h"
 
-#include "runtime/data/table/boundary.h"
-#include "runtime/data/table/frame.h"
-#include "runtime/data/table/table_reader.h"
+#include "runtime/data/table/syntax/boundary.h"
+#include "runtime/data/table/syntax/table_params.h"
+#include "runtime/data/table/syntax/table_reader.h"
 #include "tests/fuzz/format.h"
 
 static struct fuzz_ways ways;
@@ -67,7 +67,7 @@ static void check_cut(const struct table_layout *layout, const struct buf *text)
 /* Reads the whole file, or a sample of about `sample` bytes. */
 static void read_table(size_t sample)
 {
-	const struct frame_params params = { .quote = true, .version = TABLE_VERSION };
+	const struct table_params params = { .quote = true, .version = TABLE_VERSION };
 	struct table_slice slice = { 0 };
 	struct table_reader *reader;
 	struct error err;

@@ -17,8 +17,10 @@ BEGIN {
 		"runtime/gpu\n" \
 		"runtime/device/simd runtime/compress/core runtime/model runtime/data/text\n" \
 		"runtime/compress runtime/model/layers runtime/model/presets runtime/data/core\n" \
-		"runtime/model/gpu runtime/data/table\n" \
-		"runtime/data/image\n" \
+		"runtime/model/gpu runtime/data/schema\n" \
+		"runtime/data/table/syntax\n" \
+		"runtime/data/table\n" \
+		"runtime/data/table/profile runtime/data/image\n" \
 		"runtime/data runtime/onnx runtime/optim runtime/transport\n" \
 		"runtime/coll runtime/probe\n" \
 		"runtime/exchange\n" \

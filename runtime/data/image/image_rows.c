@@ -13,7 +13,7 @@
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/image/picture_read.h"
 #include "runtime/data/image/tally.h"
-#include "runtime/data/table/csv_writer.h"
+#include "runtime/data/table/syntax/csv_writer.h"
 
 struct image_rows {
 	struct rows_reader base;

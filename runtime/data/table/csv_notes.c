@@ -9,9 +9,9 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
-#include "runtime/data/table/column.h"
+#include "runtime/data/schema/column.h"
+#include "runtime/data/schema/label.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/label.h"
 #include "runtime/data/text/spelling.h"
 
 static struct column_text show(const struct frame *frame, size_t column)

@@ -8,13 +8,13 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/table/cells.h"
-#include "runtime/data/table/column.h"
-#include "runtime/data/table/csv_writer.h"
-#include "runtime/data/table/frame_params.h"
-#include "runtime/data/table/schema_match.h"
-#include "runtime/data/table/schema_table.h"
-#include "runtime/data/table/table_reader.h"
+#include "runtime/data/schema/cells.h"
+#include "runtime/data/schema/column.h"
+#include "runtime/data/schema/schema_match.h"
+#include "runtime/data/schema/schema_table.h"
+#include "runtime/data/table/syntax/csv_writer.h"
+#include "runtime/data/table/syntax/table_params.h"
+#include "runtime/data/table/syntax/table_reader.h"
 #include "runtime/device/thread_pool.h"
 
 /* The state of the thread that parses one slice of the table. */
@@ -35,7 +35,7 @@ struct slice {
 struct csv_rows {
 	struct rows_reader base;
 	struct rows_env env;
-	const struct frame_params *params;
+	const struct table_params *params;
 	struct schema_table schema;
 	struct numeral_rules rules;
 	cells_next_word *next_word;
@@ -347,7 +347,7 @@ static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t 
 	return *count > 0;
 }
 
-int csv_rows_open(const struct frame_params *params, const struct rows_env *env,
+int csv_rows_open(const struct table_params *params, const struct rows_env *env,
 		  struct rows_reader **out, struct error *err)
 {
 	struct csv_rows *r = xcalloc(1, sizeof(*r));

@@ -9,7 +9,7 @@
 #include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/table/label.h"
+#include "runtime/data/schema/label.h"
 
 int frame_rows_new(struct frame *frame, const struct frame_source *source, struct error *err)
 {

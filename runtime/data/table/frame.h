@@ -6,10 +6,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/data/table/cells.h"
-#include "runtime/data/table/frame_params.h"
+#include "runtime/data/schema/cells.h"
+#include "runtime/data/schema/schema_table.h"
 #include "runtime/data/table/row_store.h"
-#include "runtime/data/table/schema_table.h"
+#include "runtime/data/table/syntax/table_params.h"
 
 struct error;
 struct label_list;
@@ -53,7 +53,7 @@ struct frame {
 };
 
 struct frame_source {
-	const struct frame_params *params;
+	const struct table_params *params;
 	bool regress; /* labels are numbers */
 	bool shard;   /* one of several files, which may have no rows */
 	struct table_conversion *conversion;

@@ -10,9 +10,9 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/data.h"
-#include "runtime/data/table/cells.h"
+#include "runtime/data/schema/cells.h"
+#include "runtime/data/schema/schema_table.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/schema_table.h"
 #include "runtime/data/table/targets.h"
 
 enum { SPLITS = 2, ALIGNMENT = 64 };

@@ -17,7 +17,7 @@
 #include "lib/system/spool.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_slice.h"
-#include "runtime/data/table/table_reader.h"
+#include "runtime/data/table/syntax/table_reader.h"
 
 enum {
 	MOST_CATEGORIES = 1 << 20, /* in a column, from data.version 4 */

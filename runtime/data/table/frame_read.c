@@ -4,14 +4,14 @@
 #include <math.h>
 
 #include "lib/base/error.h"
-#include "runtime/data/table/dialect.h"
+#include "runtime/data/schema/schema_match.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_parse.h"
 #include "runtime/data/table/frame_roles.h"
 #include "runtime/data/table/frame_tally.h"
-#include "runtime/data/table/schema_match.h"
-#include "runtime/data/table/table_reader.h"
-#include "runtime/data/table/typed_table.h"
+#include "runtime/data/table/syntax/dialect.h"
+#include "runtime/data/table/syntax/table_reader.h"
+#include "runtime/data/table/syntax/typed_table.h"
 
 /* Omits columns without a name that are empty, as at the end of lines, or an index. */
 static void omit_nameless(struct frame *file, const struct table_layout *layout, struct buf *notes)
@@ -178,7 +178,7 @@ int frame_read(struct frame *frame, const char *path, const struct frame_source 
 {
 	const struct table_conversion *conversion = source->conversion;
 	struct frame next = { .path = path }, *file = &next;
-	struct frame_params params = *source->params;
+	struct table_params params = *source->params;
 	struct table_reader *reader;
 	int status;
 

@@ -82,7 +82,7 @@ static int mark_columns(struct choice *choice, const struct opt_texts *names, en
 	return 0;
 }
 
-static int choose_keys(struct choice *choice, const struct frame_params *params, struct error *err)
+static int choose_keys(struct choice *choice, const struct table_params *params, struct error *err)
 {
 	struct column *columns = choice->frame->columns;
 	size_t column;
@@ -105,7 +105,7 @@ static int choose_keys(struct choice *choice, const struct frame_params *params,
 	return mark_column(choice, column, params->id, CELL_OMITTED, err);
 }
 
-static int choose_kinds(struct choice *choice, const struct frame_params *params, struct error *err)
+static int choose_kinds(struct choice *choice, const struct table_params *params, struct error *err)
 {
 	struct column *columns = choice->frame->columns;
 	size_t label = choice->frame->width - 1;
@@ -122,7 +122,7 @@ static int choose_kinds(struct choice *choice, const struct frame_params *params
 	return choose_keys(choice, params, err);
 }
 
-int frame_choose_roles(struct frame *frame, const struct frame_params *params, struct error *err)
+int frame_choose_roles(struct frame *frame, const struct table_params *params, struct error *err)
 {
 	struct choice choice = { frame, columns_index(frame->columns, frame->width),
 				 xcalloc(frame->width, sizeof(bool)) };

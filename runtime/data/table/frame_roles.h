@@ -4,10 +4,10 @@
 
 struct error;
 struct frame;
-struct frame_params;
+struct table_params;
 
 /* Finds the label, applies the recipe's options, and assigns slots. Columns that are already
  * omitted stay omitted unless the recipe names them. */
-int frame_choose_roles(struct frame *frame, const struct frame_params *params, struct error *err);
+int frame_choose_roles(struct frame *frame, const struct table_params *params, struct error *err);
 
 #endif

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "runtime/data/table/label.h"
+#include "runtime/data/schema/label.h"
 
 void frame_slice_split(struct frame_slice *slice, size_t width)
 {

@@ -9,7 +9,7 @@
 #include "lib/base/error.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_tally.h"
-#include "runtime/data/table/table_slice.h"
+#include "runtime/data/table/syntax/table_slice.h"
 
 /* Zeroed is valid and empty. */
 struct frame_slice {

@@ -122,7 +122,7 @@ static int refuse_missing(const struct frame_tally *tally, const struct frame *f
 }
 
 int frame_tally_check_missing(const struct frame_tally *tally, const struct frame *file,
-			      const struct frame_params *params, struct buf *notes,
+			      const struct table_params *params, struct buf *notes,
 			      struct error *err)
 {
 	bool any = params->missing == MISSING_DROP;

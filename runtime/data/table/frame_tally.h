@@ -10,7 +10,7 @@
 
 struct buf;
 struct frame;
-struct frame_params;
+struct table_params;
 
 /* Counts over the records of a slice or a file. */
 struct frame_tally {
@@ -50,7 +50,7 @@ int frame_tally_check_targets(const struct frame_tally *tally, const struct fram
 /* Fails if data.missing forbids the missing values of a file, or if no row is left. Otherwise notes
  * the number of dropped rows. */
 int frame_tally_check_missing(const struct frame_tally *tally, const struct frame *file,
-			      const struct frame_params *params, struct buf *notes,
+			      const struct table_params *params, struct buf *notes,
 			      struct error *err);
 /* Warns about numbers such as -9999 that lie far outside the others of their column. */
 void frame_tally_note_sentinels(const struct frame_tally *tally, const struct frame *file,

@@ -14,7 +14,7 @@
 #include "lib/system/digest.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/table_reader.h"
+#include "runtime/data/table/syntax/table_reader.h"
 
 enum { SET_BITS = 4, SET_ZERO = 'a' };
 
@@ -64,7 +64,7 @@ static void keep_present(struct table_join *join, struct opt_texts *names,
 	names->count = kept;
 }
 
-static int adapt_params(struct table_join *join, struct frame_params *params,
+static int adapt_params(struct table_join *join, struct table_params *params,
 			const struct table_layout *layout, struct error *err)
 {
 	size_t ids = count_named(layout, params->id);
@@ -87,7 +87,7 @@ static int adapt_params(struct table_join *join, struct frame_params *params,
 	return layout->width == 1 ? table_join_check_empty(join, layout->name, err) : 0;
 }
 
-int table_join_open(struct table_join *join, struct frame_params *params, const char *path,
+int table_join_open(struct table_join *join, struct table_params *params, const char *path,
 		    struct error *err)
 {
 	struct table_reader *reader;

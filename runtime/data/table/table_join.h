@@ -12,7 +12,7 @@
 
 struct error;
 struct frame;
-struct frame_params;
+struct table_params;
 struct json;
 
 /* Hexadecimal digits per row: the digest of its ID, then that of the ID's normalised form. */
@@ -36,7 +36,7 @@ struct table_join {
 int csv_join(void *params, struct table_join *join, struct error *err);
 
 /* For csv_join: looks at the header of `path`. */
-int table_join_open(struct table_join *join, struct frame_params *params, const char *path,
+int table_join_open(struct table_join *join, struct table_params *params, const char *path,
 		    struct error *err);
 /* For a table without features: fails unless it has the labels. */
 int table_join_check_empty(struct table_join *join, const char *path, struct error *err);

@@ -15,10 +15,10 @@
 #include "lib/system/log.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/table/column.h"
+#include "runtime/data/schema/column.h"
+#include "runtime/data/schema/schema.h"
 #include "runtime/data/table/frame.h"
-#include "runtime/data/table/header.h"
-#include "runtime/data/table/schema.h"
+#include "runtime/data/table/syntax/header.h"
 
 enum { COMPARED = 1000 }; /* most frequent categories that are compared with each other */
 

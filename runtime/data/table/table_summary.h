@@ -5,16 +5,16 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/data/table/label.h"
+#include "runtime/data/schema/label.h"
 
 struct error;
 struct frame;
-struct frame_params;
+struct table_params;
 struct json;
 struct schema_table;
 
 struct table_rules {
-	const struct frame_params *frame;
+	const struct table_params *frame;
 	struct label_rules labels;
 	bool regress, standardise;
 };

@@ -13,7 +13,7 @@
 #include "lib/system/spool.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/table/column.h"
+#include "runtime/data/schema/column.h"
 #include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/frame.h"
 

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/data/table/label.h"
+#include "runtime/data/schema/label.h"
 
 struct frame;
 struct schema_table;

@@ -3,7 +3,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "runtime/data/table/column_names.h"
+#include "runtime/data/schema/column_names.h"
 
 static struct column_names sample_names(void)
 {

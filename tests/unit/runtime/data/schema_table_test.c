@@ -8,9 +8,9 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "runtime/data/table/cells.h"
-#include "runtime/data/table/schema_match.h"
-#include "runtime/data/table/schema_table.h"
+#include "runtime/data/schema/cells.h"
+#include "runtime/data/schema/schema_match.h"
+#include "runtime/data/schema/schema_table.h"
 
 static const struct opt_texts no_texts;
 

@@ -4,14 +4,14 @@
 #include <math.h>
 
 #include "lib/base/memory.h"
-#include "runtime/data/table/dialect.h"
-#include "runtime/data/table/frame.h"
-#include "runtime/data/table/table_reader.h"
+#include "runtime/data/table/syntax/dialect.h"
+#include "runtime/data/table/syntax/table_params.h"
+#include "runtime/data/table/syntax/table_reader.h"
 #include "runtime/data/text/text_stream.h"
 #include "tests/support/format.h"
 
-static const struct frame_params latest = { .quote = true, .version = TABLE_VERSION };
-static const struct frame_params third = { .quote = true, .version = 3 };
+static const struct table_params latest = { .quote = true, .version = TABLE_VERSION };
+static const struct table_params third = { .quote = true, .version = 3 };
 
 static void add_row(struct buf *out, char *const *fields, size_t count, const char *end)
 {
@@ -20,7 +20,7 @@ static void add_row(struct buf *out, char *const *fields, size_t count, const ch
 }
 
 /* Appends "a|b: 1|2;3|4;" and then the error, if any. */
-static void describe_file(const struct frame_params *params, struct buf *out, struct buf *notes)
+static void describe_file(const struct table_params *params, struct buf *out, struct buf *notes)
 {
 	const struct table_layout *layout;
 	struct table_reader *reader;
@@ -42,7 +42,7 @@ static void describe_file(const struct frame_params *params, struct buf *out, st
 }
 
 /* `start` is the start of the description. `note` NULL: there are no notes. */
-static void assert_read_with(const struct frame_params *params, const char *text, const char *start,
+static void assert_read_with(const struct table_params *params, const char *text, const char *start,
 			     const char *note)
 {
 	struct buf out = { 0 }, notes = { 0 };
@@ -97,7 +97,7 @@ static void numbers_can_be_column_names(void **state)
 
 static void a_header_may_lack_the_first_or_last_name(void **state)
 {
-	struct frame_params told = latest;
+	struct table_params told = latest;
 
 	(void)state;
 	assert_read("a,b\n1,2,\n3,4,\n", "a|b|: 1|2|;3|4|;", NULL);
@@ -121,7 +121,7 @@ static void comments_are_skipped_and_reported(void **state)
 
 static void the_last_comment_may_be_the_header(void **state)
 {
-	struct frame_params told = latest;
+	struct table_params told = latest;
 
 	(void)state;
 	assert_read("# a b y\n1 2 0\n3 4 1\n", "a|b|y: 1|2|0;3|4|1;", "comment on line 1");
@@ -164,7 +164,7 @@ static void repeated_headers_are_skipped(void **state)
 
 static void short_rows_are_padded_and_long_ones_refused(void **state)
 {
-	struct frame_params spaces = latest;
+	struct table_params spaces = latest;
 
 	(void)state;
 	spaces.delimiter = (int)strlen(dialect_delimiters);

@@ -1,5 +1,5 @@
 /* Predictions as lines of text, in CSV and JSON. */
-#include "runtime/data/table/csv_writer.h"
+#include "runtime/data/table/syntax/csv_writer.h"
 #include "tests/support/unit.h"
 
 #include <math.h>
