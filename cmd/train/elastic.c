@@ -63,13 +63,11 @@ struct elastic {
 
 static struct views_run run_state_of(const struct train *train)
 {
-	struct sync_strategy strategy = sync_specialised(&train->load->job.sync);
-
 	return (struct views_run){ .totals = &train->totals,
 				   .saved_step = train->saved_step,
 				   .replicated = feedback_is_replicated(&train->load->job) ||
 						 train_plan_is_plain(train),
-				   .asynchronous = strategy.async,
+				   .asynchronous = job_strategy(&train->load->job)->async,
 				   .server = train->server };
 }
 

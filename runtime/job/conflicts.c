@@ -357,14 +357,9 @@ static const struct conflict conflicts[] = {
 	{ FEATURE(ADANET), FEATURE(BEST), "which would select the members on the test data" },
 };
 
-static struct sync_strategy configured(const struct job *job)
-{
-	return sync_specialised(&job->sync);
-}
-
 static bool leaves_ranks_behind(const struct job *job)
 {
-	return configured(job).async && !job_strategy(job)->async;
+	return job_strategy(job)->async && job_strategy(job)->uses_aggregators;
 }
 
 static bool is_in_lockstep(const struct job *job)
@@ -374,7 +369,7 @@ static bool is_in_lockstep(const struct job *job)
 
 static bool is_async(const struct job *job)
 {
-	return configured(job).async;
+	return job_strategy(job)->async;
 }
 
 static bool uses_head(const struct job *job)
@@ -404,27 +399,27 @@ static bool does_more_than_sum(const struct job *job)
 
 static bool lacks_aggregate(const struct job *job)
 {
-	return does_more_than_sum(job) && !configured(job).aggregate;
+	return does_more_than_sum(job) && !job_strategy(job)->aggregate;
 }
 
 static bool sends_raw_weights(const struct job *job)
 {
-	return configured(job).payload == SYNC_PAYLOAD_RAW_WEIGHTS;
+	return job_strategy(job)->payload == SYNC_PAYLOAD_RAW_WEIGHTS;
 }
 
-static bool sends_raw_updates(const struct job *job)
+static bool uses_aggregators(const struct job *job)
 {
-	return configured(job).payload == SYNC_PAYLOAD_RAW_UPDATES;
+	return job_strategy(job)->uses_aggregators;
 }
 
 static bool sends_raw_gradients(const struct job *job)
 {
-	return configured(job).payload == SYNC_PAYLOAD_RAW_GRADIENTS;
+	return job_strategy(job)->payload == SYNC_PAYLOAD_RAW_GRADIENTS;
 }
 
 static bool sends_to_single_ranks(const struct job *job)
 {
-	enum sync_payload payload = configured(job).payload;
+	enum sync_payload payload = job_strategy(job)->payload;
 
 	return payload == SYNC_PAYLOAD_UPDATES || payload == SYNC_PAYLOAD_NEIGHBOUR_DELTAS;
 }
@@ -457,7 +452,7 @@ static const struct limit limits[] = {
 	{ does_more_than_sum, FEATURE(SHARDED_STATE), NULL, "use bsp" },
 	{ lacks_aggregate, FEATURE(NOISE), NULL, "use bsp, fedavg, fedprox, scaffold or fedgen" },
 	{ sends_raw_weights, FEATURE(COMPRESSION), NULL, "use 'choco' or 'push_sum_compressed'" },
-	{ sends_raw_updates, FEATURE(COMPRESSION), NULL, "use sync.aggregation=allreduce alone",
+	{ uses_aggregators, FEATURE(COMPRESSION), NULL, "use sync.aggregation=allreduce alone",
 	  "aggregators, a quorum or a deadline" },
 	{ sends_raw_gradients, FEATURE(COMPRESSION) },
 	{ sends_to_single_ranks, FEATURE(LOW_RANK), "which requires an allreduce" },

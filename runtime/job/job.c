@@ -213,6 +213,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	if (owner != JOB_LAUNCH)
 		sync_report_misplaced(given, problems);
 	settings_report_unused(given, resolved, problems);
+	sync_resolve(&job->sync);
 	job_auto_read(job);
 	feedback_settle(job);
 	settle_outputs(&job->params.outputs, resolved, problems);

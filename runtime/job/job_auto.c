@@ -111,11 +111,11 @@ int job_chosen(struct job *out, const struct job *job, const char *settings, str
 		opt_read(sync_options, &given, "sync", &out->sync_params, &resolved, &problems);
 	out->sync_params.bucket_bytes = job->sync_params.bucket_bytes;
 	settings_report_unused(&given, &resolved, &problems);
+	sync_resolve(&out->sync);
 	strategy = job_strategy(out);
 	if (problems.count)
 		status = error_set(err, "%s", buf_text(&problems.text));
-	else if (sync_specialised(&out->sync).async || strategy->evaluates ||
-		 strategy->chosen_by_plan)
+	else if (strategy->async || strategy->evaluates || strategy->chosen_by_plan)
 		status = error_set(err, "decision: sync.strategy '%s' cannot start during a run",
 				   strategy->entry.name);
 	settings_release(&given);

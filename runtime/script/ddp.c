@@ -69,7 +69,7 @@ static int check_obstacles(struct ddp *ddp, const struct json *json, struct erro
 	const struct json *obstacles = json_get(json, "obstacles");
 	const char *text = json_get_text(obstacles, "any");
 
-	if (!text && sync_specialised(&ddp->job->sync).gradients)
+	if (!text && strategy->gradients)
 		text = json_get_text(obstacles, "gradients");
 	if (!text && !strategy->replicated)
 		text = json_get_text(obstacles, "weights");
@@ -193,7 +193,7 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 			 struct backend_step *out, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
-	const struct sync_async *async = sync_specialised(&ddp->job->sync).async;
+	const struct sync_async *async = job_strategy(ddp->job)->async;
 	size_t left;
 	const struct tensor *tensors = model_tensors(backend->model, &left);
 	struct link_message message;

@@ -26,8 +26,7 @@ enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_S
 static int share_memory(struct ddp *ddp, struct error *err)
 {
 	const struct sync_strategy *strategy = job_strategy(ddp->job);
-	bool gradients =
-		sync_specialised(&ddp->job->sync).gradients || sync_uses_gradients(ddp->sync);
+	bool gradients = strategy->gradients || sync_uses_gradients(ddp->sync);
 	int flags = (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
 		    (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 		    (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0);
@@ -86,7 +85,7 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	for (;;) {
-		if (sync_specialised(&ddp->job->sync).async &&
+		if (job_strategy(ddp->job)->async &&
 		    sync_await_step(ddp->sync, ddp->backend.weight, err) < 0)
 			return -1;
 		if (train_step(loop, ddp->steps, ddp->steps, err) < 0)
@@ -103,7 +102,7 @@ static int await_last_cut(struct ddp *ddp, struct error *err)
 
 	while ((status = sync_await_step(ddp->sync, weight, err)) > 0) {
 		clock_sleep(FINISH_POLL_S);
-		if (sync_specialised(&ddp->job->sync).async->needs_partners &&
+		if (job_strategy(ddp->job)->async->needs_partners &&
 		    sync_weights(ddp->sync, ddp->step, weight, err) < 0)
 			return -1;
 	}
@@ -112,12 +111,11 @@ static int await_last_cut(struct ddp *ddp, struct error *err)
 
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 {
-	struct sync_strategy strategy = sync_specialised(&ddp->job->sync);
 	struct finish_report report = { .trained = true };
 
 	ddp->sync = loop->sync;
-	if (share_memory(ddp, err) < 0 ||
-	    (!ddp->observes && !strategy.replicated && equalise_weights(ddp, loop, err) < 0))
+	if (share_memory(ddp, err) < 0 || (!ddp->observes && !job_strategy(ddp->job)->replicated &&
+					   equalise_weights(ddp, loop, err) < 0))
 		return -1;
 	if (!ddp->observes && controller_start(loop->controller, err) < 0)
 		return -1;
@@ -134,7 +132,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 		return 0;
 	if (sync_abandon(ddp->sync, err) < 0)
 		return -1;
-	return strategy.async ? await_last_cut(ddp, err) : 0;
+	return job_strategy(ddp->job)->async ? await_last_cut(ddp, err) : 0;
 }
 
 /* Files that the script saved hold one rank's weights. `own` is overwritten. */

@@ -73,7 +73,7 @@ static bool follows(const struct sync_wish *wish, const struct plan *plan)
 		return true;
 	/* Strategies and plans that need each other match only as a pair. */
 	if (named->planning.wants_plan || needed->planning.wants_plan)
-		return named == needed;
+		return strcmp(named->entry.name, needed->entry.name) == 0;
 	if (params->order == SYNC_ORDER_GIVEN && plan->kind != PLAN_HIERARCHICAL &&
 	    !plan_is_in_given_order(plan))
 		return false;

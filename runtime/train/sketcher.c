@@ -97,7 +97,7 @@ struct sketcher *sketcher_new(const struct job *job, const struct backend *backe
 	sketcher->sync = sync;
 	sketcher->ranks = ranks;
 	sketcher->replicated = sync_is_replicated(sync);
-	sketcher->asynchronous = sync_specialised(&job->sync).async;
+	sketcher->asynchronous = job_strategy(job)->async;
 	sketcher->adaptive =
 		!backend->plain_sgd && !(job->data.entry && optimizer && optimizer->momentum);
 	sketcher->compressed = job_compresses(job);

@@ -246,7 +246,7 @@ static void await_start(const struct rank *rank)
 	const struct job *job = rank->env->job;
 	struct control_ready ready = { .steps = job->params.steps,
 				       .labels = 1,
-				       .asynchronous = sync_specialised(&job->sync).async,
+				       .asynchronous = job_strategy(job)->async,
 				       .mean_loss = NAN,
 				       .label_variance = NAN,
 				       .majority_accuracy = NAN };

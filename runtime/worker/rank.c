@@ -168,7 +168,7 @@ static size_t backend_bytes(const struct backend *backend)
 
 static bool is_asynchronous(const struct rank *rank)
 {
-	return sync_specialised(&rank->env->job->sync).async;
+	return job_strategy(rank->env->job)->async;
 }
 
 /* Makes NCCL use the network of the transport between hosts. */

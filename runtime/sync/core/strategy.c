@@ -1,6 +1,9 @@
 /* Options and properties of strategies that are known before training. */
 #include "runtime/sync/core/sync.h"
 
+#include "lib/base/memory.h"
+#include "lib/base/slice.h"
+
 static const char *const orders[] = { "given", "planned", NULL };
 
 const struct opt sync_options[] = {
@@ -20,32 +23,41 @@ bool sync_adds_up(const struct sync_strategy *strategy)
 	return strategy->replicated && !strategy->own_samples;
 }
 
-struct sync_strategy sync_specialised(const struct part *strategy)
+/* The copy follows the params in their block. */
+void sync_resolve(struct part *strategy)
 {
-	struct sync_strategy copy = *PART_AS(strategy, struct sync_strategy);
+	const struct sync_strategy *declared = PART_AS(strategy, struct sync_strategy);
+	size_t unit = sizeof(*declared), units;
+	struct sync_strategy *copy;
 
-	if (copy.specialise)
-		copy.specialise(strategy->params, &copy);
-	return copy;
+	if (!declared || !declared->specialise)
+		return;
+	units = slice_pieces(declared->entry.params_size, unit);
+	strategy->params = xrealloc(strategy->params, units + 1, unit);
+	copy = (struct sync_strategy *)strategy->params + units;
+	*copy = *declared;
+	copy->specialise = NULL;
+	declared->specialise(strategy->params, copy);
+	strategy->entry = &copy->entry;
 }
 
 struct sync_memory sync_memory(const struct part *strategy, const struct sync_sizes *sizes)
 {
-	struct sync_strategy own = sync_specialised(strategy);
+	const struct sync_strategy *own = PART_AS(strategy, struct sync_strategy);
 	struct sync_memory memory = { 0 };
 
-	if (own.memory)
-		memory = own.memory(strategy->params, sizes);
+	if (own->memory)
+		memory = own->memory(strategy->params, sizes);
 	memory.arrays +=
-		own.copies + (double)sync_arrays_copies(own.arrays, strategy->params, sizes);
+		own->copies + (double)sync_arrays_copies(own->arrays, strategy->params, sizes);
 	if (sizes->ranks == 1)
 		return (struct sync_memory){ .arrays = memory.arrays };
-	if (own.replicated || own.chosen_by_plan)
+	if (own->replicated || own->chosen_by_plan)
 		return memory;
 	memory.arrays += 1; /* sync_mean */
-	if (own.follows && sizes->velocity)
+	if (own->follows && sizes->velocity)
 		memory.arrays += 2;
-	else if (!own.weighs && sizes->uneven)
+	else if (!own->weighs && sizes->uneven)
 		memory.arrays += 1; /* the weights before a step */
 	return memory;
 }

@@ -165,7 +165,9 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	own.sync = sync;
 	if (!own.summing)
 		own.summing = env->world;
-	sync->specialised = sync_specialised(strategy);
+	sync->specialised = *PART_AS(strategy, struct sync_strategy);
+	if (sync->specialised.specialise) /* the part does not come from a job */
+		sync->specialised.specialise(strategy->params, &sync->specialised);
 	if (sync->specialised.follow_plan && env->plan)
 		sync->specialised.follow_plan(strategy->params, env->plan, &sync->specialised);
 	sync->strategy = &sync->specialised;

@@ -131,7 +131,6 @@ enum sync_payload {
 	SYNC_PAYLOAD_NEIGHBOUR_DELTAS, /* for single ranks (exchange_neighbours): no factors */
 	/* Always float32. A compressor in the recipe is an error. */
 	SYNC_PAYLOAD_RAW_WEIGHTS,
-	SYNC_PAYLOAD_RAW_UPDATES, /* for aggregators */
 	SYNC_PAYLOAD_RAW_GRADIENTS
 };
 
@@ -206,7 +205,8 @@ struct sync_strategy {
 	bool uses_head;	    /* it requires sync_env.head */
 	bool splits_model;  /* all ranks are members of one replica; a backend implements it */
 	bool follows;	    /* separate shards use quasi-global momentum; see velocity.h */
-	bool chosen_by_plan; /* placeholder that the planner replaces with a real strategy */
+	bool uses_aggregators; /* rounds may go to aggregators, which need float32 updates */
+	bool chosen_by_plan;   /* placeholder that the planner replaces with a real strategy */
 	/* Arrays of the size of the weights that it always allocates, and optionally what depends
 	 * on the options and the run. */
 	unsigned copies;
@@ -265,9 +265,11 @@ struct sync_strategy {
 	int (*drain)(void *state, struct error *err);
 };
 
-/* Returns the strategy with the hooks that its options call for. */
-struct sync_strategy sync_specialised(const struct part *strategy);
-/* Includes what `sync` allocates for the strategy, but not the residuals of the exchange. */
+/* Points the part's entry, which may be NULL, to the strategy as its options specialise it. The
+ * part owns that copy, so compare strategies by name rather than by address. Moves the params. */
+void sync_resolve(struct part *strategy);
+/* Requires sync_resolve. Includes what `sync` allocates for the strategy, but not the residuals of
+ * the exchange. */
 struct sync_memory sync_memory(const struct part *strategy, const struct sync_sizes *sizes);
 bool sync_wants_groups(const struct part *strategy); /* see struct sync_planning */
 

@@ -449,7 +449,7 @@ void service_specialise(const void *params, struct sync_strategy *copy)
 {
 	if (!round_aggregates(params))
 		return;
-	copy->payload = SYNC_PAYLOAD_RAW_UPDATES;
+	copy->uses_aggregators = true;
 	copy->serve = service_serve;
 	if (!round_is_open(params))
 		return;

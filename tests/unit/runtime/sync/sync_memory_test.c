@@ -52,7 +52,7 @@ static void count_allocations(int rank, struct net *net, void *arg)
 {
 	static const size_t samples[RANKS] = { 10, 20, 40 };
 	struct run *run = arg;
-	struct sync_strategy strategy = sync_specialised(run->strategy);
+	const struct sync_strategy *strategy = PART_AS(run->strategy, struct sync_strategy);
 	int ranks[RANKS];
 	struct group world = group_world(ranks, RANKS, rank);
 	struct exchange *exchange =
@@ -83,7 +83,7 @@ static void count_allocations(int rank, struct net *net, void *arg)
 		}
 	}
 	pthread_barrier_wait(&run->barrier);
-	if (run->lossy && strategy.payload == SYNC_PAYLOAD_GROUP_DELTAS && !strategy.borrows)
+	if (run->lossy && strategy->payload == SYNC_PAYLOAD_GROUP_DELTAS && !strategy->borrows)
 		average(run, sync, rank);
 	pthread_barrier_wait(&run->barrier);
 	sync_free(sync);
@@ -96,8 +96,10 @@ static void compare(const char *name, bool lossy, bool separate)
 	struct part compressor = part_default(&compressors, lossy ? "sign" : "none");
 	struct run run = { &strategy, &compressor, lossy, separate };
 	struct sync_sizes sizes = { COUNT, RANKS, 1, lossy, separate, separate };
-	double stated = sync_memory(&strategy, &sizes).arrays;
+	double stated;
 
+	sync_resolve(&strategy);
+	stated = sync_memory(&strategy, &sizes).arrays;
 	pthread_barrier_init(&run.barrier, NULL, RANKS);
 	cluster_run("inproc", RANKS, count_allocations, &run);
 	pthread_barrier_destroy(&run.barrier);
