@@ -15,6 +15,7 @@
 #include "lib/base/units.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/data/text/json_line.h"
 #include "runtime/data/text/text_stream.h"

@@ -7,6 +7,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/system/log.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/data/schema/schema.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"

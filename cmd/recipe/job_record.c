@@ -15,6 +15,7 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/data/npy.h"
 #include "runtime/data/schema/stored.h"
 #include "runtime/infer/origin.h"

@@ -11,6 +11,7 @@
 #include "lib/provision/host_session.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/gpu/device.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job_fit.h"

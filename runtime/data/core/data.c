@@ -10,7 +10,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "runtime/data/core/chat_record.h"
-#include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/text/tokenizer.h"
 #include "runtime/device/kernels.h"
@@ -32,16 +31,6 @@ void data_use_store(const struct part *format, const char *directory)
 
 	if (chosen && chosen->use_store)
 		chosen->use_store(format->params, directory);
-}
-
-int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,
-		     struct error *err)
-{
-	const struct data_format *chosen = PART_AS(format, struct data_format);
-
-	*out = (struct dataset){ 0 };
-	return chosen->describe ? chosen->describe(format->params, out, err)
-				: dataset_load(format, seed, out, NULL, err);
 }
 
 static double file_bytes(const struct dataset *dataset)

@@ -156,10 +156,6 @@ extern const struct registry data_formats;
 struct stored_schema *stored_of(const struct part *format);
 /* Calls use_store, if there is a format and it has one. */
 void data_use_store(const struct part *format, const char *directory);
-/* Reads the metadata of the training split that is needed to build a model. May load the samples
- * too. */
-int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,
-		     struct error *err);
 double dataset_bytes(const struct dataset *dataset); /* size of the samples, in memory or mapped */
 /* Factor that converts squared errors of scaled targets to the label's unit. */
 double dataset_loss_scale(const struct dataset *dataset);

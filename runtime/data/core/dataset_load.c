@@ -251,3 +251,13 @@ int dataset_load_uncached(const struct part *format, uint64_t seed, struct datas
 
 	return load_splits(format, seed, true, splits, err);
 }
+
+int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,
+		     struct error *err)
+{
+	const struct data_format *chosen = PART_AS(format, struct data_format);
+
+	*out = (struct dataset){ 0 };
+	return chosen->describe ? chosen->describe(format->params, out, err)
+				: dataset_load(format, seed, out, NULL, err);
+}

@@ -15,5 +15,9 @@ int dataset_load(const struct part *format, uint64_t seed, struct dataset *train
 /* Like dataset_load, but neither looks in the cache nor leaves a file there. */
 int dataset_load_uncached(const struct part *format, uint64_t seed, struct dataset *train,
 			  struct dataset *test, struct error *err);
+/* Reads the metadata of the training split that is needed to build a model. May load the samples
+ * too. */
+int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,
+		     struct error *err);
 
 #endif

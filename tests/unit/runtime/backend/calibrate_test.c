@@ -11,6 +11,7 @@
 #include "lib/plan/cost.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/data/core/data.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 

@@ -13,6 +13,7 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/dataset_image.h"
+#include "runtime/data/core/dataset_load.h"
 #include "tests/support/format.h"
 
 /* Recipes to try formats with. A format that is not here must do with its defaults. */
