@@ -7,14 +7,12 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
-#include "cmd/cli/plan_label.h"
 #include "cmd/commands.h"
 #include "cmd/plan/plan_auto.h"
 #include "cmd/plan/plan_candidates.h"
 #include "cmd/plan/plan_stages.h"
+#include "cmd/plan/query.h"
 #include "cmd/planning/network.h"
-#include "cmd/planning/planning.h"
-#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
@@ -23,23 +21,18 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
-#include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
-#include "lib/plan/speedup.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_ist.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"
 
-#define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
-
-enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20, GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
+enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20 };
 enum { OVERLAY_RANKS = 4096 }; /* the time grows with the cube, and memory with the square */
 
 struct plan_flags {
@@ -51,20 +44,10 @@ struct plan_flags {
 	double search_s;
 };
 
-/* Request and result. */
-struct query {
-	const struct plan_flags *flags;
-	struct job_load load;
-	struct rank_plan network; /* of the hosts that take part */
-	size_t *slots;		  /* [hosts] */
-	struct workload workload;
-	double *rank_s; /* [world] compute times; NULL if `--auto` does not apply */
-	bool measured;	/* the compute time, on this machine */
-	bool adapts;	/* the recipe has both sync and compress auto */
-	struct planning_survey survey;
-	char *speedup;	    /* NULL: none */
-	struct buf overlay; /* of the recipe's strategy; empty: none */
-};
+static const struct plan_flags *flags_of(const struct query *query)
+{
+	return FLAGS_AS(query->common, struct plan_flags);
+}
 
 /* True if the links file has the compute time of a host. */
 static bool links_have_compute(const struct links *links)
@@ -78,8 +61,8 @@ static bool links_have_compute(const struct links *links)
 static int find_overlay(struct query *query, const struct job *job, struct error *err)
 {
 	const struct sync_planning *sync = &job_strategy(job)->planning;
-	double bytes =
-		query->flags->bytes ? (double)query->flags->bytes : query->workload.plan.bytes;
+	double bytes = flags_of(query)->bytes ? (double)flags_of(query)->bytes
+					      : query->workload.plan.bytes;
 	struct compress_network network = { .links = &query->network.links,
 					    .host_of = query->network.host_of,
 					    .world = query->network.world,
@@ -98,7 +81,7 @@ static int require_memory(const struct query *query, struct model *model, struct
 {
 	struct error why;
 
-	if (query->flags->bytes ||
+	if (flags_of(query)->bytes ||
 	    train_memory_check_links(&query->load, &query->network.links, query->slots,
 				     (size_t)query->network.world, &why) == 0)
 		return 0;
@@ -129,12 +112,9 @@ static int describe_recipe(struct query *query, struct error *err)
 	workload_describe(workload, model);
 	if (find_overlay(query, job, err) < 0)
 		return -1;
-	if (!job_chooses_scheme(job))
-		workload_time_codec(workload);
 	query->measured = isnan(env->compute_s) && !links_have_compute(env->links);
 	if (query->measured && calibrate_job(job, world, query->slots[0], &env->compute_s, err) < 0)
 		return -1;
-	query->adapts = job_adapts(job);
 	if (!job_selects_tensors(job))
 		query->rank_s = workload_rank_seconds(workload, env->compute_s);
 	if (job_trains_subnets(job))
@@ -152,7 +132,7 @@ static int read_recipe(struct query *query, const char *path)
 	struct error err;
 	int status = EXIT_DONE;
 
-	if (job_load(load, path, &query->flags->job) == 0 && !job_has_layout(&load->job) &&
+	if (job_load(load, path, &flags_of(query)->job) == 0 && !job_has_layout(&load->job) &&
 	    describe_recipe(query, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	if (load->problems.count > 0)
@@ -161,53 +141,22 @@ static int read_recipe(struct query *query, const char *path)
 	return status;
 }
 
-/* "h1", or "h1:0" where a host has several. */
-static void plan_add_rank(const struct query *query, int rank, struct buf *out)
+static const struct query_report *report_of(const struct query *query)
 {
-	int host = query->network.host_of[rank], first = rank;
+	const struct query_report *report = plan_auto_report(&query->load.job);
 
-	buf_addf(out, "%s", query->network.links.names[host]);
-	while (first > 0 && query->network.host_of[first - 1] == host)
-		first--;
-	if (query->slots[host] > 1)
-		buf_addf(out, ":%d", rank - first);
-}
-
-/* "h1 h2 | h3 h4", truncated unless --verbose. */
-static void add_groups(const struct query *query, const struct partition *phase, struct buf *out)
-{
-	const int *ranks = phase->ranks;
-	bool all = query->flags->common.verbose;
-
-	PARTITION_GROUPS (phase, g, ranks) {
-		if (g == GROUPS_SHOWN && !all) {
-			buf_addf(out, " | and %d more", phase->groups - g);
-			return;
-		}
-		buf_addf(out, "%s", g ? " | " : "");
-		for (int i = 0; i < phase->sizes[g]; i++) {
-			if (i == RANKS_SHOWN && phase->groups > 1 && !all) {
-				buf_addf(out, " and %d more", phase->sizes[g] - i);
-				break;
-			}
-			buf_addf(out, "%s", i ? " " : "");
-			plan_add_rank(query, ranks[i], out);
-		}
-	}
+	return report ? report : &plan_candidates_report;
 }
 
 /* Prints all candidates, the chosen one first. */
 static void plan_print_table(const struct query *query)
 {
-	struct style style = terminal_style(STDOUT_FILENO, query->flags->common.color);
+	struct style style = terminal_style(STDOUT_FILENO, query->common->color);
 	struct table table = { 0 };
 	struct buf out = { 0 };
 	char *choice, *rest;
 
-	if (query->adapts)
-		plan_auto_table(&table, &query->survey.choices);
-	else
-		plan_candidates_table(&table, &query->survey.list, query->survey.verdict);
+	report_of(query)->table(&table, query);
 	table_print(&table, &out);
 	choice = strchr(out.data, '\n') + 1;
 	rest = strchr(choice, '\n');
@@ -217,82 +166,6 @@ static void plan_print_table(const struct query *query)
 	printf("\n%s", rest);
 	buf_release(&out);
 	table_release(&table);
-}
-
-/* True for the baseline: a ring in rank order. */
-static bool is_reference(const struct plan *plan)
-{
-	return plan->kind == PLAN_RING && !plan->compressed && plan_is_in_given_order(plan);
-}
-
-/* Speed-up of a step over the baseline. */
-static double gain(const struct query *query)
-{
-	const struct plan_list *list = &query->survey.list;
-
-	for (size_t i = 0; i < list->count; i++)
-		if (is_reference(&list->plans[i]))
-			return list->plans[0].step_s > 0
-				       ? list->plans[i].step_s / list->plans[0].step_s
-				       : 1;
-	return 1;
-}
-
-static void print_groups(const struct query *query, const struct plan *chosen)
-{
-	struct buf out = { 0 };
-
-	if (chosen->kind == PLAN_DS_SYNC)
-		printf("averaging groups, separated by |:\n");
-	for (int p = 0; p < chosen->schedule.phases; p++) {
-		if (chosen->kind != PLAN_DS_SYNC)
-			buf_addf(&out, "order: ");
-		else if (!plan_label_steps(&chosen->schedule, p, &out))
-			continue;
-		add_groups(query, &chosen->schedule.phase[p], &out);
-		buf_addf(&out, "\n");
-	}
-	fputs(buf_text(&out), stdout);
-	buf_release(&out);
-}
-
-static void print_choice(const struct query *query)
-{
-	const struct plan *chosen = &query->survey.list.plans[0];
-	char *label = plan_label(chosen->name);
-
-	printf("\nchosen: %s", label);
-	free(label);
-	if (!is_reference(chosen))
-		printf(", %.2f times as fast as a ring in the given order", gain(query));
-	printf("\n");
-	if (chosen->factor >= CHOICE_FREE)
-		printf("quality: expect about %.0f %% more steps than bsp needs for the same "
-		       "loss\n",
-		       100 * (chosen->factor - 1));
-	print_groups(query, chosen);
-	if (query->overlay.length)
-		printf("sync.graph: %s\n", query->overlay.data);
-	if (query->survey.verdict)
-		printf("note: %s\n", query->survey.verdict);
-	if (query->survey.advice)
-		printf("note: %s\n", query->survey.advice);
-	if (query->speedup)
-		printf("note: %s than the chosen plan; add --auto for details\n", query->speedup);
-	if (!query->flags->common.quiet)
-		plan_label_legend(&query->survey.list);
-}
-
-static void print_decision(const struct query *query)
-{
-	const struct choice *choice = &query->survey.choices.entries[0];
-
-	plan_auto_print_choice(&query->survey.choices, &query->workload.choice,
-			       &query->survey.list);
-	if (choice->plan.schedule.phases && !choice->keeps)
-		print_groups(query, &choice->plan);
-	if (!query->flags->common.quiet)
-		plan_auto_print_legend();
 }
 
 static void plan_print_text(const struct query *query)
@@ -316,10 +189,7 @@ static void plan_print_text(const struct query *query)
 		return;
 	}
 	plan_print_table(query);
-	if (query->adapts)
-		print_decision(query);
-	else
-		print_choice(query);
+	report_of(query)->print_choice(query);
 }
 
 /* Ratio and speed of the recipe's compressor, measured here. */
@@ -352,7 +222,7 @@ static void plan_print_json(const struct query *query)
 	json_add_real(result, "compute_s", query->survey.list.plans[0].compute_s);
 	json_add_count(result, "consensus_period", (uint64_t)query->workload.plan.consensus_period);
 	json_add(result, "chosen", plan_json(&query->survey.list.plans[0]));
-	json_add_real(result, "gain", gain(query));
+	json_add_real(result, "gain", query_gain(query));
 	json_add_text(result, "note", query->survey.advice);
 	if (query->survey.verdict)
 		json_add(result, "codec", codec_json(query));
@@ -361,10 +231,7 @@ static void plan_print_json(const struct query *query)
 		json_add_text(result, "overlay", query->overlay.data);
 	if (query->survey.aggregation.world)
 		json_add(result, "aggregation", aggregation_json(&query->survey.aggregation));
-	if (query->speedup)
-		json_add_text(result, "advice", query->speedup);
-	if (query->adapts)
-		plan_auto_add_json(result, &query->survey.choices, &query->workload.choice);
+	report_of(query)->add_json(result, query);
 	output_json(result);
 	json_free(result);
 }
@@ -372,9 +239,8 @@ static void plan_print_json(const struct query *query)
 /* Exit status. */
 static int make_plan(struct query *query)
 {
-	const struct plan_flags *flags = query->flags;
+	const struct plan_flags *flags = flags_of(query);
 	struct rank_plan *network = &query->network;
-	struct planning_survey *survey = &query->survey;
 	struct plan_env *env = &query->workload.plan;
 	int status = EXIT_DONE;
 	struct error err;
@@ -403,16 +269,12 @@ static int make_plan(struct query *query)
 		env->bytes = (double)flags->bytes;
 	if (flags->period > 0)
 		env->consensus_period = (int)flags->period;
-	status = planning_survey(survey, &query->workload, query->rank_s);
-	if (survey->choices.count && !query->adapts && network->links.hosts > 1)
-		query->speedup = speedup_advice(&survey->choices.entries[0],
-						plan_seconds(&survey->list.plans[0]), WORTH_NOTE);
-	return status;
+	return planning_survey(&query->survey, &query->workload, query->rank_s);
 }
 
 static int plan_layout(struct query *query)
 {
-	const struct plan_flags *flags = query->flags;
+	const struct plan_flags *flags = flags_of(query);
 
 	if (flags->bytes == 0 && flags->compute_s == 0)
 		return plan_stages(&query->load, &query->workload.plan, query->slots[0],
@@ -426,7 +288,7 @@ static int plan_layout(struct query *query)
 static int plan_main(const struct flags *common)
 {
 	const struct plan_flags *flags = FLAGS_AS(common, struct plan_flags);
-	struct query query = { .flags = flags };
+	struct query query = { .common = common };
 	int status;
 
 	if (!flags->job.links) {
@@ -447,7 +309,6 @@ static int plan_main(const struct flags *common)
 		plan_print_text(&query);
 	free(query.slots);
 	free(query.rank_s);
-	free(query.speedup);
 	buf_release(&query.overlay);
 	planning_survey_release(&query.survey);
 	workload_release(&query.workload);

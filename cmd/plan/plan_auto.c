@@ -5,18 +5,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cmd/cli/flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
+#include "cmd/plan/query.h"
 #include "cmd/train/auto/decisions.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
+#include "runtime/job/job_auto.h"
 
 enum { TERM_WIDTH = 16 };
 
@@ -55,9 +59,10 @@ static struct json *candidate_json(const struct choices *choices, size_t i,
 	return json;
 }
 
-void plan_auto_add_json(struct json *to, const struct choices *choices,
-			const struct choice_env *env)
+static void add_json(struct json *to, const struct query *query)
 {
+	const struct choices *choices = &query->survey.choices;
+	const struct choice_env *env = &query->workload.choice;
 	struct json *others = json_array_new();
 
 	for (size_t i = 1; i < choices->count; i++)
@@ -66,8 +71,10 @@ void plan_auto_add_json(struct json *to, const struct choices *choices,
 	json_add(to, "alternatives", others);
 }
 
-void plan_auto_table(struct table *table, const struct choices *choices)
+static void fill_table(struct table *table, const struct query *query)
 {
+	const struct choices *choices = &query->survey.choices;
+
 	table->align = "lrrr";
 	table_head(table, (const char *const[]){ "choice", "step ms", "step factor", "time to loss",
 						 NULL });
@@ -125,30 +132,7 @@ static void print_planned_bsp(const struct plan_list *plans, double exact_s)
 	free(label);
 }
 
-void plan_auto_print_choice(const struct choices *choices, const struct choice_env *env,
-			    const struct plan_list *plans)
-{
-	const struct choice *choice = &choices->entries[0];
-	struct json *json = candidate_json(choices, 0, env, false);
-	double gain = choice->exact_s / choice_seconds(choice);
-
-	printf("\nchosen: %s", choice->summary);
-	if (isfinite(gain) && gain >= 1.05)
-		printf("\ngain: reaches the same loss %.*f times sooner than uncompressed bsp on "
-		       "all hosts",
-		       gain < 10, gain);
-	printf("\n");
-	print_planned_bsp(plans, choice->exact_s);
-	print_reason(speedup_baseline(choices));
-	print_quality(choice, env);
-	for (int rank = 0; choice->shares && rank < choice->world; rank++)
-		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
-		       rank + 1 == choice->world ? "\n" : "");
-	printf("to repeat this choice: %s\n", json_get_text(json, "flags"));
-	json_free(json);
-}
-
-void plan_auto_print_legend(void)
+static void print_legend(void)
 {
 	printf("\nColumns:\n");
 	output_definition(2, TERM_WIDTH, "step ms", "predicted time per training step");
@@ -158,4 +142,40 @@ void plan_auto_print_legend(void)
 			  "step time, plus any averages for evaluations, multiplied by step factor "
 			  "and relative to the first row; a safer "
 			  "choice is preferred if it is nearly as fast");
+}
+
+static void print_choice(const struct query *query)
+{
+	const struct choices *choices = &query->survey.choices;
+	const struct choice_env *env = &query->workload.choice;
+	const struct choice *choice = &choices->entries[0];
+	SCOPED_JSON struct json *json = candidate_json(choices, 0, env, false);
+	double gain = choice->exact_s / choice_seconds(choice);
+
+	printf("\nchosen: %s", choice->summary);
+	if (isfinite(gain) && gain >= 1.05)
+		printf("\ngain: reaches the same loss %.*f times sooner than uncompressed bsp on "
+		       "all hosts",
+		       gain < 10, gain);
+	printf("\n");
+	print_planned_bsp(&query->survey.list, choice->exact_s);
+	print_reason(speedup_baseline(choices));
+	print_quality(choice, env);
+	for (int rank = 0; choice->shares && rank < choice->world; rank++)
+		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
+		       rank + 1 == choice->world ? "\n" : "");
+	printf("to repeat this choice: %s\n", json_get_text(json, "flags"));
+	if (choice->plan.schedule.phases && !choice->keeps)
+		query_print_groups(query, &choice->plan);
+	if (!query->common->quiet)
+		print_legend();
+}
+
+const struct query_report *plan_auto_report(const struct job *job)
+{
+	static const struct query_report report = { .table = fill_table,
+						    .print_choice = print_choice,
+						    .add_json = add_json };
+
+	return job_adapts(job) ? &report : NULL;
 }

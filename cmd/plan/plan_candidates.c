@@ -1,12 +1,18 @@
-/* The table of candidates that `dstrain plan` prints. */
+/* The output of `dstrain plan` for a run with a fixed plan. */
 #include "cmd/plan/plan_candidates.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "cmd/cli/flags.h"
 #include "cmd/cli/plan_label.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/plan/plan.h"
+#include "lib/plan/speedup.h"
+
+#define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
 
 static void add_milliseconds(struct table *table, double seconds)
 {
@@ -33,7 +39,7 @@ static void add_candidate(struct table *table, const struct plan *plan, bool cod
 	table_add(table, "%s", plan->bottleneck);
 }
 
-void plan_candidates_table(struct table *table, const struct plan_list *list, bool coded)
+static void fill_table(struct table *table, const struct query *query)
 {
 	static const char *const head[] = { "plan",	   "step ms",	 "comm ms",
 					    "sent/step",   "sync steps", "drift",
@@ -42,9 +48,61 @@ void plan_candidates_table(struct table *table, const struct plan_list *list, bo
 						  "codec ms", "sent/step",   "sync steps",
 						  "drift",    "step factor", "bottleneck",
 						  NULL };
+	const struct plan_list *list = &query->survey.list;
+	bool coded = query->survey.verdict; /* adds a column for the time of the codec */
 
 	table->align = coded ? "lrrrrrrrl" : "lrrrrrrl";
 	table_head(table, coded ? coded_head : head);
 	for (size_t i = 0; i < list->count; i++)
 		add_candidate(table, &list->plans[i], coded);
 }
+
+/* Returns the gain of `--auto`, or NULL if it is small. Caller frees. */
+static char *find_speedup(const struct query *query)
+{
+	const struct planning_survey *survey = &query->survey;
+
+	if (survey->choices.count == 0 || query->network.links.hosts == 1)
+		return NULL;
+	return speedup_advice(&survey->choices.entries[0], plan_seconds(&survey->list.plans[0]),
+			      WORTH_NOTE);
+}
+
+static void print_choice(const struct query *query)
+{
+	const struct plan *chosen = &query->survey.list.plans[0];
+	SCOPED_FREE char *speedup = find_speedup(query);
+	SCOPED_FREE char *label = plan_label(chosen->name);
+
+	printf("\nchosen: %s", label);
+	if (!query_is_reference(chosen))
+		printf(", %.2f times as fast as a ring in the given order", query_gain(query));
+	printf("\n");
+	if (chosen->factor >= CHOICE_FREE)
+		printf("quality: expect about %.0f %% more steps than bsp needs for the same "
+		       "loss\n",
+		       100 * (chosen->factor - 1));
+	query_print_groups(query, chosen);
+	if (query->overlay.length)
+		printf("sync.graph: %s\n", query->overlay.data);
+	if (query->survey.verdict)
+		printf("note: %s\n", query->survey.verdict);
+	if (query->survey.advice)
+		printf("note: %s\n", query->survey.advice);
+	if (speedup)
+		printf("note: %s than the chosen plan; add --auto for details\n", speedup);
+	if (!query->common->quiet)
+		plan_label_legend(&query->survey.list);
+}
+
+static void add_json(struct json *to, const struct query *query)
+{
+	SCOPED_FREE char *speedup = find_speedup(query);
+
+	if (speedup)
+		json_add_text(to, "advice", speedup);
+}
+
+const struct query_report plan_candidates_report = { .table = fill_table,
+						     .print_choice = print_choice,
+						     .add_json = add_json };

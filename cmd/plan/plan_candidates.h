@@ -1,13 +1,9 @@
-/* The table of candidates that `dstrain plan` prints. */
+/* The output of `dstrain plan` for a run with a fixed plan. */
 #ifndef DSTRAIN_CMD_PLAN_PLAN_CANDIDATES_H
 #define DSTRAIN_CMD_PLAN_PLAN_CANDIDATES_H
 
-#include <stdbool.h>
+#include "cmd/plan/query.h"
 
-struct plan_list;
-struct table;
-
-/* `coded` adds a column for the time of the codec. */
-void plan_candidates_table(struct table *table, const struct plan_list *list, bool coded);
+extern const struct query_report plan_candidates_report;
 
 #endif

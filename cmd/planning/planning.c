@@ -16,6 +16,7 @@
 #include "lib/links/links.h"
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/sync/auto.h"
 
 #define FAST_FLOPS	200e9 /* of a CPU, for a lower bound of the compute time */
@@ -443,6 +444,8 @@ int planning_survey(struct planning_survey *out, struct workload *workload, cons
 	const struct plan_env *env = &workload->plan;
 	struct error err;
 
+	if (workload->job && !job_chooses_scheme(workload->job))
+		workload_time_codec(workload);
 	if (plan_build(&out->list, env, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	out->rounds = rounds_of(&workload->env, env->bytes);

@@ -1,0 +1,37 @@
+/* The request and the result of `dstrain plan`. */
+#ifndef DSTRAIN_CMD_PLAN_QUERY_H
+#define DSTRAIN_CMD_PLAN_QUERY_H
+
+#include "cmd/planning/planning.h"
+#include "cmd/planning/workload.h"
+#include "cmd/recipe/job_load.h"
+#include "lib/base/buf.h"
+#include "lib/protocol/rank_plan.h"
+
+struct flags;
+struct table;
+
+struct query {
+	const struct flags *common;
+	struct job_load load;
+	struct rank_plan network; /* of the hosts that take part */
+	size_t *slots;		  /* [hosts] */
+	struct workload workload;
+	double *rank_s; /* [world] compute times; NULL if `--auto` does not apply */
+	bool measured;	/* the compute time, on this machine */
+	struct planning_survey survey;
+	struct buf overlay; /* of the recipe's strategy; empty: none */
+};
+
+/* Prints the candidates that a run of the recipe would choose among. */
+struct query_report {
+	void (*table)(struct table *table, const struct query *query); /* the chosen row first */
+	void (*print_choice)(const struct query *query);
+	void (*add_json)(struct json *to, const struct query *query);
+};
+
+bool query_is_reference(const struct plan *plan); /* the baseline: a ring in rank order */
+double query_gain(const struct query *query);	  /* speed-up of the best plan over the baseline */
+void query_print_groups(const struct query *query, const struct plan *chosen);
+
+#endif
