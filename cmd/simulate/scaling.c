@@ -4,9 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "cmd/cli/flags.h"
 #include "cmd/cli/network_flags.h"
-#include "cmd/simulate/scenario.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
@@ -35,7 +33,7 @@ double *scaling_usual(size_t most)
 	return step_s;
 }
 
-double *scaling_planned(size_t most, const struct hosts *hosts, const struct simulate_flags *flags,
+double *scaling_planned(size_t most, const struct hosts *hosts, const struct scaling_job *job,
 			struct error *err)
 {
 	struct links all = { 0 }, links = { 0 };
@@ -43,13 +41,13 @@ double *scaling_planned(size_t most, const struct hosts *hosts, const struct sim
 	const struct plan_scaling scaling = { .links = &links,
 					      .host_of = host_of,
 					      .ranks = numbers_min(hosts_slots(hosts), most),
-					      .bytes = (double)flags->job_bytes,
-					      .compute_s = flags->job_s };
-	int status = network_flags_links(&all, NULL, flags->links, flags->rtt, err);
+					      .bytes = job->bytes,
+					      .compute_s = job->compute_s };
+	int status = network_flags_links(&all, NULL, job->links, job->rtt, err);
 	double *step_s;
 
 	if (status == 0 && network_flags_select(&links, &all, hosts, err) < 0)
-		status = error_prefix(err, "%s", flags->links);
+		status = error_prefix(err, "%s", job->links);
 	step_s = status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
 	links_release(&links);
 	links_release(&all);

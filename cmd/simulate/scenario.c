@@ -155,6 +155,8 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 	const struct simulate_flags *flags = scenario->flags;
 	struct trace *trace = &scenario->trace;
 	size_t most = 1;
+	struct scaling_job job = { flags->links, flags->rtt, (double)flags->job_bytes,
+				   flags->job_s };
 
 	for (size_t i = 0; i < trace->count; i++)
 		most = trace->jobs[i].most > most ? trace->jobs[i].most : most;
@@ -162,7 +164,7 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 	if (flags->links && !(flags->job_s > 0))
 		return error_set(err, "--links needs --compute, the compute time per step on one "
 				      "slot, such as 400ms");
-	scenario->step_s = flags->links ? scaling_planned(most, &scenario->hosts, flags, err)
+	scenario->step_s = flags->links ? scaling_planned(most, &scenario->hosts, &job, err)
 					: scaling_usual(most);
 	if (!scenario->step_s)
 		return -1;
