@@ -63,12 +63,6 @@ struct cost_phases {
 void cost_run_phases(struct cost_total *total, const struct partition *groups,
 		     struct cost_phases phases);
 
-/* Returns the coordinates in `bytes` of float32, up to the most that one exchange can have. */
-size_t cost_coordinates(double bytes);
-/* Runs the stages of the sparse sum that the ranks choose. Returns bytes_sent and codec_s. */
-struct cost cost_run_sparse(struct cost_total *total, const struct cost_env *env,
-			    const struct partition *groups);
-
 /* Latency of the first byte of a message between two hosts. */
 double cost_latency(const struct cost_env *env, int from, int to);
 int cost_largest_group(const struct partition *partition);
