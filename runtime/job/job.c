@@ -373,6 +373,11 @@ const struct plan *job_choose_plan(const struct job *job, const struct plan_list
 	return sync_choose(list, &wish);
 }
 
+bool job_shares_vary(const struct job *job)
+{
+	return job->params.share == SHARE_MEASURED || (job_adapts(job) && job_changes_shares(job));
+}
+
 size_t job_rank_batch(const struct job *job, size_t ranks)
 {
 	if (job_adapts(job) && job_changes_shares(job))

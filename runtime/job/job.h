@@ -216,6 +216,8 @@ void job_plan_inputs(const struct job *job, const struct model *model, struct pl
 /* Returns the first plan in the list that the job can use, or NULL. */
 const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list);
 
+/* Returns true if the ranks' shares of a batch are set after the loaders have been built. */
+bool job_shares_vary(const struct job *job);
 /* Returns the maximum samples per rank and step. */
 size_t job_rank_batch(const struct job *job, size_t ranks);
 /* Returns the samples per pass: `samples`, limited by train.micro_batch. */

@@ -13,7 +13,6 @@
 #include "runtime/sync/core/norms.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
-#include "runtime/train/controller.h"
 #include "runtime/train/loop.h"
 #include "runtime/train/sketcher.h"
 
@@ -117,7 +116,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	if (share_memory(ddp, err) < 0 || (!ddp->observes && !job_strategy(ddp->job)->replicated &&
 					   equalise_weights(ddp, loop, err) < 0))
 		return -1;
-	if (!ddp->observes && controller_start(loop->controller, err) < 0)
+	if (!ddp->observes && loop->hooks.start && loop->hooks.start(loop->hooks.arg, err) < 0)
 		return -1;
 	metrics_start(&loop->metrics);
 	if ((ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err) < 0)

@@ -88,17 +88,6 @@ int controller_links(struct links *links, const struct rank_plan *plan, const st
 	return 0;
 }
 
-struct controller *controller_new(const struct controller_env *env)
-{
-	struct controller *controller = xcalloc(1, sizeof(*controller));
-
-	controller->env = *env;
-	controller->group = env->loop->world;
-	controller->group.id = CONTROLLER;
-	controller->sends = coll_lane_new((size_t)controller->group.count);
-	return controller;
-}
-
 void controller_free(struct controller *controller)
 {
 	struct error ignored;
@@ -415,17 +404,14 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 	return choice_watch_new(&inputs, controller_inherited(env->plan, loop->first_step));
 }
 
-int controller_start(struct controller *controller, struct error *err)
+/* Makes the first decision unless there is one. */
+static int controller_start(void *arg, struct error *err)
 {
-	const struct rank_plan *plan;
-	const struct choice *inherited;
-	size_t first;
+	struct controller *controller = arg;
+	const struct rank_plan *plan = controller->env.plan;
+	size_t first = controller->env.loop->first_step;
+	const struct choice *inherited = controller_inherited(plan, first);
 
-	if (!controller)
-		return 0;
-	plan = controller->env.plan;
-	first = controller->env.loop->first_step;
-	inherited = controller_inherited(plan, first);
 	if (plan->replays) {
 		if (first > 0 && inherited)
 			controller->replayed = (size_t)(inherited - plan->choices.entries) + 1;
@@ -462,15 +448,28 @@ static void add_sketch(struct interval *interval, const struct sketch *sketch)
 		interval->sketches[interval->sketched++ % SKETCHES] = *sketch;
 }
 
-int controller_step(struct controller *controller, size_t completed, struct error *err)
+static int controller_step(void *arg, size_t completed, struct error *err)
 {
-	struct loop *loop = controller ? controller->env.loop : NULL;
+	struct controller *controller = arg;
+	struct loop *loop = controller->env.loop;
 
-	if (!loop || completed == loop->steps)
+	if (completed == loop->steps)
 		return 0;
 	if (controller->env.plan->replays)
 		return replay(controller, completed, err);
 	add_step(&controller->now.report, &loop->metrics.last);
 	add_sketch(&controller->now, &loop->metrics.last.sketch);
 	return completed == controller->review_at ? review(controller, completed, err) : 0;
+}
+
+struct controller *controller_new(const struct controller_env *env)
+{
+	struct controller *controller = xcalloc(1, sizeof(*controller));
+
+	controller->env = *env;
+	controller->group = env->loop->world;
+	controller->group.id = CONTROLLER;
+	controller->sends = coll_lane_new((size_t)controller->group.count);
+	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller };
+	return controller;
 }

@@ -37,14 +37,8 @@ const struct choice *controller_inherited(const struct rank_plan *plan, size_t s
 int controller_links(struct links *links, const struct rank_plan *plan, const struct loop *loop,
 		     struct error *err);
 
+/* Sets the hooks of env->loop. */
 struct controller *controller_new(const struct controller_env *env);
 void controller_free(struct controller *controller); /* may be NULL; before net_close */
-
-/* These two do nothing if `controller` is NULL. */
-
-/* Collective, once the weights are set. Makes the first decision unless there is one. */
-int controller_start(struct controller *controller, struct error *err);
-/* Call at the end of each step, after its metrics. */
-int controller_step(struct controller *controller, size_t completed, struct error *err);
 
 #endif

@@ -20,7 +20,6 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/solver/solver.h"
 #include "runtime/train/activity.h"
-#include "runtime/train/controller.h"
 #include "runtime/train/gate.h"
 #include "runtime/train/periodic.h"
 #include "runtime/train/ranges.h"
@@ -200,7 +199,7 @@ static int loop_start(struct loop *loop, struct error *err)
 
 	if (backend->ops->start && backend->ops->start(backend, loop->sync, err) < 0)
 		return -1;
-	if (controller_start(loop->controller, err) < 0)
+	if (loop->hooks.start && loop->hooks.start(loop->hooks.arg, err) < 0)
 		return -1;
 	metrics_start(&loop->metrics);
 	return 0;
@@ -261,7 +260,7 @@ int train_step(struct loop *loop, size_t index, size_t progress, struct error *e
 	if (!loop->backend->finished)
 		metrics_step(&loop->metrics, index + 1, &step.result.score, step.result.lr,
 			     step.result.norm);
-	return controller_step(loop->controller, index + 1, err);
+	return loop->hooks.step ? loop->hooks.step(loop->hooks.arg, index + 1, err) : 0;
 }
 
 int loop_run(struct loop *loop, size_t *completed, struct error *err)

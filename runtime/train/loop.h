@@ -16,7 +16,6 @@
 #include "runtime/train/recovery.h"
 
 struct activity;
-struct controller;
 struct error;
 struct gate;
 struct sketcher;
@@ -24,13 +23,21 @@ struct sync;
 struct sync_range;
 struct backend;
 
+/* Callbacks that may replace the strategy and the shares of the batch. Zeroed: they never change.
+ */
+struct loop_hooks {
+	int (*start)(void *arg, struct error *err); /* collective, once the weights are set */
+	int (*step)(void *arg, size_t completed, struct error *err); /* after each step's metrics */
+	void *arg;
+};
+
 /* Components of the training loop. All pointers are borrowed. */
 struct loop {
 	struct backend *backend;
 	struct sync *sync;
-	struct controller *controller; /* NULL: the strategy never changes */
-	struct sketcher *sketcher;     /* NULL: the step factor is not measured */
-	struct net *net;	       /* the ranks that hold the same part of the model */
+	struct loop_hooks hooks;
+	struct sketcher *sketcher; /* NULL: the step factor is not measured */
+	struct net *net;	   /* the ranks that hold the same part of the model */
 	struct group world;
 	struct net *all; /* all ranks; `net` itself unless the model is divided */
 	struct group everyone;

@@ -17,7 +17,6 @@
 #include "runtime/gpu/gpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_device.h"
 #include "runtime/job/job_fit.h"
@@ -177,7 +176,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 					      (int)env->rank, (int)env->world, job->params.seed);
 	if (job->loader_params.drop_last)
 		shard_drop_last(out->shard);
-	if (job->params.share == SHARE_MEASURED || (job_adapts(job) && job_changes_shares(job)))
+	if (job_shares_vary(job))
 		shard_reserve(out->shard, job_rank_batch(job, env->world));
 	model.pool = out->pool = build_threads(env);
 	model.part = job_model_part(job, &env->position);

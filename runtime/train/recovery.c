@@ -19,7 +19,7 @@ void recovery_init(struct loop *loop)
 	recovery->readable = recovery->lock && !backend->ops->save && !backend->device[0];
 	recovery->completed = loop->first_step;
 	recovery->weight = backend->weight;
-	if ((!loop->parts.replicated || loop->controller) && loop->world.count > 1)
+	if ((!loop->parts.replicated || loop->hooks.step) && loop->world.count > 1)
 		recovery->copy = xaligned(model_count(backend->model) * sizeof(float));
 }
 

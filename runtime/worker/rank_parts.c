@@ -220,12 +220,12 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 				env->job, &parts->world, err);
 	if (!parts->chosen)
 		return -1;
-	parts->loop.controller = controller_new(&(struct controller_env){ .loop = &parts->loop,
-									  .job = env->job,
-									  .plan = env->rank_plan,
-									  .links = &parts->links,
-									  .rebuild = rebuild,
-									  .arg = parts });
+	parts->controller = controller_new(&(struct controller_env){ .loop = &parts->loop,
+								     .job = env->job,
+								     .plan = env->rank_plan,
+								     .links = &parts->links,
+								     .rebuild = rebuild,
+								     .arg = parts });
 	return 0;
 }
 
@@ -333,7 +333,7 @@ void parts_release(struct parts *parts)
 	struct loop *loop = &parts->loop;
 
 	checkpoint_sender_end(&loop->sender);
-	controller_free(loop->controller);
+	controller_free(parts->controller);
 	sketcher_free(loop->sketcher);
 	sync_free(loop->sync);
 	exchange_free(parts->exchange);

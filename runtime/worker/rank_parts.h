@@ -8,6 +8,7 @@
 #include "runtime/coll/coll_cost.h"
 #include "runtime/train/loop.h"
 
+struct controller;
 struct rank;
 struct rank_choice;
 struct rank_plan;
@@ -35,6 +36,7 @@ struct parts {
 	struct rank *rank;
 	struct sync_env sync_env;
 	struct rank_choice *chosen; /* NULL: the job names its strategy */
+	struct controller *controller;
 	struct links links;
 };
 
