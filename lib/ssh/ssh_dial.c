@@ -15,7 +15,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/ssh/ssh.h"
-#include "lib/ssh/ssh_jump.h"
 #include "lib/ssh/ssh_master.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/clock.h"

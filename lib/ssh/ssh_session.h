@@ -95,6 +95,7 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 /* Opens another connection to the same host with the same client. */
 int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err);
 bool ssh_jumps(const struct host *host); /* true if the host uses proxy_jump */
+struct ssh *ssh_jump_session(const struct ssh_jump *jump);
 
 /* Reconnects if the server disconnected after a command. Thread-safe. */
 int ssh_reconnect(struct ssh *ssh, struct error *err);
