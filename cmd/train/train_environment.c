@@ -12,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/provision/environment_hosts.h"
 #include "lib/provision/host_session.h"
 #include "lib/provision/upload.h"
 #include "lib/system/file.h"

@@ -12,6 +12,7 @@
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
 #include "lib/provision/host_session.h"
+#include "lib/provision/provision.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -102,8 +103,8 @@ size_t adoption_run(const struct adoption *adoption)
 
 	if (heartbeat) {
 		heartbeat_away(heartbeat);
-		host_sessions_open(&sessions, hosts, adoption->files, adoption->fanout, status,
-				   errors);
+		provision_hosts(&sessions, hosts, adoption->files, adoption->fanout, status,
+				errors);
 		heartbeat_back(heartbeat);
 	} else {
 		log_warn("%s", err.text);

@@ -108,8 +108,8 @@ static void *launch_set_up(void *arg)
 	const struct launch *launch = setup->start->launch;
 
 	setup->start->sessions.admits = true;
-	setup->failed = host_sessions_open(&setup->start->sessions, launch->hosts, launch->files,
-					   launch->fanout, setup->status, setup->errors);
+	setup->failed = provision_hosts(&setup->start->sessions, launch->hosts, launch->files,
+					launch->fanout, setup->status, setup->errors);
 	if (launch->outputs && setup->failed == 0)
 		setup->failed = outputs_begin(launch->outputs, &setup->start->sessions,
 					      setup->status, setup->errors);

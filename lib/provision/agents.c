@@ -9,6 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/provision.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -44,8 +45,8 @@ void agents_open(struct agents *agents, const struct provision_files *files)
 	agents->messages = xcalloc(count, sizeof(struct json *));
 	agents->status = xcalloc(count, sizeof(*agents->status));
 	agents->errors = xcalloc(count, sizeof(*agents->errors));
-	host_sessions_open(&agents->sessions, agents->hosts, files, agents->width, agents->status,
-			   agents->errors);
+	provision_hosts(&agents->sessions, agents->hosts, files, agents->width, agents->status,
+			agents->errors);
 	for (size_t i = 0; i < count; i++) /* a local process ends with the thread that starts it */
 		if (agents->hosts->entries[i].local)
 			start(agents, i);

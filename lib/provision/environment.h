@@ -10,7 +10,6 @@ struct buf;
 struct error;
 struct host;
 struct json;
-struct upload;
 
 /* Zeroed is valid: the run has no environment. */
 struct environment {
@@ -35,9 +34,6 @@ int environment_resolve(struct environment *out, const struct environment_query 
 			struct error *err);
 /* Stores the record in a run directory. Idempotent. */
 int environment_save(struct environment *environment, const char *run_dir, struct error *err);
-/* Builds the environment on the hosts of an upload, and sets their sessions' `environment`. Sends
- * the packages that a host cannot download. Reports failures as upload_data does. */
-void environment_build(struct upload *upload);
 void environment_release(struct environment *environment);
 
 /* Classifies a file of the program's directory, by its relative name, before it is uploaded. */

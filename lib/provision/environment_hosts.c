@@ -3,6 +3,8 @@
  * what it needs from this machine: a lock for its GPU driver, wheels for its platform, or uv. Hosts
  * with equal needs share one download and one upload.
  */
+#include "lib/provision/environment_hosts.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,7 +16,7 @@
 #include "lib/provision/environment.h"
 #include "lib/provision/environment_call.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
+#include "lib/provision/provision_files.h"
 #include "lib/provision/upload.h"
 #include "lib/system/fanout.h"
 

@@ -12,9 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/provision/provision.h"
-#include "lib/provision/upload.h"
-#include "lib/provision/upload_sources.h"
+#include "lib/provision/workdir.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
@@ -22,15 +20,9 @@
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
 #include "lib/system/process.h"
-#include "lib/system/stop.h"
 
 #define TIDY_S 20.0
 #define END_S  5.0
-
-struct opening {
-	struct host_sessions *sessions;
-	const struct provision_files *files;
-};
 
 /* hosts_options.c allows no quotes in `env`. A relative path is invalid by the XDG specification.
  */
@@ -92,7 +84,7 @@ static char *rundir_variable(const struct host_session *session)
 	return xasprintf("DSTRAIN_RUNDIR=%s:%s", session->rundir, session->host->name);
 }
 
-static void end_earlier(const struct host_session *session)
+void host_session_kill_earlier(const struct host_session *session)
 {
 	char *variable = rundir_variable(session);
 	struct error err;
@@ -102,34 +94,7 @@ static void end_earlier(const struct host_session *session)
 	free(variable);
 }
 
-static void enter_workdir(const struct host_session *session, const struct workdir *workdir,
-			  bool first)
-{
-	char *path = workdir_path(session->cache_dir, workdir->id);
-
-	if (!session->has_workdir)
-		workdir_warn_missing(workdir, session->host->name, path, first);
-	workdir_record(workdir, session->host->name, path);
-	free(path);
-}
-
-static int open_one(void *arg, size_t i, struct error *err)
-{
-	struct opening *opening = arg;
-	struct host_session *session = &opening->sessions->entries[i];
-
-	if (session->host->local || session->ssh)
-		return 0;
-	if (ssh_connect_unless(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
-	    provision_query(session, opening->files, err) < 0)
-		return -1;
-	enter_workdir(session, &opening->files->workdir, i == 0);
-	if (opening->sessions->again && session->rundir)
-		end_earlier(session);
-	return 0;
-}
-
-static void session_release(struct host_session *session)
+void host_session_release(struct host_session *session)
 {
 	process_release(&session->shell);
 	ssh_close(session->ssh);
@@ -138,106 +103,6 @@ static void session_release(struct host_session *session)
 	free(session->address);
 	free(session->relayed);
 	json_free(session->environment);
-}
-
-/* Uploads to a joining host, with a second session to a host that has the files. */
-static void upload_to_joiner(struct upload *joiner)
-{
-	struct upload_sources *sources = joiner->files->sources;
-	struct host host;
-	struct host_session pair[2] = { joiner->sessions[0], { .host = &host } };
-	struct error errors[2] = { 0 };
-	int status[2] = { 0 };
-	struct upload upload = { .sessions = pair,
-				 .count = 1,
-				 .files = joiner->files,
-				 .width = 2,
-				 .stop = joiner->stop,
-				 .status = status,
-				 .errors = errors,
-				 .joins = true };
-
-	if (upload_sources_join(sources, pair[0].host, &host, upload.stop)) {
-		if (ssh_connect_unless(&pair[1].ssh, &host, upload.stop, &errors[1]) == 0 &&
-		    provision_query(&pair[1], upload.files, &errors[1]) == 0 &&
-		    !pair[1].lacks_program && !pair[1].lacks_data)
-			upload.count = 2;
-		else
-			upload_sources_remove(sources, &host);
-	}
-	upload_program(&upload);
-	upload_data(&upload);
-	session_release(&pair[1]);
-	joiner->sessions[0] = pair[0];
-	joiner->status[0] = status[0];
-	joiner->errors[0] = errors[0];
-}
-
-static size_t count_failed(const struct upload *upload)
-{
-	size_t failed = 0;
-
-	for (size_t i = 0; i < upload->count; i++)
-		failed += upload->status[i] < 0;
-	return failed;
-}
-
-/* Reports a refusal as the failure of the first host that was reached. */
-static bool is_refused(const struct host_sessions *sessions, const struct upload *upload)
-{
-	const struct provision_files *files = upload->files;
-	size_t i = 0;
-
-	while (i < sessions->count && upload->status[i] < 0)
-		i++;
-	if (!sessions->admits || !files->admit || i == sessions->count)
-		return false;
-	upload->status[i] = files->admit(files->admit_arg, sessions, &upload->errors[i]);
-	return upload->status[i] < 0;
-}
-
-size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
-			  const struct provision_files *files, size_t width, int *status,
-			  struct error *errors)
-{
-	struct opening opening = { .sessions = out, .files = files };
-	struct upload upload = { .count = hosts->count,
-				 .files = files,
-				 .width = width,
-				 .status = status,
-				 .errors = errors };
-
-	if (!out->entries)
-		out->entries = xcalloc(hosts->count, sizeof(*out->entries));
-	out->count = hosts->count;
-	upload.stop = out->stop = out->stop ? out->stop : stop_flag();
-	upload.sessions = out->entries;
-	for (size_t i = 0; i < hosts->count; i++)
-		out->entries[i].host = &hosts->entries[i];
-	if (!files) /* all hosts are local */
-		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
-	if (!out->joins)
-		upload_sources_begin(files->sources);
-	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
-	out->refused = is_refused(out, &upload);
-	if (out->refused) {
-		upload_sources_end(files->sources);
-		return count_failed(&upload);
-	}
-	if (!out->joins) {
-		upload_program(&upload);
-		upload_data(&upload);
-	} else if (status[0] == 0 && (out->entries->lacks_program || out->entries->lacks_data)) {
-		upload_to_joiner(&upload);
-	} else {
-		upload_sources_begin(files->sources);
-	}
-	for (size_t i = 0; i < hosts->count; i++)
-		if (status[i] == 0 && out->entries[i].ssh)
-			upload_sources_add(files->sources, &hosts->entries[i]);
-	upload_sources_end(files->sources);
-	environment_build(&upload);
-	return count_failed(&upload);
 }
 
 /* True if the host's own keys or its environment set a variable of its `env`. A remote shell
@@ -483,7 +348,7 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 void host_sessions_release(struct host_sessions *sessions)
 {
 	for (size_t i = 0; i < sessions->count; i++)
-		session_release(&sessions->entries[i]);
+		host_session_release(&sessions->entries[i]);
 	free(sessions->entries);
 	*sessions = (struct host_sessions){ 0 };
 }

@@ -11,9 +11,7 @@
 struct buf;
 struct error;
 struct host;
-struct hosts;
 struct json;
-struct provision_files;
 struct workdir;
 struct provision_program;
 struct ssh;
@@ -30,7 +28,7 @@ struct host_session {
 	struct process shell;
 	double shell_until; /* clock_now() after which the shell may be about to exit */
 	bool lacks_program, lacks_data, has_gzip, has_openssl,
-		has_workdir; /* see provision_query */
+		has_workdir; /* set by provision_hosts */
 	uint64_t sent;	     /* bytes uploaded from this machine, after compression */
 	bool has_gpus;
 	/* Memory limits of a remote host and of each of its processes; 0: none is known. */
@@ -43,6 +41,7 @@ struct host_session {
 	struct json *environment;
 };
 
+/* The inputs and outputs are those of provision_hosts. */
 struct host_sessions {
 	struct host_session *entries; /* [count], in host order */
 	size_t count;
@@ -56,15 +55,6 @@ struct host_sessions {
 		       */
 };
 
-/*
- * Connects to all hosts, uploads missing `files` and builds their environment, `width` hosts in
- * parallel, and logs progress. Completes entries that the caller has prefilled with a session or
- * just a host. Returns the number of failed hosts, for which status is -1 and the error is set.
- */
-size_t host_sessions_open(struct host_sessions *out, const struct hosts *hosts,
-			  const struct provision_files *files, size_t width, int *status,
-			  struct error *errors);
-
 /* Appends shell commands that set `variable` to the host's cache directory. */
 void host_cache_script(const struct host *host, const char *variable, struct buf *script);
 /* Shell functions for a copy of a program's directory in the cache: `is_work DIR` checks that
@@ -75,11 +65,15 @@ extern const char host_work_script[];
  * `spared`, a list of pids each followed by a space. */
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err);
+/* Kills the processes that earlier starts of the run `rundir` left on a remote host. */
+void host_session_kill_earlier(const struct host_session *session);
 /* Starts `dstrain COMMAND` on the host. For a local host, call it from the main thread. */
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err);
 /* Starts /bin/sh on the host, with the same variables. The calling thread must outlive it. */
 int host_session_shell(const struct host_session *session, struct process *out, struct error *err);
+void host_session_release(struct host_session *session);
+
 /* Removes a finished run's working directories from remote hosts (see provision_add_directory).
  * Keeps a directory in which the program added or changed files, and logs its path. Skips
  * unreachable hosts. */

@@ -31,7 +31,7 @@ struct outputs_env {
 struct outputs *outputs_new(const struct outputs_env *env);
 /* Before the workers start: collects what the last collection missed on these hosts, restores the
  * outputs, and begins to collect periodically. Borrows the sessions until outputs_end. Returns the
- * number of hosts that failed, as host_sessions_open does. */
+ * number of hosts that failed, as provision_hosts does. */
 size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessions, int *status,
 		     struct error *errors);
 /* After the workers have exited: collects the outputs, while serving `server`. A further signal

@@ -1,11 +1,8 @@
-/* Collects the files that a run needs, and queries which of them a host already has. */
+/* Prepares hosts for a run: connects, queries what each host has, and uploads the rest. */
 #include "lib/provision/provision.h"
 
-#include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -13,20 +10,16 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/environment_hosts.h"
 #include "lib/provision/host_session.h"
 #include "lib/provision/provision_program.h"
+#include "lib/provision/upload.h"
 #include "lib/provision/upload_sources.h"
-#include "lib/provision/upload_versions.h"
-#include "lib/rundir/inputs.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/cache.h"
-#include "lib/system/cache_file.h"
 #include "lib/system/clock.h"
-#include "lib/system/digest_cache.h"
-#include "lib/system/file.h"
-#include "lib/system/folder.h"
+#include "lib/system/fanout.h"
 #include "lib/system/log.h"
-#include "lib/system/program.h"
 #include "lib/system/stop.h"
 
 /* A host's shell waits WAIT_S for its input. It gets a command only during the first FRESH_S, so
@@ -34,147 +27,6 @@
 enum { QUERY_S = 30, WAIT_S = 30, FRESH_S = 10 };
 
 static const char marker[] = "dstrain-cache", ready[] = "ready";
-
-static void push(struct provision_files *files, const struct provision_file *file)
-{
-	files->entries = xrealloc(files->entries, files->count + 1, sizeof(*files->entries));
-	files->entries[files->count++] = *file;
-	if (file->digest[0] && (files->programs || file->content.length))
-		upload_versions_pin(files, file->digest);
-}
-
-void provision_add_part(struct provision_files *files, const char *path, struct buf *part)
-{
-	struct provision_file file = { .path = xstrdup(path),
-				       .bytes = part->length,
-				       .content = *part };
-
-	digest_bytes(file.digest, part->data, part->length);
-	*part = (struct buf){ 0 };
-	push(files, &file);
-}
-
-/* Hosts get the program without debug information. */
-static int add_program(struct provision_files *files, bool travel, struct error *err)
-{
-	struct buf program = { 0 };
-
-	if (!travel)
-		return provision_add_file(files, "/proc/self/exe", false, err);
-	if (program_read(&program, err) < 0) {
-		buf_release(&program);
-		return -1;
-	}
-	provision_add_part(files, "/proc/self/exe", &program);
-	files->programs = xcalloc(1, sizeof(*files->programs));
-	return 0;
-}
-
-static bool provision_has(const struct provision_files *files, const char *path)
-{
-	for (size_t i = 1; i < files->count; i++)
-		if (strcmp(files->entries[i].path, path) == 0)
-			return true;
-	return false;
-}
-
-const char *provision_file_source(const struct provision_file *file)
-{
-	return file->prepared ? file->prepared->path : file->path;
-}
-
-int provision_add_input(struct provision_files *files, const struct input_file *input,
-			struct cache_file *prepared, struct error *err)
-{
-	struct provision_file file = { .bytes = input->bytes, .prepared = prepared };
-	struct file_stamp stamp;
-
-	memcpy(file.digest, input->digest, sizeof(file.digest));
-	memcpy(file.local_digest, input->digest, sizeof(file.local_digest));
-	if (provision_has(files, input->path)) {
-		cache_file_close(prepared);
-		return 0;
-	}
-	if (prepared && digest_cached(file.digest, &stamp, prepared->path, err) < 0) {
-		cache_file_close(prepared);
-		return -1;
-	}
-	if (prepared)
-		file.bytes = prepared->length;
-	if (prepared && !prepared->anonymous) /* its mapping keeps it from being evicted */
-		file_close(&prepared->fd);
-	file.path = xstrdup(input->path);
-	push(files, &file);
-	return 0;
-}
-
-int provision_add_file(struct provision_files *files, const char *path, bool travel,
-		       struct error *err)
-{
-	struct provision_file file = { 0 };
-
-	if (!folder_is(path) && file_size(&file.bytes, path, err) < 0)
-		return -1;
-	if (access(path, R_OK) < 0)
-		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	if (provision_has(files, path))
-		return 0;
-	if (travel && digest_prefix(file.digest, path, file.bytes, err) < 0)
-		return -1;
-	file.path = xstrdup(path);
-	push(files, &file);
-	return 0;
-}
-
-int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
-		      struct error *err)
-{
-	struct provision_files files = { .sources = upload_sources_new() };
-	int status = add_program(&files, travel, err);
-
-	for (size_t i = 0; i < count && status == 0; i++)
-		status = provision_add_file(&files, paths[i], travel, err);
-	if (status == 0 && files.programs)
-		provision_programs_find(files.programs, &files.entries[0]);
-	if (status == 0)
-		*out = files;
-	else
-		provision_files_release(&files);
-	return status;
-}
-
-bool provision_has_directory(const struct provision_files *files)
-{
-	for (size_t i = 1; i < files->count; i++)
-		if (files->entries[i].content.length)
-			return true;
-	return false;
-}
-
-void provision_files_release(struct provision_files *files)
-{
-	for (size_t i = 0; i < files->count; i++) {
-		free(files->entries[i].path);
-		buf_release(&files->entries[i].content);
-		cache_file_close(files->entries[i].prepared);
-	}
-	free(files->entries);
-	free(files->schema);
-	free(files->store);
-	if (files->programs)
-		provision_programs_release(files->programs);
-	free(files->programs);
-	workdir_release(&files->workdir);
-	environment_release(&files->environment);
-	secret_files_release(&files->secrets);
-	for (size_t i = 0; i < files->listed_count; i++)
-		free(files->listed[i].name);
-	free(files->listed);
-	upload_sources_free(files->sources);
-	if (files->pins > 0)
-		close(files->pins);
-	*files = (struct provision_files){ 0 };
-}
 
 /* Files that indicate an NVIDIA GPU on a PC, a Jetson and WSL 2, whose /dev/dxg may be any GPU. */
 #define GPU_FILES "/dev/nvidiactl /dev/nvhost-gpu /usr/lib/wsl/lib/libcuda.so.1"
@@ -332,8 +184,11 @@ static int provision_read_reply(struct host_session *session, const struct provi
 	return 0;
 }
 
-int provision_query(struct host_session *session, const struct provision_files *files,
-		    struct error *err)
+/* Queries a connected host for its cache directory (${XDG_CACHE_HOME:-~/.cache}/dstrain), the
+ * binary that it can run, and whether it has bin/DIGEST/dstrain and every data/DIGEST. Fills in the
+ * session. Modifies nothing on a host that has no compatible binary. */
+static int provision_query(struct host_session *session, const struct provision_files *files,
+			   struct error *err)
 {
 	struct buf script = { 0 }, reply = { 0 };
 	struct ssh_command command = { .marker = marker,
@@ -360,4 +215,136 @@ int provision_query(struct host_session *session, const struct provision_files *
 	buf_release(&reply);
 	free(reader);
 	return status;
+}
+
+struct opening {
+	struct host_sessions *sessions;
+	const struct provision_files *files;
+};
+
+static void enter_workdir(const struct host_session *session, const struct workdir *workdir,
+			  bool first)
+{
+	char *path = workdir_path(session->cache_dir, workdir->id);
+
+	if (!session->has_workdir)
+		workdir_warn_missing(workdir, session->host->name, path, first);
+	workdir_record(workdir, session->host->name, path);
+	free(path);
+}
+
+static int open_one(void *arg, size_t i, struct error *err)
+{
+	struct opening *opening = arg;
+	struct host_session *session = &opening->sessions->entries[i];
+
+	if (session->host->local || session->ssh)
+		return 0;
+	if (ssh_connect_unless(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
+	    provision_query(session, opening->files, err) < 0)
+		return -1;
+	enter_workdir(session, &opening->files->workdir, i == 0);
+	if (opening->sessions->again && session->rundir)
+		host_session_kill_earlier(session);
+	return 0;
+}
+
+/* Uploads to a joining host, with a second session to a host that has the files. */
+static void upload_to_joiner(struct upload *joiner)
+{
+	struct upload_sources *sources = joiner->files->sources;
+	struct host host;
+	struct host_session pair[2] = { joiner->sessions[0], { .host = &host } };
+	struct error errors[2] = { 0 };
+	int status[2] = { 0 };
+	struct upload upload = { .sessions = pair,
+				 .count = 1,
+				 .files = joiner->files,
+				 .width = 2,
+				 .stop = joiner->stop,
+				 .status = status,
+				 .errors = errors,
+				 .joins = true };
+
+	if (upload_sources_join(sources, pair[0].host, &host, upload.stop)) {
+		if (ssh_connect_unless(&pair[1].ssh, &host, upload.stop, &errors[1]) == 0 &&
+		    provision_query(&pair[1], upload.files, &errors[1]) == 0 &&
+		    !pair[1].lacks_program && !pair[1].lacks_data)
+			upload.count = 2;
+		else
+			upload_sources_remove(sources, &host);
+	}
+	upload_program(&upload);
+	upload_data(&upload);
+	host_session_release(&pair[1]);
+	joiner->sessions[0] = pair[0];
+	joiner->status[0] = status[0];
+	joiner->errors[0] = errors[0];
+}
+
+static size_t count_failed(const struct upload *upload)
+{
+	size_t failed = 0;
+
+	for (size_t i = 0; i < upload->count; i++)
+		failed += upload->status[i] < 0;
+	return failed;
+}
+
+/* Reports a refusal as the failure of the first host that was reached. */
+static bool is_refused(const struct host_sessions *sessions, const struct upload *upload)
+{
+	const struct provision_files *files = upload->files;
+	size_t i = 0;
+
+	while (i < sessions->count && upload->status[i] < 0)
+		i++;
+	if (!sessions->admits || !files->admit || i == sessions->count)
+		return false;
+	upload->status[i] = files->admit(files->admit_arg, sessions, &upload->errors[i]);
+	return upload->status[i] < 0;
+}
+
+size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
+		       const struct provision_files *files, size_t width, int *status,
+		       struct error *errors)
+{
+	struct opening opening = { .sessions = out, .files = files };
+	struct upload upload = { .count = hosts->count,
+				 .files = files,
+				 .width = width,
+				 .status = status,
+				 .errors = errors };
+
+	if (!out->entries)
+		out->entries = xcalloc(hosts->count, sizeof(*out->entries));
+	out->count = hosts->count;
+	upload.stop = out->stop = out->stop ? out->stop : stop_flag();
+	upload.sessions = out->entries;
+	for (size_t i = 0; i < hosts->count; i++)
+		out->entries[i].host = &hosts->entries[i];
+	if (!files) /* all hosts are local */
+		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
+	if (!out->joins)
+		upload_sources_begin(files->sources);
+	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
+	out->refused = is_refused(out, &upload);
+	if (out->refused) {
+		upload_sources_end(files->sources);
+		return count_failed(&upload);
+	}
+	if (!out->joins) {
+		upload_program(&upload);
+		upload_data(&upload);
+	} else if (status[0] == 0 && (out->entries->lacks_program || out->entries->lacks_data)) {
+		upload_to_joiner(&upload);
+	} else {
+		upload_sources_begin(files->sources);
+	}
+	for (size_t i = 0; i < hosts->count; i++)
+		if (status[i] == 0 && out->entries[i].ssh)
+			upload_sources_add(files->sources, &hosts->entries[i]);
+	upload_sources_end(files->sources);
+	environment_build(&upload);
+	return count_failed(&upload);
 }

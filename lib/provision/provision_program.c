@@ -11,7 +11,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/provision/provision.h"
 #include "lib/system/build.h"
 #include "lib/system/file.h"
 #include "lib/system/gzip.h"
@@ -72,23 +71,24 @@ static void find_static(struct provision_programs *programs, const char *machine
 	}
 }
 
-void provision_programs_find(struct provision_programs *out, const struct provision_file *own)
+void provision_programs_find(struct provision_programs *out, const char *path,
+			     const struct buf *content, const char digest[DIGEST_HEX])
 {
 	struct provision_programs programs = {
 		.entries = xcalloc(1 + ARRAY_SIZE(machines), sizeof(*programs.entries)),
-		.loader = program_loader(&own->content),
-		.glibc = program_glibc(&own->content),
+		.loader = program_loader(content),
+		.glibc = program_glibc(content),
 	};
 	struct provision_program *first;
 	struct utsname here;
 
 	uname(&here);
 	first = push(&programs, here.machine);
-	first->path = xstrdup(own->path);
-	first->content = own->content;
-	first->bytes = own->bytes;
-	memcpy(first->digest, own->digest, sizeof(first->digest));
-	program_checksum(first->checksum, own->content.data, own->content.length);
+	first->path = xstrdup(path);
+	first->content = *content;
+	first->bytes = content->length;
+	memcpy(first->digest, digest, sizeof(first->digest));
+	program_checksum(first->checksum, content->data, content->length);
 	for (size_t i = 0; i < ARRAY_SIZE(machines); i++)
 		if (programs.loader || strcmp(machines[i], first->machine) != 0)
 			find_static(&programs, machines[i]);

@@ -13,7 +13,6 @@
 
 struct error;
 struct host;
-struct provision_file;
 
 struct provision_program {
 	char machine[65];	   /* as uname -m prints it */
@@ -39,9 +38,10 @@ struct provision_reply {
 	const char *digest;	     /* of the chosen program; "": none */
 };
 
-/* Finds the static binaries next to the running binary `own`, whose content is borrowed. Ignores
+/* Finds the static binaries next to the running binary, whose `content` is borrowed. Ignores
  * binaries built from different sources. */
-void provision_programs_find(struct provision_programs *out, const struct provision_file *own);
+void provision_programs_find(struct provision_programs *out, const char *path,
+			     const struct buf *content, const char digest[DIGEST_HEX]);
 /* Adds lines of a script that print the machine and the version of glibc, then choose a program:
  * $dstrain_p is its digest, or "", and $dstrain_b its size. */
 void provision_programs_ask(const struct provision_programs *programs, struct buf *script);

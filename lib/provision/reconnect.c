@@ -13,6 +13,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/provision/agent.h"
 #include "lib/provision/host_session.h"
+#include "lib/provision/provision.h"
 #include "lib/system/clock.h"
 #include "lib/system/thread.h"
 
@@ -91,8 +92,7 @@ static bool attempt(struct reconnect *reconnect)
 	struct host_sessions sessions = { .stop = &reconnect->stop, .joins = true };
 	struct error err;
 	int status = 0;
-	bool answers =
-		host_sessions_open(&sessions, &hosts, reconnect->files, 1, &status, &err) == 0;
+	bool answers = provision_hosts(&sessions, &hosts, reconnect->files, 1, &status, &err) == 0;
 
 	if (answers && reconnect->host.owner.given)
 		answers = await_owner(reconnect, &sessions.entries[0], &err) == 0;

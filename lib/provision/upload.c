@@ -14,7 +14,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
+#include "lib/provision/provision_files.h"
 #include "lib/provision/upload_agent.h"
 #include "lib/provision/upload_feed.h"
 #include "lib/provision/upload_tree.h"
@@ -46,6 +46,12 @@ struct rounds {
 	struct json *batch;		      /* indices of this round's files */
 	const struct provision_file *changed; /* no longer has its digest; or NULL */
 };
+
+/* A host joins while the run may replace its links, and has only one source anyway. */
+const struct links *upload_links(const struct upload *upload)
+{
+	return upload->joins ? NULL : upload->files->links;
+}
 
 const char *upload_ports(const struct upload *upload, size_t host)
 {
@@ -387,7 +393,7 @@ static void run_rounds(struct rounds *rounds)
 			.rounds = rounds,
 			.agent = { .session = &upload->sessions[i], .stop = upload->stop },
 		};
-	upload_tree_init(&rounds->tree, upload);
+	upload_tree_init(&rounds->tree, upload->sessions, upload->count, upload_links(upload));
 	on_all(rounds, upload->width, open_agent);
 	announce(rounds);
 	while (!is_done(rounds)) {

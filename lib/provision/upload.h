@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 
 struct host_session;
+struct links;
 struct provision_files;
 
 struct upload {
@@ -28,6 +29,8 @@ struct upload {
 void upload_program(struct upload *upload);
 void upload_data(struct upload *upload);
 
+/* The measured links between the hosts, or NULL. */
+const struct links *upload_links(const struct upload *upload);
 /* The ports on which a host's agent may listen: "0" for any, a range, or "" for none. */
 const char *upload_ports(const struct upload *upload, size_t host);
 /* Logs progress, once a second and at the end. `from` is a host, or NULL for this machine. */

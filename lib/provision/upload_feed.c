@@ -15,7 +15,7 @@
 #include "lib/base/numbers.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
+#include "lib/provision/provision_files.h"
 #include "lib/provision/upload_agent.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"

@@ -4,6 +4,7 @@
  * digest. That command line shows the key to other users of the host; the key protects nothing but
  * this transfer of the program.
  */
+#include "lib/provision/provision_files.h"
 #include "lib/provision/upload.h"
 
 #include <stdlib.h>
@@ -13,7 +14,6 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
 #include "lib/provision/provision_program.h"
 #include "lib/provision/upload_agent.h"
 #include "lib/provision/upload_tree.h"
@@ -159,7 +159,7 @@ static size_t choose_seed(const struct sharing *sharing)
 	struct upload_tree tree;
 	size_t seed = 0;
 
-	upload_tree_init(&tree, upload);
+	upload_tree_init(&tree, upload->sessions, upload->count, upload_links(upload));
 	for (size_t i = 0; i < upload->count; i++)
 		if (runs_it(sharing, i))
 			tree.nodes[i].role =

@@ -10,8 +10,6 @@
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
-#include "lib/provision/upload.h"
 
 static const float guessed_between_groups = 0.01f;
 
@@ -36,12 +34,10 @@ static float guess_rate(const struct host *a, const struct host *b)
 									  : 1;
 }
 
-void upload_tree_init(struct upload_tree *tree, const struct upload *upload)
+void upload_tree_init(struct upload_tree *tree, const struct host_session *sessions, size_t count,
+		      const struct links *links)
 {
-	/* A host joins while the run may replace its links, and has only one source anyway. */
-	const struct links *links = upload->joins ? NULL : upload->files->links;
-	const struct host_session *sessions = upload->sessions;
-	size_t count = upload->count, *positions = find_all(links, sessions, count);
+	size_t *positions = find_all(links, sessions, count);
 	double *rates = positions ? links_rates(links) : NULL;
 
 	*tree = (struct upload_tree){ .nodes = xcalloc(count, sizeof(*tree->nodes)),

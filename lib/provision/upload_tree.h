@@ -6,7 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct upload;
+struct host_session;
+struct links;
 
 #define UPLOAD_NONE SIZE_MAX	   /* parent of a host that receives nothing */
 #define UPLOAD_USER (SIZE_MAX - 1) /* parent of a host that receives from this machine */
@@ -27,9 +28,10 @@ struct upload_tree {
 	float *rates; /* [count * count], from * count + to; relative; 0: the edge is unusable */
 };
 
-/* Takes the rates from the measured links if they cover all hosts. Otherwise assumes that links
+/* Takes the rates from `links` (may be NULL) if they cover all hosts. Otherwise assumes that links
  * within a `group` are much faster than links between groups. */
-void upload_tree_init(struct upload_tree *tree, const struct upload *upload);
+void upload_tree_init(struct upload_tree *tree, const struct host_session *sessions, size_t count,
+		      const struct links *links);
 /* Excludes an edge that has failed, in both directions. */
 void upload_tree_cut(struct upload_tree *tree, size_t a, size_t b);
 /*

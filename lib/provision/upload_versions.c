@@ -1,18 +1,14 @@
 /* Handles older versions of data files in a host's cache. */
-#define _GNU_SOURCE /* F_OFD_SETLK */
 #include "lib/provision/upload_versions.h"
 
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/provision/provision.h"
+#include "lib/provision/provision_files.h"
 #include "lib/system/file.h"
 
 void upload_origin(char origin[DIGEST_HEX], const char *path)
@@ -25,41 +21,6 @@ void upload_origin(char origin[DIGEST_HEX], const char *path)
 	digest_bytes(origin, name, strlen(name));
 	free(name);
 	free(absolute);
-}
-
-/* A pin is a read lock on one byte of the root directory, at an offset taken from the digest. All
- * processes of this machine see it, it needs no file, and it ends with its process. */
-static struct flock pin_of(const char *digest, short type)
-{
-	unsigned long long offset = 0;
-
-	sscanf(digest, "%15llx", &offset);
-	return (struct flock){ .l_type = type, .l_start = (off_t)offset, .l_len = 1 };
-}
-
-static int open_pins(void)
-{
-	return open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-}
-
-void upload_versions_pin(struct provision_files *files, const char *digest)
-{
-	struct flock pin = pin_of(digest, F_RDLCK);
-
-	if (files->pins <= 0)
-		files->pins = open_pins();
-	fcntl(files->pins, F_OFD_SETLK, &pin);
-}
-
-/* Also returns true if the lock cannot be queried. */
-static bool is_pinned(const char *digest)
-{
-	struct flock pin = pin_of(digest, F_WRLCK);
-	int fd = open_pins();
-	bool pinned = fcntl(fd, F_OFD_GETLK, &pin) < 0 || pin.l_type != F_UNLCK;
-
-	file_close(&fd);
-	return pinned;
 }
 
 void upload_versions_init(struct upload_versions *versions, const struct provision_files *files)
@@ -110,7 +71,7 @@ struct json *upload_versions_update(struct upload_versions *versions, const stru
 		if (digest && file < versions->files->count - 1) {
 			json_add_bool(version, "extend",
 				      bytes > held && is_prefix(versions, file, bytes, digest));
-			json_add_bool(version, "remove", !is_pinned(digest));
+			json_add_bool(version, "remove", !provision_is_pinned(digest));
 		}
 		json_add(list, NULL, version);
 	}

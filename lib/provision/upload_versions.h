@@ -19,9 +19,6 @@ struct upload_versions {
 /* Derives an ID from a local path; files with the same origin are versions of each other. */
 void upload_origin(char origin[DIGEST_HEX], const char *path);
 
-/* Marks a digest as used by this process, until `files` is released. */
-void upload_versions_pin(struct provision_files *files, const char *digest);
-
 void upload_versions_init(struct upload_versions *versions, const struct provision_files *files);
 /* Returns the `update` request for an agent's first reply, or NULL if it has no other versions. May
  * be called from any thread. */

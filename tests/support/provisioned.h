@@ -16,7 +16,7 @@ static inline int provision(struct host_sessions *sessions, struct host *host,
 	int status = 0;
 
 	host_sessions_release(sessions);
-	host_sessions_open(sessions, &hosts, files, 1, &status, err);
+	provision_hosts(sessions, &hosts, files, 1, &status, err);
 	return status;
 }
 

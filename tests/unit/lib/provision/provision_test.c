@@ -313,8 +313,8 @@ static void a_refused_host_tells_its_memory_and_receives_nothing(void **state)
 	assert_int_equal(provision_collect(&files, paths, 1, true, &err), 0);
 	files.admit = refuse;
 	files.admit_arg = &bytes;
-	assert_int_equal(host_sessions_open(&got, &(struct hosts){ .entries = &host, .count = 1 },
-					    &files, 1, &status, &err),
+	assert_int_equal(provision_hosts(&got, &(struct hosts){ .entries = &host, .count = 1 },
+					 &files, 1, &status, &err),
 			 1);
 	assert_string_equal(err.text, "too small");
 	assert_int_equal(bytes, limit_memory().bytes);

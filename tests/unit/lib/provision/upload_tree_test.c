@@ -4,8 +4,6 @@
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/provision/host_session.h"
-#include "lib/provision/provision.h"
-#include "lib/provision/upload.h"
 #include "lib/provision/upload_tree.h"
 
 enum { HOSTS = 7 };
@@ -15,7 +13,6 @@ static char names[HOSTS][4] = { "h0", "h1", "h2", "h3", "h4", "h5", "h6" };
 /* All hosts need the file. */
 static struct upload_tree tree_of(const struct links *links)
 {
-	struct provision_files files = { .links = links };
 	struct host_session sessions[HOSTS];
 	struct host hosts[HOSTS];
 	struct upload_tree tree;
@@ -24,8 +21,7 @@ static struct upload_tree tree_of(const struct links *links)
 		hosts[i] = (struct host){ .name = names[i] };
 		sessions[i] = (struct host_session){ .host = &hosts[i] };
 	}
-	upload_tree_init(&tree,
-			 &(struct upload){ .sessions = sessions, .count = HOSTS, .files = &files });
+	upload_tree_init(&tree, sessions, HOSTS, links);
 	for (size_t i = 0; i < HOSTS; i++)
 		tree.nodes[i].role = UPLOAD_NEEDS;
 	return tree;
