@@ -15,7 +15,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts.h"
-#include "lib/provision/clean.h"
+#include "lib/provision/connection/clean.h"
 #include "lib/system/fanout.h"
 #include "lib/system/lock.h"
 #include "lib/system/log.h"

@@ -25,7 +25,7 @@
 #include "lib/elastic/driver.h"
 #include "lib/elastic/owners.h"
 #include "lib/orchestrator/status.h"
-#include "lib/provision/outputs.h"
+#include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"

@@ -8,7 +8,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_inputs.h"
 #include "lib/links/links.h"
-#include "lib/provision/host_session.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/dataset_load.h"

@@ -11,7 +11,7 @@
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
-#include "lib/provision/host_session.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/provision/provision.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"

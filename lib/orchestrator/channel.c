@@ -15,7 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
-#include "lib/provision/host_session.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/build.h"
 #include "lib/system/clock.h"

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/provision/host_session.h"
+#include "lib/provision/connection/host_session.h"
 
 struct channel;
 struct error;

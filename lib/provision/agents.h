@@ -4,8 +4,8 @@
 
 #include <stddef.h>
 
-#include "lib/provision/agent.h"
-#include "lib/provision/host_session.h"
+#include "lib/provision/connection/agent.h"
+#include "lib/provision/connection/host_session.h"
 
 struct hosts;
 struct provision_files;

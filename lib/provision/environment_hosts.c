@@ -13,11 +13,11 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/provision/environment.h"
-#include "lib/provision/environment_call.h"
-#include "lib/provision/host_session.h"
-#include "lib/provision/provision_files.h"
-#include "lib/provision/upload.h"
+#include "lib/provision/connection/host_session.h"
+#include "lib/provision/environment/environment.h"
+#include "lib/provision/environment/environment_call.h"
+#include "lib/provision/upload/provision_files.h"
+#include "lib/provision/upload/upload.h"
 #include "lib/system/fanout.h"
 
 enum { MOST_ROUNDS = 8 };

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "lib/provision/provision_files.h"
+#include "lib/provision/upload/provision_files.h"
 
 struct code_snapshot;
 struct hosts;

@@ -19,7 +19,7 @@
 #define EMBED(name) ".asciz \"" name "\"\n.incbin \"runtime/script/" name "\"\n.byte 0\n"
 
 /* Pairs of strings, a file's name and its contents, ended by an empty name. `dstrain clean` must
- * recognise every name: see lib/provision/clean.c. */
+ * recognise every name: see lib/provision/connection/clean.c. */
 extern const char script_files[];
 /* clang-format off */
 __asm__(".section .rodata\n.globl script_files\nscript_files:\n"

@@ -9,6 +9,9 @@ BEGIN {
 		"lib/plan lib/survey lib/ssh\n" \
 		"lib/schedule lib/protocol\n" \
 		"lib/rundir\n" \
+		"lib/provision/connection\n" \
+		"lib/provision/environment lib/provision/outputs\n" \
+		"lib/provision/upload\n" \
 		"lib/provision\n" \
 		"lib/orchestrator\n" \
 		"lib/elastic\n" \
@@ -53,7 +56,7 @@ BEGIN {
 	orchestrator = "^lib/(hosts|ssh|rundir|provision|orchestrator)/|^lib/config/yaml"
 	# Computed from their arguments alone. A search looks at the clock to end in time.
 	pure = "^lib/(links/(links|flow)\\.|elastic/driver\\.|plan/|quality/|schedule/|survey/)"
-	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(file|log|process)\\.h$|^lib/ssh/"
+	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(child|file|log|process)\\.h$|^lib/ssh/"
 	standard = " assert complex ctype errno fenv float inttypes iso646 limits locale math setjmp " \
 		"signal stdalign stdarg stdatomic stdbool stddef stdint stdio stdlib stdnoreturn " \
 		"string tgmath threads time uchar wchar wctype aio cpio dirent dlfcn fcntl fnmatch " \

@@ -4,7 +4,7 @@
 
 #include "tests/support/sshd.h"
 
-#include "lib/provision/host_session.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/provision/provision.h"
 #include "runtime/agent/cache_agent.h"
 

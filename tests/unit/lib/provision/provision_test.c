@@ -4,8 +4,8 @@
 #include <signal.h>
 
 #include "lib/base/json.h"
-#include "lib/provision/upload_agent.h"
-#include "lib/provision/upload_feed.h"
+#include "lib/provision/upload/upload_agent.h"
+#include "lib/provision/upload/upload_feed.h"
 #include "lib/system/limit.h"
 #include "lib/system/stop.h"
 

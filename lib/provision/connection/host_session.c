@@ -1,0 +1,354 @@
+/* A host's state during a run: its SSH session, cache directory and remote processes. */
+#define _DEFAULT_SOURCE /* strsep */
+#include "lib/provision/connection/host_session.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/connection/workdir.h"
+#include "lib/ssh/ssh.h"
+#include "lib/system/clock.h"
+#include "lib/system/fanout.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/owned.h"
+#include "lib/system/process.h"
+
+#define TIDY_S 20.0
+#define END_S  5.0
+
+/* hosts_options.c allows no quotes in `env`. A relative path is invalid by the XDG specification.
+ */
+void host_cache_script(const struct host *host, const char *variable, struct buf *script)
+{
+	static const char name[] = "XDG_CACHE_HOME=";
+
+	for (size_t i = 0; i < host->env_count; i++) {
+		if (strncmp(host->env[i], name, strlen(name)) != 0)
+			continue;
+		if (host->env[i][strlen(name)] != '/')
+			log_warn("%s: ignoring %s; the path must be absolute", host->name,
+				 host->env[i]);
+		buf_addf(script, "export '%s'\n", host->env[i]);
+	}
+	buf_addf(script,
+		 "case $XDG_CACHE_HOME in /*) %s=$XDG_CACHE_HOME/dstrain ;;\n"
+		 "*) %s=$HOME/.cache/dstrain ;; esac\n",
+		 variable, variable);
+}
+
+/*
+ * The counterpart of owned_remove for hosts, where dstrain may be missing or unable to run. Copies
+ * of earlier releases have a lock file instead of the mark. /proc/self/mountinfo also lists bind
+ * mounts, which `rm --one-file-system` would enter.
+ */
+const char host_work_script[] =
+	"is_hex() { case $1 in *[!0-9a-f]*) false ;; *) [ ${#1} -ge $2 ] ;; esac; }\n"
+	"is_work() { work_id=${1##*/}; work_id=${work_id%%.*}\n"
+	"case ${1##*/} in *.*[!0-9]*) return 1 ;; esac\n"
+	"[ -d \"$1\" ] && [ ! -L \"$1\" ] && is_hex \"$work_id\" 16 || return 1\n"
+	"[ -f \"$1/" OWNED_MARK "${2:-work}\" ] ||\n"
+	"{ [ ! \"$2\" ] && [ -f \"${1%/*}/$work_id.lock\" ]; } || return 1\n"
+	"work_path=$(cd -P \"$1\" && pwd) && ! sed 's/\\\\040/ /g' /proc/self/mountinfo |\n"
+	"grep -qF -e \" $work_path/\" -e \" $work_path \"; }\n"
+	"remove_work() { is_work \"$@\" && rm -rf \"$1\"; }\n";
+
+int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
+	      struct error *err)
+{
+	char *script = xasprintf("for f in $(grep -lsxzF \"%s\" /proc/[0-9]*/environ); do "
+				 "p=${f#/proc/}; p=${p%%%%/*}; "
+				 "case \" %s\" in *\" $p \"*) ;; "
+				 "*) kill -9 $p;; esac; done",
+				 variable, spared);
+	struct ssh_command command = { .command = script, .timeout_s = timeout_s };
+	struct buf output = { 0 };
+	int status = ssh_run(ssh, &command, &output, err);
+
+	buf_release(&output);
+	free(script);
+	return status;
+}
+
+/* Identifies the workers of a run on this host, also after a resume. It includes the host name,
+ * because one machine may be listed under several names. */
+static char *rundir_variable(const struct host_session *session)
+{
+	return xasprintf("DSTRAIN_RUNDIR=%s:%s", session->rundir, session->host->name);
+}
+
+void host_session_kill_earlier(const struct host_session *session)
+{
+	char *variable = rundir_variable(session);
+	struct error err;
+
+	if (host_kill(session->ssh, variable, "", END_S, &err) < 0)
+		log_debug("%s", err.text);
+	free(variable);
+}
+
+void host_session_release(struct host_session *session)
+{
+	process_release(&session->shell);
+	ssh_close(session->ssh);
+	free(session->cache_dir);
+	free(session->binary);
+	free(session->address);
+	free(session->relayed);
+	json_free(session->environment);
+}
+
+/* True if the host's own keys or its environment set a variable of its `env`. A remote shell
+ * extends the value instead. */
+static bool is_replaced(const struct host_session *session, const char *variable)
+{
+	const struct host *host = session->host;
+	char *name = xstrndup(variable, strcspn(variable, "="));
+	bool activates = host->local && json_get(json_get(session->environment, "variables"), name);
+
+	free(name);
+	return activates || (host->python && strncmp(variable, "DSTRAIN_PYTHON=", 15) == 0) ||
+	       (host->gpus && strncmp(variable, "CUDA_VISIBLE_DEVICES=", 21) == 0);
+}
+
+static char *owner_variable(const struct owner *owner)
+{
+	struct buf text = { 0 };
+
+	buf_addf(&text, "%s=", OWNER_VARIABLE);
+	owner_print(owner, &text);
+	return buf_take(&text);
+}
+
+/* Returns the host's variables as "NAME=value", NULL-terminated; `home` is its home directory. */
+static char **variables_new(const struct host_session *session, const char *home)
+{
+	const struct host *host = session->host;
+	const char *python = host->python, *mark = host->local ? NULL : session->mark;
+	const struct json *activation = json_get(session->environment, "variables");
+	char **variables = xcalloc(host->env_count + json_size(activation) + 6, sizeof(*variables));
+	size_t count = 0;
+
+	if (host->gpus) /* the numbers are those of nvidia-smi */
+		variables[count++] = xstrdup("CUDA_DEVICE_ORDER=PCI_BUS_ID");
+	for (size_t i = 0; i < host->env_count; i++)
+		if (!is_replaced(session, host->env[i]))
+			variables[count++] = xstrdup(host->env[i]);
+	for (size_t i = 0; i < json_size(activation); i++)
+		variables[count++] = xasprintf("%s=%s", json_key_at(activation, i),
+					       json_text(json_at(activation, i)));
+	if (python)
+		variables[count++] = python[0] == '~'
+					     ? xasprintf("DSTRAIN_PYTHON=%s%s", home, python + 1)
+					     : xasprintf("DSTRAIN_PYTHON=%s", python);
+	if (host->gpus)
+		variables[count++] = xasprintf("CUDA_VISIBLE_DEVICES=%s", host->gpus);
+	if (host->owner.given)
+		variables[count++] = owner_variable(&host->owner);
+	variables[count++] = xasprintf("DSTRAIN_RUN=%s", mark ? mark : "");
+	if (session->rundir)
+		variables[count++] = rundir_variable(session);
+	return variables;
+}
+
+static void variables_free(char **variables)
+{
+	for (size_t i = 0; variables[i]; i++)
+		free(variables[i]);
+	free(variables);
+}
+
+/* `command` has up to two arguments; NULL starts a shell instead of dstrain. */
+static int start_local(const struct host_session *session, const char *command, struct process *out,
+		       struct error *err)
+{
+	char program[] = "/proc/self/exe", shell[] = "/bin/sh";
+	char *word = command ? xstrdup(command) : NULL, *home = path_expand("~"), *rest = word;
+	char *argv[] = { command ? program : shell, strsep(&rest, " "), rest, NULL };
+	char **variables = variables_new(session, home);
+	int status = process_start(out, argv, variables, err);
+
+	variables_free(variables);
+	free(home);
+	free(word);
+	return status;
+}
+
+/* Command for the remote /bin/sh. hosts_entry.c allows no quotes in `env` and `python`. */
+static char *remote_command(const struct host_session *session, const char *command)
+{
+	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789"
+				      "ABCDEFGHIJKLMNOPQRSTUVWXYZ_.,";
+	/* Settings of this environment that apply to all hosts. */
+	static const char *const passed[] = { "DSTRAIN_ISA",	  "DSTRAIN_OPENBLAS",
+					      "DSTRAIN_NCCL",	  "DSTRAIN_NCCL_TIMEOUT",
+					      "NCCL_DEBUG",	  "NCCL_DEBUG_SUBSYS",
+					      "NCCL_P2P_DISABLE", "DSTRAIN_GPU_TIMEOUT" };
+	char **variables = variables_new(session, "$HOME");
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(passed); i++) {
+		const char *value = getenv(passed[i]);
+
+		if (value && strspn(value, letters) == strlen(value))
+			buf_addf(&text, "export %s=%s; ", passed[i], value);
+	}
+	for (size_t i = 0; variables[i]; i++)
+		buf_addf(&text, "export \"%s\"; ", variables[i]);
+	if (command)
+		buf_addf(&text, "exec \"%s\" %s", session->binary, command);
+	else
+		buf_addf(&text, "exec /bin/sh");
+	variables_free(variables);
+	return buf_take(&text);
+}
+
+/* Passes the command to the waiting remote shell. False if there is none, or it has exited. */
+static bool use_shell(struct process *shell, const char *remote, struct process *out)
+{
+	char *line = xasprintf("%s\n", remote);
+	ssize_t length = (ssize_t)strlen(line);
+	bool used = shell->ops && send(shell->in, line, (size_t)length, MSG_NOSIGNAL) == length;
+
+	if (used)
+		*out = *shell;
+	else
+		process_release(shell);
+	*shell = (struct process){ 0 };
+	free(line);
+	return used;
+}
+
+int host_session_start(struct host_session *session, const char *command, struct process *out,
+		       struct error *err)
+{
+	char *remote;
+	int status = 0;
+
+	if (session->host->local)
+		return start_local(session, command, out, err);
+	remote = remote_command(session, command);
+	if (clock_now() > session->shell_until)
+		process_release(&session->shell);
+	if (!use_shell(&session->shell, remote, out))
+		status = ssh_start(session->ssh, remote, out, err);
+	free(remote);
+	return status;
+}
+
+int host_session_shell(const struct host_session *session, struct process *out, struct error *err)
+{
+	char *remote;
+	int status;
+
+	if (session->host->local)
+		return start_local(session, NULL, out, err);
+	remote = remote_command(session, NULL);
+	status = ssh_start(session->ssh, remote, out, err);
+	free(remote);
+	return status;
+}
+
+struct tidying {
+	const struct host_sessions *sessions;
+	const struct workdir *workdir;
+	struct buf *kept; /* [count]: number of new files, or empty */
+};
+
+/* Compiled modules of Python are no results. Hosts with a common home directory may do this at the
+ * same time: the lock goes last, and without it nothing is removed. -cnewer also finds
+ * files that were moved or unpacked there with old times; BusyBox lacks it. */
+static int tidy_one(void *arg, size_t i, struct error *err)
+{
+	struct tidying *tidying = arg;
+	const struct host_session *session = &tidying->sessions->entries[i];
+	struct ssh_command command = { .marker = "dstrain-tidy", .timeout_s = TIDY_S };
+	struct buf script = { 0 };
+	char *path;
+	int status;
+
+	if (!session->ssh || !ssh_is_reachable(session->ssh))
+		return 0;
+	path = workdir_path(session->cache_dir, tidying->workdir->id);
+	buf_addf(&script,
+		 "echo dstrain-tidy\n%s"
+		 "d=\"%s\"\n"
+		 "n=0\n"
+		 "if [ -d \"$d\" ]; then\n"
+		 "[ -e \"$d.lock\" ] || exit 0\n"
+		 "new() { find \"$d\" ! -type d $1 \"$d.lock\" ! -name \"*.pyc\" ! -name "
+		 "\".dstrain-*\"; }\n"
+		 "n=$({ new -cnewer 2>/dev/null || new -newer || echo; } | wc -l)\n"
+		 "fi\n"
+		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
+		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
+		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
+		 host_work_script, path);
+	free(path);
+	command.input = script.data;
+	command.input_length = script.length;
+	status = ssh_run(session->ssh, &command, &tidying->kept[i], err);
+	if (status == 0 && tidying->kept[i].length == 0)
+		workdir_record(tidying->workdir, session->host->name, "");
+	buf_release(&script);
+	return status;
+}
+
+/* `files` is a line with their number. */
+static void log_kept(const struct host_session *session, const struct workdir *workdir,
+		     const char *files)
+{
+	char *path = workdir_path(session->cache_dir, workdir->id);
+
+	log_info(
+		"%s: the program left %.*s new file%s in '%s' (kept until you run `dstrain clean`)",
+		session->host->name, (int)strspn(files, "0123456789"), files,
+		strcmp(files, "1\n") == 0 ? "" : "s", path);
+	free(path);
+}
+
+void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
+			size_t width)
+{
+	size_t count = sessions->count;
+	struct tidying tidying = { .sessions = sessions,
+				   .workdir = workdir,
+				   .kept = xcalloc(count, sizeof(*tidying.kept)) };
+	int *status = xcalloc(count, sizeof(*status));
+	struct error *errors = xcalloc(count, sizeof(*errors));
+	bool left = false;
+
+	fanout(count, width, tidy_one, &tidying, status, errors, NULL);
+	for (size_t i = 0; i < count; i++) {
+		const struct host_session *session = &sessions->entries[i];
+		const char *files = buf_text(&tidying.kept[i]);
+
+		if (status[i] < 0)
+			log_debug("%s", errors[i].text);
+		else if (files[0])
+			log_kept(session, workdir, files);
+		left |= status[i] == 0 && files[0];
+		buf_release(&tidying.kept[i]);
+	}
+	if (left && !workdir->has_outputs)
+		log_info("to have such files copied to this machine, name them in the recipe key "
+			 "outputs, as in --set outputs=out/");
+	free(tidying.kept);
+	free(status);
+	free(errors);
+}
+
+void host_sessions_release(struct host_sessions *sessions)
+{
+	for (size_t i = 0; i < sessions->count; i++)
+		host_session_release(&sessions->entries[i]);
+	free(sessions->entries);
+	*sessions = (struct host_sessions){ 0 };
+}

@@ -1,0 +1,84 @@
+/* A host's state during a run: its SSH session, cache directory and remote processes. */
+#ifndef DSTRAIN_LIB_PROVISION_CONNECTION_HOST_SESSION_H
+#define DSTRAIN_LIB_PROVISION_CONNECTION_HOST_SESSION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/system/process.h"
+
+struct buf;
+struct error;
+struct host;
+struct json;
+struct workdir;
+struct provision_program;
+struct ssh;
+
+struct host_session {
+	const struct host *host;		 /* borrowed */
+	struct ssh *ssh;			 /* NULL for a local host, as is `program` */
+	const struct provision_program *program; /* binary for this host; borrowed */
+	char *cache_dir, *binary;		 /* paths on the host; NULL for a local host */
+	char *address; /* address that SSH connected to; NULL before addresses_resolve */
+	char *relayed; /* hosts that it has reached through a relay, see relay.c; may be NULL */
+	/* A remote shell that waits for a command on stdin, so that the first command needs no new
+	 * channel. Zeroed if the host lacked the binary. */
+	struct process shell;
+	double shell_until; /* clock_now() after which the shell may be about to exit */
+	bool lacks_program, lacks_data, has_gzip, has_openssl,
+		has_workdir; /* set by provision_hosts */
+	uint64_t sent;	     /* bytes uploaded from this machine, after compression */
+	bool has_gpus;
+	/* Memory limits of a remote host and of each of its processes; 0: none is known. */
+	uint64_t memory_bytes, process_bytes;
+	/* Run marker: the value of DSTRAIN_RUN for remote processes (unset for local processes).
+	 * Borrowed; may be NULL. */
+	const char *mark;
+	const char *rundir; /* run directory ID, see rundir_id; borrowed, may be NULL */
+	/* The `variables` and `summary` of its environment (environment/host.py); may be NULL. */
+	struct json *environment;
+};
+
+/* The inputs and outputs are those of provision_hosts. */
+struct host_sessions {
+	struct host_session *entries; /* [count], in host order */
+	size_t count;
+	const volatile int *stop; /* in: nonzero cancels opening; NULL: a signal does */
+	/* in: the run may have used these hosts before. On newly connected hosts, kill leftover
+	 * processes that are marked with `rundir` and the host's name. */
+	bool again;
+	bool admits;  /* in: apply provision_files.admit */
+	bool refused; /* out: it failed, and nothing was uploaded */
+	bool joins;   /* in: a single host is joining a run and can fetch files from the other hosts
+		       */
+};
+
+/* Appends shell commands that set `variable` to the host's cache directory. */
+void host_cache_script(const struct host *host, const char *variable, struct buf *script);
+/* Shell functions for a copy of a program's directory in the cache: `is_work DIR` checks that
+ * dstrain created it and that nothing is mounted in it; `remove_work DIR` removes it only then.
+ * A second argument names another kind of mark. */
+extern const char host_work_script[];
+/* Kills remote processes that have `variable` ("NAME=value") in their environment, except those in
+ * `spared`, a list of pids each followed by a space. */
+int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
+	      struct error *err);
+/* Kills the processes that earlier starts of the run `rundir` left on a remote host. */
+void host_session_kill_earlier(const struct host_session *session);
+/* Starts `dstrain COMMAND` on the host. For a local host, call it from the main thread. */
+int host_session_start(struct host_session *session, const char *command, struct process *out,
+		       struct error *err);
+/* Starts /bin/sh on the host, with the same variables. The calling thread must outlive it. */
+int host_session_shell(const struct host_session *session, struct process *out, struct error *err);
+void host_session_release(struct host_session *session);
+
+/* Removes a finished run's working directories from remote hosts (see provision_add_directory).
+ * Keeps a directory in which the program added or changed files, and logs its path. Skips
+ * unreachable hosts. */
+void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
+			size_t width);
+void host_sessions_release(struct host_sessions *sessions);
+
+#endif

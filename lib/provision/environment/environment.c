@@ -1,0 +1,182 @@
+/* Resolves the Python environment of a run, and keeps its credentials out of uploads. */
+#include "lib/provision/environment/environment.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/environment/environment_call.h"
+#include "lib/rundir/layout.h"
+#include "lib/system/file.h"
+#include "lib/system/stop.h"
+
+bool environment_applies(const struct host *host)
+{
+	return !host->python;
+}
+
+/* Returns the requirement files that exist, in order of preference. */
+static struct json *find_candidates(const struct environment_query *query)
+{
+	static const char *const names[] = { "uv.lock", "pyproject.toml", "requirements.txt" };
+	struct json *candidates = json_array_new();
+
+	if (query->file && file_exists(query->file))
+		json_add_text(candidates, NULL, query->file);
+	for (size_t i = 0; i < ARRAY_SIZE(names) && !query->file; i++) {
+		char *path = path_join(query->directory, names[i]);
+
+		if (file_exists(path))
+			json_add_text(candidates, NULL, path);
+		free(path);
+	}
+	return candidates;
+}
+
+int environment_resolve(struct environment *out, const struct environment_query *query,
+			struct error *err)
+{
+	char *state = query->run_dir ? path_join(query->run_dir, RUNDIR_ENVIRONMENT) : NULL;
+	struct json *request = json_object_new(), *record = NULL;
+	int status = 0;
+
+	json_add(request, "candidates", find_candidates(query));
+	json_add_text(request, "directory", query->directory);
+	json_add_text(request, "state", state);
+	json_add_bool(request, "local", query->local);
+	json_add_bool(request, "remote", query->remote);
+	if ((query->local || query->remote || query->may_grow) &&
+	    (json_size(json_get(request, "candidates")) || (state && file_exists(state)))) {
+		record = environment_call(NULL, json_clone(request), stop_flag(), err);
+		status = record ? 0 : -1;
+	}
+	if (status == 0)
+		*out = (struct environment){ .directory = xstrdup(query->directory),
+					     .record = json_size(record) ? json_clone(record)
+									 : NULL };
+	json_free(record);
+	json_free(request);
+	free(state);
+	return status;
+}
+
+int environment_save(struct environment *environment, const char *run_dir, struct error *err)
+{
+	struct json *request, *record;
+	char *state, *relative;
+
+	if (!environment->record || environment->state)
+		return 0;
+	relative = path_join(run_dir, RUNDIR_ENVIRONMENT);
+	state = path_absolute(relative);
+	free(relative);
+	request = json_object_new();
+	json_add(request, "record", json_clone(environment->record));
+	json_add_text(request, "state", state);
+	record = environment_call(NULL, request, stop_flag(), err);
+	if (!record) {
+		free(state);
+		return -1;
+	}
+	json_free(environment->record);
+	environment->record = record;
+	environment->state = state;
+	return 0;
+}
+
+void environment_release(struct environment *environment)
+{
+	free(environment->directory);
+	json_free(environment->record);
+	free(environment->state);
+	*environment = (struct environment){ 0 };
+}
+
+static bool matches(const char *name, const char *const *patterns)
+{
+	while (*patterns && fnmatch(*patterns, name, 0) != 0)
+		patterns++;
+	return *patterns;
+}
+
+static bool is_included(const struct environment *environment, const char *name)
+{
+	const struct json *files = json_get(environment->record, "files");
+	char *path = path_join(environment->directory, name);
+	bool found = false;
+
+	for (size_t i = 0; i < json_size(files) && !found; i++)
+		found = strcmp(json_text(json_at(files, i)), path) == 0;
+	free(path);
+	return found && fnmatch("*.whl", name, 0) != 0;
+}
+
+enum environment_secrecy environment_secrecy(const struct environment *environment,
+					     const char *name)
+{
+	static const char *const omitted[] = { ".netrc", "*/.netrc", ".pypirc", "*/.pypirc", NULL };
+	static const char *const redacted[] = {
+		"*requirements*.txt", "*requirements*.in", "*constraints*.txt", "*pyproject.toml",
+		"*uv.toml",	      "*uv.lock",	   "*pylock*.toml",	"*poetry.lock",
+		"*Pipfile*",	      "*pip.conf",	   "*setup.cfg",	NULL
+	};
+
+	if (!environment->directory)
+		return ENVIRONMENT_PLAIN;
+	if (matches(name, omitted))
+		return ENVIRONMENT_OMIT;
+	return matches(name, redacted) || is_included(environment, name) ? ENVIRONMENT_REDACT
+									 : ENVIRONMENT_PLAIN;
+}
+
+/* Returns the length of `word` at the start of the text, whose characters are `width` bytes apart,
+ * or 0 if it is not there. */
+static size_t prefix_length(const char *text, size_t length, const char *word, size_t width)
+{
+	size_t at = 0;
+
+	for (; *word; word++, at += width)
+		if (at >= length || text[at] != *word)
+			return 0;
+	return at;
+}
+
+/* Returns the length of "user:password@" at the start of the text, or 0. */
+static size_t userinfo_length(const char *text, size_t length, size_t width)
+{
+	size_t found = 0;
+
+	for (size_t at = 0; at < length && !strchr("/ \t\r\n\"'", text[at]); at += width)
+		if (text[at] == '@')
+			found = at + width;
+	return found <= length ? found : length;
+}
+
+/* pip and uv also read UTF-16, which PowerShell writes. */
+void environment_redact(struct buf *text)
+{
+	char *data = text->data;
+	size_t length = text->length, kept = 0;
+	size_t width = length >= 2 && (memcmp(data, "\xff\xfe", 2) == 0 ||
+				       memcmp(data, "\xfe\xff", 2) == 0)
+			       ? 2
+			       : 1;
+
+	for (size_t at = 0; at < length;) {
+		size_t scheme = prefix_length(data + at, length - at, "http://", width) +
+				prefix_length(data + at, length - at, "https://", width);
+		size_t copied = scheme && scheme <= length - at ? scheme : 1;
+
+		memmove(data + kept, data + at, copied);
+		kept += copied;
+		at += copied;
+		if (copied > 1)
+			at += userinfo_length(data + at, length - at, width);
+	}
+	text->length = kept;
+	buf_add(text, "", 0);
+}

@@ -1,0 +1,56 @@
+/* The orchestrator's connection to the service `outputs` on one host, and what it knows of the
+ * host's output files. */
+#ifndef DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_HOST_H
+#define DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_HOST_H
+
+#include "lib/base/error.h"
+#include "lib/protocol/output_stream.h"
+#include "lib/system/process.h"
+
+struct host_session;
+struct ssh;
+
+/* Flags in addition to enum output_flag. They are stored in the run directory. */
+enum {
+	OUTPUT_WRITTEN = 1 << 8,   /* the program wrote it on this host since it last started */
+	OUTPUT_OVERRULED = 1 << 9, /* an earlier host wrote it too */
+	OUTPUT_WANTED = 1 << 10,   /* it is fetched in this round */
+	OUTPUT_DOUBTFUL = 1 << 11, /* it may be half-written */
+	OUTPUT_DEFERRED = 1 << 12, /* it has changed, but is left for a later round */
+};
+
+struct output_host {
+	char *name;
+	struct output_files known; /* its files as of the last round */
+
+	/* While the host takes part in the run. */
+	const struct host_session *session; /* borrowed; NULL: it does not */
+	struct ssh *own;		    /* a second connection; may be NULL */
+	char *root;			    /* the program's directory */
+	const volatile int *stop;	    /* cancels the round when nonzero */
+	unsigned number;
+
+	/* During a round. */
+	struct process process;
+	struct output_stream stream;
+	struct output_files listed;
+	bool failed;
+	struct error error; /* valid if `failed` */
+};
+
+/* Starts the agent. On a local host, the calling thread must outlive it. */
+int output_host_start(struct output_host *host, struct error *err);
+/* Fills in `listed`. The agent will move files out of the way into the subdirectory `aside`. */
+int output_host_list(struct output_host *host, const struct opt_texts *patterns, const char *aside,
+		     struct error *err);
+/* Fetches the WANTED files into the run directory, and replaces the copies there only after all
+ * have arrived. Files that the host could not send become DEFERRED, and the result is then 1, with
+ * the reason in `err`. */
+int output_host_fetch(struct output_host *host, const char *run_dir, struct error *err);
+/* Has the host move the files `aside` out of the way, then sends it `files` from `home`. */
+int output_host_restore(struct output_host *host, const struct output_files *aside,
+			const char *home, const struct output_files *files, struct error *err);
+void output_host_end_round(struct output_host *host);
+void output_host_release(struct output_host *host);
+
+#endif

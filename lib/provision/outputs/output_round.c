@@ -1,0 +1,375 @@
+/* One pass over all hosts, which collects or restores their output files. */
+#include "lib/provision/outputs/output_round.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/memory.h"
+#include "lib/base/numbers.h"
+#include "lib/base/units.h"
+#include "lib/config/opt.h"
+#include "lib/provision/connection/host_session.h"
+#include "lib/provision/outputs/output_host.h"
+#include "lib/rundir/layout.h"
+#include "lib/system/clock.h"
+#include "lib/system/fanout.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+
+enum {
+	JITTER_BYTES = 1024, /* difference in size between complete versions of a checkpoint */
+	SMALL_BYTES = 1 << 20,
+};
+
+struct pass {
+	const struct output_round *round, *before;
+	enum output_moment moment;
+	char *home; /* the directory of the copies */
+	struct output_files copies;
+	char *aside;
+	int (*action)(const struct pass *pass, struct output_host *host);
+};
+
+static bool takes_part(const struct output_host *host)
+{
+	return host->session && !host->failed;
+}
+
+static int act(void *arg, size_t i, struct error *err)
+{
+	const struct pass *pass = arg;
+	struct output_host *host = &pass->round->hosts[i];
+
+	(void)err;
+	if (takes_part(host))
+		host->failed = pass->action(pass, host) != 0;
+	return 0;
+}
+
+static void for_all(struct pass *pass, int (*action)(const struct pass *, struct output_host *))
+{
+	struct error ignored;
+
+	pass->action = action;
+	fanout_all(pass->round->count, pass->round->width, act, pass, NULL, &ignored);
+}
+
+static int list_host(const struct pass *pass, struct output_host *host)
+{
+	if (host->session->ssh && output_host_start(host, &host->error) < 0)
+		return -1;
+	return output_host_list(host, pass->round->patterns,
+				host->session->ssh ? ".dstrain-old" : pass->aside, &host->error);
+}
+
+static void pass_begin(struct pass *pass)
+{
+	const struct output_round *round = pass->round;
+	struct error err;
+	int status;
+
+	pass->home = path_join(round->run_dir, RUNDIR_OUTPUTS);
+	pass->aside = xasprintf(".dstrain-old/%.3f", clock_wall());
+	status = output_files_list(&pass->copies, pass->home, round->patterns, &err);
+	for (size_t i = 0; i < round->count; i++) {
+		struct output_host *host = &round->hosts[i];
+
+		host->failed = status < 0;
+		if (host->failed)
+			host->error = err;
+		else if (host->session &&
+			 !host->session->ssh) /* it would die with a fanout thread */
+			host->failed = output_host_start(host, &host->error) < 0;
+	}
+	for_all(pass, list_host);
+}
+
+static void pass_end(struct pass *pass)
+{
+	for (size_t i = 0; i < pass->round->count; i++)
+		output_host_end_round(&pass->round->hosts[i]);
+	output_files_release(&pass->copies);
+	free(pass->aside);
+	free(pass->home);
+}
+
+static bool has_changed(const struct output_host *host, const struct output_file *file)
+{
+	return file && !(file->flags & OUTPUT_LINK) &&
+	       !output_file_same(file, output_files_find(&host->known, file->name));
+}
+
+static bool is_overruled(const struct pass *pass, const struct output_host *host, const char *name)
+{
+	for (const struct output_host *first = pass->round->hosts; first < host; first++) {
+		const struct output_file *known = output_files_find(&first->known, name);
+
+		if ((known && known->flags & OUTPUT_WRITTEN) ||
+		    has_changed(first, output_files_find(&first->listed, name)))
+			return true;
+	}
+	return false;
+}
+
+/* A file of an unknown format that was cut short is smaller than its previous version. */
+static bool is_doubtful(const struct pass *pass, const struct output_file *file)
+{
+	const struct output_file *copy = output_files_find(&pass->copies, file->name);
+
+	if (pass->moment == OUTPUT_FINISHED || file->flags & OUTPUT_COMPLETE)
+		return false;
+	if (file->flags & OUTPUT_TRUNCATED)
+		return true;
+	return copy && file->size + numbers_min(copy->size / 2, JITTER_BYTES) < copy->size &&
+	       (pass->moment != OUTPUT_RUNNING || file->flags & OUTPUT_RECENT);
+}
+
+/* A new subdirectory of an output, such as out/checkpoint-500, is of no use without one file. */
+static void doubt_directory(const struct pass *pass, struct output_host *host, const char *name)
+{
+	const char *slash = strrchr(name, '/');
+	size_t length = slash ? (size_t)(slash - name) : 0;
+	char *directory = xstrndup(name, length), *copy = path_join(pass->home, directory);
+	char *above = strrchr(directory, '/');
+	bool is_new = false;
+
+	if (above) {
+		*above = '\0';
+		is_new = output_matches_any(pass->round->patterns, directory) && !file_exists(copy);
+	}
+	for (size_t i = 0; is_new && i < host->listed.count; i++)
+		if (strncmp(host->listed.entries[i].name, name, length + 1) == 0)
+			host->listed.entries[i].flags |= OUTPUT_DOUBTFUL;
+	free(copy);
+	free(directory);
+}
+
+/* True if the host's new files may be those of another run or of the user. */
+static bool is_shared(const struct pass *pass, const struct output_host *host)
+{
+	return pass->moment == OUTPUT_ABANDONED && host->session && !host->session->ssh;
+}
+
+static void choose_files(const struct pass *pass, struct output_host *host)
+{
+	for (size_t i = 0; i < host->listed.count; i++) {
+		struct output_file *file = &host->listed.entries[i];
+
+		if (!has_changed(host, file))
+			continue;
+		if (is_shared(pass, host) && output_files_find(&pass->copies, file->name)) {
+			file->flags |= OUTPUT_DEFERRED;
+			continue;
+		}
+		file->flags |= OUTPUT_WRITTEN;
+		if (is_overruled(pass, host, file->name)) {
+			file->flags |= OUTPUT_OVERRULED;
+		} else if (is_doubtful(pass, file)) {
+			file->flags |= OUTPUT_DOUBTFUL;
+			doubt_directory(pass, host, file->name);
+		}
+	}
+	for (size_t i = 0; i < host->listed.count; i++) {
+		struct output_file *file = &host->listed.entries[i];
+		bool waits = pass->moment == OUTPUT_RUNNING &&
+			     file->flags & (OUTPUT_OPEN | OUTPUT_DOUBTFUL);
+
+		if ((file->flags & (OUTPUT_WRITTEN | OUTPUT_OVERRULED)) == OUTPUT_WRITTEN)
+			file->flags |= waits ? OUTPUT_DEFERRED : OUTPUT_WANTED;
+	}
+}
+
+/* Returns the number of listed files that have all of `flags`, and the first in *first. */
+static size_t count_flagged(const struct output_host *host, uint32_t flags, const char **first)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < host->listed.count; i++)
+		if ((host->listed.entries[i].flags & flags) == flags && count++ == 0)
+			*first = host->listed.entries[i].name;
+	return count;
+}
+
+/* Old checkpoints are removed from the copy only once something new has arrived intact. */
+static bool mirrors_removals(const struct pass *pass, const struct output_host *host)
+{
+	const char *name;
+
+	if (pass->moment == OUTPUT_FINISHED)
+		return true;
+	if (is_shared(pass, host))
+		return false;
+	for (size_t i = 0; i < host->listed.count; i++) {
+		const struct output_file *file = &host->listed.entries[i];
+
+		if ((file->flags & (OUTPUT_DEFERRED | OUTPUT_OPEN)) == OUTPUT_DEFERRED &&
+		    file->size >= SMALL_BYTES)
+			return false; /* it changed while it was being copied */
+	}
+	return count_flagged(host, OUTPUT_WANTED, &name) &&
+	       !count_flagged(host, OUTPUT_DOUBTFUL, &name);
+}
+
+/* Updates what is known of a host, and removes the copies of files that it has removed. */
+static void remember(const struct pass *pass, struct output_host *host, bool removes)
+{
+	struct output_files known = { 0 };
+
+	for (size_t i = 0; i < host->listed.count; i++) {
+		const struct output_file *file = &host->listed.entries[i];
+		const struct output_file *was = output_files_find(&host->known, file->name);
+
+		if (file->flags & OUTPUT_DEFERRED || output_file_same(file, was))
+			file = was;
+		if (file)
+			output_files_add(&known, file);
+	}
+	for (size_t i = 0; i < host->known.count; i++) {
+		const struct output_file *was = &host->known.entries[i];
+
+		if (output_files_find(&host->listed, was->name) || was->flags & OUTPUT_OVERRULED ||
+		    !output_file_same(was, output_files_find(&pass->copies, was->name)))
+			continue;
+		if (removes)
+			output_remove(pass->home, was->name);
+		else
+			output_files_add(&known, was);
+	}
+	output_files_sort(&known);
+	output_files_release(&host->known);
+	host->known = known;
+}
+
+/* A file that changes during a periodic copy is left for the next one. */
+static int fetch_host(const struct pass *pass, struct output_host *host)
+{
+	int status = output_host_fetch(host, pass->round->run_dir, &host->error);
+
+	if (status < 0)
+		output_files_release(&host->listed);
+	return status > 0 && pass->moment == OUTPUT_RUNNING ? 0 : status;
+}
+
+static void log_omissions(const struct pass *pass, const struct output_host *host)
+{
+	const char *name = NULL;
+	size_t count = count_flagged(host, OUTPUT_WANTED | OUTPUT_DOUBTFUL, &name);
+
+	if (count)
+		log_warn("%s: %zu output file%s, such as '%s', may be half-written; saved in "
+			 "'%s/" RUNDIR_PARTIAL "', without replacing earlier copies",
+			 host->name, count, count == 1 ? "" : "s", name, pass->round->run_dir);
+	count = is_shared(pass, host) ? count_flagged(host, OUTPUT_WANTED, &name) : 0;
+	if (count)
+		log_warn("assuming that this run wrote %zu file%s in '%s' that it had not copied, "
+			 "such as '%s'",
+			 count, count == 1 ? "" : "s", host->root, name);
+	count = pass->moment == OUTPUT_RUNNING ? 0 : count_flagged(host, OUTPUT_LINK, &name);
+	if (count)
+		log_warn("%s: not copying %zu symbolic link%s among the outputs, such as '%s'",
+			 host->name, count, count == 1 ? "" : "s", name);
+}
+
+void output_round_collect(const struct output_round *round, enum output_moment moment)
+{
+	struct pass pass = { .round = round, .moment = moment };
+	struct error ignored;
+
+	pass_begin(&pass);
+	for (size_t i = 0; i < round->count; i++)
+		if (takes_part(&round->hosts[i]))
+			choose_files(&pass, &round->hosts[i]);
+		else
+			output_files_release(&round->hosts[i].listed);
+	for_all(&pass, fetch_host);
+	output_files_release(&pass.copies);
+	output_files_list(&pass.copies, pass.home, round->patterns, &ignored);
+	for (size_t i = 0; i < round->count; i++) {
+		struct output_host *host = &round->hosts[i];
+		const char *name;
+
+		if (takes_part(host) || count_flagged(host, OUTPUT_WANTED, &name))
+			remember(&pass, host, !host->failed && mirrors_removals(&pass, host));
+		log_omissions(&pass, host);
+	}
+	pass_end(&pass);
+}
+
+/* Returns the files that a host had in the previous start; NULL if it took no part. */
+static const struct output_files *known_before(const struct pass *pass,
+					       const struct output_host *host)
+{
+	for (size_t i = 0; i < pass->before->count; i++)
+		if (strcmp(pass->before->hosts[i].name, host->name) == 0)
+			return &pass->before->hosts[i].known;
+	return NULL;
+}
+
+/* Chooses the files to move out of the way: other versions than the run's, and files that the run
+ * does not have. In the user's own directory, the latter stay unless they have changed since the
+ * previous start. All others become `known`. */
+static void choose_aside(const struct pass *pass, struct output_host *host,
+			 struct output_files *aside)
+{
+	const struct output_files *before = known_before(pass, host);
+
+	for (size_t i = 0; i < host->listed.count; i++) {
+		struct output_file *file = &host->listed.entries[i];
+		const struct output_file *copy = output_files_find(&pass->copies, file->name);
+		const struct output_file *was =
+			before ? output_files_find(before, file->name) : NULL;
+		bool unchanged = output_file_same(was, file);
+		bool overruled = unchanged && was->flags & OUTPUT_OVERRULED;
+
+		if (file->flags & OUTPUT_LINK && !copy)
+			continue;
+		/* Two hosts may write different small files of one size in the same clock tick. */
+		if (copy ? output_file_same(file, copy) && !(overruled && file->size < SMALL_BYTES)
+			 : !host->session->ssh && (unchanged || !before))
+			output_files_add(&host->known, file);
+		else if (!copy || !unchanged || overruled)
+			output_files_add(aside, file);
+	}
+}
+
+static int restore_host(const struct pass *pass, struct output_host *host)
+{
+	struct output_files aside = { 0 }, files = { 0 };
+	uint64_t bytes = 0;
+	char size[32];
+	int status;
+
+	choose_aside(pass, host, &aside);
+	for (size_t i = 0; i < pass->copies.count; i++) {
+		const struct output_file *copy = &pass->copies.entries[i];
+
+		if (copy->flags & OUTPUT_LINK || output_files_find(&host->known, copy->name))
+			continue;
+		output_files_add(&files, copy);
+		bytes += copy->size;
+	}
+	if (files.count)
+		log_info("%s: restoring %zu output file%s (%s)", host->name, files.count,
+			 files.count == 1 ? "" : "s",
+			 units_show_bytes(size, sizeof(size), (double)bytes));
+	if (aside.count && !host->session->ssh)
+		log_warn("moving %zu file%s, such as '%s', to '%s/%s' to restore the run's outputs",
+			 aside.count, aside.count == 1 ? "" : "s", aside.entries[0].name,
+			 host->root, pass->aside);
+	status = output_host_restore(host, &aside, pass->home, &files, &host->error);
+	for (size_t i = 0; i < files.count; i++)
+		output_files_add(&host->known, &files.entries[i]);
+	output_files_sort(&host->known);
+	output_files_release(&aside);
+	output_files_release(&files);
+	return status;
+}
+
+void output_round_restore(const struct output_round *round, const struct output_round *before)
+{
+	struct pass pass = { .round = round, .before = before };
+
+	pass_begin(&pass);
+	for_all(&pass, restore_host);
+	pass_end(&pass);
+}

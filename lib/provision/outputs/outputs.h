@@ -1,0 +1,45 @@
+/*
+ * Keeps a copy of a program's output files in the run directory, and restores them to the hosts
+ * before it starts again. The run directory has:
+ *   outputs/          the copies
+ *   outputs.partial/  files that may be half-written; never restored
+ *   work/outputs      the hosts of the latest start, and the versions of their files
+ */
+#ifndef DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUTS_H
+#define DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct control_server;
+struct error;
+struct host_sessions;
+struct opt_texts;
+struct outputs;
+
+/* All borrowed until outputs_free. */
+struct outputs_env {
+	const struct opt_texts *patterns;
+	const char *run_dir;
+	const char *directory; /* of the program on this machine */
+	const char *work_id;   /* see workdir.h */
+	double every_s;	       /* interval of collections; 0: only at the end */
+	size_t width;	       /* hosts served in parallel */
+	bool resumes;
+};
+
+struct outputs *outputs_new(const struct outputs_env *env);
+/* Before the workers start: collects what the last collection missed on these hosts, restores the
+ * outputs, and begins to collect periodically. Borrows the sessions until outputs_end. Returns the
+ * number of hosts that failed, as provision_hosts does. */
+size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessions, int *status,
+		     struct error *errors);
+/* After the workers have exited: collects the outputs, while serving `server`. A further signal
+ * cancels that. `finished`: the program has completed. Does nothing unless outputs_begin succeeded.
+ */
+void outputs_end(struct outputs *outputs, bool finished, struct control_server *server);
+/* At the end of the run, logs where the outputs are. Fails if the last collection missed any. */
+int outputs_report(const struct outputs *outputs, struct error *err);
+void outputs_free(struct outputs *outputs); /* accepts NULL */
+
+#endif

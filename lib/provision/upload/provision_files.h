@@ -1,0 +1,87 @@
+/* Collects the files that a run needs on its hosts. */
+#ifndef DSTRAIN_LIB_PROVISION_UPLOAD_PROVISION_FILES_H
+#define DSTRAIN_LIB_PROVISION_UPLOAD_PROVISION_FILES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/base/buf.h"
+#include "lib/provision/connection/workdir.h"
+#include "lib/provision/environment/environment.h"
+#include "lib/provision/upload/secrecy.h"
+
+struct cache_file;
+struct error;
+struct host_sessions;
+struct input_file;
+struct links;
+struct upload_sources;
+
+/* A file that workers need. */
+struct provision_file {
+	char *path;	 /* local path */
+	char digest[65]; /* SHA-256, hex; "" if it is neither sent nor a recorded input */
+	uint64_t bytes;
+	/* If not empty, sent instead of the file: a directory part (snapshot.h) or the binary. */
+	struct buf content;
+	/* If not NULL, sent instead of the file; `digest` and `bytes` then describe it. Owned. */
+	struct cache_file *prepared;
+	char local_digest[65]; /* of the file at `path`, if it is a recorded input */
+};
+
+/* Returns the path from which the bytes for the hosts are read. */
+const char *provision_file_source(const struct provision_file *file);
+
+/* A file in the program's directory. It is sent unless secrecy_withholds it. */
+struct listed_file {
+	char *name; /* relative to the directory */
+	enum secrecy secrecy;
+};
+
+struct provision_programs;
+
+struct provision_files {
+	struct provision_file *entries; /* [0] is the dstrain binary */
+	size_t count;
+	struct provision_programs *programs; /* binaries for remote hosts; may be NULL */
+	bool uses_gpus, needs_gpus;	     /* workers use GPUs if present, or require them */
+	const struct links *links;	     /* known links between hosts; borrowed, may be NULL */
+	const char *ports;		     /* transport.port; borrowed, may be NULL */
+	char *schema;			     /* control_plan.schema, or a census; may be NULL */
+	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
+	char *store;	      /* control_plan.store, for local workers; may be NULL */
+	struct workdir workdir;
+	struct environment environment;
+	struct secret_files secrets;
+	struct listed_file *listed; /* set by provision_add_directory; sorted by name */
+	size_t listed_count;
+	struct upload_sources *sources;
+	int pins; /* descriptor that holds the locks of provision_is_pinned, if positive */
+	/* Optional. Called with the queried hosts of a launch, before anything is uploaded. Fails
+	 * if they cannot run the job. */
+	int (*admit)(void *arg, const struct host_sessions *sessions, struct error *err);
+	void *admit_arg;
+};
+
+/* Collects the dstrain binary (/proc/self/exe) and the given files; a missing file is an error.
+ * Computes digests only if `travel` is set, that is, if some host is remote. */
+int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
+		      struct error *err);
+/* Adds one more file, unless it is already listed. */
+int provision_add_file(struct provision_files *files, const char *path, bool travel,
+		       struct error *err);
+/* Adds a recorded input, whose digest local workers check, too. Remote hosts receive `prepared`
+ * instead, unless it is NULL. Takes ownership of it. */
+int provision_add_input(struct provision_files *files, const struct input_file *input,
+			struct cache_file *prepared, struct error *err);
+/* Adds a part of the directory `path`; takes ownership of its bytes. */
+void provision_add_part(struct provision_files *files, const char *path, struct buf *part);
+
+bool provision_has_directory(const struct provision_files *files);
+/* True if a process on this machine has collected a file with this digest, or if that cannot be
+ * determined. */
+bool provision_is_pinned(const char *digest);
+void provision_files_release(struct provision_files *files);
+
+#endif

@@ -1,0 +1,190 @@
+/* Finds the files in a program's directory that give access to hosts, or that may hold secrets. */
+#define _GNU_SOURCE /* memmem, FNM_CASEFOLD */
+#include "lib/provision/upload/secrecy.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/hosts/hosts.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/system/file.h"
+
+#define BASE64 "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+
+enum {
+	KEY_LINE = 40,	   /* base64 characters; the shortest key has 64 in its first line */
+	KEY_HEADERS = 256, /* bytes between the marker and that line, as in "Proc-Type: ..." */
+};
+
+static const struct secret_file *find_file(const struct secret_files *files,
+					   const struct stat *about)
+{
+	for (const struct secret_file *f = files->entries; f && f < files->entries + files->count;
+	     f++)
+		if (f->device == about->st_dev && f->inode == about->st_ino)
+			return f;
+	return NULL;
+}
+
+static bool matches(const char *name, const char *const *patterns)
+{
+	while (*patterns && fnmatch(*patterns, name, FNM_CASEFOLD) != 0)
+		patterns++;
+	return *patterns != NULL;
+}
+
+/* Text that only mentions a marker has no key after it. A buf ends with a NUL. */
+static bool starts_key(const char *text)
+{
+	for (const char *at = text; at < text + KEY_HEADERS && *at && strncmp(at, "--END", 5) != 0;
+	     at++)
+		if (strspn(at, BASE64) >= KEY_LINE)
+			return true;
+	return false;
+}
+
+/* Recognises the formats of OpenSSH, PEM, OpenPGP, ssh.com and PuTTY, also within other text. */
+static bool has_private_key(const struct buf *content)
+{
+	static const char *const markers[] = { "PRIVATE KEY-----", "PRIVATE KEY BLOCK-----",
+					       "PRIVATE KEY ----", "Private-Lines: " };
+	const char *text = buf_text(content), *end = text + content->length;
+
+	for (size_t i = 0; i < ARRAY_SIZE(markers); i++) {
+		size_t length = strlen(markers[i]);
+
+		for (const char *at = text;
+		     (at = memmem(at, (size_t)(end - at), markers[i], length));) {
+			at += length;
+			if (starts_key(at))
+				return true;
+		}
+	}
+	return false;
+}
+
+/* Also true for a link to a file in a .ssh directory, because links to files are followed. */
+static bool is_ssh_file(const char *path, const char *name)
+{
+	static const char *const paths[] = { ".ssh", ".ssh/*", "*/.ssh", "*/.ssh/*", NULL };
+	static const char *const names[] = { "known_hosts",	"known_hosts2",
+					     "known_hosts.old", "ssh_known_hosts",
+					     "authorized_keys", NULL };
+	struct stat about;
+	char *target =
+		lstat(path, &about) == 0 && S_ISLNK(about.st_mode) ? realpath(path, NULL) : NULL;
+	bool is = matches(name, paths) || matches(path_base(name), names) ||
+		  (target && matches(target, paths));
+
+	free(target);
+	return is;
+}
+
+static bool is_suspect(const char *name)
+{
+	static const char *const suspects[] = { "*.env",
+						".env.*",
+						".envrc",
+						".netrc",
+						".pypirc",
+						".npmrc",
+						".pgpass",
+						".git-credentials",
+						"credentials",
+						"*credentials.json",
+						"client_secret*.json",
+						"kaggle.json",
+						"secrets.json",
+						"secrets.toml",
+						"secrets.yaml",
+						"secrets.yml",
+						"*.p12",
+						"*.pfx",
+						"*.jks",
+						NULL };
+	static const char *const examples[] = { "*example*", "*sample*", "*template*", NULL };
+
+	return matches(path_base(name), suspects) && !matches(path_base(name), examples);
+}
+
+/* Source files are always copied, because the program cannot run without them. */
+static enum secrecy secrecy_of_content(const char *name, const struct buf *content)
+{
+	static const char *const yaml[] = { "*.yaml", "*.yml", NULL };
+
+	if (has_private_key(content))
+		return snapshot_is_source(name) ? SECRECY_SUSPECT : SECRECY_KEY;
+	return matches(name, yaml) && hosts_file_resembles(content) ? SECRECY_OTHER_HOSTS
+								    : SECRECY_NONE;
+}
+
+void secret_files_add(struct secret_files *files, const char *path, enum secrecy secrecy)
+{
+	struct stat about;
+
+	if (!path || stat(path, &about) < 0 || !S_ISREG(about.st_mode) || find_file(files, &about))
+		return;
+	files->entries = xgrow(files->entries, files->count, sizeof(*files->entries));
+	files->entries[files->count++] =
+		(struct secret_file){ about.st_dev, about.st_ino, secrecy };
+}
+
+void secret_files_add_hosts(struct secret_files *files, const struct hosts *hosts)
+{
+	for (size_t i = 0; i < hosts->count; i++) {
+		const struct host *host = &hosts->entries[i];
+
+		for (size_t k = 0; k < host->identity_count; k++)
+			secret_files_add(files, host->identities[k], SECRECY_KEY);
+		for (size_t k = 0; k < host->known_hosts_count; k++)
+			secret_files_add(files, host->known_hosts[k], SECRECY_SSH);
+		for (size_t k = 0; k < host->global_known_hosts_count; k++)
+			secret_files_add(files, host->global_known_hosts[k], SECRECY_SSH);
+	}
+}
+
+void secret_files_release(struct secret_files *files)
+{
+	free(files->entries);
+	*files = (struct secret_files){ 0 };
+}
+
+enum secrecy secrecy_of(const struct secret_files *named, const char *directory, const char *name,
+			const struct buf *content)
+{
+	char *path = path_join(directory, name);
+	struct stat about;
+	const struct secret_file *file = stat(path, &about) == 0 ? find_file(named, &about) : NULL;
+	enum secrecy secrecy = file ? file->secrecy : SECRECY_NONE;
+
+	if (!file && content)
+		secrecy = secrecy_of_content(name, content);
+	if (!secrecy_withholds(secrecy) && is_ssh_file(path, name))
+		secrecy = SECRECY_SSH;
+	free(path);
+	return secrecy == SECRECY_NONE && is_suspect(name) ? SECRECY_SUSPECT : secrecy;
+}
+
+bool secrecy_withholds(enum secrecy secrecy)
+{
+	return secrecy > SECRECY_SUSPECT;
+}
+
+const char *secrecy_describe(enum secrecy secrecy)
+{
+	static const char *const texts[] = {
+		[SECRECY_SUSPECT] = "may hold secrets",
+		[SECRECY_KEY] = "private key",
+		[SECRECY_HOSTS] = "hosts file",
+		[SECRECY_OTHER_HOSTS] = "hosts file",
+		[SECRECY_SSH] = "SSH file",
+		[SECRECY_CREDENTIALS] = "credentials",
+	};
+
+	return texts[secrecy];
+}

@@ -1,0 +1,437 @@
+/*
+ * Uploads the data files in rounds. Every host's agent reports which files it has, and claims
+ * those that no other process is writing: of the hosts that share a home directory, only one
+ * receives a file. A round sends files that the same hosts need along one tree. The next round
+ * continues where a host stopped, and avoids the edges that failed.
+ */
+#include "lib/provision/upload/upload.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/units.h"
+#include "lib/hosts/hosts.h"
+#include "lib/provision/connection/host_session.h"
+#include "lib/provision/upload/provision_files.h"
+#include "lib/provision/upload/upload_agent.h"
+#include "lib/provision/upload/upload_feed.h"
+#include "lib/provision/upload/upload_tree.h"
+#include "lib/provision/upload/upload_versions.h"
+#include "lib/system/clock.h"
+#include "lib/system/fanout.h"
+#include "lib/system/file_watch.h"
+#include "lib/system/log.h"
+
+enum { STRIKES = 2 }; /* failed parents, after which a host receives from this machine */
+
+static const double wait_s = 0.05; /* between rounds that only wait for other writers */
+
+struct target {
+	struct rounds *rounds;
+	struct upload_agent agent; /* without a peer: the host takes no part */
+	unsigned strikes;
+	struct upload_feed *feed;
+	uint64_t held, bytes; /* of this round's files */
+};
+
+struct rounds {
+	struct upload *upload;
+	struct target *targets;
+	struct upload_tree tree;
+	struct upload_versions versions;
+	char key[DIGEST_HEX];
+	uint64_t number;
+	struct json *batch;		      /* indices of this round's files */
+	const struct provision_file *changed; /* no longer has its digest; or NULL */
+};
+
+/* A host joins while the run may replace its links, and has only one source anyway. */
+const struct links *upload_links(const struct upload *upload)
+{
+	return upload->joins ? NULL : upload->files->links;
+}
+
+const char *upload_ports(const struct upload *upload, size_t host)
+{
+	const char *ports = upload->files->ports ? upload->files->ports : "0";
+
+	/* Workers of the run may need a fixed port at any time. */
+	return upload->joins && host > 0 && strcmp(ports, "0") != 0 ? "" : ports;
+}
+
+void upload_show(struct upload *upload, size_t host, const char *from, uint64_t done,
+		 uint64_t bytes)
+{
+	char done_text[32], bytes_text[32];
+
+	if (done < bytes && (from || clock_now() < upload->shown + 1))
+		return;
+	upload->shown = clock_now();
+	log_info("%s: %s of %s %s%s", upload->sessions[host].host->name,
+		 units_show_bytes(done_text, sizeof(done_text), (double)done),
+		 units_show_bytes(bytes_text, sizeof(bytes_text), (double)bytes),
+		 from ? "received from " : "sent", from ? from : "");
+}
+
+static const char *name_of(const struct rounds *rounds, size_t host)
+{
+	return host < rounds->upload->count ? rounds->upload->sessions[host].host->name : NULL;
+}
+
+static const struct json *state_of(const struct target *target, size_t file)
+{
+	return json_at(json_get(target->agent.reply, "files"), file);
+}
+
+static enum upload_role role_of(const struct target *target, size_t file)
+{
+	const char *text = json_text(state_of(target, file));
+
+	if (!target->agent.peer)
+		return UPLOAD_IDLE;
+	return !text ? UPLOAD_NEEDS : strcmp(text, "complete") == 0 ? UPLOAD_HAS : UPLOAD_IDLE;
+}
+
+static bool has_all(const struct target *target)
+{
+	for (size_t file = 0; file + 1 < target->rounds->upload->files->count; file++)
+		if (role_of(target, file) != UPLOAD_HAS)
+			return false;
+	return true;
+}
+
+/* A host that only served as a source has not failed. */
+static void drop(struct rounds *rounds, size_t host, const struct error *err)
+{
+	struct upload *upload = rounds->upload;
+
+	if (upload->sessions[host].lacks_data && !has_all(&rounds->targets[host])) {
+		upload->status[host] = -1;
+		upload->errors[host] = *err;
+	}
+	upload_agent_release(&rounds->targets[host].agent);
+}
+
+static void on_all(struct rounds *rounds, size_t width, fanout_action *action)
+{
+	size_t count = rounds->upload->count;
+	struct error *errors = xcalloc(count, sizeof(*errors));
+	int *status = xcalloc(count, sizeof(*status));
+
+	fanout(count, width, action, rounds, status, errors, NULL);
+	for (size_t i = 0; i < count; i++)
+		if (status[i] < 0)
+			drop(rounds, i, &errors[i]);
+	free(errors);
+	free(status);
+}
+
+static struct json *files_new(const struct provision_files *files)
+{
+	struct json *list = json_array_new();
+
+	for (size_t i = 1; i < files->count; i++) {
+		struct json *entry = json_object_new();
+		char origin[DIGEST_HEX];
+
+		upload_origin(origin, files->entries[i].path);
+		json_add_text(entry, "digest", files->entries[i].digest);
+		json_add_text(entry, "origin", origin);
+		json_add_count(entry, "bytes", files->entries[i].bytes);
+		json_add(list, NULL, entry);
+	}
+	return list;
+}
+
+static int open_agent(void *arg, size_t host, struct error *err)
+{
+	struct rounds *rounds = arg;
+	struct upload *upload = rounds->upload;
+	struct upload_agent *agent = &rounds->targets[host].agent;
+	struct json *request;
+
+	if (!agent->session->ssh || upload->status[host] < 0)
+		return 0;
+	request = json_object_new();
+	json_add_text(request, "key", rounds->key);
+	json_add_count(request, "id", host);
+	json_add_text(request, "ports", upload_ports(upload, host));
+	json_add(request, "files", files_new(upload->files));
+	if (upload_agent_open(agent, request, err) < 0)
+		return -1;
+	request = upload_versions_update(&rounds->versions, agent->reply);
+	if (!request)
+		return 0;
+	upload_agent_send(agent, request);
+	if (upload_agent_await(agent, NULL, NULL, err) < 0)
+		return error_prefix(err, "%s", name_of(rounds, host));
+	return 0;
+}
+
+static int close_agent(void *arg, size_t host, struct error *err)
+{
+	struct rounds *rounds = arg;
+
+	(void)err;
+	upload_agent_free_port(&rounds->targets[host].agent, upload_ports(rounds->upload, host));
+	upload_agent_release(&rounds->targets[host].agent);
+	return 0;
+}
+
+static bool is_needed(const struct rounds *rounds, size_t file)
+{
+	for (size_t i = 0; i < rounds->upload->count; i++)
+		if (role_of(&rounds->targets[i], file) == UPLOAD_NEEDS)
+			return true;
+	return false;
+}
+
+static bool has_same_roles(const struct rounds *rounds, size_t file, size_t other)
+{
+	for (size_t i = 0; i < rounds->upload->count; i++)
+		if (role_of(&rounds->targets[i], file) != role_of(&rounds->targets[i], other))
+			return false;
+	return true;
+}
+
+/* Takes the first file that a host needs, and all that have the same sources and receivers. */
+static void plan_round(struct rounds *rounds)
+{
+	const struct provision_files *files = rounds->upload->files;
+	size_t first = 0, count = files->count - 1;
+
+	while (first < count && !is_needed(rounds, first))
+		first++;
+	json_free(rounds->batch);
+	rounds->batch = json_array_new();
+	for (size_t file = first; file < count; file++)
+		if (has_same_roles(rounds, first, file))
+			json_add_count(rounds->batch, NULL, file);
+	for (size_t i = 0; i < rounds->upload->count; i++) {
+		struct target *target = &rounds->targets[i];
+
+		target->held = target->bytes = 0;
+		for (size_t k = 0; k < json_size(rounds->batch); k++) {
+			size_t file = json_count(json_at(rounds->batch, k), 0);
+
+			target->held += json_count(state_of(target, file), 0);
+			target->bytes += files->entries[1 + file].bytes;
+		}
+		rounds->tree.nodes[i] = (struct upload_node){
+			.role = first < count ? role_of(target, first) : UPLOAD_IDLE,
+			.held = target->held,
+			.direct = target->strikes >= STRIKES,
+		};
+	}
+	upload_tree_build(&rounds->tree);
+}
+
+static struct json *transfer_new(const struct rounds *rounds, size_t host)
+{
+	struct json *request = json_object_new(), *children = json_array_new(), *offsets;
+	size_t parent = rounds->tree.nodes[host].parent;
+
+	json_add_text(request, "do", "transfer");
+	json_add_count(request, "round", rounds->number);
+	for (size_t i = 0; i < rounds->upload->count; i++)
+		if (rounds->tree.nodes[i].parent == host)
+			json_add(children, NULL, json_clone(rounds->targets[i].agent.peer));
+	json_add(request, "children", children);
+	if (parent == UPLOAD_NONE)
+		return request;
+	if (parent != UPLOAD_USER)
+		json_add(request, "parent", json_clone(rounds->targets[parent].agent.peer));
+	offsets = json_array_new();
+	for (size_t k = 0; k < json_size(rounds->batch); k++)
+		json_add(offsets, NULL,
+			 json_clone(state_of(&rounds->targets[host],
+					     json_count(json_at(rounds->batch, k), 0))));
+	json_add(request, "files", json_clone(rounds->batch));
+	json_add(request, "offsets", offsets);
+	return request;
+}
+
+static int take_beat(void *arg, const struct json *beat, struct error *err)
+{
+	struct target *target = arg;
+	struct rounds *rounds = target->rounds;
+	uint64_t done = target->held + json_get_count(beat, "received", 0);
+
+	if (json_get_count(beat, "round", 0) != rounds->number)
+		return 0;
+	if (done > target->held && done < target->bytes)
+		upload_show(rounds->upload, (size_t)(target - rounds->targets), NULL, done,
+			    target->bytes);
+	return upload_feed_beat(target->feed, beat, err);
+}
+
+static int transfer(void *arg, size_t host, struct error *err)
+{
+	struct rounds *rounds = arg;
+	struct target *target = &rounds->targets[host];
+	size_t parent = rounds->tree.nodes[host].parent;
+	struct json *request;
+	int status;
+
+	if (!target->agent.peer)
+		return 0;
+	if (parent == UPLOAD_USER && rounds->changed)
+		return error_set(err, "%s: " FILE_CHANGED, name_of(rounds, host),
+				 rounds->changed->path);
+	request = transfer_new(rounds, host);
+	upload_agent_send(&target->agent, json_clone(request));
+	if (parent == UPLOAD_USER)
+		target->feed = upload_feed_start(&target->agent, rounds->upload->files, request);
+	status = upload_agent_await(&target->agent, target->feed ? take_beat : NULL, target, err);
+	if (target->feed)
+		target->agent.session->sent += upload_feed_end(target->feed, status < 0);
+	target->feed = NULL;
+	json_free(request);
+	if (status < 0)
+		return error_prefix(err, "%s", name_of(rounds, host));
+	if (parent != UPLOAD_NONE && !json_get(target->agent.reply, "problem"))
+		upload_show(rounds->upload, host, name_of(rounds, parent), target->bytes,
+			    target->bytes);
+	return 0;
+}
+
+static void find_changed(struct rounds *rounds)
+{
+	for (size_t k = 0; k < json_size(rounds->batch) && !rounds->changed; k++) {
+		const struct provision_file *file =
+			&rounds->upload->files
+				 ->entries[1 + json_count(json_at(rounds->batch, k), 0)];
+		char digest[DIGEST_HEX] = "";
+		struct error ignored;
+
+		if (file->content.length)
+			continue;
+		digest_prefix(digest, provision_file_source(file), file->bytes, &ignored);
+		if (strcmp(digest, file->digest) != 0)
+			rounds->changed = file;
+	}
+}
+
+static bool has_succeeded(const struct target *target)
+{
+	return target->agent.peer && !json_get(target->agent.reply, "problem");
+}
+
+/* Every failure removes a host or an edge, or follows from one that does, so the rounds end. A
+ * wrong digest removes the partial file, which may have been the damaged part. */
+static void judge(struct rounds *rounds, size_t host)
+{
+	struct target *target = &rounds->targets[host];
+	const char *problem = json_get_text(target->agent.reply, "problem");
+	const char *kind = json_get_text(target->agent.reply, "kind");
+	size_t parent = rounds->tree.nodes[host].parent;
+	struct error err;
+
+	if (!problem || !kind || parent == UPLOAD_NONE || strcmp(kind, "claim") == 0)
+		return;
+	if (parent != UPLOAD_USER) {
+		if (strcmp(kind, "connect") != 0 && !has_succeeded(&rounds->targets[parent]))
+			return;
+		upload_tree_cut(&rounds->tree, parent, host);
+		(target->strikes++ == 0 ? log_info : log_debug)(
+			"%s: cannot receive files from %s: %s", name_of(rounds, host),
+			name_of(rounds, parent), problem);
+		return;
+	}
+	if (strcmp(kind, "digest") == 0) {
+		find_changed(rounds);
+		if (rounds->changed || target->held > 0)
+			return;
+	}
+	error_set(&err, "%s: %s; run again to resume the upload", name_of(rounds, host), problem);
+	drop(rounds, host, &err);
+}
+
+static bool is_done(const struct rounds *rounds)
+{
+	for (size_t i = 0; i < rounds->upload->count; i++)
+		if (rounds->targets[i].agent.peer && !has_all(&rounds->targets[i]))
+			return false;
+	return true;
+}
+
+/* Hosts forward the data to each other, so the largest need determines the time. */
+static void announce(const struct rounds *rounds)
+{
+	const struct provision_files *files = rounds->upload->files;
+	const double noticeable = 64 << 20, gigabit = 125e6;
+	char bytes_text[32], time_text[32];
+	uint64_t most = 0;
+	size_t hosts = 0;
+
+	for (size_t i = 0; i < rounds->upload->count; i++) {
+		const struct target *target = &rounds->targets[i];
+		uint64_t bytes = 0;
+
+		for (size_t file = 0; file + 1 < files->count; file++)
+			if (role_of(target, file) == UPLOAD_NEEDS)
+				bytes += files->entries[1 + file].bytes -
+					 json_count(state_of(target, file), 0);
+		hosts += bytes > 0;
+		most = bytes > most ? bytes : most;
+	}
+	if ((double)most >= noticeable)
+		log_info("uploading %s to %zu host%s, which takes at least %s at 1 Gbit/s",
+			 units_show_bytes(bytes_text, sizeof(bytes_text), (double)most), hosts,
+			 hosts == 1 ? "" : "s",
+			 units_show_seconds(time_text, sizeof(time_text), (double)most / gigabit));
+}
+
+static void run_rounds(struct rounds *rounds)
+{
+	struct upload *upload = rounds->upload;
+
+	for (size_t i = 0; i < upload->count; i++)
+		rounds->targets[i] = (struct target){
+			.rounds = rounds,
+			.agent = { .session = &upload->sessions[i], .stop = upload->stop },
+		};
+	upload_tree_init(&rounds->tree, upload->sessions, upload->count, upload_links(upload));
+	on_all(rounds, upload->width, open_agent);
+	announce(rounds);
+	while (!is_done(rounds)) {
+		rounds->number++;
+		plan_round(rounds);
+		if (json_size(rounds->batch) == 0)
+			clock_sleep(wait_s);
+		on_all(rounds, upload->count, transfer);
+		for (size_t i = 0; i < upload->count; i++)
+			judge(rounds, i);
+	}
+	on_all(rounds, upload->count, close_agent);
+}
+
+void upload_data(struct upload *upload)
+{
+	struct rounds rounds = { .upload = upload };
+	bool needed = false;
+	struct error err;
+	int status;
+
+	for (size_t i = 0; i < upload->count; i++)
+		needed |= upload->status[i] == 0 && upload->sessions[i].lacks_data;
+	if (!needed)
+		return;
+	rounds.targets = xcalloc(upload->count, sizeof(*rounds.targets));
+	upload_versions_init(&rounds.versions, upload->files);
+	status = upload_key(rounds.key, &err);
+	if (status == 0)
+		run_rounds(&rounds);
+	for (size_t i = 0; i < upload->count; i++) {
+		if (status < 0 && upload->status[i] == 0)
+			drop(&rounds, i, &err);
+		upload->sessions[i].lacks_data &= upload->status[i] < 0;
+	}
+	memory_wipe(rounds.key, sizeof(rounds.key));
+	upload_versions_release(&rounds.versions);
+	upload_tree_release(&rounds.tree);
+	json_free(rounds.batch);
+	free(rounds.targets);
+}
