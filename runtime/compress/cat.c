@@ -153,7 +153,7 @@ static size_t encode_signs(const struct compress_input *input, const struct cuto
 	unsigned char *signs = out + sizeof(float);
 	struct index_writer writer =
 		indices_write(signs + bits_size(chosen, 1), chosen, input->count);
-	struct selection selection = cutoff->selection;
+	struct select_threshold selection = cutoff->selection;
 	float size = (float)(cutoff->sum / (double)chosen);
 
 	memcpy(out, &size, sizeof(size));

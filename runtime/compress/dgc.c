@@ -79,7 +79,7 @@ static size_t dgc_bound(const void *params, size_t count)
 static size_t dgc_encode(const void *params, const struct compress_input *input, unsigned char *out)
 {
 	size_t chosen = dgc_chosen_of(params, input);
-	struct selection selection = select_largest(input->x, input->count, chosen);
+	struct select_threshold selection = select_largest(input->x, input->count, chosen);
 
 	return sparse_encode_any(input->x, input->count, selection, chosen, out);
 }

@@ -25,14 +25,14 @@ static bool is_given(const void *params)
 }
 
 /* The floor keeps zeros from being sent. */
-static struct selection reaching(const void *params, const struct compress_input *input)
+static struct select_threshold reaching(const void *params, const struct compress_input *input)
 {
 	const struct threshold_params *threshold = params;
 	double tau = is_given(params) ? fmax(threshold->tau, 1e-30)
 		     : input->updates ? 0.005
 				      : 0.001;
 
-	return (struct selection){ .size = select_size((float)tau), .equal = UINT32_MAX };
+	return (struct select_threshold){ .size = select_size((float)tau), .equal = UINT32_MAX };
 }
 
 static size_t threshold_bound(const void *params, size_t count)
@@ -44,7 +44,7 @@ static size_t threshold_bound(const void *params, size_t count)
 static size_t threshold_encode(const void *params, const struct compress_input *input,
 			       unsigned char *out)
 {
-	struct selection selection = reaching(params, input);
+	struct select_threshold selection = reaching(params, input);
 	size_t chosen = 0;
 
 	for (size_t i = 0; i < input->count; i++)

@@ -76,7 +76,7 @@ static struct compress_pairs select_by_chunk(const struct topk_params *topk,
 		const float *x = input->x + start;
 		size_t count = numbers_min(chunk, input->count - start);
 		size_t chosen = chosen_in_chunk(topk, count);
-		struct selection selection = select_largest(x, count, chosen);
+		struct select_threshold selection = select_largest(x, count, chosen);
 
 		for (size_t i = 0, k = 0; k < chosen; i++, k++) {
 			i = select_next(&selection, x, count, i);

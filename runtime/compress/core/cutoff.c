@@ -102,7 +102,8 @@ static void cutoff_offer(struct search *search, const struct taken *taken, uint3
 	search->best = fmax(reached, search->best);
 	cutoff->chosen = number;
 	cutoff->sum = taken->sum + share * (double)(number - taken->number);
-	cutoff->selection = (struct selection){ .size = size, .equal = number - taken->number };
+	cutoff->selection =
+		(struct select_threshold){ .size = size, .equal = number - taken->number };
 }
 
 /* Moves sizes with the bit set to the front; returns their number. */

@@ -28,7 +28,7 @@ struct cutoff_rule {
 
 struct cutoff {
 	size_t chosen; /* 0 if x is zero */
-	struct selection selection;
+	struct select_threshold selection;
 	double sum; /* sum of the chosen squares, or of magnitudes with `signs` */
 	bool dense; /* send x uncompressed */
 };

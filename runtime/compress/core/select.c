@@ -98,14 +98,14 @@ static uint32_t round_above(const float *x, size_t count, uint32_t least, size_t
 	return first + bin;
 }
 
-struct selection select_largest(const float *x, size_t count, size_t chosen)
+struct select_threshold select_largest(const float *x, size_t count, size_t chosen)
 {
 	size_t wanted = chosen;
 	uint32_t least, size = 0;
 
 	assert(chosen <= count && count <= UINT32_MAX);
 	if (chosen == 0)
-		return (struct selection){ .size = INF_SIZE };
+		return (struct select_threshold){ .size = INF_SIZE };
 	least = guess_least(x, count, chosen);
 	if (least > 0)
 		size = round_above(x, count, least, &wanted);
@@ -114,10 +114,10 @@ struct selection select_largest(const float *x, size_t count, size_t chosen)
 		size = later_round(x, count, LATER_BITS, size, &wanted);
 	}
 	size = later_round(x, count, 0, size, &wanted);
-	return (struct selection){ .size = size, .equal = wanted };
+	return (struct select_threshold){ .size = size, .equal = wanted };
 }
 
-size_t select_next(struct selection *selection, const float *x, size_t count, size_t from)
+size_t select_next(struct select_threshold *selection, const float *x, size_t count, size_t from)
 {
 	size_t i = select_find(x, count, from, selection->size + (selection->equal == 0));
 

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <string.h>
 
-struct selection {
+struct select_threshold {
 	uint32_t size; /* all larger magnitudes are selected */
 	size_t equal;  /* number of ties at `size` to select */
 };
@@ -30,10 +30,10 @@ static inline float select_magnitude(uint32_t size)
 	return x;
 }
 
-struct selection select_largest(const float *x, size_t count, size_t chosen);
+struct select_threshold select_largest(const float *x, size_t count, size_t chosen);
 
 /* Returns the first selected index at or after `from`, or `count`. Decrements selection->equal,
  * so each pass over x needs a fresh copy of the selection. */
-size_t select_next(struct selection *selection, const float *x, size_t count, size_t from);
+size_t select_next(struct select_threshold *selection, const float *x, size_t count, size_t from);
 
 #endif

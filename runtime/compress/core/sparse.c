@@ -21,7 +21,7 @@ size_t sparse_bound(size_t chosen, size_t count)
 	return chosen * sizeof(float) + indices_bound(chosen, count);
 }
 
-size_t sparse_encode(const float *x, size_t count, struct selection selection, size_t chosen,
+size_t sparse_encode(const float *x, size_t count, struct select_threshold selection, size_t chosen,
 		     unsigned char *out)
 {
 	unsigned char *values = out, *end = out + chosen * sizeof(float);
@@ -117,7 +117,7 @@ int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size
 	return close_payload(&reader, length, chosen, err);
 }
 
-double sparse_error(const float *x, size_t count, struct selection selection)
+double sparse_error(const float *x, size_t count, struct select_threshold selection)
 {
 	size_t next = select_next(&selection, x, count, 0);
 	double sum = 0;
@@ -158,8 +158,8 @@ size_t sparse_bound_upto(size_t most, size_t count)
 	       (most < count ? sparse_bound(most, count) : count * sizeof(float) + (count + 7) / 8);
 }
 
-size_t sparse_encode_any(const float *x, size_t count, struct selection selection, size_t chosen,
-			 unsigned char *out)
+size_t sparse_encode_any(const float *x, size_t count, struct select_threshold selection,
+			 size_t chosen, unsigned char *out)
 {
 	sparse_put_header(out, chosen);
 	return SPARSE_HEADER + sparse_encode(x, count, selection, chosen, out + SPARSE_HEADER);

@@ -19,7 +19,7 @@ size_t sparse_share(double share, size_t count);
 size_t sparse_bound(size_t chosen, size_t count);
 
 /* Exactly `chosen` elements of x are in `selection`. Returns the number of bytes written. */
-size_t sparse_encode(const float *x, size_t count, struct selection selection, size_t chosen,
+size_t sparse_encode(const float *x, size_t count, struct select_threshold selection, size_t chosen,
 		     unsigned char *out);
 int sparse_decode_add(const unsigned char *bytes, size_t length, size_t chosen, float scale,
 		      float *y, size_t count, struct error *err);
@@ -30,7 +30,7 @@ size_t sparse_pack(const uint32_t *indices, const float *values, size_t chosen, 
 int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size_t first,
 		  size_t count, struct compress_pairs *pairs, struct error *err);
 /* Returns the Euclidean norm of the coordinates that are not selected. */
-double sparse_error(const float *x, size_t count, struct selection selection);
+double sparse_error(const float *x, size_t count, struct select_threshold selection);
 
 /* Appends a warning and returns true if the ranks have non-IID labels. */
 bool sparse_advise(const struct compress_conditions *conditions, struct buf *out);
@@ -41,8 +41,8 @@ void sparse_put_header(unsigned char *out, size_t chosen);
 int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen, struct error *err);
 /* The functions above for payloads with a header and at most `most` coordinates. */
 size_t sparse_bound_upto(size_t most, size_t count);
-size_t sparse_encode_any(const float *x, size_t count, struct selection selection, size_t chosen,
-			 unsigned char *out);
+size_t sparse_encode_any(const float *x, size_t count, struct select_threshold selection,
+			 size_t chosen, unsigned char *out);
 int sparse_decode_any(const unsigned char *bytes, size_t length, size_t most, float scale, float *y,
 		      size_t count, struct error *err);
 int sparse_unpack_any(const unsigned char *bytes, size_t length, size_t most, size_t first,

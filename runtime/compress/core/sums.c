@@ -55,7 +55,7 @@ size_t sums_bound(const struct sums *sums, size_t count)
 size_t sums_encode(const struct sums *sums, const struct compress_input *input, unsigned char *out)
 {
 	struct compress_input wide = *input;
-	struct selection selection;
+	struct select_threshold selection;
 
 	if (sums->chosen) {
 		selection = select_largest(input->x, input->count, sums->chosen);

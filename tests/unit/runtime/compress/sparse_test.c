@@ -67,7 +67,7 @@ static void choose_by_sorting(const float *x, size_t count, size_t chosen, bool 
 
 static void check_selection(const float *x, size_t count, size_t chosen, bool *in)
 {
-	struct selection selection = select_largest(x, count, chosen);
+	struct select_threshold selection = select_largest(x, count, chosen);
 	size_t at = select_next(&selection, x, count, 0);
 
 	choose_by_sorting(x, count, chosen, in);
