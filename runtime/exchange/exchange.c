@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
 #include "runtime/device/cpu.h"
@@ -14,43 +15,6 @@
 #include "runtime/exchange/overflow.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
-
-/* Names of enum feedback, after "auto". */
-static const char *const feedbacks[] = { "auto",     "none", "classic", "momentum-corrected",
-					 "momentum", NULL };
-
-static const char *const collectives[] = { "auto", "gather", "owners", "sparse", NULL };
-static const char *const targets[] = { "auto", "gradients", "updates", NULL };
-
-const struct opt exchange_options[] = {
-	{ "feedback", OPT_CHOICE, offsetof(struct exchange_params, feedback), "auto",
-	  "error feedback method; auto: the scheme's default", .choices = feedbacks },
-	{ "momentum", OPT_REAL, offsetof(struct exchange_params, momentum), "0.9",
-	  "momentum applied by error feedback, replacing the optimizer's", .min = 0,
-	  .max = 0.9999 },
-	{ "collective", OPT_CHOICE, offsetof(struct exchange_params, collective), "auto",
-	  "how compressed gradients are summed across ranks: gather (allgather), owners "
-	  "(reduce-scatter) or sparse (index-value pairs)",
-	  .choices = collectives },
-	{ "target", OPT_CHOICE, offsetof(struct exchange_params, target), "auto",
-	  "whether bsp compresses gradients or each rank's optimizer updates; auto: updates if "
-	  "the scheme needs them with an adaptive optimizer",
-	  .choices = targets, .was = "gradients" },
-	{ 0 }
-};
-
-enum feedback exchange_feedback(const struct exchange_params *params, const struct part *compressor)
-{
-	const struct compressor *scheme = PART_AS(compressor, struct compressor);
-
-	if (params->feedback)
-		return (enum feedback)(params->feedback - 1);
-	if (scheme->payload == PAYLOAD_SUMS)
-		return FEEDBACK_NONE;
-	return scheme->feedback.diverges && scheme->feedback.diverges(compressor->params)
-		       ? FEEDBACK_NONE
-		       : scheme->feedback.kind;
-}
 
 bool exchange_is_lossy(const struct exchange *exchange)
 {
@@ -129,16 +93,6 @@ void exchange_continue(struct exchange *exchange, const struct exchange *before)
 float *exchange_residual(struct exchange *exchange)
 {
 	return residual_values(exchange->residual);
-}
-
-size_t exchange_state(struct exchange *exchange, struct state_array *arrays)
-{
-	size_t count = residual_state(exchange->residual, arrays), learnt;
-	float *scheme = coder_state(exchange->coder, &learnt);
-
-	if (scheme)
-		arrays[count++] = (struct state_array){ "compress", scheme, learnt };
-	return count + exchange_factors_state(exchange->factors, arrays + count);
 }
 
 /*
@@ -278,18 +232,14 @@ int exchange_mean_buckets(struct exchange *exchange, const struct group *group, 
 int exchange_sum_exactly(struct exchange *exchange, const struct group *group,
 			 const struct buckets *buckets, struct error *err)
 {
-	struct coll_span *spans = xcalloc(buckets->count, sizeof(*spans));
+	SCOPED_FREE struct coll_span *spans = xcalloc(buckets->count, sizeof(*spans));
 	const size_t *bounds = buckets->bounds;
-	int status;
 
 	overflow_announce(exchange, group, buckets);
 	for (size_t i = 0; i < buckets->count; i++)
 		spans[i] = (struct coll_span){ buckets->block + bounds[i + 1],
 					       bounds[i] - bounds[i + 1] };
-	status = coll_allreduce_many(exchange->env.net, group, COLL_AUTO, spans, buckets->count,
-				     err);
-	free(spans);
-	return status;
+	return coll_allreduce_many(exchange->env.net, group, COLL_AUTO, spans, buckets->count, err);
 }
 
 double exchange_float_s(const struct exchange *exchange, const struct coll_cost *cost)

@@ -23,49 +23,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lib/config/opt.h"
 #include "runtime/coll/coll.h"
-#include "runtime/compress/core/compress.h"
 #include "runtime/exchange/buckets.h"
-#include "runtime/exchange/coder.h"
-#include "runtime/exchange/state_array.h"
+#include "runtime/exchange/exchange_env.h"
+#include "runtime/exchange/exchange_state.h"
 
 struct error;
 struct exchange;
-struct net;
-struct part;
-
-/* The collective for payloads that an allreduce cannot add. */
-enum exchange_collective { EXCHANGE_AUTO, EXCHANGE_GATHER, EXCHANGE_OWNERS, EXCHANGE_SPARSE };
-
-/* The vectors that `bsp` compresses; runtime/job/feedback.h resolves this option. */
-enum exchange_target { EXCHANGE_TARGET_AUTO, EXCHANGE_TARGET_GRADIENTS, EXCHANGE_TARGET_UPDATES };
-
-/* Options in the `compress` section that apply to all schemes. */
-struct exchange_params {
-	int feedback; /* 0: the scheme's default; otherwise enum feedback + 1 */
-	double momentum;
-	int collective;	  /* enum exchange_collective */
-	int target;	  /* enum exchange_target */
-	double dampening; /* this and the fields below come from the optimizer, not from options */
-	bool nesterov;
-	double clip; /* maximum L2 norm of the gradient, applied before momentum; 0: none */
-};
-
-extern const struct opt exchange_options[];
-
-struct exchange_env {
-	struct net *net; /* borrowed */
-	struct exchange_params params;
-	bool differences;	       /* the strategy sends deltas, which need no feedback */
-	enum coll_algorithm algorithm; /* allreduce for uncompressed payloads */
-	size_t count;		       /* floats in the block */
-	struct coder_env coder;	       /* rank and count are set by exchange_new */
-};
-
-/* Resolves the feedback option for a scheme. */
-enum feedback exchange_feedback(const struct exchange_params *params,
-				const struct part *compressor);
 
 struct exchange *exchange_new(const struct exchange_env *env);
 
@@ -192,8 +156,6 @@ void exchange_continue(struct exchange *exchange, const struct exchange *before)
 
 /* Returns the error feedback residual for the whole block, or NULL. */
 float *exchange_residual(struct exchange *exchange);
-/* For checkpoints: fills arrays[] (at most STATE_ARRAYS) and returns their number. */
-size_t exchange_state(struct exchange *exchange, struct state_array *arrays);
 struct coder_report exchange_report(const struct exchange *exchange);
 /* Counts a message that the caller has compressed itself, from `count` floats to `bytes`. */
 void exchange_count_coded(struct exchange *exchange, size_t bytes, size_t count);

@@ -1,4 +1,5 @@
 /* Averages of weights by compressed differences to a reference. */
+#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/exchange_internal.h"
 
 #include <math.h>

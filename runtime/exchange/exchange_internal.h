@@ -5,10 +5,12 @@
 #include <stddef.h>
 
 #include "runtime/coll/sparse_vector.h"
-#include "runtime/exchange/exchange.h"
+#include "runtime/exchange/exchange_env.h"
 #include "runtime/exchange/pipeline.h"
+#include "runtime/exchange/state_array.h"
 
 struct coll_sparse;
+struct error;
 struct factors;
 struct overflow;
 struct residual;

@@ -1,4 +1,5 @@
 /* Messages between neighbours in a communication graph: weights, or compressed differences. */
+#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/exchange_internal.h"
 
 #include <assert.h>

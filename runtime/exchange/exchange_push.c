@@ -3,6 +3,7 @@
  * at most EXCHANGE_SEGMENT numbers, each with a length, a factor and a message. The factor is 1,
  * except for votes, which are signs of one size here, without a majority.
  */
+#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/exchange_internal.h"
 
 #include <stdint.h>

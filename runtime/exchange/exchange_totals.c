@@ -1,4 +1,5 @@
 /* Running totals of an exchange, which the training thread reads while exchanges may be running. */
+#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/exchange_internal.h"
 
 #include <pthread.h>

@@ -11,7 +11,9 @@
 #include "lib/base/numbers.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/device/cpu.h"
+#include "runtime/exchange/buckets.h"
 #include "runtime/exchange/exchange_internal.h"
+#include "runtime/exchange/exchange_state.h"
 #include "runtime/transport/transport.h"
 
 enum { FLAGS = 1 << 13 }; /* group id, so that flags do not mix with the gradients */

@@ -1,0 +1,15 @@
+/* Lists the state of error feedback, of adaptive schemes and of low-rank factors. */
+#include "runtime/exchange/exchange_state.h"
+
+#include "runtime/exchange/exchange_internal.h"
+#include "runtime/exchange/residual.h"
+
+size_t exchange_state(struct exchange *exchange, struct state_array *arrays)
+{
+	size_t count = residual_state(exchange->residual, arrays), learnt;
+	float *scheme = coder_state(exchange->coder, &learnt);
+
+	if (scheme)
+		arrays[count++] = (struct state_array){ "compress", scheme, learnt };
+	return count + exchange_factors_state(exchange->factors, arrays + count);
+}
