@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/spool.h"
@@ -41,14 +42,6 @@ static bool is_in_pass(const struct encoder *encoder, const struct split_writer 
 	return split->output->frame && split->output->frame->rows == encoder->rows;
 }
 
-static void *extend(struct buf *piece, size_t bytes)
-{
-	char *start = buf_reserve(piece, bytes);
-
-	piece->length += bytes;
-	return start;
-}
-
 /* Sets categories[schema.words] to the IDs of a row's categories in the schema. */
 static void find_categories(uint32_t *categories, const struct encoder *encoder,
 			    const struct row_block *block, size_t row)
@@ -70,28 +63,35 @@ static void encode_split(const struct encoder *encoder, const struct frame_outpu
 	const double *labels = row_field(block, schema->numbers + FIELD_LABEL);
 	const double *lengths = row_field(block, encoder->rows->store.fields - 1);
 	double scale = schema->target_scale > 0 ? schema->target_scale : 1;
-	uint32_t *categories = xcalloc(schema->words, sizeof(*categories));
+	SCOPED_FREE uint32_t *categories = xcalloc(schema->words, sizeof(*categories));
 	struct cells cells = { .stride = block->stride,
 			       .categories = categories,
 			       .words = block->words };
+	bool sparse = schema->words > 0;
+	size_t count = 0, *ends;
+	float *targets;
 
 	for (size_t a = 0; a < ARRAYS; a++)
 		pieces[a].length = 0;
+	targets = (void *)buf_reserve(&pieces[ARRAY_TARGETS], block->count * sizeof(*targets));
+	ends = (void *)buf_reserve(&pieces[ARRAY_STARTS], block->count * sizeof(*ends));
 	for (size_t row = 0; row < block->count; row++, cells.words += cells.word_count) {
-		cells.numbers = block->values + row;
-		cells.word_count = (size_t)lengths[row];
+		if (sparse)
+			cells.word_count = (size_t)lengths[row];
 		if (!row_is_member(output->frame->members, block->first + row))
 			continue;
-		*(float *)extend(&pieces[ARRAY_TARGETS], sizeof(float)) =
-			output->classes ? output->classes[(uint32_t)labels[row]]
-					: (float)((labels[row] - schema->target_shift) / scale);
-		find_categories(categories, encoder, block, row);
+		cells.numbers = block->values + row;
+		if (sparse)
+			find_categories(categories, encoder, block, row);
 		cells_encode(&cells, schema, &pieces[ARRAY_INDICES], &pieces[ARRAY_VALUES]);
-		if (schema->words)
-			*(size_t *)extend(&pieces[ARRAY_STARTS], sizeof(size_t)) =
-				pieces[ARRAY_VALUES].length / sizeof(float);
+		if (sparse)
+			ends[count] = pieces[ARRAY_VALUES].length / sizeof(float);
+		targets[count++] = output->classes
+					   ? output->classes[(uint32_t)labels[row]]
+					   : (float)((labels[row] - schema->target_shift) / scale);
 	}
-	free(categories);
+	pieces[ARRAY_TARGETS].length = count * sizeof(*targets);
+	pieces[ARRAY_STARTS].length = sparse ? count * sizeof(*ends) : 0;
 }
 
 static void encode_block(void *arg, const struct row_block *block, size_t thread)
