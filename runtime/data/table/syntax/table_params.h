@@ -1,4 +1,4 @@
-/* The keys of a recipe that say how a table is read. */
+/* The keys of a recipe for reading a table. */
 #ifndef DSTRAIN_RUNTIME_DATA_TABLE_SYNTAX_TABLE_PARAMS_H
 #define DSTRAIN_RUNTIME_DATA_TABLE_SYNTAX_TABLE_PARAMS_H
 
@@ -22,8 +22,7 @@ struct table_params {
 	size_t version; /* 1: match columns by position, header on line 1, parse as float */
 
 	/* Not options. */
-	bool unlabelled; /* there is no label: `label` names the group column, and all targets are 0
-			  */
+	bool unlabelled; /* `label` names the group column, and all targets are 0 */
 	const struct schema_table *train; /* of the first training file, when reading others */
 };
 
