@@ -34,7 +34,7 @@
 #include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 
 struct check_flags {
 	struct flags common;

@@ -26,9 +26,9 @@
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
-#include "runtime/job/job_ist.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
+#include "runtime/methods/ist/subnet_job.h"
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"
 

@@ -28,7 +28,7 @@
 #include "runtime/data/table/table_join.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 
 struct census_files {
 	struct json *list;

@@ -11,7 +11,7 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_privacy.h"
-#include "runtime/job/job_solver.h"
+#include "runtime/methods/solver/job_solver.h"
 #include "runtime/transport/transport.h"
 
 static void advise_on_strategy(const struct job *job, size_t ranks)

@@ -11,10 +11,10 @@
 #include "runtime/data/schema/schema.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_ist.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_private.h"
-#include "runtime/job/job_solver.h"
+#include "runtime/methods/ist/subnet_job.h"
+#include "runtime/methods/solver/job_solver.h"
 #include "runtime/script/script.h"
 
 /* A rule that matches no tensor has a mistake in its pattern. */

@@ -28,7 +28,7 @@
 #include "lib/system/terminal.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */

@@ -16,7 +16,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_privacy.h"
 #include "runtime/job/job_private.h"
-#include "runtime/job/job_solver.h"
+#include "runtime/methods/solver/job_solver.h"
 
 static char *advice_of(const struct train_advice *advice, struct choice_env env)
 {

@@ -23,7 +23,7 @@
 #include "lib/system/stop.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/job/census.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 
 static size_t split_samples(const struct json *host, const char *split)
 {

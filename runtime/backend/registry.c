@@ -2,12 +2,12 @@
 #include "runtime/backend/registry.h"
 
 #include "runtime/job/job.h"
-#include "runtime/job/job_ist.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/ist/subnet_job.h"
+#include "runtime/methods/ist/subnets.h"
+#include "runtime/methods/vertical/job_vertical.h"
+#include "runtime/methods/vertical/vertical.h"
 #include "runtime/script/script.h"
 #include "runtime/train/builtin.h"
-#include "runtime/train/subnets.h"
-#include "runtime/train/vertical.h"
 
 static bool has_script(const struct job *job)
 {

@@ -17,7 +17,7 @@
 #include "runtime/data/table/table_join.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 
 #define DETAILS "for details, run `dstrain check RECIPE --set data.where=here` on that host"
 

@@ -11,7 +11,7 @@
 #include "runtime/job/conflicts.h"
 #include "runtime/job/feedback.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 #include "runtime/sync/registry.h"
 #include "runtime/transport/transport.h"
 

@@ -6,10 +6,10 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
-#include "runtime/job/job_ist.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
+#include "runtime/methods/ist/subnet_job.h"
 #include "runtime/model/stage.h"
 
 static const double PROCESS_BYTES = 26 << 20; /* including the queue of a checkpoint */

@@ -25,7 +25,7 @@
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_inputs.h"
-#include "runtime/job/job_vertical.h"
+#include "runtime/methods/vertical/job_vertical.h"
 #include "runtime/transport/fd_socket.h"
 
 #define LOOK_S 0.002 /* interval of attempts to reach the first worker */

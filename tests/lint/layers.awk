@@ -29,11 +29,11 @@ BEGIN {
 		"runtime/exchange\n" \
 		"runtime/sync/core\n" \
 		"runtime/sync/server runtime/sync/gossip runtime/sync/rounds runtime/sync/regroup\n" \
-		"runtime/sync/solver\n" \
 		"runtime/sync\n" \
 		"runtime/job\n" \
 		"runtime/checkpoint runtime/infer\n" \
 		"runtime/train\n" \
+		"runtime/methods/*\n" \
 		"runtime/script\n" \
 		"runtime/backend\n" \
 		"runtime/agent\n" \
@@ -73,9 +73,17 @@ function folder(path) {
 	return sub(/\/[^\/]*$/, "", path) ? path : "."
 }
 
+# Each method has a folder, and none includes another.
+function place_method(name) {
+	if (name ~ /^runtime\/methods\//)
+		layer[name] = layer["runtime/methods/*"]
+}
+
 function project(target,    from, to) {
 	from = folder(FILENAME)
 	to = folder(target)
+	place_method(from)
+	place_method(to)
 	if (target !~ /^(cmd|lib|runtime|tests)\//)
 		complain("'" target "' is not written from the repository root")
 	else if (FILENAME ~ /^tests\//)

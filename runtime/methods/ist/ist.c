@@ -1,0 +1,29 @@
+/*
+ * Independent subnet training. All ranks together hold one replica of the model, so the strategy
+ * has nothing to exchange; the method is a backend, runtime/methods/ist/subnets.c.
+ */
+#include "runtime/methods/ist/ist.h"
+
+#include "runtime/sync/core/sync.h"
+
+static const struct opt options[] = {
+	{ "period", OPT_COUNT, offsetof(struct ist_params, period), "20",
+	  "steps between reassignments of the hidden units; also called local_steps", .min = 1,
+	  .max = 1e9 },
+	{ 0 }
+};
+
+const struct sync_strategy sync_ist = {
+	.entry = { .name = "ist",
+		   .summary = "independent subnet training: each rank trains a part of an MLP",
+		   .options = options,
+		   .params_size = sizeof(struct ist_params) },
+	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
+	.excludes = FEATURES_PROGRAM | FEATURE(PRETRAINED) | FEATURE(ON_HOSTS) | FEATURE(GPU) |
+		    FEATURE(MEASURED_SHARES) | FEATURES_PARALLEL | FEATURE(RANK_ORDER) |
+		    FEATURE(PRIVATE) | FEATURE(PLANNED_ORDER) | FEATURE(ALLREDUCE) |
+		    FEATURE(AUTO_SCHEME) | FEATURE(AUTO) | FEATURE(CORRUPTION) | FEATURE(ORPHANS),
+	.alternative = "set sync.strategy=local_sgd",
+	.replicated = true,
+	.splits_model = true,
+};
