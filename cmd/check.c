@@ -34,7 +34,6 @@
 #include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/methods/vertical/job_vertical.h"
 
 struct check_flags {
 	struct flags common;
@@ -306,8 +305,8 @@ static size_t check_memory(struct train *train, const struct model *model,
 	return hosts_slots(hosts);
 }
 
-/* With fedbcd, `--set data.where=here` asks for one host's table, which has only some of the
- * recipe's columns. The recipe itself is checked as a run would read it. */
+/* If the hosts have different columns, `--set data.where=here` asks for one host's table, which has
+ * only some of the recipe's columns. The recipe itself is checked as a run would read it. */
 static int check_own_table(const struct check_flags *flags)
 {
 	struct job_flags changed = flags->job;
@@ -343,7 +342,8 @@ static int check_main(const struct flags *common)
 	int status;
 
 	job_load_operands(&load, common, &flags->job);
-	if (opt_texts_contain(&flags->job.set, "data.where=here") && job_is_vertical(&load.job)) {
+	if (opt_texts_contain(&flags->job.set, "data.where=here") &&
+	    job_method(&load.job)->joins_tables) {
 		job_load_release(&load);
 		return check_own_table(flags);
 	}

@@ -28,7 +28,6 @@
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
-#include "runtime/methods/ist/subnet_job.h"
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"
 
@@ -117,9 +116,10 @@ static int describe_recipe(struct query *query, struct error *err)
 		return -1;
 	if (!job_selects_tensors(job))
 		query->rank_s = workload_rank_seconds(workload, env->compute_s);
-	if (job_trains_subnets(job))
-		log_warn("the plans below exchange the whole model, so they do not predict 'ist'; "
-			 "to measure it on this network, use `dstrain run --emulate`");
+	if (job_method(job)->splits_model)
+		log_warn("the plans below exchange the whole model, so they do not predict '%s'; "
+			 "to measure it on this network, use `dstrain run --emulate`",
+			 job->sync.entry->name);
 	if (job->plan.hosts.count)
 		log_warn("plan.hosts applies only to runs; to plan for fewer hosts, use --hosts");
 	workload_add_faults(workload, env);

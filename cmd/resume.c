@@ -38,7 +38,6 @@
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/solver/job_solver.h"
 #include "runtime/optim/optim.h"
 
 #define JUMP 0.1 /* relative change of the learning rate that is reported */
@@ -52,10 +51,8 @@ static uint64_t steps_wanted(const struct job *job, const struct manifest *manif
 
 	if (params->steps)
 		return params->steps;
-	if (job_solver(job))
-		return params->epochs;
-	return params->epochs *
-	       shard_steps(manifest->samples, params->batch, job->loader_params.drop_last);
+	return params->epochs * shard_steps(manifest->samples, job_batch(job, manifest->samples),
+					    job->loader_params.drop_last);
 }
 
 static double rate_at(const struct job *job, uint64_t steps, uint64_t step)

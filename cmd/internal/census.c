@@ -28,7 +28,7 @@
 #include "runtime/data/table/table_join.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/vertical/job_vertical.h"
+#include "runtime/methods/vertical/vertical_census.h"
 
 struct census_files {
 	struct json *list;
@@ -210,7 +210,8 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 	stored_of(&job->data)->schema = json_get(request, "schema");
 	stored_of(&job->data)->agreed = true;
 	join->key = json_get_text(request, "key");
-	if (job_is_vertical(job) && census_join(join, job, json_get(request, "matched"), err) < 0)
+	if (job_method(job)->joins_tables &&
+	    census_join(join, job, json_get(request, "matched"), err) < 0)
 		return census_redact_join(join, files, known, err);
 	if (!json_get(request, "schema"))
 		return census_summarise(reply, job, join, known, err);

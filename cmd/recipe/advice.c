@@ -5,13 +5,13 @@
 #include "cmd/recipe/job_record.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
 #include "runtime/job/feedback.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_privacy.h"
-#include "runtime/methods/solver/job_solver.h"
 #include "runtime/transport/transport.h"
 
 static void advise_on_strategy(const struct job *job, size_t ranks)
@@ -46,7 +46,7 @@ static void advise_on_optimizer(const struct job *job, size_t ranks)
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 
 	if (ranks == 1 || job->shard.kind == SHARD_IID || !optimizer || optimizer->velocity ||
-	    strategy->chosen_by_plan || strategy->solver || job_adapts(job) ||
+	    strategy->chosen_by_plan || job_method(job)->full_batch || job_adapts(job) ||
 	    sync_adds_up(strategy))
 		return;
 	log_warn("train.optimizer=%s: with sync.strategy=%s, each rank adapts its step sizes to "
@@ -118,16 +118,15 @@ static void advise_on_transport(const struct job *job, size_t ranks)
 			 "network that you trust");
 }
 
-static void advise_on_solver(const struct job_load *load)
+static void advise_on_method(const struct job_load *load)
 {
-	struct buf keys = { 0 };
+	const struct method *method = job_method(&load->job);
+	SCOPED_BUF struct buf text = { 0 };
 
-	job_solver_unused(&load->job, &load->resolved, &keys);
-	if (keys.length)
-		log_warn("sync.strategy=%s: a solver uses all samples in each step and needs no "
-			 "optimizer, so it ignores %s",
-			 load->job.sync.entry->name, buf_text(&keys));
-	buf_release(&keys);
+	if (method->rules.advise)
+		method->rules.advise(&load->job, &load->resolved, &text);
+	if (text.length)
+		log_warn("sync.strategy=%s: %s", load->job.sync.entry->name, buf_text(&text));
 }
 
 static void advise_on_length(const struct job_load *load)
@@ -162,7 +161,7 @@ void job_load_advise(const struct job_load *load, size_t ranks)
 	advise_on_auto(load);
 	advise_on_length(load);
 	advise_on_strategy(&load->job, ranks);
-	advise_on_solver(load);
+	advise_on_method(load);
 	advise_on_optimizer(&load->job, ranks);
 	advise_on_scheme(load, ranks);
 	advise_on_privacy(&load->job);

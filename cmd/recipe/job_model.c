@@ -13,8 +13,6 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_methods.h"
 #include "runtime/job/job_private.h"
-#include "runtime/methods/ist/subnet_job.h"
-#include "runtime/methods/solver/job_solver.h"
 #include "runtime/script/script.h"
 
 /* A rule that matches no tensor has a mistake in its pattern. */
@@ -90,17 +88,21 @@ static bool check_cuts(struct job_load *load, struct model_env env)
 	return true;
 }
 
-static int check_strategy(const struct job *job, const struct model *model, struct error *err)
+static int check_strategy(const struct job *job, const struct model *model, size_t ranks,
+			  struct error *err)
 {
+	const struct method *method = job_method(job);
 	struct sync_head head;
 
-	return job_solver_check_model(job, model, err) < 0 ? -1 : job_head(job, model, &head, err);
+	if (method->rules.check_model && method->rules.check_model(job, model, ranks, err) < 0)
+		return -1;
+	return job_head(job, model, &head, err);
 }
 
 /* Before the census, the shape of the samples and the number of classes are unknown. The strategy
  * is refused, with the result false, if it suits the model for none of the typical data for which
  * the model can be built. */
-static bool check_strategy_without_data(struct job_load *load)
+static bool check_strategy_without_data(struct job_load *load, size_t ranks)
 {
 	static const struct shape shapes[] = { { .dim = { 16 }, .rank = 1 },
 					       { .dim = { 3, 32, 32 }, .rank = 3 } };
@@ -119,7 +121,7 @@ static bool check_strategy_without_data(struct job_load *load)
 		env.plan_only = true;
 		if (job_model_new(&model, &load->job, &env, &ignored) < 0)
 			continue;
-		refused = check_strategy(&load->job, model, &why) < 0;
+		refused = check_strategy(&load->job, model, ranks, &why) < 0;
 		model_free(model);
 		if (!refused)
 			break;
@@ -136,7 +138,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	const char *augmented = augment->crop ? "data.augment.crop" : "data.augment.flip";
 	const struct problems *problems = &load->problems;
 	struct model_env env = job_model_env(job, data);
-	size_t batch = job_solver(job) && data->count ? data->count : job->params.batch;
+	size_t batch = job_batch(job, data->count);
 	size_t before = problems->count;
 	struct model *model = NULL;
 	struct error err;
@@ -159,8 +161,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 		problems_add_line(&load->problems, err.text);
 	else if (!model)
 		job_load_problem(load, "model.preset", "%s", err.text);
-	else if (check_strategy(job, model, &err) < 0 ||
-		 job_ist_check_model(job, model, ranks, &err) < 0)
+	else if (check_strategy(job, model, ranks, &err) < 0)
 		job_load_problem(load, "sync.strategy", "%s", err.text);
 	if (!model)
 		return NULL;
@@ -238,7 +239,7 @@ bool job_load_has_model(struct job_load *load, size_t ranks)
 	struct error err;
 
 	if (job_data_on_hosts(&load->job) && !load->census)
-		return check_strategy_without_data(load);
+		return check_strategy_without_data(load, ranks);
 	if (load->job.model_params.pretrained && format && format->describe_stored &&
 	    !format->store && !load->census && !load->problems.count)
 		return check_pretrained(load, format);

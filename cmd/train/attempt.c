@@ -28,7 +28,6 @@
 #include "lib/system/terminal.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
-#include "runtime/methods/vertical/job_vertical.h"
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */
@@ -91,7 +90,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	};
 	struct progress *progress = NULL;
 
-	if (job_is_vertical(&train->load->job))
+	if (job_method(&train->load->job)->joins_tables)
 		env.census = NULL; /* the hosts have no scores of their own */
 	train_plan_record_network(train);
 	env.plan = train_plan_prediction(train);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
@@ -16,7 +17,6 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_privacy.h"
 #include "runtime/job/job_private.h"
-#include "runtime/methods/solver/job_solver.h"
 
 static char *advice_of(const struct train_advice *advice, struct choice_env env)
 {
@@ -60,31 +60,31 @@ static const char *advise(void *arg, const struct control_step *parts,
 	return advice->text;
 }
 
-static const char *watch_solver(void *arg, const struct control_step *parts,
-				const struct progress_totals *totals)
+static const char *watch_loss(void *arg, const struct control_step *parts,
+			      const struct progress_totals *totals)
 {
-	struct train_advice *advice = arg;
+	struct loss_trend *trend = arg;
 
 	(void)parts;
-	if (advice->step == 0 || 4 * totals->step <= 3 * totals->steps) {
-		advice->step = totals->step;
-		advice->objective = totals->last_loss;
+	if (trend->step == 0 || 4 * totals->step <= 3 * totals->steps) {
+		trend->step = totals->step;
+		trend->before = totals->last_loss;
 	}
 	return NULL;
 }
 
-/* A small rise is normal, because ranks that disagree fit their own shards better. */
 void train_advice_end(const struct train_advice *advice, const struct progress_totals *totals)
 {
-	double before = advice->objective, last = totals->last_loss;
-	bool falls = last<0.995 * before, rises = last> 1.1 * before;
+	const struct job *job = advice->env.job;
+	struct loss_trend trend = advice->trend;
+	SCOPED_BUF struct buf text = { 0 };
 
-	if (advice->step && (falls || rises) && fabs(last - before) > 1e-6)
-		log_warn("sync.strategy=%s has not converged: the objective %s from %.4g to %.4g "
-			 "after step %llu; %sraise train.epochs",
-			 advice->env.job->sync.entry->name, falls ? "fell" : "rose", before, last,
-			 (unsigned long long)advice->step,
-			 falls ? "" : "use the solver's default settings, or ");
+	trend.last = totals->last_loss;
+	if (trend.step)
+		job_method(job)->rules.review(&trend, &text);
+	if (text.length)
+		log_warn("sync.strategy=%s has not converged: %s", job->sync.entry->name,
+			 buf_text(&text));
 }
 
 /* Strategies that need every rank's own gradient defend against faulty ranks, which `--auto` does
@@ -93,9 +93,9 @@ void train_advice_watch(struct train_advice *advice, struct progress_env *env)
 {
 	const struct job *job = advice->env.job;
 
-	if (job_solver(job)) {
-		env->advise = watch_solver;
-		env->advise_arg = advice;
+	if (job_method(job)->rules.review) {
+		env->advise = watch_loss;
+		env->advise_arg = &advice->trend;
 		return;
 	}
 	if (job_selects_tensors(job) || job_divides_model(job) ||

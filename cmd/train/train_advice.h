@@ -1,9 +1,9 @@
 /* Logs the gain from `--auto`, or from a single host, for a run that mostly waits. Warns if a
- * solver has not converged. */
+ * method has not converged. */
 #ifndef DSTRAIN_CMD_TRAIN_TRAIN_ADVICE_H
 #define DSTRAIN_CMD_TRAIN_TRAIN_ADVICE_H
 
-#include <stdint.h>
+#include "runtime/job/method.h"
 
 #include "cmd/planning/network.h"
 
@@ -17,9 +17,7 @@ struct train_advice {
 	const struct links *planned; /* borrowed; may have no rates */
 	struct waiting *waiting;     /* of the current attempt */
 	char *text;		     /* logged once in all attempts; NULL: none yet */
-	/* A solver's objective at the start of the last quarter, or after a later resume. */
-	uint64_t step;
-	double objective;
+	struct loss_trend trend;     /* only for a method with a `review` rule */
 };
 
 /* Sets env->advise for a new attempt, if the run may get advice. Needs `env` and `planned`. */

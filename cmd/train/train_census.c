@@ -23,7 +23,6 @@
 #include "lib/system/stop.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/job/census.h"
-#include "runtime/methods/vertical/job_vertical.h"
 
 static size_t split_samples(const struct json *host, const char *split)
 {
@@ -178,7 +177,7 @@ static int agree_on_schema(struct agents *agents, struct train *train, struct er
 			json_add(summaries, agents->hosts->entries[i].name, json_clone(summary));
 		warn_withheld(agents->hosts->entries[i].name, summary);
 	}
-	if (job_is_vertical(&train->load->job))
+	if (job_method(&train->load->job)->joins_tables)
 		status = train_match_columns(train->load->census, data, summaries, err);
 	else if ((status = PART_AS(data, struct data_format)
 				   ->agree(data->params, summaries, &schema, err)) == 0)
@@ -278,7 +277,7 @@ static int count_samples(struct agents *agents, struct train *train, struct erro
 			return -1;
 		samples += split_samples(reply, "train");
 	}
-	if (job_is_vertical(&train->load->job))
+	if (job_method(&train->load->job)->joins_tables)
 		json_add_count(train->load->census, "samples", samples / agents->hosts->count);
 	else if (!json_get(train->load->census, "samples"))
 		json_add_count(train->load->census, "samples", samples);
@@ -300,7 +299,7 @@ static int read_census(struct train *train, struct error *err)
 				 "%s cannot be changed, because the hosts have agreed on the "
 				 "preprocessing; start a new run with model.init_from",
 				 option);
-	if (job_is_vertical(&train->load->job) != !!json_get(census, "schemas"))
+	if (job_method(&train->load->job)->joins_tables != !!json_get(census, "schemas"))
 		return error_set(err, "sync.strategy cannot be changed to or from 'fedbcd'; start "
 				      "a new run with model.init_from");
 	return 0;
@@ -346,11 +345,12 @@ int train_census_open(struct train *train, struct error *err)
 		load->census = json_object_new();
 	else if (read_census(train, err) < 0)
 		return -1;
-	if (job_is_vertical(&load->job) && train_match_check(load->census, &train->hosts, err) < 0)
+	if (job_method(&load->job)->joins_tables &&
+	    train_match_check(load->census, &train->hosts, err) < 0)
 		return -1;
 	all = train->elastic ? members_hosts(&train->pool->members) : train->hosts;
 	agents = open_agents(train, &all);
-	status = job_is_vertical(&load->job) ? match_rows(&agents, train, err) : 0;
+	status = job_method(&load->job)->joins_tables ? match_rows(&agents, train, err) : 0;
 	if (status == 0 && !load->recorded)
 		status = agree_on_schema(&agents, train, err);
 	if (status == 0)

@@ -1,4 +1,4 @@
-/* The training backends: built-in models and user scripts. */
+/* The training backends: built-in models, methods and user scripts. */
 #ifndef DSTRAIN_RUNTIME_BACKEND_REGISTRY_H
 #define DSTRAIN_RUNTIME_BACKEND_REGISTRY_H
 

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "runtime/job/method.h"
 #include "runtime/sync/core/sync.h"
 
 void backend_free(struct backend *backend)
@@ -14,6 +15,8 @@ void backend_free(struct backend *backend)
 	free(backend->notes);
 	free(backend->outline);
 	free(backend->job);
+	if (backend->method_state)
+		backend->method->free_state(backend->method_state);
 	model_free(backend->layout.whole);
 	backend->ops->free(backend);
 }

@@ -19,8 +19,8 @@ struct file_watch;
 struct fork_server;
 struct group;
 struct job;
+struct method;
 struct net;
-struct objective;
 struct partition;
 struct pooled;
 struct state_spool;
@@ -165,7 +165,8 @@ struct backend {
 	struct backend_layout layout;
 	struct shard *shard;
 	const struct pooled *pooled; /* NULL unless each host has its own data */
-	struct objective *objective; /* set if the strategy is a solver */
+	const struct method *method; /* that created the backend; may be NULL */
+	void *method_state;	     /* owned; for the method's step and strategy; may be NULL */
 	size_t steps, steps_per_epoch;
 	const size_t
 		*own_tests; /* test samples that only this rank evaluates; NULL: a slice of all */

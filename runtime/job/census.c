@@ -13,13 +13,8 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/schema/schema.h"
-#include "runtime/data/table/table_join.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/vertical/job_vertical.h"
-
-#define DETAILS "for details, run `dstrain check RECIPE --set data.where=here` on that host"
 
 bool job_data_on_hosts(const struct job *job)
 {
@@ -64,7 +59,7 @@ static const char *census_reason(const char *text)
 		       "rows on at least one host";
 	if (strstr(text, "set data.missing to"))
 		return "a value is missing; set data.missing";
-	return "invalid row; " DETAILS;
+	return "invalid row; " CENSUS_DETAILS;
 }
 
 /* `rest` follows the quoted path in the original message. */
@@ -93,7 +88,8 @@ static int census_redact_file(const char *path, const char *rest, const char *kn
 	if (strstr(rest, " has a different sample shape") == rest)
 		return error_set(err, "'%s' differs from the other files in sample shape or dtype",
 				 path);
-	return error_set(err, "'%s' is invalid or does not match the other files; " DETAILS, path);
+	return error_set(err, "'%s' is invalid or does not match the other files; " CENSUS_DETAILS,
+			 path);
 }
 
 int census_redact(const struct json *files, const char *known, struct error *err)
@@ -119,40 +115,7 @@ int census_redact(const struct json *files, const char *known, struct error *err
 		    text[length + 1] == '\'')
 			return census_redact_file(path, text + length + 2, known, err);
 	}
-	return error_set(err, "cannot read the data; " DETAILS);
-}
-
-int census_join(struct table_join *join, struct job *job, const struct json *matched,
-		struct error *err)
-{
-	join->matched[DATA_TRAIN] = json_get_text(matched, "train");
-	join->matched[DATA_TEST] = json_get_text(matched, "test");
-	return csv_join(job->data.params, join, err);
-}
-
-int census_redact_join(const struct table_join *join, const struct json *files, const char *known,
-		       struct error *err)
-{
-	const char *named = strstr(err->text, ": column '"), *details;
-	char column[128];
-	struct error redacted;
-	size_t line;
-	/* The header is confirmed, and its names are disclosed anyway. */
-	bool has_column =
-		join->absent && named &&
-		sscanf(strchr(err->text, ':'), ":%zu: column '%127[^']", &line, column) == 2;
-
-	if (join->discreet)
-		return -1;
-	census_redact(files, known, err);
-	redacted = *err;
-	details = strstr(redacted.text, DETAILS);
-	if (!details || !has_column)
-		return -1;
-	return error_set(err,
-			 "%.*scolumn '%s' has an invalid value; correct it, or add the column to "
-			 "data.categorical or data.omit; " DETAILS,
-			 (int)(details - redacted.text), redacted.text, column);
+	return error_set(err, "cannot read the data; " CENSUS_DETAILS);
 }
 
 static struct json *census_split(const struct dataset *data, size_t least, size_t least_of_class)
@@ -177,7 +140,7 @@ int census_count(struct json *host, const struct job *job, struct error *err)
 	size_t least = job->loader_params.min_count;
 	struct dataset train = { 0 }, test = { 0 };
 
-	if ((job_is_vertical(job) ? dataset_load_uncached : dataset_load)(
+	if ((job_method(job)->joins_tables ? dataset_load_uncached : dataset_load)(
 		    &job->data, job->params.seed, &train, &test, err) < 0)
 		return -1;
 	json_add(host, "train", census_split(&train, least, least));
@@ -261,48 +224,6 @@ struct pooled *census_pool(const struct json *census, const struct json *host,
 	else
 		census_pool_targets(pooled, hosts, dataset_loss_scale(train));
 	return pooled;
-}
-
-/* A host's inputs have the same order in both schemas, and no other host has their columns. */
-static uint32_t *census_place_inputs(const struct json *own, const struct json *joined)
-{
-	uint32_t *places = xcalloc(json_size(own), sizeof(*places));
-
-	for (size_t i = 0, k = 0; i < json_size(joined) && k < json_size(own); i++)
-		if (strcmp(json_get_text(json_at(joined, i), "column"),
-			   json_get_text(json_at(own, k), "column")) == 0)
-			places[k++] = (uint32_t)i;
-	return places;
-}
-
-int census_pool_columns(struct pooled **out, const struct json *census, const char *host,
-			const struct table_join *join, struct error *err)
-{
-	const struct json *hosts = json_get(census, "hosts"), *schema = json_get(census, "schema");
-	const struct json *own = json_get(json_get(census, "schemas"), host);
-	struct json *labelled, *alone;
-	struct dataset joined;
-	size_t holder = 0;
-
-	if (schema_describe(schema, &joined, err) < 0)
-		return -1;
-	while (holder + 1 < json_size(hosts) &&
-	       !json_get_bool(json_at(hosts, holder), "has_label", false))
-		holder++;
-	labelled = json_object_new();
-	alone = json_object_new();
-	json_add(alone, "holder", json_clone(json_at(hosts, holder)));
-	json_add(labelled, "hosts", alone);
-	*out = census_pool(labelled, NULL, &joined, 1);
-	(*out)->columns = (struct pooled_columns){
-		.schema = schema,
-		.inputs = census_place_inputs(json_get(own, "inputs"), json_get(schema, "inputs")),
-		.order = { join->order[DATA_TRAIN], join->order[DATA_TEST] },
-		.holder = holder
-	};
-	json_free(labelled);
-	dataset_release(&joined);
-	return 0;
 }
 
 void census_pool_free(struct pooled *pooled)

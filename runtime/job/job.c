@@ -24,8 +24,6 @@
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
-#include "runtime/methods/ist/subnet_job.h"
-#include "runtime/methods/solver/job_solver.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
 
@@ -91,7 +89,7 @@ void job_expand(struct settings *given)
 		if (s->registry)
 			registry_expand(given, s->prefix, s->key);
 	layer_list_expand(given, "model");
-	job_ist_expand(given);
+	method_expand(given);
 }
 
 /* Version of the defaults. Versions other than 1 and 2 are reported by the option's own check. */
@@ -185,13 +183,13 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	given->version = defaults_version(given);
 	expand_batch(given);
 	class_weights_expand(given);
-	job_ist_expand(given);
+	method_expand(given);
 	if (owner & (JOB_LAUNCH | JOB_COMMAND))
 		job_expand(given);
 	if (owner != JOB_LAUNCH)
 		sync_default_scheme(given);
 	if (owner == JOB_BUILTIN)
-		job_solver_defaults(given);
+		method_defaults(given);
 	job->kind = kind;
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
 		if (s->owner & owner)
@@ -376,6 +374,11 @@ const struct plan *job_choose_plan(const struct job *job, const struct plan_list
 bool job_shares_vary(const struct job *job)
 {
 	return job->params.share == SHARE_MEASURED || (job_adapts(job) && job_changes_shares(job));
+}
+
+size_t job_batch(const struct job *job, size_t samples)
+{
+	return job_method(job)->full_batch && samples ? samples : job->params.batch;
 }
 
 size_t job_rank_batch(const struct job *job, size_t ranks)

@@ -14,6 +14,7 @@
 #include "runtime/job/fault.h"
 #include "runtime/job/job_kind.h"
 #include "runtime/job/job_parallel.h"
+#include "runtime/job/method.h"
 #include "runtime/model/list.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
@@ -164,6 +165,11 @@ static inline const struct sync_strategy *job_strategy(const struct job *job)
 	return PART_AS(&job->sync, struct sync_strategy);
 }
 
+static inline const struct method *job_method(const struct job *job)
+{
+	return method_of(&job->sync);
+}
+
 static inline const struct job_kind *job_kind(const struct job *job)
 {
 	return &job_kinds[job->kind];
@@ -218,6 +224,8 @@ const struct plan *job_choose_plan(const struct job *job, const struct plan_list
 
 /* Returns true if the ranks' shares of a batch are set after the loaders have been built. */
 bool job_shares_vary(const struct job *job);
+/* Returns the global batch size for a dataset of `samples`. */
+size_t job_batch(const struct job *job, size_t samples);
 /* Returns the maximum samples per rank and step. */
 size_t job_rank_batch(const struct job *job, size_t ranks);
 /* Returns the samples per pass: `samples`, limited by train.micro_batch. */

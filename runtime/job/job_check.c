@@ -11,7 +11,6 @@
 #include "runtime/job/conflicts.h"
 #include "runtime/job/feedback.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/vertical/job_vertical.h"
 #include "runtime/sync/registry.h"
 #include "runtime/transport/transport.h"
 
@@ -126,7 +125,8 @@ void job_check(const struct job *job, const struct settings *resolved, struct pr
 	feedback_check(job, resolved, problems);
 	sync_report_conflicts(&job->sync, resolved, problems);
 	check_fault(job, resolved, problems);
-	job_vertical_check(job, resolved, problems);
+	if (job_method(job)->rules.check)
+		job_method(job)->rules.check(job, resolved, problems);
 	conflicts_report(job, resolved, problems);
 	job_parallel_check(job, resolved, problems);
 	check_patience(job, resolved, problems);

@@ -118,7 +118,7 @@ static bool use_bsp(struct trial *trial, char *text)
 {
 	struct job *job = &trial->job;
 
-	if (job_strategy(job)->solver || job_adapts(job))
+	if (job_method(job)->full_batch || job_adapts(job))
 		return false;
 	snprintf(text, TEXT, "sync.strategy=bsp%s",
 		 job_compresses(job) ? " without compression" : "");

@@ -9,7 +9,6 @@
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
-#include "runtime/methods/ist/subnet_job.h"
 #include "runtime/model/stage.h"
 
 static const double PROCESS_BYTES = 26 << 20; /* including the queue of a checkpoint */
@@ -123,8 +122,8 @@ int job_memory_at(struct job_memory *out, const struct job *job, const struct mo
 	struct model_env plan = *whole;
 	struct model *model;
 
-	if (job_trains_subnets(job))
-		return job_ist_memory(out, job, whole, env, err);
+	if (job_method(job)->memory)
+		return job_method(job)->memory(out, job, whole, env, err);
 	plan.plan_only = true;
 	plan.gpu = NULL;
 	plan.part = job_model_part(job, &env->position);

@@ -48,14 +48,9 @@ static size_t tensor_ranks(const struct job *job)
 	return job->parallel.tensor ? job->parallel.tensor : 1;
 }
 
-static bool strategy_splits(const struct job *job)
-{
-	return job->sync.entry && job_strategy(job)->splits_model;
-}
-
 static size_t member_count(const struct job *job, size_t world)
 {
-	return strategy_splits(job) ? world : tensor_ranks(job);
+	return job_method(job)->splits_model ? world : tensor_ranks(job);
 }
 
 bool job_has_layout(const struct job *job)
@@ -70,12 +65,12 @@ size_t job_sync_world(const struct job *job, size_t world)
 
 bool job_divides_model(const struct job *job)
 {
-	return job_has_layout(job) || strategy_splits(job);
+	return job_has_layout(job) || job_method(job)->splits_model;
 }
 
 const char *job_dividing_key(const struct job *job)
 {
-	if (strategy_splits(job))
+	if (job_method(job)->splits_model)
 		return "sync.strategy";
 	return job_stages(job) != 1 ? "parallel.stages" : "parallel.tensor";
 }

@@ -25,8 +25,6 @@
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/methods/solver/job_solver.h"
-#include "runtime/methods/solver/objective.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
@@ -415,7 +413,6 @@ static void builtin_free(struct backend *backend)
 
 	stages_free(builtin->stages);
 	parallel_release(&builtin->parallel);
-	objective_free(backend->objective);
 	class_weights_free(builtin->weights);
 	gpu_group_release(&builtin->gpus); /* before its GPU */
 	rank_state_release(&builtin->own);
@@ -526,9 +523,6 @@ int builtin_new(struct backend **out, const struct backend_env *env, struct erro
 	}
 	if (builtin->backend.in_passes)
 		builtin->stages = stages_new(env, own, builtin->backend.layout.whole);
-	if (job_solver(env->job))
-		builtin->backend.objective =
-			objective_new(own->model, env->train, own->shard, env->job->sync.params);
 	builtin_describe(&builtin->backend, env);
 	*out = &builtin->backend;
 	return 0;

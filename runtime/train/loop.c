@@ -7,7 +7,6 @@
  */
 #include "runtime/train/loop.h"
 
-#include <math.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -17,7 +16,6 @@
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/job/backend.h"
-#include "runtime/methods/solver/solver.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/gate.h"
@@ -216,41 +214,13 @@ static bool may_start(struct loop *loop, size_t step)
 	return loop->backend->continues || gate_pass(loop->gate, step);
 }
 
-/* A solver iterates on a copy of the weights, so that they survive the loss of a peer. */
-static int solver_step(struct loop *loop, size_t index, struct error *err)
-{
-	struct backend *backend = loop->backend;
-	struct objective *objective = backend->objective;
-	size_t bytes = objective->count * sizeof(float);
-	double busy_s = objective->busy_s;
-	float *next = memcpy(backend->grad, backend->weight, bytes);
-	struct score score;
-
-	metrics_begin(&loop->metrics);
-	activity_computes(loop->activity, index + 1);
-	if (sync_iterate(loop->sync, index, next, err) < 0)
-		return -1;
-	score = objective_score(objective, next);
-	if (!isfinite(score.loss_sum))
-		return error_diverged(err,
-				      "the loss became NaN or infinite at step %zu; standardise "
-				      "the data, or use the solver's default settings",
-				      index + 1);
-	memcpy(backend->weight, next, bytes);
-	loop->recovery.completed = index + 1;
-	straggler_delay(loop, index, clock_now() - (objective->busy_s - busy_s), 1);
-	metrics_compute(&loop->metrics);
-	activity_waits(loop->activity);
-	metrics_step(&loop->metrics, index + 1, &score, 0, 0);
-	return 0;
-}
-
 int train_step(struct loop *loop, size_t index, size_t progress, struct error *err)
 {
+	const struct method *method = loop->backend->method;
 	struct step step = { .loop = loop, .index = index, .progress = progress };
 
-	if (loop->backend->objective)
-		return solver_step(loop, index, err);
+	if (method && method->step)
+		return method->step(loop, index, err);
 	if (compute_gradient(loop, &step, err) < 0)
 		return -1;
 	if (update_weights(loop, &step, err) < 0)

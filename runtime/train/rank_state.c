@@ -22,7 +22,6 @@
 #include "runtime/job/job_fit.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
-#include "runtime/methods/solver/job_solver.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/optim/optim.h"
@@ -167,8 +166,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 				     .test = env->test,
 				     .seed = job->params.seed };
 
-	if (job->params.batch > env->train->count && !job_solver(job) &&
-	    job->shard.kind != SHARD_HOSTS)
+	if (job_batch(job, env->train->count) > env->train->count && job->shard.kind != SHARD_HOSTS)
 		return error_set(err,
 				 "train.batch: %zu exceeds the number of training samples (%zu)",
 				 job->params.batch, env->train->count);
@@ -181,8 +179,7 @@ static int build_model(struct rank_state *out, const struct backend_env *env, st
 	model.pool = out->pool = build_threads(env);
 	model.part = job_model_part(job, &env->position);
 	job_set_batch(job, shard_most(out->shard), &model);
-	if (place_model(out, env, &model, err) < 0 ||
-	    job_solver_check_model(job, out->model, err) < 0)
+	if (place_model(out, env, &model, err) < 0)
 		return -1;
 	out->personal = job_has_private(job, out->model);
 	assign_tests(out, env);
@@ -204,7 +201,7 @@ static void build_optim(struct rank_state *out, const struct backend_env *env)
 				   .clip = out->personal ? 0 : job->params.clip,
 				   .pool = out->pool };
 
-	out->steps_per_epoch = job_solver(job) ? 1 : shard_steps_per_epoch(out->shard);
+	out->steps_per_epoch = job_method(job)->full_batch ? 1 : shard_steps_per_epoch(out->shard);
 	out->steps =
 		job->params.steps ? job->params.steps : job->params.epochs * out->steps_per_epoch;
 	optim.tensors = model_tensors(out->model, &optim.tensor_count);

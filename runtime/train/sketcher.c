@@ -55,7 +55,7 @@ static bool is_private(const struct job *job)
 static bool can_measure(const struct job *job, const struct backend *backend,
 			const struct sync *sync)
 {
-	if (is_private(job) || backend->objective || backend->layout.whole || backend->pooled ||
+	if (is_private(job) || job_method(job)->step || backend->layout.whole || backend->pooled ||
 	    sync_computes(sync))
 		return false;
 	return !sync_is_replicated(sync) || job_compresses(job);

@@ -25,7 +25,7 @@
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_inputs.h"
-#include "runtime/methods/vertical/job_vertical.h"
+#include "runtime/methods/vertical/vertical_census.h"
 #include "runtime/transport/fd_socket.h"
 
 #define LOOK_S 0.002 /* interval of attempts to reach the first worker */
@@ -240,7 +240,7 @@ static int describe_hosts(struct host_data *data, const struct control_plan *pla
 
 	if (plan->probe[0])
 		return 0;
-	if (!job_is_vertical(job))
+	if (!job_method(job)->joins_tables)
 		data->pooled = census_pool(census, census_host(census, host), &data->train,
 					   job->loader_params.min_count);
 	else if (census_pool_columns(&data->pooled, census, host, &data->join, err) < 0)
@@ -269,9 +269,9 @@ static int load_own(struct host_data *data, const struct control_plan *plan, str
 	if (watch_inputs(data->inputs, plan, job, err) < 0 ||
 	    watch_own_files(data->inputs, files, err) < 0)
 		return -1;
-	status = job_is_vertical(job) ? load_columns(data, job, host, err)
-				      : load_shared(plan, &job->data, job->params.seed,
-						    &data->train, &data->test, err);
+	status = job_method(job)->joins_tables ? load_columns(data, job, host, err)
+					       : load_shared(plan, &job->data, job->params.seed,
+							     &data->train, &data->test, err);
 	if (status < 0 && err->kind != ERROR_PEER)
 		census_redact_join(&data->join, files, plan->schema, err);
 	if (file_watch_verify(data->inputs, NULL, err) < 0 || status < 0)

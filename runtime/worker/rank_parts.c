@@ -254,7 +254,7 @@ static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 				  .seed = rank->env->job->params.seed,
 				  .share = parts->shares.part,
 				  .samples = backend->shard ? shard_sizes(backend->shard) : NULL,
-				  .objective = backend->objective,
+				  .method_state = backend->method_state,
 				  .rate = loop_rate,
 				  .loss = loop_loss,
 				  .borrow = loop_borrow,

@@ -1,9 +1,11 @@
 /*
  * Independent subnet training. All ranks together hold one replica of the model, so the strategy
- * has nothing to exchange; the method is a backend, runtime/methods/ist/subnets.c.
+ * has nothing to exchange; the backend in subnets.c communicates.
  */
-#include "runtime/methods/ist/ist.h"
-
+#include "lib/config/setting.h"
+#include "runtime/job/method.h"
+#include "runtime/methods/ist/subnet_job.h"
+#include "runtime/methods/ist/subnets.h"
 #include "runtime/sync/core/sync.h"
 
 static const struct opt options[] = {
@@ -11,6 +13,21 @@ static const struct opt options[] = {
 	  "steps between reassignments of the hidden units; also called local_steps", .min = 1,
 	  .max = 1e9 },
 	{ 0 }
+};
+
+static void ist_expand(struct settings *given)
+{
+	if (!settings_find(given, "sync.local_steps"))
+		return;
+	settings_remove(given, "sync.period");
+	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");
+}
+
+static const struct method method = {
+	.splits_model = true,
+	.rules = { .expand = ist_expand, .check_model = subnet_job_check_model },
+	.create = subnets_new,
+	.memory = subnet_job_memory,
 };
 
 const struct sync_strategy sync_ist = {
@@ -25,5 +42,5 @@ const struct sync_strategy sync_ist = {
 		    FEATURE(AUTO_SCHEME) | FEATURE(AUTO) | FEATURE(CORRUPTION) | FEATURE(ORPHANS),
 	.alternative = "set sync.strategy=local_sgd",
 	.replicated = true,
-	.splits_model = true,
+	.method = &method,
 };

@@ -1,26 +1,15 @@
-/* The rules for jobs with independent subnet training. */
+/* The job that trains one subnet, and a rank's requirements for it. */
 #include "runtime/methods/ist/subnet_job.h"
-
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/config/setting.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_memory.h"
-#include "runtime/job/share_rule.h"
-#include "runtime/methods/ist/ist.h"
 #include "runtime/methods/ist/subnet.h"
 
-bool job_trains_subnets(const struct job *job)
+void subnet_job_init(struct subnet_job *out, const struct job *job, struct subnet *subnet)
 {
-	return job->sync.entry == &sync_ist.entry;
-}
-
-void job_subnet_init(struct job_subnet *out, const struct job *job, struct subnet *subnet)
-{
-	*out = (struct job_subnet){ *job, sync_ist };
-	out->strategy.splits_model = false;
+	*out = (struct subnet_job){ *job, *job_strategy(job) };
+	out->strategy.method = NULL;
 	out->job.sync.entry = &out->strategy.entry;
 	out->job.model = subnet_preset(subnet);
 	out->job.layers = (struct layer_list){ 0 };
@@ -46,14 +35,15 @@ static void add_shard(struct job_memory *memory, const struct job *job, const st
 	memory->checkpoint = block + slots;
 }
 
-int job_ist_memory(struct job_memory *out, const struct job *job, const struct model_env *whole,
-		   const struct memory_env *env, struct error *err)
+int subnet_job_memory(struct job_memory *out, const struct job *job, const struct model_env *whole,
+		      const struct memory_env *env, struct error *err)
 {
-	size_t members = env->position.count[AXIS_TENSOR] ? env->position.count[AXIS_TENSOR] : 1;
-	struct subnet subnet = { .member = env->position.index[AXIS_TENSOR], .members = members };
+	struct model_part part = job_model_part(job, &env->position);
+	size_t members = part.members ? part.members : 1;
+	struct subnet subnet = { .member = part.member, .members = members };
 	struct model_env plan = *whole;
 	struct model *outline, *trained = NULL, *shard = NULL;
-	struct job_subnet trainer;
+	struct subnet_job trainer;
 	int status;
 
 	plan.plan_only = true;
@@ -61,11 +51,11 @@ int job_ist_memory(struct job_memory *out, const struct job *job, const struct m
 	if (job_model_new(&outline, job, &plan, err) < 0)
 		return -1;
 	subnet.whole = outline;
-	job_subnet_init(&trainer, job, &subnet);
+	subnet_job_init(&trainer, job, &subnet);
 	status = subnet_check(outline, members, err) < 0
 			 ? -1
 			 : job_model_new(&trained, &trainer.job, &plan, err);
-	plan.max_batch = JOB_IST_TEST_BATCH;
+	plan.max_batch = SUBNET_TEST_BATCH;
 	if (status == 0)
 		status = subnet_shard_new(&shard, &subnet, &plan, err);
 	if (status == 0) {
@@ -78,28 +68,11 @@ int job_ist_memory(struct job_memory *out, const struct job *job, const struct m
 	return status;
 }
 
-static bool is_given(const struct settings *given)
-{
-	const struct setting *named = settings_find(given, "sync.strategy");
-
-	return named && named->count == 1 && strcmp(named->values[0], sync_ist.entry.name) == 0;
-}
-
-void job_ist_expand(struct settings *given)
-{
-	if (!is_given(given) || !settings_find(given, "sync.local_steps"))
-		return;
-	settings_remove(given, "sync.period");
-	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");
-}
-
-int job_ist_check_model(const struct job *job, const struct model *whole, size_t ranks,
-			struct error *err)
+int subnet_job_check_model(const struct job *job, const struct model *whole, size_t ranks,
+			   struct error *err)
 {
 	struct error why, other;
 
-	if (!job_trains_subnets(job))
-		return 0;
 	if (job->params.batch < ranks)
 		return error_set(err, "train.batch: %zu is smaller than the number of ranks (%zu)",
 				 job->params.batch, ranks);

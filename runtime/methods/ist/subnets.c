@@ -23,7 +23,6 @@
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/ist/ist.h"
 #include "runtime/methods/ist/subnet.h"
 #include "runtime/methods/ist/subnet_blocks.h"
 #include "runtime/methods/ist/subnet_job.h"
@@ -35,7 +34,7 @@
 struct subnets {
 	struct backend backend;
 	struct subnet subnet;
-	struct job_subnet job;
+	struct subnet_job job;
 	struct backend *trainer; /* trains the subnet */
 	struct subnet_blocks *blocks;
 	float *slots[OPTIM_SLOTS]; /* of the shard */
@@ -253,7 +252,7 @@ static int build_trainer(struct subnets *subnets, const struct backend_env *env,
 	struct backend *backend = &subnets->backend, *trainer;
 	struct backend_layout layout = backend->layout;
 
-	job_subnet_init(&subnets->job, env->job, &subnets->subnet);
+	subnet_job_init(&subnets->job, env->job, &subnets->subnet);
 	own.job = &subnets->job.job;
 	own.rank = (unsigned)subnets->subnet.member;
 	own.world = (unsigned)subnets->subnet.members;
@@ -284,7 +283,7 @@ static int build_shard(struct subnets *subnets, const struct backend_env *env, s
 	const struct tensor *tensors;
 	size_t count, bytes;
 
-	model.max_batch = numbers_min(JOB_IST_TEST_BATCH, env->train->count);
+	model.max_batch = numbers_min(SUBNET_TEST_BATCH, env->train->count);
 	subnets->test_params.prefetch = PREFETCH_NO;
 	loader.shard = subnets->test_shard = shard_new(&(struct shard_params){ .kind = SHARD_IID },
 						       env->train, model.max_batch, 0, 1, 0);
@@ -319,17 +318,17 @@ static int init_shard(struct backend *backend, const struct backend_env *env, st
 int subnets_new(struct backend **out, const struct backend_env *env, struct error *err)
 {
 	const struct job *job = env->job;
-	const struct position *at = &env->position;
-	size_t members = at->count[AXIS_TENSOR];
+	struct model_part part = job_model_part(job, &env->position);
+	size_t members = part.members;
 	struct subnets *subnets = xcalloc(1, sizeof(*subnets));
 	struct backend *backend = &subnets->backend;
 	int status;
 
 	backend->ops = &subnets_ops;
-	backend->layout.member = at->index[AXIS_TENSOR];
+	backend->layout.member = part.member;
 	status = job_model_outline(&backend->layout.whole, job, env->train, err);
 	subnets->subnet = (struct subnet){ .whole = backend->layout.whole,
-					   .member = members ? at->index[AXIS_TENSOR] : env->rank,
+					   .member = members ? part.member : env->rank,
 					   .members = members ? members : env->world,
 					   .convert = subnets_convert,
 					   .arg = &subnets->parallel };
@@ -337,7 +336,7 @@ int subnets_new(struct backend **out, const struct backend_env *env, struct erro
 	subnets->inputs = env->inputs;
 	subnets->parallel.activity = env->activity;
 	if (status < 0 ||
-	    job_ist_check_model(job, subnets->subnet.whole, subnets->subnet.members, err) < 0 ||
+	    subnet_job_check_model(job, subnets->subnet.whole, subnets->subnet.members, err) < 0 ||
 	    build_trainer(subnets, env, err) < 0 || build_shard(subnets, env, err) < 0 ||
 	    init_shard(backend, env, err) < 0) {
 		backend_free(backend);

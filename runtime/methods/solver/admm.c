@@ -11,7 +11,7 @@
 void admm_init(struct admm *admm, const struct admm_params *params, const struct sync_env *env,
 	       size_t vectors)
 {
-	const struct objective *objective = env->objective;
+	const struct objective *objective = solver_objective(env);
 	size_t count = env->count;
 
 	admm->env = *env;
@@ -41,7 +41,7 @@ static void write_stamp(const struct admm *admm, size_t step, float *stamp)
 static int agree_on_start(struct admm *admm, size_t step, struct error *err)
 {
 	const struct sync_env *env = &admm->env;
-	const struct objective *objective = env->objective;
+	const struct objective *objective = solver_objective(env);
 	float bound = objective->data->classes ? 0.25f : 2; /* the loss's second derivative */
 	float stamp[ARRAY_SIZE(admm->stamp)], *stale = &admm->scale[env->count];
 
@@ -76,7 +76,7 @@ int admm_begin(struct admm *admm, size_t step, struct error *err)
 
 void admm_solve(struct admm *admm, size_t step, float *x)
 {
-	if (admm->env.objective->traits.smooth)
+	if (solver_objective(&admm->env)->traits.smooth)
 		admm_solve_smooth(admm, x);
 	else
 		admm_solve_hinge(admm, step, x);

@@ -112,7 +112,7 @@ static void start_ascent(const struct ascent *ascent, const struct admm *admm)
 
 void admm_solve_hinge(struct admm *admm, size_t step, float *x)
 {
-	struct objective *objective = admm->env.objective;
+	struct objective *objective = solver_objective(&admm->env);
 	struct ascent ascent = { objective, x, admm->duals, admm->work };
 	uint32_t *order = xcalloc(objective->samples, sizeof(*order));
 	double begin = clock_now(), goal = 0, gap = 1;

@@ -27,7 +27,7 @@ static void add_scaled(float *x, double factor, const float *y, size_t count)
 
 static double diagonal(const struct admm *admm, size_t k)
 {
-	const struct objective *objective = admm->env.objective;
+	const struct objective *objective = solver_objective(&admm->env);
 
 	return admm->stiffness[k] + admm->curvature[k] +
 	       objective->share * objective->penalty.l2 * objective->penalised[k];
@@ -46,7 +46,7 @@ static double squared_norm(const struct search *search, const float *grad)
 static double local_value(struct search *search, const float *x, float *grad)
 {
 	const struct admm *admm = search->admm;
-	double value = objective_value(admm->env.objective, x, grad);
+	double value = objective_value(solver_objective(&admm->env), x, grad);
 
 	for (size_t k = 0; k < search->count; k++) {
 		double distance = (double)x[k] - admm->centre[k];

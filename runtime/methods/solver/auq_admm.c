@@ -81,7 +81,7 @@ static void estimate_certainty(const struct state *state, float *certainty)
 			q[k] = (float)(rest[k] / beta);
 			scaled[k] = q[k] / sqrtf(admm->scale[k]);
 		}
-		objective_hessian(admm->env.objective, vector(state, LOCAL), scaled, rest);
+		objective_hessian(solver_objective(&admm->env), vector(state, LOCAL), scaled, rest);
 		for (size_t k = 0; k < count; k++)
 			rest[k] /= sqrtf(admm->scale[k]);
 		alpha = norms_dot(q, rest, count);
@@ -99,7 +99,7 @@ static int update_stiffness(struct state *state, size_t step, struct error *err)
 	const struct sync_env *env = &admm->env;
 	size_t updates = step / state->params.period + 1;
 	double width = (state->params.spread - 1) / pow((double)updates, 2);
-	double share = fmax(env->objective->share, 1 / (double)env->objective->total);
+	double share = fmax(solver_objective(env)->share, 1 / (double)solver_objective(env)->total);
 	float *own = vector(state, STIFFNESS), *total = vector(state, TOTAL);
 	float low = INFINITY, high = -INFINITY;
 
@@ -143,7 +143,7 @@ static int auq_iterate(void *memory, size_t step, float *weight, struct error *e
 	if (coll_allreduce(env->net, env->world, COLL_AUTO, weight, env->count, err) < 0)
 		return -1;
 	for (size_t k = 0; k < env->count; k++) {
-		float l1 = (float)admm->params.penalty.l1 * env->objective->penalised[k];
+		float l1 = (float)admm->params.penalty.l1 * solver_objective(env)->penalised[k];
 
 		weight[k] = fabsf(weight[k]) <= l1
 				    ? 0
@@ -169,8 +169,7 @@ const struct sync_strategy sync_auq_admm = {
 	.own_samples = true,
 	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS,
 	.memory = admm_memory,
-	SOLVER_LIMITS,
-	.solver = &solver,
+	SOLVER_MEMBERS(&solver),
 	.init = auq_init,
 	.state = admm_state,
 	.fini = admm_release,

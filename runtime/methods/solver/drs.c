@@ -118,8 +118,8 @@ static int smoothed_gradient(struct state *state, size_t step, const float *x, s
 		for (size_t i = 0; i < count; i++)
 			state->point[i] = x[i] + alpha * (state->z[i] - x[i]);
 		rng_add_normals(&rng, 0, noise, state->point, count);
-		objective_value(env->objective, state->point, state->grad);
-		objective_l1(env->objective, state->point, state->grad);
+		objective_value(solver_objective(env), state->point, state->grad);
+		objective_l1(solver_objective(env), state->point, state->grad);
 		cpu_axpy(state->mean, 1 / (float)draws, state->grad, count);
 	}
 	return coll_allreduce(env->net, env->world, COLL_AUTO, state->mean, count, err);
@@ -179,6 +179,10 @@ static void drs_fini(void *memory)
 	free(state->point);
 }
 
+static const struct solver solver = { .iterations = 400,
+				      .needs_convex = true,
+				      .iterate = drs_iterate };
+
 const struct sync_strategy sync_drs = {
 	.entry = { .name = "drs",
 		   .summary = "solver: accelerated randomised smoothing, for non-smooth losses",
@@ -189,10 +193,7 @@ const struct sync_strategy sync_drs = {
 	.own_samples = true,
 	.replicated = true,
 	.copies = OBJECTIVE_COPIES + 6,
-	SOLVER_LIMITS,
-	.solver = &(const struct solver){ .iterations = 400,
-					  .needs_convex = true,
-					  .iterate = drs_iterate },
+	SOLVER_MEMBERS(&solver),
 	.init = drs_init,
 	.state = drs_state,
 	.fini = drs_fini,

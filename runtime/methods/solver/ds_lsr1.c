@@ -104,7 +104,7 @@ static void sample_pairs(struct state *state, size_t step, const float *weight)
 		float *s = state->s + j * count, *y = state->y + j * count;
 
 		rng_add_normals(&rng, 0, 1 / sqrt((double)count), s, count);
-		objective_hessian(state->env.objective, weight, s, y);
+		objective_hessian(solver_objective(&state->env), weight, s, y);
 		for (size_t i = 0; i <= j; i++)
 			*entry++ = (float)inner(state, s, state->y + i * count);
 	}
@@ -216,7 +216,7 @@ static int try_step(struct state *state, double value, float *weight, struct err
 	float *trial = state->product, decrease;
 
 	cpu_sum(trial, (const float *const[]){ weight, p }, 2, count);
-	decrease = (float)(value - objective_value(state->env.objective, trial, NULL));
+	decrease = (float)(value - objective_value(solver_objective(&state->env), trial, NULL));
 	if (sum_over_ranks(state, &decrease, 1, err) < 0)
 		return -1;
 	ratio = predicted > 0 && isfinite(decrease) ? decrease / predicted : 0;
@@ -232,7 +232,7 @@ static int try_step(struct state *state, double value, float *weight, struct err
 static int ds_lsr1_iterate(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
-	double value = objective_value(state->env.objective, weight, state->grad);
+	double value = objective_value(solver_objective(&state->env), weight, state->grad);
 
 	sample_pairs(state, step, weight);
 	if (sum_over_ranks(state, state->grad, state->env.count + triangle(state->m), err) < 0)
@@ -266,6 +266,10 @@ static struct sync_memory ds_lsr1_memory(const void *params, const struct sync_s
 	return (struct sync_memory){ .arrays = 2 * (double)((const struct params *)params)->pairs };
 }
 
+static const struct solver solver = { .iterations = 100,
+				      .needs_smooth = true,
+				      .iterate = ds_lsr1_iterate };
+
 const struct sync_strategy sync_ds_lsr1 = {
 	.entry = { .name = "ds_lsr1",
 		   .summary = "solver: sampled quasi-Newton steps, for smooth models",
@@ -277,10 +281,7 @@ const struct sync_strategy sync_ds_lsr1 = {
 	.replicated = true,
 	.copies = OBJECTIVE_COPIES + 5,
 	.memory = ds_lsr1_memory,
-	SOLVER_LIMITS,
-	.solver = &(const struct solver){ .iterations = 100,
-					  .needs_smooth = true,
-					  .iterate = ds_lsr1_iterate },
+	SOLVER_MEMBERS(&solver),
 	.init = ds_lsr1_init,
 	.state = ds_lsr1_state,
 	.fini = ds_lsr1_fini,

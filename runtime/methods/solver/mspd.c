@@ -84,13 +84,13 @@ static int mspd_init(void *memory, const void *params, const struct sync_env *en
 
 	state->env = *env;
 	state->params = *(const struct params *)params;
-	if (!env->objective->traits.smooth)
+	if (!solver_objective(env)->traits.smooth)
 		state->params.momentum = 0; /* it would only amplify the noise at the kinks */
 	if (topology_undirected(&graph, &state->params.topology, env, err) < 0)
 		return -1;
 	state->gossip = chebyshev_new(&graph, state->params.gossip_rounds, env);
 	graph_release(&graph);
-	if (state->params.inner_batch < env->objective->samples)
+	if (state->params.inner_batch < solver_objective(env)->samples)
 		state->batch = state->params.inner_batch;
 	state->rows = xcalloc(state->batch + 1, sizeof(*state->rows));
 	state->x = xcalloc(3 * env->count, sizeof(float));
@@ -108,17 +108,18 @@ static void draw_batch(struct state *state, size_t step, size_t m)
 	struct rng rng = rng_make(env->seed, RNG_SHUFFLE, (uint64_t)env->world->index, step);
 
 	for (size_t i = 0; i < state->batch; i++)
-		state->rows[i] =
-			(uint32_t)rng_below(&rng, m * state->batch + i, env->objective->samples);
+		state->rows[i] = (uint32_t)rng_below(&rng, m * state->batch + i,
+						     solver_objective(env)->samples);
 }
 
 /* Writes a subgradient at u, without the L1 penalty. */
 static void batch_gradient(struct state *state, float *grad)
 {
 	if (state->batch)
-		objective_estimate(state->env.objective, state->rows, state->batch, state->u, grad);
+		objective_estimate(solver_objective(&state->env), state->rows, state->batch,
+				   state->u, grad);
 	else
-		objective_value(state->env.objective, state->u, grad);
+		objective_value(solver_objective(&state->env), state->u, grad);
 }
 
 /* Power iteration on differences of gradients across the origin. The distance grows, because a
@@ -182,7 +183,7 @@ static void proximal_step(struct state *state, size_t step, float eta)
 
 		draw_batch(state, step, m);
 		batch_gradient(state, state->grad);
-		objective_l1(state->env.objective, u, state->grad);
+		objective_l1(solver_objective(&state->env), u, state->grad);
 		for (size_t i = 0; i < count; i++) {
 			float latest = eta * (state->grad[i] - state->y[i]) + u[i] - state->x[i];
 
@@ -234,6 +235,10 @@ static void mspd_fini(void *memory)
 	free(state->u);
 }
 
+static const struct solver solver = { .iterations = 200,
+				      .needs_convex = true,
+				      .iterate = mspd_iterate };
+
 const struct sync_strategy sync_mspd = {
 	.entry = { .name = "mspd",
 		   .summary = "solver: local subgradient steps and gossip, for non-smooth losses",
@@ -245,10 +250,7 @@ const struct sync_strategy sync_mspd = {
 	.weighs = true,
 	.copies = OBJECTIVE_COPIES + 9,
 	.planning = { .wants_links = mspd_wants_links, .describe = mspd_describe },
-	SOLVER_LIMITS,
-	.solver = &(const struct solver){ .iterations = 200,
-					  .needs_convex = true,
-					  .iterate = mspd_iterate },
+	SOLVER_MEMBERS(&solver),
 	.init = mspd_init,
 	.state = mspd_state,
 	.fini = mspd_fini,

@@ -1,6 +1,6 @@
 /*
  * A solver is a strategy whose step is one iteration over each rank's whole shard, in place of a
- * mini-batch and the optimizer. It sets sync_strategy.solver, and evaluates sync_env.objective.
+ * mini-batch and the optimizer. It has SOLVER_MEMBERS, and evaluates solver_objective.
  */
 #ifndef DSTRAIN_RUNTIME_METHODS_SOLVER_SOLVER_H
 #define DSTRAIN_RUNTIME_METHODS_SOLVER_SOLVER_H
@@ -16,8 +16,9 @@
 	"l2", OPT_REAL, offsetof(struct penalty, l2), "0", \
 		"coefficient of the L2 penalty on the weights", .min = 0, .max = 1e9
 
-/* Members of the strategy of every solver. */
-#define SOLVER_LIMITS                                                                             \
+/* Members of the strategy of a struct solver. */
+#define SOLVER_MEMBERS(solver)                                                                    \
+	.method = &solver_method, .method_data = (solver),                                        \
 	.excludes = FEATURES_PROGRAM | FEATURE(AUGMENT) | FEATURE(GPU) | FEATURE(CLASS_WEIGHTS) | \
 		    FEATURE(MEASURED_SHARES) | FEATURES_LAYOUT | FEATURE(PRIVATE) |               \
 		    FEATURE(CORRUPTION),                                                          \
@@ -35,8 +36,12 @@ struct solver {
 	int (*iterate)(void *state, size_t step, float *weight, struct error *err);
 };
 
-/* Runs an iteration, in place of the calls from sync_step to sync_weights. */
-int sync_iterate(struct sync *sync, size_t step, float *weight, struct error *err);
+extern const struct method solver_method;
+
+static inline struct objective *solver_objective(const struct sync_env *env)
+{
+	return env->method_state;
+}
 
 /*
  * Collective. Sets *unit to sqrt(F(0) / mean |x|^2): about the shortest change of the weights that

@@ -21,7 +21,6 @@
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/vertical/fedbcd.h"
 #include "runtime/methods/vertical/vertical_part.h"
 #include "runtime/transport/transport.h"
 
@@ -527,6 +526,7 @@ static int vertical_build(struct vertical *v, const struct backend_env *env, str
 int vertical_new(struct backend **out, const struct backend_env *env, struct error *err)
 {
 	const struct pooled *pooled = env->train->pooled;
+	struct model_part part = job_model_part(env->job, &env->position);
 	struct vertical *v;
 
 	if (!pooled)
@@ -538,8 +538,7 @@ int vertical_new(struct backend **out, const struct backend_env *env, struct err
 				.own = &pooled->columns,
 				.holder = (int)pooled->columns.holder,
 				.split.inputs = pooled->columns.inputs,
-				.split.holds =
-					pooled->columns.holder == env->position.index[AXIS_TENSOR],
+				.split.holds = pooled->columns.holder == part.member,
 				.most = numbers_min(env->job->params.batch, env->train->count),
 				.split.local = shape_count(&env->train->shape) };
 	if (vertical_build(v, env, err) < 0) {

@@ -20,12 +20,11 @@ struct buf;
 struct error;
 struct exchange;
 struct links;
+struct method;
 struct net;
-struct objective;
 struct plan;
 struct plan_env;
 struct score;
-struct solver;
 struct sync;
 
 enum sync_stop {
@@ -91,7 +90,7 @@ struct sync_env {
 	struct sync *sync;			/* argument of sync_send, sync_lock etc. */
 	const double *share;   /* [world] each rank's initial fraction of a batch; NULL: equal */
 	const size_t *samples; /* [world] size of each rank's shard; NULL: shared data */
-	struct objective *objective; /* for solvers; otherwise NULL */
+	void *method_state;    /* see struct backend */
 	struct sync_budget budget;
 	struct sync_batch batch;
 	struct sync_head head; /* only for a strategy that `uses_head` */
@@ -203,7 +202,6 @@ struct sync_strategy {
 			       changes none of them if it fails */
 	bool changes_slots; /* it accesses sync_env.slots */
 	bool uses_head;	    /* it requires sync_env.head */
-	bool splits_model;  /* all ranks are members of one replica; a backend implements it */
 	bool follows;	    /* separate shards use quasi-global momentum; see velocity.h */
 	bool uses_aggregators; /* rounds may go to aggregators, which need float32 updates */
 	bool chosen_by_plan;   /* placeholder that the planner replaces with a real strategy */
@@ -213,7 +211,8 @@ struct sync_strategy {
 	struct sync_memory (*memory)(const void *params, const struct sync_sizes *sizes);
 	struct sync_planning planning;
 	const struct sync_async *async; /* NULL: all ranks take the same steps */
-	const struct solver *solver;	/* replaces the hooks of a step; see solver/solver.h */
+	const struct method *method;	/* see runtime/job/method.h; NULL: the usual step */
+	const void *method_data;	/* distinguishes the strategies that share a method */
 	/* The form of this strategy for `compress.target: updates`; NULL: the key has no effect. */
 	const struct sync_strategy *with_updates;
 

@@ -170,8 +170,7 @@ static void ranks_of_every_strategy_go_on_with_what_survivors_have(void **state)
 
 		if (PART_AS(&part, struct sync_strategy)->chosen_by_plan ||
 		    PART_AS(&part, struct sync_strategy)->uses_head ||
-		    PART_AS(&part, struct sync_strategy)->splits_model ||
-		    PART_AS(&part, struct sync_strategy)->solver)
+		    PART_AS(&part, struct sync_strategy)->method)
 			continue;
 		check_view(after_loss, strategy->name, "none");
 		check_view(after_joining, strategy->name, "none");

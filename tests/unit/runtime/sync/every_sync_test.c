@@ -280,8 +280,7 @@ static size_t next(size_t s)
 		if (!PART_AS(&part, struct sync_strategy)->chosen_by_plan &&
 		    !PART_AS(&part, struct sync_strategy)->uses_head &&
 		    !PART_AS(&part, struct sync_strategy)->compute &&
-		    !PART_AS(&part, struct sync_strategy)->splits_model &&
-		    !PART_AS(&part, struct sync_strategy)->solver)
+		    !PART_AS(&part, struct sync_strategy)->method)
 			break;
 	}
 	return s;

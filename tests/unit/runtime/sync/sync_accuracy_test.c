@@ -311,7 +311,7 @@ static int count_behind(struct contest *contest, double extra)
 		const struct sync_strategy *strategy = strategy_named((*entry)->name);
 
 		if (strategy != strategy_named("bsp") && !strategy->chosen_by_plan &&
-		    !strategy->solver && !strategy->compute && !strategy->splits_model &&
+		    !strategy->method && !strategy->compute &&
 		    !is_advised_against(*entry, &contest->job))
 			behind += falls_behind(contest, strategy, extra);
 	}

@@ -119,8 +119,7 @@ static void strategies_allocate_what_they_state(void **state)
 		const struct sync_strategy *strategy = (const void *)*at;
 
 		/* These need a model; tests/bench/parallel measures them. */
-		if (strategy->solver || strategy->uses_head || strategy->splits_model ||
-		    strategy->chosen_by_plan)
+		if (strategy->method || strategy->uses_head || strategy->chosen_by_plan)
 			continue;
 		compare((*at)->name, false, false);
 		compare((*at)->name, false, true);

@@ -80,9 +80,9 @@ static void runs_that_stop_within_a_period_go_on_as_if_they_had_not(void **state
 
 		const struct sync_strategy *strategy = strategy_of(sync_strategies.entries[s]);
 
-		if (strategy->uses_head || strategy->compute || strategy->splits_model)
+		if (strategy->uses_head || strategy->compute || strategy->method)
 			continue;
-		if (!strategy->async && !strategy->chosen_by_plan && !strategy->solver)
+		if (!strategy->async && !strategy->chosen_by_plan)
 			assert_true(trial_resumes(&trial, PERIOD + 2));
 	}
 }
