@@ -53,7 +53,7 @@ static int collect_parts(struct checkpoint_file *files, const struct checkpoint_
 		if (files[i].arrays.count || i != RESIDUALS)
 			safetensors_header(&files[i].head, files[i].arrays.entries,
 					   files[i].arrays.count,
-					   i == MODEL ? backend->schema : NULL);
+					   i == MODEL ? backend->info.schema : NULL);
 	if (backend->personal) {
 		struct checkpoint_file *file = &files[PRIVATE];
 		struct json *about = json_object_new();

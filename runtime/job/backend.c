@@ -10,9 +10,9 @@ void backend_free(struct backend *backend)
 {
 	if (!backend)
 		return;
-	free(backend->device);
-	free(backend->software);
-	free(backend->notes);
+	free(backend->info.device);
+	free(backend->info.software);
+	free(backend->info.notes);
 	free(backend->outline);
 	free(backend->job);
 	if (backend->method_state)

@@ -156,6 +156,23 @@ struct backend_layout {
 	size_t slot_first, slot_count;
 };
 
+/* Describes the data and the device, for reports. */
+struct backend_info {
+	size_t samples, test_samples;
+	size_t labels;		   /* targets per sample */
+	bool accuracy;		   /* accuracy is defined */
+	bool perplexity;	   /* perplexity is defined */
+	size_t classes;		   /* classes with per-class scores; 0: none */
+	struct majority majority;  /* majority-class baseline */
+	double mean_loss;	   /* see dataset_mean_loss */
+	double label_variance;	   /* see dataset_label_variance */
+	double loss_scale;	   /* converts the training loss to the reported loss */
+	const struct json *schema; /* the model's inputs and outputs; NULL: unknown */
+	char *device;		   /* owned; "": the CPU; final after join */
+	char *software;		   /* owned; the script's library versions; NULL: no script */
+	char *notes;		   /* owned; warnings about the data, one per line */
+};
+
 struct backend {
 	const struct backend_ops *ops;
 	struct model *model;  /* tensors and loss; only the backend runs its passes */
@@ -188,21 +205,7 @@ struct backend {
 	 * script's optimizer. NULL: the job applies as it is. */
 	struct job *job;
 	char *outline; /* owned JSON list of the tensors; NULL: the recipe defines them */
-
-	/* The remaining members are for reports. */
-	size_t samples, test_samples;
-	size_t labels;		   /* targets per sample */
-	bool accuracy;		   /* accuracy is defined */
-	bool perplexity;	   /* perplexity is defined */
-	size_t classes;		   /* classes with per-class scores; 0: none */
-	struct majority majority;  /* majority-class baseline */
-	double mean_loss;	   /* see dataset_mean_loss */
-	double label_variance;	   /* see dataset_label_variance */
-	double loss_scale;	   /* converts the training loss to the reported loss */
-	const struct json *schema; /* the model's inputs and outputs; NULL: unknown */
-	char *device;		   /* owned; "": the CPU; final after join */
-	char *software;		   /* owned; the script's library versions; NULL: no script */
-	char *notes;		   /* owned; warnings about the data, one per line */
+	struct backend_info info;
 };
 
 void backend_free(struct backend *backend); /* may be NULL */

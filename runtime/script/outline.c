@@ -121,20 +121,21 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 	*backend->job = *job;
 	if (feedback_of_script(backend->job, &momentum, adaptive && !sharded, leaves, err) < 0)
 		return -1;
-	backend->notes =
+	backend->info.notes =
 		advise(backend->job, json_get_real(json, "lr", NAN), &momentum, adaptive, world);
 	return 0;
 }
 
 int outline_read(struct backend *backend, const struct json *json, struct error *err)
 {
-	backend->samples = (size_t)json_get_count(json, "samples", 0);
-	backend->test_samples = (size_t)json_get_count(json, "test", 0);
-	backend->accuracy = json_get_bool(json, "accuracy", false);
-	backend->labels = 1;
-	backend->mean_loss = backend->label_variance = backend->majority.accuracy = NAN;
-	backend->loss_scale = 1;
-	backend->device = take_text(json, "device");
-	backend->software = take_text(json, "software");
+	backend->info.samples = (size_t)json_get_count(json, "samples", 0);
+	backend->info.test_samples = (size_t)json_get_count(json, "test", 0);
+	backend->info.accuracy = json_get_bool(json, "accuracy", false);
+	backend->info.labels = 1;
+	backend->info.mean_loss = backend->info.label_variance = backend->info.majority.accuracy =
+		NAN;
+	backend->info.loss_scale = 1;
+	backend->info.device = take_text(json, "device");
+	backend->info.software = take_text(json, "software");
 	return outline_model(&backend->model, json, err);
 }

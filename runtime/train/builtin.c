@@ -77,8 +77,8 @@ static void describe_gpu(struct builtin *builtin)
 		device_describe(builtin->own.gpu, job_precisions[builtin->job->params.precision],
 				builtin->ranks_here);
 
-	free(builtin->backend.device);
-	builtin->backend.device = xasprintf("%s%s%s", gpu, note ? "; " : "", note ? note : "");
+	free(builtin->backend.info.device);
+	builtin->backend.info.device = xasprintf("%s%s%s", gpu, note ? "; " : "", note ? note : "");
 	free(gpu);
 }
 
@@ -452,38 +452,38 @@ static void note_initial_weights(const struct backend_env *env, struct buf *note
 	json_free(schema);
 }
 
-static void describe_pooled(struct backend *backend, const struct pooled *pooled)
+static void describe_pooled(struct backend_info *info, const struct pooled *pooled)
 {
-	backend->pooled = pooled;
-	backend->samples = pooled->samples;
-	backend->test_samples = pooled->test_samples;
-	backend->majority = pooled->majority;
-	backend->mean_loss = pooled->mean_loss;
-	backend->label_variance = pooled->label_variance;
+	info->samples = pooled->samples;
+	info->test_samples = pooled->test_samples;
+	info->majority = pooled->majority;
+	info->mean_loss = pooled->mean_loss;
+	info->label_variance = pooled->label_variance;
 }
 
 static void builtin_describe(struct backend *backend, const struct backend_env *env)
 {
+	struct backend_info *info = &backend->info;
 	struct buf notes = { 0 };
 
 	if (env->job->shard.kind != SHARD_HOSTS) /* the notes may quote rows */
 		notes_add(&notes, env->train, env->test, &env->job->data);
 	note_initial_weights(env, &notes);
-	backend->notes = buf_take(&notes);
-	backend->device = xstrdup("");
-	backend->samples = env->train->count;
-	backend->test_samples = env->test->count;
-	backend->labels = env->train->labels;
-	backend->accuracy = env->train->classes > 0;
-	backend->perplexity = evaluate_has_perplexity(backend->model, env->train);
-	backend->classes = evaluate_classes(env->train);
-	backend->majority = majority_of(env->train, env->test);
-	backend->mean_loss = dataset_mean_loss(env->train, env->test);
-	backend->label_variance = dataset_label_variance(env->train, env->test);
-	backend->loss_scale = dataset_loss_scale(env->train);
-	backend->schema = env->train->schema;
+	info->notes = buf_take(&notes);
+	info->device = xstrdup("");
+	info->samples = env->train->count;
+	info->test_samples = env->test->count;
+	info->labels = env->train->labels;
+	info->accuracy = env->train->classes > 0;
+	info->perplexity = evaluate_has_perplexity(backend->model, env->train);
+	info->classes = evaluate_classes(env->train);
+	info->majority = majority_of(env->train, env->test);
+	info->mean_loss = dataset_mean_loss(env->train, env->test);
+	info->label_variance = dataset_label_variance(env->train, env->test);
+	info->loss_scale = dataset_loss_scale(env->train);
+	info->schema = env->train->schema;
 	if (env->train->pooled)
-		describe_pooled(backend, env->train->pooled);
+		describe_pooled(info, env->train->pooled);
 }
 
 /* Makes the rank's state available through struct backend. */
@@ -498,6 +498,7 @@ static int expose_state(struct builtin *builtin, const struct backend_env *env, 
 	backend->grad = own->grad;
 	backend->velocity = optimizer->velocity ? backend_slot(backend, 0) : NULL;
 	backend->shard = own->shard;
+	backend->pooled = env->train->pooled;
 	backend->own_tests = own->test_rows ? &own->test_count : NULL;
 	backend->steps = own->steps;
 	backend->steps_per_epoch = own->steps_per_epoch;

@@ -12,40 +12,40 @@
 #include "runtime/model/batch.h"
 #include "runtime/train/parallel.h"
 
-static int check_metric(enum best_by by, const struct backend *backend, struct error *err)
+static int check_metric(enum best_by by, const struct backend_info *info, struct error *err)
 {
-	if (backend->test_samples == 0)
+	if (info->test_samples == 0)
 		return error_set(err,
 				 "checkpoint.best: %s requires test data, but the recipe has none",
 				 best_names[by]);
-	if (by == BEST_ACCURACY && !backend->accuracy)
+	if (by == BEST_ACCURACY && !info->accuracy)
 		return error_set(err,
 				 "checkpoint.best: accuracy is not defined for a regression model; "
 				 "use loss%s",
-				 isnan(backend->mean_loss) ? "" : " or r2");
-	if (by == BEST_R2 && isnan(backend->mean_loss))
+				 isnan(info->mean_loss) ? "" : " or r2");
+	if (by == BEST_R2 && isnan(info->mean_loss))
 		return error_set(err, "checkpoint.best: r2 is not available for this model; use %s",
-				 backend->accuracy ? "accuracy or loss" : "loss");
+				 info->accuracy ? "accuracy or loss" : "loss");
 	return 0;
 }
 
 int early_stop_new(struct early_stop *out, const struct job_params *params,
-		   const struct best *before, const struct backend *backend, struct error *err)
+		   const struct best *before, const struct backend_info *info, struct error *err)
 {
 	*out = (struct early_stop){ .best = { .by = (uint32_t)params->best },
 				    .patience = params->patience,
-				    .loss_scale = backend->loss_scale,
-				    .label_variance = backend->label_variance };
+				    .loss_scale = info->loss_scale,
+				    .label_variance = info->label_variance };
 	if (params->best == BEST_NONE)
 		return 0;
 	if (before->by == out->best.by)
 		out->best = *before;
 	if (out->best.legacy_r2) {
 		out->best.value =
-			eval_r2((1 - before->value) * backend->mean_loss, backend->label_variance);
+			eval_r2((1 - before->value) * info->mean_loss, info->label_variance);
 		out->best.legacy_r2 = false;
 	}
-	return check_metric((enum best_by)params->best, backend, err);
+	return check_metric((enum best_by)params->best, info, err);
 }
 
 /* Only rank 0 contributes the scale and the variance, so that all ranks compute the same number. */

@@ -16,7 +16,7 @@ void recovery_init(struct loop *loop)
 	struct recovery *recovery = &loop->recovery;
 	const struct backend *backend = loop->backend;
 
-	recovery->readable = recovery->lock && !backend->ops->save && !backend->device[0];
+	recovery->readable = recovery->lock && !backend->ops->save && !backend->info.device[0];
 	recovery->completed = loop->first_step;
 	recovery->weight = backend->weight;
 	if ((!loop->parts.replicated || loop->hooks.step) && loop->world.count > 1)
@@ -32,7 +32,7 @@ int recovery_write(struct loop *loop, struct checkpoint_memory *memory, struct e
 			   .step = recovery->completed,
 			   .common = recovery->common,
 			   .first_step = loop->first_step,
-			   .samples = loop->backend->samples,
+			   .samples = loop->backend->info.samples,
 			   .steps_per_epoch = loop->backend->steps_per_epoch },
 	};
 	if (loop->backend->personal)

@@ -268,7 +268,7 @@ static int build_trainer(struct subnets *subnets, const struct backend_env *env,
 	backend->model = NULL;
 	backend->weight = backend->grad = backend->velocity = NULL;
 	backend->shard = NULL;
-	trainer->device = trainer->notes = NULL;
+	trainer->info.device = trainer->info.notes = NULL;
 	return 0;
 }
 

@@ -494,21 +494,19 @@ static void allocate_round(struct vertical *v)
 
 static void vertical_describe(struct vertical *v, const struct pooled *pooled)
 {
-	struct backend *backend = &v->backend;
-
-	backend->device = xstrdup("");
-	backend->notes = xstrdup("");
-	backend->samples = v->data[DATA_TRAIN]->count;
-	backend->test_samples = v->data[DATA_TEST]->count;
-	backend->own_tests = &backend->test_samples;
-	backend->labels = 1;
-	backend->classes = v->joined.classes;
-	backend->accuracy = backend->classes > 0;
-	backend->majority = pooled->majority;
-	backend->mean_loss = pooled->mean_loss;
-	backend->label_variance = pooled->label_variance;
-	backend->loss_scale = dataset_loss_scale(&v->joined);
-	backend->schema = v->own->schema;
+	v->backend.info = (struct backend_info){ .samples = v->data[DATA_TRAIN]->count,
+						 .test_samples = v->data[DATA_TEST]->count,
+						 .labels = 1,
+						 .accuracy = v->joined.classes > 0,
+						 .classes = v->joined.classes,
+						 .majority = pooled->majority,
+						 .mean_loss = pooled->mean_loss,
+						 .label_variance = pooled->label_variance,
+						 .loss_scale = dataset_loss_scale(&v->joined),
+						 .schema = v->own->schema,
+						 .device = xstrdup(""),
+						 .notes = xstrdup("") };
+	v->backend.own_tests = &v->backend.info.test_samples;
 }
 
 static int vertical_build(struct vertical *v, const struct backend_env *env, struct error *err)
