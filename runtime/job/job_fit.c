@@ -41,6 +41,18 @@ static bool shares_process(const struct job *job)
 	return PART_AS(&job->transport, struct transport)->threads;
 }
 
+bool job_locate_host(struct fit_host *host, const struct job *job, const struct position *position,
+		     size_t index_here)
+{
+	if (!job_divides_model(job))
+		return true;
+	if (position_world(position) == 0)
+		return false;
+	host->first = job_rank_at(job, position) - index_here;
+	host->world = position_world(position);
+	return true;
+}
+
 double job_fit_reserved(const struct job *job, size_t ranks_here)
 {
 	size_t stacks =

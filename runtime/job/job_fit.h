@@ -8,6 +8,7 @@
 struct error;
 struct job;
 struct model_env;
+struct position;
 
 struct fit_host {
 	size_t first, count, world; /* its ranks are consecutive */
@@ -16,6 +17,12 @@ struct fit_host {
 	double mapped_bytes;	    /* data that each process maps */
 	bool gpu, elastic;
 };
+
+/* Sets host->first and host->world from the position of the host's rank `index_here`, if ranks may
+ * need different amounts. Returns false if they may, but the position is zeroed, as in a
+ * calibration. */
+bool job_locate_host(struct fit_host *host, const struct job *job, const struct position *position,
+		     size_t index_here);
 
 /* Returns the address space that a worker reserves for stacks and shared memory. It counts against
  * the limit of a process, but not against that of the host. */

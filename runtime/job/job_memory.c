@@ -9,7 +9,6 @@
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
-#include "runtime/model/stage.h"
 
 static const double PROCESS_BYTES = 26 << 20; /* including the queue of a checkpoint */
 
@@ -34,29 +33,9 @@ static double optimizer_bytes(const struct job *job, const struct model *model, 
 	size_t tensor_count, count = model_count(model);
 	const struct tensor *tensors = model_tensors(model, &tensor_count);
 
-	if (job->parallel.shard == PARALLEL_SHARD_OPTIMIZER)
-		count = slice_pieces(count, replicas);
+	count = slice_pieces(count, job_optimizer_shards(job, replicas));
 	return (double)(count_slots(job) * count +
 			optim_scratch(optimizer, tensors, tensor_count)) *
-	       sizeof(float);
-}
-
-/* The buffers of a pipeline stage's messages. */
-static double stage_bytes(const struct job *job, const struct model *model,
-			  const struct memory_env *env)
-{
-	size_t stages = env->position.count[AXIS_STAGE];
-	size_t samples = job_rank_batch(job, count_replicas(env));
-	size_t part = job_part_batch(job, samples), buffers;
-	struct model_row embedding;
-
-	if (stages <= 1 || !model_row(model_whole(model), 0, &embedding))
-		return 0;
-	buffers = stages_buffers(env->position.index[AXIS_STAGE], stages,
-				 stages_micro_batches(samples, part));
-	if (job->parallel.wire == PARALLEL_WIRE_BF16)
-		buffers = buffers / 2 + 1;
-	return (double)(buffers * part * embedding.output.dim[0] * stage_width(model)) *
 	       sizeof(float);
 }
 
@@ -99,12 +78,14 @@ static void add_strategy(struct job_memory *memory, const struct job *job,
 struct job_memory job_memory(const struct job *job, const struct model *model,
 			     const struct memory_env *env)
 {
+	size_t samples = job_rank_batch(job, count_replicas(env));
 	double block = (double)model_count(model) * sizeof(float), state;
 	struct job_memory memory = { .weights = block,
 				     .gradient = block,
 				     .slots = optimizer_bytes(job, model, count_replicas(env)),
 				     .arena = (double)model_arena_bytes(model),
-				     .sync = stage_bytes(job, model, env),
+				     .sync = stages_buffer_bytes(job, model, &env->position,
+								 samples),
 				     .process = PROCESS_BYTES,
 				     .frozen = job_base_bytes(job, model) };
 

@@ -154,18 +154,37 @@ struct position job_position(const struct job *job, size_t rank, size_t world)
 	return position;
 }
 
-int *job_line(const struct job *job, const struct position *position, enum axis axis)
+size_t job_rank_at(const struct job *job, const struct position *position)
 {
 	const struct opt_counts *order = &job->parallel.order;
+	size_t at = 0;
+
+	for (enum axis axis = 0; axis < AXES; axis++)
+		at = at * position->count[axis] + position->index[axis];
+	return order->count ? order->values[at] : at;
+}
+
+size_t position_world(const struct position *position)
+{
+	size_t world = 1;
+
+	for (enum axis axis = 0; axis < AXES; axis++)
+		world *= position->count[axis];
+	return world;
+}
+
+size_t job_optimizer_shards(const struct job *job, size_t replicas)
+{
+	return job->parallel.shard == PARALLEL_SHARD_OPTIMIZER ? replicas : 1;
+}
+
+int *job_line(const struct job *job, const struct position *position, enum axis axis)
+{
 	int *ranks = xcalloc(position->count[axis], sizeof(*ranks));
+	struct position at = *position;
 
-	for (size_t i = 0; i < position->count[axis]; i++) {
-		size_t at = 0;
-
-		for (enum axis k = 0; k < AXES; k++)
-			at = at * position->count[k] + (k == axis ? i : position->index[k]);
-		ranks[i] = (int)(order->count ? order->values[at] : at);
-	}
+	for (at.index[axis] = 0; at.index[axis] < at.count[axis]; at.index[axis]++)
+		ranks[at.index[axis]] = (int)job_rank_at(job, &at);
 	return ranks;
 }
 

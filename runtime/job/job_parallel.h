@@ -56,6 +56,11 @@ int job_parallel_check_world(const struct job *job, size_t world, struct error *
 
 size_t job_replicas(const struct job *job, size_t world);
 struct position job_position(const struct job *job, size_t rank, size_t world);
+/* The inverse of job_position. */
+size_t job_rank_at(const struct job *job, const struct position *position);
+size_t position_world(const struct position *position); /* 0 if it is zeroed */
+/* Returns the number of slices into which `replicas` divide the optimizer state. */
+size_t job_optimizer_shards(const struct job *job, size_t replicas);
 /* Returns the position->count[axis] ranks that differ from `position` only along `axis`, in the
  * order of that axis. The caller frees the array. */
 int *job_line(const struct job *job, const struct position *position, enum axis axis);

@@ -43,7 +43,6 @@ static struct thread_pool *build_threads(const struct backend_env *env)
 static int check_memory(const struct backend_env *env, const struct model_env *model,
 			struct error *err)
 {
-	const struct position *position = &env->position;
 	struct limit_memory limit = limit_memory();
 	struct fit_host host = { .count = env->ranks_here,
 				 .world = env->world,
@@ -52,15 +51,8 @@ static int check_memory(const struct backend_env *env, const struct model_env *m
 				 .gpu = model->gpu != NULL };
 	int status;
 
-	if (job_divides_model(env->job) && position->count[AXIS_REPLICA] == 0)
-		return 0; /* a calibration */
-	if (job_divides_model(env->job)) {
-		int *line = job_line(env->job, position, AXIS_REPLICA);
-
-		host.first = (size_t)line[env->rank] - env->index_here;
-		host.world *= position->count[AXIS_STAGE] * position->count[AXIS_TENSOR];
-		free(line);
-	}
+	if (!job_locate_host(&host, env->job, &env->position, env->index_here))
+		return 0;
 	status = job_fit(env->job, model, &host, err);
 	if (status > 0 && env->index_here == 0 && env->warn)
 		env->warn(env->warn_arg, err->text);
@@ -206,10 +198,8 @@ static void build_optim(struct rank_state *out, const struct backend_env *env)
 		job->params.steps ? job->params.steps : job->params.epochs * out->steps_per_epoch;
 	optim.tensors = model_tensors(out->model, &optim.tensor_count);
 	optim.steps = out->steps;
-	if (job->parallel.shard == PARALLEL_SHARD_OPTIMIZER) {
-		optim.shard = env->rank;
-		optim.shards = env->world;
-	}
+	optim.shards = job_optimizer_shards(job, env->world);
+	optim.shard = optim.shards > 1 ? env->rank : 0;
 	out->optim = optim_new(&optim);
 }
 

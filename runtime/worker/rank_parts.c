@@ -22,34 +22,7 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/rank_choice.h"
 
-/* Group ids. Group 0 has the ranks in order of numbers. Groups along different axes share no pair
- * of ranks, so their ids may be equal. */
-enum { PLANNED_WORLD = 1, STAGES = 1 << 13, EVERYONE, STATISTICS };
-
-/* Leaves parts->net with one rank of each replica. */
-static void divide_ranks(const struct rank *rank, struct parts *parts)
-{
-	const struct job *job = rank->env->job;
-	int world = net_world(parts->all);
-	struct position at = job_position(job, rank->rank, (size_t)world);
-
-	for (enum axis axis = 0; axis < AXES; axis++)
-		parts->line[axis] = job_line(job, &at, axis);
-	parts->stages = (struct group){ .ranks = parts->line[AXIS_STAGE],
-					.count = (int)at.count[AXIS_STAGE],
-					.index = (int)at.index[AXIS_STAGE],
-					.id = STAGES };
-	parts->members = (struct group){ .ranks = parts->line[AXIS_TENSOR],
-					 .count = (int)at.count[AXIS_TENSOR],
-					 .index = (int)at.index[AXIS_TENSOR] };
-	parts->everyone = xcalloc((size_t)world, sizeof(*parts->everyone));
-	parts->loop.everyone = group_world(parts->everyone, world, (int)rank->rank);
-	parts->loop.all = parts->net = parts->all;
-	if (!job_divides_model(job))
-		return;
-	parts->loop.everyone.id = EVERYONE;
-	parts->net = net_subset(parts->all, parts->line[AXIS_REPLICA], (int)at.count[AXIS_REPLICA]);
-}
+enum { PLANNED_WORLD = 1 }; /* a group id; group 0 has the ranks in order of numbers */
 
 static void group_replicas(const struct rank *rank, struct parts *parts)
 {
@@ -74,7 +47,10 @@ static void group_replicas(const struct rank *rank, struct parts *parts)
 
 void parts_build_groups(struct rank *rank, struct parts *parts)
 {
-	divide_ranks(rank, parts);
+	rank_mesh_init(&parts->mesh, rank->env->job, parts->all);
+	parts->net = parts->mesh.replicas;
+	parts->loop.all = parts->all;
+	parts->loop.everyone = parts->mesh.everyone;
 	group_replicas(rank, parts);
 }
 
@@ -229,17 +205,6 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 	return 0;
 }
 
-static int sum_parts(void *arg, float *x, size_t count, struct error *err)
-{
-	const struct parts *parts = arg;
-	struct group stages = parts->stages, members = parts->members;
-
-	stages.id = members.id = STATISTICS; /* the communication thread may be the caller */
-	if (coll_allreduce(parts->all, &members, COLL_FLAT, x, count, err) < 0)
-		return -1;
-	return coll_allreduce(parts->all, &stages, COLL_FLAT, x, count, err);
-}
-
 static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = rank->env->rank_plan;
@@ -259,8 +224,8 @@ static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 				  .loss = loop_loss,
 				  .borrow = loop_borrow,
 				  .loss_arg = &parts->loop,
-				  .sum_parts = parts->net == parts->all ? NULL : sum_parts,
-				  .parts_arg = parts,
+				  .sum_parts = parts->net == parts->all ? NULL : rank_mesh_sum,
+				  .parts_arg = &parts->mesh,
 				  .warn = rank_warn,
 				  .warn_arg = rank };
 }
@@ -275,8 +240,8 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 				       .world = &parts->world,
 				       .by_host = &parts->by_host,
 				       .all = parts->all,
-				       .stages = &parts->stages,
-				       .members = &parts->members };
+				       .stages = &parts->mesh.stages,
+				       .members = &parts->mesh.members };
 	const char *gap;
 
 	parts->rank = rank;
@@ -294,15 +259,14 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 	gap = job_privacy_gap(job, parts->spans, parts->span_count);
 	if (gap && rank->rank == 0)
 		rank_warn(rank, gap);
-	loop->parts = (struct checkpoint_parts){
-		.backend = loop->backend,
-		.pretrained = job->base && rank->env->plan->start_step == 0,
-		.position = job_position(job, rank->rank, (size_t)net_world(parts->all)),
-		.all = parts->all,
-		.everyone = &loop->everyone,
-		.shares = parts->shares.samples,
-		.world = parts->shares.world
-	};
+	loop->parts = (struct checkpoint_parts){ .backend = loop->backend,
+						 .pretrained = job->base &&
+							       rank->env->plan->start_step == 0,
+						 .position = parts->mesh.position,
+						 .all = parts->all,
+						 .everyone = &loop->everyone,
+						 .shares = parts->shares.samples,
+						 .world = parts->shares.world };
 	loop->sender.pieces = (struct checkpoint_pieces){ .net = parts->net,
 							  .world = &loop->world,
 							  .local = !rank->env->plan->cache_dir[0] };
@@ -340,8 +304,7 @@ void parts_release(struct parts *parts)
 	rank_choice_free(parts->chosen);
 	links_release(&parts->links);
 	free(parts->spans);
-	if (parts->net != parts->all)
-		net_close(parts->net);
+	rank_mesh_release(&parts->mesh);
 	net_close(parts->all);
 	backend_free(parts->backend);
 	free(parts->slots);
@@ -350,7 +313,4 @@ void parts_release(struct parts *parts)
 	coll_parts_free(parts->by_part);
 	partition_release(&parts->by_host);
 	free(parts->ranks);
-	free(parts->everyone);
-	for (enum axis axis = 0; axis < AXES; axis++)
-		free(parts->line[axis]);
 }

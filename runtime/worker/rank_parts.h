@@ -7,6 +7,7 @@
 #include "runtime/backend/share.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/train/loop.h"
+#include "runtime/worker/rank_mesh.h"
 
 struct controller;
 struct rank;
@@ -18,8 +19,7 @@ struct parts {
 	struct backend *backend;
 	struct loop loop;
 	struct net *all, *net; /* see struct backend_peers */
-	struct group stages, members;
-	int *everyone, *line[AXES];
+	struct rank_mesh mesh;
 	struct exchange *exchange;
 	struct coder_span *spans; /* one for each tensor of the model */
 	struct group world; /* all ranks in sync's order; loop.world has them in order of numbers */
