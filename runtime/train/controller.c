@@ -22,7 +22,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/gate.h"
-#include "runtime/train/loop.h"
+#include "runtime/train/loop_state.h"
 #include "runtime/transport/transport.h"
 
 enum { CONTROLLER = 253 }; /* group id */

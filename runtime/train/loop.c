@@ -86,11 +86,11 @@ static int forward_backward(struct loop *loop, struct step *step, struct error *
 	step->start = clock_now();
 	step->result.pass_done = pass_done;
 	sync_step(loop->sync, step->index, backend->weight, backend->grad);
-	recovery_unlock(loop);
+	recovery_unlock(&loop->recovery);
 	status = backend->ops->gradients(backend, gradient_ready, step, &step->result, err);
 	if (status == 0 && backend->finished)
 		request_end(loop);
-	recovery_lock(loop);
+	recovery_lock(&loop->recovery);
 	metrics_compute(&loop->metrics);
 	return status;
 }
@@ -162,7 +162,7 @@ static int begin_average(struct loop *loop, size_t step, struct error *err)
 		return 0;
 	if (backend_lend(loop->backend, &range, err) < 0)
 		return -1;
-	recovery_begin_average(loop);
+	recovery_begin_average(&loop->recovery);
 	return 0;
 }
 
@@ -187,7 +187,7 @@ static int synchronise_weights(struct loop *loop, struct step *step, struct erro
 		return -1;
 	loop->metrics.sketch = sketcher_end(loop->sketcher);
 	disturb_average(loop, step->index);
-	recovery_end_average(loop);
+	recovery_end_average(&loop->recovery);
 	return loop->backend->drifts ? reconcile_weights(loop, err) : 0;
 }
 
@@ -255,7 +255,7 @@ int loop_run(struct loop *loop, size_t *completed, struct error *err)
 	}
 	*completed = step;
 	if (!is_finished(loop, step) && gate_leaves(loop->gate))
-		return recovery_leave(loop, step, err);
+		return recovery_leave(&loop->recovery, loop->net, &loop->world, step, err);
 	if (periodic_meet(loop, step, true, err) < 0)
 		return -1;
 	if (loop->finished)
@@ -269,9 +269,10 @@ static int run_cut(struct loop *loop, struct sync_cut *cut, struct error *err)
 	if (begin_average(loop, sync_steps(loop->sync), err) < 0 ||
 	    sync_cut(loop->sync, loop->backend->weight, cut, err) < 0)
 		return -1;
-	recovery_end_average(loop);
+	recovery_end_average(&loop->recovery);
 	if (cut->stop && cut->completed < loop->steps && gate_leaves(loop->gate))
-		return recovery_leave(loop, cut->completed, err);
+		return recovery_leave(&loop->recovery, loop->net, &loop->world, cut->completed,
+				      err);
 	return periodic_cut(loop, cut, err);
 }
 
@@ -290,7 +291,7 @@ int loop_run_async(struct loop *loop, size_t *completed, struct error *err)
 		status = sync_await_step(loop->sync, loop->backend->weight, err);
 		if (status < 0)
 			return -1;
-		recovery_end_average(loop);
+		recovery_end_average(&loop->recovery);
 		progress = numbers_min(sync_progress(loop->sync), loop->steps - 1);
 		if (status > 0)
 			status = train_step(loop, sync_steps(loop->sync), progress, err);

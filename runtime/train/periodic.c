@@ -12,7 +12,7 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/gate.h"
-#include "runtime/train/loop.h"
+#include "runtime/train/loop_state.h"
 
 /* Steps between comparisons of the replicas. Each costs a round trip and a pass over the weights.
  */
@@ -172,9 +172,9 @@ int periodic_evaluate(struct loop *loop, size_t completed, struct error *err)
 
 	if (!is_due(loop, loop->eval_every, completed))
 		return 0;
-	recovery_unlock(loop);
+	recovery_unlock(&loop->recovery);
 	status = evaluate_slice(loop, completed, completed == loop->steps, err);
-	recovery_lock(loop);
+	recovery_lock(&loop->recovery);
 	return status;
 }
 
@@ -184,9 +184,9 @@ int periodic_checkpoint(struct loop *loop, size_t completed, struct error *err)
 
 	if (!needs_checkpoint(loop, completed))
 		return 0;
-	recovery_unlock(loop);
+	recovery_unlock(&loop->recovery);
 	status = save(loop, completed, completed == loop->steps || loop->early.ends, err);
-	recovery_lock(loop);
+	recovery_lock(&loop->recovery);
 	return status;
 }
 
@@ -214,7 +214,7 @@ int periodic_cut(struct loop *loop, struct sync_cut *cut, struct error *err)
 	bool unsaved = recovery->inherits && !recovery->saved && cut->completed == loop->first_step;
 	int status = 0;
 
-	recovery_unlock(loop);
+	recovery_unlock(&loop->recovery);
 	if (cut->evaluate)
 		status = evaluate_slice(loop, cut->completed, cut->stop, err);
 	unsaved |= cut->completed > loop->first_step && cut->completed > loop->saved_step;
@@ -222,6 +222,6 @@ int periodic_cut(struct loop *loop, struct sync_cut *cut, struct error *err)
 	cut->stop |= loop->early.ends;
 	if (status == 0 && cut->save)
 		status = save(loop, cut->completed, cut->stop, err);
-	recovery_lock(loop);
+	recovery_lock(&loop->recovery);
 	return status;
 }

@@ -5,7 +5,7 @@
 #include "lib/system/clock.h"
 #include "runtime/job/backend.h"
 #include "runtime/train/activity.h"
-#include "runtime/train/loop.h"
+#include "runtime/train/loop_state.h"
 #include "runtime/train/straggler.h"
 
 static int range_gradient(void *arg, size_t step, size_t first, size_t count, struct score *score,
@@ -49,9 +49,9 @@ int ranges_step(struct loop *loop, size_t step, struct score *score, struct erro
 
 	metrics_begin(metrics);
 	activity_waits(loop->activity);
-	recovery_unlock(loop);
+	recovery_unlock(&loop->recovery);
 	status = sync_compute(loop->sync, step, loop->backend->grad, score, err);
-	recovery_lock(loop);
+	recovery_lock(&loop->recovery);
 	metrics_other(metrics);
 	metrics->other_comm_s = metrics->other_exposed_s =
 		metrics->lap - metrics->begun - metrics->data_s - metrics->compute_s;

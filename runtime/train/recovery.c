@@ -4,75 +4,78 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
+#include "runtime/coll/coll.h"
 #include "runtime/job/backend.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/train/loop.h"
 #include "runtime/train/state_lock.h"
 #include "runtime/transport/transport.h"
 
-void recovery_init(struct loop *loop)
+void recovery_init(struct recovery *recovery, const struct checkpoint_parts *parts,
+		   size_t first_step, bool averages)
 {
-	struct recovery *recovery = &loop->recovery;
-	const struct backend *backend = loop->backend;
+	const struct backend *backend = parts->backend;
 
+	recovery->parts = parts;
 	recovery->readable = recovery->lock && !backend->ops->save && !backend->info.device[0];
-	recovery->completed = loop->first_step;
+	recovery->completed = recovery->first_step = first_step;
 	recovery->weight = backend->weight;
-	if ((!loop->parts.replicated || loop->hooks.step) && loop->world.count > 1)
+	if (averages)
 		recovery->copy = xaligned(model_count(backend->model) * sizeof(float));
 }
 
-int recovery_write(struct loop *loop, struct checkpoint_memory *memory, struct error *err)
+int recovery_write(const struct recovery *recovery, unsigned rank, struct checkpoint_memory *memory,
+		   struct error *err)
 {
-	const struct recovery *recovery = &loop->recovery;
+	struct backend *backend = recovery->parts->backend;
 
 	*memory = (struct checkpoint_memory){
-		.about = { .rank = loop->sender.rank,
+		.about = { .rank = rank,
 			   .step = recovery->completed,
 			   .common = recovery->common,
-			   .first_step = loop->first_step,
-			   .samples = loop->backend->info.samples,
-			   .steps_per_epoch = loop->backend->steps_per_epoch },
+			   .first_step = recovery->first_step,
+			   .samples = backend->info.samples,
+			   .steps_per_epoch = backend->steps_per_epoch },
 	};
-	if (loop->backend->personal)
-		memory->about.owner = 1 + (uint32_t)loop->backend->personal->slot;
-	if (backend_fetch(loop->backend, err) < 0)
+	if (backend->personal)
+		memory->about.owner = 1 + (uint32_t)backend->personal->slot;
+	if (backend_fetch(backend, err) < 0)
 		return -1;
-	return checkpoint_memory_write(memory, &loop->parts, recovery->weight, err);
+	return checkpoint_memory_write(memory, recovery->parts, recovery->weight, err);
 }
 
-int recovery_leave(struct loop *loop, size_t completed, struct error *err)
+int recovery_leave(struct recovery *recovery, struct net *net, const struct group *world,
+		   size_t completed, struct error *err)
 {
-	struct recovery *recovery = &loop->recovery;
+	struct backend *backend = recovery->parts->backend;
 
-	if (net_check_all(loop->net, err) < 0 || backend_fetch(loop->backend, err) < 0 ||
-	    sync_mean(loop->sync, loop->backend->weight, &recovery->weight, err) < 0)
+	if (net_check_all(net, err) < 0 || backend_fetch(backend, err) < 0 ||
+	    sync_mean(recovery->parts->sync, backend->weight, &recovery->weight, err) < 0)
 		return -1;
 	recovery->completed = completed;
 	recovery->common = true;
 	/* Peers may still need data from this rank. A failure here is harmless: the state is
 	 * complete. */
-	coll_barrier(loop->net, &loop->world, err);
+	coll_barrier(net, world, err);
 	return 0;
 }
 
-void recovery_unlock(struct loop *loop)
+void recovery_unlock(struct recovery *recovery)
 {
-	if (loop->recovery.readable)
-		state_lock_yield(loop->recovery.lock);
+	if (recovery->readable)
+		state_lock_yield(recovery->lock);
 }
 
-void recovery_lock(struct loop *loop)
+void recovery_lock(struct recovery *recovery)
 {
-	if (loop->recovery.readable)
-		state_lock_hold(loop->recovery.lock);
+	if (recovery->readable)
+		state_lock_hold(recovery->lock);
 }
 
-void recovery_begin_average(struct loop *loop)
+void recovery_begin_average(struct recovery *recovery)
 {
-	struct recovery *recovery = &loop->recovery;
-	const struct backend *backend = loop->backend;
+	const struct backend *backend = recovery->parts->backend;
 
 	if (!recovery->copy)
 		return;
@@ -80,7 +83,7 @@ void recovery_begin_average(struct loop *loop)
 	recovery->weight = recovery->copy;
 }
 
-void recovery_end_average(struct loop *loop)
+void recovery_end_average(struct recovery *recovery)
 {
-	loop->recovery.weight = loop->backend->weight;
+	recovery->weight = recovery->parts->backend->weight;
 }

@@ -6,7 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/system/clock.h"
 #include "runtime/train/gate.h"
-#include "runtime/train/loop.h"
+#include "runtime/train/loop_state.h"
 #include "runtime/transport/transport.h"
 
 static const double CHECK_INTERVAL_S = 0.1;

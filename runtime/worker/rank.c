@@ -302,7 +302,9 @@ static int train(struct rank *rank, struct parts *parts, size_t *completed, stru
 	if (loop->recovery.lock) {
 		state_lock_hold(loop->recovery.lock);
 		checkpoint_memory_release(rank->memory);
-		recovery_init(loop);
+		recovery_init(&loop->recovery, &loop->parts, loop->first_step,
+			      (!loop->parts.replicated || loop->hooks.step) &&
+				      loop->world.count > 1);
 		rank->parts = parts;
 	}
 	status = (is_asynchronous(rank) ? loop_run_async : loop_run)(loop, completed, err);
@@ -447,7 +449,7 @@ void rank_keep(struct rank *rank, double deadline)
 	if (!state_lock_take(&rank->state, deadline))
 		return;
 	parts = atomic_exchange(&rank->parts, NULL);
-	if (parts && recovery_write(&parts->loop, rank->memory, &err) < 0)
+	if (parts && recovery_write(&parts->loop.recovery, rank->rank, rank->memory, &err) < 0)
 		log_warn("%s", err.text);
 }
 
@@ -459,7 +461,8 @@ static void leave_view(struct rank *rank, struct parts *parts, bool done)
 
 	if (rank->parts && !parts->loop.recovery.readable) {
 		rank->parts = NULL;
-		if (!done && recovery_write(&parts->loop, rank->memory, &err) < 0)
+		if (!done &&
+		    recovery_write(&parts->loop.recovery, rank->rank, rank->memory, &err) < 0)
 			log_warn("%s", err.text);
 	}
 	state_lock_yield(&rank->state);

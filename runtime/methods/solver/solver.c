@@ -17,7 +17,7 @@
 #include "runtime/sync/registry.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/builtin.h"
-#include "runtime/train/loop.h"
+#include "runtime/train/loop_state.h"
 #include "runtime/train/straggler.h"
 
 /* Returns NULL for other strategies. */
