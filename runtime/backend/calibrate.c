@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan.h"
 #include "lib/system/clock.h"
@@ -98,8 +99,8 @@ bool calibrate_blocks_gpu(const struct job *job)
 /* Takes the shortest time, as other processes can only add to it. */
 static double time_passes(struct model *model, const struct batch *batch)
 {
-	float *weight = xaligned(model_count(model) * sizeof(float));
-	float *grad = xaligned(model_count(model) * sizeof(float));
+	SCOPED_FREE float *weight = xaligned(model_count(model) * sizeof(float));
+	SCOPED_FREE float *grad = xaligned(model_count(model) * sizeof(float));
 	double until = clock_now() + GLANCE_S, shortest_s = INFINITY;
 	struct score score;
 
@@ -111,8 +112,6 @@ static double time_passes(struct model *model, const struct batch *batch)
 		model_backward(model, weight, batch, grad, backend_ignore_ready, NULL);
 		shortest_s = fmin(shortest_s, clock_now() - begun);
 	}
-	free(weight);
-	free(grad);
 	return shortest_s;
 }
 

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/plan/shares.h"
 #include "lib/system/log.h"
@@ -40,19 +41,15 @@ int shares_measure(struct shares *out, const struct backend_env *env, const stru
 int shares_agree(struct shares *shares, struct net *net, const struct group *world,
 		 struct error *err)
 {
-	float *speed = xcalloc(shares->world, sizeof(*speed));
-	int status;
+	SCOPED_FREE float *speed = xcalloc(shares->world, sizeof(*speed));
 
 	speed[world->ranks[world->index]] = (float)shares->speed;
-	status = coll_allreduce(net, world, COLL_AUTO, speed, shares->world, err);
-	if (status == 0) {
-		shares_allot(speed, shares->world, shares->batch,
-			     share_most(SHARE_MEASURED, shares->batch, shares->world),
-			     shares->samples);
-		status = shares_settle(shares, err);
-	}
-	free(speed);
-	return status;
+	if (coll_allreduce(net, world, COLL_AUTO, speed, shares->world, err) < 0)
+		return -1;
+	shares_allot(speed, shares->world, shares->batch,
+		     share_most(SHARE_MEASURED, shares->batch, shares->world), shares->samples);
+
+	return shares_settle(shares, err);
 }
 
 int shares_settle(struct shares *shares, struct error *err)

@@ -13,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/log.h"
@@ -162,10 +163,11 @@ static float *trial_floats(size_t count, uint32_t seed)
 static bool trial_agrees(const struct openblas *library, struct gemm_part part, bool ta, bool tb)
 {
 	size_t count = part.y * (part.x + GAP);
-	float *s = trial_floats((part.y + GAP) * (part.k + GAP), 1);
-	float *v = trial_floats((part.x + GAP) * (part.k + GAP), 2);
-	float *bias = trial_floats(part.x, 3);
-	float *ours = trial_floats(count, 4), *theirs = trial_floats(count, 4);
+	SCOPED_FREE float *s = trial_floats((part.y + GAP) * (part.k + GAP), 1);
+	SCOPED_FREE float *v = trial_floats((part.x + GAP) * (part.k + GAP), 2);
+	SCOPED_FREE float *bias = trial_floats(part.x, 3);
+	SCOPED_FREE float *ours = trial_floats(count, 4);
+	SCOPED_FREE float *theirs = trial_floats(count, 4);
 	bool agrees = true;
 
 	for (size_t i = 0; i < count && part.beta == 0; i++)
@@ -185,11 +187,6 @@ static bool trial_agrees(const struct openblas *library, struct gemm_part part, 
 	multiply(library, &part);
 	for (size_t i = 0; i < count; i++) /* also false for what is not a number */
 		agrees = agrees && fabsf(ours[i] - theirs[i]) <= 1e-6f + (float)part.k * 1.2e-7f;
-	free(s);
-	free(v);
-	free(bias);
-	free(ours);
-	free(theirs);
 	return agrees;
 }
 

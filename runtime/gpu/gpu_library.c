@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/file.h"
 #include "lib/system/library.h"
@@ -43,7 +44,8 @@ static void add_file(struct gpu_libraries *found, const char *file)
 
 static void add_if_safe(struct gpu_libraries *found, const char *directory, const char *soname)
 {
-	char *file = path_join(directory, soname), *dependency = dependency_of(file);
+	SCOPED_FREE char *file = path_join(directory, soname);
+	SCOPED_FREE char *dependency = dependency_of(file);
 	struct error reason;
 
 	if (file_exists(file)) {
@@ -53,8 +55,6 @@ static void add_if_safe(struct gpu_libraries *found, const char *directory, cons
 		else if (!found->ignored)
 			found->ignored = xasprintf("ignoring '%s': %s", file, reason.text);
 	}
-	free(dependency);
-	free(file);
 }
 
 /* Searches the directories below `prefix`, which may be NULL, that match a pattern. */
@@ -99,7 +99,8 @@ struct gpu_libraries gpu_libraries_find(enum gpu_library library)
 {
 	struct gpu_libraries found = { 0 };
 	struct error ignored;
-	char *python = python_prefix(), *built = cache_path("environments", "", &ignored);
+	SCOPED_FREE char *python = python_prefix();
+	SCOPED_FREE char *built = cache_path("environments", "", &ignored);
 	const char *user = getenv("PYTHONUSERBASE");
 
 	for (size_t k = 0; sonames[library][k]; k++)
@@ -110,8 +111,6 @@ struct gpu_libraries gpu_libraries_find(enum gpu_library library)
 	search(&found, library, getenv("CONDA_PREFIX"), "{/lib," WHEELS "}");
 	search(&found, library, user ? user : getenv("HOME"), user ? WHEELS : "/.local" WHEELS);
 	search(&found, library, built, "/*/venv" WHEELS);
-	free(built);
-	free(python);
 	return found;
 }
 

@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/checkpoint/pretrained.h"
 #include "lib/system/cache_file.h"
@@ -184,8 +185,7 @@ int base_quantise(struct model *model, const struct pretrained *files, char *con
 					 .source_count = files->file_count,
 					 .write = write_matrices,
 					 .arg = &conversion };
-	struct buf key = { 0 };
-	int status;
+	SCOPED_BUF struct buf key = { 0 };
 
 	buf_addf(&key, "int8 base 1");
 	for (size_t i = 0; i < model->frozen_count; i++) {
@@ -199,9 +199,7 @@ int base_quantise(struct model *model, const struct pretrained *files, char *con
 		request.estimate += code_bytes(matrix) + scale_bytes(matrix);
 	}
 	request.key = buf_text(&key);
-	status = cache_file_open(&model->int8, &request, err);
-	buf_release(&key);
-	if (status < 0)
+	if (cache_file_open(&model->int8, &request, err) < 0)
 		return error_prefix(err, "model.base: cannot convert to int8");
 	use_int8(model);
 	return 0;

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/model.h"
@@ -21,23 +22,19 @@ struct reading {
 /* A single value with a preset is not a list but an option, the number of layers. */
 static bool has_layers(const struct settings *given, const char *prefix)
 {
-	char *key = xasprintf("%s.layers", prefix), *preset_key = xasprintf("%s.preset", prefix);
+	SCOPED_FREE char *key = xasprintf("%s.layers", prefix);
+	SCOPED_FREE char *preset_key = xasprintf("%s.preset", prefix);
 	const struct setting *own = settings_find(given, key);
-	bool found = settings_has(given, key);
 	bool counted = own && own->kind == SETTING_SCALAR && settings_has(given, preset_key);
 
-	free(preset_key);
-	free(key);
-	return found && !counted;
+	return settings_has(given, key) && !counted;
 }
 
 bool layer_list_given(const struct settings *given, const char *prefix)
 {
-	char *key = xasprintf("%s.members", prefix);
-	bool found = settings_has(given, key) || has_layers(given, prefix);
+	SCOPED_FREE char *key = xasprintf("%s.members", prefix);
 
-	free(key);
-	return found;
+	return settings_has(given, key) || has_layers(given, prefix);
 }
 
 /* [relu, flatten] -> KEY.0, KEY.1. An empty list stays one. */
@@ -67,21 +64,16 @@ static void expand(struct settings *given, const char *key);
 
 static bool expand_item(struct settings *given, const char *key, size_t i)
 {
-	char *item = xasprintf("%s.%zu", key, i);
-	bool resident = settings_has(given, item);
+	SCOPED_FREE char *item = xasprintf("%s.%zu", key, i);
+	SCOPED_FREE char *layers_key = xasprintf("%s.residual.layers", item);
+	SCOPED_FREE char *shortcut_key = xasprintf("%s.residual.shortcut", item);
 
-	if (resident) {
-		char *layers_key = xasprintf("%s.residual.layers", item);
-		char *shortcut_key = xasprintf("%s.residual.shortcut", item);
-
-		registry_expand(given, item, "layer");
-		expand(given, layers_key);
-		expand(given, shortcut_key);
-		free(layers_key);
-		free(shortcut_key);
-	}
-	free(item);
-	return resident;
+	if (!settings_has(given, item))
+		return false;
+	registry_expand(given, item, "layer");
+	expand(given, layers_key);
+	expand(given, shortcut_key);
+	return true;
 }
 
 static void expand(struct settings *given, const char *key)
@@ -95,10 +87,9 @@ static void expand(struct settings *given, const char *key)
 
 void layer_list_expand(struct settings *given, const char *prefix)
 {
-	char *key = xasprintf("%s.layers", prefix);
+	SCOPED_FREE char *key = xasprintf("%s.layers", prefix);
 
 	expand(given, key);
-	free(key);
 }
 
 /* Marks all keys below an invalid one as read, to avoid further errors. */
@@ -136,7 +127,9 @@ static bool list_is_name(const char *name)
 static char *read_name(struct reading *r, const char *key, const char *above, const char *fallback)
 {
 	const struct opt row[] = { { "name", OPT_TEXT, 0, fallback, "layer name" }, { 0 } };
-	char *full_key = xasprintf("%s.name", key), *own = NULL, *name;
+	SCOPED_FREE char *full_key = xasprintf("%s.name", key);
+	SCOPED_FREE char *own = NULL;
+	char *name;
 	size_t before = r->problems->count;
 	struct location place;
 
@@ -154,8 +147,6 @@ static char *read_name(struct reading *r, const char *key, const char *above, co
 	if (settings_find(&r->names, name))
 		problems_add(r->problems, place, "%s: duplicate layer name '%s'", full_key, name);
 	settings_add(&r->names, name, SETTING_SECTION, place);
-	free(own);
-	free(full_key);
 	return name;
 }
 
@@ -166,11 +157,10 @@ static struct layer_list *read_branch(struct reading *r, const char *block_key, 
 				      const char *word)
 {
 	struct layer_list *list = xcalloc(1, sizeof(*list));
-	char *key = xasprintf("%s.%s", block_key, word);
+	SCOPED_FREE char *key = xasprintf("%s.%s", block_key, word);
 
 	list->place = list_place_of(r->given, settings_has(r->given, key) ? key : block_key);
 	read_layers(r, key, above, word, list);
-	free(key);
 	return list;
 }
 
@@ -186,7 +176,7 @@ static void read_block(struct reading *r, const char *key, struct layer_item *it
 
 static void read_layer(struct reading *r, const char *key, struct layer_item *item)
 {
-	char *full = xasprintf("%s.layer", key);
+	SCOPED_FREE char *full = xasprintf("%s.layer", key);
 
 	if (!settings_has(r->given, full)) {
 		problems_add(r->problems, item->place,
@@ -194,7 +184,6 @@ static void read_layer(struct reading *r, const char *key, struct layer_item *it
 			     "'residual'",
 			     key);
 		ignore(r->given, key);
-		free(full);
 		return;
 	}
 	registry_read(&layers, r->given, key, "layer", NULL, &item->part, r->resolved, r->problems);
@@ -202,33 +191,28 @@ static void read_layer(struct reading *r, const char *key, struct layer_item *it
 		problems_add(r->problems, settings_find(r->given, full)->value_location,
 			     "%s: '%s' takes two inputs; use residual: {layers: [...]} instead",
 			     full, item->part.entry->name);
-	free(full);
 }
 
 /* False after the last item. */
 static bool read_item(struct reading *r, const char *list_key, size_t i, const char *above,
 		      const char *word, struct layer_list *list)
 {
-	char *key = xasprintf("%s.%zu", list_key, i), *block_key, *number;
+	SCOPED_FREE char *key = xasprintf("%s.%zu", list_key, i);
+	SCOPED_FREE char *block_key = xasprintf("%s.residual", key);
+	SCOPED_FREE char *number = xasprintf("%s%s%zu", word, word[0] ? "." : "", i);
 	struct layer_item *item;
-	bool resident = settings_has(r->given, key);
 
-	if (resident) {
-		block_key = xasprintf("%s.residual", key);
-		number = xasprintf("%s%s%zu", word, word[0] ? "." : "", i);
-		list->items = xgrow(list->items, list->count, sizeof(*item));
-		item = &list->items[list->count++];
-		*item = (struct layer_item){ .place = list_place_of(r->given, key) };
-		item->name = read_name(r, key, above, number);
-		if (settings_has(r->given, block_key))
-			read_block(r, block_key, item);
-		else
-			read_layer(r, key, item);
-		free(number);
-		free(block_key);
-	}
-	free(key);
-	return resident;
+	if (!settings_has(r->given, key))
+		return false;
+	list->items = xgrow(list->items, list->count, sizeof(*item));
+	item = &list->items[list->count++];
+	*item = (struct layer_item){ .place = list_place_of(r->given, key) };
+	item->name = read_name(r, key, above, number);
+	if (settings_has(r->given, block_key))
+		read_block(r, block_key, item);
+	else
+		read_layer(r, key, item);
+	return true;
 }
 
 /* `word` precedes an item's number in its default name. */
@@ -250,7 +234,7 @@ static void read_layers(struct reading *r, const char *key, const char *above, c
 static void read_loss(struct reading *r, const char *prefix, struct layer_list *list)
 {
 	static const struct opt row[] = { { "loss", OPT_PART, 0, "auto", "loss" }, { 0 } };
-	char *key = xasprintf("%s.loss", prefix);
+	SCOPED_FREE char *key = xasprintf("%s.loss", prefix);
 	const struct setting *given = settings_find(r->given, key);
 
 	if (!given || (given->kind == SETTING_SCALAR && strcmp(given->values[0], "auto") == 0)) {
@@ -260,14 +244,14 @@ static void read_loss(struct reading *r, const char *prefix, struct layer_list *
 		registry_read(&losses, r->given, prefix, "loss", NULL, &list->loss, r->resolved,
 			      r->problems);
 	}
-	free(key);
 }
 
 static void read_network(struct layer_list *list, struct settings *given, const char *prefix,
 			 struct settings *resolved, struct problems *problems)
 {
 	struct reading r = { .given = given, .resolved = resolved, .problems = problems };
-	char *key = xasprintf("%s.layers", prefix), *preset_key = xasprintf("%s.preset", prefix);
+	SCOPED_FREE char *key = xasprintf("%s.layers", prefix);
+	SCOPED_FREE char *preset_key = xasprintf("%s.preset", prefix);
 	const struct setting *preset;
 
 	layer_list_expand(given, prefix);
@@ -283,39 +267,34 @@ static void read_network(struct layer_list *list, struct settings *given, const 
 		ignore(given, prefix);
 	}
 	settings_release(&r.names);
-	free(preset_key);
-	free(key);
 }
 
 /* Returns false after the last member. */
 static bool read_member(struct reading *r, const char *list_key, struct layer_list *list)
 {
-	char *key = xasprintf("%s.%zu", list_key, list->count);
-	bool found = settings_has(r->given, key);
+	SCOPED_FREE char *key = xasprintf("%s.%zu", list_key, list->count);
+	struct layer_item *item;
 
-	if (found) {
-		struct layer_item *item;
-
-		list->items = xgrow(list->items, list->count, sizeof(*item));
-		item = &list->items[list->count++];
-		*item = (struct layer_item){ .place = list_place_of(r->given, key) };
-		if (has_layers(r->given, key)) {
-			item->body = xcalloc(1, sizeof(*item->body));
-			read_network(item->body, r->given, key, r->resolved, r->problems);
-		} else {
-			registry_read(&models, r->given, key, "preset", NULL, &item->part,
-				      r->resolved, r->problems);
-		}
+	if (!settings_has(r->given, key))
+		return false;
+	list->items = xgrow(list->items, list->count, sizeof(*item));
+	item = &list->items[list->count++];
+	*item = (struct layer_item){ .place = list_place_of(r->given, key) };
+	if (has_layers(r->given, key)) {
+		item->body = xcalloc(1, sizeof(*item->body));
+		read_network(item->body, r->given, key, r->resolved, r->problems);
+	} else {
+		registry_read(&models, r->given, key, "preset", NULL, &item->part, r->resolved,
+			      r->problems);
 	}
-	free(key);
-	return found;
+	return true;
 }
 
 void layer_list_read(struct layer_list *list, struct settings *given, const char *prefix,
 		     struct settings *resolved, struct problems *problems)
 {
 	struct reading r = { .given = given, .resolved = resolved, .problems = problems };
-	char *key = xasprintf("%s.members", prefix);
+	SCOPED_FREE char *key = xasprintf("%s.members", prefix);
 
 	list->ensemble = settings_has(given, key);
 	if (list->ensemble) {
@@ -330,7 +309,6 @@ void layer_list_read(struct layer_list *list, struct settings *given, const char
 	} else {
 		read_network(list, given, prefix, resolved, problems);
 	}
-	free(key);
 }
 
 static int build_items(const struct layer_list *list, struct model_builder *builder,

@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "runtime/model/node.h"
 
@@ -138,19 +139,17 @@ static bool find_target(const struct model *model, const char *target, struct bu
 int lora_check_targets(const struct model *model, struct error *err)
 {
 	const struct model_lora *lora = &model->env.lora;
-	int status = 0;
 
-	for (size_t k = 0; k < lora->target_count && status == 0; k++) {
-		struct buf known = { 0 };
+	for (size_t k = 0; k < lora->target_count; k++) {
+		SCOPED_BUF struct buf known = { 0 };
 
 		if (!find_target(model, lora->targets[k], &known))
-			status = error_set(err,
-					   "model.lora.targets: the model's blocks have no matrix "
-					   "'%s'; choose from %s",
-					   lora->targets[k], buf_text(&known));
-		buf_release(&known);
+			return error_set(err,
+					 "model.lora.targets: the model's blocks have no matrix "
+					 "'%s'; choose from %s",
+					 lora->targets[k], buf_text(&known));
 	}
-	return status;
+	return 0;
 }
 
 int lora_check_env(const struct model *model, struct error *err)

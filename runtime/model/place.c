@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "runtime/model/arena.h"
 #include "runtime/model/gpu_layer.h"
@@ -443,18 +444,17 @@ static size_t choose_every(struct model *model, struct arena_item (*items)[PARTS
 
 int model_place(struct model *model, struct error *err)
 {
-	struct arena_item(*items)[PARTS] = xcalloc(model->node_count, sizeof(*items));
-	struct life *lives = plan_arena(model, choose_every(model, items), items);
-	int status = 0;
+	SCOPED_FREE struct arena_item(*items)[PARTS] = xcalloc(model->node_count, sizeof(*items));
+	SCOPED_FREE struct life *lives = plan_arena(model, choose_every(model, items), items);
 
-	if (!model->env.plan_only)
-		status = allocate_arena(model, err);
-	for (size_t i = 0; i < model->node_count && status == 0 && !model->env.plan_only; i++) {
+	if (model->env.plan_only)
+		return 0;
+	if (allocate_arena(model, err) < 0)
+		return -1;
+	for (size_t i = 0; i < model->node_count; i++) {
 		point_forward(model, &lives[i], i, items);
 		if (!model->env.forward_only)
 			point_backward(model, lives, i, items);
 	}
-	free(lives);
-	free(items);
-	return status;
+	return 0;
 }

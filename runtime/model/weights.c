@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/pretrained.h"
 #include "lib/system/file.h"
 #include "runtime/model/node.h"
@@ -76,8 +77,7 @@ int weights_check(const struct tensor *tensors, size_t count, const struct safet
 		  struct error *err)
 {
 	struct list missing = { 0 }, unexpected = { 0 }, shapes = { 0 };
-	struct buf all = { 0 };
-	int status = 0;
+	SCOPED_BUF struct buf all = { 0 };
 
 	for (size_t i = 0; i < count; i++) {
 		const struct safetensor *found = safetensors_find(file, tensors[i].name);
@@ -94,9 +94,8 @@ int weights_check(const struct tensor *tensors, size_t count, const struct safet
 	list_end(&unexpected, &all);
 	list_end(&shapes, &all);
 	if (all.length)
-		status = error_set(err, "the weights do not match the model: %s", buf_text(&all));
-	buf_release(&all);
-	return status;
+		return error_set(err, "the weights do not match the model: %s", buf_text(&all));
+	return 0;
 }
 
 void *weights_slice(struct safetensor *slice, const struct tensor *tensor,
@@ -236,16 +235,15 @@ static int read_mapped(float *weight, const struct model *model, const char *pat
 
 int weights_read_file(float *weight, const struct model *model, const char *path, struct error *err)
 {
-	struct buf bytes = { 0 };
-	int status;
+	SCOPED_BUF struct buf bytes = { 0 };
 
 	if (model->env.part.stages > 1 || model->env.part.members > 1)
 		return read_mapped(weight, model, path, err);
-	status = file_read(&bytes, path, SIZE_MAX / 2, err);
-	if (status == 0 && weights_read_any(weight, model, bytes.data, bytes.length, err) < 0)
-		status = error_prefix(err, "'%s'", path);
-	buf_release(&bytes);
-	return status;
+	if (file_read(&bytes, path, SIZE_MAX / 2, err) < 0)
+		return -1;
+	if (weights_read_any(weight, model, bytes.data, bytes.length, err) < 0)
+		return error_prefix(err, "'%s'", path);
+	return 0;
 }
 
 static int read_arrays(struct safetensors *file, struct buf *bytes, const char *path,
@@ -280,7 +278,9 @@ int weights_read_personal(float *weight, const struct model *model, const char *
 			  const char *private_path, struct error *err)
 {
 	struct safetensors shared = { 0 }, own = { 0 };
-	struct buf bytes = { 0 }, own_bytes = { 0 }, merged = { 0 };
+	SCOPED_BUF struct buf bytes = { 0 };
+	SCOPED_BUF struct buf own_bytes = { 0 };
+	SCOPED_BUF struct buf merged = { 0 };
 	int status = read_arrays(&shared, &bytes, path, err);
 
 	if (status == 0)
@@ -291,9 +291,6 @@ int weights_read_personal(float *weight, const struct model *model, const char *
 		status = error_prefix(err, "'%s' with '%s'", path, private_path);
 	safetensors_release(&shared);
 	safetensors_release(&own);
-	buf_release(&bytes);
-	buf_release(&own_bytes);
-	buf_release(&merged);
 	return status;
 }
 

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/choice_watch.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
@@ -152,20 +153,19 @@ static void add_intervals(struct controller *controller, const struct interval *
 
 static int receive_reports(struct controller *controller, struct error *err)
 {
-	struct interval *intervals;
-	int status = 0;
+	SCOPED_FREE struct interval *intervals = NULL;
 
 	controller->reports_due = false;
 	if (!controller->watch)
 		return 0;
 	intervals = xcalloc((size_t)controller->group.count, sizeof(*intervals));
 	intervals[0] = controller->sent;
-	for (int rank = 1; rank < controller->group.count && status == 0; rank++)
-		status = receive(controller, rank, &intervals[rank], sizeof(*intervals), err);
-	if (status == 0 && controller->verdict.action != CHOICE_SWITCH)
+	for (int rank = 1; rank < controller->group.count; rank++)
+		if (receive(controller, rank, &intervals[rank], sizeof(*intervals), err) < 0)
+			return -1;
+	if (controller->verdict.action != CHOICE_SWITCH)
 		add_intervals(controller, intervals);
-	free(intervals);
-	return status;
+	return 0;
 }
 
 /* `step` is when a switch would take effect. */
@@ -200,20 +200,18 @@ static int receive_verdict(struct controller *controller, struct error *err)
 static int broadcast_choice(struct controller *controller, struct error *err)
 {
 	struct net *net = controller->env.loop->net;
-	struct json *json = controller->watch ? choice_json(&controller->next) : NULL;
-	struct buf text = { 0 };
-	int status;
+	SCOPED_JSON struct json *json = controller->watch ? choice_json(&controller->next) : NULL;
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (json)
 		json_print(json, 0, &text);
-	status = coll_broadcast_buf(net, &controller->group, 0, &text, err);
-	if (status == 0 && !json) {
-		json = json_parse(text.data, text.length, err);
-		status = json ? choice_from_json(&controller->next, json, err) : -1;
-	}
-	json_free(json);
-	buf_release(&text);
-	return status;
+	if (coll_broadcast_buf(net, &controller->group, 0, &text, err) < 0)
+		return -1;
+	if (json)
+		return 0;
+	json = json_parse(text.data, text.length, err);
+
+	return json ? choice_from_json(&controller->next, json, err) : -1;
 }
 
 static void announce(const struct controller *controller, const struct choice *choice)
@@ -221,8 +219,8 @@ static void announce(const struct controller *controller, const struct choice *c
 	const struct metrics *metrics = &controller->env.loop->metrics;
 	const double *compute_s =
 		controller->watch ? choice_watch_compute(controller->watch) : NULL;
-	struct json *json = json_object_new();
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *json = json_object_new();
+	SCOPED_BUF struct buf text = { 0 };
 	struct links links;
 
 	links_copy(&links, controller->env.links);
@@ -237,8 +235,6 @@ static void announce(const struct controller *controller, const struct choice *c
 	json_print(json, 0, &text);
 	outbox_send_text(metrics->outbox, CONTROL_DECISION, metrics->rank, buf_text(&text));
 	links_release(&links);
-	json_free(json);
-	buf_release(&text);
 }
 
 /* Ranks that sum gradients need the same optimizer state, or their weights differ for good. */
@@ -246,21 +242,19 @@ static int average_optimizer(struct loop *loop, struct error *err)
 {
 	struct backend *backend = loop->backend;
 	size_t count = model_count(backend->model);
-	float *mean = xaligned(count * sizeof(*mean));
-	int status = 0;
+	SCOPED_FREE float *mean = xaligned(count * sizeof(*mean));
 
 	backend->shares_state = true;
-	for (size_t i = 0; i < backend_slots(backend) && status == 0; i++) {
+	for (size_t i = 0; i < backend_slots(backend); i++) {
 		float *slot = backend_slot(backend, i);
 
 		memcpy(mean, slot, count * sizeof(*mean));
-		status = coll_allreduce(loop->net, &loop->world, COLL_AUTO, mean, count, err);
+		if (coll_allreduce(loop->net, &loop->world, COLL_AUTO, mean, count, err) < 0)
+			return -1;
 		cpu_scale(mean, 1 / (float)loop->world.count, count);
-		if (status == 0)
-			memcpy(slot, mean, count * sizeof(*mean));
+		memcpy(slot, mean, count * sizeof(*mean));
 	}
-	free(mean);
-	return status;
+	return 0;
 }
 
 static int apply(struct controller *controller, const struct choice *choice, struct error *err)

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/base/wire.h"
 #include "runtime/device/kernels.h"
@@ -22,28 +23,25 @@ enum { SHARDS = (1 << 13) + 8 }; /* a group id that no other group has */
 static int sum_doubles(struct net *net, const struct group *group, double *x, size_t count,
 		       struct error *err)
 {
-	size_t *starts = xcalloc(2 * (size_t)group->count, sizeof(*starts));
+	SCOPED_FREE size_t *starts = xcalloc(2 * (size_t)group->count, sizeof(*starts));
 	size_t *lengths = starts + group->count;
-	struct buf mine = { 0 };
-	unsigned char *all = NULL;
-	int status;
+	SCOPED_BUF struct buf mine = { 0 };
+	SCOPED_FREE unsigned char *all = NULL;
 
 	for (size_t j = 0; j < count; j++) {
 		wire_put_f64(&mine, x[j]);
 		x[j] = 0;
 	}
-	status = coll_allgather_bytes(net, group, mine.data, mine.length, &all, starts, lengths,
-				      err);
-	for (int i = 0; i < group->count && status == 0; i++) {
+	if (coll_allgather_bytes(net, group, mine.data, mine.length, &all, starts, lengths, err) <
+	    0)
+		return -1;
+	for (int i = 0; i < group->count; i++) {
 		struct wire wire = wire_reader(all + starts[i], lengths[i]);
 
 		for (size_t j = 0; j < count; j++)
 			x[j] += wire_get_f64(&wire);
 	}
-	buf_release(&mine);
-	free(all);
-	free(starts);
-	return status;
+	return 0;
 }
 
 bool parallel_sum(struct parallel *parallel, const struct group *group, double *x, size_t count)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 
@@ -25,9 +26,8 @@ struct model *vertical_part_outline(struct vertical_part *part)
 {
 	size_t count, used = 0, offset = 0, leading = 0;
 	const struct tensor *whole = model_tensors(part->whole, &count);
-	struct tensor *own = xcalloc(count + 1, sizeof(*own));
+	SCOPED_FREE struct tensor *own = xcalloc(count + 1, sizeof(*own));
 	const uint32_t *inputs = part->inputs;
-	struct model *model;
 
 	while (leading < part->local && inputs[leading] == inputs[0] + leading)
 		leading++;
@@ -41,9 +41,8 @@ struct model *vertical_part_outline(struct vertical_part *part)
 		own[used++] = whole[i];
 	for (size_t i = 0; i < used; offset += own[i++].count)
 		own[i].offset = offset;
-	model = model_outline(own, used);
-	free(own);
-	return model;
+
+	return model_outline(own, used);
 }
 
 int vertical_part_init(const struct vertical_part *part, const char *path, float *weight,
@@ -51,13 +50,12 @@ int vertical_part_init(const struct vertical_part *part, const char *path, float
 {
 	size_t tensors, count = model_count(part->whole);
 	const struct tensor *first = model_tensors(part->whole, &tensors);
-	float *whole = xaligned(count * sizeof(*whole));
-	int status = 0;
+	SCOPED_FREE float *whole = xaligned(count * sizeof(*whole));
 
-	if (path)
-		status = weights_read_file(whole, part->whole, path, err);
-	else
+	if (!path)
 		model_init(part->whole, whole);
+	else if (weights_read_file(whole, part->whole, path, err) < 0)
+		return -1;
 	for (size_t k = 0; k < part->local; k++)
 		for (size_t o = 0; o < part->width; o++)
 			weight[vertical_part_index(part, o, k)] =
@@ -65,6 +63,5 @@ int vertical_part_init(const struct vertical_part *part, const char *path, float
 	if (part->holds)
 		memcpy(weight + part->width * part->local, whole + first->count,
 		       (count - first->count) * sizeof(*whole));
-	free(whole);
-	return status;
+	return 0;
 }

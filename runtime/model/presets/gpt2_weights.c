@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/llmc.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/model/layer_params.h"
@@ -175,8 +176,7 @@ static int check_size(const struct model *model, const struct safetensors *file,
 		      struct error *err)
 {
 	struct gpt2_size wanted = size_of_model(model), found = size_of_file(file);
-	struct buf keys = { 0 };
-	int status = 0;
+	SCOPED_BUF struct buf keys = { 0 };
 
 	if (found.width == 0) /* not a GPT: the comparison of names reports that */
 		return 0;
@@ -194,11 +194,9 @@ static int check_size(const struct model *model, const struct safetensors *file,
 	if (found.positions < wanted.positions)
 		suggest(&keys, "data.context", found.positions);
 	if (keys.length)
-		status = error_set(err,
-				   "the weights are for a different model configuration; set %s",
-				   buf_text(&keys));
-	buf_release(&keys);
-	return status;
+		return error_set(err, "the weights are for a different model configuration; set %s",
+				 buf_text(&keys));
+	return 0;
 }
 
 /* A shorter context has the first positions. */

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/model/rope.h"
 
 static const struct family {
@@ -109,24 +110,19 @@ static void print_setting(const struct json *value, struct buf *out)
 
 static bool equals(const struct json *value, const char *text)
 {
-	struct buf printed = { 0 };
-	bool same;
+	SCOPED_BUF struct buf printed = { 0 };
 
 	print_setting(value, &printed);
-	same = strcmp(buf_text(&printed), text) == 0;
-	buf_release(&printed);
-	return same;
+	return strcmp(buf_text(&printed), text) == 0;
 }
 
 static int refuse(const char *key, const struct json *value, const char *why, struct error *err)
 {
-	struct buf printed = { 0 };
+	SCOPED_BUF struct buf printed = { 0 };
 
 	print_setting(value, &printed);
-	error_set(err, "'%s' is %.60s%s, %s", key, buf_text(&printed),
-		  strlen(buf_text(&printed)) > 60 ? "..." : "", why);
-	buf_release(&printed);
-	return -1;
+	return error_set(err, "'%s' is %.60s%s, %s", key, buf_text(&printed),
+			 strlen(buf_text(&printed)) > 60 ? "..." : "", why);
 }
 
 static int unsupported(const char *key, const struct json *value, struct error *err)
