@@ -7,10 +7,12 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_memory.h"
-#include "lib/plan/choice_pricing.h"
+#include "lib/plan/choice_quality.h"
 #include "lib/plan/plan_bits.h"
+#include "lib/plan/plan_draft.h"
 
 enum {
 	UNEVEN_RANKS = 64,    /* most ranks for which widths by link are computed */
@@ -25,6 +27,32 @@ static const double ENDING_POWER = 3;	/* of the step factor, at the end of a run
 /* Step factors up to CLOSE end near bsp's loss. From COSTLY on they do not, and need to reach a
  * given loss CLEARLY sooner than other settings that are also FAST, relative to bsp. */
 static const double CLOSE = 1.15, COSTLY = 1.2, CLEARLY = 1.25, FAST = 2;
+
+enum { PRICING_BITS = 4 }; /* per element; more hardly improve the quality */
+#define PRICING_SHARE 0.03 /* of the elements that a sparse update has */
+
+/* The ranks, their network, and the best choices so far. */
+struct pricing {
+	const struct choice_env *env;
+	struct plan_env plan_env;
+	struct plan_draft draft;
+	struct partition all;
+	const struct partition *islands; /* NULL: there are none */
+	double sums_s;			 /* time of env->sums */
+	bool timed;			 /* the compute time is known */
+	struct choice best[CHOICE_LEVELS];
+};
+
+/* A method with its price, and the beginnings of its settings and summary. */
+struct offer {
+	struct choice_method method;
+	struct buf settings, summary;
+	enum cost_method way; /* COST_CHOSEN: the settings name no collective */
+	struct cost cost;     /* of one exchange */
+	double exposed_s;     /* per step */
+	const struct plan *plan;
+	bool islands;
+};
 
 bool choice_is_needless(const struct choice *choice, const struct choice *safer)
 {
@@ -59,7 +87,8 @@ double choice_time(const struct choice *choice, const struct choice_env *env)
 	return choice_weighed(choice, env) / (stays ? SWITCH_GAIN : 1);
 }
 
-struct cost_env pricing_quantised(const struct pricing *pricing, int bits)
+/* Returns the cost model of messages with `bits` per element. */
+static struct cost_env pricing_quantised(const struct pricing *pricing, int bits)
 {
 	struct cost_env env = pricing->draft.cost;
 
@@ -110,7 +139,8 @@ static struct plan plan_of_islands(const struct partition *islands, int world)
 	return plan;
 }
 
-void pricing_consider(struct pricing *pricing, struct offer *offer)
+/* Keeps the offer if it is the best of its level. Releases its buffers. */
+static void pricing_consider(struct pricing *pricing, struct offer *offer)
 {
 	const struct choice_env *env = pricing->env;
 	double period = (double)offer->method.period, compute_s = pricing->draft.compute_s;
@@ -155,8 +185,9 @@ void pricing_consider(struct pricing *pricing, struct offer *offer)
 	*best = choice;
 }
 
-/* The last bucket of gradients cannot overlap with the backward pass. */
-double pricing_exposed(const struct pricing *pricing, double comm_s)
+/* Returns the part of a sum of gradients that the backward pass does not hide. The last bucket of
+ * gradients cannot overlap with the backward pass. */
+static double pricing_exposed(const struct pricing *pricing, double comm_s)
 {
 	const struct plan_env *env = &pricing->plan_env;
 
@@ -255,6 +286,124 @@ static void offer_overlap(struct pricing *pricing)
 		pricing_consider(pricing, &offer);
 	}
 	plan_list_release(&list);
+}
+
+/* Periodic averages in the background: their periods, fragments and delays. */
+
+enum {
+	MOST_FRAGMENTS = 8,
+	LONGEST_PERIOD = 512, /* steps */
+	FEWEST_ROUNDS = 16    /* averages in a run */
+};
+
+/* Transfers and steps vary, and a wait costs more than a longer period does. */
+static const double MARGIN = 0.25;
+static const double SPARSE_BITS = 0.24; /* per element of the model */
+static const double SELECT_S = 1.5e-9;	/* to find the largest elements, per byte of float32 */
+
+/* Averages in the background: one of `fragments` parts of the model after another. */
+struct stream {
+	enum choice_level level;
+	enum cost_method way;
+	bool islands;
+	size_t fragments;
+	struct cost fragment; /* exchange of one of them */
+	double within_s;      /* sum of the gradients within the islands */
+};
+
+static void price_stream(struct stream *stream, const struct pricing *pricing)
+{
+	struct cost_env env = pricing_quantised(pricing, PRICING_BITS);
+	struct partition leaders;
+
+	if (stream->level == CHOICE_SPARSE)
+		env.codec = (struct cost_codec){ .ratio = SPARSE_BITS / 32,
+						 .encode_s = SELECT_S,
+						 .decode_s = PRICING_SHARE * SELECT_S };
+	env.codec.feedback = true;
+	env.bytes /= (double)stream->fragments;
+	if (!stream->islands) {
+		stream->fragment = cost_opaque(&env, &pricing->all, stream->way);
+		return;
+	}
+	leaders = partition_leaders(pricing->islands, env.world);
+	stream->fragment = cost_opaque(&env, &leaders, stream->way);
+	stream->fragment.seconds += cost_auto(&env, pricing->islands).seconds;
+	stream->within_s = cost_auto(&pricing->draft.cost, pricing->islands).seconds;
+	partition_release(&leaders);
+}
+
+/* In short periods, DiLoCo's outer momentum gains little, and sometimes stalls training. */
+static const char *stream_strategy(const struct choice_method *method, bool adam)
+{
+	if (method->level == CHOICE_SPARSE)
+		return "sparseloco";
+	return method->period >= (adam ? 16 : 8) ? "diloco" : "local_sgd";
+}
+
+/* Each fragment has until the next one is sent. Returns the wait per step. */
+static double offer_stream(struct pricing *pricing, const struct stream *stream, size_t period)
+{
+	const struct choice_env *env = pricing->env;
+	double fragments = (double)stream->fragments, compute_s = pricing->draft.compute_s;
+	double within_s = pricing_exposed(pricing, env->slowdown * stream->within_s);
+	double margin_s = MARGIN * (stream->fragment.seconds - stream->fragment.latency_s);
+	double needed = env->slowdown * (stream->fragment.seconds + margin_s) /
+			fmax(compute_s + within_s, 1e-9);
+	double delay = fmin(fmax(ceil(needed), 1), (double)(period / stream->fragments));
+	double wait_s =
+		fmax(needed - delay, 0) * (compute_s + within_s) * fragments / (double)period;
+	struct offer offer = {
+		.method = { .level = stream->level,
+			    .bits = stream->level == CHOICE_SPARSE ? 0 : PRICING_BITS,
+			    .period = period,
+			    .delay = (size_t)delay,
+			    .replicas = stream->islands ? pricing->islands->groups : env->world },
+		.way = stream->way,
+		.cost = stream->fragment,
+		.exposed_s = within_s + wait_s,
+		.islands = stream->islands,
+	};
+	const char *strategy = stream_strategy(&offer.method, env->adam);
+
+	offer.cost.seconds = fragments * offer.cost.seconds + (double)period * stream->within_s;
+	offer.cost.latency_s *= fragments;
+	offer.cost.codec_s *= fragments;
+	buf_addf(&offer.settings, "sync=%s sync.period=%zu sync.fragments=%zu sync.delay=%.0f%s",
+		 strategy, period, stream->fragments, delay,
+		 stream->islands ? " sync.islands=planned" : "");
+	buf_addf(&offer.summary, "streaming %s, period %zu, delay %.0f", strategy, period, delay);
+	if (stream->islands)
+		buf_addf(&offer.summary, ", between %d islands", pricing->islands->groups);
+	pricing_consider(pricing, &offer);
+	return wait_s;
+}
+
+/* Lengthens the period until computation hides the exchange. */
+static void offer_periods(struct pricing *pricing, struct stream stream)
+{
+	size_t steps = pricing->env->steps, shortest = stream.level == CHOICE_SPARSE ? 4 : 1;
+	size_t longest = numbers_min(steps ? steps / FEWEST_ROUNDS : SIZE_MAX, LONGEST_PERIOD);
+
+	for (stream.fragments = 1; stream.fragments <= MOST_FRAGMENTS; stream.fragments *= 2) {
+		price_stream(&stream, pricing);
+		for (size_t turn = 1; turn * stream.fragments <= longest; turn += (turn + 2) / 3)
+			if (turn * stream.fragments >= shortest &&
+			    offer_stream(pricing, &stream, turn * stream.fragments) == 0)
+				break;
+	}
+}
+
+/* Offers CHOICE_STREAM, and above if allowed. */
+static void pricing_streams(struct pricing *pricing)
+{
+	for (int islands = 0; islands < (pricing->islands ? 2 : 1); islands++) {
+		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_GATHER, islands });
+		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_OWNERS, islands });
+		if (pricing->env->most >= CHOICE_SPARSE)
+			offer_periods(pricing,
+				      (struct stream){ CHOICE_SPARSE, COST_GATHER, islands });
+	}
 }
 
 static void offer_weights(struct pricing *pricing)
