@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 
@@ -98,14 +99,11 @@ static int read_loans(struct capacity_loans *loans, const char *text, struct err
 static int read_stretch(struct scenario *scenario, const char *text, struct error *err)
 {
 	const char *dots = strstr(text, "..");
-	char *low = dots ? xstrndup(text, (size_t)(dots - text)) : xstrdup("1");
-	int status = units_real(&scenario->low, low, err);
+	SCOPED_FREE char *low = dots ? xstrndup(text, (size_t)(dots - text)) : xstrdup("1");
 
-	free(low);
-	if (status == 0)
-		status = units_real(&scenario->high, dots ? dots + 2 : text, err);
-	if (status < 0 || scenario->low < 0 || scenario->low > 1 || scenario->high < 1 ||
-	    scenario->high > 1000)
+	if (units_real(&scenario->low, low, err) < 0 ||
+	    units_real(&scenario->high, dots ? dots + 2 : text, err) < 0 || scenario->low < 0 ||
+	    scenario->low > 1 || scenario->high < 1 || scenario->high > 1000)
 		return error_set(err,
 				 "invalid --stretch '%s'; use a number of at least 1, such as 2, "
 				 "or a range that includes 1, such as 0.5..4",

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 #include "lib/schedule/replay.h"
@@ -363,19 +364,14 @@ static int check_days(struct trace *trace, const char *path, struct error *err)
 
 int trace_read(struct trace *trace, const char *path, struct error *err)
 {
-	struct buf text = { 0 };
-	int status;
+	SCOPED_BUF struct buf text = { 0 };
 
 	*trace = (struct trace){ 0 };
-	status = text_stream_read_all(&text, path, err);
-	if (status == 0)
-		status = read_text(trace, &text, path, err);
-	if (status == 0 && trace->unordered)
+	if (text_stream_read_all(&text, path, err) < 0 || read_text(trace, &text, path, err) < 0)
+		return -1;
+	if (trace->unordered)
 		sort_jobs(trace);
-	if (status == 0)
-		status = check_days(trace, path, err);
-	buf_release(&text);
-	return status;
+	return check_days(trace, path, err);
 }
 
 void trace_release(struct trace *trace)

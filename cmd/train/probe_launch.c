@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/launch.h"
@@ -42,14 +43,9 @@ static int take_report(void *arg, const struct control_frame *frame, struct erro
 {
 	struct probe_launch *probe = arg;
 	struct survey_report now;
-	char *text;
-	int status;
+	SCOPED_FREE char *text = NULL;
 
-	if (control_get_survey(&text, frame, err) < 0)
-		return -1;
-	status = survey_report_parse(&now, text, err);
-	free(text);
-	if (status < 0)
+	if (control_get_survey(&text, frame, err) < 0 || survey_report_parse(&now, text, err) < 0)
 		return -1;
 	probe_launch_show(probe, &now);
 	if (!now.has_links) {

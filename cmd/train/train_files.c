@@ -13,6 +13,7 @@
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
@@ -48,27 +49,26 @@ int train_files(struct train *train, struct error *err)
 	struct job *job = &train->load->job;
 	const struct device *device = PART_AS(&job->device, struct device);
 	size_t count;
-	char ***fields = job_files(job, &count);
-	int status = job_record_collect(&train->inputs, train->load, err);
+	SCOPED_FREE char ***fields = job_files(job, &count);
+	bool uploads = train_is_remote(train);
 
-	if (status == 0)
-		status = provision_collect(&train->files, NULL, 0, train_is_remote(train), err);
-	for (size_t i = 0; i < train->inputs.count && status == 0; i++)
-		status = add_input(train, &train->inputs.files[i], err);
-	for (size_t i = 0; i < count && status == 0; i++)
-		if (fields[i] != &job->script.file) /* it is in the directory */
-			status = provision_add_file(&train->files, *fields[i],
-						    train_is_remote(train), err);
+	if (job_record_collect(&train->inputs, train->load, err) < 0 ||
+	    provision_collect(&train->files, NULL, 0, uploads, err) < 0)
+		return -1;
+	for (size_t i = 0; i < train->inputs.count; i++)
+		if (add_input(train, &train->inputs.files[i], err) < 0)
+			return -1;
+	for (size_t i = 0; i < count; i++)
+		if (fields[i] != &job->script.file /* it is in the directory */ &&
+		    provision_add_file(&train->files, *fields[i], uploads, err) < 0)
+			return -1;
 	train->files.links = &train->plan.rank_plan.links;
 	if (train->rundir.path && !train->files.store) /* the run is being resumed */
 		train->files.store = rundir_file(&train->rundir, RUNDIR_TOKENS);
 	train->files.ports = job->params.port;
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;
-	if (status == 0)
-		status = add_directory(train, err);
-	free(fields);
-	return status;
+	return add_directory(train, err);
 }
 
 /* Later commands read this copy of data.template. An equal copy is left alone, because it may be in
@@ -76,19 +76,18 @@ int train_files(struct train *train, struct error *err)
 static int store_template(const struct train *train, struct error *err)
 {
 	const char *path = chat_template_path(&train->load->job.data);
-	char *copy = rundir_file(&train->rundir, RUNDIR_TEMPLATE);
-	struct buf text = { 0 }, stored = { 0 };
+	SCOPED_FREE char *copy = rundir_file(&train->rundir, RUNDIR_TEMPLATE);
+	SCOPED_BUF struct buf text = { 0 }, stored = { 0 };
 	struct error absent;
-	int status = path ? file_read(&text, path, SIZE_MAX / 2, err) : 0;
 
-	if (path && status == 0 &&
-	    (file_read(&stored, copy, SIZE_MAX / 2, &absent) < 0 ||
-	     strcmp(buf_text(&stored), buf_text(&text)) != 0))
-		status = file_write(copy, buf_text(&text), text.length, err);
-	buf_release(&stored);
-	buf_release(&text);
-	free(copy);
-	return status;
+	if (!path)
+		return 0;
+	if (file_read(&text, path, SIZE_MAX / 2, err) < 0)
+		return -1;
+	if (file_read(&stored, copy, SIZE_MAX / 2, &absent) == 0 &&
+	    strcmp(buf_text(&stored), buf_text(&text)) == 0)
+		return 0;
+	return file_write(copy, buf_text(&text), text.length, err);
 }
 
 /* Saves the prepared inputs that could not be reproduced. Local workers read these copies. */

@@ -10,6 +10,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/orphans.h"
 #include "lib/protocol/control.h"
@@ -153,25 +154,22 @@ static int send_schema(struct train *train, const struct json *schema, struct er
 
 static int keep_schema(struct train *train, struct error *err)
 {
-	struct json *schema = NULL;
-	char *model;
-	int status;
+	SCOPED_JSON struct json *schema = NULL;
+	SCOPED_FREE char *model = NULL;
 
 	if (!train->restore_dir)
 		return error_set(
 			err, "the data has changed, and the run has no checkpoint from which to "
 			     "restore the original preprocessing; restore the original data");
 	model = path_join(train->restore_dir, "model.safetensors");
-	status = job_record_schema(&schema, train->load, model, err);
-	if (status == 0 && stored_is_complete(schema))
-		status = send_schema(train, schema, err);
-	else if (status == 0)
-		log_warn("the checkpoint does not store its classes, vocabulary or normalisation; "
-			 "training will corrupt the model if the new data has different classes, "
-			 "vocabulary or statistics");
-	json_free(schema);
-	free(model);
-	return status;
+	if (job_record_schema(&schema, train->load, model, err) < 0)
+		return -1;
+	if (stored_is_complete(schema))
+		return send_schema(train, schema, err);
+	log_warn("the checkpoint does not store its classes, vocabulary or normalisation; "
+		 "training will corrupt the model if the new data has different classes, "
+		 "vocabulary or statistics");
+	return 0;
 }
 
 int train_inputs_resume(struct train *train, struct error *err)

@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
@@ -208,24 +209,22 @@ int train_match_rows(struct json *census, const struct hosts *hosts, struct json
 		     struct error *err)
 {
 	struct json *matched, *unmatched, *dropped;
-	struct host_rows *rows;
-	int status;
+	SCOPED_FREE struct host_rows *rows = xcalloc(hosts->count, sizeof(*rows));
 
 	json_add(census, "matched", matched = json_object_new());
 	json_add(census, "unmatched", unmatched = json_object_new());
 	json_add(census, "dropped", dropped = json_object_new());
-	rows = xcalloc(hosts->count, sizeof(*rows));
 	for (size_t i = 0; i < hosts->count; i++) {
 		json_add(matched, hosts->entries[i].name, rows[i].matched = json_object_new());
 		json_add(unmatched, hosts->entries[i].name, rows[i].unmatched = json_object_new());
 		json_add(dropped, hosts->entries[i].name, rows[i].dropped = json_object_new());
 		rows[i].host = hosts->entries[i].name;
 	}
-	status = match_split(rows, hosts, replies, "train", err);
-	if (status == 0 && json_get_text(json_get(replies[0], "digests"), "test"))
-		status = match_split(rows, hosts, replies, "test", err);
-	free(rows);
-	return status;
+	if (match_split(rows, hosts, replies, "train", err) < 0)
+		return -1;
+	if (json_get_text(json_get(replies[0], "digests"), "test"))
+		return match_split(rows, hosts, replies, "test", err);
+	return 0;
 }
 
 /* On hosts without labels, the ID column is read as the label. */
@@ -268,39 +267,35 @@ static int add_columns(struct json *joined, const struct json *summary, const ch
 static int add_schema(struct json *to, const char *key, const struct part *format,
 		      const struct json *summary, struct error *err)
 {
-	struct json *one = json_object_new(), *schema;
-	int status;
+	SCOPED_JSON struct json *one = json_object_new();
+	struct json *schema;
 
 	json_add(one, key, json_clone(summary));
-	status = PART_AS(format, struct data_format)->agree(format->params, one, &schema, err);
-	if (status == 0)
-		json_add(to, key, schema);
-	json_free(one);
-	return status;
+	if (PART_AS(format, struct data_format)->agree(format->params, one, &schema, err) < 0)
+		return -1;
+	json_add(to, key, schema);
+	return 0;
 }
 
 int train_match_columns(struct json *census, const struct part *format,
 			const struct json *summaries, struct error *err)
 {
 	const char *id = csv_table_params(format->params)->id;
-	struct json *joined = json_clone(json_at(summaries, 0)), *columns = json_array_new();
+	SCOPED_JSON struct json *joined = json_clone(json_at(summaries, 0));
+	struct json *columns = json_array_new();
 	struct json *schemas = json_object_new(), *first = json_object_new();
-	int status = 0;
 
 	json_add(census, "schemas", schemas);
 	json_add(joined, "columns", columns);
 	json_add_text(first, "name", id);
 	json_add_count(first, "kind", CELL_OMITTED);
 	json_add(columns, NULL, first);
-	for (size_t i = 0; i < json_size(summaries) && status == 0; i++) {
+	for (size_t i = 0; i < json_size(summaries); i++) {
 		const char *host = json_key_at(summaries, i);
 
-		status = add_columns(columns, json_at(summaries, i), host, id, err);
-		if (status == 0)
-			status = add_schema(schemas, host, format, json_at(summaries, i), err);
+		if (add_columns(columns, json_at(summaries, i), host, id, err) < 0 ||
+		    add_schema(schemas, host, format, json_at(summaries, i), err) < 0)
+			return -1;
 	}
-	if (status == 0)
-		status = add_schema(census, "schema", format, joined, err);
-	json_free(joined);
-	return status;
+	return add_schema(census, "schema", format, joined, err);
 }

@@ -11,6 +11,7 @@
 #include "cmd/train/train.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/history.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/result.h"
@@ -41,20 +42,15 @@ static void print_noise(const struct settings *recipe, struct buf *out)
 static bool changes_noise(const struct train *train)
 {
 	struct job_load before = { .trained = true, .recorded = true };
-	char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
-	struct buf was = { 0 }, is = { 0 };
-	bool changes;
+	SCOPED_FREE char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
+	SCOPED_BUF struct buf was = { 0 }, is = { 0 };
 
 	/* Other keys may be invalid without this command's flags, which does not matter here. */
 	job_load(&before, recipe, &(struct job_flags){ 0 });
 	print_noise(&before.resolved, &was);
 	print_noise(&train->load->resolved, &is);
-	changes = strcmp(buf_text(&was), buf_text(&is)) != 0;
-	buf_release(&was);
-	buf_release(&is);
 	job_load_release(&before);
-	free(recipe);
-	return changes;
+	return strcmp(buf_text(&was), buf_text(&is)) != 0;
 }
 
 /* The checkpoint covers the steps before it, even if their metrics were lost. The metrics cover

@@ -12,6 +12,7 @@
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/rundir/inputs.h"
@@ -123,7 +124,7 @@ static int select_stored(struct train *train, struct error *err)
 {
 	struct train_snapshot *snapshot = &train->snapshot;
 	const char *run_dir = train->rundir.path;
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 	struct error why;
 	int status = 0;
 
@@ -152,7 +153,6 @@ static int select_stored(struct train *train, struct error *err)
 		log_warn("%s", snapshot->warning);
 		warn_local_limits(train);
 	}
-	buf_release(&names);
 	return status;
 }
 

@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/elastic/members.h"
 #include "lib/system/log.h"
@@ -144,9 +145,8 @@ static const char *find_unknown(const struct train_subset *subset, struct buf *k
 int train_subset_open(struct train_subset *subset, bool named, struct error *err)
 {
 	const struct setting *setting = settings_find(&subset->load->resolved, key);
-	struct buf known = { 0 };
+	SCOPED_BUF struct buf known = { 0 };
 	const char *unknown;
-	int status = 0;
 
 	if (!setting || setting->count == 0)
 		return 0;
@@ -154,12 +154,10 @@ int train_subset_open(struct train_subset *subset, bool named, struct error *err
 	if (subset->load->recorded && !job_record_is_set(subset->load, key) && (unknown || named))
 		train_subset_store(subset, NULL, NULL, 0);
 	else if (unknown)
-		status = error_set(err, "%s: '%s' is not a host of this run; its hosts are %s", key,
-				   unknown, buf_text(&known));
-	if (status == 0)
-		train_subset_apply(subset);
-	buf_release(&known);
-	return status;
+		return error_set(err, "%s: '%s' is not a host of this run; its hosts are %s", key,
+				 unknown, buf_text(&known));
+	train_subset_apply(subset);
+	return 0;
 }
 
 struct fault_params train_subset_faults(const struct train_subset *subset)

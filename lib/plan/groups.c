@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 /* Makes a partition of `order` [world] (NULL: identity) with `groups` groups; the caller sets their
  * sizes. */
@@ -447,19 +448,15 @@ static int check_phase(const struct partition *partition, int world, bool *seen,
 
 int schedule_check(const struct schedule *schedule, struct error *err)
 {
-	bool *seen;
-	int status = 0;
+	SCOPED_FREE bool *seen = NULL;
 
 	if (schedule->world <= 0 || schedule->phases <= 0)
 		return error_set(err, "the group schedule has no ranks");
 	seen = xcalloc((size_t)schedule->world, sizeof(*seen));
-	for (int p = 0; p < schedule->phases && status == 0; p++) {
-		status = check_phase(&schedule->phase[p], schedule->world, seen, err);
-		if (status < 0)
-			error_prefix(err, "phase %d", p);
-	}
-	free(seen);
-	return status;
+	for (int p = 0; p < schedule->phases; p++)
+		if (check_phase(&schedule->phase[p], schedule->world, seen, err) < 0)
+			return error_prefix(err, "phase %d", p);
+	return 0;
 }
 
 static struct json *partition_json(const struct partition *partition)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
 
@@ -105,9 +106,9 @@ static void time_cell(struct mesh_trial *trial, size_t cell)
 static void share_links(struct mesh_trial *trial)
 {
 	size_t count = 2 * mesh_count(&trial->mesh);
-	struct flow_hop *hops = xcalloc(count, sizeof(*hops));
-	struct flow *flows = xcalloc(count, sizeof(*flows));
-	double *finish = xcalloc(count, sizeof(*finish));
+	SCOPED_FREE struct flow_hop *hops = xcalloc(count, sizeof(*hops));
+	SCOPED_FREE struct flow *flows = xcalloc(count, sizeof(*flows));
+	SCOPED_FREE double *finish = xcalloc(count, sizeof(*finish));
 
 	for (size_t i = 0; i < count; i++) {
 		hops[i] = (struct flow_hop){ (int)host_at(trial, i / 2),
@@ -124,9 +125,6 @@ static void share_links(struct mesh_trial *trial)
 
 		*message_s = fmax(*message_s, finish[i]);
 	}
-	free(hops);
-	free(flows);
-	free(finish);
 }
 
 static struct mesh_bytes stage_bytes(const struct mesh_trial *trial, size_t stage, size_t blocks)

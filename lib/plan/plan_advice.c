@@ -6,6 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
@@ -49,18 +50,14 @@ static void sample_release(struct sample *sample)
 /* Upper median, so that one of two hosts may be slow. NAN if a value is unknown. */
 static double median(const struct sample *sample)
 {
-	double *sorted = xcalloc(sample->count, sizeof(*sorted)), middle;
+	SCOPED_FREE double *sorted = xcalloc(sample->count, sizeof(*sorted));
 
 	for (size_t i = 0; i < sample->count; i++)
-		if (isnan(sample->value[i])) {
-			free(sorted);
+		if (isnan(sample->value[i]))
 			return NAN;
-		}
 	memcpy(sorted, sample->value, sample->count * sizeof(*sorted));
 	numbers_sort(sorted, sample->count);
-	middle = sorted[sample->count / 2];
-	free(sorted);
-	return middle;
+	return sorted[sample->count / 2];
 }
 
 /* Best rate of each host in one direction, to or from any other: that of its port. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
 
@@ -89,9 +90,10 @@ static void fill(struct loads *loads, int least, int most, int *widths)
 double plan_bits_seconds(const struct links *links, const int *host_of, int world, const int *bits)
 {
 	size_t most = (size_t)world * (size_t)world, count = 0;
-	struct flow_hop *hops = xcalloc(most, sizeof(*hops));
-	struct flow *flows = xcalloc(most, sizeof(*flows));
-	double *finish = xcalloc(most, sizeof(*finish)), seconds;
+	SCOPED_FREE struct flow_hop *hops = xcalloc(most, sizeof(*hops));
+	SCOPED_FREE struct flow *flows = xcalloc(most, sizeof(*flows));
+	SCOPED_FREE double *finish = xcalloc(most, sizeof(*finish));
+	double seconds;
 	struct flow_net *net = flow_net_new(links);
 
 	for (int from = 0; from < world; from++)
@@ -107,9 +109,6 @@ double plan_bits_seconds(const struct links *links, const int *host_of, int worl
 		}
 	seconds = flow_finish(net, flows, count, finish);
 	flow_net_free(net);
-	free(finish);
-	free(flows);
-	free(hops);
 	return seconds;
 }
 

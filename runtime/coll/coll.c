@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/system/digest.h"
 #include "runtime/coll/coll_channel.h"
@@ -228,16 +229,15 @@ int coll_equal(struct net *net, const struct group *group, const void *bytes, si
 {
 	enum { FLOATS = 8 }; /* hold half of a digest */
 	size_t members = (size_t)group->count;
-	float *all = xcalloc(members * FLOATS, sizeof(*all));
+	SCOPED_FREE float *all = xcalloc(members * FLOATS, sizeof(*all));
 	char hex[DIGEST_HEX];
-	int status;
 
 	digest_bytes(hex, bytes, length);
 	memcpy(all + group->index * FLOATS, hex, FLOATS * sizeof(*all));
-	status = coll_allgather(net, group, all, members * FLOATS, err);
+	if (coll_allgather(net, group, all, members * FLOATS, err) < 0)
+		return -1;
 	*equal = memcmp(all, all + FLOATS, (members - 1) * FLOATS * sizeof(*all)) == 0;
-	free(all);
-	return status;
+	return 0;
 }
 
 int coll_convert(struct net *net, const struct group *group, enum placement_kind from,

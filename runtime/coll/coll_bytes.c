@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
@@ -20,12 +21,12 @@ static int exchange_lengths(struct net *net, const struct group *group, size_t m
 			    struct error *err)
 {
 	struct coll_call call = { .group = group, .kind = COLL_LENGTHS };
-	unsigned char *received = xcalloc((size_t)group->count, LENGTH);
-	struct net_request *requests = xcalloc(2 * (size_t)group->count, sizeof(*requests));
-	struct buf sent = { 0 };
+	SCOPED_FREE unsigned char *received = xcalloc((size_t)group->count, LENGTH);
+	SCOPED_FREE struct net_request *requests =
+		xcalloc(2 * (size_t)group->count, sizeof(*requests));
+	SCOPED_BUF struct buf sent = { 0 };
 	size_t posted = 0;
 	struct wire wire;
-	int status;
 
 	wire_put_u64(&sent, mine);
 	for (int i = 0; i < group->count; i++)
@@ -36,15 +37,13 @@ static int exchange_lengths(struct net *net, const struct group *group, size_t m
 		if (i != group->index)
 			net_post_send(net, group->ranks[i], coll_tag(&call), sent.data, LENGTH,
 				      &requests[posted++]);
-	status = coll_wait(net, requests, posted, err);
+	if (coll_wait(net, requests, posted, err) < 0)
+		return -1;
 	wire = wire_reader(received, (size_t)group->count * LENGTH);
 	for (int i = 0; i < group->count; i++)
 		theirs[i] = (size_t)wire_get_u64(&wire);
 	theirs[group->index] = mine;
-	buf_release(&sent);
-	free(requests);
-	free(received);
-	return status;
+	return 0;
 }
 
 /* Places the blocks one after the other, and allocates memory for all; NULL and err if that is too

@@ -14,6 +14,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/plan/groups.h"
 #include "runtime/coll/coll.h"
@@ -249,12 +250,11 @@ static void note_piece(void *arg, const struct group *owners, float *x, size_t c
 static int cross(struct net *net, const struct group *whole, struct crossing *crossing,
 		 struct error *err)
 {
-	struct coll_span *batch = xcalloc(crossing->count, sizeof(*batch));
+	SCOPED_FREE struct coll_span *batch = xcalloc(crossing->count, sizeof(*batch));
 	size_t parts = (size_t)coll_parts_count(whole->parts);
 	struct group owners = { .count = (int)parts, .id = whole->id, .cost = whole->cost };
-	int status = 0;
 
-	for (size_t i = 0; i < crossing->count && status == 0; i++) {
+	for (size_t i = 0; i < crossing->count; i++) {
 		size_t count = 0;
 
 		owners.ranks = crossing->owners + i * parts;
@@ -267,10 +267,10 @@ static int cross(struct net *net, const struct group *whole, struct crossing *cr
 			batch[count++] = crossing->pieces[k];
 			crossing->pieces[k].x = NULL;
 		}
-		status = coll_allreduce_many(net, &owners, COLL_AUTO, batch, count, err);
+		if (coll_allreduce_many(net, &owners, COLL_AUTO, batch, count, err) < 0)
+			return -1;
 	}
-	free(batch);
-	return status;
+	return 0;
 }
 
 int coll_hierarchical_many(struct net *net, const struct group *group,

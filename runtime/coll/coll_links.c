@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/links/links.h"
 #include "lib/links/timings.h"
@@ -108,8 +109,7 @@ static double jitter(const struct measurement *m)
 static int share_timings(struct measurement *m, struct timings_round *round, struct error *err)
 {
 	size_t n = m->count;
-	struct buf report = { 0 };
-	int status;
+	SCOPED_BUF struct buf report = { 0 };
 
 	for (size_t from = 0; from < n; from++) {
 		struct peer *peer = &m->peers[from];
@@ -120,9 +120,10 @@ static int share_timings(struct measurement *m, struct timings_round *round, str
 		peer->in = peer->out = (2 * n + 1) * NUMBER;
 	}
 	wire_put_f64(&report, jitter(m));
-	status = exchange(m, report.data, err);
+	if (exchange(m, report.data, err) < 0)
+		return -1;
 	m->timings.jitter_s = 0;
-	for (size_t to = 0; to < n && status == 0; to++) {
+	for (size_t to = 0; to < n; to++) {
 		struct wire wire = to == m->self
 					   ? wire_reader(report.data, report.length)
 					   : wire_reader(m->peers[to].received, report.length);
@@ -133,15 +134,13 @@ static int share_timings(struct measurement *m, struct timings_round *round, str
 		}
 		m->timings.jitter_s += wire_get_f64(&wire) / (double)n;
 	}
-	buf_release(&report);
-	return status;
+	return 0;
 }
 
 static int run_round(struct measurement *m, struct timings_round *round, struct error *err)
 {
 	size_t n = m->count, most = 0;
-	unsigned char *zeros;
-	int status;
+	SCOPED_FREE unsigned char *zeros = NULL;
 
 	for (size_t i = 0; i < n; i++) {
 		m->peers[i].in = round->bytes[i * n + m->self];
@@ -149,9 +148,7 @@ static int run_round(struct measurement *m, struct timings_round *round, struct 
 		most = m->peers[i].out > most ? m->peers[i].out : most;
 	}
 	zeros = xcalloc(1, most);
-	status = exchange(m, zeros, err);
-	free(zeros);
-	return status < 0 ? -1 : share_timings(m, round, err);
+	return exchange(m, zeros, err) < 0 ? -1 : share_timings(m, round, err);
 }
 
 static int measure(struct measurement *m, double budget_s, struct links *links, struct error *err)

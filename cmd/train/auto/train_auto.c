@@ -19,6 +19,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/links/rack_names.h"
 #include "lib/metrics/metrics.h"
@@ -40,16 +41,15 @@
 static int read_decisions(struct train *train, struct error *err)
 {
 	struct train_auto *state = train_auto_of(train);
-	struct json *plan = run_file_json(train->rundir.path, RUNDIR_PLAN);
-	struct json *links = run_file_json(train->rundir.path, RUNDIR_LINKS);
+	SCOPED_JSON struct json *plan = run_file_json(train->rundir.path, RUNDIR_PLAN);
+	SCOPED_JSON struct json *links = run_file_json(train->rundir.path, RUNDIR_LINKS);
 	struct error ignored; /* the ranks measure the links again */
-	int status = decisions_read(&state->decisions, train->restore.decisions, 0, err);
 
-	if (status < 0)
-		error_prefix(err, "%s", train->restore_dir);
-	else if (decisions_read(&state->decisions, json_get(plan, "decisions"),
-				train->restore_dir ? train->restore.step + 1 : 0, err) < 0)
-		status = error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
+	if (decisions_read(&state->decisions, train->restore.decisions, 0, err) < 0)
+		return error_prefix(err, "%s", train->restore_dir);
+	if (decisions_read(&state->decisions, json_get(plan, "decisions"),
+			   train->restore_dir ? train->restore.step + 1 : 0, err) < 0)
+		return error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
 	state->written = state->decisions.count;
 	state->pinned = job_record_is_set(train->load, "plan.hosts");
 	state->replans = job_record_is_set(train->load, "plan") ||
@@ -57,9 +57,7 @@ static int read_decisions(struct train *train, struct error *err)
 	if (links && !job_record_is_set(train->load, "plan.links") &&
 	    !job_record_is_set(train->load, "transport"))
 		links_from_json(&state->known, links, &ignored);
-	json_free(plan);
-	json_free(links);
-	return status;
+	return 0;
 }
 
 /* Sets the links of the hosts that train, and the host of each rank, in a zeroed rank plan. Rates
@@ -107,16 +105,13 @@ static struct json *auto_decisions(const struct train *train, bool groups)
 
 static int write_plan(const struct train *train, struct error *err)
 {
-	struct json *json = json_object_new();
-	int status;
+	SCOPED_JSON struct json *json = json_object_new();
 
 	json_add_text(json, "kind", TRAIN_PLAN_AUTO);
 	if (!job_adopts(&train->load->job))
 		json_add_count(json, "batch", train->load->job.params.batch);
 	json_add(json, "decisions", decisions_json(&train_auto_of(train)->decisions, true));
-	status = run_file_write_json(train->rundir.path, RUNDIR_PLAN, json, err);
-	json_free(json);
-	return status;
+	return run_file_write_json(train->rundir.path, RUNDIR_PLAN, json, err);
 }
 
 /* True if the ranks can continue with this decision. */
@@ -363,17 +358,13 @@ static void auto_recipe(const struct train *train, struct settings *recipe)
 
 static int write_row(const struct train *train, const struct decision *decision, struct error *err)
 {
-	struct json *row = json_object_new(), *json = decision_json(decision, false);
-	int status;
+	SCOPED_JSON struct json *row = json_object_new(), *json = decision_json(decision, false);
 
 	json_add_text(row, "kind", "decision");
 	for (size_t i = 0; i < json_size(json); i++)
 		json_copy_member(row, json, json_key_at(json, i));
 	json_add_real(row, "time", clock_wall());
-	status = metrics_write(train->metrics, row, err);
-	json_free(json);
-	json_free(row);
-	return status;
+	return metrics_write(train->metrics, row, err);
 }
 
 /* Adds the new decisions to the open metrics. */

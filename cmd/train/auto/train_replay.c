@@ -12,6 +12,7 @@
 #include "cmd/train/auto/train_return.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
@@ -104,21 +105,20 @@ static int read_replay(struct train *train, const char *path, struct error *err)
 {
 	const struct job *job = &train->load->job;
 	struct decisions *replay = &train_auto_of(train)->replay;
-	struct buf text = { 0 };
-	struct json *json = file_read(&text, path, SIZE_MAX / 2, err) == 0
-				    ? json_parse(buf_text(&text), text.length, err)
-				    : NULL;
+	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_JSON struct json *json = file_read(&text, path, SIZE_MAX / 2, err) == 0
+						? json_parse(buf_text(&text), text.length, err)
+						: NULL;
 	unsigned long long batch = json_get_count(json, "batch", job->params.batch);
-	int status = json ? decisions_read(replay, json_get(json, "decisions"), 0, err) : -1;
 
-	if (status == 0 && replay->count == 0)
-		status = error_set(err, "'%s' has no decisions of --auto", path);
-	if (status == 0 && batch != job->params.batch && !job_adopts(job))
-		status = error_set(err, "'%s' is for train.batch %llu, not %zu", path, batch,
-				   job->params.batch);
-	json_free(json);
-	buf_release(&text);
-	return status < 0 ? -1 : check_decisions(job, replay, err);
+	if (!json || decisions_read(replay, json_get(json, "decisions"), 0, err) < 0)
+		return -1;
+	if (replay->count == 0)
+		return error_set(err, "'%s' has no decisions of --auto", path);
+	if (batch != job->params.batch && !job_adopts(job))
+		return error_set(err, "'%s' is for train.batch %llu, not %zu", path, batch,
+				 job->params.batch);
+	return check_decisions(job, replay, err);
 }
 
 /* The recipe of the other run may name the hosts on which it ended. */
@@ -139,22 +139,20 @@ static void start_alike(struct train *train)
 int train_replay_open(struct train *train, struct error *err)
 {
 	const struct job *job = &train->load->job;
-	char *path, *inside;
+	SCOPED_FREE char *path = NULL, *inside = NULL;
 	struct stat info;
-	int status;
 
 	if (!job->plan.replay)
 		return 0;
 	path = path_absolute(job->plan.replay);
 	inside = path_join(path, RUNDIR_PLAN);
-	status = read_replay(train, stat(path, &info) == 0 && S_ISDIR(info.st_mode) ? inside : path,
-			     err);
+	if (read_replay(train, stat(path, &info) == 0 && S_ISDIR(info.st_mode) ? inside : path,
+			err) < 0)
+		return error_prefix(err, "plan.replay");
 	setting_replace(settings_find(&train->load->resolved, "plan.replay"), path);
-	if (status == 0 && !train->load->recorded)
+	if (!train->load->recorded)
 		start_alike(train);
-	free(inside);
-	free(path);
-	return status < 0 ? error_prefix(err, "plan.replay") : 0;
+	return 0;
 }
 
 /* Returns the index after the last restart that this run has repeated. */
