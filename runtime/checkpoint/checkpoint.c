@@ -61,12 +61,13 @@ static int add_whole(const struct checkpoint_parts *parts, const float *mean,
 	bool in_pieces = checkpoint_pieces_pay(&sender->pieces, parts);
 	size_t replica = parts->position.index[AXIS_REPLICA];
 	struct checkpoint_arrays arrays = { 0 };
+	struct checkpoint_local local;
 	char name[64];
 
 	if (replica == 0 || in_pieces) {
 		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
 		add_arrays(sender, CHECKPOINT_MODEL, parts->backend->info.schema, &arrays);
-		checkpoint_arrays_slots(&arrays, parts);
+		checkpoint_arrays_slots(&arrays, parts->backend, parts->backend->model);
 		add_arrays(sender, CHECKPOINT_OPTIMIZER, NULL, &arrays);
 	}
 	if (in_pieces &&
@@ -76,9 +77,9 @@ static int add_whole(const struct checkpoint_parts *parts, const float *mean,
 	snprintf(name, sizeof(name), "rank-%zu.safetensors", replica);
 	if (arrays.count)
 		add_arrays(sender, name, NULL, &arrays);
-	checkpoint_arrays_private(&arrays, parts);
-	if (arrays.count)
-		add_arrays(sender, parts->backend->personal->file, NULL, &arrays);
+	local = checkpoint_arrays_local(parts->backend, false);
+	if (local.file)
+		add_arrays(sender, local.file, NULL, &local.arrays);
 	return add_states(sender, parts, err);
 }
 

@@ -51,8 +51,8 @@ void checkpoint_arrays_flat(struct checkpoint_arrays *arrays, const char *prefix
 	entry->count = count;
 }
 
-static void add_slots(struct checkpoint_arrays *arrays, const struct backend *backend,
-		      const struct model *model)
+void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct backend *backend,
+			     const struct model *model)
 {
 	size_t slots = backend_slots(backend);
 
@@ -66,22 +66,13 @@ static void add_slots(struct checkpoint_arrays *arrays, const struct backend *ba
 	}
 }
 
-void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
+struct checkpoint_local checkpoint_arrays_local(struct backend *backend, bool restoring)
 {
-	add_slots(arrays, parts->backend, parts->backend->model);
-}
+	struct checkpoint_local local = { 0 };
 
-void checkpoint_arrays_private(struct checkpoint_arrays *arrays,
-			       const struct checkpoint_parts *parts)
-{
-	const struct backend_private *personal = parts->backend->personal;
-
-	if (!personal)
-		return;
-	checkpoint_arrays_add(arrays, "", personal->model, personal->whole->weight);
-	add_slots(arrays, personal->whole, personal->model);
-	if (personal->velocity)
-		checkpoint_arrays_add(arrays, "feedback.", personal->model, personal->velocity);
+	if (backend->ops->list_local)
+		backend->ops->list_local(backend, restoring, &local);
+	return local;
 }
 
 void checkpoint_arrays_flats(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
@@ -104,7 +95,7 @@ void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkp
 	if (!parts->replicated) {
 		checkpoint_arrays_add(arrays, "weight.", parts->backend->model,
 				      parts->backend->weight);
-		checkpoint_arrays_slots(arrays, parts);
+		checkpoint_arrays_slots(arrays, parts->backend, parts->backend->model);
 	}
 }
 

@@ -2,10 +2,12 @@
 #ifndef DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_ARRAYS_H
 #define DSTRAIN_RUNTIME_CHECKPOINT_CHECKPOINT_ARRAYS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/checkpoint/selection.h"
 
+struct backend;
 struct checkpoint_parts;
 struct model;
 struct safetensor;
@@ -17,16 +19,23 @@ struct checkpoint_arrays {
 	struct selection selection; /* the place of each entry; empty: entries are whole arrays */
 };
 
+/* The result of backend_ops.list_local, which has a checkpoint file of its own. */
+struct checkpoint_local {
+	const char *file; /* its name; borrowed. NULL: the backend has no local state */
+	size_t slot;	  /* local rank */
+	struct checkpoint_arrays arrays;
+};
+
 void checkpoint_arrays_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
 			    const float *x, size_t count);
 /* Splits a block of parameters into the model's tensors. If it is NULL, they have no data. */
 void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
 			   const struct model *model, const float *block);
-void checkpoint_arrays_slots(struct checkpoint_arrays *arrays,
-			     const struct checkpoint_parts *parts);
-/* Adds the private tensors (sync.only) and their optimizer state, if there are any. */
-void checkpoint_arrays_private(struct checkpoint_arrays *arrays,
-			       const struct checkpoint_parts *parts);
+/* Adds the backend's optimizer state, for the tensors of `model`. */
+void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct backend *backend,
+			     const struct model *model);
+/* Calls backend_ops.list_local, if there is one. The caller releases the arrays. */
+struct checkpoint_local checkpoint_arrays_local(struct backend *backend, bool restoring);
 /* Adds the arrays of the strategy and the compressor, and the shares of the batch. */
 void checkpoint_arrays_flats(struct checkpoint_arrays *arrays,
 			     const struct checkpoint_parts *parts);

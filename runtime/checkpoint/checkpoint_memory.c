@@ -46,7 +46,7 @@ static int collect_parts(struct checkpoint_file *files, const struct checkpoint_
 	struct backend *backend = parts->backend;
 
 	checkpoint_arrays_add(&files[MODEL].arrays, "", backend->model, weight);
-	checkpoint_arrays_slots(&files[OPTIMIZER].arrays, parts);
+	checkpoint_arrays_slots(&files[OPTIMIZER].arrays, backend, backend->model);
 	if (common)
 		checkpoint_arrays_residuals(&files[RESIDUALS].arrays, parts);
 	for (size_t i = 0; i < SCRIPT; i++)
@@ -54,18 +54,23 @@ static int collect_parts(struct checkpoint_file *files, const struct checkpoint_
 			safetensors_header(&files[i].head, files[i].arrays.entries,
 					   files[i].arrays.count,
 					   i == MODEL ? backend->info.schema : NULL);
-	if (backend->personal) {
-		struct checkpoint_file *file = &files[PRIVATE];
-		struct json *about = json_object_new();
-
-		json_add_text(about, "file", backend->personal->file);
-		checkpoint_arrays_private(&file->arrays, parts);
-		safetensors_header(&file->head, file->arrays.entries, file->arrays.count, about);
-		json_free(about);
-	}
 	return backend->ops->save
 		       ? backend->ops->save(backend, BACKEND_COMMON, &files[SCRIPT].spool, err)
 		       : 0;
+}
+
+/* Returns view_kept.owner. */
+static uint32_t collect_local(struct checkpoint_file *file, struct backend *backend)
+{
+	struct checkpoint_local local = checkpoint_arrays_local(backend, false);
+	SCOPED_JSON struct json *about = json_object_new();
+
+	if (!local.file)
+		return 0;
+	json_add_text(about, "file", local.file);
+	file->arrays = local.arrays;
+	safetensors_header(&file->head, file->arrays.entries, file->arrays.count, about);
+	return 1 + (uint32_t)local.slot;
 }
 
 static int write_parts(int fd, const struct checkpoint_memory *memory,
@@ -103,6 +108,7 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 	size_t bytes = 0;
 	char size[32];
 
+	memory->about.owner = collect_local(&files[PRIVATE], parts->backend);
 	for (size_t i = 0; i < FILES; i++)
 		bytes += checkpoint_file_bytes(&files[i]);
 	units_show_bytes(size, sizeof(size), (double)bytes);

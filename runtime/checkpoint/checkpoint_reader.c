@@ -182,14 +182,12 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 	if (file->kind == MODEL)
 		return weights_place(parts->backend->weight, parts->backend->model, read, to, err);
 	if (file->kind == OPTIMIZER)
-		checkpoint_arrays_slots(&wanted, parts);
+		checkpoint_arrays_slots(&wanted, parts->backend, parts->backend->model);
 	else if (file->kind == PRIVATE)
-		checkpoint_arrays_private(&wanted, parts);
+		wanted = checkpoint_arrays_local(parts->backend, true).arrays;
 	else
 		checkpoint_arrays_own(&wanted, parts);
 	status = place_wanted(file, &wanted, read, to, err);
-	if (file->kind == PRIVATE && parts->backend->personal)
-		parts->backend->personal->restored = true;
 	checkpoint_arrays_release(&wanted);
 	return status;
 }
@@ -539,7 +537,7 @@ int checkpoint_reader_inherit(struct checkpoint_reader *reader,
 	if (state_source->ranks[net_rank(reader->net)] != VIEW_NONE &&
 	    checkpoint_memory_read(memory, recall, reader, err) < 0)
 		return -1;
-	if (reader->parts->backend->personal && memory->fd &&
+	if (reader->parts->backend->ops->list_local && memory->fd &&
 	    checkpoint_memory_read(memory, recall_private, reader, err) < 0)
 		return -1;
 	if (reader_check(reader, err) < 0)

@@ -36,7 +36,7 @@ int backend_lend(struct backend *backend, const struct sync_range *range, struct
 
 const struct backend *backend_whole(const struct backend *backend)
 {
-	return backend->personal ? backend->personal->whole : backend;
+	return backend->wrapped ? backend->wrapped : backend;
 }
 
 size_t backend_slots(const struct backend *backend)

@@ -12,6 +12,7 @@
 #include "runtime/model/model.h"
 
 struct activity;
+struct checkpoint_local;
 struct class_scores;
 struct dataset;
 struct error;
@@ -77,6 +78,9 @@ struct backend_peers {
 	struct net *all; /* all ranks; `net` itself unless the model is divided */
 	/* On `all`, the ranks that differ from this one only in stage or only in member. */
 	const struct group *stages, *members;
+	/* The caller selects which values leave the rank. The backend must not exchange any itself,
+	 * and leaves the gradient in host memory. */
+	bool isolated;
 };
 
 /* All operations are called on the thread that created the backend. */
@@ -123,6 +127,9 @@ struct backend_ops {
 	int (*save)(struct backend *backend, enum backend_state state, struct state_spool *out,
 		    struct error *err);
 	int (*restore)(struct backend *backend, const struct state_spool *state, struct error *err);
+	/* Optional. Lists the state that stays with this slot of the host, whatever its rank, and
+	 * that no other rank may receive. If `restoring`, the caller overwrites the arrays. */
+	void (*list_local)(struct backend *backend, bool restoring, struct checkpoint_local *out);
 	/* Optional; replaces all operations above for a backend that runs its own training loop.
 	 * Serves its collectives until it exits. Returns 1 if it was stopped because stops(arg)
 	 * returned true; other ranks may have left already. */
@@ -132,16 +139,6 @@ struct backend_ops {
 	 * trained model in backend->weight. `stopped`: training is incomplete. */
 	int (*end)(struct backend *backend, bool stopped, struct error *err);
 	void (*free)(struct backend *backend);
-};
-
-/* The tensors that sync.only keeps on a rank. Only the rank's own checkpoint file may read them. */
-struct backend_private {
-	struct backend *whole; /* has all tensors */
-	struct model *model;   /* the private tensors, with their offsets in `whole` */
-	float *velocity;       /* momentum that the optimizer does not hold; may be NULL */
-	char *file;	       /* name in a checkpoint */
-	size_t slot;	       /* local rank */
-	bool restored;	       /* from a checkpoint or a previous view */
 };
 
 /* A rank's part of its replica's state, for checkpoints. Zeroed, it is the whole state. */
@@ -178,7 +175,8 @@ struct backend {
 	struct model *model;  /* tensors and loss; only the backend runs its passes */
 	float *weight, *grad; /* [model_count] */
 	float *velocity;      /* the slot that a step multiplies by lr and subtracts; may be NULL */
-	struct backend_private *personal; /* NULL unless the members above omit private tensors */
+	struct backend
+		*wrapped; /* owned; has these tensors and others. NULL: there are no others */
 	struct backend_layout layout;
 	struct shard *shard;
 	const struct pooled *pooled; /* NULL unless each host has its own data */
@@ -212,7 +210,7 @@ void backend_free(struct backend *backend); /* may be NULL */
 /* Copies the weights and the optimizer state to host memory, if they live elsewhere. */
 int backend_fetch(struct backend *backend, struct error *err);
 int backend_lend(struct backend *backend, const struct sync_range *range, struct error *err);
-/* Returns the backend that has the private tensors as well. */
+/* Returns backend->wrapped, or the backend itself if that is NULL. */
 const struct backend *backend_whole(const struct backend *backend);
 /* Returns the model of which backend->model is a part, or backend->model itself. */
 const struct model *backend_undivided(const struct backend *backend);

@@ -45,6 +45,7 @@ struct builtin {
 	struct gpu_group gpus;
 	struct sync *sync;	  /* NULL until the start */
 	struct model_peers peers; /* of layers that sum over ranks */
+	bool isolated;		  /* see struct backend_peers */
 	bool same_updates;	  /* the GPUs of all ranks compute bit-identical updates */
 	bool resident;		  /* the optimizer runs on the GPU */
 	struct parallel parallel;
@@ -138,8 +139,9 @@ static int builtin_join(struct backend *backend, const struct backend_peers *pee
 		*summing = &gpus->rest;
 	if (gpus->ring)
 		gpu_model_join(backend->model, gpus->ring, gpus->apart, gpus->leads);
+	builtin->isolated = peers->isolated;
 	builtin->peers = (struct model_peers){ builtin_add_up, builtin };
-	if (peers->world->count > 1 && !builtin->own.personal &&
+	if (peers->world->count > 1 && !builtin->isolated &&
 	    sync_adds_up(job_strategy(builtin->job)))
 		model_set_peers(backend->model, &builtin->peers);
 	return compare_gpus(builtin, peers, err);
@@ -159,7 +161,7 @@ static int place_state(struct builtin *builtin, struct error *err)
 	if (!builtin->own.gpu)
 		return 0;
 	builtin->resident = !sync || builtin->same_updates || !sync_is_replicated(sync);
-	keeps = !sync || (builtin->resident && !backend->tolerates && !builtin->own.personal &&
+	keeps = !sync || (builtin->resident && !backend->tolerates && !builtin->isolated &&
 			  !fault_is_noisy(&builtin->job->fault) && sync_leaves_gradient(sync));
 	gpu_model_keep(backend->model, backend->weight);
 	gpu_model_keep_gradient(backend->model, keeps);
@@ -172,8 +174,7 @@ static int builtin_start(struct backend *backend, struct sync *sync, struct erro
 	struct builtin *builtin = builtin_of(backend);
 
 	builtin->sync = sync;
-	if (sync && sync_pools(sync) && builtin->job->shard.kind != SHARD_IID &&
-	    !builtin->own.personal)
+	if (sync && sync_pools(sync) && builtin->job->shard.kind != SHARD_IID && !builtin->isolated)
 		model_set_peers(backend->model, &builtin->peers);
 	return place_state(builtin, err);
 }

@@ -36,6 +36,7 @@ struct joining {
 	const struct group *world;
 	const struct partition *parts; /* the ranks of each ring: those of a host, or all */
 	bool within;		       /* they are those of a host */
+	bool isolated;		       /* see struct backend_peers */
 	struct group here;	       /* this rank's */
 	float *obstacle;	       /* [world->count] of each rank, by its number */
 	bool fails;		       /* NCCL failed on some rank */
@@ -46,7 +47,7 @@ struct joining {
 /* True if gradients are only added up, by ranks that are processes. The same on all ranks. */
 static bool suits(const struct job *job, const struct rank_state *own)
 {
-	return job_only_sums(job) && !own->personal && !fault_is_noisy(&job->fault) &&
+	return job_only_sums(job) && !fault_is_noisy(&job->fault) &&
 	       !shard_sizes(own->shard) && /* the host would weight the ranks */
 	       !PART_AS(&job->transport, struct transport)->threads;
 }
@@ -270,7 +271,7 @@ static int join(struct joining *j, const struct job *job, const struct rank_stat
 		struct error *err)
 {
 	struct gpu_group *out = j->out;
-	bool joins = suits(job, own);
+	bool joins = !j->isolated && suits(job, own);
 	enum obstacle obstacle = own->gpu ? NOTHING : NO_GPU;
 
 	if (own->gpu && joins && j->here.count > 1)
@@ -306,6 +307,7 @@ int gpu_group_join(struct gpu_group *out, const struct job *job, const struct ra
 			     .world = peers->world,
 			     .parts = all ? &whole : peers->by_host,
 			     .within = !all,
+			     .isolated = peers->isolated,
 			     .here = { .id = WITHIN, .cost = peers->world->cost } };
 	int status = 0;
 

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/checkpoint/private.h"
+#include "runtime/checkpoint/checkpoint_arrays.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
@@ -24,8 +25,11 @@ enum { WEIGHTS, SLOTS, COPIES };
 
 struct personal {
 	struct backend backend;
-	struct backend_private own;
-	const struct job *job;
+	struct model *own; /* the private tensors, with their offsets in the whole model */
+	float *velocity;   /* their momentum, if the optimizer does not hold it; otherwise NULL */
+	char *file;	   /* their name in a checkpoint */
+	bool unrestored;   /* the run continues, and they have yet to be restored */
+	struct backend_env env;
 	size_t *origin; /* offset of each shared tensor in the whole model */
 	float *slot[OPTIM_SLOTS];
 	size_t slot_count;
@@ -65,7 +69,7 @@ static void scatter(const struct personal *personal, float *whole, const float *
 static int personal_lend(struct backend *backend, const struct sync_range *range, struct error *err)
 {
 	struct personal *personal = personal_of(backend);
-	struct backend *whole = personal->own.whole;
+	struct backend *whole = backend->wrapped;
 	struct sync_range all = { .count = model_count(whole->model), .slots = range->slots };
 
 	if (backend_lend(whole, &all, err) < 0)
@@ -89,7 +93,7 @@ static int personal_lend(struct backend *backend, const struct sync_range *range
 /* Passes the changes of the copies to the whole model. */
 static int write_back(struct personal *personal, struct error *err)
 {
-	struct backend *whole = personal->own.whole;
+	struct backend *whole = personal->backend.wrapped;
 	struct sync_range all = { .count = model_count(whole->model),
 				  .slots = personal->changed[SLOTS],
 				  .writes = true };
@@ -108,9 +112,12 @@ static int write_back(struct personal *personal, struct error *err)
 static int personal_join(struct backend *backend, const struct backend_peers *peers,
 			 const struct group **summing, struct error *err)
 {
-	struct backend *whole = personal_of(backend)->own.whole;
-	int status = whole->ops->join(whole, peers, summing, err);
+	struct backend *whole = backend->wrapped;
+	struct backend_peers isolated = *peers;
+	int status;
 
+	isolated.isolated = true;
+	status = whole->ops->join(whole, &isolated, summing, err);
 	backend->compares = whole->compares;
 	free(backend->info.device);
 	backend->info.device = xstrdup(whole->info.device);
@@ -120,15 +127,20 @@ static int personal_join(struct backend *backend, const struct backend_peers *pe
 static int personal_start(struct backend *backend, struct sync *sync, struct error *err)
 {
 	struct personal *personal = personal_of(backend);
-	struct backend *whole = personal->own.whole;
+	struct backend *whole = backend->wrapped;
 
+	if (personal->unrestored && personal->env.warn)
+		personal->env.warn(personal->env.warn_arg,
+				   "this rank has no saved private layers (sync.only), so they "
+				   "start from random weights");
+	personal->unrestored = false;
 	personal->changed[WEIGHTS] = personal->changed[SLOTS] = true; /* restored or broadcast */
 	return write_back(personal, err) < 0 ? -1 : whole->ops->start(whole, sync, err);
 }
 
 static void personal_share(struct backend *backend, size_t first, size_t count)
 {
-	struct backend *whole = personal_of(backend)->own.whole;
+	struct backend *whole = backend->wrapped;
 
 	whole->ops->share(whole, first, count);
 }
@@ -136,7 +148,7 @@ static void personal_share(struct backend *backend, size_t first, size_t count)
 static int personal_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct personal *personal = personal_of(backend);
-	struct backend *whole = personal->own.whole;
+	struct backend *whole = backend->wrapped;
 
 	if (write_back(personal, err) < 0 || whole->ops->load(whole, step, part, err) < 0)
 		return -1;
@@ -157,7 +169,7 @@ static void personal_ready(void *arg, size_t offset, size_t count)
 		first = tensors[i].offset;
 		floats += tensors[i].count;
 		memcpy(personal->backend.grad + first,
-		       personal->own.whole->grad + personal->origin[i],
+		       personal->backend.wrapped->grad + personal->origin[i],
 		       tensors[i].count * sizeof(float));
 	}
 	if (floats)
@@ -168,7 +180,7 @@ static int personal_gradients(struct backend *backend, model_ready *ready, void 
 			      struct backend_step *out, struct error *err)
 {
 	struct personal *personal = personal_of(backend);
-	struct backend *whole = personal->own.whole;
+	struct backend *whole = backend->wrapped;
 
 	personal->ready = ready;
 	personal->ready_arg = arg;
@@ -200,14 +212,14 @@ static double scale_and_clip(const struct model *model, float *grad, float scale
  * runtime/exchange/residual.h. */
 static void add_momentum(const struct personal *personal)
 {
-	const struct exchange_params *params = &personal->job->exchange_params;
-	bool mean = exchange_feedback(params, &personal->job->compressor) == FEEDBACK_MOMENTUM;
+	const struct exchange_params *params = &personal->env.job->exchange_params;
+	bool mean = exchange_feedback(params, &personal->env.job->compressor) == FEEDBACK_MOMENTUM;
 	size_t count;
-	const struct tensor *tensors = model_tensors(personal->own.model, &count);
+	const struct tensor *tensors = model_tensors(personal->own, &count);
 
 	for (const struct tensor *tensor = tensors; tensor < tensors + count; tensor++) {
-		float *grad = personal->own.whole->grad + tensor->offset;
-		float *velocity = personal->own.velocity + tensor->offset;
+		float *grad = personal->backend.wrapped->grad + tensor->offset;
+		float *velocity = personal->velocity + tensor->offset;
 
 		if (tensor->rate != 0)
 			continue;
@@ -229,14 +241,14 @@ static int personal_update(struct backend *backend, size_t done, struct backend_
 			   struct error *err)
 {
 	struct personal *personal = personal_of(backend);
-	struct backend *whole = personal->own.whole;
-	const struct job *job = personal->job;
+	struct backend *whole = backend->wrapped;
+	const struct job *job = personal->env.job;
 	double shared = scale_and_clip(backend->model, backend->grad, 1, job->params.clip);
-	double own = scale_and_clip(personal->own.model, whole->grad,
+	double own = scale_and_clip(personal->own, whole->grad,
 				    personal->part > 0 ? (float)(1 / personal->part) : 0,
 				    fmax(job->params.clip, job->exchange_params.clip));
 
-	if (personal->own.velocity)
+	if (personal->velocity)
 		add_momentum(personal);
 	scatter(personal, whole->grad, backend->grad);
 	if (whole->ops->update(whole, done, out, err) < 0)
@@ -249,7 +261,7 @@ static int personal_update(struct backend *backend, size_t done, struct backend_
 
 static double personal_rate(const struct backend *backend, size_t step)
 {
-	const struct backend *whole = backend->personal->whole;
+	const struct backend *whole = backend->wrapped;
 
 	return whole->ops->rate(whole, step);
 }
@@ -257,7 +269,7 @@ static double personal_rate(const struct backend *backend, size_t step)
 /* Returns the private weights combined with `shared`, or NULL if the GPU has failed. */
 static const float *combine(struct personal *personal, const float *shared, struct error *err)
 {
-	const struct backend *whole = personal->own.whole;
+	const struct backend *whole = personal->backend.wrapped;
 
 	if (personal_lend(&personal->backend, &(struct sync_range){ 0 }, err) < 0)
 		return NULL;
@@ -268,7 +280,7 @@ static const float *combine(struct personal *personal, const float *shared, stru
 
 static double personal_loss(struct backend *backend, size_t step, const float *weight)
 {
-	struct backend *whole = backend->personal->whole;
+	struct backend *whole = backend->wrapped;
 	struct error err;
 	const float *combined = combine(personal_of(backend), weight, &err);
 
@@ -278,7 +290,7 @@ static double personal_loss(struct backend *backend, size_t step, const float *w
 static int personal_evaluate(struct backend *backend, const float *weight,
 			     struct backend_test *test, struct error *err)
 {
-	struct backend *whole = backend->personal->whole;
+	struct backend *whole = backend->wrapped;
 	const float *combined = combine(personal_of(backend), weight, err);
 
 	return combined ? whole->ops->evaluate(whole, combined, test, err) : -1;
@@ -287,19 +299,33 @@ static int personal_evaluate(struct backend *backend, const float *weight,
 static float *personal_slot(const struct backend *backend, size_t i, const char **name)
 {
 	const struct personal *personal = (const struct personal *)(const void *)backend;
-	const struct backend *whole = personal->own.whole;
+	const struct backend *whole = personal->backend.wrapped;
 
 	return whole->ops->slot(whole, i, name) ? personal->slot[i] : NULL;
+}
+
+static void personal_list(struct backend *backend, bool restoring, struct checkpoint_local *out)
+{
+	struct personal *personal = personal_of(backend);
+
+	out->file = personal->file;
+	out->slot = personal->env.index_here;
+	checkpoint_arrays_add(&out->arrays, "", personal->own, backend->wrapped->weight);
+	checkpoint_arrays_slots(&out->arrays, backend->wrapped, personal->own);
+	if (personal->velocity)
+		checkpoint_arrays_add(&out->arrays, "feedback.", personal->own, personal->velocity);
+	if (restoring)
+		personal->unrestored = false;
 }
 
 static void personal_free(struct backend *backend)
 {
 	struct personal *personal = personal_of(backend);
 
-	backend_free(personal->own.whole);
-	model_free(personal->own.model);
-	free(personal->own.velocity);
-	free(personal->own.file);
+	backend_free(backend->wrapped);
+	model_free(personal->own);
+	free(personal->velocity);
+	free(personal->file);
 	model_free(backend->model);
 	free(backend->weight);
 	free(backend->grad);
@@ -322,20 +348,21 @@ static const struct backend_ops personal_ops = {
 	.evaluate = personal_evaluate,
 	.lend = personal_lend,
 	.slot = personal_slot,
+	.list_local = personal_list,
 	.free = personal_free,
 };
 
 static void divide_model(struct personal *personal)
 {
-	const struct model *whole = personal->own.whole->model;
+	const struct model *whole = personal->backend.wrapped->model;
 	size_t count, shared = 0;
 	const struct tensor *tensors = model_tensors(whole, &count);
 
-	personal->backend.model = job_outline_tensors(personal->job, whole, true);
-	personal->own.model = job_outline_tensors(personal->job, whole, false);
+	personal->backend.model = job_outline_tensors(personal->env.job, whole, true);
+	personal->own = job_outline_tensors(personal->env.job, whole, false);
 	personal->origin = xcalloc(count, sizeof(*personal->origin));
 	for (size_t i = 0; i < count; i++)
-		if (job_shares(personal->job, tensors[i].name))
+		if (job_shares(personal->env.job, tensors[i].name))
 			personal->origin[shared++] = tensors[i].offset;
 }
 
@@ -356,14 +383,13 @@ struct backend *personal_wrap(struct backend *whole, const struct backend_env *e
 	if (!job_selects_tensors(env->job) || !job_has_private(env->job, whole->model))
 		return whole;
 	personal = xcalloc(1, sizeof(*personal));
-	personal->job = env->job;
-	personal->own.whole = whole;
-	personal->own.file = private_file(env->host, env->index_here);
-	personal->own.slot = env->index_here;
+	personal->file = private_file(env->host, env->index_here);
+	personal->unrestored = env->resumes;
+	personal->env = *env;
 	backend = &personal->backend;
 	*backend = *whole;
 	backend->ops = &personal_ops;
-	backend->personal = &personal->own;
+	backend->wrapped = whole;
 	backend->info.device = xstrdup(whole->info.device);
 	whole->info.notes = NULL;
 	divide_model(personal);
@@ -378,6 +404,6 @@ struct backend *personal_wrap(struct backend *whole, const struct backend_env *e
 	backend->velocity = whole->velocity ? personal->slot[0] : NULL;
 	personal->scratch = xaligned(whole_bytes);
 	if (feedback_has_momentum(env->job))
-		personal->own.velocity = xaligned(whole_bytes);
+		personal->velocity = xaligned(whole_bytes);
 	return backend;
 }

@@ -38,8 +38,6 @@ int recovery_write(const struct recovery *recovery, unsigned rank, struct checkp
 			   .samples = backend->info.samples,
 			   .steps_per_epoch = backend->steps_per_epoch },
 	};
-	if (backend->personal)
-		memory->about.owner = 1 + (uint32_t)backend->personal->slot;
 	if (backend_fetch(backend, err) < 0)
 		return -1;
 	return checkpoint_memory_write(memory, recovery->parts, recovery->weight, err);

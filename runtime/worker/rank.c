@@ -281,14 +281,10 @@ static int take_state(struct rank *rank, struct parts *parts, struct error *err)
 	int status = state_source->count
 			     ? checkpoint_reader_inherit(reader, rank->memory, state_source, err)
 			     : checkpoint_reader_end(reader, err);
-	const struct backend_private *personal = parts->backend->personal;
 
 	if (status == 0 && checkpoint_reader_warning(reader))
 		rank_warn(rank, checkpoint_reader_warning(reader));
 	checkpoint_reader_free(reader);
-	if (status == 0 && personal && !personal->restored && parts->loop.first_step > 0)
-		rank_warn(rank, "this rank has no saved private layers (sync.only), so they start "
-				"from random weights");
 	return status < 0 ? -1 : take_share(rank, parts, err);
 }
 
