@@ -11,6 +11,7 @@
 #include "cmd/commands.h"
 #include "cmd/init/draft.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"

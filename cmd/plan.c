@@ -14,6 +14,7 @@
 #include "cmd/plan/query.h"
 #include "cmd/planning/network.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"

@@ -432,7 +432,7 @@ static int resume_start(struct train *train)
 {
 	struct error err;
 
-	if (job_record_check_adapters(train->load, train->rundir.path, &err) < 0 ||
+	if (job_load_check_adapters(train->load, train->rundir.path, &err) < 0 ||
 	    open_hosts(train, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (train->flags->job.hosts && train->load->job.params.emulate &&

@@ -3,6 +3,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/train/drive.h"
 #include "cmd/train/dry_run.h"
 #include "cmd/train/train.h"

@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "lib/base/error.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"

@@ -12,6 +12,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/queue/server_lock.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_setup.h"

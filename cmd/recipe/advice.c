@@ -1,8 +1,10 @@
 /* Warnings about valid settings that harm the result. */
+#include "cmd/recipe/advice.h"
+
 #include <string.h>
 
-#include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
+#include "cmd/recipe/loaded_job.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/scoped.h"

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/job_flags.h"
-#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/loaded_job.h"
 #include "cmd/recipe/recipe_file.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"

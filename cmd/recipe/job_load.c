@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,15 +14,16 @@
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/recipe/job_paths.h"
 #include "cmd/recipe/job_pretrained.h"
+#include "cmd/recipe/job_record.h"
 #include "cmd/recipe/recipe_file.h"
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/conflicts.h"
 #include "runtime/job/job_lora.h"
@@ -521,34 +521,45 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 	return fault_check(&load->job.fault, ranks, err);
 }
 
-void job_load_problem(struct job_load *load, const char *key, const char *format, ...)
+/* Returns the first key of model.lora that differs, or NULL. */
+static const char *changed_lora_key(const struct job *before, const struct job *now)
 {
-	va_list args;
-	char *text;
+	const struct model_lora was = job_lora(before), is = job_lora(now);
+	bool same_targets = was.target_count == is.target_count;
 
-	va_start(args, format);
-	text = xvasprintf(format, args);
-	va_end(args);
-	problems_add(&load->problems, settings_find(&load->resolved, key)->value_location, "%s",
-		     text);
-	free(text);
+	if (was.rank != is.rank)
+		return "rank";
+	if (was.alpha != is.alpha)
+		return "alpha";
+	for (size_t i = 0; i < was.target_count && same_targets; i++)
+		same_targets = opt_texts_contain(&now->model_params.lora_targets, was.targets[i]);
+	return same_targets ? NULL : "targets";
 }
 
-void job_load_report(const struct job_load *load)
+int job_load_check_adapters(const struct job_load *load, const char *run, struct error *err)
 {
-	fputs(buf_text(&load->problems.text), stderr);
-}
+	struct job_load before = { .trained = true, .recorded = true, .alone = true };
+	const struct job_flags none = { 0 };
+	const char *key = NULL;
+	char *recipe;
 
-void job_load_release(struct job_load *load)
-{
-	free(load->path);
-	free(load->outline);
-	json_free(load->census);
-	job_release(&load->unsettled);
-	job_release(&load->job);
-	settings_release(&load->given);
-	settings_release(&load->resolved);
-	problems_release(&load->problems);
-	buf_release(&load->reset);
-	free(load->command);
+	if (!run || !load->job.model_params.pretrained ||
+	    (load->recorded && !job_record_is_set(load, "model")))
+		return 0;
+	recipe = path_join(run, RUNDIR_RECIPE);
+	if (job_load(&before, recipe, &none) == 0) {
+		key = changed_lora_key(&before.job, &load->job);
+		if (!key && before.job.model_params.base != load->job.model_params.base)
+			log_warn("model.base differs from the setting that the adapters were "
+				 "trained "
+				 "with, so the model's outputs will differ slightly");
+	}
+	job_load_release(&before);
+	free(recipe);
+	if (key)
+		return error_set(err,
+				 "model.lora.%s cannot be changed for an existing run, because its "
+				 "checkpoints depend on it; keep the setting, or start a new run",
+				 key);
+	return 0;
 }

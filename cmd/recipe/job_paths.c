@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "cmd/recipe/file_pattern.h"
-#include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
+#include "cmd/recipe/loaded_job.h"
 #include "cmd/recipe/shard_files.h"
 
 #include "lib/base/error.h"

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_paths.h"
 #include "cmd/recipe/job_record.h"
+#include "cmd/recipe/loaded_job.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"

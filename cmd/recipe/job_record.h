@@ -19,9 +19,6 @@ int job_record_metadata(struct inputs *out, const struct job_load *load, struct 
 void job_record_warn_metadata(const struct inputs *before, const struct job_load *load);
 /* True if a flag has set `key` or a key below it. */
 bool job_record_is_set(const struct job_load *load, const char *key);
-/* Fails if flags or another recipe change model.lora from that of the run in the directory `run`
- * (may be NULL). Warns if they change model.base. */
-int job_record_check_adapters(const struct job_load *load, const char *run, struct error *err);
 /* True if the files of `key` differ from `before` in a way that the flags did not request. A flag
  * that names other files is a request; a file that was edited in place never is. */
 bool job_record_unrequested(const struct job_load *load, const struct inputs *before,

@@ -14,6 +14,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/scores.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/sweep/ensemble.h"
 #include "cmd/sweep/mixture.h"
 #include "cmd/sweep/sweep_grid.h"

@@ -8,6 +8,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_setup.h"

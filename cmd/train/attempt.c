@@ -7,7 +7,9 @@
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/planning/workload.h"
+#include "cmd/recipe/advice.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/restart.h"
 #include "cmd/train/train.h"

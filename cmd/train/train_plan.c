@@ -11,6 +11,7 @@
 #include "cmd/planning/mesh_layout.h"
 #include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_census.h"

@@ -143,7 +143,7 @@ static int use_with_job(struct trained *trained, const struct trained_flags *fla
 	if (load_recipe(&load, trained) < 0) {
 		job_load_report(&load);
 		status = EXIT_USAGE;
-	} else if (job_record_check_adapters(&load, trained->run, &err) < 0) {
+	} else if (job_load_check_adapters(&load, trained->run, &err) < 0) {
 		status = output_failure(EXIT_USAGE, &err);
 	} else if (job_adopts(&load.job)) {
 		log_error("this model was trained by `%s`, and only that script can run it; load "

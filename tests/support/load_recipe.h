@@ -7,6 +7,7 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/job_load_model.h"
 #include "lib/base/memory.h"
 
 #define VALID_RECIPE "data: synthetic\nmodel: softmax\n"

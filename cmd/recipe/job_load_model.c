@@ -1,8 +1,10 @@
 /* Builds the model of a loaded job, and checks the recipe against it. */
+#include "cmd/recipe/job_load_model.h"
+
 #include <string.h>
 
 #include "cmd/recipe/job_aggregation.h"
-#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/loaded_job.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
