@@ -21,6 +21,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/cache.h"
 #include "lib/system/cache_space.h"
@@ -400,17 +401,15 @@ static int install(const char *path, const char *part, int fd, int seal)
 /* Returns the new file, or -1. With O_TMPFILE, even SIGKILL leaves no data behind. */
 static int write_entry(struct cache_writer *writer, const char *path, int seal, struct error *err)
 {
-	char *part = xasprintf("%s" CACHE_PART, path);
+	SCOPED_FREE char *part = xasprintf("%s" CACHE_PART, path);
 	int fd, entry = -1;
 	bool named;
 
 	writer->dir = writer->cache;
 	unlink(path);
 	unlink(part);
-	if (ftruncate(seal, 0) < 0 || cache_space_trim(writer->dir, err) < 0) {
-		free(part);
+	if (ftruncate(seal, 0) < 0 || cache_space_trim(writer->dir, err) < 0)
 		return -1;
-	}
 	fd = open(writer->dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	named = fd < 0;
 	if (named)
@@ -423,14 +422,13 @@ static int write_entry(struct cache_writer *writer, const char *path, int seal, 
 			error_set(err, "cannot write converted data to %s: %s; %s", writer->place,
 				  strerror(errno), CACHE_SPACE_ADVICE);
 	}
-	free(part);
 	return entry;
 }
 
 /* Returns 1 if the cache is unusable. */
 static int open_cached(struct cache_file **out, struct cache_writer *writer, struct error *err)
 {
-	char *path = entry_name(writer);
+	SCOPED_FREE char *path = entry_name(writer);
 	int seal, fd = -1, status = -1;
 
 	while ((seal = cache_space_lock(path)) < 0 && errno == EWOULDBLOCK && !stop_signal()) {
@@ -438,10 +436,8 @@ static int open_cached(struct cache_file **out, struct cache_writer *writer, str
 			show_status(writer, 0, "waiting for another process to convert", "");
 		clock_sleep(LOOK_S);
 	}
-	if (seal < 0) {
-		free(path);
+	if (seal < 0)
 		return check_signal(writer, err) < 0 ? -1 : 1;
-	}
 	error_set(err, "cannot write to '%s'", writer->cache);
 	fd = open_sealed(path, seal);
 	if (fd < 0)
@@ -459,7 +455,6 @@ static int open_cached(struct cache_file **out, struct cache_writer *writer, str
 		(*out)->anonymous = false;
 	}
 	cache_space_unlock(&seal);
-	free(path);
 	return status;
 }
 

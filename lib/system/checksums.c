@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 enum { DIGITS = DIGEST_HEX - 1, LARGEST = 1 << 28 };
@@ -73,15 +74,12 @@ int checksums_read(struct checksums *out, const char *path, struct error *err)
 
 int checksums_write(struct checksums *list, const char *path, struct error *err)
 {
-	struct buf text = { 0 };
-	int status;
+	SCOPED_BUF struct buf text = { 0 };
 
 	checksums_sort(list);
 	for (size_t i = 0; i < list->count; i++)
 		buf_addf(&text, "%s  %s\n", list->entries[i].digest, list->entries[i].name);
-	status = file_write(path, buf_text(&text), text.length, err);
-	buf_release(&text);
-	return status;
+	return file_write(path, buf_text(&text), text.length, err);
 }
 
 void checksums_release(struct checksums *list)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -105,20 +106,17 @@ static char *entry_key(const struct file_stamp *stamp)
 
 static bool entry_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
 {
-	char *path = entry_path(stamp), *key = entry_key(stamp);
+	SCOPED_FREE char *path = entry_path(stamp);
+	SCOPED_FREE char *key = entry_key(stamp);
 	size_t length = strlen(key);
-	struct buf entry = { 0 };
+	SCOPED_BUF struct buf entry = { 0 };
 	struct error ignored;
-	bool found = path && file_read(&entry, path, ENTRY_BYTES, &ignored) == 0 &&
-		     entry.length == length + DIGEST_HEX - 1 &&
-		     strncmp(buf_text(&entry), key, length) == 0;
 
-	if (found)
-		memcpy(hex, buf_text(&entry) + length, DIGEST_HEX);
-	buf_release(&entry);
-	free(key);
-	free(path);
-	return found;
+	if (!path || file_read(&entry, path, ENTRY_BYTES, &ignored) < 0 ||
+	    entry.length != length + DIGEST_HEX - 1 || strncmp(buf_text(&entry), key, length) != 0)
+		return false;
+	memcpy(hex, buf_text(&entry) + length, DIGEST_HEX);
+	return true;
 }
 
 /* Failure only costs time later. */

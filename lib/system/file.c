@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 enum { READ_BYTES = 1 << 16, SMALL_BYTES = 1 << 20 };
 
@@ -112,12 +113,10 @@ int file_sync(const char *path, struct error *err)
 static int sync_parent(const char *path, struct error *err)
 {
 	const char *slash = strrchr(path, '/');
-	char *dir =
+	SCOPED_FREE char *dir =
 		slash ? xstrndup(path, slash == path ? 1 : (size_t)(slash - path)) : xstrdup(".");
-	int status = file_sync(dir, err);
 
-	free(dir);
-	return status;
+	return file_sync(dir, err);
 }
 
 static int replace_with(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
@@ -202,9 +201,8 @@ bool file_exists(const char *path)
 
 int dir_make(const char *path, struct error *err)
 {
-	char *copy = xstrdup(path);
+	SCOPED_FREE char *copy = xstrdup(path);
 	struct stat about;
-	int status = 0;
 
 	for (char *slash = copy + 1;; slash++) {
 		char kept = *slash;
@@ -212,19 +210,16 @@ int dir_make(const char *path, struct error *err)
 		if (kept && kept != '/')
 			continue;
 		*slash = '\0';
-		if (mkdir(copy, 0700) < 0 && errno != EEXIST) {
-			status = error_set(err, "cannot create directory '%s': %s", copy,
-					   strerror(errno));
-			break;
-		}
+		if (mkdir(copy, 0700) < 0 && errno != EEXIST)
+			return error_set(err, "cannot create directory '%s': %s", copy,
+					 strerror(errno));
 		*slash = kept;
 		if (!kept)
 			break;
 	}
-	if (status == 0 && (stat(path, &about) < 0 || !S_ISDIR(about.st_mode)))
-		status = error_set(err, "'%s' is not a directory", path);
-	free(copy);
-	return status;
+	if (stat(path, &about) < 0 || !S_ISDIR(about.st_mode))
+		return error_set(err, "'%s' is not a directory", path);
+	return 0;
 }
 
 char *path_join(const char *dir, const char *name)

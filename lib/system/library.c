@@ -13,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 bool library_possible(void)
 {
@@ -42,19 +43,17 @@ static size_t load_some(char *const *paths, bool *loaded, size_t count)
 
 int library_load(char *const *paths, size_t count, struct error *err)
 {
-	bool *loaded = xcalloc(count + 1, sizeof(*loaded));
+	SCOPED_FREE bool *loaded = xcalloc(count + 1, sizeof(*loaded));
 	size_t left = count, before = count + 1;
-	int status = 0;
 
 	while (left > 0 && left < before) {
 		before = left;
 		left = load_some(paths, loaded, count);
 	}
-	for (size_t i = 0; i < count && status == 0; i++)
+	for (size_t i = 0; i < count; i++)
 		if (!loaded[i] && !dlopen(paths[i], RTLD_NOW | RTLD_GLOBAL))
-			status = error_set(err, "train.libraries: %s", dlerror());
-	free(loaded);
-	return status;
+			return error_set(err, "train.libraries: %s", dlerror());
+	return 0;
 }
 
 /* Many distributions give each user a group of the same name, and a umask of 002. */
@@ -96,22 +95,16 @@ static int check_writers(char *path, struct error *err)
 
 int library_check(const char *path, struct error *err)
 {
-	char *given = xstrndup(path, (size_t)(strrchr(path, '/') - path));
-	char *directory = realpath(given, NULL), *file = realpath(path, NULL);
-	char *working = realpath(".", NULL);
-	int status;
+	SCOPED_FREE char *given = xstrndup(path, (size_t)(strrchr(path, '/') - path));
+	SCOPED_FREE char *directory = realpath(given, NULL);
+	SCOPED_FREE char *file = realpath(path, NULL);
+	SCOPED_FREE char *working = realpath(".", NULL);
 
 	if (!directory || !file)
-		status = error_set(err, "it cannot be read");
-	else if (working && strcmp(directory, working) == 0)
-		status = error_set(err, "it is in the working directory");
-	else
-		status = check_writers(directory, err) < 0 ? -1 : check_writers(file, err);
-	free(working);
-	free(file);
-	free(directory);
-	free(given);
-	return status;
+		return error_set(err, "it cannot be read");
+	if (working && strcmp(directory, working) == 0)
+		return error_set(err, "it is in the working directory");
+	return check_writers(directory, err) < 0 ? -1 : check_writers(file, err);
 }
 
 const char *library_file(void *library, const char *symbol)

@@ -19,6 +19,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/priority.h"
@@ -335,33 +336,27 @@ static struct spawned *spawned_new(void)
 static int start_child(struct process *out, char *const argv[], char *const environment[],
 		       const int *streams, struct error *err)
 {
-	char **all = environment_with(environment);
-	struct spawned *child = spawned_new();
+	SCOPED_FREE char **all = environment_with(environment);
+	SCOPED_FREE struct spawned *child = spawned_new();
 	struct pipes pipes;
-	int status = pipes_open(&pipes, err);
+	struct program program = {
+		.path = argv[0], .argv = argv, .environment = all, .passed = -1, .guarded = -1
+	};
+	int status;
 
-	if (status == 0) {
-		const int own[] = { pipes.in[0], pipes.out[1], pipes.err[1] };
-		const int *used = streams ? streams : own;
-		struct program program = { .path = argv[0],
-					   .argv = argv,
-					   .environment = all,
-					   .streams = { used[0], used[1], used[2] },
-					   .passed = -1,
-					   .failure = pipes.failure[1],
-					   .guarded = -1 };
-
-		status = spawn(&pipes, &program, child, err);
-	}
-	free(all);
+	if (pipes_open(&pipes, err) < 0)
+		return -1;
+	program.streams[0] = streams ? streams[0] : pipes.in[0];
+	program.streams[1] = streams ? streams[1] : pipes.out[1];
+	program.streams[2] = streams ? streams[2] : pipes.err[1];
+	program.failure = pipes.failure[1];
+	status = spawn(&pipes, &program, child, err);
 	if (status == 0)
 		*out = (struct process){ .in = streams ? -1 : take_stream(&pipes.in[1]),
 					 .out = streams ? -1 : take_stream(&pipes.out[0]),
 					 .err = streams ? -1 : take_stream(&pipes.err[0]),
 					 .ops = &spawned_ops,
-					 .state = child };
-	else
-		free(child);
+					 .state = TAKE(child) };
 	pipes_close(&pipes);
 	return status;
 }
@@ -382,14 +377,14 @@ int process_start_shell(struct process *out, const char *command, char *const en
 			int input, struct error *err)
 {
 	const int streams[] = { input, STDERR_FILENO, STDERR_FILENO };
-	char shell[] = "/bin/sh", flag[] = "-c", *line = xstrdup(command);
+	char shell[] = "/bin/sh", flag[] = "-c";
+	SCOPED_FREE char *line = xstrdup(command);
 	char *argv[] = { shell, flag, line, NULL };
-	int status = start_child(out, argv, environment, streams, err);
 
-	if (status == 0)
-		((struct spawned *)out->state)->spares_group = true;
-	free(line);
-	return status;
+	if (start_child(out, argv, environment, streams, err) < 0)
+		return -1;
+	((struct spawned *)out->state)->spares_group = true;
+	return 0;
 }
 
 /* Finds a program as a shell does; the name itself if there is none. Caller frees. */
@@ -409,33 +404,29 @@ static char *search(const char *name, char *const environment[])
 int process_start_joining(struct process *out, const struct process_joining *joining,
 			  struct error *err)
 {
-	char **all = environment_with(joining->environment);
-	char *path = search(joining->argv[0], all);
+	SCOPED_FREE char **all = environment_with(joining->environment);
+	SCOPED_FREE char *path = search(joining->argv[0], all);
 	struct program program = { .path = path,
 				   .argv = joining->argv,
 				   .environment = all,
 				   .directory = joining->directory,
 				   .streams = { -1, STDERR_FILENO, STDERR_FILENO },
 				   .passed = joining->passed };
-	struct spawned *child = spawned_new();
+	SCOPED_FREE struct spawned *child = spawned_new();
 	struct pipes pipes;
-	int status = pipes_open(&pipes, err), nowhere = -1;
+	int status, nowhere = -1;
 
+	if (pipes_open(&pipes, err) < 0)
+		return -1;
 	if (joining->quiet)
 		program.streams[1] = program.streams[2] = nowhere =
 			open("/dev/null", O_WRONLY | O_CLOEXEC);
-	if (status == 0) {
-		program.streams[0] = pipes.in[0]; /* at its end, as the other one closes */
-		program.failure = pipes.failure[1];
-		program.guarded = pipes.out[0];
-		status = spawn(&pipes, &program, child, err);
-	}
-	free(path);
-	free(all);
+	program.streams[0] = pipes.in[0]; /* at its end, as the other one closes */
+	program.failure = pipes.failure[1];
+	program.guarded = pipes.out[0];
+	status = spawn(&pipes, &program, child, err);
 	if (status == 0)
-		*out = (struct process){ -1, -1, -1, &spawned_ops, child };
-	else
-		free(child);
+		*out = (struct process){ -1, -1, -1, &spawned_ops, TAKE(child) };
 	file_close(&nowhere);
 	pipes_close(&pipes);
 	return status;

@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/file.h"
 
@@ -141,8 +142,7 @@ int spool_flush(struct spool *spool, struct error *err)
 /* Writes the zeros if the file system cannot allocate space in advance. */
 static int extend(struct spool *spool, uint64_t length, struct error *err)
 {
-	char *zeros;
-	int status = 0;
+	SCOPED_FREE char *zeros = NULL;
 
 	if (length > spool->limit)
 		return refuse_write(spool, EFBIG, err);
@@ -151,11 +151,11 @@ static int extend(struct spool *spool, uint64_t length, struct error *err)
 	if (errno == ENOSPC || errno == EDQUOT)
 		return refuse_write(spool, errno, err);
 	zeros = xcalloc(BUFFER_BYTES, 1);
-	for (uint64_t at = spool->flushed; at < length && status == 0; at += BUFFER_BYTES)
-		status = spool_write(spool, at, zeros,
-				     length - at < BUFFER_BYTES ? length - at : BUFFER_BYTES, err);
-	free(zeros);
-	return status;
+	for (uint64_t at = spool->flushed; at < length; at += BUFFER_BYTES)
+		if (spool_write(spool, at, zeros,
+				length - at < BUFFER_BYTES ? length - at : BUFFER_BYTES, err) < 0)
+			return -1;
+	return 0;
 }
 
 int spool_resize(struct spool *spool, uint64_t length, struct error *err)
