@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/file.h"
@@ -124,25 +125,22 @@ static int set_pin(struct ssh_arguments *arguments, const char *pin, const char 
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 				     "0123456789+/=:@.- ";
 	bool whole = strchr(pin, ' ') != NULL;
-	char *path = path_join(directory, "pin"), *text;
-	int status;
+	SCOPED_FREE char *path = path_join(directory, "pin");
+	SCOPED_FREE char *text = NULL;
 
-	if (pin[strspn(pin, digits)]) {
-		free(path);
+	if (pin[strspn(pin, digits)])
 		return error_set(err, "invalid 'host_key' value '%s'", pin);
-	}
 	text = whole ? xasprintf("* %s\n", pin)
 		     : xasprintf("[ \"$1\" != %.*s ] || echo \"* $2 $3\"\n",
 				 (int)strcspn(pin, "= "), pin);
-	status = file_write_unsynced(path, text, strlen(text), err);
+	if (file_write_unsynced(path, text, strlen(text), err) < 0)
+		return -1;
 	set(arguments, "UserKnownHostsFile", whole ? path : "/dev/null");
 	set(arguments, "GlobalKnownHostsFile", "/dev/null");
 	set(arguments, "StrictHostKeyChecking", "yes");
 	if (!whole)
 		ssh_arguments_add(arguments, "-oKnownHostsCommand=/bin/sh %s %%f %%t %%K", path);
-	free(text);
-	free(path);
-	return status;
+	return 0;
 }
 
 static int set_known_hosts(struct ssh_arguments *arguments, const struct host *host,

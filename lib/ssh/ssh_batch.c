@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/slurm_gpus.h"
 #include "lib/ssh/ssh_arguments.h"
@@ -69,19 +70,17 @@ static int check_mpirun(char *program, double timeout_s, struct error *err)
 {
 	char flag[] = "--version";
 	char *argv[] = { program, flag, NULL };
-	struct buf version = { 0 };
+	SCOPED_BUF struct buf version = { 0 };
 	struct error ignored;
-	int status = 0;
 
 	if (child_run(argv, timeout_s, &version, &ignored) == 0 &&
 	    strstr(buf_text(&version), "(Open MPI) 5.0."))
-		status = error_set(
+		return error_set(
 			err,
 			"'%s' is from Open MPI 5.0, which corrupts the input that it forwards; "
 			"put the mpirun of Open MPI 4 first in PATH, or use SSH or srun",
 			program);
-	buf_release(&version);
-	return status;
+	return 0;
 }
 
 int ssh_batch_open(struct ssh_batch **out, const struct host *host, enum host_client client,

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/hosts/ssh_client.h"
 #include "lib/hosts/ssh_config.h"
@@ -361,23 +362,25 @@ static char *hash_name(const char *name)
 static int add_known(const char *path, const char *name, const struct shown_key *shown,
 		     struct error *err)
 {
-	char *full = path_expand(path), *slash = strrchr(full, '/');
-	char *dir = slash && slash != full ? xstrndup(full, (size_t)(slash - full)) : xstrdup(".");
-	char *line, last = '\n';
-	int status = file_exists(dir) ? 0 : dir_make(dir, err);
-	int fd = status == 0 ? open(full, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600) : -1;
-	off_t size = fd >= 0 ? lseek(fd, 0, SEEK_END) : 0;
+	SCOPED_FREE char *full = path_expand(path);
+	char *slash = strrchr(full, '/');
+	SCOPED_FREE char *dir =
+		slash && slash != full ? xstrndup(full, (size_t)(slash - full)) : xstrdup(".");
+	SCOPED_FREE char *line = NULL;
+	char last = '\n';
+	int fd, status = 0;
+	off_t size;
 
+	if (!file_exists(dir) && dir_make(dir, err) < 0)
+		return -1;
+	fd = open(full, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+	size = fd >= 0 ? lseek(fd, 0, SEEK_END) : 0;
 	if (size > 0 && pread(fd, &last, 1, size - 1) != 1)
 		last = '\n';
 	line = xasprintf("%s%s %s %s\n", last == '\n' ? "" : "\n", name, shown->type, shown->key);
-	if (status == 0 && (fd < 0 || file_write_all(fd, line, strlen(line)) < 0))
+	if (fd < 0 || file_write_all(fd, line, strlen(line)) < 0)
 		status = error_set(err, "cannot write '%s': %s", full, strerror(errno));
-	if (fd >= 0)
-		close(fd);
-	free(line);
-	free(dir);
-	free(full);
+	file_close(&fd);
 	return status;
 }
 
