@@ -262,11 +262,11 @@ static int locate(struct remote_file *info, char **url, const struct download_si
 int download_describe(struct remote_file *out, const struct download_site *site,
 		      const char *resource, struct error *err)
 {
-	char *url;
-	int status = locate(out, &url, site, resource, err);
+	SCOPED_FREE char *url = NULL;
 
-	free(url);
-	return status < 0 ? error_prefix(err, "cannot download '%s'", resource) : 0;
+	if (locate(out, &url, site, resource, err) < 0)
+		return error_prefix(err, "cannot download '%s'", resource);
+	return 0;
 }
 
 uint64_t download_stored(const char *path)
@@ -324,20 +324,18 @@ static int attempt(const struct download_site *site, const char *resource, const
 {
 	struct transfer transfer = { .path = partial, .name = strrchr(resource, '/') + 1 };
 	struct remote_file info;
-	char *url;
-	int status = locate(&info, &url, site, resource, err);
+	SCOPED_FREE char *url = NULL;
+	int status;
 
+	if (locate(&info, &url, site, resource, err) < 0)
+		return -1;
+	if (info.status != 200)
+		return error_set(err, "HTTP status %d", info.status);
 	transfer.url = url;
 	transfer.bytes = info.bytes;
-	if (status == 0 && info.status != 200)
-		status = error_set(err, "HTTP status %d", info.status);
-	if (status == 0)
-		status = fetch(site, &transfer, err);
-	if (status == 0)
-		status = verify(partial, &info, err);
+	status = fetch(site, &transfer, err);
 	buf_release(&transfer.reply);
-	free(url);
-	return status;
+	return status == 0 ? verify(partial, &info, err) : status;
 }
 
 int download_file(const struct download_site *site, const char *resource, const char *path,

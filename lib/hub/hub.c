@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/hub/model_folder.h"
@@ -126,16 +127,14 @@ const char *hub_take_token(void)
 /* Reads the file that `hf auth login` writes. Sets *token to NULL if there is none. */
 static int read_token(char **token, struct error *err)
 {
-	char *path = shared_path("HF_TOKEN_PATH", "token");
-	struct buf text = { .secret = true };
-	int status = 0;
+	SCOPED_FREE char *path = shared_path("HF_TOKEN_PATH", "token");
+	SCOPED_BUF struct buf text = { .secret = true };
 
-	if (path && file_exists(path) && !is_enabled("HF_HUB_DISABLE_IMPLICIT_TOKEN"))
-		status = file_read(&text, path, TOKEN_BYTES, err);
-	*token = status == 0 ? trim_token(buf_text(&text)) : NULL;
-	buf_release(&text);
-	free(path);
-	return status;
+	if (path && file_exists(path) && !is_enabled("HF_HUB_DISABLE_IMPLICIT_TOKEN") &&
+	    file_read(&text, path, TOKEN_BYTES, err) < 0)
+		return -1;
+	*token = trim_token(buf_text(&text));
+	return 0;
 }
 
 /* Hugging Face's libraries fetch only the files that a program has used. */
@@ -154,26 +153,23 @@ static bool is_complete(const char *folder, bool needs_tokenizer)
 static bool find_snapshot(struct hub_model *out, const char *repository, const char *commit,
 			  bool needs_tokenizer)
 {
-	char *ref = path_join(repository, "refs/main"), *folder = NULL;
-	struct buf text = { 0 };
+	SCOPED_FREE char *ref = path_join(repository, "refs/main");
+	SCOPED_FREE char *folder = NULL;
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
-	bool found;
 
 	if (!commit && file_read(&text, ref, COMMIT_HEX, &ignored) == 0 && text.length) {
 		text.data[strcspn(text.data, "\n")] = '\0';
 		commit = text.data;
 	}
-	if (commit && is_commit(commit))
-		folder = xasprintf("%s/snapshots/%s", repository, commit);
-	found = folder && is_complete(folder, needs_tokenizer);
-	if (found) {
-		out->folder = path_absolute(folder);
-		memcpy(out->commit, commit, COMMIT_HEX);
-	}
-	buf_release(&text);
-	free(folder);
-	free(ref);
-	return found;
+	if (!commit || !is_commit(commit))
+		return false;
+	folder = xasprintf("%s/snapshots/%s", repository, commit);
+	if (!is_complete(folder, needs_tokenizer))
+		return false;
+	out->folder = path_absolute(folder);
+	memcpy(out->commit, commit, COMMIT_HEX);
+	return true;
 }
 
 static int refuse_status(const struct snapshot *snapshot, const char *file, int status,
@@ -206,11 +202,9 @@ static char *resource_of(const struct snapshot *snapshot, const char *file)
 static int describe(struct remote_file *info, const struct snapshot *snapshot, const char *file,
 		    bool required, struct error *err)
 {
-	char *resource = resource_of(snapshot, file);
-	int status = download_describe(info, &snapshot->site, resource, err);
+	SCOPED_FREE char *resource = resource_of(snapshot, file);
 
-	free(resource);
-	if (status < 0)
+	if (download_describe(info, &snapshot->site, resource, err) < 0)
 		return -1;
 	if (info->status == 200)
 		return 1;
@@ -236,12 +230,10 @@ static int plan_file(struct snapshot *snapshot, const char *file, bool required,
 
 static int fetch_file(const struct snapshot *snapshot, const char *file, struct error *err)
 {
-	char *resource = resource_of(snapshot, file), *path = path_join(snapshot->folder, file);
-	int status = download_file(&snapshot->site, resource, path, err);
+	SCOPED_FREE char *resource = resource_of(snapshot, file);
+	SCOPED_FREE char *path = path_join(snapshot->folder, file);
 
-	free(path);
-	free(resource);
-	return status;
+	return download_file(&snapshot->site, resource, path, err);
 }
 
 static int plan_weights(struct snapshot *snapshot, struct error *err)
@@ -292,25 +284,23 @@ static int fetch_files(struct snapshot *snapshot, const char *destination, struc
 /* The caller holds the repository's lock. */
 static int complete_snapshot(struct snapshot *snapshot, const char *repository, struct error *err)
 {
-	char *folder = xasprintf("%s/snapshots/%s", repository, snapshot->commit);
-	char *refs = path_join(repository, "refs"), *ref = path_join(refs, "main");
-	int status = 0;
+	SCOPED_FREE char *folder = xasprintf("%s/snapshots/%s", repository, snapshot->commit);
+	SCOPED_FREE char *refs = path_join(repository, "refs");
+	SCOPED_FREE char *ref = path_join(refs, "main");
 
 	snapshot->folder = xasprintf("%s.partial", folder);
 	if (!is_complete(folder, false)) {
 		rename(folder,
 		       snapshot->folder); /* keeps the files of a damaged snapshot, if any */
-		status = fetch_files(snapshot, folder, err);
-		if (status == 0 && rename(snapshot->folder, folder) < 0)
-			status = error_set(err, "cannot create '%s': %s", folder, strerror(errno));
+		if (fetch_files(snapshot, folder, err) < 0)
+			return -1;
+		if (rename(snapshot->folder, folder) < 0)
+			return error_set(err, "cannot create '%s': %s", folder, strerror(errno));
 	}
-	if (status == 0 && !snapshot->request->commit &&
-	    (dir_make(refs, err) < 0 || file_write(ref, snapshot->commit, COMMIT_HEX - 1, err) < 0))
-		status = -1;
-	free(ref);
-	free(refs);
-	free(folder);
-	return status;
+	if (snapshot->request->commit)
+		return 0;
+	return dir_make(refs, err) < 0 ? -1
+				       : file_write(ref, snapshot->commit, COMMIT_HEX - 1, err);
 }
 
 static int wait_for_lock(struct lock **lock, const char *repository, struct error *err)
@@ -399,30 +389,24 @@ static char *cache_entry(const char *name)
 
 int hub_find(struct hub_model *out, const struct hub_request *request, struct error *err)
 {
-	char *entry = cache_entry(request->name), *cache = shared_path("HF_HUB_CACHE", "hub");
-	char *shared = cache ? path_join(cache, entry) : NULL;
-	char *own = cache_path("models", entry, err);
+	SCOPED_FREE char *entry = cache_entry(request->name);
+	SCOPED_FREE char *cache = shared_path("HF_HUB_CACHE", "hub");
+	SCOPED_FREE char *shared = cache ? path_join(cache, entry) : NULL;
+	SCOPED_FREE char *own = cache_path("models", entry, err);
 	const char *commit = request->commit;
-	int status;
 
 	if (commit && !is_commit(commit))
-		status = error_set(err, "the commit '%s' does not consist of 40 hexadecimal digits",
-				   commit);
-	else if ((shared && find_snapshot(out, shared, commit, true)) ||
-		 (own && find_snapshot(out, own, commit, false)))
-		status = 0;
-	else if (!request->offline && !is_enabled("HF_HUB_OFFLINE"))
-		status = own ? download_model(out, request, own, err) : -1;
-	else if (shared && find_snapshot(out, shared, commit, false))
-		status = 0;
-	else
-		status = error_set(err,
-				   "'%s' is neither a folder nor a cached model; to download it, "
-				   "unset HF_HUB_OFFLINE",
-				   request->name);
-	free(own);
-	free(shared);
-	free(cache);
-	free(entry);
-	return status;
+		return error_set(err, "the commit '%s' does not consist of 40 hexadecimal digits",
+				 commit);
+	if ((shared && find_snapshot(out, shared, commit, true)) ||
+	    (own && find_snapshot(out, own, commit, false)))
+		return 0;
+	if (!request->offline && !is_enabled("HF_HUB_OFFLINE"))
+		return own ? download_model(out, request, own, err) : -1;
+	if (shared && find_snapshot(out, shared, commit, false))
+		return 0;
+	return error_set(err,
+			 "'%s' is neither a folder nor a cached model; to download it, "
+			 "unset HF_HUB_OFFLINE",
+			 request->name);
 }

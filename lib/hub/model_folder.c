@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
 
@@ -83,16 +84,15 @@ static int list_shards(struct opt_texts *names, const struct json *map, struct e
 
 int model_folder_shards(struct opt_texts *names, const char *folder, struct error *err)
 {
-	struct json *index = model_folder_json(folder, MODEL_FOLDER_INDEX, err);
-	int status = index ? 0 : -1;
+	SCOPED_JSON struct json *index = model_folder_json(folder, MODEL_FOLDER_INDEX, err);
 
 	*names = (struct opt_texts){ 0 };
-	if (index && list_shards(names, json_get(index, "weight_map"), err) < 0) {
-		status = error_prefix(err, "'%s/%s'", folder, MODEL_FOLDER_INDEX);
-		opt_texts_release(names);
-	}
-	json_free(index);
-	return status;
+	if (!index)
+		return -1;
+	if (list_shards(names, json_get(index, "weight_map"), err) == 0)
+		return 0;
+	opt_texts_release(names);
+	return error_prefix(err, "'%s/%s'", folder, MODEL_FOLDER_INDEX);
 }
 
 int model_folder_weights(struct opt_texts *paths, const char *folder, struct error *err)
