@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/directory.h"
@@ -208,18 +209,15 @@ static unsigned newest_number(const char *run_dir)
 
 static int save_file(const struct code_file *file, const char *directory, struct error *err)
 {
-	char *path = path_join(directory, file->name);
-	char *parent = path_parent(path);
-	int status = file_exists(parent) ? 0 : dir_make(parent, err);
+	SCOPED_FREE char *path = path_join(directory, file->name);
+	SCOPED_FREE char *parent = path_parent(path);
 
-	if (status == 0)
-		status = file_write_unsynced(path, buf_text(&file->content), file->content.length,
-					     err);
-	if (status == 0 && file->executable && chmod(path, 0700) < 0)
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	free(parent);
-	free(path);
-	return status;
+	if ((!file_exists(parent) && dir_make(parent, err) < 0) ||
+	    file_write_unsynced(path, buf_text(&file->content), file->content.length, err) < 0)
+		return -1;
+	if (file->executable && chmod(path, 0700) < 0)
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	return 0;
 }
 
 int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, struct error *err)
@@ -247,32 +245,27 @@ int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, stru
 static int load_files(struct code_snapshot *snapshot, const struct checksums *list,
 		      struct error *err)
 {
-	char *written_path = xasprintf("%s.written", snapshot->path);
-	struct buf written = { 0 };
-	int status = 0;
+	SCOPED_FREE char *written_path = xasprintf("%s.written", snapshot->path);
+	SCOPED_BUF struct buf written = { 0 };
 
 	buf_addf(&written, "\n");
-	if (file_exists(written_path))
-		status = file_read(&written, written_path, SIZE_MAX / 2, err);
-	for (size_t i = 0; i < list->count && status == 0; i++) {
+	if (file_exists(written_path) && file_read(&written, written_path, SIZE_MAX / 2, err) < 0)
+		return -1;
+	for (size_t i = 0; i < list->count; i++) {
 		const struct checksum *entry = &list->entries[i];
 		const struct code_file *file =
 			read_file(snapshot, snapshot->path, entry->name, err);
-		char *line = xasprintf("\n%s\n", entry->name);
+		SCOPED_FREE char *line = xasprintf("\n%s\n", entry->name);
 
 		if (!file)
-			status = -1;
-		else if (strcmp(file->digest, entry->digest) != 0)
-			status = error_set(err, "'%s/%s' does not match its recorded checksum",
-					   snapshot->path, entry->name);
-		else
-			snapshot->files[snapshot->count - 1].is_output =
-				strstr(buf_text(&written), line) != NULL;
-		free(line);
+			return -1;
+		if (strcmp(file->digest, entry->digest) != 0)
+			return error_set(err, "'%s/%s' does not match its recorded checksum",
+					 snapshot->path, entry->name);
+		snapshot->files[snapshot->count - 1].is_output =
+			strstr(buf_text(&written), line) != NULL;
 	}
-	buf_release(&written);
-	free(written_path);
-	return status;
+	return 0;
 }
 
 int code_snapshot_load(struct code_snapshot *out, const char *run_dir, struct error *err)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/provision/ignore.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/child.h"
@@ -102,8 +103,7 @@ static int walk(struct search *search, const char *below, struct error *err);
 static int visit(struct search *search, const char *name, unsigned char type, struct error *err)
 {
 	bool is_dir = type == DT_UNKNOWN ? is_directory(search->root, name) : type == DT_DIR;
-	char *inside;
-	int status = 0;
+	SCOPED_FREE char *inside = NULL;
 
 	if ((!is_dir && !is_wanted(search, name)) || ignore_has(&search->ignore, name, is_dir))
 		return 0;
@@ -112,10 +112,9 @@ static int visit(struct search *search, const char *name, unsigned char type, st
 		return 0;
 	}
 	inside = xasprintf("%s/", name);
-	if (!is_exhausted(search, inside) && !is_foreign(search->root, name, strlen(name)))
-		status = walk(search, inside, err);
-	free(inside);
-	return status;
+	if (is_exhausted(search, inside) || is_foreign(search->root, name, strlen(name)))
+		return 0;
+	return walk(search, inside, err);
 }
 
 /* Lists the files below `below`, which is "" or "a/b/". */
@@ -151,39 +150,36 @@ static int walk(struct search *search, const char *below, struct error *err)
 static int take_git_names(struct search *search, const struct buf *listed, struct error *err)
 {
 	const char *end = buf_text(listed) + listed->length;
-	int status = 0;
 
-	for (const char *name = buf_text(listed); name < end && status == 0;
-	     name += strlen(name) + 1) {
+	for (const char *name = buf_text(listed); name < end; name += strlen(name) + 1) {
 		const char *dot = strrchr(name, '.');
 		bool is_file = search->filter && dot && !strchr(dot, '/');
 
 		if (name[0] && !is_file && is_directory(search->root, name)) {
-			char *inside =
+			SCOPED_FREE char *inside =
 				xasprintf("%s%s", name, name[strlen(name) - 1] == '/' ? "" : "/");
 
 			search->subtree_entries = 0;
-			status = walk(search, inside, err);
-			free(inside);
+			if (walk(search, inside, err) < 0)
+				return -1;
 		} else if (is_wanted(search, name)) {
 			add_name(&search->found, xstrdup(name));
 		}
 	}
-	return status;
+	return 0;
 }
 
 /* If git started dstrain, its variables would select the wrong repository. */
 static int ask_git(struct buf *out, const char *path)
 {
-	char shell[] = "/bin/sh", flag[] = "-c", *root = xstrdup(path);
+	char shell[] = "/bin/sh", flag[] = "-c";
+	SCOPED_FREE char *root = xstrdup(path);
 	char command[] = "unset GIT_DIR GIT_WORK_TREE; exec git -C \"$0\" ls-files -z --cached "
 			 "--others --exclude-standard";
 	char *argv[] = { shell, flag, command, root, NULL };
 	struct error ignored;
-	int status = child_run(argv, GIT_S, out, &ignored);
 
-	free(root);
-	return status;
+	return child_run(argv, GIT_S, out, &ignored);
 }
 
 static void sort_names(struct directory *directory)

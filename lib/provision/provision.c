@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
@@ -190,31 +191,26 @@ static int provision_read_reply(struct host_session *session, const struct provi
 static int provision_query(struct host_session *session, const struct provision_files *files,
 			   struct error *err)
 {
-	struct buf script = { 0 }, reply = { 0 };
+	SCOPED_BUF struct buf script = { 0 };
+	SCOPED_BUF struct buf reply = { 0 };
 	struct ssh_command command = { .marker = marker,
 				       .timeout_s = QUERY_S,
 				       .stop = stop_flag(),
 				       .ready = ready,
 				       .running = &session->shell };
-	char *reader;
-	int status;
+	SCOPED_FREE char *reader = NULL;
 
 	write_query(session->host, files, &script);
 	session->shell_until = clock_now() + FRESH_S;
 	command.command = reader = query_command(script.length);
 	command.input = script.data;
 	command.input_length = script.length;
-	status = ssh_run(session->ssh, &command, &reply, err);
-	if (status == 0) {
-		buf_add(&reply, "", 0);
-		status = provision_read_reply(session, files, reply.data, err);
-		if (status < 0)
-			process_release(&session->shell);
-	}
-	buf_release(&script);
-	buf_release(&reply);
-	free(reader);
-	return status;
+	if (ssh_run(session->ssh, &command, &reply, err) < 0)
+		return -1;
+	if (provision_read_reply(session, files, reply.data, err) == 0)
+		return 0;
+	process_release(&session->shell);
+	return -1;
 }
 
 struct opening {

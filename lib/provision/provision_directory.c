@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/code_snapshot.h"
@@ -185,22 +186,21 @@ static int put_file(struct package *package, char *name, const char *path, bool 
 
 static int put(struct package *package, size_t i, struct provision_files *files, struct error *err)
 {
-	char *name = package->directory.names[i], *path = path_join(package->path, name);
+	char *name = package->directory.names[i];
+	SCOPED_FREE char *path = path_join(package->path, name);
 	const struct stat *about = &package->about[i];
-	int status = 0;
 
 	if (S_ISDIR(about->st_mode)) {
 		if (admit(package, name, NULL))
-			status = put_link(package, part_of(package, name), name, path, err);
+			return put_link(package, part_of(package, name), name, path, err);
 	} else if (about->st_size >= LARGE_BYTES &&
 		   environment_secrecy(&files->environment, name) == ENVIRONMENT_PLAIN) {
 		if (admit(package, name, NULL))
-			status = provision_add_file(files, path, true, err);
+			return provision_add_file(files, path, true, err);
 	} else if (about->st_mode) {
-		status = put_file(package, name, path, about->st_mode & S_IXUSR, err);
+		return put_file(package, name, path, about->st_mode & S_IXUSR, err);
 	}
-	free(path);
-	return status;
+	return 0;
 }
 
 /* Merges the snapshot and the directory by name, so that the same files give the same parts. */

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
@@ -224,21 +225,17 @@ static int ask_here(const struct buf *text, struct buf *reply, struct error *err
 int clean_host(const struct host *host, const struct clean_order *order, struct clean_result *out,
 	       struct error *err)
 {
-	struct buf text = { 0 }, reply = { 0 };
-	int status;
+	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_BUF struct buf reply = { 0 };
 
 	*out = (struct clean_result){ 0 };
 	host_cache_script(host, "c", &text);
 	buf_addf(&text, "dry=%d force=%d lease_s=%d\n%s%s%s%s", order->dry, order->force,
 		 LOCK_LEASE_S, find_users, host_work_script, cache_rules, remove_all);
-	status = host->local ? ask_here(&text, &reply, err) : ask_remote(host, &text, &reply, err);
-	if (status == 0) {
-		buf_add(&reply, "", 0);
-		status = clean_read_reply(host, reply.data, out, err);
-	}
-	buf_release(&text);
-	buf_release(&reply);
-	return status;
+	if ((host->local ? ask_here(&text, &reply, err) : ask_remote(host, &text, &reply, err)) < 0)
+		return -1;
+	buf_add(&reply, "", 0);
+	return clean_read_reply(host, reply.data, out, err);
 }
 
 void clean_result_release(struct clean_result *result)

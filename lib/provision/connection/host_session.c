@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/ssh/ssh.h"
@@ -63,18 +64,16 @@ const char host_work_script[] =
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err)
 {
-	char *script = xasprintf("for f in $(grep -lsxzF \"%s\" /proc/[0-9]*/environ); do "
-				 "p=${f#/proc/}; p=${p%%%%/*}; "
-				 "case \" %s\" in *\" $p \"*) ;; "
-				 "*) kill -9 $p;; esac; done",
-				 variable, spared);
+	SCOPED_FREE char *script =
+		xasprintf("for f in $(grep -lsxzF \"%s\" /proc/[0-9]*/environ); do "
+			  "p=${f#/proc/}; p=${p%%%%/*}; "
+			  "case \" %s\" in *\" $p \"*) ;; "
+			  "*) kill -9 $p;; esac; done",
+			  variable, spared);
 	struct ssh_command command = { .command = script, .timeout_s = timeout_s };
-	struct buf output = { 0 };
-	int status = ssh_run(ssh, &command, &output, err);
+	SCOPED_BUF struct buf output = { 0 };
 
-	buf_release(&output);
-	free(script);
-	return status;
+	return ssh_run(ssh, &command, &output, err);
 }
 
 /* Identifies the workers of a run on this host, also after a resume. It includes the host name,
@@ -229,31 +228,25 @@ static bool use_shell(struct process *shell, const char *remote, struct process 
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err)
 {
-	char *remote;
-	int status = 0;
+	SCOPED_FREE char *remote = NULL;
 
 	if (session->host->local)
 		return start_local(session, command, out, err);
 	remote = remote_command(session, command);
 	if (clock_now() > session->shell_until)
 		process_release(&session->shell);
-	if (!use_shell(&session->shell, remote, out))
-		status = ssh_start(session->ssh, remote, out, err);
-	free(remote);
-	return status;
+	return use_shell(&session->shell, remote, out) ? 0
+						       : ssh_start(session->ssh, remote, out, err);
 }
 
 int host_session_shell(const struct host_session *session, struct process *out, struct error *err)
 {
-	char *remote;
-	int status;
+	SCOPED_FREE char *remote = NULL;
 
 	if (session->host->local)
 		return start_local(session, NULL, out, err);
 	remote = remote_command(session, NULL);
-	status = ssh_start(session->ssh, remote, out, err);
-	free(remote);
-	return status;
+	return ssh_start(session->ssh, remote, out, err);
 }
 
 struct tidying {
@@ -270,9 +263,8 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 	struct tidying *tidying = arg;
 	const struct host_session *session = &tidying->sessions->entries[i];
 	struct ssh_command command = { .marker = "dstrain-tidy", .timeout_s = TIDY_S };
-	struct buf script = { 0 };
-	char *path;
-	int status;
+	SCOPED_BUF struct buf script = { 0 };
+	SCOPED_FREE char *path = NULL;
 
 	if (!session->ssh || !ssh_is_reachable(session->ssh))
 		return 0;
@@ -291,14 +283,13 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
 		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
 		 host_work_script, path);
-	free(path);
 	command.input = script.data;
 	command.input_length = script.length;
-	status = ssh_run(session->ssh, &command, &tidying->kept[i], err);
-	if (status == 0 && tidying->kept[i].length == 0)
+	if (ssh_run(session->ssh, &command, &tidying->kept[i], err) < 0)
+		return -1;
+	if (tidying->kept[i].length == 0)
 		workdir_record(tidying->workdir, session->host->name, "");
-	buf_release(&script);
-	return status;
+	return 0;
 }
 
 /* `files` is a line with their number. */

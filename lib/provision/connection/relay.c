@@ -136,15 +136,9 @@ static void *relay_main(void *arg)
 /* session->relayed has each name between two newlines. */
 static bool has_relayed(const struct host_session *from, const struct host_session *to)
 {
-	char *entry;
-	bool found;
+	SCOPED_FREE char *entry = xasprintf("\n%s\n", to->host->name);
 
-	if (!from->relayed)
-		return false;
-	entry = xasprintf("\n%s\n", to->host->name);
-	found = strstr(from->relayed, entry) != NULL;
-	free(entry);
-	return found;
+	return from->relayed && strstr(from->relayed, entry);
 }
 
 static bool is_relayed(const struct host_session *a, const struct host_session *b)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -34,27 +35,23 @@ int workdir_temporary(struct workdir *workdir, struct error *err)
 /* The inode number distinguishes copies, and survives a rename and a reboot. */
 static int derive_id(struct workdir *workdir, bool resumes, struct error *err)
 {
-	char *path = path_join(workdir->records, "id"), digest[DIGEST_HEX];
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(workdir->records, "id");
+	char digest[DIGEST_HEX];
+	SCOPED_BUF struct buf text = { 0 };
 	struct stat about;
-	int status = 0;
 
-	if (!resumes || !file_exists(path))
-		status = workdir_temporary(workdir, err) < 0
-				 ? -1
-				 : file_write(path, workdir->id, WORKDIR_ID - 1, err);
-	if (status == 0)
-		status = file_read(&text, path, RECORD_BYTES, err);
-	if (status == 0 && stat(workdir->records, &about) < 0)
-		status = error_set(err, "cannot open '%s': %s", workdir->records, strerror(errno));
-	if (status == 0) {
-		buf_addf(&text, " %ju", (uintmax_t)about.st_ino);
-		digest_bytes(digest, text.data, text.length);
-		memcpy(workdir->id, digest, WORKDIR_ID - 1);
-	}
-	buf_release(&text);
-	free(path);
-	return status;
+	if ((!resumes || !file_exists(path)) &&
+	    (workdir_temporary(workdir, err) < 0 ||
+	     file_write(path, workdir->id, WORKDIR_ID - 1, err) < 0))
+		return -1;
+	if (file_read(&text, path, RECORD_BYTES, err) < 0)
+		return -1;
+	if (stat(workdir->records, &about) < 0)
+		return error_set(err, "cannot open '%s': %s", workdir->records, strerror(errno));
+	buf_addf(&text, " %ju", (uintmax_t)about.st_ino);
+	digest_bytes(digest, text.data, text.length);
+	memcpy(workdir->id, digest, WORKDIR_ID - 1);
+	return 0;
 }
 
 static void read_record(struct workdir *workdir, const char *name)

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/environment/environment_call.h"
 #include "lib/rundir/layout.h"
@@ -40,9 +41,10 @@ static struct json *find_candidates(const struct environment_query *query)
 int environment_resolve(struct environment *out, const struct environment_query *query,
 			struct error *err)
 {
-	char *state = query->run_dir ? path_join(query->run_dir, RUNDIR_ENVIRONMENT) : NULL;
-	struct json *request = json_object_new(), *record = NULL;
-	int status = 0;
+	SCOPED_FREE char *state =
+		query->run_dir ? path_join(query->run_dir, RUNDIR_ENVIRONMENT) : NULL;
+	SCOPED_JSON struct json *request = json_object_new();
+	SCOPED_JSON struct json *record = NULL;
 
 	json_add(request, "candidates", find_candidates(query));
 	json_add_text(request, "directory", query->directory);
@@ -52,39 +54,33 @@ int environment_resolve(struct environment *out, const struct environment_query 
 	if ((query->local || query->remote || query->may_grow) &&
 	    (json_size(json_get(request, "candidates")) || (state && file_exists(state)))) {
 		record = environment_call(NULL, json_clone(request), stop_flag(), err);
-		status = record ? 0 : -1;
+		if (!record)
+			return -1;
 	}
-	if (status == 0)
-		*out = (struct environment){ .directory = xstrdup(query->directory),
-					     .record = json_size(record) ? json_clone(record)
-									 : NULL };
-	json_free(record);
-	json_free(request);
-	free(state);
-	return status;
+	*out = (struct environment){ .directory = xstrdup(query->directory),
+				     .record = json_size(record) ? TAKE(record) : NULL };
+	return 0;
 }
 
 int environment_save(struct environment *environment, const char *run_dir, struct error *err)
 {
 	struct json *request, *record;
-	char *state, *relative;
+	SCOPED_FREE char *state = NULL;
+	SCOPED_FREE char *relative = NULL;
 
 	if (!environment->record || environment->state)
 		return 0;
 	relative = path_join(run_dir, RUNDIR_ENVIRONMENT);
 	state = path_absolute(relative);
-	free(relative);
 	request = json_object_new();
 	json_add(request, "record", json_clone(environment->record));
 	json_add_text(request, "state", state);
 	record = environment_call(NULL, request, stop_flag(), err);
-	if (!record) {
-		free(state);
+	if (!record)
 		return -1;
-	}
 	json_free(environment->record);
 	environment->record = record;
-	environment->state = state;
+	environment->state = TAKE(state);
 	return 0;
 }
 
@@ -106,13 +102,12 @@ static bool matches(const char *name, const char *const *patterns)
 static bool is_included(const struct environment *environment, const char *name)
 {
 	const struct json *files = json_get(environment->record, "files");
-	char *path = path_join(environment->directory, name);
-	bool found = false;
+	SCOPED_FREE char *path = path_join(environment->directory, name);
 
-	for (size_t i = 0; i < json_size(files) && !found; i++)
-		found = strcmp(json_text(json_at(files, i)), path) == 0;
-	free(path);
-	return found && fnmatch("*.whl", name, 0) != 0;
+	for (size_t i = 0; i < json_size(files); i++)
+		if (strcmp(json_text(json_at(files, i)), path) == 0)
+			return fnmatch("*.whl", name, 0) != 0;
+	return false;
 }
 
 enum environment_secrecy environment_secrecy(const struct environment *environment,

@@ -128,14 +128,11 @@ static int stage(struct output_host *host, const char *run_dir, size_t i, struct
 static int commit(const struct output_host *host, const char *run_dir, size_t i, struct error *err)
 {
 	const struct output_file *file = &host->listed.entries[i];
-	char *from = staged_name(host, i);
-	char *to = path_join(file->flags & OUTPUT_DOUBTFUL ? RUNDIR_PARTIAL : RUNDIR_OUTPUTS,
-			     file->name);
-	int status = output_move(run_dir, from, to, err);
+	SCOPED_FREE char *from = staged_name(host, i);
+	SCOPED_FREE char *to = path_join(
+		file->flags & OUTPUT_DOUBTFUL ? RUNDIR_PARTIAL : RUNDIR_OUTPUTS, file->name);
 
-	free(to);
-	free(from);
-	return status;
+	return output_move(run_dir, from, to, err);
 }
 
 int output_host_fetch(struct output_host *host, const char *run_dir, struct error *err)

@@ -13,6 +13,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/upload/provision_files.h"
@@ -149,7 +150,7 @@ static int lane_open(struct lane *lane, struct error *err)
 	struct upload_feed *feed = lane->feed;
 	const struct host_session *session = feed->agent->session;
 	const struct json *pipe = json_at(feed->pipes, (size_t)(lane - feed->lanes) - 1);
-	char *script =
+	SCOPED_FREE char *script =
 		xasprintf("p=/proc/%llu/fd/%llu; [ \"$(readlink $p)\" = \"pipe:[%llu]\" ] && "
 			  "exec 3>$p && echo && echo ready && exec cat >&3",
 			  json_get_count(pipe, "pid", 0), json_get_count(pipe, "fd", 0),
@@ -159,16 +160,11 @@ static int lane_open(struct lane *lane, struct error *err)
 				       .stop = &feed->over,
 				       .ready = "ready",
 				       .running = &lane->process };
-	struct buf output = { 0 };
-	int status = 0;
+	SCOPED_BUF struct buf output = { 0 };
 
-	if (lane->connects)
-		status = ssh_connect_unless(&lane->ssh, session->host, &feed->over, err);
-	if (status == 0)
-		status = ssh_run(lane->ssh ? lane->ssh : session->ssh, &command, &output, err);
-	buf_release(&output);
-	free(script);
-	return status;
+	if (lane->connects && ssh_connect_unless(&lane->ssh, session->host, &feed->over, err) < 0)
+		return -1;
+	return ssh_run(lane->ssh ? lane->ssh : session->ssh, &command, &output, err);
 }
 
 static void *lane_main(void *arg)
