@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "runtime/transport/tcp_path.h"
@@ -61,13 +62,10 @@ int cache_link_write(struct cache_link *link, const struct buf *bytes, struct er
 
 int cache_link_send(struct cache_link *link, struct json *message, struct error *err)
 {
-	struct buf bytes = { 0 };
-	int status;
+	SCOPED_BUF struct buf bytes = { 0 };
 
 	block_put_message(&bytes, message);
-	status = cache_link_write(link, &bytes, err);
-	buf_release(&bytes);
-	return status;
+	return cache_link_write(link, &bytes, err);
 }
 
 int cache_link_peek(struct cache_link *link, struct block *block, double deadline,

@@ -17,6 +17,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/gzip.h"
@@ -331,13 +332,12 @@ static struct tls_setup *setup_new(const char *hex, struct error *err)
 
 static int pack_program(struct buf *out, struct error *err)
 {
-	struct buf program = { 0 };
-	int status = file_read(&program, "/proc/self/exe", 1 << 30, err);
+	SCOPED_BUF struct buf program = { 0 };
 
-	if (status == 0)
-		gzip_pack(out, program.data, program.length);
-	buf_release(&program);
-	return status;
+	if (file_read(&program, "/proc/self/exe", 1 << 30, err) < 0)
+		return -1;
+	gzip_pack(out, program.data, program.length);
+	return 0;
 }
 
 struct cache_peers *cache_peers_new(const struct cache_store *store, const struct json *request,

@@ -17,6 +17,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/block.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -114,8 +115,7 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	const char *digest = json_get_text(entry, "digest");
 	const char *origin = json_get_text(entry, "origin");
 	struct store_file *file = &store->files[store->count];
-	char *record;
-	int status = 0;
+	SCOPED_FREE char *record = NULL;
 
 	if (!starts_with_digest(digest) || !starts_with_digest(origin))
 		return error_set(err, "received an invalid list of files (protocol error)");
@@ -129,10 +129,9 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	cache_lease_add(file->digest);
 	record = record_path(store, file->origin, file->digest);
 	if (mkdir(record, 0700) < 0 && errno != EEXIST)
-		status = error_set(err, "cannot create '%s': %s; " CACHE_ADVICE, record,
-				   strerror(errno));
-	free(record);
-	return status;
+		return error_set(err, "cannot create '%s': %s; " CACHE_ADVICE, record,
+				 strerror(errno));
+	return 0;
 }
 
 int cache_store_open(struct cache_store *store, const char *directory, const struct json *files,

@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/protocol/output_stream.h"
 #include "lib/system/file.h"
@@ -73,10 +74,9 @@ static int restore(struct output_agent *agent, const struct output_file *file, s
 static int set_aside(const struct output_agent *agent, const struct output_file *file,
 		     struct error *err)
 {
-	char *name = path_join(agent->aside, file->name);
+	SCOPED_FREE char *name = path_join(agent->aside, file->name);
 	int status = output_move(agent->root, file->name, name, err);
 
-	free(name);
 	return agent->is_copy ? 0 : status;
 }
 

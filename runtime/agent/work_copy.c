@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/output_files.h"
@@ -46,30 +47,28 @@ static char *temporary_path(const struct update *update)
 
 static int move_into_place(const char *temporary, const char *path, struct error *err)
 {
-	char *parent = path_parent(path);
-	int status = file_exists(parent) ? 0 : dir_make(parent, err);
+	SCOPED_FREE char *parent = path_parent(path);
 
-	if (status == 0 && rename(temporary, path) < 0)
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	free(parent);
-	return status;
+	if (!file_exists(parent) && dir_make(parent, err) < 0)
+		return -1;
+	if (rename(temporary, path) < 0)
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	return 0;
 }
 
 static int make_link(const char *path, const struct snapshot_entry *entry, struct error *err)
 {
-	char *target = xstrndup(entry->bytes, entry->length);
-	int status = symlink(target, path);
+	SCOPED_FREE char *target = xstrndup(entry->bytes, entry->length);
 
-	if (status < 0)
-		error_set(err, "cannot create '%s': %s", path, strerror(errno));
-	else if (target[0] == '/' && !file_exists(target))
-		status = error_set(err,
-				   "'%s' in the program's directory is a symbolic link to '%s', "
-				   "which does not exist on this host; copy the target to the "
-				   "host, or add '%s' to .gitignore",
-				   entry->name, target, entry->name);
-	free(target);
-	return status;
+	if (symlink(target, path) < 0)
+		return error_set(err, "cannot create '%s': %s", path, strerror(errno));
+	if (target[0] == '/' && !file_exists(target))
+		return error_set(err,
+				 "'%s' in the program's directory is a symbolic link to '%s', "
+				 "which does not exist on this host; copy the target to the "
+				 "host, or add '%s' to .gitignore",
+				 entry->name, target, entry->name);
+	return 0;
 }
 
 /* Python reuses a compiled module if the source has the same size and time in whole seconds. */
@@ -168,20 +167,21 @@ static int install_part(struct update *update, const struct buf *part, struct er
 static int install_sent(struct update *update, const char *name, const char *digest,
 			struct error *err)
 {
-	char *cached = xasprintf("%s/data/%s", update->plan->cache_dir, digest);
-	struct snapshot_entry entry = { .name = xstrdup(name), .kind = SNAPSHOT_PROGRAM };
-	struct buf content = { 0 };
-	int status = cache_check(cached, digest, err) < 0
-			     ? -1
-			     : file_read(&content, cached, SIZE_MAX / 2, err);
+	SCOPED_FREE char *cached = xasprintf("%s/data/%s", update->plan->cache_dir, digest);
+	struct snapshot_entry entry = { .kind = SNAPSHOT_PROGRAM };
+	SCOPED_BUF struct buf content = { 0 };
+	int status;
 
+	if (cache_check(cached, digest, err) < 0 ||
+	    file_read(&content, cached, SIZE_MAX / 2, err) < 0)
+		return -1;
+	if (!*name)
+		return install_part(update, &content, err);
+	entry.name = xstrdup(name);
 	entry.bytes = content.data;
 	entry.length = content.length;
-	if (status == 0)
-		status = *name ? install(update, &entry, err) : install_part(update, &content, err);
-	buf_release(&content);
+	status = install(update, &entry, err);
 	free(entry.name);
-	free(cached);
 	return status;
 }
 
@@ -216,23 +216,18 @@ static int install_all(struct update *update, const char *directory, const char 
 		       struct error *err)
 {
 	const struct control_plan *plan = update->plan;
-	char *temporary = temporary_path(update);
-	int status = 0;
+	SCOPED_FREE char *temporary = temporary_path(update);
 
-	for (uint32_t i = 0; i < plan->files && status == 0; i++) {
+	for (uint32_t i = 0; i < plan->files; i++) {
 		const char *name = name_within(directory, plan->paths[i]);
 
-		if (name)
-			status = install_sent(update, name, plan->digests[i], err);
+		if (name && install_sent(update, name, plan->digests[i], err) < 0)
+			return -1;
 	}
-	if (status == 0)
-		status = checksums_write(&update->after, temporary, err);
-	if (status == 0) {
-		remove_obsolete(update);
-		status = move_into_place(temporary, list_path, err);
-	}
-	free(temporary);
-	return status;
+	if (checksums_write(&update->after, temporary, err) < 0)
+		return -1;
+	remove_obsolete(update);
+	return move_into_place(temporary, list_path, err);
 }
 
 /* Identifies this start of the run and its files, so that only its first worker updates the copy.
@@ -249,19 +244,19 @@ static void digest_start(char digest[DIGEST_HEX], const struct control_plan *pla
 
 static int update_locked(struct update *update, const char *directory, struct error *err)
 {
-	char *list_path = path_join(update->copy, INSTALLED), start[DIGEST_HEX];
-	int status = owned_create(update->copy, "work", err);
+	SCOPED_FREE char *list_path = path_join(update->copy, INSTALLED);
+	char start[DIGEST_HEX];
 	const char *latest;
 
-	if (status == 0 && file_exists(list_path))
-		status = checksums_read(&update->before, list_path, err);
+	if (owned_create(update->copy, "work", err) < 0 ||
+	    (file_exists(list_path) && checksums_read(&update->before, list_path, err) < 0))
+		return -1;
 	digest_start(start, update->plan);
 	checksums_add(&update->after, START, start);
 	latest = checksums_find(&update->before, START);
-	if (status == 0 && (!latest || strcmp(latest, start) != 0))
-		status = install_all(update, directory, list_path, err);
-	free(list_path);
-	return status;
+	if (latest && strcmp(latest, start) == 0)
+		return 0;
+	return install_all(update, directory, list_path, err);
 }
 
 /* A new copy is absent, or has nothing but restored outputs. */
@@ -277,49 +272,44 @@ static bool is_new(const char *copy)
 /* Gives the lock the time at which the copy was created: later files count as the program's. */
 char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err)
 {
-	char *work = path_join(plan->cache_dir, "work"), *copy = path_join(work, plan->work);
-	char *lock_path = xasprintf("%s.lock", copy);
+	SCOPED_FREE char *work = path_join(plan->cache_dir, "work");
+	SCOPED_FREE char *copy = path_join(work, plan->work);
+	SCOPED_FREE char *lock_path = xasprintf("%s.lock", copy);
 	struct update update = { .plan = plan, .copy = copy };
 	bool lost_lock = file_exists(copy) && !file_exists(lock_path);
-	int lock = -1, status = dir_make(work, err);
+	bool created;
+	int lock, status;
 
-	if (status == 0 && (lock = open(lock_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) < 0)
-		status = error_set(err, "cannot write '%s': %s", lock_path, strerror(errno));
-	if (status == 0) {
-		bool created;
-
-		flock(lock, LOCK_EX);
-		created = is_new(copy);
-		if (lost_lock) /* any file may be the program's */
-			futimens(lock, (const struct timespec[2]){ { 0 }, { 0 } });
-		status = update_locked(&update, directory, err);
-		if (created)
-			futimens(lock, NULL);
+	if (dir_make(work, err) < 0)
+		return NULL;
+	lock = open(lock_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (lock < 0) {
+		error_set(err, "cannot write '%s': %s", lock_path, strerror(errno));
+		return NULL;
 	}
-	file_close(&lock);
+	flock(lock, LOCK_EX);
+	created = is_new(copy);
+	if (lost_lock) /* any file may be the program's */
+		futimens(lock, (const struct timespec[2]){ { 0 }, { 0 } });
+	status = update_locked(&update, directory, err);
+	if (created)
+		futimens(lock, NULL);
+	close(lock);
 	checksums_release(&update.before);
 	checksums_release(&update.after);
-	free(lock_path);
-	free(work);
-	if (status == 0)
-		return copy;
-	free(copy);
-	return NULL;
+	return status < 0 ? NULL : TAKE(copy);
 }
 
 int work_copy_create(const char *copy, struct error *err)
 {
-	char *work = path_parent(copy);
-	char *mark = path_join(copy, RESTORED);
-	int status = 0;
+	SCOPED_FREE char *work = path_parent(copy);
+	SCOPED_FREE char *mark = path_join(copy, RESTORED);
 
-	if (!file_exists(copy))
-		status = dir_make(work, err) < 0 || owned_create(copy, "work", err) < 0
-				 ? -1
-				 : file_write_unsynced(mark, "", 0, err);
-	free(mark);
-	free(work);
-	return status;
+	if (file_exists(copy))
+		return 0;
+	if (dir_make(work, err) < 0 || owned_create(copy, "work", err) < 0)
+		return -1;
+	return file_write_unsynced(mark, "", 0, err);
 }
 
 void work_copy_omit_installed(struct output_files *files, const char *copy)
