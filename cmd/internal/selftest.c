@@ -17,6 +17,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/library.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/gpu/gpu_library.h"
@@ -40,14 +41,11 @@ static int list_gpus(struct json *reply, struct error *err)
 
 static int load_libraries(const struct json *list, struct error *err)
 {
-	char **paths = xcalloc(json_size(list) + 1, sizeof(*paths));
-	int status;
+	SCOPED_FREE char **paths = xcalloc(json_size(list) + 1, sizeof(*paths));
 
 	for (size_t i = 0; i < json_size(list); i++)
 		paths[i] = (char *)(uintptr_t)json_text(json_at(list, i));
-	status = library_load(paths, json_size(list), err);
-	free(paths);
-	return status;
+	return library_load(paths, json_size(list), err);
 }
 
 static int test_gpu(struct json *reply, const struct json *request, struct error *err)

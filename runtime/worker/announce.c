@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -31,22 +32,17 @@ int announce_take(struct announcement *announcement, const struct control_frame 
 		  struct error *err)
 {
 	struct wire wire = wire_reader(frame->payload, frame->length);
-	char *recipe = wire_get_text(&wire), *plan = wire_get_text(&wire);
-	int status;
+	SCOPED_FREE char *recipe = wire_get_text(&wire);
+	SCOPED_FREE char *plan = wire_get_text(&wire);
 
 	if (wire.failed || wire.left || announcement->settled)
-		status = error_set(err, "received an invalid communication plan (protocol error)");
-	else
-		status = job_parse(&announcement->chosen, recipe, err);
-	if (status == 0 && plan[0])
-		status = rank_plan_parse(&announcement->plan, plan, world, err);
-	if (status == 0) {
-		combine_jobs(announcement);
-		announcement->settled = true;
-	}
-	free(recipe);
-	free(plan);
-	return status;
+		return error_set(err, "received an invalid communication plan (protocol error)");
+	if (job_parse(&announcement->chosen, recipe, err) < 0 ||
+	    (plan[0] && rank_plan_parse(&announcement->plan, plan, world, err) < 0))
+		return -1;
+	combine_jobs(announcement);
+	announcement->settled = true;
+	return 0;
 }
 
 int rank_announce(struct rank *rank, const char *outline, const struct job **job,

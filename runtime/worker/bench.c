@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/plan/groups.h"
 #include "lib/protocol/control.h"
@@ -88,13 +89,13 @@ static int bench_agree(struct bench *bench, uint64_t *iterations, struct error *
 	uint64_t given = wanted(bench)->iterations;
 	uint64_t warm_up = given && given / 2 < WARM_UP ? (given + 1) / 2 : WARM_UP;
 	double fastest = SIZE_S, took;
-	struct buf word = { 0 };
+	SCOPED_BUF struct buf word = { 0 };
 	struct wire wire;
-	int status = 0;
 
-	for (uint64_t i = 0; i < warm_up && status == 0; i++) {
+	for (uint64_t i = 0; i < warm_up; i++) {
 		took = clock_now();
-		status = repeat(bench, 1, err);
+		if (repeat(bench, 1, err) < 0)
+			return -1;
 		took = clock_now() - took;
 		if (took < fastest)
 			fastest = took;
@@ -105,12 +106,11 @@ static int bench_agree(struct bench *bench, uint64_t *iterations, struct error *
 	if (given)
 		*iterations = given;
 	wire_put_u64(&word, *iterations);
-	if (status == 0)
-		status = coll_broadcast(bench->net, &bench->world, 0, word.data, word.length, err);
+	if (coll_broadcast(bench->net, &bench->world, 0, word.data, word.length, err) < 0)
+		return -1;
 	wire = wire_reader(word.data, word.length);
 	*iterations = wire_get_u64(&wire);
-	buf_release(&word);
-	return status;
+	return 0;
 }
 
 /* Merges the results of all ranks, whose words are concatenated in `all`. */

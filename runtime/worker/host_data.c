@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/clock.h"
@@ -147,19 +148,17 @@ static int watch_inputs(struct file_watch *watch, const struct control_plan *pla
 			struct error *err)
 {
 	size_t count;
-	struct job_input *inputs = job_inputs_list(job, &count);
-	int status = 0;
+	SCOPED_FREE struct job_input *inputs = job_inputs_list(job, &count);
 
-	for (size_t i = 0; i < count && status == 0; i++) {
+	for (size_t i = 0; i < count; i++) {
 		if (plan->start_step > 0 && inputs[i].path == job->model_params.init_from)
 			continue;
-		for (uint32_t k = 0; k < plan->files && status == 0; k++)
-			if (plan->digests[k][0] && strcmp(plan->paths[k], inputs[i].path) == 0)
-				status = file_watch_add(watch, plan->paths[k], plan->digests[k],
-							err);
+		for (uint32_t k = 0; k < plan->files; k++)
+			if (plan->digests[k][0] && strcmp(plan->paths[k], inputs[i].path) == 0 &&
+			    file_watch_add(watch, plan->paths[k], plan->digests[k], err) < 0)
+				return -1;
 	}
-	free(inputs);
-	return status;
+	return 0;
 }
 
 static void mark_mapped(struct file_watch *watch, const struct dataset *dataset)

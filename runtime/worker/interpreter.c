@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -23,24 +24,20 @@ enum { NAME_DIGITS = 16 };
  * write the same script at once, so each renames its own copy. */
 static int write_script(const char *dir, const char *name, const char *text, struct error *err)
 {
-	char *path = path_join(dir, name), *temporary = xasprintf("%s.XXXXXX", path);
-	int status = 0;
+	SCOPED_FREE char *path = path_join(dir, name);
+	SCOPED_FREE char *temporary = xasprintf("%s.XXXXXX", path);
+	bool written;
+	int fd;
 
-	if (access(path, X_OK) < 0) {
-		int fd = mkstemp(temporary);
-
-		status =
-			fd < 0 || file_write_all(fd, text, strlen(text)) < 0 || fchmod(fd, 0700) < 0
-				? -1
-				: 0;
-		file_close(&fd);
-		if (status < 0 || rename(temporary, path) < 0)
-			status = error_set(err, "cannot write '%s': %s; " CACHE_ADVICE, path,
-					   strerror(errno));
-	}
-	free(temporary);
-	free(path);
-	return status;
+	if (access(path, X_OK) == 0)
+		return 0;
+	fd = mkstemp(temporary);
+	written = fd >= 0 && file_write_all(fd, text, strlen(text)) == 0 && fchmod(fd, 0700) == 0;
+	file_close(&fd);
+	if (!written || rename(temporary, path) < 0)
+		return error_set(err, "cannot write '%s': %s; " CACHE_ADVICE, path,
+				 strerror(errno));
+	return 0;
 }
 
 /* Returns a directory whose `python` and `python3` start `python`, or NULL. Caller frees. */
@@ -71,33 +68,27 @@ int interpreter_path(char **out, const struct job *job, struct error *err)
 {
 	const char *key = getenv("DSTRAIN_PYTHON"), *path = getenv("PATH");
 	const char *name = key && *key ? key : "python3";
-	char *python, *aliases;
-	bool is_fine;
+	SCOPED_FREE char *python = NULL;
+	SCOPED_FREE char *aliases = NULL;
+	SCOPED_FREE char *own = NULL;
 
 	path = path ? path : "/usr/local/bin:/usr/bin:/bin";
-	python = path_find_program("python", path);
-	is_fine = (!job_kind(job)->runs_python && !job_has_environment(job)) ||
-		  (python && name != key);
-	free(python);
+	own = path_find_program("python", path);
 	*out = NULL;
-	if (is_fine)
+	if ((!job_kind(job)->runs_python && !job_has_environment(job)) || (own && name != key))
 		return 0;
 	python = strchr(name, '/') ? path_absolute(name) : path_find_program(name, path);
-	if (!python || access(python, X_OK) < 0) {
-		free(python);
+	if (!python || access(python, X_OK) < 0)
 		return name != key ? 0
 				   : error_set(err,
 					       "cannot find the interpreter '%s'; check the hosts "
 					       "file's python key",
 					       name);
-	}
 	aliases = make_aliases(python, err);
 	if (aliases && name == key && strchr(name, '/')) /* for its console scripts */
 		*out = xasprintf("PATH=%s:%.*s:%s", aliases, (int)(strrchr(python, '/') - python),
 				 python, path);
 	else if (aliases)
 		*out = xasprintf("PATH=%s:%s", aliases, path);
-	free(aliases);
-	free(python);
 	return *out ? 0 : -1;
 }

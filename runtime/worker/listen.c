@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/sock.h"
 #include "runtime/agent/address.h"
@@ -44,17 +45,14 @@ static char *listen_address(const struct job *job, const struct address_hints *h
 			    struct error *err)
 {
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
-	char *address = transport->listen ? address_pick(hints, err) : xstrdup("");
+	SCOPED_FREE char *address = transport->listen ? address_pick(hints, err) : xstrdup("");
 
 	if (!address || !job_launches(job))
-		return address;
-	if (hints->data_addr[0]) {
-		free(address);
+		return TAKE(address);
+	if (hints->data_addr[0])
 		return xstrdup(hints->data_addr);
-	}
 	if (hints->loopback_allowed || !sock_is_loopback(address))
-		return address;
-	free(address);
+		return TAKE(address);
 	error_set(err, "this host has only a loopback address, which other hosts cannot reach");
 	return NULL;
 }
@@ -63,38 +61,37 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 	       struct outbox *outbox, struct error *err)
 {
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
-	char *reached = address_reached_by();
+	SCOPED_FREE char *reached = address_reached_by();
 	struct address_hints hints = { .data_addr = plan->data_addr,
 				       .network = plan->network,
 				       .reached_by = reached,
 				       .loopback_allowed = plan->loopback_allowed,
 				       .dialled = plan->dialled,
 				       .towards = plan->towards };
-	char *address = listen_address(job, &hints, err);
-	char *public = xstrdup(address ? address_public(&hints, address) : "");
-	int status = address ? 0 : -1;
+	SCOPED_FREE char *address = listen_address(job, &hints, err);
+	SCOPED_FREE char *public = xstrdup(address ? address_public(&hints, address) : "");
 
-	for (uint32_t i = 0; i < plan->ranks && status == 0; i++) {
+	if (!address)
+		return -1;
+	for (uint32_t i = 0; i < plan->ranks; i++) {
 		char nobody[] = "";
 		struct control_address at = { .host = nobody,
 					      .address = address,
 					      .public_address = public };
-		struct buf frame = { 0 };
+		SCOPED_BUF struct buf frame = { 0 };
+		int status = 0;
 
 		ranks[i].listener = -1;
 		if (job_launches(job))
 			status = launch_reserve(&ranks[i], job->params.port, &at.port, err);
 		else if (transport->listen)
 			status = listen_in_range(job, address, &at.port, &ranks[i].listener, err);
+		if (status < 0)
+			return -1;
 		control_put_address(&frame, ranks[i].rank, &at);
-		if (status == 0)
-			outbox_send(outbox, &frame);
-		buf_release(&frame);
+		outbox_send(outbox, &frame);
 	}
-	free(address);
-	free(public);
-	free(reached);
-	return status;
+	return 0;
 }
 
 struct net_peer *listen_peers(const struct control_plan *plan,

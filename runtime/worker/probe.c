@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/survey/survey.h"
 #include "lib/survey/survey_text.h"
@@ -172,33 +173,27 @@ static int try_step(struct probe *probe, const size_t *slots, double *seconds, s
 /* Sums all[hosts * count], in which each host has filled in its own `count` numbers. */
 static int share_results(struct probe *probe, float *all, size_t count, struct error *err)
 {
-	int *ranks = xcalloc(probe->hosts, sizeof(*ranks));
+	SCOPED_FREE int *ranks = xcalloc(probe->hosts, sizeof(*ranks));
 	struct group world = group_world(ranks, (int)probe->hosts, (int)probe->rank->rank);
-	int status =
-		coll_allreduce(probe->team.net, &world, COLL_FLAT, all, probe->hosts * count, err);
 
-	free(ranks);
-	return status;
+	return coll_allreduce(probe->team.net, &world, COLL_FLAT, all, probe->hosts * count, err);
 }
 
 /* All hosts measure at the same time, then exchange the results. */
 static int try_steps(struct probe *probe, const size_t *slots, struct error *err)
 {
-	float *all = xcalloc(probe->hosts, sizeof(*all));
+	SCOPED_FREE float *all = xcalloc(probe->hosts, sizeof(*all));
 	double seconds;
-	int status = try_step(probe, slots, &seconds, err);
 
-	if (status == 0) {
-		all[probe->rank->rank] = (float)seconds;
-		status = share_results(probe, all, 1, err);
-	}
-	if (status == 0) {
-		probe->compute_s = xcalloc(probe->hosts, sizeof(*probe->compute_s));
-		for (size_t i = 0; i < probe->hosts; i++)
-			probe->compute_s[i] = (double)all[i];
-	}
-	free(all);
-	return status;
+	if (try_step(probe, slots, &seconds, err) < 0)
+		return -1;
+	all[probe->rank->rank] = (float)seconds;
+	if (share_results(probe, all, 1, err) < 0)
+		return -1;
+	probe->compute_s = xcalloc(probe->hosts, sizeof(*probe->compute_s));
+	for (size_t i = 0; i < probe->hosts; i++)
+		probe->compute_s[i] = (double)all[i];
+	return 0;
 }
 
 /* Like try_steps, for a model that may be too large for one host. */

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -64,22 +65,18 @@ static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 static int replace_word(struct stand_ins *stand_ins, char **word, const char *name,
 			const struct job *job, struct error *err)
 {
-	char *saved = path_join(job->snapshot, name);
-	char *original = path_join(job->launch.directory, name);
-	struct buf content = { 0 };
+	SCOPED_FREE char *saved = path_join(job->snapshot, name);
+	SCOPED_FREE char *original = path_join(job->launch.directory, name);
+	SCOPED_BUF struct buf content = { 0 };
 	struct error ignored;
-	int status = 0;
 
-	if (file_read(&content, saved, SIZE_MAX / 2, &ignored) == 0 &&
-	    !has_content(original, &content)) {
-		status = write_stand_in(stand_ins, original, &content, err);
-		if (status == 0)
-			*word = stand_ins->paths[stand_ins->count - 1];
-	}
-	buf_release(&content);
-	free(original);
-	free(saved);
-	return status;
+	if (file_read(&content, saved, SIZE_MAX / 2, &ignored) < 0 ||
+	    has_content(original, &content))
+		return 0;
+	if (write_stand_in(stand_ins, original, &content, err) < 0)
+		return -1;
+	*word = stand_ins->paths[stand_ins->count - 1];
+	return 0;
 }
 
 int stand_ins_make(struct stand_ins *stand_ins, char **argv, const struct job *job,
