@@ -12,8 +12,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/table.h"
-#include "lib/system/build.h"
 #include "lib/system/log.h"
+#include "lib/system/program.h"
 #include "lib/system/terminal.h"
 
 enum { NAME_WIDTH = 10 }; /* length of the longest command name */
@@ -176,7 +176,7 @@ void help_version(void)
 {
 	char id[DIGEST_HEX];
 
-	build_id(id);
+	program_build_id(id);
 	printf("dstrain %s\nbuild %s\n", DSTRAIN_VERSION, id[0] ? id : "unknown");
 }
 

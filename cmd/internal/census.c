@@ -18,9 +18,9 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
-#include "lib/system/core.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/agent/service.h"
 #include "runtime/data/core/dataset_load.h"
@@ -249,6 +249,6 @@ static struct json *census_reply(const struct json *request)
 
 int census_agent_main(void)
 {
-	core_forbid();
+	limit_core_dumps();
 	return service_run(census_reply);
 }

@@ -17,12 +17,12 @@
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
-#include "lib/system/build.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
+#include "lib/system/program.h"
 #include "lib/system/stop.h"
 
 enum { READ_BYTES = 1 << 18, LINE_BYTES = 4096 };
@@ -162,7 +162,7 @@ int channel_check_program(struct channel *channel, const char *cache_dir, struct
 	const char *checksum = channel->checksum;
 	char build[DIGEST_HEX];
 
-	build_id(build);
+	program_build_id(build);
 	checksum = checksum ? checksum : build;
 	if (strcmp(hello->digest, checksum) == 0)
 		return 0;

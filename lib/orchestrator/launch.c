@@ -31,7 +31,6 @@
 #include "lib/provision/upload/provision_program.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/rundir.h"
-#include "lib/system/core.h"
 #include "lib/system/digest.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -545,7 +544,7 @@ enum supervise_end launch(struct launch *launch, struct error *err)
 
 	if (check_hosts(launch, err) < 0)
 		return SUPERVISE_FAILED;
-	core_forbid();
+	limit_core_dumps();
 	start.channels = xcalloc(hosts_slots(launch->hosts), sizeof(*start.channels));
 	start.rundir = launch->rundir ? rundir_id(launch->rundir) : NULL;
 	if (make_plan(&start, err) == 0)

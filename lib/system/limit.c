@@ -233,3 +233,18 @@ size_t limit_cpus(void)
 	apply_all(cpu_hierarchies, ARRAY_SIZE(cpu_hierarchies), apply_cpu_quota, &cpus);
 	return cpus > 0 ? cpus : 1;
 }
+
+/* The limit is one byte, not 0: the kernel then writes no file either, and also passes no dump to a
+ * collecting program (core(5)). Debuggers and /proc/PID stay as they are, which PR_SET_DUMPABLE
+ * would change. */
+void limit_core_dumps(void)
+{
+	const char *wanted = getenv("DSTRAIN_CORE");
+	struct rlimit limit;
+
+	if ((wanted && strcmp(wanted, "yes") == 0) || getrlimit(RLIMIT_CORE, &limit) < 0)
+		return;
+	if (limit.rlim_cur > 1)
+		limit.rlim_cur = 1;
+	setrlimit(RLIMIT_CORE, &limit);
+}

@@ -10,6 +10,10 @@ struct error;
 /* Raises the open file limit to at least `wanted`. `what` is for the error message: "8 workers". */
 int limit_descriptors(size_t wanted, const char *what, struct error *err);
 
+/* Disables core dumps for this process and its children, unless DSTRAIN_CORE is "yes". Call it in
+ * processes that hold a run's key. */
+void limit_core_dumps(void);
+
 /* Memory limit of all processes in our cgroup, and its unused part. */
 struct limit_memory {
 	uint64_t bytes, available_bytes;

@@ -13,6 +13,12 @@ struct error;
  * often more than half of the file. */
 int program_read(struct buf *out, struct error *err);
 
+/* Returns this program's --build-id note, which is equal for all programs built from the same
+ * sources. Falls back to the SHA-256 of the executable, or "" if that cannot be read. */
+void program_build_id(char hex[DIGEST_HEX]);
+/* Returns the build ID of an executable for any architecture, or "" if it has none. */
+void program_build_id_of(char hex[DIGEST_HEX], const char *file);
+
 /* Computes an executable's checksum, in hex. It detects corruption, not tampering, and takes less
  * than a millisecond, because every worker computes it at startup. */
 void program_checksum(char hex[DIGEST_HEX], const void *bytes, size_t length);

@@ -8,7 +8,6 @@
 
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
-#include "lib/system/build.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/limit.h"
@@ -27,7 +26,7 @@ static void identify(char hex[DIGEST_HEX])
 	if (run && *run)
 		program_own_checksum(hex);
 	else
-		build_id(hex);
+		program_build_id(hex);
 }
 
 /* Kernels of matrix products; the caller frees them. */

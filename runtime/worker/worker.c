@@ -23,7 +23,6 @@
 #include "lib/protocol/slot_lock.h"
 #include "lib/survey/survey_text.h"
 #include "lib/system/clock.h"
-#include "lib/system/core.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
@@ -541,7 +540,7 @@ _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bo
 	double beat = 0; /* sends the first heartbeat at once */
 	struct error err;
 
-	core_forbid();
+	limit_core_dumps();
 	owner_watch_open(&worker.owner);
 	/* A copy, so that pending output never reaches the streams of an adopter. */
 	worker.outbox = outbox_new(fcntl(out, F_DUPFD_CLOEXEC, 0), &err);

@@ -17,10 +17,10 @@
 #include "lib/protocol/class_scores.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/straggler.h"
-#include "lib/system/build.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
+#include "lib/system/program.h"
 #include "tests/support/control_file.h"
 
 struct fake {
@@ -109,7 +109,7 @@ static inline void worker_hello(struct buf *frames, uint32_t pid)
 					     .kills_file = empty,
 					     .pid = pid };
 
-	build_id(digest);
+	program_build_id(digest);
 	control_put_hello(frames, &hello);
 }
 

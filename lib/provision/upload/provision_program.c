@@ -11,7 +11,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
-#include "lib/system/build.h"
 #include "lib/system/file.h"
 #include "lib/system/gzip.h"
 #include "lib/system/program.h"
@@ -51,13 +50,13 @@ static void find_static(struct provision_programs *programs, const char *machine
 	char own[DIGEST_HEX], other[DIGEST_HEX] = "";
 	bool found = false;
 
-	build_id(own);
+	program_build_id(own);
 	for (size_t i = 0; i < ARRAY_SIZE(places) && !found; i++) {
 		char *name = path_join(places[i], machine), *path = program_relative(name);
 		struct stat about;
 
 		if (path)
-			build_id_of(other, path);
+			program_build_id_of(other, path);
 		found = path && strcmp(own, other) == 0 && stat(path, &about) == 0;
 		if (found) {
 			struct provision_program *program = push(programs, machine);

@@ -9,10 +9,10 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/system/build.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/input.h"
+#include "lib/system/program.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/chat_record.h"
 #include "runtime/data/text/chat_template.h"
@@ -266,7 +266,7 @@ static int open_encoder(struct chat_encoder *encoder, struct error *err)
 		chat_template_open(encoder->tokenizer_path, encoder->template_path, err);
 	if (!encoder->template)
 		return -1;
-	build_id(build);
+	program_build_id(build);
 	buf_addf(&text, "%s %s ", build, digest);
 	chat_template_describe(encoder->template, &text);
 	digest_bytes(digest, text.data, text.length);

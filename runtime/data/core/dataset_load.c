@@ -8,10 +8,10 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/system/build.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
+#include "lib/system/program.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_image.h"
 #include "runtime/data/text/tokenizer.h"
@@ -95,7 +95,7 @@ static void describe_conversion(struct conversion *c)
 	const struct stored_schema *stored = &c->stored;
 	char build[DIGEST_HEX];
 
-	build_id(build);
+	program_build_id(build);
 	buf_addf(&c->key, "dataset %s %s %llu %d", build, c->format->entry.name,
 		 (unsigned long long)c->seed, stored->without_train + 2 * stored->agreed);
 	for (const struct opt *row = c->format->entry.options; row && row->key; row++)

@@ -14,8 +14,8 @@
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
-#include "lib/system/build.h"
 #include "lib/system/cache_file.h"
+#include "lib/system/program.h"
 #include "lib/system/spool.h"
 #include "runtime/data/image/image_folder.h"
 #include "runtime/data/image/picture_read.h"
@@ -162,7 +162,7 @@ int image_pack_open(struct cache_file **out, const char *folder,
 					 .write = write_pack,
 					 .arg = &packing };
 
-	build_id(build);
+	program_build_id(build);
 	snprintf(key, sizeof(key), "images %s %zu %zu %d %d", build, params->size, params->channels,
 		 params->background, skip_bad);
 	return cache_file_open(out, &request, err);

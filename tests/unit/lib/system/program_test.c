@@ -8,7 +8,6 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
-#include "lib/system/build.h"
 #include "lib/system/file.h"
 #include "lib/system/program.h"
 
@@ -63,10 +62,10 @@ static void a_program_says_what_it_needs(void **state)
 	assert_true(loader && file_exists(loader));
 	sscanf(gnu_get_libc_version(), "2.%u", &here);
 	assert_in_range(program_glibc(&file), 17, here);
-	build_id(own);
-	build_id_of(same, "/proc/self/exe");
+	program_build_id(own);
+	program_build_id_of(same, "/proc/self/exe");
 	assert_string_equal(own, same);
-	build_id_of(same, "/etc/passwd");
+	program_build_id_of(same, "/etc/passwd");
 	assert_string_equal(same, "");
 	free(loader);
 	buf_release(&file);
