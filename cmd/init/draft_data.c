@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/system/decompress.h"
+#include "lib/stream/decompress.h"
 #include "runtime/data/table/profile/profile.h"
 #include "runtime/data/table/syntax/table_layout.h"
 #include "runtime/data/table/syntax/table_params.h"

@@ -12,7 +12,7 @@
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "lib/config/yaml.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 
 int recipe_parse(struct settings *out, const char *text, size_t length, const char *name,
 		 struct problems *problems, struct error *err)

@@ -16,7 +16,7 @@
 #include "lib/hosts/host_names.h"
 #include "lib/hosts/hosts_entry.h"
 #include "lib/hosts/ssh_resolver.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 #include "lib/system/file.h"
 
 /* A spec that looks like a file is never taken for a host, even if the file is missing. */

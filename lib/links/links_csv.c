@@ -19,7 +19,7 @@
 #include "lib/links/link_unit.h"
 #include "lib/links/links.h"
 #include "lib/links/sheet.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 #include "lib/system/log.h"
 
 /* Units of a matrix that states none. */

@@ -11,7 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/links/links_csv.h"
 #include "lib/links/topology.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 
 static int read_tree(struct links *out, struct links_script *script, const struct buf *text,
 		     const char *path, bool classes, struct problems *problems, struct error *err)

@@ -12,8 +12,8 @@
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
+#include "lib/stream/gzip.h"
 #include "lib/system/clock.h"
-#include "lib/system/gzip.h"
 
 enum { HEADER_BYTES = 24, MESSAGE_BYTES = 64 << 20, SAMPLE_BYTES = 4096 };
 

@@ -14,7 +14,7 @@
 #include "lib/config/yaml.h"
 #include "lib/hosts/hosts.h"
 #include "lib/rundir/layout.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 #include "lib/system/file.h"
 
 bool run_file_exists(const char *dir, const char *name)

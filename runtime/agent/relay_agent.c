@@ -10,9 +10,9 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
+#include "lib/stream/pump.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
-#include "lib/system/pump.h"
 #include "lib/system/sock.h"
 #include "runtime/agent/service.h"
 

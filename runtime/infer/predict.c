@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/safetensors.h"
-#include "lib/system/input.h"
+#include "lib/stream/input.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/rows.h"

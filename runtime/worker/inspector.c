@@ -12,8 +12,8 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/process_tree.h"
 #include "runtime/checkpoint/outbox.h"
+#include "runtime/worker/process_tree.h"
 #include "runtime/worker/python_stack.h"
 #include "runtime/worker/rank.h"
 

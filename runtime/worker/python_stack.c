@@ -16,7 +16,7 @@
 #include "lib/base/path.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/process_tree.h"
+#include "runtime/worker/process_tree.h"
 
 #define THREAD_S 1.0 /* for the script's thread to get the GIL */
 #define SIGNAL_S 0.3

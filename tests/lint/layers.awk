@@ -4,6 +4,7 @@ BEGIN {
 	# A folder includes itself and what stands in lines above its own.
 	order = "lib/base\n" \
 		"lib/system\n" \
+		"lib/stream\n" \
 		"lib/config lib/checkpoint\n" \
 		"lib/hosts lib/hub lib/links lib/metrics lib/quality\n" \
 		"lib/plan lib/survey lib/ssh\n" \
@@ -56,7 +57,7 @@ BEGIN {
 	orchestrator = "^lib/(hosts|ssh|rundir|provision|orchestrator)/|^lib/config/yaml"
 	# Computed from their arguments alone. A search looks at the clock to end in time.
 	pure = "^lib/(links/(links|flow)\\.|elastic/driver\\.|plan/|quality/|schedule/|survey/)"
-	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(child|file|log|process)\\.h$|^lib/ssh/"
+	io = "^(unistd|fcntl|poll|sys/.*|netinet/.*)\\.h$|^lib/system/(child|file|log|process)\\.h$|^lib/(ssh|stream)/"
 	standard = " assert complex ctype errno fenv float inttypes iso646 limits locale math setjmp " \
 		"signal stdalign stdarg stdatomic stdbool stddef stdint stdio stdlib stdnoreturn " \
 		"string tgmath threads time uchar wchar wctype aio cpio dirent dlfcn fcntl fnmatch " \

@@ -18,10 +18,10 @@
 #include "lib/protocol/control.h"
 #include "lib/provision/connection/agent.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/stream/pump.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/pump.h"
 #include "lib/system/sock.h"
 #include "lib/system/thread.h"
 

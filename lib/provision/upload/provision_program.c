@@ -11,8 +11,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
+#include "lib/stream/gzip.h"
 #include "lib/system/file.h"
-#include "lib/system/gzip.h"
 #include "lib/system/program.h"
 
 enum { MOST_BYTES = 1 << 30 };

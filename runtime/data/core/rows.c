@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/stream/input.h"
 #include "lib/system/file.h"
-#include "lib/system/input.h"
 #include "runtime/data/core/scale.h"
 
 void rows_release(struct rows *rows)

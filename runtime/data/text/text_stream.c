@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/system/input.h"
+#include "lib/stream/input.h"
 #include "runtime/data/text/signature.h"
 #include "runtime/data/text/spelling.h"
 

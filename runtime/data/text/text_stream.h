@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 
 struct error;
 struct input;
@@ -28,7 +28,7 @@ struct text_stream {
 /* `path` "-" is standard input. Set the options afterwards. */
 int text_stream_open(struct text_stream *stream, const char *path, struct error *err);
 const char *text_stream_name(const struct text_stream *stream); /* for messages */
-/* Appends the next lines as UTF-8 (lib/system/decode.h); the last line may lack its newline.
+/* Appends the next lines as UTF-8 (lib/stream/decode.h); the last line may lack its newline.
  * Returns 1, or 0 at the end of the text. */
 int text_stream_read(struct text_stream *stream, struct buf *text, struct error *err);
 /* After the first read: true if text_stream_piece is possible, as in an uncompressed file. */

@@ -8,9 +8,9 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/stream/input.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/file.h"
-#include "lib/system/input.h"
 #include "runtime/data/table/syntax/boundary.h"
 #include "runtime/data/table/syntax/json_table.h"
 #include "runtime/data/table/syntax/layout_detect.h"

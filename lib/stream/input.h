@@ -1,6 +1,6 @@
 /* Reads a file, a pipe or standard input incrementally. */
-#ifndef DSTRAIN_LIB_SYSTEM_INPUT_H
-#define DSTRAIN_LIB_SYSTEM_INPUT_H
+#ifndef DSTRAIN_LIB_STREAM_INPUT_H
+#define DSTRAIN_LIB_STREAM_INPUT_H
 
 #include <stdbool.h>
 #include <stddef.h>

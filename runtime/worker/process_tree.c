@@ -1,5 +1,5 @@
 /* This process and its descendants. */
-#include "lib/system/process_tree.h"
+#include "runtime/worker/process_tree.h"
 
 #include <glob.h>
 #include <stdio.h>

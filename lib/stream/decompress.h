@@ -1,6 +1,6 @@
 /* Reads files sequentially, and decompresses those that start with a gzip or zstd header. */
-#ifndef DSTRAIN_LIB_SYSTEM_DECOMPRESS_H
-#define DSTRAIN_LIB_SYSTEM_DECOMPRESS_H
+#ifndef DSTRAIN_LIB_STREAM_DECOMPRESS_H
+#define DSTRAIN_LIB_STREAM_DECOMPRESS_H
 
 #include <stdbool.h>
 #include <stddef.h>

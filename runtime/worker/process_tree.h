@@ -1,6 +1,6 @@
 /* This process and its descendants. */
-#ifndef DSTRAIN_LIB_SYSTEM_PROCESS_TREE_H
-#define DSTRAIN_LIB_SYSTEM_PROCESS_TREE_H
+#ifndef DSTRAIN_RUNTIME_WORKER_PROCESS_TREE_H
+#define DSTRAIN_RUNTIME_WORKER_PROCESS_TREE_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -5,7 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "lib/system/pump.h"
+#include "lib/stream/pump.h"
 
 enum { BYTES = 200 << 10 }; /* more than the pump reads at once */
 

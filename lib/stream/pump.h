@@ -1,6 +1,6 @@
 /* Copies bytes between two ends, in both directions. */
-#ifndef DSTRAIN_LIB_SYSTEM_PUMP_H
-#define DSTRAIN_LIB_SYSTEM_PUMP_H
+#ifndef DSTRAIN_LIB_STREAM_PUMP_H
+#define DSTRAIN_LIB_STREAM_PUMP_H
 
 /* A non-blocking socket (`in` and `out` are the same), or two pipes. */
 struct pump_end {

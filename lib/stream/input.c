@@ -1,6 +1,6 @@
 /* Reads a file, a pipe or standard input incrementally. */
 #define _GNU_SOURCE /* memfd_create */
-#include "lib/system/input.h"
+#include "lib/stream/input.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,8 +15,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/stream/decompress.h"
 #include "lib/system/clock.h"
-#include "lib/system/decompress.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 

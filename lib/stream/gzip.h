@@ -1,6 +1,6 @@
 /* Compression with zlib. To read a file that may be compressed, use decompress.h. */
-#ifndef DSTRAIN_LIB_SYSTEM_GZIP_H
-#define DSTRAIN_LIB_SYSTEM_GZIP_H
+#ifndef DSTRAIN_LIB_STREAM_GZIP_H
+#define DSTRAIN_LIB_STREAM_GZIP_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -8,7 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/system/decompress.h"
+#include "lib/stream/decompress.h"
 #include "lib/system/file.h"
 #include "tests/support/scratch.h"
 

@@ -6,7 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 
 #define TEXT(bytes)                      \
 	{                                \

@@ -1,6 +1,6 @@
 /* Converts text in common encodings to UTF-8. */
-#ifndef DSTRAIN_LIB_SYSTEM_DECODE_H
-#define DSTRAIN_LIB_SYSTEM_DECODE_H
+#ifndef DSTRAIN_LIB_STREAM_DECODE_H
+#define DSTRAIN_LIB_STREAM_DECODE_H
 
 #include <stdbool.h>
 #include <stddef.h>

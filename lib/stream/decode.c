@@ -1,6 +1,6 @@
 /* Converts text in common encodings to UTF-8. */
 #define _GNU_SOURCE /* memrchr */
-#include "lib/system/decode.h"
+#include "lib/stream/decode.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* Compression with zlib. */
 #define ZLIB_CONST /* input of zlib is const */
-#include "lib/system/gzip.h"
+#include "lib/stream/gzip.h"
 
 #include <assert.h>
 #include <string.h>

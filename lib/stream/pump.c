@@ -1,5 +1,5 @@
 /* Copies bytes between two ends, in both directions. */
-#include "lib/system/pump.h"
+#include "lib/stream/pump.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,5 +1,5 @@
 /* Reads plain, gzip (zlib) and zstd (libzstd) files through one interface. */
-#include "lib/system/decompress.h"
+#include "lib/stream/decompress.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +13,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
+#include "lib/stream/gzip.h"
 #include "lib/system/file.h"
-#include "lib/system/gzip.h"
 #include "lib/system/limit.h"
 
 enum { BUFFER = 1 << 17, LARGEST_READ = 1 << 22, HEAD = 18, TEXT = 32 };
