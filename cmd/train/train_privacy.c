@@ -7,7 +7,7 @@
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/recipe/job_load.h"
-#include "cmd/train/restart.h"
+#include "cmd/train/command.h"
 #include "cmd/train/train.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"

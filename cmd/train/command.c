@@ -1,5 +1,5 @@
 /* Counts the starts of a command (model.command), over the restarts and resumes of its run. */
-#include "cmd/train/restart.h"
+#include "cmd/train/command.h"
 
 #include <math.h>
 #include <stdio.h>

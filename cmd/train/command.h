@@ -1,6 +1,6 @@
 /* Counts the starts of a command (model.command), over the restarts and resumes of its run. */
-#ifndef DSTRAIN_CMD_TRAIN_RESTART_H
-#define DSTRAIN_CMD_TRAIN_RESTART_H
+#ifndef DSTRAIN_CMD_TRAIN_COMMAND_H
+#define DSTRAIN_CMD_TRAIN_COMMAND_H
 
 #include <stdint.h>
 
