@@ -367,7 +367,7 @@ static int launch_again(struct train *train)
 {
 	struct error err;
 
-	if ((job_adopts(&train->load->job) && train_plan_restore(train, &err) < 0) ||
+	if ((job_kind(&train->load->job)->synchronises && train_plan_restore(train, &err) < 0) ||
 	    train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->load->job.params.outputs.count == 0)
@@ -439,7 +439,7 @@ static int resume_start(struct train *train)
 	    !job_record_is_set(train->load, "transport"))
 		log_warn("the run keeps its emulated network, so --hosts only sets the number of "
 			 "ranks; to train on real hosts, add --set transport=tcp");
-	if (job_has_command(&train->load->job))
+	if (!job_kind(&train->load->job)->has_checkpoints)
 		return launch_again(train);
 	if ((find_checkpoint(train, &err) < 0 &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||

@@ -62,7 +62,7 @@ static void find_paths(struct json *paths, const char *text, const char *separat
 static struct json *interpreter_words(const struct job *job)
 {
 	const struct opt_texts *python = &job->script.python;
-	const char *program = job_adopts(job) ? job->launch.command.values[0] : "";
+	const char *program = job_kind(job)->command_key ? job_program(job) : "";
 	struct json *words = json_array_new();
 
 	for (size_t i = 0; i < python->count; i++)
@@ -87,7 +87,7 @@ static struct json *script_request(const struct job *job)
 	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, &ignored) == 0)
 		find_paths(paths, buf_text(&text), "'\"\n");
 	buf_release(&text);
-	if (!job_launches(job)) /* a launched program need not use Python */
+	if (job_kind(job)->runs_python)
 		json_add(request, "python", interpreter_words(job));
 	json_add(request, "paths", paths);
 	return request;
@@ -173,7 +173,7 @@ static void hosts_check_print_json(const struct findings *findings)
 
 bool hosts_check_applies(const struct job *job)
 {
-	return job->script.file || job_adopts(job) || job_has_environment(job);
+	return job_kind(job)->runs_python || job_has_environment(job);
 }
 
 int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t fanout,

@@ -269,7 +269,7 @@ int network_take_rates(struct links *links, const struct links *from, struct err
 
 void network_drop_times(struct links *links, const struct job *job)
 {
-	if (!job_adopts(job))
+	if (job_kind(job)->model_is_known)
 		return;
 	free(links->compute_s);
 	links->compute_s = NULL;

@@ -118,7 +118,7 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 		return buf_take(&text);
 	}
 	buf_addf(&text, ", predicted %.3g s%s per step, bottleneck %s", chosen->step_s,
-		 job_adopts(job) ? " of communication" : "", chosen->bottleneck);
+		 job_kind(job)->model_is_known ? "" : " of communication", chosen->bottleneck);
 	if (chosen->factor >= CHOICE_FREE)
 		buf_addf(&text, ", expect about %.0f %% more steps than bsp for the same loss",
 			 100 * (chosen->factor - 1));
@@ -282,7 +282,7 @@ int planning_choose(struct planning *out, struct plan *plan, struct workload *wo
 	out->count = model_count(workload->model);
 	workload_time_codec(workload);
 	workload_release(workload);
-	if (job_adopts(&load->job) && env->bytes == 0)
+	if (!job_kind(&load->job)->model_is_known && env->bytes == 0)
 		return give_up(out, load, "the script has no DistributedDataParallel model");
 	if (load->outline)
 		read_outline(load->outline, env);

@@ -215,8 +215,9 @@ static void add_run(struct adding *adding, const struct train *train)
 {
 	const struct job_load *load = train->load;
 	bool emulated = load->job.params.emulate != NULL;
-	bool elastic = !emulated && (adding->flags->train.job.ranks ||
-				     (hosts_remote(&train->hosts) && !job_has_command(&load->job)));
+	bool elastic = !emulated &&
+		       (adding->flags->train.job.ranks ||
+			(hosts_remote(&train->hosts) && job_kind(&load->job)->has_checkpoints));
 
 	json_add_text(adding->facts, "name", adding->name ? adding->name : load->job.params.name);
 	json_add_text(adding->facts, "recipe",

@@ -70,7 +70,6 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 {
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
-	bool of_command = job_adopts(&train->load->job); /* struct programs shows its progress */
 	struct opt_texts names = train_rank_hosts(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
@@ -83,17 +82,17 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		.hosts = (const char *const *)names.values,
 		.census =
 			job_selects_tensors(&train->load->job) ? list_owners(train) : train->census,
-		.live = shows_live(flags) && !of_command,
-		.quiet = flags->common.quiet || of_command,
-		.of_command = of_command,
+		.live = shows_live(flags),
+		.quiet = flags->common.quiet,
 		.unprotected = !train_is_private(train),
 		.start_step = step,
-		.elapsed_s = of_command ? train->totals.elapsed_s : train->restore.elapsed_s
+		.elapsed_s = train->restore.elapsed_s
 	};
 	struct progress *progress = NULL;
 
 	if (job_method(&train->load->job)->joins_tables)
 		env.census = NULL; /* the hosts have no scores of their own */
+	command_adjust_progress(train, &env);
 	train_plan_record_network(train);
 	env.plan = train_plan_prediction(train);
 	if (train->restore.best.by == (uint32_t)params->best)
@@ -174,7 +173,7 @@ static void begun(void *arg)
 		control_server_end_log(train->server);
 		detach_begun(train->rundir.path, log);
 	}
-	restart_record(train);
+	command_record_start(train);
 	train->begun = true;
 	free(log);
 }
@@ -206,7 +205,7 @@ static void log_derived(const struct train *train)
 		job, &train->plan.rank_plan, train_layout_world(train), train->plan.result.count);
 	struct buf text = { 0 }, graph = { 0 };
 
-	if (train->plan.pending || job_launches(job))
+	if (train->plan.pending || !job_kind(job)->synchronises)
 		return;
 	if (network.count || !network.links)
 		job_network_describe_sync(&job->sync, &network, &graph);
@@ -300,21 +299,6 @@ void attempt_refresh(struct attempt *attempt)
 	digest_recipe(&attempt->collect, attempt->train);
 }
 
-static void watch_command(struct attempt *attempt, const struct train *train)
-{
-	const struct train_flags *flags = train->flags;
-	struct supervise *supervise = &attempt->launched.supervise;
-
-	attempt->programs.progress = supervise->progress;
-	attempt->programs.metrics = train->metrics;
-	attempt->programs.before.traffic = train->totals.traffic;
-	attempt->programs.before.loss = train->totals.last_loss;
-	attempt->programs.before.parameters = train->totals.parameters;
-	attempt->programs.echoes = !flags->common.quiet && !flags->common.verbose && !flags->detach;
-	supervise->outlined = outlined;
-	supervise->outlined_arg = attempt;
-}
-
 /* Remaining time limit: a resumed run has used some of it. */
 static double seconds_left(const struct train *train)
 {
@@ -334,9 +318,8 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 		.recipe = buf_text(&attempt->recipe),
 		.plan = buf_text(&attempt->plan),
 		.threads = PART_AS(&train->load->job.transport, struct transport)->threads,
-		.resumes = train->load->recorded || (job_adopts(job) && train->begun),
+		.resumes = train->load->recorded,
 		.outputs = train->outputs,
-		.restarts = restart_count(train),
 		.fanout = train->flags->fanout,
 		.supervise = { .programs = attempt->programs.command ? &attempt->programs : NULL,
 			       .collect = &attempt->collect,
@@ -346,9 +329,8 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .seconds = seconds_left(train),
 			       .save_s = train->load->job.params.checkpoint_every.seconds,
 			       .grace_s = train->flags->grace_s,
-			       .script = { .has_stacks = job->script.file || job_adopts(job),
-					   .stall_s = job->params.stall_s,
-					   .restarts = train->elastic && job_adopts(job) },
+			       .script = { .has_stacks = job_kind(job)->runs_python,
+					   .stall_s = job->params.stall_s },
 			       .begun = begun,
 			       .begun_arg = attempt },
 	};
@@ -367,6 +349,7 @@ void attempt_prepare(struct attempt *attempt, struct train *train)
 	else if (train->plan.pending)
 		buf_addf(&attempt->plan, CONTROL_PLAN_PENDING);
 	attempt->launched = new_launch(attempt, train);
+	command_adjust_launch(train, &attempt->launched);
 	if (train->plan.planner->launch)
 		train->plan.planner->launch(train, attempt);
 }
@@ -375,21 +358,24 @@ int attempt_run(struct attempt *attempt)
 {
 	struct supervise *supervise = &attempt->launched.supervise;
 	struct train *train = attempt->train;
+	const struct job_kind *kind = job_kind(&train->load->job);
 
 	train_privacy_restart(train);
 	attempt->collect = attempt_collect(train);
 	collect_remove_stale(&attempt->collect);
-	if (!job_launches(&train->load->job)) {
-		supervise->steps_before = job_adopts(&train->load->job) ? train->totals.step : 0;
+	if (kind->synchronises) {
 		supervise->progress = open_progress(
 			train, train->restore.step + supervise->steps_before, &attempt->err);
 		if (!supervise->progress)
 			return -1;
 	}
-	if (job_adopts(&train->load->job))
-		watch_command(attempt, train);
+	command_watch(train, &attempt->programs, supervise->progress);
+	if (kind->synchronises && !kind->model_is_known) {
+		supervise->outlined = outlined;
+		supervise->outlined_arg = attempt;
+	}
 	supervise->server = train->server;
-	restart_log(train);
+	command_log_restart(train);
 	log_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);
 	return 0;

@@ -1,4 +1,4 @@
-/* Counts the starts of a command (model.command), over the restarts and resumes of its run. */
+/* Joins the starts of a command (model.command) into one run. */
 #include "cmd/train/command.h"
 
 #include <math.h>
@@ -6,23 +6,36 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/orchestrator/launch.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/programs.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-uint32_t restart_count(const struct train *train)
+static bool is_command(const struct train *train)
+{
+	return job_adopts(&train->load->job);
+}
+
+uint32_t command_restarts(const struct train *train)
 {
 	char *path = rundir_file(&train->rundir, RUNDIR_STARTS);
 	uint64_t count = file_number(path, "");
-	bool continues = job_adopts(&train->load->job) && (train->load->recorded || train->begun);
+	bool continues = is_command(train) && (train->load->recorded || train->begun);
 
 	free(path);
 	return continues && count < UINT32_MAX ? (uint32_t)count : 0;
+}
+
+uint64_t command_steps_before(const struct train *train)
+{
+	return is_command(train) ? train->totals.step : 0;
 }
 
 static struct traffic traffic_of(const struct json *facts)
@@ -66,12 +79,12 @@ static void add_steps(struct progress_totals *totals, const char *path)
 }
 
 /* A killed run has no result, but it has metrics. */
-void restart_read_totals(struct train *train)
+void command_read_totals(struct train *train)
 {
 	struct json *result;
 	char *path;
 
-	if (!restart_count(train))
+	if (!command_restarts(train))
 		return;
 	result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	train->totals.elapsed_s = json_get_real(result, "elapsed_s", 0);
@@ -84,30 +97,64 @@ void restart_read_totals(struct train *train)
 	free(path);
 }
 
-uint64_t restart_saved_step(const struct train *train, uint64_t step)
+void command_adjust_launch(const struct train *train, struct launch *launch)
+{
+	if (!is_command(train))
+		return;
+	launch->resumes |= train->begun;
+	launch->restarts = command_restarts(train);
+	launch->supervise.script.restarts = train->elastic;
+	launch->supervise.steps_before = command_steps_before(train);
+}
+
+/* struct programs shows a command's progress, between the lines of its output. */
+void command_adjust_progress(const struct train *train, struct progress_env *env)
+{
+	if (!is_command(train))
+		return;
+	env->of_command = env->quiet = true;
+	env->live = false;
+	env->elapsed_s = train->totals.elapsed_s;
+}
+
+void command_watch(const struct train *train, struct programs *programs, struct progress *progress)
+{
+	const struct train_flags *flags = train->flags;
+
+	if (!is_command(train))
+		return;
+	programs->progress = progress;
+	programs->metrics = train->metrics;
+	programs->before.traffic = train->totals.traffic;
+	programs->before.loss = train->totals.last_loss;
+	programs->before.parameters = train->totals.parameters;
+	programs->echoes = !flags->common.quiet && !flags->common.verbose && !flags->detach;
+}
+
+uint64_t command_saved_step(const struct train *train, uint64_t step)
 {
 	char *path = xasprintf("%s/" RUNDIR_CHECKPOINTS "/step-%llu", train->rundir.path,
 			       (unsigned long long)step);
-	bool saved = restart_count(train) && file_exists(path);
+	bool saved = command_restarts(train) && file_exists(path);
 
 	free(path);
 	return saved ? step : 0;
 }
 
-void restart_record(const struct train *train)
+void command_record_start(const struct train *train)
 {
-	char *text = xasprintf("%u\n", (unsigned)restart_count(train) + 1);
+	char *text = xasprintf("%u\n", (unsigned)command_restarts(train) + 1);
 	struct error err;
 
-	if (job_adopts(&train->load->job) &&
+	if (is_command(train) &&
 	    rundir_write(&train->rundir, RUNDIR_STARTS, text, strlen(text), &err) < 0)
 		log_warn("%s", err.text);
 	free(text);
 }
 
-void restart_log(const struct train *train)
+void command_log_restart(const struct train *train)
 {
-	unsigned count = restart_count(train);
+	unsigned count = command_restarts(train);
 	size_t ranks = hosts_slots(&train->hosts);
 
 	if (count)

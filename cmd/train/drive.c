@@ -266,7 +266,7 @@ static int drive_finish(struct drive *drive)
 	    !driver->restarts)
 		summary.totals.step = summary.checkpoint_step;
 	if (!summary.checkpoint_step)
-		summary.checkpoint_step = restart_saved_step(train, summary.totals.step);
+		summary.checkpoint_step = command_saved_step(train, summary.totals.step);
 	if (train->outputs && outputs_report(train->outputs, &missed) < 0 &&
 	    summary.end == SUPERVISE_DONE) {
 		summary.end = SUPERVISE_FAILED;
@@ -298,7 +298,7 @@ static void drive_begin(struct drive *drive)
 					 .patience_s = train_patience(train),
 					 .link_s = train_link_patience(train),
 					 .step = train->restore.step,
-					 .restarts = job_adopts(&train->load->job),
+					 .restarts = !job_kind(&train->load->job)->has_checkpoints,
 					 .max_restarts = train->load->job.params.max_restarts };
 	train->files.admit = train_memory_admit;
 	train->files.admit_arg = train;
@@ -309,7 +309,7 @@ static void drive_begin(struct drive *drive)
 						  .elapsed_s = train->restore.elapsed_s,
 						  .best = train->restore.best,
 						  .last_loss = NAN };
-	restart_read_totals(train);
+	command_read_totals(train);
 	train->gave_up = SUPERVISE_FAILED;
 	error_set(&train->reason, "cannot choose a synchronisation plan; see %s/" RUNDIR_LOG,
 		  train->rundir.path);
@@ -322,7 +322,7 @@ static void drive_begin(struct drive *drive)
 		return;
 	}
 	terms_remove(&train->rundir);
-	owners_warn(&train->hosts, !job_launches(&train->load->job));
+	owners_warn(&train->hosts, job_kind(&train->load->job)->synchronises);
 	for (size_t i = 0; hosts_remote(&train->hosts) && i < train->hosts.count; i++)
 		train->hosts.entries[i].patience_s = drive->driver.patience_s;
 }

@@ -55,7 +55,7 @@ static bool measures(const struct train *train)
 
 static bool plans_later(const struct train *train)
 {
-	return job_adopts(&train->load->job) && train->plan.source != NETWORK_NONE;
+	return !job_kind(&train->load->job)->model_is_known && train->plan.source != NETWORK_NONE;
 }
 
 static void dry_run_print_text(const struct train *train)

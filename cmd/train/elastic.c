@@ -306,8 +306,9 @@ int elastic_open(struct train *train, struct error *err)
 	*elastic = (struct elastic){
 		.train = train,
 		.changes = json_array_new(),
-		.restarts = job_adopts(&train->load->job),
-		.keeps = !job_adopts(&train->load->job) && !job_divides_state(&train->load->job),
+		.restarts = !job_kind(&train->load->job)->has_checkpoints,
+		.keeps = job_kind(&train->load->job)->has_checkpoints &&
+			 !job_divides_state(&train->load->job),
 		.pool.members = { .files = &train->files,
 				  .only = &train->subset.names,
 				  .fits = train_layout_allows,

@@ -145,7 +145,7 @@ static int choose_sync(struct train *train)
 	if (layout && (train_layout_world(train) == 1 || !job_wants_plan(job)))
 		return skip_plan(train, "there is only one replica");
 	train_layout_replicas(train);
-	plan->pending = job_adopts(job) && !load->outline;
+	plan->pending = !job_kind(job)->model_is_known && !load->outline;
 	if (plan->pending)
 		return EXIT_DONE;
 	network_drop_times(&plan->rank_plan.links, job);
@@ -254,7 +254,8 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 /* True if a command ended before it had built its model. */
 static bool was_pending(const struct train *train)
 {
-	return job_adopts(&train->load->job) && !run_file_exists(train->rundir.path, RUNDIR_PLAN);
+	return !job_kind(&train->load->job)->model_is_known &&
+	       !run_file_exists(train->rundir.path, RUNDIR_PLAN);
 }
 
 /* Reuses a saved layout with its plan, or else prepares new ones. */

@@ -76,7 +76,7 @@ void train_privacy_resume(struct train *train, bool edited)
 /* The ranks count steps from the command's latest start, and it may build another model. */
 void train_privacy_restart(struct train *train)
 {
-	if (job_privacy(&train->load->job) == JOB_SECRET_NOISE && restart_count(train))
+	if (job_privacy(&train->load->job) == JOB_SECRET_NOISE && command_restarts(train))
 		withhold_epsilon(train, "it would not cover the command's earlier starts");
 }
 

@@ -87,8 +87,7 @@ static int find_source(struct predictor *p, const struct job *job, struct error 
 		return error_set(err,
 				 "cannot predict with a model trained by the external program "
 				 "'%s'; load the weights in that program instead",
-				 job_has_command(job) ? job->launch.command.values[0]
-						      : job->script.file);
+				 job_program(job));
 	p->source = format->rows;
 	if (!p->source)
 		return error_set(err,

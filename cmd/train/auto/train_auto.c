@@ -13,6 +13,7 @@
 #include "cmd/train/auto/state.h"
 #include "cmd/train/auto/train_replay.h"
 #include "cmd/train/auto/train_return.h"
+#include "cmd/train/command.h"
 #include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_plan.h"
@@ -108,7 +109,7 @@ static int write_plan(const struct train *train, struct error *err)
 	SCOPED_JSON struct json *json = json_object_new();
 
 	json_add_text(json, "kind", TRAIN_PLAN_AUTO);
-	if (!job_adopts(&train->load->job))
+	if (job_kind(&train->load->job)->divides_batch)
 		json_add_count(json, "batch", train->load->job.params.batch);
 	json_add(json, "decisions", decisions_json(&train_auto_of(train)->decisions, true));
 	return run_file_write_json(train->rundir.path, RUNDIR_PLAN, json, err);
@@ -142,9 +143,10 @@ static void pass_decisions(struct train *train, char *const *hosts)
 
 	if (!last)
 		return;
-	for (size_t i = job_adopts(job) ? decisions->count - 1 : 0; i < decisions->count; i++)
+	for (size_t i = job_kind(job)->has_checkpoints ? 0 : decisions->count - 1;
+	     i < decisions->count; i++)
 		choices_add(choices, &decisions->entries[i].choice);
-	if (job_adopts(job))
+	if (!job_kind(job)->has_checkpoints)
 		choices->entries[0].step = 0;
 	if (still_applies(train, last, hosts))
 		return;
@@ -324,7 +326,8 @@ static int make_plan(struct train *train, struct error *err)
 {
 	struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	uint64_t step = job_adopts(&train->load->job) ? train->totals.step : train->restore.step;
+	uint64_t step = job_kind(&train->load->job)->has_checkpoints ? train->restore.step
+								     : command_steps_before(train);
 
 	decisions_trim(&state->decisions, step);
 	state->written = numbers_min(state->written, state->decisions.count);
@@ -533,8 +536,8 @@ static void auto_launch(struct train *train, struct attempt *attempt)
 static bool fall_back(struct train *train, struct attempt *attempt)
 {
 	struct decisions *decisions = &train_auto_of(train)->decisions;
-	bool command = job_adopts(&train->load->job);
-	uint64_t step = command ? train->totals.step : train->saved_step;
+	bool rewinds = job_kind(&train->load->job)->has_checkpoints;
+	uint64_t step = rewinds ? train->saved_step : command_steps_before(train);
 	enum choice_level level = CHOICE_EXACT;
 	struct decision *added;
 	struct choice choice;
@@ -547,8 +550,8 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	    train_auto_of(train)->replay.count)
 		return false;
 	log_warn("training diverged at level '%s' of --auto; %s with at most level '%s'%s%s",
-		 choice_levels[level], command ? "the next start continues" : "continuing",
-		 choice_levels[level - 1], command ? "" : ": ", command ? "" : attempt->err.text);
+		 choice_levels[level], rewinds ? "continuing" : "the next start continues",
+		 choice_levels[level - 1], rewinds ? ": " : "", rewinds ? attempt->err.text : "");
 	choice = decision_exact(step, hosts_slots(&train->hosts), level - 1);
 	choice.summary = xasprintf("at most level '%s'", choice_levels[level - 1]);
 	choice.why = xasprintf("level '%s' diverged after step %llu", choice_levels[level],
@@ -563,7 +566,7 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	free(choice.why);
 	if (write_plan(train, &err) < 0)
 		log_warn("%s", err.text);
-	return !command;
+	return rewinds;
 }
 
 /* Withdraws the last decision, whose hosts cannot train by themselves: they may lack the memory. */

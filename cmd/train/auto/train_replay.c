@@ -10,6 +10,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/auto/state.h"
 #include "cmd/train/auto/train_return.h"
+#include "cmd/train/command.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -80,7 +81,8 @@ static int check_decisions(const struct job *job, const struct decisions *replay
 					 "the run continued on other hosts at step %llu; only the "
 					 "changes of hosts that --auto made can be replayed",
 					 step);
-		if (decision->choice.keeps && (job_adopts(job) || !decision_keeps_hosts(decision)))
+		if (decision->choice.keeps &&
+		    (!job_kind(job)->has_checkpoints || !decision_keeps_hosts(decision)))
 			return error_set(err, "cannot leave out ranks as at step %llu", step);
 		if (!begun && (decision->restarted ? decision->restart_step : step) > start)
 			return error_set(err, "there is no decision for step %llu",
@@ -115,7 +117,7 @@ static int read_replay(struct train *train, const char *path, struct error *err)
 		return -1;
 	if (replay->count == 0)
 		return error_set(err, "'%s' has no decisions of --auto", path);
-	if (batch != job->params.batch && !job_adopts(job))
+	if (batch != job->params.batch && job_kind(job)->divides_batch)
 		return error_set(err, "'%s' is for train.batch %llu, not %zu", path, batch,
 				 job->params.batch);
 	return check_decisions(job, replay, err);
@@ -268,7 +270,7 @@ uint64_t train_replay_pass(struct train *train)
 {
 	const struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	uint64_t before = job_adopts(&train->load->job) ? train->totals.step : 0;
+	uint64_t before = command_steps_before(train);
 
 	rank_plan->replays = true;
 	for (size_t i = part_start(state); i < state->replay.count; i++) {
@@ -276,7 +278,8 @@ uint64_t train_replay_pass(struct train *train)
 		struct choice choice = decision->choice;
 
 		if (decision->restarted)
-			return job_adopts(&train->load->job) ? 0 : decision->restart_step;
+			return job_kind(&train->load->job)->has_checkpoints ? decision->restart_step
+									    : 0;
 		choice.step = choice.step > before ? choice.step - before : 0;
 		if (!decision_restarts(decision))
 			choices_add(&rank_plan->choices, &choice);
