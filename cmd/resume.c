@@ -14,7 +14,6 @@
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_census.h"
 #include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_layout.h"
@@ -444,7 +443,7 @@ static int resume_start(struct train *train)
 	if ((find_checkpoint(train, &err) < 0 &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
 	    train_plan_restore(train, &err) < 0 || train_files(train, &err) < 0 ||
-	    train_inputs_resume(train, &err) < 0 || train_census_open(train, &err) < 0)
+	    train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->restore_dir &&
 	    (train->restore.step >= steps_wanted(&train->load->job, &train->restore) ||

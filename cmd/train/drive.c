@@ -99,18 +99,17 @@ static void drive_wait(struct drive *drive)
 static int drive_prepare(struct drive *drive)
 {
 	struct train *train = drive->train;
-	int status = EXIT_DONE;
 	struct error err;
+	int status;
 
-	if (!train->elastic) /* an elastic run first chooses its hosts */
-		train_census_renew(train);
-	if (train->elastic) {
-		status = elastic_prepare(train->elastic, drive->driver.inherits);
-	} else {
-		if (!train->plan.restored)
-			train_continue(train);
-		status = train_plan_make(train);
-	}
+	if (train->elastic)
+		elastic_prepare(train->elastic, drive->driver.inherits);
+	status = train_census_renew(train);
+	if (status != EXIT_DONE)
+		return status;
+	if (!train->elastic && !train->plan.restored)
+		train_continue(train);
+	status = train->elastic ? train_plan_renew(train) : train_plan_make(train);
 	if (!train->elastic && drive->driver.attempts && status == EXIT_DONE)
 		changes_log(hosts_slots(&train->hosts), train->restore.step);
 	if (status != EXIT_DONE || train_record(train, &err) == 0)
@@ -185,7 +184,6 @@ static void drive_train(struct drive *drive)
 static struct json *train_result(const struct train *train, struct summary *summary)
 {
 	struct json *json, *decisions = train_plan_decisions(train, false);
-	struct error why;
 
 	summary->name = train->load->job.params.name;
 	summary->rundir = train->rundir.path;
@@ -197,10 +195,7 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	summary->patience = train->load->job.params.patience;
 	summary->exit_status = train_exit_status(summary->end);
 	json = summary_json(summary);
-	if (input_history_overlaps(&train->history, &train->inputs, &why))
-		json_add_bool(json, "test_may_overlap_train", true);
-	json_copy_member(json, train->load->census, "unmatched");
-	json_copy_member(json, train->load->census, "dropped");
+	train_inputs_add_result(train, json);
 	if (decisions)
 		json_add(json, "decisions", decisions);
 	if (train->elastic)

@@ -425,7 +425,7 @@ static void choose_start(struct elastic *elastic, bool inherits)
 		train->restore.best = elastic->first_best;
 }
 
-int elastic_prepare(struct elastic *elastic, bool inherits)
+void elastic_prepare(struct elastic *elastic, bool inherits)
 {
 	struct train *train = elastic->train;
 
@@ -447,7 +447,6 @@ int elastic_prepare(struct elastic *elastic, bool inherits)
 		choose_start(elastic, inherits);
 		changes_log(elastic->offered, train->restore.step);
 	}
-	return train_plan_renew(train);
 }
 
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why)

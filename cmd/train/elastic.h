@@ -26,9 +26,8 @@ int elastic_open(struct train *train, struct error *err);
 bool elastic_begin(struct elastic *elastic);
 /* Fills in the facts. `shortage` receives the reason if too few ranks can train. */
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage);
-/* Chooses the hosts, the initial state and the plan of the next attempt. Returns the same values as
- * train_plan_renew. */
-int elastic_prepare(struct elastic *elastic, bool inherits);
+/* Chooses the hosts and the initial state of the next attempt. */
+void elastic_prepare(struct elastic *elastic, bool inherits);
 /* Logs and records why another attempt follows this one. `why`: a logged reason, or NULL. */
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why);
 void elastic_adopt(struct elastic *elastic);				/* DRIVER_ADOPT */

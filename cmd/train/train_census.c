@@ -362,6 +362,13 @@ int train_census_open(struct train *train, struct error *err)
 	return status < 0 ? -1 : check_schema_size(load->census, err);
 }
 
+int train_census_record(const struct train *train, struct error *err)
+{
+	const struct json *census = train->load->census;
+
+	return census ? run_file_write_json(train->rundir.path, RUNDIR_CENSUS, census, err) : 0;
+}
+
 /* Asks a host that joins an elastic run. Returns an exit status. */
 static int admit_host(struct train *train, struct host *host)
 {

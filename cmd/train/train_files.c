@@ -112,33 +112,22 @@ static int store_prepared(struct train *train, struct error *err)
 
 int train_record(struct train *train, struct error *err)
 {
-	struct buf recipe = { 0 }, hosts = { 0 };
-	int status;
+	SCOPED_BUF struct buf recipe = { 0 };
+	SCOPED_BUF struct buf hosts = { 0 };
 
 	settings_print(&train->load->resolved, &recipe);
 	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);
-	status = store_prepared(train, err);
-	if (status == 0)
-		status = rundir_record(&train->rundir, &recipe, &hosts, err);
-	if (status == 0)
-		status = train_snapshot_record(train, err);
-	if (status == 0)
-		status = environment_save(&train->files.environment, train->rundir.path, err);
-	if (status == 0)
-		status = train_inputs_record(train, err);
-	if (status == 0 && train->load->census)
-		status = run_file_write_json(train->rundir.path, RUNDIR_CENSUS, train->load->census,
-					     err);
-	buf_release(&recipe);
-	buf_release(&hosts);
-	return status;
+	if (store_prepared(train, err) < 0 ||
+	    rundir_record(&train->rundir, &recipe, &hosts, err) < 0 ||
+	    train_snapshot_record(train, err) < 0 ||
+	    environment_save(&train->files.environment, train->rundir.path, err) < 0)
+		return -1;
+	return train_inputs_record(train, err);
 }
 
 void train_files_release(struct train *train)
 {
 	provision_files_release(&train->files);
-	inputs_release(&train->inputs);
-	json_free(train->census);
+	train_inputs_release(train);
 	json_free(train->owners);
-	input_history_release(&train->history);
 }

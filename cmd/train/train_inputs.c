@@ -8,6 +8,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_census.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
@@ -172,7 +173,7 @@ static int keep_schema(struct train *train, struct error *err)
 	return 0;
 }
 
-int train_inputs_resume(struct train *train, struct error *err)
+static int compare_inputs(struct train *train, struct error *err)
 {
 	/* Waiting workers may have trained on a version that no checkpoint has. */
 	uint64_t step = train->restore_dir && !orphans_may_wait(train->rundir.path)
@@ -195,9 +196,14 @@ int train_inputs_resume(struct train *train, struct error *err)
 	return 0;
 }
 
+int train_inputs_resume(struct train *train, struct error *err)
+{
+	return compare_inputs(train, err) < 0 ? -1 : train_census_open(train, err);
+}
+
 /* An elastic run may start after its newest checkpoint, with adopted workers, and may later fall
  * back to that checkpoint. */
-int train_inputs_record(struct train *train, struct error *err)
+static int record_history(struct train *train, struct error *err)
 {
 	struct input_history *history = &train->history;
 	uint64_t step = train->restore.step;
@@ -216,6 +222,28 @@ int train_inputs_record(struct train *train, struct error *err)
 	if (train->inputs.count || train->history.count)
 		input_history_add(&train->history, &train->inputs);
 	return input_history_write(&train->history, train->rundir.path, err);
+}
+
+int train_inputs_record(struct train *train, struct error *err)
+{
+	return record_history(train, err) < 0 ? -1 : train_census_record(train, err);
+}
+
+void train_inputs_add_result(const struct train *train, struct json *result)
+{
+	struct error why;
+
+	if (input_history_overlaps(&train->history, &train->inputs, &why))
+		json_add_bool(result, "test_may_overlap_train", true);
+	json_copy_member(result, train->load->census, "unmatched");
+	json_copy_member(result, train->load->census, "dropped");
+}
+
+void train_inputs_release(struct train *train)
+{
+	inputs_release(&train->inputs);
+	input_history_release(&train->history);
+	json_free(train->census);
 }
 
 void train_inputs_warn(struct train *train, bool failed)

@@ -14,7 +14,6 @@
 #include "cmd/recipe/job_load_model.h"
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_census.h"
 #include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_layout.h"
@@ -425,10 +424,8 @@ int train_plan_renew(struct train *train)
 	struct network_env env = train_network(train);
 	struct train_plan *plan = &train->plan;
 	struct error err;
-	int status = train_census_renew(train);
+	int status;
 
-	if (status != EXIT_DONE)
-		return status;
 	clear_plan(plan);
 	if (train_plan_prepare(train, &err) < 0)
 		return train_give_up(train, EXIT_FAILED, &err);
