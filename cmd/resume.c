@@ -24,6 +24,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/members.h"
 #include "lib/elastic/orphans.h"
@@ -252,17 +253,14 @@ struct before {
 
 static int read_before(const struct train *train, struct before *before, struct error *err)
 {
-	int status = 0;
-
-	for (size_t i = 0; i < ARRAY_SIZE(records) && status == 0; i++) {
-		char *path = rundir_file(&train->rundir, records[i]);
+	for (size_t i = 0; i < ARRAY_SIZE(records); i++) {
+		SCOPED_FREE char *path = rundir_file(&train->rundir, records[i]);
 
 		before[i].there = file_exists(path);
-		if (before[i].there)
-			status = file_read(&before[i].text, path, SIZE_MAX / 2, err);
-		free(path);
+		if (before[i].there && file_read(&before[i].text, path, SIZE_MAX / 2, err) < 0)
+			return -1;
 	}
-	return status;
+	return 0;
 }
 
 /* True if the recorded recipe, which includes --hosts, is no longer `before`. */
@@ -399,18 +397,14 @@ static char *resume_hosts(const struct train *train)
 /* An ensemble that a sweep has assembled from other runs has never had hosts. */
 static int open_hosts(struct train *train, struct error *err)
 {
-	char *hosts = resume_hosts(train);
-	int status;
+	SCOPED_FREE char *hosts = resume_hosts(train);
 
 	if (train->load->job.layers.ensemble && !run_file_exists(train->rundir.path, RUNDIR_HOSTS))
-		status = error_set(err,
-				   "'%s' is an ensemble of finished runs, and cannot be resumed; "
-				   "to add members, repeat the sweep with a larger --adanet",
-				   train->rundir.path);
-	else
-		status = train_hosts(train, hosts, err);
-	free(hosts);
-	return status;
+		return error_set(err,
+				 "'%s' is an ensemble of finished runs, and cannot be resumed; "
+				 "to add members, repeat the sweep with a larger --adanet",
+				 train->rundir.path);
+	return train_hosts(train, hosts, err);
 }
 
 /* A new layout is shown unless it needs measurements. */

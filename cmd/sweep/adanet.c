@@ -22,6 +22,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/config/grid.h"
 #include "lib/rundir/layout.h"
@@ -205,27 +206,23 @@ static int open_iteration(struct sweep *sweep, const struct search *search)
 {
 	const char *hidden = buf_text(&search->hidden);
 	size_t done = search->mixture.count;
-	char *seed = xasprintf("model.seed_offset=%zu",
-			       search->load.job.model_params.seed_offset + done);
-	char *depths = xasprintf("model.hidden=[%s],[%s,%s]", hidden, hidden, search->width);
+	SCOPED_FREE char *seed = xasprintf("model.seed_offset=%zu",
+					   search->load.job.model_params.seed_offset + done);
+	SCOPED_FREE char *depths =
+		xasprintf("model.hidden=[%s],[%s,%s]", hidden, hidden, search->width);
+	SCOPED_FREE char *dir = xasprintf("%s/iteration-%zu", search->dir, done + 1);
 	struct train_flags flags = search->flags->train;
 	struct error err;
-	int status;
 
 	sweep->grid = settings_clone(search->grid);
 	settings_remove(&sweep->grid, "model.seed_offset");
 	if (search->hidden.length)
 		settings_remove(&sweep->grid, "model.hidden");
-	flags.run_dir = xasprintf("%s/iteration-%zu", search->dir, done + 1);
+	flags.run_dir = dir;
 	if (grid_add(&sweep->grid, seed, true, &err) < 0 ||
 	    (search->hidden.length && grid_add(&sweep->grid, depths, false, &err) < 0))
-		status = output_failure(EXIT_USAGE, &err);
-	else
-		status = sweep_open(sweep, &flags);
-	free(flags.run_dir);
-	free(depths);
-	free(seed);
-	return status;
+		return output_failure(EXIT_USAGE, &err);
+	return sweep_open(sweep, &flags);
 }
 
 static bool has_diverged(const struct sweep_run *run)
@@ -406,11 +403,11 @@ static void print_search(const struct search *search, const struct json *ensembl
 static int finish(const struct search *search)
 {
 	const struct mixture *mixture = &search->mixture;
-	struct json *json = json_object_new(), *ensemble = json_object_new();
+	SCOPED_JSON struct json *json = json_object_new();
+	SCOPED_JSON struct json *ensemble = json_object_new();
 	struct json *members = json_array_new();
-	char *dir = path_join(search->dir, "ensemble");
+	SCOPED_FREE char *dir = path_join(search->dir, "ensemble");
 	struct error err;
-	int status = EXIT_DONE;
 
 	for (size_t j = 0; j < mixture->count; j++)
 		json_add_text(members, NULL, search->members[j].dir);
@@ -420,17 +417,15 @@ static int finish(const struct search *search)
 	json_add_real(ensemble, "objective", mixture->objective);
 	if (ensemble_write(dir, search->members, mixture->weight, mixture->count, &err) < 0 ||
 	    ensemble_evaluate(ensemble, dir, &err) < 0)
-		status = output_failure(EXIT_FAILED, &err);
+		return output_failure(EXIT_FAILED, &err);
 	json_add(json, "iterations", json_clone(search->iterations));
 	json_add_text(json, "stopped", search->stopped);
-	json_add(json, "ensemble", ensemble);
-	if (status == EXIT_DONE && search->flags->train.common.json)
+	json_add(json, "ensemble", json_clone(ensemble));
+	if (search->flags->train.common.json)
 		output_json(json);
-	else if (status == EXIT_DONE)
+	else
 		print_search(search, ensemble);
-	json_free(json);
-	free(dir);
-	return status;
+	return EXIT_DONE;
 }
 
 static int grow(struct search *search)
