@@ -2,7 +2,6 @@
 #include "cmd/train/command.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,8 +10,10 @@
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/metrics_scan.h"
 #include "lib/rundir/programs.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
@@ -25,11 +26,10 @@ static bool is_command(const struct train *train)
 
 uint32_t command_restarts(const struct train *train)
 {
-	char *path = rundir_file(&train->rundir, RUNDIR_STARTS);
+	SCOPED_FREE char *path = rundir_file(&train->rundir, RUNDIR_STARTS);
 	uint64_t count = file_number(path, "");
 	bool continues = is_command(train) && (train->load->recorded || train->begun);
 
-	free(path);
 	return continues && count < UINT32_MAX ? (uint32_t)count : 0;
 }
 
@@ -56,45 +56,32 @@ static void add_step(struct progress_totals *totals, const struct json *row)
 	traffic_add(&totals->traffic, &traffic);
 }
 
-static void add_steps(struct progress_totals *totals, const char *path)
+static void add_steps(struct progress_totals *totals, const char *run_dir)
 {
-	FILE *in = fopen(path, "re");
-	struct error ignored;
-	size_t capacity = 0;
-	char *line = NULL;
+	struct metrics_scan scan = metrics_scan_open(run_dir);
 
-	if (!in)
-		return;
-	while (getline(&line, &capacity, in) > 0) {
-		struct json *row = strstr(line, "\"kind\":\"step\"")
-					   ? json_parse(line, strlen(line), &ignored)
-					   : NULL;
+	while (metrics_scan_next(&scan, "step")) {
+		SCOPED_JSON struct json *row = metrics_scan_row(&scan);
 
 		if (row)
 			add_step(totals, row);
-		json_free(row);
 	}
-	fclose(in);
-	free(line);
+	metrics_scan_close(&scan);
 }
 
 /* A killed run has no result, but it has metrics. */
 void command_read_totals(struct train *train)
 {
-	struct json *result;
-	char *path;
+	SCOPED_JSON struct json *result = NULL;
 
 	if (!command_restarts(train))
 		return;
 	result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	train->totals.elapsed_s = json_get_real(result, "elapsed_s", 0);
 	train->totals.parameters = json_get_count(result, "parameters", 0);
-	path = rundir_file(&train->rundir, RUNDIR_METRICS);
-	add_steps(&train->totals, path);
+	add_steps(&train->totals, train->rundir.path);
 	if (json_get(result, "bytes_sent")) /* includes the traffic after the last step */
 		train->totals.traffic = traffic_of(result);
-	json_free(result);
-	free(path);
 }
 
 void command_adjust_launch(const struct train *train, struct launch *launch)
@@ -133,12 +120,10 @@ void command_watch(const struct train *train, struct programs *programs, struct 
 
 uint64_t command_saved_step(const struct train *train, uint64_t step)
 {
-	char *path = xasprintf("%s/" RUNDIR_CHECKPOINTS "/step-%llu", train->rundir.path,
-			       (unsigned long long)step);
-	bool saved = command_restarts(train) && file_exists(path);
+	SCOPED_FREE char *path = xasprintf("%s/" RUNDIR_CHECKPOINTS "/step-%llu",
+					   train->rundir.path, (unsigned long long)step);
 
-	free(path);
-	return saved ? step : 0;
+	return command_restarts(train) && file_exists(path) ? step : 0;
 }
 
 void command_record_start(const struct train *train)
