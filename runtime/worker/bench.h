@@ -2,7 +2,8 @@
 #ifndef DSTRAIN_RUNTIME_WORKER_BENCH_H
 #define DSTRAIN_RUNTIME_WORKER_BENCH_H
 
-/* Thread function like rank_main: reports READY, DONE or FAILED, and rank 0 a ROW for each size. */
+/* Thread function like rank_train_main: reports READY, DONE or FAILED, and rank 0 a ROW for each
+ * size. */
 void *bench_main(void *rank);
 
 #endif

@@ -1,4 +1,4 @@
-/* Lifecycle of a rank in a worker process: build, connect, restore, train, finish. */
+/* A rank in a worker process, of any kind: its connections and its reports to the orchestrator. */
 #ifndef DSTRAIN_RUNTIME_WORKER_RANK_H
 #define DSTRAIN_RUNTIME_WORKER_RANK_H
 
@@ -67,24 +67,21 @@ struct rank {
 	atomic_bool done; /* it finished all steps of the run, not only of its view */
 };
 
-/* Thread function: reports READY, steps, DONE or FAILED through the outbox; returns NULL. */
-void *rank_main(void *rank);
-
+/* Lets rank_watch detect hangs of the calling thread, which is the rank's own. */
+int rank_watch_thread(struct rank *rank, struct error *err);
 /* Adds the rank's state to a heartbeat if it has computed or waited for long. If it hangs in a GPU
  * library, reports FAILED and exits. Call it from another thread. */
 void rank_watch(struct rank *rank, struct buf *frames);
 /* Makes the rank leave its view by failing all its waits. Call it from another thread. */
 void rank_abort(struct rank *rank);
-/* Saves the state after the last step in rank->memory, as soon as that state is stable. If no newer
- * state is available by the deadline (clock_now), keeps the previous state. Call it from another
- * thread; the rank may stay blocked afterwards. */
-void rank_keep(struct rank *rank, double deadline);
 
 /* Counts the ranks below `limit` that are on this rank's host. */
 size_t rank_count_local(const struct rank *rank, uint32_t limit);
 
 /* Connects to the peers, for any kind of rank; NULL and err if they cannot be reached. */
 struct net *rank_connect(struct rank *rank, struct error *err);
+/* Makes libraries that open their own connections use the transport's network. */
+void rank_select_interface(const struct rank *rank);
 /* Reports READY, and blocks until START. For ranks without a model. `known` may be NULL. */
 void rank_await_start(const struct rank *rank, const struct control_ready *known);
 void rank_done(const struct rank *rank,

@@ -27,6 +27,7 @@
 #include "runtime/train/gate.h"
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/rank.h"
+#include "runtime/worker/rank_train.h"
 
 #define LEAVE_S 20.0 /* limit for a script's or GPU's step; a hung rank keeps no state */
 #define SEND_S	1e7  /* no limit: a frame that is cut short would corrupt the stream */
@@ -61,7 +62,8 @@ static void *reexec_main(void *arg)
 
 		while (!rank->over && reexec->deadline == 0)
 			clock_sleep(LOOK_S);
-		rank_keep(rank, reexec->deadline > 0 ? reexec->deadline : clock_now() + LEAVE_S);
+		rank_train_keep(rank,
+				reexec->deadline > 0 ? reexec->deadline : clock_now() + LEAVE_S);
 	}
 	reexec_report(reexec);
 	outbox_wait(reexec->outbox, 0, clock_now() + SEND_S);

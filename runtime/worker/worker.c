@@ -48,6 +48,7 @@
 #include "runtime/worker/listen.h"
 #include "runtime/worker/probe.h"
 #include "runtime/worker/rank.h"
+#include "runtime/worker/rank_train.h"
 #include "runtime/worker/reexec.h"
 #include "runtime/worker/relay_client.h"
 
@@ -204,7 +205,7 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 				       : worker->plan.probe[0]		? probe_main
 				       : job_adopts(env->job)		? adopt_main
 				       : job_launches(env->job)		? launch_main
-									: rank_main;
+									: rank_train_main;
 	uint32_t started = 0;
 	struct error err;
 	int problem = 0;
