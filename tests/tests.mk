@@ -40,7 +40,7 @@ $(OUT)/tests/bench/programs/gemm: $(OUT)/tests/bench/programs/gemm.o $(LIBRARY)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lopenblas
 
 # Fuzzers read files and messages. Code that does not parse input comes from the plain build, which saves minutes.
-BLIND   := cmd/% $(addprefix lib/,elastic/% metrics/% orchestrator/% plan/% provision/% queue/% rundir/% schedule/% ssh/% survey/%) $(addprefix runtime/,checkpoint/% coll/% \
+BLIND   := cmd/% $(addprefix lib/,elastic/% metrics/% orchestrator/% plan/% provision/% queue/% rundir/% schedule/% ssh/% survey/%) $(addprefix runtime/,agent/% checkpoint/% coll/% \
            device/% exchange/% gpu/% infer/% job/% model/gpu% onnx/% optim/% probe/% sync/% train/% worker/%)
 READ    := $(patsubst %.c,$(OUT)/%.o,$(filter-out $(BLIND),$(SOURCES)) cmd/recipe/job_load.c cmd/simulate/trace.c)
 $(OUT)/libread.a: $(READ)
