@@ -73,15 +73,17 @@ void recovery_lock(struct recovery *recovery)
 
 void recovery_begin_average(struct recovery *recovery)
 {
-	const struct backend *backend = recovery->parts->backend;
+	const struct backend *backend;
 
 	if (!recovery->copy)
 		return;
+	backend = recovery->parts->backend;
 	memcpy(recovery->copy, backend->weight, model_count(backend->model) * sizeof(float));
 	recovery->weight = recovery->copy;
 }
 
 void recovery_end_average(struct recovery *recovery)
 {
-	recovery->weight = recovery->parts->backend->weight;
+	if (recovery->copy)
+		recovery->weight = recovery->parts->backend->weight;
 }
