@@ -21,7 +21,7 @@ void recovery_init(struct recovery *recovery, const struct checkpoint_parts *par
 	recovery->readable = recovery->lock && !backend->ops->save && !backend->info.device[0];
 	recovery->completed = recovery->first_step = first_step;
 	recovery->weight = backend->weight;
-	if (averages)
+	if (recovery->lock && averages)
 		recovery->copy = xaligned(model_count(backend->model) * sizeof(float));
 }
 
@@ -73,17 +73,15 @@ void recovery_lock(struct recovery *recovery)
 
 void recovery_begin_average(struct recovery *recovery)
 {
-	const struct backend *backend;
+	const struct backend *backend = recovery->parts->backend;
 
 	if (!recovery->copy)
 		return;
-	backend = recovery->parts->backend;
 	memcpy(recovery->copy, backend->weight, model_count(backend->model) * sizeof(float));
 	recovery->weight = recovery->copy;
 }
 
 void recovery_end_average(struct recovery *recovery)
 {
-	if (recovery->copy)
-		recovery->weight = recovery->parts->backend->weight;
+	recovery->weight = recovery->parts->backend->weight;
 }

@@ -30,7 +30,7 @@ struct recovery {
 	float *copy; /* weights from before the current average; NULL: no copy is needed */
 };
 
-/* Call it before the first step. `averages`: a strategy may average the weights in place. */
+/* Call it before the first step of any run. `averages`: the weights may be averaged in place. */
 void recovery_init(struct recovery *recovery, const struct checkpoint_parts *parts,
 		   size_t first_step, bool averages);
 /* Writes the state after the last completed step. No other thread may modify the state. */
