@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/system/clock.h"
 #include "runtime/data/core/order.h"
@@ -21,7 +22,7 @@
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/methods/vertical/vertical_part.h"
+#include "runtime/model/weights.h"
 #include "runtime/transport/transport.h"
 
 #define PROBE 0.1 /* root mean square of the step that measures the curvature */
@@ -38,6 +39,18 @@ struct top {
 	float *weight, *grad;
 	struct sparse_row *rows; /* [most] */
 	uint32_t *indices;	 /* [most] */
+};
+
+/* A host's part of a model whose first weight is split by inputs. The part's columns of the first
+ * weight are one tensor for the numeric inputs and one for the categories, unless these are
+ * adjacent. */
+struct vertical_part {
+	const struct model *whole;
+	const uint32_t *inputs; /* [local] see struct pooled_columns */
+	size_t local;
+	bool holds;	/* it also has all later tensors */
+	size_t width;	/* output: outputs of the first layer */
+	size_t leading; /* output: inputs in the first tensor */
 };
 
 struct vertical {
@@ -74,6 +87,14 @@ static struct vertical *vertical_of(struct backend *backend)
 static const struct vertical *vertical_is(const struct backend *backend)
 {
 	return (const struct vertical *)(const void *)backend;
+}
+
+/* Returns the offset of the first layer's weight for output o and the host's feature k. */
+static size_t vertical_part_index(const struct vertical_part *part, size_t o, size_t k)
+{
+	if (k < part->leading)
+		return o * part->leading + k;
+	return part->width * part->leading + o * (part->local - part->leading) + k - part->leading;
 }
 
 static size_t local_steps(const struct vertical *v)
@@ -438,6 +459,65 @@ static int build_top(struct vertical *v, struct error *err)
 	v->batch.rows = top->rows = xcalloc(v->most, sizeof(*top->rows));
 	for (size_t i = 0; i < v->most; i++)
 		top->rows[i] = (struct sparse_row){ top->indices + i, &one, 1 };
+	return 0;
+}
+
+static struct tensor slice_inputs(const struct tensor *whole, size_t first, size_t length)
+{
+	struct tensor slice = *whole;
+
+	slice.whole = whole->shape;
+	slice.shape.dim[1] = length;
+	slice.count = shape_count(&slice.shape);
+	slice.placement = (struct placement){
+		.kind = PLACEMENT_SPLIT, .axis = 1, .first = first, .length = length
+	};
+	return slice;
+}
+
+/* Returns an outline of the part's tensors. */
+static struct model *vertical_part_outline(struct vertical_part *part)
+{
+	size_t count, used = 0, offset = 0, leading = 0;
+	const struct tensor *whole = model_tensors(part->whole, &count);
+	SCOPED_FREE struct tensor *own = xcalloc(count + 1, sizeof(*own));
+	const uint32_t *inputs = part->inputs;
+
+	while (leading < part->local && inputs[leading] == inputs[0] + leading)
+		leading++;
+	part->leading = leading;
+	part->width = whole->shape.dim[0];
+	if (leading > 0)
+		own[used++] = slice_inputs(whole, inputs[0], leading);
+	if (leading < part->local)
+		own[used++] = slice_inputs(whole, inputs[leading], part->local - leading);
+	for (size_t i = 1; i < count && part->holds; i++)
+		own[used++] = whole[i];
+	for (size_t i = 0; i < used; offset += own[i++].count)
+		own[i].offset = offset;
+
+	return model_outline(own, used);
+}
+
+/* Takes the part's share of the whole model's weights: from `path`, or random if that is NULL. */
+static int vertical_part_init(const struct vertical_part *part, const char *path, float *weight,
+			      struct error *err)
+{
+	size_t tensors, count = model_count(part->whole);
+	const struct tensor *first = model_tensors(part->whole, &tensors);
+	SCOPED_FREE float *whole = xaligned(count * sizeof(*whole));
+
+	if (!path)
+		model_init(part->whole, whole);
+	else if (weights_read_file(whole, part->whole, path, err) < 0)
+		return -1;
+	for (size_t k = 0; k < part->local; k++)
+		for (size_t o = 0; o < part->width; o++)
+			weight[vertical_part_index(part, o, k)] =
+				whole[o * first->shape.dim[1] + part->inputs[k]];
+	if (part->holds)
+		memcpy(weight + part->width * part->local, whole + first->count,
+		       (count - first->count) * sizeof(*whole));
 	return 0;
 }
 
