@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cmd/recipe/job_aggregation.h"
+#include "cmd/recipe/job_mesh.h"
 #include "cmd/recipe/loaded_job.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -69,25 +70,6 @@ static void check_aggregators(struct job_load *load, const struct model *model, 
 	if (aggregation_choose(&plan, &env, &err) < 0)
 		job_load_problem(load, "sync.aggregator_memory", "%s", err.text);
 	aggregation_release(&plan);
-}
-
-/* Returns false if the model cannot be divided as the recipe requests. Any part checks all cuts. */
-static bool check_cuts(struct job_load *load, struct model_env env)
-{
-	const struct job *job = &load->job;
-	const char *key = job->parallel.blocks.count ? "parallel.blocks" : job_dividing_key(job);
-	const struct position first = { .count = { 1, job_stages(job), job->parallel.tensor } };
-	struct model *stage = NULL;
-	struct error err;
-
-	env.part = job_model_part(job, &first);
-	if ((env.part.stages > 1 || env.part.members > 1) &&
-	    job_model_new(&stage, job, &env, &err) < 0) {
-		job_load_problem(load, key, "%s", err.text);
-		return false;
-	}
-	model_free(stage);
-	return true;
 }
 
 static int check_strategy(const struct job *job, const struct model *model, size_t ranks,
@@ -167,7 +149,7 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 		job_load_problem(load, "sync.strategy", "%s", err.text);
 	if (!model)
 		return NULL;
-	check_cuts(load, env);
+	job_mesh_check(load, &env);
 	check_additive(load, model);
 	check_aggregators(load, model, ranks);
 	if (job_private_match(job, model, &err) < 0)
@@ -227,7 +209,7 @@ static bool check_pretrained(struct job_load *load, const struct data_format *fo
 		env.plan_only = true;
 		if (job_model_new(&model, &load->job, &env, &err) < 0)
 			job_load_problem(load, "model.preset", "%s", err.text);
-		valid = model && check_cuts(load, env);
+		valid = model && job_mesh_check(load, &env);
 	}
 	model_free(model);
 	dataset_release(&data);

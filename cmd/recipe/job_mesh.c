@@ -1,4 +1,4 @@
-/* Applies a layout to the section `parallel` of a job. */
+/* Checks the section `parallel` of a job, and applies a layout to it. */
 #include "cmd/recipe/job_mesh.h"
 
 #include <stdlib.h>
@@ -42,6 +42,26 @@ void job_mesh_drop_stale(struct settings *given)
 		drop_stored(given, "parallel.order", 0);
 	}
 	drop_stored(given, "parallel.blocks", (size_t)stages);
+}
+
+/* Any part checks all cuts. */
+bool job_mesh_check(struct job_load *load, const struct model_env *whole)
+{
+	const struct job *job = &load->job;
+	const char *key = job->parallel.blocks.count ? "parallel.blocks" : job_dividing_key(job);
+	const struct position first = { .count = { 1, job_stages(job), job->parallel.tensor } };
+	struct model_env env = *whole;
+	struct model *stage = NULL;
+	struct error err;
+
+	env.part = job_model_part(job, &first);
+	if ((env.part.stages > 1 || env.part.members > 1) &&
+	    job_model_new(&stage, job, &env, &err) < 0) {
+		job_load_problem(load, key, "%s", err.text);
+		return false;
+	}
+	model_free(stage);
+	return true;
 }
 
 static struct opt_counts read_counts(const struct json *list)
