@@ -1,12 +1,27 @@
 /* The state that the ADMM solvers share. */
 #include "runtime/methods/solver/admm.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "runtime/data/core/data.h"
+
+static size_t list_duals(void *state, struct state_array *arrays)
+{
+	struct admm *admm = state;
+
+	arrays[0] = (struct state_array){ "duals", admm->duals, admm->dual_count };
+	return admm->dual_count > 0;
+}
+
+const struct sync_array admm_arrays[] = {
+	{ .list = list_duals },
+	{ SYNC_VECTOR(struct admm, curvature) },
+	{ SYNC_VECTOR(struct admm, stiffness) },
+	{ SYNC_VECTOR(struct admm, centre) },
+	{ 0 },
+};
 
 void admm_init(struct admm *admm, const struct admm_params *params, const struct sync_env *env,
 	       size_t vectors)
@@ -16,16 +31,12 @@ void admm_init(struct admm *admm, const struct admm_params *params, const struct
 
 	admm->env = *env;
 	admm->params = *params;
-	admm->scale = xcalloc(count + 1, sizeof(float));
-	admm->curvature = xcalloc(count, sizeof(float));
-	admm->stiffness = xcalloc(count, sizeof(float));
-	admm->centre = xcalloc(count, sizeof(float));
-	admm->work = xcalloc(ADMM_WORK * count, sizeof(float));
+	admm->scale = sync_own(env, xcalloc(count + 1, sizeof(float)));
+	admm->work = sync_own(env, xcalloc(ADMM_WORK * count, sizeof(float)));
 	admm->vector_count = vectors;
-	admm->vectors = xcalloc(vectors * count, sizeof(float));
 	if (!objective->traits.smooth)
 		admm->dual_count = objective->samples * objective->traits.outputs;
-	admm->duals = xcalloc(admm->dual_count, sizeof(float));
+	admm->duals = sync_own(env, xcalloc(admm->dual_count, sizeof(float)));
 }
 
 static void write_stamp(const struct admm *admm, size_t step, float *stamp)
@@ -87,35 +98,12 @@ void admm_end(struct admm *admm, size_t step)
 	write_stamp(admm, step + 1, admm->stamp);
 }
 
-/* Every pass but the first can add a pair to the history. */
+/* Counts `scale` and `work`. Every pass but the first can add a pair to the history. */
 struct sync_memory admm_memory(const void *params, const struct sync_sizes *sizes)
 {
 	size_t pairs = numbers_min(((const struct admm_params *)params)->passes - 1, ADMM_PAIRS);
 
 	(void)sizes;
-	return (struct sync_memory){ .messages = 2 * (double)pairs };
-}
-
-size_t admm_state(void *memory, struct state_array *arrays)
-{
-	struct admm *admm = memory;
-
-	arrays[0] = (struct state_array){ "stamp", admm->stamp, ARRAY_SIZE(admm->stamp) };
-	arrays[1] = (struct state_array){ "vectors", admm->vectors,
-					  admm->vector_count * admm->env.count };
-	arrays[2] = (struct state_array){ "duals", admm->duals, admm->dual_count };
-	return admm->dual_count ? 3 : 2;
-}
-
-void admm_release(void *memory)
-{
-	struct admm *admm = memory;
-
-	free(admm->scale);
-	free(admm->curvature);
-	free(admm->stiffness);
-	free(admm->centre);
-	free(admm->work);
-	free(admm->vectors);
-	free(admm->duals);
+	return (struct sync_memory){ .arrays = OBJECTIVE_COPIES + 1 + ADMM_WORK - 2 * ADMM_PAIRS,
+				     .messages = 2 * (double)pairs };
 }

@@ -49,13 +49,18 @@ int admm_begin(struct admm *admm, size_t step, struct error *err);
 /* Minimises f_r(x) + 1/2 sum_k stiffness_k (x_k - centre_k)^2, starting from x. */
 void admm_solve(struct admm *admm, size_t step, float *x);
 void admm_end(struct admm *admm, size_t step);
-/* Hooks of a strategy whose state begins with a struct admm. */
-size_t admm_state(void *admm, struct state_array *arrays);
-void admm_release(void *admm);
+
+/* Rows of the arrays of a solver with `n` vectors, whose state begins with a struct admm. */
+/* clang-format off */
+#define ADMM_ARRAYS(n) \
+	{ "stamp", SYNC_FLOATS(struct admm, stamp) }, \
+	{ "vectors", SYNC_VECTORS(struct admm, vectors, n) }, \
+	{ .table = admm_arrays }
+/* clang-format on */
+extern const struct sync_array admm_arrays[];
 
 /* The two forms of admm_solve: L-BFGS, and dual coordinate ascent for the hinge loss. */
 enum { ADMM_PAIRS = 8, ADMM_WORK = 2 * ADMM_PAIRS + 4 }; /* L-BFGS history; vectors in `work` */
-enum { ADMM_COPIES = ADMM_WORK - 2 * ADMM_PAIRS + 4 };	 /* without `vectors` and the history */
 
 /* The history becomes resident only as far as the local solver needs it. */
 struct sync_memory admm_memory(const void *params, const struct sync_sizes *sizes);

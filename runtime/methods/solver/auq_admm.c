@@ -44,6 +44,11 @@ struct state {
 	struct params params;
 };
 
+static const struct sync_array arrays[] = {
+	ADMM_ARRAYS(VECTORS),
+	{ 0 },
+};
+
 static float *vector(const struct state *state, size_t which)
 {
 	return state->admm.vectors + which * state->admm.env.count;
@@ -164,13 +169,11 @@ const struct sync_strategy sync_auq_admm = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.replicated = true,
 	.own_samples = true,
-	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS,
 	.memory = admm_memory,
 	SOLVER_MEMBERS(&solver),
 	.init = auq_init,
-	.state = admm_state,
-	.fini = admm_release,
 };

@@ -17,10 +17,8 @@
 #include "runtime/methods/solver/solver.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
 
@@ -60,6 +58,13 @@ struct state {
 	} sizes;
 };
 
+static const struct sync_array arrays[] = {
+	{ "drs.iterates", SYNC_VECTORS(struct state, origin, 3) },
+	{ "drs.sizes", SYNC_FLOATS(struct state, sizes) },
+	{ SYNC_VECTORS(struct state, point, 3) },
+	{ 0 },
+};
+
 static int drs_init(void *memory, const void *params, const struct sync_env *env, struct error *err)
 {
 	struct state *state = memory;
@@ -67,10 +72,8 @@ static int drs_init(void *memory, const void *params, const struct sync_env *env
 	(void)err;
 	state->env = *env;
 	state->params = *(const struct params *)params;
-	state->origin = xcalloc(3 * env->count, sizeof(float));
 	state->z = state->origin + env->count;
 	state->sum = state->z + env->count;
-	state->point = xcalloc(3 * env->count, sizeof(float));
 	state->grad = state->point + env->count;
 	state->mean = state->grad + env->count;
 	return 0;
@@ -161,22 +164,11 @@ static int drs_iterate(void *memory, size_t step, float *weight, struct error *e
 	return 0;
 }
 
-static size_t drs_state(void *memory, struct state_array *arrays)
+static struct sync_memory drs_memory(const void *params, const struct sync_sizes *sizes)
 {
-	struct state *state = memory;
-
-	arrays[0] = (struct state_array){ "drs.iterates", state->origin, 3 * state->env.count };
-	arrays[1] = (struct state_array){ "drs.sizes", (float *)&state->sizes,
-					  sizeof(state->sizes) / sizeof(float) };
-	return 2;
-}
-
-static void drs_fini(void *memory)
-{
-	struct state *state = memory;
-
-	free(state->origin);
-	free(state->point);
+	(void)params;
+	(void)sizes;
+	return (struct sync_memory){ .arrays = OBJECTIVE_COPIES };
 }
 
 static const struct solver solver = { .iterations = 400,
@@ -189,12 +181,11 @@ const struct sync_strategy sync_drs = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.replicated = true,
-	.copies = OBJECTIVE_COPIES + 6,
+	.memory = drs_memory,
 	SOLVER_MEMBERS(&solver),
 	.init = drs_init,
-	.state = drs_state,
-	.fini = drs_fini,
 };

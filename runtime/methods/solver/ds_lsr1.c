@@ -13,7 +13,6 @@
 #include "runtime/methods/solver/solver.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -54,6 +53,12 @@ struct state {
 	float *step, *residual, *direction, *product; /* [count] each, in one block */
 };
 
+static const struct sync_array arrays[] = {
+	{ "ds_lsr1.radius", SYNC_FLOATS(struct state, radius) },
+	{ SYNC_VECTORS(struct state, step, 4) },
+	{ 0 },
+};
+
 static size_t triangle(size_t rows)
 {
 	return rows * (rows + 1) / 2;
@@ -70,13 +75,12 @@ static int ds_lsr1_init(void *memory, const void *given, const struct sync_env *
 	state->env = *env;
 	state->m = m;
 	state->radius = (float)params->radius;
-	state->s = xcalloc(2 * m * count, sizeof(float));
+	state->s = sync_own(env, xcalloc(2 * m * count, sizeof(float)));
 	state->y = state->s + m * count;
-	state->grad = xcalloc(count + triangle(m), sizeof(float));
-	state->inverse = xcalloc(m * m + m, sizeof(double));
+	state->grad = sync_own(env, xcalloc(count + triangle(m), sizeof(float)));
+	state->inverse = sync_own(env, xcalloc(m * m + m, sizeof(double)));
 	state->solved = state->inverse + m * m;
-	state->small = xcalloc(m, sizeof(float));
-	state->step = xcalloc(4 * count, sizeof(float));
+	state->small = sync_own(env, xcalloc(m, sizeof(float)));
 	state->residual = state->step + count;
 	state->direction = state->residual + count;
 	state->product = state->direction + count;
@@ -243,27 +247,13 @@ static int ds_lsr1_iterate(void *memory, size_t step, float *weight, struct erro
 	return try_step(state, value, weight, err);
 }
 
-static size_t ds_lsr1_state(void *memory, struct state_array *arrays)
-{
-	arrays[0] = (struct state_array){ "ds_lsr1.radius", &((struct state *)memory)->radius, 1 };
-	return 1;
-}
-
-static void ds_lsr1_fini(void *memory)
-{
-	struct state *state = memory;
-
-	free(state->s);
-	free(state->grad);
-	free(state->inverse);
-	free(state->small);
-	free(state->step);
-}
-
+/* Counts `grad`, `s` and `y`. */
 static struct sync_memory ds_lsr1_memory(const void *params, const struct sync_sizes *sizes)
 {
+	const struct params *given = params;
+
 	(void)sizes;
-	return (struct sync_memory){ .arrays = 2 * (double)((const struct params *)params)->pairs };
+	return (struct sync_memory){ .arrays = OBJECTIVE_COPIES + 1 + 2 * (double)given->pairs };
 }
 
 static const struct solver solver = { .iterations = 100,
@@ -276,13 +266,11 @@ const struct sync_strategy sync_ds_lsr1 = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.replicated = true,
-	.copies = OBJECTIVE_COPIES + 5,
 	.memory = ds_lsr1_memory,
 	SOLVER_MEMBERS(&solver),
 	.init = ds_lsr1_init,
-	.state = ds_lsr1_state,
-	.fini = ds_lsr1_fini,
 };

@@ -58,6 +58,13 @@ struct state {
 	unsigned char *messages[SIDES + 1]; /* from each neighbour, then this rank's */
 };
 
+static const struct sync_array arrays[] = {
+	ADMM_ARRAYS(VECTORS),
+	{ SYNC_VECTOR(struct state, known[0]) },
+	{ SYNC_VECTOR(struct state, known[1]) },
+	{ 0 },
+};
+
 static int gadmm_init(void *memory, const void *params, const struct sync_env *env,
 		      struct error *err)
 {
@@ -68,10 +75,8 @@ static int gadmm_init(void *memory, const void *params, const struct sync_env *e
 		return error_set(err, "sync.chain: 'links' requires link measurements; set "
 				      "plan.links to a file or 'probe', or sync.chain to 'ranks'");
 	admm_init(&state->admm, params, env, VECTORS);
-	for (int side = 0; side < SIDES; side++)
-		state->known[side] = xcalloc(env->count, sizeof(float));
 	for (int side = 0; side <= SIDES; side++)
-		state->messages[side] = xcalloc(env->count + 2, sizeof(float));
+		state->messages[side] = sync_own(env, xcalloc(env->count + 2, sizeof(float)));
 	return 0;
 }
 
@@ -313,15 +318,12 @@ static void gadmm_report(void *memory, struct drift *out)
 	out->consensus = size > 0 ? sqrt(apart / size) : 0;
 }
 
-static void gadmm_fini(void *memory)
+static struct sync_memory gadmm_memory(const void *params, const struct sync_sizes *sizes)
 {
-	struct state *state = memory;
+	struct sync_memory memory = admm_memory(params, sizes);
 
-	admm_release(&state->admm);
-	for (int side = 0; side < SIDES; side++)
-		free(state->known[side]);
-	for (int side = 0; side <= SIDES; side++)
-		free(state->messages[side]);
+	memory.arrays += SIDES + 1; /* state.messages */
+	return memory;
 }
 
 /* With two levels, the rounding error exceeds the change, so it grows in every iteration. */
@@ -356,17 +358,15 @@ const struct sync_strategy sync_gadmm = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
 	.own_samples = true,
 	.weighs = true,
-	.copies = OBJECTIVE_COPIES + ADMM_COPIES + VECTORS + 2 * SIDES + 1,
-	.memory = admm_memory,
+	.memory = gadmm_memory,
 	.planning = { .advise = gadmm_advise,
 		      .check = gadmm_check,
 		      .wants_links = gadmm_wants_links },
 	SOLVER_MEMBERS(&solver),
 	.init = gadmm_init,
 	.report = gadmm_report,
-	.state = admm_state,
-	.fini = gadmm_fini,
 };

@@ -18,7 +18,6 @@
 #include "runtime/methods/solver/solver.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -66,6 +65,13 @@ struct state {
 	} sizes;
 };
 
+static const struct sync_array arrays[] = {
+	{ "mspd.iterates", SYNC_VECTORS(struct state, x, 3) },
+	{ "mspd.sizes", SYNC_FLOATS(struct state, sizes) },
+	{ SYNC_VECTORS(struct state, u, 3) },
+	{ 0 },
+};
+
 static bool mspd_wants_links(const void *params)
 {
 	return topology_undirected_wants_links(&((const struct params *)params)->topology);
@@ -92,11 +98,9 @@ static int mspd_init(void *memory, const void *params, const struct sync_env *en
 	graph_release(&graph);
 	if (state->params.inner_batch < solver_objective(env)->samples)
 		state->batch = state->params.inner_batch;
-	state->rows = xcalloc(state->batch + 1, sizeof(*state->rows));
-	state->x = xcalloc(3 * env->count, sizeof(float));
+	state->rows = sync_own(env, xcalloc(state->batch + 1, sizeof(*state->rows)));
 	state->previous = state->x + env->count;
 	state->y = state->previous + env->count;
-	state->u = xcalloc(3 * env->count, sizeof(float));
 	state->grad = state->u + env->count;
 	state->scratch = state->grad + env->count;
 	return 0;
@@ -215,14 +219,12 @@ static int mspd_iterate(void *memory, size_t step, float *weight, struct error *
 	return 0;
 }
 
-static size_t mspd_state(void *memory, struct state_array *arrays)
+/* The gossip has three vectors. */
+static struct sync_memory mspd_memory(const void *params, const struct sync_sizes *sizes)
 {
-	struct state *state = memory;
-
-	arrays[0] = (struct state_array){ "mspd.iterates", state->x, 3 * state->env.count };
-	arrays[1] = (struct state_array){ "mspd.sizes", (float *)&state->sizes,
-					  sizeof(state->sizes) / sizeof(float) };
-	return 2;
+	(void)params;
+	(void)sizes;
+	return (struct sync_memory){ .arrays = OBJECTIVE_COPIES + 3 };
 }
 
 static void mspd_fini(void *memory)
@@ -230,9 +232,6 @@ static void mspd_fini(void *memory)
 	struct state *state = memory;
 
 	chebyshev_release(&state->gossip);
-	free(state->rows);
-	free(state->x);
-	free(state->u);
 }
 
 static const struct solver solver = { .iterations = 200,
@@ -245,13 +244,13 @@ const struct sync_strategy sync_mspd = {
 		   .options = options,
 		   .params_size = sizeof(struct params) },
 	.state_size = sizeof(struct state),
+	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.weighs = true,
-	.copies = OBJECTIVE_COPIES + 9,
+	.memory = mspd_memory,
 	.planning = { .wants_links = mspd_wants_links, .describe = mspd_describe },
 	SOLVER_MEMBERS(&solver),
 	.init = mspd_init,
-	.state = mspd_state,
 	.fini = mspd_fini,
 };

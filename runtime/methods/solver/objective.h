@@ -70,7 +70,7 @@ void objective_outputs(const struct objective *objective, size_t sample, const f
 void objective_squares(const struct objective *objective, float *squares);
 /* Scores the shard. The loss of each sample includes both penalties, so that the mean is F. */
 struct score objective_score(struct objective *objective, const float *weight);
-enum { OBJECTIVE_COPIES = 6 };			  /* see sync_strategy.copies */
+enum { OBJECTIVE_COPIES = 6 };			  /* its memory, in copies of the weights */
 void objective_free(struct objective *objective); /* may be NULL */
 
 #endif

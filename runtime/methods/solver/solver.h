@@ -30,7 +30,7 @@ struct solver {
 	bool needs_smooth; /* refuses the hinge loss */
 	/*
 	 * Runs one iteration on the training thread, and leaves this rank's model in `weight`. The
-	 * arrays of state() are as init left them in a new run and after the number of ranks has
+	 * checkpointed arrays are as init left them in a new run and after the number of ranks has
 	 * changed; `weight` is then equal on all ranks, and `step` may be above 0.
 	 */
 	int (*iterate)(void *state, size_t step, float *weight, struct error *err);

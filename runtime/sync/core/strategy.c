@@ -48,8 +48,7 @@ struct sync_memory sync_memory(const struct part *strategy, const struct sync_si
 
 	if (own->memory)
 		memory = own->memory(strategy->params, sizes);
-	memory.arrays +=
-		own->copies + (double)sync_arrays_copies(own->arrays, strategy->params, sizes);
+	memory.arrays += (double)sync_arrays_copies(own->arrays, strategy->params, sizes);
 	if (sizes->ranks == 1)
 		return (struct sync_memory){ .arrays = memory.arrays };
 	if (own->replicated || own->chosen_by_plan)

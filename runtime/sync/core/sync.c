@@ -557,8 +557,7 @@ struct sync_times sync_times(const struct sync *sync)
 
 size_t sync_state(struct sync *sync, struct state_array *arrays)
 {
-	size_t count = sync->strategy->state ? sync->strategy->state(sync->state, arrays)
-					     : sync_arrays_list(&sync->arrays, arrays);
+	size_t count = sync_arrays_list(&sync->arrays, arrays);
 
 	assert(count + 1 < STATE_ARRAYS);
 	if (sync->pace)

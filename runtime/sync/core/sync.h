@@ -165,8 +165,8 @@ struct sync_planning {
  * callbacks run on the training thread, under sync_lock.
  */
 struct sync_async {
-	/* Optional. Receives the initial weights, which are equal on all ranks, after state() has
-	 * been restored. No rank sends a message until this has returned on all ranks. */
+	/* Optional. Receives the initial weights, which are equal on all ranks, after the arrays
+	 * have been restored. No rank sends a message until this has returned on all ranks. */
 	int (*begin)(void *state, const float *weight, struct error *err);
 	/* Returns 1 if the next step may start, or 0 to be called again after the next message.
 	 * Called after weights(). May change the weights, but must not block. */
@@ -181,7 +181,7 @@ struct sync_async {
 struct sync_strategy {
 	struct entry entry;
 	size_t state_size;		 /* `sync` allocates the state zeroed, and frees it */
-	const struct sync_array *arrays; /* of the state; may be NULL */
+	const struct sync_array *arrays; /* may be NULL; saves fewer than STATE_ARRAYS - 1 */
 	enum sync_payload payload;
 	/* Optional. Defaults of the `compress` section: NULL-terminated pairs of key and value,
 	 * starting with the scheme. */
@@ -205,9 +205,7 @@ struct sync_strategy {
 	bool follows;	    /* separate shards use quasi-global momentum; see velocity.h */
 	bool uses_aggregators; /* rounds may go to aggregators, which need float32 updates */
 	bool chosen_by_plan;   /* placeholder that the planner replaces with a real strategy */
-	/* Arrays of the size of the weights that it always allocates, and optionally what depends
-	 * on the options and the run. */
-	unsigned copies;
+	/* Optional. Returns the memory that it needs in addition to the vectors in `arrays`. */
 	struct sync_memory (*memory)(const void *params, const struct sync_sizes *sizes);
 	struct sync_planning planning;
 	const struct sync_async *async; /* NULL: all ranks take the same steps */
@@ -257,8 +255,6 @@ struct sync_strategy {
 	/* Optional. Fills in the metrics of the last step that apply to this strategy, except
 	 * waited_s. Runs on the training thread, under sync_lock. */
 	void (*report)(void *state, struct drift *drift);
-	/* Optional. Lists the arrays to checkpoint, at most STATE_ARRAYS; returns their number. */
-	size_t (*state)(void *state, struct state_array *arrays);
 	/* Optional. Blocks until none of this rank's background exchanges is in flight, without
 	 * changing the result of training. Runs on the training thread. */
 	int (*drain)(void *state, struct error *err);
@@ -431,6 +427,7 @@ int sync_mean(struct sync *sync, const float *weight, const float **mean, struct
 int sync_last_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
 struct sync_times sync_times(const struct sync *sync);
 struct drift sync_drift(struct sync *sync); /* drift of the last step */
+/* Fills in the arrays to checkpoint, at most STATE_ARRAYS, and returns their number. */
 size_t sync_state(struct sync *sync, struct state_array *arrays);
 void sync_free(struct sync *sync); /* may be NULL; call net_abort first if a step may be running */
 
