@@ -13,7 +13,6 @@
 #include "lib/system/clock.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/sync/core/sync_internal.h"
 #include "runtime/sync/registry.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/builtin.h"
@@ -163,24 +162,11 @@ static void solver_free_state(void *objective)
 	objective_free(objective);
 }
 
-/* Replaces the calls from sync_step to sync_weights. */
-static int iterate(struct sync *sync, size_t step, float *weight, struct error *err)
-{
-	const struct objective *objective = solver_objective(&sync->env);
-	double begin = clock_now() - objective->busy_s, comm_s;
-	const struct solver *solver = sync->strategy->method_data;
-	int status = solver->iterate(sync->state, step, weight, err);
-
-	comm_s = clock_now() - objective->busy_s - begin;
-	sync->times =
-		(struct sync_times){ .comm_s = comm_s, .exposed_s = comm_s, .sums_s = comm_s };
-	return status;
-}
-
 /* A solver iterates on a copy of the weights, so that they survive the loss of a peer. */
 static int solver_step(struct loop *loop, size_t index, struct error *err)
 {
 	struct backend *backend = loop->backend;
+	const struct solver *solver = sync_method_data(loop->sync);
 	struct objective *objective = backend->method_state;
 	size_t bytes = objective->count * sizeof(float);
 	double busy_s = objective->busy_s;
@@ -189,7 +175,7 @@ static int solver_step(struct loop *loop, size_t index, struct error *err)
 
 	metrics_begin(&loop->metrics);
 	activity_computes(loop->activity, index + 1);
-	if (iterate(loop->sync, index, next, err) < 0)
+	if (sync_iterate(loop->sync, solver->iterate, &objective->busy_s, index, next, err) < 0)
 		return -1;
 	score = objective_score(objective, next);
 	if (!isfinite(score.loss_sum))

@@ -313,6 +313,23 @@ int sync_compute(struct sync *sync, size_t step, float *grad, struct score *scor
 	return sync->strategy->compute(sync->state, step, grad, score, err);
 }
 
+int sync_iterate(struct sync *sync, sync_iteration *iterate, const double *busy_s, size_t step,
+		 float *weight, struct error *err)
+{
+	double begin = clock_now() - *busy_s;
+	int status = iterate(sync->state, step, weight, err);
+	double comm_s = clock_now() - *busy_s - begin;
+
+	sync->times =
+		(struct sync_times){ .comm_s = comm_s, .exposed_s = comm_s, .sums_s = comm_s };
+	return status;
+}
+
+const void *sync_method_data(const struct sync *sync)
+{
+	return sync->strategy->method_data;
+}
+
 /* The communication thread reads the scale only after sync_ready has passed it a batch. */
 void sync_loss_scale(struct sync *sync, double scale)
 {

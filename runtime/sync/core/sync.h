@@ -362,6 +362,12 @@ bool sync_computes(const struct sync *sync); /* the strategy has compute() */
 /* Replaces all calls from sync_step to sync_gradients, if sync_computes. */
 int sync_compute(struct sync *sync, size_t step, float *grad, struct score *score,
 		 struct error *err);
+/* For a method, in place of all calls from sync_step to sync_weights. Calls `iterate` with the
+ * strategy's state. Its time counts as communication, less the amount that it adds to *busy_s. */
+typedef int sync_iteration(void *state, size_t step, float *weight, struct error *err);
+int sync_iterate(struct sync *sync, sync_iteration *iterate, const double *busy_s, size_t step,
+		 float *weight, struct error *err);
+const void *sync_method_data(const struct sync *sync); /* see struct sync_strategy */
 /* Declares that this step's gradient is multiplied by a loss scale and may overflow; see
  * runtime/exchange/overflow.h. Call it before sync_ready. 0: no scale, which is the default. */
 void sync_loss_scale(struct sync *sync, double scale);
