@@ -7,7 +7,7 @@
  * each other. A passive rank without a request in `alone` steps waits for one, so that it does not
  * drift away if averages take longer than steps.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <stddef.h>
 #include <string.h>

@@ -14,7 +14,7 @@
  * A step begins once the messages of the previous one have arrived, so that no queue grows. A rank
  * with little mass sends nothing, so that no mass becomes too small to divide by.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <string.h>
 

@@ -10,7 +10,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
 #include "lib/plan/plan.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 #include "runtime/sync/registry.h"
 
 /* The strategy that follows each kind of plan. */

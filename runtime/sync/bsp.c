@@ -1,5 +1,5 @@
 /* Bulk synchronous parallel: an allreduce of the gradients in every step. */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "runtime/exchange/exchange.h"
 

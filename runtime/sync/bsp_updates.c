@@ -10,7 +10,7 @@
  * of its updates that it has yet to send. Xie et al., "CSER: communication-efficient SGD with error
  * reset", NeurIPS 2020.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <string.h>
 

@@ -9,7 +9,7 @@
  *	xhat_j += q_j		for them and itself
  *	x_i  += gamma sum_j P_ij (xhat_j - xhat_i)
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <string.h>

@@ -7,7 +7,7 @@
  * queue abandons its computation, and so catches up. Each subtree reports the steps that all of its
  * ranks have taken from their queues, and the root waits before any queue exceeds sync.backlog.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <stdlib.h>

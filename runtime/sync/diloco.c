@@ -7,7 +7,7 @@
  *	v = outer_momentum * v + d
  *	model = mean + (outer_lr - 1) * d + outer_lr * outer_momentum * v
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <string.h>
 

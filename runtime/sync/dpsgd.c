@@ -7,7 +7,7 @@
  *
  *	X(t+1) = (X_t - G(X_t)) P	P symmetric, rows and columns sum to 1
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <string.h>

@@ -12,7 +12,7 @@
  * In each of them, the mean over all ranks moves by the mean of the updates. If the plan keeps its
  * groups together as islands (lib/plan/plan_islands.c), streaming rounds replace all of this.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
  * between it and another waiting rank (runtime/sync/gossip/pathsearch.h), never for a certain rank;
  * then all waiting ranks average with their neighbours among them.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "lib/base/error.h"
 #include "runtime/sync/gossip/group_average.h"

@@ -3,7 +3,7 @@
  * their weights, weighted by samples: McMahan et al., "Communication-efficient learning of deep
  * networks from decentralized data", AISTATS 2017, algorithm 1. Optimizer state stays local.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "runtime/sync/rounds/round_service.h"
 

@@ -6,7 +6,7 @@
  * every step. That phase may be accelerated: with Nesterov momentum b, the weights w of a step are
  * followed by w + b (w - w_before).
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <string.h>

@@ -8,7 +8,7 @@
  * so that a head does not forget the classes that its rank lacks. There is no server: the clients
  * send their heads and label counts to all ranks, each of which trains a copy of the generator.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <string.h>

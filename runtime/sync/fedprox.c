@@ -3,7 +3,7 @@
  * Li et al., "Federated optimization in heterogeneous networks", MLSys 2020. The loss gains mu/2 |w
  * - w_round|^2, the gradient mu (w - w_round).
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "lib/base/buf.h"
 #include "runtime/sync/rounds/round_service.h"

@@ -4,7 +4,7 @@
  * adapt to the divergence of the ranks, after Jiang and Agrawal, "Adaptive periodic averaging",
  * arXiv 2007.06134: all ranks measure it at each average, and so have the same period.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <string.h>

@@ -9,7 +9,7 @@
  * reduces it. The paper counts groups instead; then a rank that chance left out of a few is left
  * out of more, however fast it is.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "lib/base/numbers.h"
 #include "runtime/sync/gossip/group_average.h"

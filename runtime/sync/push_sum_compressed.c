@@ -14,7 +14,7 @@
  * Whatever xhat is, the sums of x and of y over the ranks are constant, as long as all ranks have
  * the same gamma.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <assert.h>
 #include <math.h>

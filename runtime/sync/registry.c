@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #define STRATEGIES(X)          \
 	X(bsp)                 \

@@ -3,7 +3,7 @@
  * gradients by a robust aggregate. Each rank receives its slice of all ranks' gradients, aggregates
  * it, and sends the result to all.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <string.h>
 

@@ -9,7 +9,7 @@
  * A client sends c_i+ - c_i. If that is compressed, its c_i changes by the compressed value, so
  * that c remains the mean of all c_i.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <string.h>
 

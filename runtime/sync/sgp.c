@@ -9,7 +9,7 @@
  *
  * Only steps change the sums of x and y over the ranks.
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include <math.h>
 #include <stdlib.h>

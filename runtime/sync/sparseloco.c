@@ -6,7 +6,7 @@
  *	e = error_decay * e + d;  s = Q(topk(e));  e -= s
  *	model += outer_lr * mean(s)
  */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "runtime/sync/rounds/streaming.h"
 

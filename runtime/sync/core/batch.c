@@ -4,7 +4,7 @@
 #include "lib/base/slice.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/exchange/exchange.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 size_t batch_floats(const struct sync_env *env, size_t bucket)
 {

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 struct pace;
 

@@ -1,5 +1,5 @@
 /* Options and properties of strategies that are known before training. */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"

@@ -3,6 +3,7 @@
 
 #include "lib/system/clock.h"
 #include "runtime/sync/core/pace.h"
+#include "runtime/sync/core/sync.h"
 #include "runtime/sync/core/sync_internal.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/transport/transport.h"

@@ -5,7 +5,8 @@
 #include <pthread.h>
 
 #include "lib/base/error.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
+#include "runtime/sync/core/sync_times.h"
 
 struct sync {
 	const struct sync_strategy *strategy; /* points to `specialised` */

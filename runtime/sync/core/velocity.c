@@ -7,7 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 /*
  * Fraction of the previous velocity to keep. The paper takes the optimizer's momentum, 0.9, which

@@ -1,5 +1,5 @@
 /* Weights ranks by their numbers of samples. */
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 double sync_samples(const struct sync_env *env, int rank)
 {

@@ -7,7 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/device/cpu.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 #include "runtime/sync/gossip/graph.h"
 
 static void rotate(double *x, double *y, size_t count, size_t stride, double angle)

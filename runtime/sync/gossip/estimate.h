@@ -14,7 +14,7 @@
 #ifndef DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
 #define DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
 
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 #include "runtime/sync/gossip/gamma.h"
 #include "runtime/sync/gossip/mixing.h"
 

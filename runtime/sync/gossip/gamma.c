@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdbool.h>
 
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 enum { LEAST_WINDOW = 8 };
 

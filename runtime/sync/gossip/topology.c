@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/links/links.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 #include "runtime/sync/gossip/overlay.h"
 
 enum { RING, TORUS, EXPONENTIAL, ERDOS_RENYI, COMPLETE, LINKS, OVERLAYS };

@@ -14,7 +14,7 @@
 #include "lib/plan/groups.h"
 #include "lib/plan/plan.h"
 #include "lib/system/log.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 #include "runtime/sync/regroup/ds_agree.h"
 #include "runtime/sync/regroup/ds_watch.h"
 #include "runtime/transport/transport.h"

@@ -6,7 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/plan/plan.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 const char *const ds_schedule_names[] = { "planned", "radix", "random", "rotating", NULL };
 

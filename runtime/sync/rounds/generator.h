@@ -9,7 +9,7 @@
 #ifndef DSTRAIN_RUNTIME_SYNC_ROUNDS_GENERATOR_H
 #define DSTRAIN_RUNTIME_SYNC_ROUNDS_GENERATOR_H
 
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 struct generator;
 

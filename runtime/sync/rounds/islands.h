@@ -4,7 +4,7 @@
 #define DSTRAIN_RUNTIME_SYNC_ROUNDS_ISLANDS_H
 
 #include "lib/plan/groups.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 enum islands_kind { ISLANDS_NONE, ISLANDS_HOSTS, ISLANDS_PLANNED };
 

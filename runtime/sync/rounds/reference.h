@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 /* A zeroed struct is valid and means uncompressed averages. */
 struct references {

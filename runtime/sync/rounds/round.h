@@ -8,7 +8,7 @@
 
 #include "lib/plan/aggregation.h"
 #include "runtime/coll/coll.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 struct round_params {
 	size_t period;		  /* steps; 0: default of round_period */

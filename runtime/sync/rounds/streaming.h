@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 #include "runtime/sync/rounds/islands.h"
 #include "runtime/sync/rounds/round.h"
 

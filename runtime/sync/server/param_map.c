@@ -8,7 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
-#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/strategy.h"
 
 /* Rate of a host's slowest outgoing link, divided among its ranks that hold shards. */
 static double rate_of(const struct sync_env *env, const double *parts, size_t rank)
