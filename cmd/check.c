@@ -26,7 +26,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
-#include "lib/hosts/hosts.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/system/log.h"
 #include "runtime/data/chat.h"
 #include "runtime/data/core/dataset_load.h"

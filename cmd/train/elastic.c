@@ -23,6 +23,7 @@
 #include "lib/elastic/orphans.h"
 #include "lib/elastic/owners.h"
 #include "lib/elastic/views.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/adoption.h"
 #include "lib/rundir/control_server.h"

@@ -1,4 +1,4 @@
-/* Reads hosts from a YAML file, an MPI host file, "a:4,b:4", "local:N", "slurm" or "mpirun". */
+/* The hosts of a run, with their SSH settings and slots. */
 #ifndef DSTRAIN_LIB_HOSTS_HOSTS_H
 #define DSTRAIN_LIB_HOSTS_HOSTS_H
 
@@ -9,8 +9,6 @@
 #include "lib/config/owner.h"
 
 struct buf;
-struct error;
-struct problems;
 struct ssh_resolver;
 
 /* The client that connects to a host. AUTO tries libssh2, then the user's OpenSSH client, and then,
@@ -94,14 +92,6 @@ struct hosts {
 	bool only_names;	       /* first loading pass: only collect names for `ssh -G` */
 };
 
-/* Loads hosts from `spec`, a path or an inline list. Adds every error in a file to `problems`, with
- * file:line:column. Returns -1 and sets err if there are errors or the file is missing. */
-int hosts_load(struct hosts *out, const char *spec, struct problems *problems, struct error *err);
-/* True for YAML that lists hosts, and has only the keys of a hosts file at its top level. Reads no
- * other file and runs no program. */
-bool hosts_file_resembles(const struct buf *text);
-/* Parses "user@name:port" and applies ~/.ssh/config, as ssh does. */
-int host_target(struct host *out, const char *target, struct error *err);
 size_t hosts_slots(const struct hosts *hosts); /* the world size */
 bool hosts_remote(const struct hosts *hosts);  /* true if any host is remote */
 /* Prints native YAML for the run directory, which loads back to the same hosts. */

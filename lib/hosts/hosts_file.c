@@ -10,8 +10,8 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/yaml.h"
-#include "lib/hosts/hosts.h"
 #include "lib/hosts/hosts_entry.h"
+#include "lib/hosts/hosts_load.h"
 
 enum { SSH_PORT = 22, FIRST_USER_PORT = 1024 };
 

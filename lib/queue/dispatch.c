@@ -13,7 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
-#include "lib/hosts/hosts.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/queue/decision.h"
 #include "lib/queue/gpus.h"
 #include "lib/queue/job_queue.h"

@@ -21,7 +21,7 @@
 #include "lib/base/utf8.h"
 #include "lib/config/owner.h"
 #include "lib/config/setting.h"
-#include "lib/hosts/hosts.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/protocol/control.h"
 #include "lib/queue/job_queue.h"
 #include "lib/ssh/ssh.h"

@@ -12,7 +12,7 @@
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/config/yaml.h"
-#include "lib/hosts/hosts.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/rundir/layout.h"
 #include "lib/stream/decode.h"
 #include "lib/system/file.h"

@@ -17,6 +17,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/allocation.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/hosts/slurm_gpus.h"
 #include "lib/hosts/ssh_client.h"
 #include "lib/ssh/ssh_batch.h"

@@ -1,10 +1,10 @@
 /* A hosts file of any form, or an inline form; good ones come back the same when printed. */
 #define _GNU_SOURCE
+#include "lib/hosts/hosts_load.h"
 #include "tests/fuzz/fuzz.h"
 
 #include "lib/base/buf.h"
 #include "lib/config/setting.h"
-#include "lib/hosts/hosts.h"
 
 static struct fuzz_file file, again;
 

@@ -10,7 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
-#include "lib/hosts/hosts.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/system/file.h"
 

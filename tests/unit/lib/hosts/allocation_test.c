@@ -1,4 +1,5 @@
 /* Hosts of batch jobs, from the variables and files that each batch system documents. */
+#include "lib/hosts/hosts_load.h"
 #include "tests/support/unit.h"
 
 #include <stdlib.h>
@@ -9,7 +10,6 @@
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/allocation.h"
-#include "lib/hosts/hosts.h"
 #include "lib/hosts/slurm_gpus.h"
 #include "lib/system/log.h"
 #include "tests/support/scratch.h"

@@ -1,5 +1,6 @@
 /* Hosts from YAML, MPI files and inline forms; every mistake with its place; printing loads back.
  */
+#include "lib/hosts/hosts_load.h"
 #include "tests/support/unit.h"
 
 #include <stdio.h>
@@ -13,7 +14,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
-#include "lib/hosts/hosts.h"
 #include "lib/system/file.h"
 #include "tests/support/scratch.h"
 

@@ -1,5 +1,6 @@
 /* Settings of hosts as ssh itself prints them: from a program that stands for it, and from the real
  * one. */
+#include "lib/hosts/hosts_load.h"
 #include "tests/support/unit.h"
 
 #include <stdlib.h>
@@ -12,7 +13,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
-#include "lib/hosts/hosts.h"
 #include "lib/system/file.h"
 #include "tests/support/scratch.h"
 

@@ -1,4 +1,5 @@
 /* Logins that work with `ssh HOST`, each tried with it first: dstrain has to follow. */
+#include "lib/hosts/hosts_load.h"
 #include "tests/support/sshd.h"
 
 #include <pthread.h>

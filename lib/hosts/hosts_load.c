@@ -1,0 +1,180 @@
+/* Reads hosts from a YAML file, an MPI host file, "a:4,b:4", "local:N", "slurm" or "mpirun". */
+#include "lib/hosts/hosts_load.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/config/setting.h"
+#include "lib/config/yaml.h"
+#include "lib/hosts/allocation.h"
+#include "lib/hosts/host_names.h"
+#include "lib/hosts/hosts_entry.h"
+#include "lib/hosts/ssh_resolver.h"
+#include "lib/stream/decode.h"
+#include "lib/system/file.h"
+
+/* A spec that looks like a file is never taken for a host, even if the file is missing. */
+static bool is_path(const char *spec)
+{
+	static const char *const ends[] = { ".yaml", ".yml", ".txt", ".hosts", ".conf" };
+	static const char *const names[] = { "hosts", "hostfile", "hostlist", "machinefile" };
+	size_t length = strlen(spec);
+
+	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
+		if (length > strlen(ends[i]) &&
+		    strcmp(spec + length - strlen(ends[i]), ends[i]) == 0)
+			return true;
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcmp(spec, names[i]) == 0)
+			return true;
+	return strchr(spec, '/') || file_exists(spec);
+}
+
+/* Colon after the name, which may be "[2001:db8::5]"; NULL if there is none. */
+static const char *find_colon(const char *item)
+{
+	const char *bracket = strrchr(item, ']');
+
+	return strrchr(bracket ? bracket : item, ':');
+}
+
+/* "aa", "user@aa", "aa:4", "node[1-4]:2", "local:4"; `what` follows the colon. */
+static void add_inline(struct hosts *hosts, const char *item, const char *what,
+		       struct location place, struct problems *problems)
+{
+	const char *colon = find_colon(item);
+	SCOPED_FREE char *name = xstrndup(item, colon ? (size_t)(colon - item) : strlen(item));
+	struct settings given = { 0 };
+
+	if (colon && strchr(name, ':') && !strchr(name, ']')) {
+		problems_add(problems, place,
+			     "'%s' is ambiguous: the part after the last colon could be part of an "
+			     "IPv6 address or the %s; write [ADDRESS] or [ADDRESS]:%s",
+			     item, what, strcmp(what, "port") == 0 ? "PORT" : "SLOTS");
+		return;
+	}
+	if (colon)
+		settings_set(&given, what, colon + 1, place);
+	if (strcasecmp(name, "local") == 0 && strcmp(what, "slots") == 0)
+		settings_set(&given, "local", "yes", place);
+	else if (hosts->client)
+		settings_set(&given, "ssh.client", host_client_words[hosts->client], place);
+	hosts_add(hosts, name, place, &given, problems);
+	settings_release(&given);
+}
+
+/* An inline form is short: the first problem is the error. */
+static int first_problem(struct problems *problems, struct error *err)
+{
+	const char *text = buf_text(&problems->text);
+	int status = 0;
+
+	if (problems->count)
+		status = error_set(err, "%.*s", (int)strcspn(text, "\n"), text);
+	problems_release(problems);
+	return status;
+}
+
+static int read_inline(struct hosts *hosts, const char *spec, struct error *err)
+{
+	SCOPED_FREE char *copy = xstrdup(spec);
+	char *next = copy;
+	SCOPED_FREE char *label = xasprintf("hosts '%s'", spec);
+	struct location place = { .file = label };
+	struct problems problems = { 0 };
+
+	hosts->adds_up = true;
+	while (next)
+		add_inline(hosts, host_names_cut(&next), "slots", place, &problems);
+	return first_problem(&problems, err);
+}
+
+/* `file` has the text of the file that the spec names; NULL: it is an inline form. */
+static int read_spec(struct hosts *hosts, const char *spec, const struct buf *file,
+		     struct problems *problems, struct error *err)
+{
+	return file ? hosts_read_text(hosts, file, spec, problems, err)
+		    : read_inline(hosts, spec, err);
+}
+
+/* Reads all names first, to ask ssh for them in parallel. */
+static void ask_for_all(struct ssh_resolver *resolver, const char *spec, const struct buf *file)
+{
+	struct hosts names = { .resolver = resolver, .only_names = true };
+	struct problems ignored = { 0 }; /* reported again later */
+	struct error err;
+
+	if (!ssh_resolver_batches(resolver))
+		return;
+	(void)read_spec(&names, spec, file, &ignored, &err);
+	ssh_resolver_run(resolver);
+	problems_release(&ignored);
+	hosts_release(&names);
+}
+
+static int load_spec(struct hosts *out, const char *spec, enum host_client client,
+		     struct problems *problems, struct error *err)
+{
+	struct ssh_resolver resolver = { 0 };
+	struct hosts hosts = { .resolver = &resolver, .client = client };
+	struct problems found = { 0 };
+	bool local = strcasecmp(spec, "local") == 0 || strncasecmp(spec, "local:", 6) == 0;
+	SCOPED_BUF struct buf text = { 0 };
+	struct buf *file = !local && is_path(spec) ? &text : NULL;
+	int status;
+
+	if (file && decode_file(file, spec, YAML_BYTES, err) < 0)
+		return -1;
+	ssh_resolver_open(&resolver);
+	ask_for_all(&resolver, spec, file);
+	status = read_spec(&hosts, spec, file, &found, err);
+	if (problems_move(problems, &found, spec, err) < 0)
+		status = -1;
+	hosts.resolver = NULL;
+	if (status == 0)
+		*out = hosts;
+	else
+		hosts_release(&hosts);
+	ssh_resolver_release(&resolver);
+	return status;
+}
+
+int hosts_load(struct hosts *out, const char *spec, struct problems *problems, struct error *err)
+{
+	enum host_client client = strcasecmp(spec, "slurm") == 0    ? HOST_CLIENT_SRUN
+				  : strcasecmp(spec, "mpirun") == 0 ? HOST_CLIENT_MPIRUN
+								    : HOST_CLIENT_AUTO;
+	SCOPED_FREE char *job = NULL;
+
+	if (!client || is_path(spec))
+		return load_spec(out, spec, HOST_CLIENT_AUTO, problems, err);
+	job = client == HOST_CLIENT_SRUN ? allocation_slurm(err) : allocation_any(err);
+	return job ? load_spec(out, job, client, problems, err) : -1;
+}
+
+int host_target(struct host *out, const char *target, struct error *err)
+{
+	struct ssh_resolver resolver = { 0 };
+	struct hosts one = { .resolver = &resolver };
+	struct problems problems = { 0 };
+	struct location place = { .file = target };
+	int status;
+
+	ssh_resolver_open(&resolver);
+	add_inline(&one, target, "port", place, &problems);
+	status = first_problem(&problems, err);
+	if (status == 0 && one.count == 1) {
+		*out = one.entries[0];
+		one.count = 0;
+	} else if (status == 0) {
+		status = error_set(err, "expected a single host, got '%s'", target);
+	}
+	hosts_release(&one);
+	ssh_resolver_release(&resolver);
+	return status;
+}
