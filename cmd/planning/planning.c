@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"

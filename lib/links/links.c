@@ -8,7 +8,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/links/segment_index.h"
 
 const struct link_host link_host_unknown = { NAN, NAN, NAN, NAN, NAN };
 
@@ -138,17 +137,6 @@ bool links_have_any_rate(const struct links *links)
 		if (links_slowest(links, from) < links->hosts)
 			return true;
 	return false;
-}
-
-bool links_have_all_rates(const struct links *links)
-{
-	SCOPED_FREE double *rates = links_rates(links);
-	bool all = links->hosts > 1;
-
-	for (size_t from = 0; from < links->hosts; from++)
-		for (size_t to = 0; to < links->hosts; to++)
-			all &= from == to || rates[links_cell(links, from, to)] > 0;
-	return all;
 }
 
 size_t links_find(const struct links *links, const char *name)

@@ -116,8 +116,7 @@ void links_drop_segment(struct links *links, size_t number);
 double links_rate(const struct links *links, size_t from, size_t to);
 /* Host with the lowest known rate from this one; links->hosts if none is known. */
 size_t links_slowest(const struct links *links, size_t from);
-bool links_have_any_rate(const struct links *links);  /* between two different hosts */
-bool links_have_all_rates(const struct links *links); /* likewise; false for a single host */
+bool links_have_any_rate(const struct links *links); /* between two different hosts */
 /* Selects the hosts `names` [hosts], in that order; all must exist. */
 int links_select(struct links *out, const struct links *links, const char *const *names,
 		 size_t hosts, struct error *err);

@@ -141,3 +141,14 @@ double *links_rates(const struct links *links)
 	segment_index_release(&index);
 	return rates;
 }
+
+bool links_have_all_rates(const struct links *links)
+{
+	SCOPED_FREE double *rates = links_rates(links);
+	bool all = links->hosts > 1;
+
+	for (size_t from = 0; from < links->hosts; from++)
+		for (size_t to = 0; to < links->hosts; to++)
+			all &= from == to || rates[links_cell(links, from, to)] > 0;
+	return all;
+}

@@ -36,5 +36,7 @@ int segment_index_path(const struct segment_index *index, size_t from, size_t to
  * have a rate for it. Caller frees. */
 double *segment_index_rates(const struct segment_index *index);
 double *links_rates(const struct links *links); /* the same, with a temporary index */
+/* True if the rate between any two different hosts is known; false for a single host. */
+bool links_have_all_rates(const struct links *links);
 
 #endif

@@ -16,6 +16,7 @@
 #include "lib/base/numbers.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"

@@ -23,6 +23,7 @@
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/links/rack_names.h"
+#include "lib/links/segment_index.h"
 #include "lib/metrics/metrics.h"
 #include "lib/plan/choice_search.h"
 #include "lib/provision/links_cache.h"
