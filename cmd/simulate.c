@@ -54,7 +54,7 @@ static int read_policies(struct policies *policies, const char *text, struct err
 	}
 }
 
-static void print_text(const struct scenario *scenario, const struct outcome *outcomes,
+static void print_text(const struct scenario *scenario, const struct simulation_outcome *outcomes,
 		       size_t count, const char *notes)
 {
 	struct table table = { 0 };
@@ -71,7 +71,7 @@ static void print_text(const struct scenario *scenario, const struct outcome *ou
 	free(title);
 }
 
-static void print_json(const struct scenario *scenario, const struct outcome *outcomes,
+static void print_json(const struct scenario *scenario, const struct simulation_outcome *outcomes,
 		       size_t count, const char *notes)
 {
 	struct json *json = json_object_new();
@@ -86,8 +86,8 @@ static void print_json(const struct scenario *scenario, const struct outcome *ou
 	json_free(json);
 }
 
-static int write_page(const struct scenario *scenario, const struct outcome *outcomes, size_t count,
-		      const char *notes)
+static int write_page(const struct scenario *scenario, const struct simulation_outcome *outcomes,
+		      size_t count, const char *notes)
 {
 	SCOPED_BUF struct buf page = { 0 };
 	struct error err;
@@ -103,7 +103,7 @@ static int simulate(const struct flags *common)
 	const struct simulate_flags *flags = FLAGS_AS(common, struct simulate_flags);
 	struct policies policies = { 0 };
 	struct scenario scenario = { 0 };
-	struct outcome outcomes[POLICIES];
+	struct simulation_outcome outcomes[POLICIES];
 	struct buf notes = { 0 };
 	struct error err;
 	int status = EXIT_DONE;

@@ -19,9 +19,9 @@ static struct outcome_spread spread_of(double *values, size_t count)
 	return (struct outcome_spread){ sum / (double)count, median, values[count * 95 / 100] };
 }
 
-void outcome_make(struct outcome *outcome, const struct replay_env *env)
+void outcome_make(struct simulation_outcome *outcome, const struct replay_env *env)
 {
-	*outcome = (struct outcome){ .policy = env->policy->entry.name };
+	*outcome = (struct simulation_outcome){ .policy = env->policy->entry.name };
 	replay_run(&outcome->replay, env);
 	outcome->waited = spread_of(outcome->replay.waited_s, env->job_count);
 	outcome->took = spread_of(outcome->replay.took_s, env->job_count);
@@ -36,7 +36,7 @@ static void add_spread(struct table *table, const struct outcome_spread *spread)
 	table_add(table, "%s", units_show_seconds(text, sizeof(text), spread->p95));
 }
 
-void outcome_table(struct table *table, const struct outcome *outcomes, size_t count)
+void outcome_table(struct table *table, const struct simulation_outcome *outcomes, size_t count)
 {
 	static const char *const head[] = { "policy",	   "mean wait", "median",  "p95",
 					    "mean JCT",	   "median",	"p95",	   "speedup",
@@ -45,7 +45,7 @@ void outcome_table(struct table *table, const struct outcome *outcomes, size_t c
 	table->align = "lrrrrrrrrrr";
 	table_head(table, head);
 	for (size_t i = 0; i < count; i++) {
-		const struct outcome *outcome = &outcomes[i];
+		const struct simulation_outcome *outcome = &outcomes[i];
 
 		table_add(table, "%s", outcome->policy);
 		add_spread(table, &outcome->waited);
@@ -70,12 +70,12 @@ static struct json *spread_json(const struct outcome_spread *spread)
 	return json;
 }
 
-struct json *outcome_json(const struct outcome *outcomes, size_t count)
+struct json *outcome_json(const struct simulation_outcome *outcomes, size_t count)
 {
 	struct json *list = json_array_new();
 
 	for (size_t i = 0; i < count; i++) {
-		const struct outcome *outcome = &outcomes[i];
+		const struct simulation_outcome *outcome = &outcomes[i];
 		struct json *json = json_object_new();
 
 		json_add_text(json, "policy", outcome->policy);
@@ -99,7 +99,7 @@ static struct json *curve_json(const double *values, size_t count, size_t points
 	return list;
 }
 
-struct json *outcome_curves(const struct outcome *outcomes, size_t count, size_t jobs)
+struct json *outcome_curves(const struct simulation_outcome *outcomes, size_t count, size_t jobs)
 {
 	struct json *list = json_array_new();
 
@@ -120,7 +120,7 @@ struct json *outcome_curves(const struct outcome *outcomes, size_t count, size_t
 	return list;
 }
 
-void outcome_release(struct outcome *outcome)
+void outcome_release(struct simulation_outcome *outcome)
 {
 	replay_release(&outcome->replay);
 }

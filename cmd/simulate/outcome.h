@@ -11,18 +11,18 @@ struct outcome_spread {
 	double mean, median, p95;
 };
 
-struct outcome {
+struct simulation_outcome {
 	const char *policy;
 	struct outcome_spread waited, took; /* queueing and completion time, in seconds */
 	struct replay replay;		    /* its times are sorted */
 };
 
-void outcome_make(struct outcome *outcome, const struct replay_env *env);
+void outcome_make(struct simulation_outcome *outcome, const struct replay_env *env);
 /* The first outcome is the baseline for speedups. `table` must be zeroed. */
-void outcome_table(struct table *table, const struct outcome *outcomes, size_t count);
-struct json *outcome_json(const struct outcome *outcomes, size_t count);
+void outcome_table(struct table *table, const struct simulation_outcome *outcomes, size_t count);
+struct json *outcome_json(const struct simulation_outcome *outcomes, size_t count);
 /* Returns the curves and statistics for the HTML page. */
-struct json *outcome_curves(const struct outcome *outcomes, size_t count, size_t jobs);
-void outcome_release(struct outcome *outcome);
+struct json *outcome_curves(const struct simulation_outcome *outcomes, size_t count, size_t jobs);
+void outcome_release(struct simulation_outcome *outcome);
 
 #endif

@@ -21,7 +21,7 @@ __asm__(".section .rodata\n.globl simulate_script\nsimulate_script:\n"
 
 struct page {
 	const struct scenario *scenario;
-	const struct outcome *outcomes;
+	const struct simulation_outcome *outcomes;
 	size_t count;
 	const char *notes;
 };
@@ -95,8 +95,8 @@ static const struct template_field fields[] = {
 	{ "recipes", print_notes }, { "figures", print_figures },
 };
 
-void simulate_page(const struct scenario *scenario, const struct outcome *outcomes, size_t count,
-		   const char *notes, struct buf *out)
+void simulate_page(const struct scenario *scenario, const struct simulation_outcome *outcomes,
+		   size_t count, const char *notes, struct buf *out)
 {
 	const struct page page = { scenario, outcomes, count, notes };
 	const struct template template = { .fields = fields,

@@ -5,11 +5,11 @@
 #include <stddef.h>
 
 struct buf;
-struct outcome;
+struct simulation_outcome;
 struct scenario;
 
 /* `notes` lists the assumptions, one per line. */
-void simulate_page(const struct scenario *scenario, const struct outcome *outcomes, size_t count,
-		   const char *notes, struct buf *out);
+void simulate_page(const struct scenario *scenario, const struct simulation_outcome *outcomes,
+		   size_t count, const char *notes, struct buf *out);
 
 #endif
