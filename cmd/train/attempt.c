@@ -248,7 +248,7 @@ static void print_recipe(const struct train *train, struct buf *out)
 
 static void put_settled(const struct train *train, struct buf *out)
 {
-	struct buf recipe = { 0 }, plan = { 0 }, payload = { 0 };
+	SCOPED_BUF struct buf recipe = { 0 }, plan = { 0 }, payload = { 0 };
 
 	print_recipe(train, &recipe);
 	if (train->plan.rank_plan.world)
@@ -256,9 +256,6 @@ static void put_settled(const struct train *train, struct buf *out)
 	wire_put_text(&payload, buf_text(&recipe));
 	wire_put_text(&payload, buf_text(&plan));
 	control_put(out, CONTROL_SETTLED, 0, payload.data, payload.length);
-	buf_release(&recipe);
-	buf_release(&plan);
-	buf_release(&payload);
 }
 
 static int complete_plan(struct attempt *attempt, struct buf *answer, struct error *err)

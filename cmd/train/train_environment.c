@@ -12,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/environment_hosts.h"
 #include "lib/provision/upload/upload.h"
@@ -61,9 +62,8 @@ static int resolve(struct environment *out, const struct job_load *load, const s
 {
 	const struct job *job = &load->job;
 	const char *own = own_interpreter(job);
-	char *directory, *file = NULL;
+	SCOPED_FREE char *directory = NULL, *file = NULL;
 	uint64_t bytes;
-	int status = 0;
 
 	if (!job_has_environment(job))
 		return 0;
@@ -74,17 +74,15 @@ static int resolve(struct environment *out, const struct job_load *load, const s
 		if (environment_applies(&hosts->entries[i]))
 			*(hosts->entries[i].local ? &query.local : &query.remote) = true;
 	if (file && !query.run_dir && file_size(&bytes, file, err) < 0)
-		status = error_prefix(err, "environment: expected auto, none or a file");
-	else if (own && !file)
+		return error_prefix(err, "environment: expected auto, none or a file");
+	if (own && !file)
 		log_debug("building no environment, because '%s' selects its own Python", own);
-	else
-		status = environment_resolve(out, &query, err);
-	if (own && file && status == 0)
+	else if (environment_resolve(out, &query, err) < 0)
+		return -1;
+	if (own && file)
 		log_warn("'%s' selects its own Python, and may ignore the environment from '%s'",
 			 own, file);
-	free(file);
-	free(directory);
-	return status;
+	return 0;
 }
 
 /* Requirement files often leave PyTorch out, and expect the user to have installed it. */

@@ -1,8 +1,8 @@
 /*
  * The rules by which ranks choose the algorithms and sizes of collectives. The planner applies the
- * same rules. They predict times after Hockney (1994): a message of m
- * bytes takes alpha + beta * m; applied to algorithms as in Thakur, Rabenseifner and Gropp,
- * "Optimization of Collective Communication Operations in MPICH" (2005). Pure functions.
+ * same rules. A message of m bytes takes alpha + beta * m (Hockney, 1994), which is applied to
+ * algorithms as in Thakur, Rabenseifner and Gropp, "Optimization of Collective Communication
+ * Operations in MPICH" (2005). Pure.
  */
 #ifndef DSTRAIN_LIB_PLAN_COLL_RULES_H
 #define DSTRAIN_LIB_PLAN_COLL_RULES_H
