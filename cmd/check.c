@@ -33,9 +33,7 @@
 #include "runtime/data/core/notes.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_probe.h"
-#include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
-#include "runtime/job/job_auto.h"
 
 struct check_flags {
 	struct flags common;

@@ -28,6 +28,7 @@
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_network.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"

@@ -38,6 +38,7 @@
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/optim/optim.h"
 
 #define JUMP 0.1 /* relative change of the learning rate that is reported */

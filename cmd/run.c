@@ -16,7 +16,6 @@
 #include "lib/base/error.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
-#include "runtime/job/census.h"
 
 /* Prints a plan only if the links and the model are known. */
 static int dry_run(struct train *train)

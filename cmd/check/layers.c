@@ -13,6 +13,7 @@
 #include "runtime/gpu/device.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_memory.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
 
 enum { TEXT = 32 };

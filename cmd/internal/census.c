@@ -28,6 +28,7 @@
 #include "runtime/data/table/table_join.h"
 #include "runtime/job/census.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_read.h"
 #include "runtime/methods/vertical/vertical_census.h"
 
 struct census_files {

@@ -20,7 +20,6 @@
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
-#include "runtime/job/job_auto.h"
 
 enum { TERM_WIDTH = 16 };
 

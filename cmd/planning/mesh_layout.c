@@ -18,6 +18,8 @@
 #include "runtime/gpu/device.h"
 #include "runtime/job/job_fit.h"
 #include "runtime/job/job_memory.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/model/stage.h"
 #include "runtime/transport/transport.h"

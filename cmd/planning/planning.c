@@ -18,6 +18,8 @@
 #include "lib/system/log.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_parallel.h"
+#include "runtime/job/job_read.h"
 #include "runtime/sync/auto.h"
 
 #define FAST_FLOPS	200e9 /* of a CPU, for a lower bound of the compute time */

@@ -30,7 +30,6 @@
 #include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "runtime/job/census.h"
 
 enum { RECIPE, SNAPSHOT, ALL_HOSTS, ENVIRONMENT, LIMITS, FILES };
 enum { NAME = 24 }; /* longest argument shown in a command's name */

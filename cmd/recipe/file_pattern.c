@@ -13,7 +13,6 @@
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 #include "runtime/data/core/data.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job.h"
 
 enum { NATURAL_VERSION = 4 }; /* first data.version with natural order */

@@ -28,6 +28,8 @@
 #include "runtime/job/conflicts.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_network.h"
+#include "runtime/job/job_parallel.h"
+#include "runtime/job/job_read.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
 #include "runtime/transport/emulate.h"

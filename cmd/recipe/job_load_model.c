@@ -12,9 +12,9 @@
 #include "lib/system/log.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/schema/schema.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_methods.h"
+#include "runtime/job/job_model.h"
 #include "runtime/job/job_private.h"
 #include "runtime/script/script.h"
 

@@ -11,6 +11,8 @@
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/system/log.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 
 bool job_mesh_is_wanted(const struct job_load *load)
 {

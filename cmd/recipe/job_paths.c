@@ -19,7 +19,6 @@
 #include "lib/system/folder.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
-#include "runtime/job/census.h"
 
 void job_paths_try_recipe_directory(char **path, const char *recipe)
 {

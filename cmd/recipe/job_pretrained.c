@@ -19,6 +19,7 @@
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
+#include "runtime/job/job_read.h"
 #include "runtime/model/presets/gpt2_config.h"
 #include "runtime/model/presets/llama_config.h"
 

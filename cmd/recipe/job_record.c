@@ -19,7 +19,6 @@
 #include "runtime/data/schema/stored.h"
 #include "runtime/infer/origin.h"
 #include "runtime/infer/predict.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job_inputs.h"
 
 /* Returns the settings that select the held-out samples, or NULL if there are none. */

@@ -7,6 +7,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "runtime/job/job_read.h"
 
 void job_load_problem(struct job_load *load, const char *key, const char *format, ...)
 {

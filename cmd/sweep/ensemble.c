@@ -25,6 +25,8 @@
 #include "runtime/infer/frozen.h"
 #include "runtime/infer/predict.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_read.h"
 #include "runtime/model/weights.h"
 
 #define MODEL "model.safetensors"

@@ -17,7 +17,6 @@
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
-#include "runtime/job/census.h"
 
 #define LOOK_S 0.2
 #define STOP_S 40.0 /* longer than runs take to save a checkpoint */

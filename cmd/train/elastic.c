@@ -35,6 +35,7 @@
 #include "lib/system/stop.h"
 #include "runtime/job/conflicts.h"
 #include "runtime/job/feedback.h"
+#include "runtime/job/job_parallel.h"
 
 #define SETTLE_S  5.0  /* hosts join no sooner after the last change, as several may come back */
 #define PREPARE_S 10.0 /* longest wait of a resize for its new hosts */

@@ -15,6 +15,7 @@
 #include "lib/system/log.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_privacy.h"
 #include "runtime/job/job_private.h"
 

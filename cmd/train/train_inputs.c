@@ -20,7 +20,6 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/schema/stored.h"
-#include "runtime/job/census.h"
 
 #define SMALL_BYTES 4e6
 

@@ -13,8 +13,9 @@
 #include "lib/system/log.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/gpu/device.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job_fit.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 
 struct fitting {
 	const struct job *job;

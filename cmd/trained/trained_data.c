@@ -14,7 +14,6 @@
 #include "lib/system/log.h"
 #include "runtime/data/chat.h"
 #include "runtime/data/schema/stored.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job_inputs.h"
 
 /* The recipe's files, compared with those of the checkpoint. Zeroed is valid. */

@@ -19,6 +19,7 @@
 #include "runtime/gpu/gpu_probe.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
 #include "runtime/model/model.h"
 
 /* Warm-up steps run with cold caches. */

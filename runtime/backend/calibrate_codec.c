@@ -16,6 +16,7 @@
 #include "runtime/device/rng.h"
 #include "runtime/exchange/coder.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
 #include "runtime/model/model.h"
 
 /* The throughput is constant from COUNT_MOST elements on. */

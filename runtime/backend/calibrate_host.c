@@ -14,6 +14,7 @@
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_device.h"
+#include "runtime/job/job_model.h"
 #include "runtime/model/stage.h"
 
 /* Long enough to span several periods of a CPU quota. */

@@ -10,6 +10,7 @@
 #include "runtime/checkpoint/checkpoint_layout.h"
 #include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/job/backend.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/sync/core/sync.h"
 
 /* Adds a file of arrays, and empties `arrays`. */

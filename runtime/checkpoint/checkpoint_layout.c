@@ -18,6 +18,7 @@
 #include "runtime/coll/coll.h"
 #include "runtime/exchange/state_array.h"
 #include "runtime/job/backend.h"
+#include "runtime/job/job_parallel.h"
 
 enum { FLAT_ARRAYS = 2 * STATE_ARRAYS + 1, FLAT_NAME = 48, PART_NAME = 17 };
 enum { COMPARED_FLOATS = 4096 }; /* larger arrays count as different on each rank */

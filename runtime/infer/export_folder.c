@@ -17,6 +17,7 @@
 #include "runtime/infer/origin.h"
 #include "runtime/infer/staging.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
 
 #define ADAPTER_WEIGHTS "adapter_model.safetensors"
 #define ADAPTER_CONFIG	"adapter_config.json"

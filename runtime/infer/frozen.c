@@ -11,6 +11,7 @@
 #include "runtime/gpu/gpu.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_device.h"
+#include "runtime/job/job_model.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"

@@ -16,11 +16,6 @@
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/job/job.h"
 
-bool job_data_on_hosts(const struct job *job)
-{
-	return job->loader_params.where == DATA_ON_HOSTS;
-}
-
 /* Another kind of shards stays, and is reported as a conflict. */
 void census_read_job(struct job *job)
 {

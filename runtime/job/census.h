@@ -18,7 +18,6 @@ struct pooled;
 /* Ends the errors from which census_redact has removed the data. */
 #define CENSUS_DETAILS "for details, run `dstrain check RECIPE --set data.where=here` on that host"
 
-bool job_data_on_hosts(const struct job *job);
 /* For job_read. Selects the sharding of data.where: hosts. */
 void census_read_job(struct job *job);
 

@@ -12,7 +12,6 @@
 #include "lib/checkpoint/best.h"
 #include "lib/config/setting.h"
 #include "runtime/compress/core/compress.h"
-#include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"

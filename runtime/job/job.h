@@ -13,7 +13,6 @@
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/fault.h"
 #include "runtime/job/job_kind.h"
-#include "runtime/job/job_parallel.h"
 #include "runtime/job/method.h"
 #include "runtime/model/list.h"
 #include "runtime/model/model.h"
@@ -24,7 +23,6 @@ struct gpu;
 struct job_base;
 struct location;
 struct plan;
-struct plan_env;
 struct plan_list;
 struct problems;
 struct settings;
@@ -98,6 +96,19 @@ struct launch_params {
 	char *directory;	  /* NULL: the working directory */
 };
 
+enum parallel_wire { PARALLEL_WIRE_FP32, PARALLEL_WIRE_BF16 };
+enum parallel_shard { PARALLEL_SHARD_NONE, PARALLEL_SHARD_OPTIMIZER };
+
+/* The recipe that workers receive has a number of stages, and the planner's blocks and order. */
+struct parallel_params {
+	char *stages;		  /* a number, or "auto" */
+	struct opt_counts blocks; /* of each stage; empty: equal numbers */
+	struct opt_counts order;  /* ranks by replica, then stage, then member; empty: ascending */
+	size_t tensor;
+	int wire;  /* enum parallel_wire */
+	int shard; /* enum parallel_shard */
+};
+
 /* Planner options. */
 struct job_plan {
 	char *links; /* auto, probe, none, or a file */
@@ -143,22 +154,14 @@ struct job_section {
 	const struct registry *registry; /* may be NULL; the members below are then unused */
 	const char *key, *fallback;	 /* the selecting key and its default: "name", "sgd" */
 	size_t part_offset;		 /* offset in struct job of the struct part */
+	/* Optional. Checks the section's values against each other, once they are read. */
+	void (*check)(const struct job *job, const struct settings *given,
+		      const struct settings *resolved, struct problems *problems);
 };
 extern const struct job_section job_sections[]; /* ends with prefix NULL */
 
 /* All registries, including those without a recipe key (layers, losses); NULL-terminated. */
 extern const struct registry *const job_registries[];
-
-/*
- * Reads a complete recipe. Adds errors, including unknown keys, to `problems`. `resolved`
- * receives every key with its effective value and is itself a valid recipe. Release `job` even
- * after errors.
- */
-void job_read(struct job *job, struct settings *given, struct settings *resolved,
-	      struct problems *problems);
-
-/* Reads a resolved recipe from text. Release `job` even after an error. */
-int job_parse(struct job *job, const char *recipe, struct error *err);
 
 static inline const struct sync_strategy *job_strategy(const struct job *job)
 {
@@ -186,21 +189,12 @@ bool job_launches(const struct job *job);
 bool job_adopts(const struct job *job);
 /* Returns true if the recipe asks dstrain to build the Python environment. */
 bool job_has_environment(const struct job *job);
-
-/* Expands a recipe's shorthand forms, so that --set can extend them. */
-void job_expand(struct settings *given);
-
-/* Returns the model environment for a dataset; the caller fills in the rest. */
-struct model_env job_model_env(const struct job *job, const struct dataset *dataset);
-int job_model_new(struct model **out, const struct job *job, const struct model_env *env,
-		  struct error *err);
-
-/* Builds the undivided model without memory, for its tensors and sizes. */
-int job_model_outline(struct model **out, const struct job *job, const struct dataset *dataset,
-		      struct error *err);
-
-/* Returns one span per tensor. The caller frees the array. */
-struct coder_span *job_spans(const struct model *model, size_t *count);
+/* Returns true if both sync and compress are `auto`; see job_auto.h. */
+bool job_adapts(const struct job *job);
+/* Returns true if `--auto` may change the batch shares of this job. */
+bool job_changes_shares(const struct job *job);
+bool job_data_on_hosts(const struct job *job);
+size_t job_stages(const struct job *job); /* 0: auto */
 
 /* Returns true if the job's strategy or compression needs a plan. */
 bool job_wants_plan(const struct job *job);
@@ -216,9 +210,6 @@ bool job_compresses(const struct job *job);
 bool job_only_sums(const struct job *job);
 /* Returns the name of the compression scheme, for messages. */
 const char *job_scheme(const struct job *job);
-/* Fills in the planner inputs that come from the job, for `bytes` of parameters. The caller adds
- * the network and the measurements. */
-void job_plan_inputs(const struct job *job, const struct model *model, struct plan_env *env);
 /* Returns the first plan in the list that the job can use, or NULL. */
 const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list);
 
@@ -230,8 +221,6 @@ size_t job_batch(const struct job *job, size_t samples);
 size_t job_rank_batch(const struct job *job, size_t ranks);
 /* Returns the samples per pass: `samples`, limited by train.micro_batch. */
 size_t job_part_batch(const struct job *job, size_t samples);
-/* Sets the batch size per pass in *env, for at most `samples` per rank and step. */
-void job_set_batch(const struct job *job, size_t samples, struct model_env *env);
 
 /* Drops the options that only affect the initial weights, when resuming from a checkpoint. */
 void job_begun(struct job *job);
@@ -250,6 +239,5 @@ char *job_directory(const struct job *job);
 void job_set_directory(struct job *job, const char *copy);
 /* Returns the script or the first word of the command, or NULL if the recipe has no program. */
 const char *job_program(const struct job *job);
-void job_release(struct job *job);
 
 #endif

@@ -14,11 +14,6 @@
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
 
-bool job_adapts(const struct job *job)
-{
-	return job->sync.entry == &sync_adaptive.entry;
-}
-
 bool job_chooses_scheme(const struct job *job)
 {
 	return job->compressor.entry && PART_AS(&job->compressor, struct compressor)->placeholder;
@@ -28,12 +23,6 @@ void job_auto_read(struct job *job)
 {
 	if (job_chooses_scheme(job) && job->sync.entry && job_strategy(job)->chosen_by_plan)
 		job->sync.entry = &sync_adaptive.entry;
-}
-
-/* A script loads its samples many steps ahead. */
-bool job_changes_shares(const struct job *job)
-{
-	return job->data.entry && job->shard.kind == SHARD_IID && job->params.share == SHARE_EQUAL;
 }
 
 /* Ranks with data of their own keep their samples, and exchange gradients in every step: the cost
@@ -85,7 +74,8 @@ static void parse_settings(struct settings *out, const char *settings)
 		if (*value)
 			*value++ = '\0';
 		settings_set(out, key, value, (struct location){ .file = "decision" });
-		job_expand(out);
+		registry_expand(out, "sync", "strategy");
+		registry_expand(out, "compress", "scheme");
 	}
 	free(words);
 }

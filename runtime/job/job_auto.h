@@ -14,11 +14,8 @@ enum { JOB_FEW_SAMPLES = 16 }; /* fewer per rank give poor statistics for batch 
 
 /* For job_read. If both keys are `auto`, sets job->sync to sync_adaptive. */
 void job_auto_read(struct job *job);
-bool job_adapts(const struct job *job);
 /* Returns true if compress.scheme is `auto`, with any strategy. */
 bool job_chooses_scheme(const struct job *job);
-/* Returns true if `--auto` may change the batch shares of this job. */
-bool job_changes_shares(const struct job *job);
 /* Fills in the inputs of choice_search that come from the job, for `bytes` of parameters. The
  * caller adds the ranks, the network, the compute times and the steps. */
 void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env);

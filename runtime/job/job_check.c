@@ -128,7 +128,6 @@ void job_check(const struct job *job, const struct settings *resolved, struct pr
 	if (job_method(job)->rules.check)
 		job_method(job)->rules.check(job, resolved, problems);
 	conflicts_report(job, resolved, problems);
-	job_parallel_check(job, resolved, problems);
 	check_patience(job, resolved, problems);
 	class_weights_check(&job->params.class_weights, resolved, problems);
 }

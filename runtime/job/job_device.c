@@ -14,6 +14,8 @@
 #include "runtime/gpu/gpu_probe.h"
 #include "runtime/gpu/gpu_remedy.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/gpu_layer.h"
 
 /* One attempt to use a GPU. */

@@ -12,9 +12,9 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/conflicts.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_lora.h"
 #include "runtime/job/job_memory.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/sync/registry.h"
 #include "runtime/transport/transport.h"
 

@@ -6,6 +6,7 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
+#include "runtime/job/job_model.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"

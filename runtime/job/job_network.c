@@ -7,20 +7,6 @@
 #include "runtime/exchange/scheme.h"
 #include "runtime/job/job.h"
 
-bool job_network_is_wanted(const struct job *job)
-{
-	const struct part *part;
-
-	for (size_t i = 0; (part = job_scheme_at(job, i)); i++) {
-		const struct compressor *scheme = PART_AS(part, struct compressor);
-
-		if (scheme && scheme->linking.wants_links &&
-		    scheme->linking.wants_links(part->params))
-			return true;
-	}
-	return false;
-}
-
 int job_network_check(const struct job *job, size_t ranks, struct error *err)
 {
 	const struct part *part;

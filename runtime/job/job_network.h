@@ -13,8 +13,6 @@ struct job;
 struct part;
 struct rank_plan;
 
-/* Returns true if a scheme derives its options from the links. */
-bool job_network_is_wanted(const struct job *job);
 /* Checks the schemes' options for a run of `ranks` ranks. */
 int job_network_check(const struct job *job, size_t ranks, struct error *err);
 /* Describes the network of a model of `count` parameters. Borrows `plan`, which may be NULL. */

@@ -6,7 +6,6 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
 
@@ -32,16 +31,6 @@ const struct opt parallel_options[] = {
 	  .choices = shards },
 	{ 0 }
 };
-
-size_t job_stages(const struct job *job)
-{
-	struct error ignored;
-	uint64_t stages;
-
-	if (!job->parallel.stages)
-		return 1;
-	return units_count(&stages, job->parallel.stages, &ignored) < 0 ? 0 : (size_t)stages;
-}
 
 static size_t tensor_ranks(const struct job *job)
 {
@@ -80,12 +69,13 @@ bool job_divides_state(const struct job *job)
 	return job_divides_model(job) || job->parallel.shard != PARALLEL_SHARD_NONE;
 }
 
-void job_parallel_check(const struct job *job, const struct settings *resolved,
-			struct problems *problems)
+void job_parallel_check(const struct job *job, const struct settings *given,
+			const struct settings *resolved, struct problems *problems)
 {
 	const struct parallel_params *parallel = &job->parallel;
 	size_t stages = job_stages(job);
 
+	(void)given;
 	if (!parallel->stages)
 		return;
 	if ((stages == 0 && strcmp(parallel->stages, "auto") != 0) || stages > MOST_PARTS)

@@ -16,18 +16,6 @@ struct model_part;
 struct problems;
 struct settings;
 
-enum parallel_wire { PARALLEL_WIRE_FP32, PARALLEL_WIRE_BF16 };
-enum parallel_shard { PARALLEL_SHARD_NONE, PARALLEL_SHARD_OPTIMIZER };
-
-/* The recipe that workers receive has a number of stages, and the planner's blocks and order. */
-struct parallel_params {
-	char *stages;		  /* a number, or "auto" */
-	struct opt_counts blocks; /* of each stage; empty: equal numbers */
-	struct opt_counts order;  /* ranks by replica, then stage, then member; empty: ascending */
-	size_t tensor;
-	int wire;  /* enum parallel_wire */
-	int shard; /* enum parallel_shard */
-};
 extern const struct opt parallel_options[];
 
 enum axis { AXIS_REPLICA, AXIS_STAGE, AXIS_TENSOR, AXES };
@@ -37,7 +25,6 @@ struct position {
 	size_t index[AXES], count[AXES];
 };
 
-size_t job_stages(const struct job *job); /* 0: auto */
 /* Returns true if the section asks for stages or for split matrices. */
 bool job_has_layout(const struct job *job);
 /* Returns the ranks among which the batch is divided, and which a rank plan is for. Unlike
@@ -49,8 +36,8 @@ const char *job_dividing_key(const struct job *job); /* the key responsible, for
 /* Returns true if no single rank may hold the whole state of training. */
 bool job_divides_state(const struct job *job);
 /* Checks the section's values against each other, whatever the number of ranks. */
-void job_parallel_check(const struct job *job, const struct settings *resolved,
-			struct problems *problems);
+void job_parallel_check(const struct job *job, const struct settings *given,
+			const struct settings *resolved, struct problems *problems);
 /* Checks that the layout suits `world` ranks. The functions below require that it does. */
 int job_parallel_check_world(const struct job *job, size_t world, struct error *err);
 

@@ -7,6 +7,8 @@
 #include "lib/schedule/schedule.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/gpu/device.h"
+#include "runtime/job/job_lora.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/registry.h"
 #include "runtime/transport/transport.h"
@@ -240,7 +242,7 @@ const struct job_section job_sections[] = {
 	{ JOB_BUILTIN, "data", loader_options, IN_JOB(loader_params), &data_formats, "format", NULL,
 	  IN_JOB(data) },
 	{ JOB_BUILTIN, "model", model_options, IN_JOB(model_params), &models, "preset", NULL,
-	  IN_JOB(model) },
+	  IN_JOB(model), job_lora_check },
 	{ JOB_SCRIPT, "model", script_options, IN_JOB(script) },
 	{ JOB_COMMAND, "model", command_options, IN_JOB(launch) },
 	{ JOB_COMMAND, "model", restart_options, IN_JOB(params) },
@@ -253,7 +255,8 @@ const struct job_section job_sections[] = {
 	  "sgd", IN_JOB(optimizer) },
 	{ JOB_BUILTIN, "train.schedule", schedule_options, IN_JOB(schedule_params), &schedules,
 	  "name", "constant", IN_JOB(schedule) },
-	{ JOB_BUILTIN, "parallel", parallel_options, IN_JOB(parallel) },
+	{ JOB_BUILTIN, "parallel", parallel_options, IN_JOB(parallel),
+	  .check = job_parallel_check },
 	{ JOB_SYNCS, "sync", sync_options, IN_JOB(sync_params), &sync_strategies, "strategy", "bsp",
 	  IN_JOB(sync) },
 	{ JOB_SYNCS, "plan", plan_options, IN_JOB(plan) },

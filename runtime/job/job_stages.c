@@ -2,6 +2,7 @@
 #include "runtime/job/job_stages.h"
 
 #include "runtime/job/job.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/stage.h"
 
 double stages_buffer_bytes(const struct job *job, const struct model *model,

@@ -12,7 +12,6 @@
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/script/outline.h"

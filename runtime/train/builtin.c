@@ -24,7 +24,7 @@
 #include "runtime/job/backend.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_auto.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/gpu_model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"

@@ -14,6 +14,8 @@
 #include "runtime/gpu/gpu.h"
 #include "runtime/gpu/gpu_blas.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/transport/transport.h"

@@ -20,6 +20,8 @@
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_device.h"
 #include "runtime/job/job_fit.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/model.h"

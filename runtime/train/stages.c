@@ -19,6 +19,7 @@
 #include "runtime/device/cpu.h"
 #include "runtime/device/kernels.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/model/stage.h"
 #include "runtime/train/activity.h"

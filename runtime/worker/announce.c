@@ -11,6 +11,7 @@
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
+#include "runtime/job/job_read.h"
 #include "runtime/worker/rank.h"
 
 #define LOOK_S 0.01 /* interval of looking for the answer, and for the end of the view */

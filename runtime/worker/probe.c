@@ -18,6 +18,8 @@
 #include "runtime/coll/coll.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/probe/probe_step.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"

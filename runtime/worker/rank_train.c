@@ -16,6 +16,7 @@
 #include "runtime/data/core/data.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/sync/core/sync.h"

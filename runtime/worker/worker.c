@@ -5,6 +5,8 @@
  * wait for an orchestrator (contact.h).
  */
 #include "runtime/worker/worker.h"
+#include "runtime/job/job_parallel.h"
+#include "runtime/job/job_read.h"
 #include "runtime/worker/adopt.h"
 
 #include <fcntl.h>

@@ -4,6 +4,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/job/job_memory.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/methods/ist/subnet.h"
 
 void subnet_job_init(struct subnet_job *out, const struct job *job, struct subnet *subnet)

@@ -23,6 +23,8 @@
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/methods/ist/subnet.h"
 #include "runtime/methods/ist/subnet_blocks.h"
 #include "runtime/methods/ist/subnet_job.h"

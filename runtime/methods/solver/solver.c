@@ -13,6 +13,7 @@
 #include "lib/system/clock.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_read.h"
 #include "runtime/sync/registry.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/builtin.h"

@@ -8,7 +8,6 @@
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
 #include "runtime/data/table/syntax/table_params.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/methods/vertical/vertical.h"
 #include "runtime/model/layer_params.h"

@@ -1,4 +1,6 @@
 /* What a rank computes in a step, tried out. */
+#include "runtime/job/job_model.h"
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include <math.h>

@@ -1,5 +1,6 @@
 /* The tables of conflicts, compared with the recipes that are refused and with the manual. */
 /* tags: quick */
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* The kind of a job, and the program that it runs. */
 /* tags: quick */
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include <string.h>

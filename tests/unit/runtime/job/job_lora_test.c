@@ -1,4 +1,5 @@
 /* The recipe's LoRA settings, and their agreement with an adapter of peft. */
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include <string.h>

@@ -1,5 +1,6 @@
 /* Methods, through the rules that shared code calls. */
 /* tags: quick */
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include <string.h>

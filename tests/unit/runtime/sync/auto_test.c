@@ -1,4 +1,5 @@
 /* What plans choose, and which plans a recipe can follow. */
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* Compares the accuracy of every sync strategy with that of bsp on Fashion-MNIST. */
+#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include "lib/config/recipe.h"
