@@ -118,6 +118,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 		return -1;
 	if (!ddp->observes && loop->hooks.start && loop->hooks.start(loop->hooks.arg, err) < 0)
 		return -1;
+	recovery_init(&loop->recovery, &loop->parts, 0, false);
 	metrics_start(&loop->metrics);
 	if ((ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err) < 0)
 		return -1;
