@@ -13,7 +13,7 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/schema/schema.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_methods.h"
+#include "runtime/job/job_head.h"
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_private.h"
 #include "runtime/script/script.h"

@@ -11,7 +11,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
-#include "runtime/job/job_methods.h"
+#include "runtime/job/job_head.h"
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_privacy.h"

@@ -1,4 +1,5 @@
 /* Compares the accuracy of every sync strategy with that of bsp on Fashion-MNIST. */
+#include "runtime/job/job_head.h"
 #include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
@@ -9,7 +10,6 @@
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
-#include "runtime/job/job_methods.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"

@@ -1,6 +1,6 @@
 /* The head of a classifier, for the strategies that use it. */
-#ifndef DSTRAIN_RUNTIME_JOB_JOB_METHODS_H
-#define DSTRAIN_RUNTIME_JOB_JOB_METHODS_H
+#ifndef DSTRAIN_RUNTIME_JOB_JOB_HEAD_H
+#define DSTRAIN_RUNTIME_JOB_JOB_HEAD_H
 
 #include "runtime/job/job.h"
 

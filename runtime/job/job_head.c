@@ -1,5 +1,5 @@
 /* The head of a classifier, for the strategies that use it. */
-#include "runtime/job/job_methods.h"
+#include "runtime/job/job_head.h"
 
 #include <stdlib.h>
 #include <string.h>
