@@ -19,7 +19,7 @@ train() { # HOSTS [FLAGS]
 assert_direct() { # ADDRESS
 	assert_success
 	refute_output --partial warning
-	run cat run/logs/rank-*.log
+	run -0 cat run/logs/rank-*.log
 	assert_output --regexp "connected to rank [0-9] at $1:"
 	refute_output --regexp "warning|relay"
 }
@@ -119,10 +119,10 @@ step_count() {
 	wait "$pid" || [ $? = 143 ]
 	assert_equal "$(grep -c "relaying their traffic through this machine" run.out)" 1
 	grep -q "warning: 'h4' cannot reach 'h3' at 192.168.1.10 or 10.77.0.3, port 41000; " run.out
-	run grep -o "no direct connection to rank 0 within .*" run/logs/rank-1.log
+	run -0 grep -o "no direct connection to rank 0 within .*" run/logs/rank-1.log
 	assert_output "no direct connection to rank 0 within 5 s; trying a relay"$'\n'"no direct connection to rank 0 within 1 s; trying a relay"
 	wait "$check" && fail "hosts check reported no problem"
-	run cat checked
+	run -0 cat checked
 	assert_line --regexp "^ok +h3: reaches 'h1' at 10\.77\.0\.1 "
 	assert_line --regexp "^ok +h4: reaches 'local' at 10\.77\.255\.1 "
 	assert_line --regexp "^ok +h1: accepts connections from 'h3'"
@@ -163,6 +163,6 @@ drop_large_packets() { # HOST FROM
 }
 
 @test "hosts check warns about two hosts with the same address" {
-	run user hosts check --hosts h1,10.77.0.1
+	run -0 user hosts check --hosts h1,10.77.0.1
 	assert_line --regexp "^warning 10.77.0.1: this host and 'h1' have the same address, 10.77.0.1; "
 }

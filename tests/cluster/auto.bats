@@ -66,7 +66,7 @@ plan_label() {
 	assert grep -q "plan: $(plan_label), predicted" said
 	assert grep -q "plan: " run/logs/orchestrator.log
 	assert_equal "$(json run/plan.json 'it["why"] != "" and len(it["candidates"]) > 1')" True
-	run grep -E '^  (strategy|order):' run/recipe.yaml
+	run -0 grep -E '^  (strategy|order):' run/recipe.yaml
 	refute_output --partial auto
 	assert_output --partial 'order: planned'
 	assert_equal "$(json result.json 'it["plan"]["name"]')" "$(json run/plan.json 'it["name"]')"
@@ -121,7 +121,7 @@ plan_label() {
 	run train run --set sync.order=planned --dry-run
 	assert_success
 	assert_line --partial "the links between 4 hosts will be measured first (about 20 s)"
-	run train run --dry-run
+	run -0 train run --dry-run
 	refute_line --regexp '^plan|links'
 	assert [ ! -e run ]
 }
@@ -166,7 +166,7 @@ compressed() { # RATE [FLAGS]
 	assert_success
 	assert_line --regexp "compressing with qsgd would make a step .* ms longer here .*: not compressed$"
 	assert_equal "$(json run/plan.json 'it["compressed"], it["compression"].endswith("not compressed")')" "(False, True)"
-	run cat run/recipe.yaml
+	run -0 cat run/recipe.yaml
 	assert_line "  scheme: none"
 	refute_line --partial "bits:"
 }
@@ -176,7 +176,7 @@ compressed() { # RATE [FLAGS]
 	assert_success
 	assert_line --regexp "compressing with qsgd makes a step .* ms shorter here .* saves .* ms on the wire\)$"
 	assert_equal "$(json run/plan.json 'it["compressed"]')" True
-	run cat run/recipe.yaml
+	run -0 cat run/recipe.yaml
 	assert_line "  scheme: qsgd"
 	assert_line "  bits: 6"
 	assert_line "  strategy: bsp"
@@ -190,7 +190,7 @@ compressed() { # RATE [FLAGS]
 	assert_equal "$(json run/plan.json 'it["compressed"]')" True
 	run grep "scheme: qsgd" run/recipe.yaml
 	assert_success
-	run compressed 1000gbit "${much[@]}" --run-dir other --dry-run
+	run -0 compressed 1000gbit "${much[@]}" --run-dir other --dry-run
 	assert_line --regexp "^warning: compressing with qsgd"
 }
 
@@ -232,7 +232,7 @@ compressed() { # RATE [FLAGS]
 	run "$DSTRAIN" status run --json
 	assert_success
 	assert_line --partial '"state": "probing"'
-	run "$DSTRAIN" ps
+	run -0 "$DSTRAIN" ps
 	assert_line --regexp "^run +probing +- .* $PWD/run\$"
 	run "$DSTRAIN" stop run
 	assert_success
@@ -241,7 +241,7 @@ compressed() { # RATE [FLAGS]
 	wait $pid || status=$?
 	cat out
 	assert_equal $status 143
-	run "$DSTRAIN" status run
+	run -0 "$DSTRAIN" status run
 	assert_line --regexp '^state +aborted'
 	for h in h1 h2 h3 h4; do until_true no_worker_on $h; done
 	train run # what never trained is in nobody's way

@@ -46,7 +46,7 @@ sent_by_h2() { # bytes
 	wait "$pid" || status=$?
 	lab rate h2.up none
 	assert_equal "$status" 3
-	run "$DSTRAIN" ckpt list run
+	run -0 "$DSTRAIN" ckpt list run
 	assert_line --index 1 --regexp '^ +[0-9]+ .* yes$'
 	refute_output --partial ' no'
 	refute_output --partial 'unfinished'

@@ -40,7 +40,7 @@ cache_of() { # HOST: what is in it
 	assert_success
 	assert_line --regexp '^h1: removed 1 program, 2 data files, 1 socket, [0-9.]+ MiB$'
 	assert_line --regexp '^h2: removed 1 program, [0-9.]+ MiB$'
-	run on h1 'ls .cache /tmp/dstrain-0'
+	run -0 on h1 'ls .cache /tmp/dstrain-0'
 	refute_output --partial dstrain$'\n'
 	refute_output --partial dead
 	assert_output --partial other
@@ -121,6 +121,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	short one
 	for answer in n '' y; do
 		run script -qec "lab run -- $DSTRAIN clean --hosts hosts.yaml" /dev/null < <(sleep 1; echo "$answer")
+		assert_equal "$status" "$([ "$answer" = y ] && echo 0 || echo 1)"
 		assert_output --partial 'h1: would remove 1 program'
 		assert_output --partial 'proceed? [y/N]'
 		[ "$answer" = y ] || [ -n "$(cache_of h1)" ]
@@ -128,7 +129,7 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	assert_output --partial 'h1: removed 1 program'
 	assert_equal "$(cache_of h1)" ''
 	short two
-	run script -qec "lab run -- $DSTRAIN clean --hosts hosts.yaml -y" /dev/null </dev/null
+	run -0 script -qec "lab run -- $DSTRAIN clean --hosts hosts.yaml -y" /dev/null </dev/null
 	refute_output --partial '[y/N]'
 	assert_equal "$(cache_of h1)" ''
 }

@@ -110,7 +110,7 @@ trains_on() { # RUN HOST
 	user resize joined --hosts more.yaml
 	until_true trains_after_change joined 2
 	grep -q "warning: rank 1 on 'h2': .*10.66.0.0/16" joined.out
-	run user status joined
+	run -0 user status joined
 	assert_output --partial "h2"
 	assert_no_step_lost joined h1
 }

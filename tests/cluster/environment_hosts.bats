@@ -51,7 +51,7 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 @test "hosts without an index get wheels and uv from this machine, and a second run sends nothing" {
 	printf 'alpha\nslow; sys_platform == "win32"\n' >program/requirements.txt
 	printf 'launch: {command: [alpha], directory: program}\nenvironment: auto\n' >check.yaml
-	run user hosts check --hosts hosts.yaml --recipe check.yaml
+	run -0 user hosts check --hosts hosts.yaml --recipe check.yaml
 	assert_line --regexp '^ok +h2: would install 2 packages for Python 3.*would be sent from this machine'
 	run launch -- sh -c 'echo "$(alpha) $(beta-script) $(cat "$VIRTUAL_ENV/share/beta.txt")"'
 	assert_success
@@ -60,7 +60,7 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	run launch -- alpha
 	assert_success
 	refute_output --regexp 'sent|received|fetched|building'
-	run user hosts check --hosts hosts.yaml --recipe check.yaml
+	run -0 user hosts check --hosts hosts.yaml --recipe check.yaml
 	assert_line --regexp '^ok +h2: the environment is ready'
 }
 

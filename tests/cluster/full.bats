@@ -34,7 +34,7 @@ train() {
 assert_full() { # PLACE BYTES
 	assert_failure 1
 	assert_equal "$(grep -c 'error:' <<<"$stderr")" 1
-	run grep error: <<<"$stderr"
+	run -0 grep error: <<<"$stderr"
 	assert_output --regexp "h2: .*No space left on device; it needs $2 bytes, but only [0-9]+ are free; free up space on the host, or move the cache with env: .XDG_CACHE_HOME"
 	assert_output --partial "'/root/.cache/dstrain/$1"
 	[[ $output =~ but\ only\ ([0-9]+)\ are\ free ]]

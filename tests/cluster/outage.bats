@@ -48,7 +48,7 @@ same_weights() { # RUN
 	wait "$pid" || status=$?
 	lab link h1 up
 	assert_equal $status 3
-	run cat lost.out
+	run -0 cat lost.out
 	assert_output --partial "error: rank 0 on 'h1' did not respond for 6 seconds"
 }
 

@@ -88,15 +88,15 @@ copies_on() { # HOST: the directories of runs that it still has
 	launch --run-dir ../run --quiet -- sh train.sh
 	sed -i s/one/two/ train.sh
 	user resume ../run --quiet
-	run user resume ../run --allow-changes
+	run -0 user resume ../run --allow-changes
 	refute_output --partial 'working directory'
 	assert_equal "$(tail -qn 1 ../run/logs/rank-[01].log)" $'one one two\none one two'
 	cp -a ../run ../copy
-	run user resume ../copy
+	run -0 user resume ../copy
 	assert_output --partial 'h2: starting in a new working directory'
 	assert_equal "$(tail -n 1 ../copy/logs/rank-0.log)" two
 	user clean --hosts ../hosts.yaml
-	run user resume ../run
+	run -0 user resume ../run
 	assert_output --regexp "h1: working directory '[^']*' no longer exists"
 	user clean --hosts ../hosts.yaml
 }
@@ -110,11 +110,11 @@ copies_on() { # HOST: the directories of runs that it still has
 	line=$(grep -o "h1: the program left 1 new file in '[^']*' (kept until you run .dstrain clean.)" <<<"$output")
 	refute_output --partial 'h2: the program'
 	place=${line#*\'}
-	run lab exec h1 cat "${place%\'*}/out.txt"
+	run -0 lab exec h1 cat "${place%\'*}/out.txt"
 	assert_output result
 	assert_equal "$(copies_on h2)" ''
 	launch --run-dir two --quiet -- test ! -e out.txt
-	run user clean --hosts ../hosts.yaml --dry-run
+	run -0 user clean --hosts ../hosts.yaml --dry-run
 	assert_line --regexp '^h1: would remove 1 program, [0-9]+ data files?, 1 work dir, '
 	user clean --hosts ../hosts.yaml
 	lab exec h1 test ! -e /root/.cache/dstrain

@@ -399,7 +399,7 @@ continues_or_ended() { # STEPS
 	ended=0
 	user run "$recipe" --hosts hosts.yaml --run-dir again 2>said || ended=$?
 	cat said
-	run lab exec h2 sh -c 'ps -A -o stat= | grep T'
+	run -1 lab exec h2 sh -c 'ps -A -o stat= | grep T'
 	lab exec h2 rm -rf /root/.cache
 	assert_output ''
 	assert_equal $ended 3
@@ -446,7 +446,7 @@ no_shell_on() {
 
 @test "a worker's command line contains no secret or address" {
 	train_long
-	run lab exec h1 sh -c "tr '\\0' ' ' </proc/$(worker_of 0 run)/cmdline"
+	run -0 lab exec h1 sh -c "tr '\\0' ' ' </proc/$(worker_of 0 run)/cmdline"
 	kill -INT $pid
 	wait $pid || true
 	assert_output --regexp '^/root/.cache/dstrain/bin/[0-9a-f]{64}/dstrain worker ?$'

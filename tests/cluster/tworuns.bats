@@ -43,7 +43,7 @@ assert_ends() { # PID STATUS
 	user run recipe.yaml --hosts hosts.yaml --run-dir two-alone --quiet --set seed=2 --set sync=local_sgd
 	diff <(losses one) <(losses one-alone)
 	diff <(losses two) <(losses two-alone)
-	run lab exec h1 find .cache/dstrain -type f # one program, and no half of one
+	run -0 lab exec h1 find .cache/dstrain -type f # one program, and no half of one
 	assert_equal "${#lines[@]}" 1
 }
 

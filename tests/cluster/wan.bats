@@ -38,7 +38,7 @@ setup_file() {
 	user stop far
 	wait "$pid" || status=$?
 	assert_equal "$status" 143
-	run cat far.out
+	run -0 cat far.out
 	refute_output --partial 'through this machine'
 
 	last=$(basename far/checkpoints/step-*)

@@ -92,9 +92,9 @@ assert_nothing_left() {
 		assert_output "$(printf '%s\n' $host /root /root only-here sshd)"
 		assert_equal "$(cat "$LAB_DIR/four/hosts/$host/home/only-here")" $host
 	done
-	run cat "$LAB_DIR"/four/hosts/*/ssh/ssh_host_ed25519_key.pub
+	run -0 cat "$LAB_DIR"/four/hosts/*/ssh/ssh_host_ed25519_key.pub
 	assert_equal "$(sort -u <<<"$output" | wc -l)" 4
-	run lab list
+	run -0 lab list
 	assert_output "$(printf 'four\t4 hosts')"
 }
 
@@ -114,7 +114,7 @@ assert_nothing_left() {
 @test "the hosts file names every host, its address and its slots" {
 	printf 'hosts: 2\noverrides:\n  h2: {slots: 3}\n' >mine.yaml
 	lab up mine.yaml
-	run cat "$LAB_DIR/mine/hosts.yaml"
+	run -0 cat "$LAB_DIR/mine/hosts.yaml"
 	assert_output "network: 10.77.0.0/16
 user: root
 identity: $LAB_DIR/mine/id_ed25519
@@ -127,7 +127,7 @@ hosts:
 @test "home_files make a shell that talks" {
 	printf 'hosts: 2\noverrides:\n  h1: {home_files: {.bashrc: echo hello, .config/a/b: text}}\n' >mine.yaml
 	lab up mine.yaml
-	run lab_ssh mine h1 cat .config/a/b
+	run -0 lab_ssh mine h1 cat .config/a/b
 	assert_output $'hello\ntext'
 }
 
@@ -145,7 +145,7 @@ hosts:
 	lab up pair
 	run lab run -- sh -c 'exit 9'
 	assert_failure 9
-	WORD=kept run lab run -- sh -c 'echo $WORD -- "$@"' sh --name -- x
+	WORD=kept run -0 lab run -- sh -c 'echo $WORD -- "$@"' sh --name -- x
 	assert_output 'kept -- --name -- x'
 	lab run -- sleep 60 3>&- &
 	until_true grep -q sleep /proc/$!/comm
@@ -233,7 +233,7 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	printf 'hosts: 1\ndelay: 1ms\nloss: 2%%\n' >mine.yaml
 	lab up mine.yaml
 	head -c 2000000 /dev/urandom >file
-	run lab_ssh mine h1 sha256sum <file
+	run -0 lab_ssh mine h1 sha256sum <file
 	assert_output "$(sha256sum <file)"
 }
 
@@ -241,10 +241,10 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	printf 'hosts: 2\noverrides: {h1: {nat: forward}, h2: {nat: outbound}}\n' >mine.yaml
 	LAB_SSHD=$'Port 22\nPort 2222' lab up mine.yaml
 	for host in h1 h2; do
-		run lab_ssh mine $host ip -4 -brief address show eth0
+		run -0 lab_ssh mine $host ip -4 -brief address show eth0
 		assert_output --regexp ' 192.168.1.10/24 *$'
 	done
-	run lab exec h2 bash -c 'head -c 4 </dev/tcp/10.77.0.1/2222'
+	run -0 lab exec h2 bash -c 'head -c 4 </dev/tcp/10.77.0.1/2222'
 	assert_output SSH-
 	run lab exec h1 timeout 1 bash -c 'head -c 4 </dev/tcp/10.77.0.2/2222'
 	assert_failure 124
@@ -367,7 +367,7 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	expect 'network: 10.0.0.0/24\nhosts: 2' "network '10.0.0.0/24' is not a /16"
 	expect 'hosts: 2\n  nic: 1gbit' 'line 2: mapping values are not allowed here'
 	expect '' "'None' is not a mapping with the keys network, nic, uplink, delay, jitter, loss, hosts, racks, overrides, changes, repeat"
-	run lab up missing.yaml
+	run ! lab up missing.yaml
 	assert_output 'lab: missing.yaml: No such file or directory'
 	run lab frobnicate
 	assert_failure 2

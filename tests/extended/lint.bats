@@ -139,6 +139,14 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line --partial "2 problems"
 }
 
+@test "assertions: a run whose status is not checked" {
+	write tests/a.bats 'train() {' $'\trun dstrain run' '}' '@test "a" {' $'\trun -0 a' $'\tA=1 run b' \
+		$'\trefute_output c' $'\trun d' $'\tassert_failure 2' $'\ttrain' '}'
+	finds assertions "tests/a.bats:6: the status is not checked; use run -0, assert_success or assert_failure"
+	assert_line --partial "tests/a.bats:10: the status is not checked"
+	assert_line --partial "2 problems"
+}
+
 @test "names: a file or a type whose name says nothing" {
 	write lib/ssh/ssh_utils.h "struct links_info {" $'\tint a;' "};" "struct information;"
 	write lib/ssh/signal_handler.h "struct ssh_context {" $'\tint a;' "};"

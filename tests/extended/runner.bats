@@ -85,7 +85,7 @@ last_line_is() {
 	assert_failure
 	last_line_is "1 passed, 1 failed"
 	echo '@test "t" { skip "no such hardware: GPU"; }' >tests/cli/c.bats
-	CI=true run tests/run bats
+	CI=true run -0 tests/run bats
 	last_line_is "0 passed, 0 failed, 1 skipped"
 }
 
@@ -146,6 +146,6 @@ both='touch "$BATS_TEST_DESCRIPTION"; until [ -e one ] && [ -e two ]; do sleep 0
 	file two short "ip link add marked up type bridge; ip netns add marked; $both; ip address show lo up | grep -q 127.0.0.1"
 	LIMIT=60 run tests/run bats
 	assert_success
-	run ip netns list
+	run -0 ip netns list
 	refute_output --partial marked
 }

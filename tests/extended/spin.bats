@@ -42,8 +42,8 @@ verify() { # MODEL DEFINITION...
 	refute cmp -s wrong.pml "$models/aau.pml"
 	spin -a -DN=3 wrong.pml
 	compile
-	run ./pan -m1000000
-	refute_output --partial "errors: 0"
+	run -0 ./pan -m1000000
+	assert_output --regexp "errors: [1-9]"
 }
 
 @test "the parameter server's clocks stay within their bound, without deadlock" {
@@ -55,8 +55,8 @@ verify() { # MODEL DEFINITION...
 @test "the model notices a bound too tight for ranks that compute ahead" {
 	spin -a -DN=2 -DBOUND=1 -DAHEAD=1 "$models/ssp.pml"
 	compile
-	run ./pan -m1000000
-	refute_output --partial "errors: 0"
+	run -0 ./pan -m1000000
+	assert_output --regexp "errors: [1-9]"
 }
 
 @test "survivors of a loss and returning workers continue together from the newest step" {

@@ -58,9 +58,9 @@ same_model() { # RUN RUN
 @test "warnings are repeated from the cache, with the current path" {
 	table
 	ln -s table.csv other.csv
-	run ./dstrain check recipe.yaml
+	run -0 ./dstrain check recipe.yaml
 	assert_line --regexp "warning: .*/table.csv.*'row'"
-	run ./dstrain check recipe.yaml --set data.train=other.csv
+	run -0 ./dstrain check recipe.yaml --set data.train=other.csv
 	assert_line --regexp "warning: .*/other.csv.*'row'"
 	assert_equal "$(entries | wc -l)" 1
 }
@@ -84,7 +84,7 @@ same_model() { # RUN RUN
 	assert_output --partial 'ulimit -f'
 	assert_equal "$(ls cache/dstrain/data)" ''
 	unshare -m true || skip "no such hardware: not allowed to mount"
-	run unshare -m bash -c 'mount -t tmpfs -o size=1m none cache; ./dstrain run recipe.yaml; find cache -name "derived-*"'
+	run -0 unshare -m bash -c 'mount -t tmpfs -o size=1m none cache; ./dstrain run recipe.yaml; find cache -name "derived-*"'
 	assert_output --regexp "needs about [0-9.]+ MiB in '.*/cache/dstrain/data', which is in memory .tmpfs., but only [0-9.]+ KiB is available; free some space"
 	refute_output --partial derived-
 }

@@ -45,7 +45,7 @@ data() { # what is below "data", MODEL
 	assert_failure 2
 	assert_line "recipe.yaml:1:32: data.train: cannot open 'none': No such file or directory"
 	data 'format: idx, train: {images: ., labels: one}' softmax
-	run ./dstrain check recipe.yaml
+	run -2 ./dstrain check recipe.yaml
 	assert_output --partial "data.train.images: '.' is a directory; name a file inside it"
 }
 
@@ -71,7 +71,7 @@ data() { # what is below "data", MODEL
 		data "format: $format, train: rows.${format/libsvm/svm}" logistic
 		train --quiet --run-dir "$format" --set train.epochs=2 --set version=1
 	done
-	run python3 -c 'import json
+	run -0 python3 -c 'import json
 csv, svm = ([json.loads(line)["loss"] for line in open(name + "/metrics.jsonl")] for name in ("csv", "libsvm"))
 print(len(csv) == len(svm) == 100 and all(abs(a - b) < 1e-5 for a, b in zip(csv, svm)))'
 	assert_output True
@@ -86,7 +86,7 @@ print(len(csv) == len(svm) == 100 and all(abs(a - b) < 1e-5 for a, b in zip(csv,
 	assert_line "dstrain: warning: '$PWD/rows.csv': ignoring unnamed column 1, which looks like a pandas or R index; to use it as a feature, give it a name"
 	assert_line "dstrain: warning: '$PWD/test.csv': detected semicolon as the delimiter; set data.delimiter to confirm or override"
 	assert_output --partial "100.00 %"
-	run python3 -c 'import json, struct, sys
+	run -0 python3 -c 'import json, struct, sys
 file = open(sys.argv[1], "rb")
 header = json.loads(file.read(*struct.unpack("<Q", file.read(8))))
 schema = json.loads(header["__metadata__"]["schema"])
@@ -101,7 +101,7 @@ print(schema["label"]["classes"], [i["column"] for i in schema["inputs"]], schem
 		for (i = 0; i < 400; i++) { a = rand(); b = 100 * rand(); print a "," b "," 1000 + 30 * a - b } }' >rows.csv
 	data 'format: csv, train: rows.csv, test: rows.csv, task: regress, standardise: yes' '{preset: mlp, hidden: [8]}'
 	./dstrain run recipe.yaml --run-dir run --set train.epochs=20 --json >result.json
-	run python3 -c 'import json
+	run -0 python3 -c 'import json
 evals = json.load(open("result.json"))["evaluations"]
 print(evals[-1]["r2"] > 0.98, 800 < evals[-1]["test_loss"] / (1 - evals[-1]["r2"]) < 1100)'
 	assert_output "True True"
@@ -117,7 +117,7 @@ print(evals[-1]["r2"] > 0.98, 800 < evals[-1]["test_loss"] / (1 - evals[-1]["r2"
 	done
 	train --quiet --hosts local:5 --run-dir measured --set data.samples=131 --set train.epochs=3 \
 		--set transport=inproc --set train.share=measured
-	run python3 -c 'import json, sys
+	run -0 python3 -c 'import json, sys
 def losses(run):
     return [json.loads(line)["loss"] for line in open(run + "/metrics.jsonl")]
 one = losses("1")
@@ -273,7 +273,7 @@ sharers() {
 	run ./dstrain run r.yaml --hosts local:3 --run-dir plain
 	assert_success
 	assert_equal "$(grep -c 'feature scales differ by a factor of .*; set data.standardise: yes' <<<"$output")" 1
-	run ./dstrain check r.yaml
+	run -0 ./dstrain check r.yaml
 	assert_output --partial 'feature scales differ by a factor of'
 	run ./dstrain run r.yaml --run-dir standardised --set data.standardise=yes
 	assert_success
@@ -291,14 +291,14 @@ sharers() {
 	assert_output --partial "column 'n' looks like a row number"
 	run ./dstrain resume run --set train.epochs=3
 	assert_success
-	run python3 -c 'import json, subprocess
+	run -0 python3 -c 'import json, subprocess
 said = json.loads(subprocess.check_output(["./dstrain", "eval", "run", "--json"]))
 print(said["samples"], abs(said["loss"] - json.load(open("run/result.json"))["test_loss"]) < 1e-6)'
 	assert_output '40 True'
 	run ./dstrain eval run --set seed=7
 	assert_failure 2
 	assert_output --partial 'data.test_share and seed cannot be changed'
-	run ./dstrain check recipe.yaml --set data.test=part-1.csv
+	run -2 ./dstrain check recipe.yaml --set data.test=part-1.csv
 	assert_output --partial "'$PWD/part-1.csv' is also listed in data.train"
 }
 

@@ -73,13 +73,13 @@ refused() { # MESSAGE [FLAGS]
 
 @test "other units, codes and capitalisation are reported, and outliers are not disclosed" {
 	sites
-	run train
+	run -0 train
 	refute_output --regexp "check that|different values|extreme"
 	rm -r run
 	awk -F , -v OFS=, 'NR == 9 { $2 = 19470312 } NR == 12 { $2 = -51234 } 1' a/train.csv >edited && mv edited a/train.csv
 	sed -i 's/,york,/,York,/' b/train.csv
 	awk -F , -v OFS=, 'NR > 1 { $3 /= 1000; $5 = toupper(substr($5, 1, 1)) } 1' c/train.csv >edited && mv edited c/train.csv
-	run train --set train.clip=1
+	run -0 train --set train.clip=1
 	assert_output --regexp "host 'a': column 'age' has a few extreme values"
 	assert_output --regexp "host 'b': column 'city' has 'York' and host 'a' has 'york'"
 	assert_output --regexp "host 'c': column 'city' has no value in common with host 'a'"
@@ -284,7 +284,7 @@ refused() { # MESSAGE [FLAGS]
 	assert_success
 	assert_output --partial "'c:$PWD/c/test.csv' (data.test) has changed"
 	mv sweep/lr=0.3 later
-	run ./dstrain compare sweep/lr=0.1 later
+	run -0 ./dstrain compare sweep/lr=0.1 later
 	assert_output --partial "the scores are not comparable"
 }
 

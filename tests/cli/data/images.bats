@@ -53,7 +53,7 @@ data: {format: images, train: mixed}' >mixed.yaml
 	./dstrain run set.yaml --hosts local:3 --quiet --set data.augment.crop=2 --set data.augment.flip=yes
 
 	# Without "green", the index of "red" in this folder differs from the model's.
-	run ./dstrain eval set --data other
+	run -0 ./dstrain eval set --data other
 	assert_line --regexp '^accuracy +100'
 	mv other/red other/pink
 	run -0 ./dstrain eval set --data other
@@ -65,25 +65,25 @@ data: {format: images, train: mixed}' >mixed.yaml
 	assert_output --partial "has class 'pink', which the training data lacks"
 	mv other/pink other/red
 	rm -r set/train cache
-	run ./dstrain eval set --data other
+	run -0 ./dstrain eval set --data other
 	assert_line --regexp '^accuracy +100'
 
-	run --separate-stderr ./dstrain predict set other
+	run -0 --separate-stderr ./dstrain predict set other
 	assert_equal "$(cut -d , -f 1,2 <<<"$output" | sed -n '1p;2p;$p')" "file,prediction
 other/=blue/0.jpg,'=blue
 other/red/2.jpg,red"
 	assert_equal "${#lines[@]}" 7
 	cp other/red/1.png '=a,b'
-	run --separate-stderr ./dstrain predict set '=a,b'
+	run -0 --separate-stderr ./dstrain predict set '=a,b'
 	assert_line --index 1 --regexp "^\"'=a,b\",red,"
-	run --separate-stderr sh -c 'cat other/red/0.jpg | ./dstrain predict set --json'
+	run -0 --separate-stderr sh -c 'cat other/red/0.jpg | ./dstrain predict set --json'
 	assert_output --regexp '^\{"file": "-", "prediction": "red", '
 
 	head -c 400 other/red/0.jpg >other/red/1.png
 	echo text >other/red/notes.txt
 	run -1 ./dstrain predict set other/red
 	assert_output --partial "cannot read 'other/red/1.png': the JPEG file is truncated"
-	run --separate-stderr ./dstrain predict set other/red --skip-bad
+	run -0 --separate-stderr ./dstrain predict set other/red --skip-bad
 	assert_equal "$(cut -d , -f 1,2 <<<"$output" | xargs)" "file,prediction other/red/0.jpg,red other/red/1.png, other/red/2.jpg,red"
 	# shellcheck disable=SC2154 # set by run
 	assert_regex "$stderr" "1 file left out: the file type is not supported"
@@ -131,7 +131,7 @@ other/red/2.jpg,red"
 	assert_success
 	assert_output --partial "not using 'set/test' for evaluation: it has no class subfolders"
 	assert_line --regexp '^  test_share: 0.2'
-	run ./dstrain init set --set data.size=8 --set data.channels=1
+	run -0 ./dstrain init set --set data.size=8 --set data.channels=1
 	assert_line --partial "samples of shape [1, 8, 8]"
 	./dstrain run set.yaml --quiet
 }
@@ -150,7 +150,7 @@ other/red/2.jpg,red"
 		assert_line --partial "1 file left out: $type is not supported"
 	done
 	assert_line --partial "1 file left out: not in a class subfolder ('loose.jpg')"
-	run ./dstrain eval pets
+	run -0 ./dstrain eval pets
 	assert_line --regexp '^samples +9$'
 	# The normalisation is that of the 27 training images, whether it is derived again or stored.
 	cp -r pets copy

@@ -69,7 +69,7 @@ print(*(entry["name"] for entry in json.load(sys.stdin)["data"]))'); do
 		file=$(sample "$format") || fail "init has no sample of $format"
 		run ./dstrain init "$file" -o "$format.yaml"
 		assert_success
-		run grep -A 1 '^data:' "$format.yaml"
+		run -0 grep -A 1 '^data:' "$format.yaml"
 		assert_line "  format: $format"
 		run ./dstrain run "$format.yaml" --run-dir "$format" --set train.steps=1
 		assert_success
@@ -83,7 +83,7 @@ print(*(entry["name"] for entry in json.load(sys.stdin)["data"]))'); do
 	assert_line "wrote my-houses.yaml: regression, 64 training samples, 4 features"
 	assert_line --partial "label column: price (guessed from its name)"
 	assert_line "next: dstrain run my-houses.yaml"
-	run sed 's/ *#.*//' my-houses.yaml
+	run -0 sed 's/ *#.*//' my-houses.yaml
 	assert_line '  train: "my houses.csv"'
 	assert_line "  label: price"
 	assert_line "  task: regress"
@@ -231,7 +231,7 @@ with zipfile.ZipFile("arrays.npz", "w") as archive: archive.writestr("x.npy", ""
 	assert_failure 1
 	assert_output --partial "data.decimal"
 	./dstrain init cars.csv --set data.decimal=comma --set "model.hidden=[8,8]" --set train.optimizer.lr=0.1
-	run cat cars.yaml
+	run -0 cat cars.yaml
 	assert_line --regexp '^  decimal: comma +# from --set'
 	assert_line --regexp '^  hidden: \[8, 8\] +# from --set'
 	assert_line --regexp '^    lr: 0.1 '
@@ -268,10 +268,10 @@ with zipfile.ZipFile("arrays.npz", "w") as archive: archive.writestr("x.npy", ""
 	refused "is a Weka ARFF file"
 	repeat ACGTTGCAACGTTGCAACGTTGCAACGT
 	refused "does not look like a table, prose or code"
-	run ./dstrain init input --set data.format=text
+	run -0 ./dstrain init input --set data.format=text
 	assert_line --partial "character-level language model, vocabulary 5"
 	cp "$BATS_TEST_FILENAME" input
-	run ./dstrain init input --force
+	run -0 ./dstrain init input --force
 	assert_line --partial "language model"
 }
 
@@ -286,7 +286,7 @@ recipe() { sed 's/ *#.*//' "$1"; }
 
 @test "a shared currency or unit makes a number, and mixed units are reported" {
 	table weight,load,sold,price 'a " kg," b + 10 (i % 3 ? " kg," : " lb,") i % 28 + 1 " Oct 2024,\"$" b + 1 ",234.50\""' >parcels.csv
-	run ./dstrain init parcels.csv
+	run -0 ./dstrain init parcels.csv
 	assert_line "wrote parcels.yaml: regression, 160 training samples, 1 feature"
 	assert_line --regexp "^left out: column 'load' \(mixed units, e.g. '[0-9]+ lb'\)$"
 	assert_line "left out: column 'sold' (dates, e.g. '2 Oct 2024')"
@@ -308,26 +308,26 @@ recipe() { sed 's/ *#.*//' "$1"; }
 
 @test "amounts with several points or slashes are numbers, not dates" {
 	table rooms,price 'b "," i % 9 + 1 "." i + 100 ".417 EUR"' >houses.csv
-	run ./dstrain init houses.csv
+	run -0 ./dstrain init houses.csv
 	assert_line "wrote houses.yaml: regression, 160 training samples, 1 feature"
 	run ./dstrain run houses.yaml --set data.decimal=point
 	assert_failure
 	assert_output --partial "as a number with a decimal point; check data.decimal"
 	table speed,drag 'b + 100 ".5 m/s," a' >wind.csv
-	run ./dstrain init wind.csv
+	run -0 ./dstrain init wind.csv
 	assert_line "wrote wind.yaml: regression, 160 training samples, 1 feature"
 }
 
 @test "markers of missing values go into na_values, and sentinels get a warning" {
 	table age,doors,level,y '(i == 9 ? "unknown" : b + 18) "," (i % 3 ? i % 2 * 2 + 2 : "more") "," (i % 20 ? a : -200) "," (i == 5 ? "***" : a / 2)' >survey.csv
-	run ./dstrain init survey.csv
+	run -0 ./dstrain init survey.csv
 	assert_line --partial "treating 'unknown' in column 'age' as a missing value (1 time)"
 	assert_line --partial "treating '***' in column 'y' as a missing value"
 	assert_line --regexp "-200 in column 'level' .*\(10 times\).* --set data.na_values=-200$"
 	assert_line --partial "regression, 159 training samples, 5 features"
-	run ./dstrain init survey.csv --force --set data.na_values=-200
+	run -0 ./dstrain init survey.csv --force --set data.na_values=-200
 	refute_output --partial "lies apart"
-	run recipe survey.yaml
+	run -0 recipe survey.yaml
 	assert_line '  na_values: ["-200", unknown, "***"]'
 	assert_line "  categorical: [doors]"
 	assert_line "  missing: mean"
@@ -335,27 +335,27 @@ recipe() { sed 's/ *#.*//' "$1"; }
 
 @test "durations are not called dates" {
 	table lap,x,y 'sprintf("%d:%02d,", i, i % 60) a "," b' >laps.csv
-	run ./dstrain init laps.csv
+	run -0 ./dstrain init laps.csv
 	assert_line "left out: column 'lap' (times or durations, e.g. '1:01')"
 	refute_output --partial dates
 }
 
 @test "a warning about the sample names the file" {
 	table x,y 'a "," (i % 2 ? "NA" : i % 3 ? "EU" : "SA")' >regions.csv
-	run ./dstrain init regions.csv
+	run -0 ./dstrain init regions.csv
 	assert_line --partial "/regions.csv': label 'NA' in column 'y' is treated as a class"
 }
 
 @test "postcodes are categories, and a database's NULL is not a class" {
 	table zip,weight,y '"0" 1000 + i % 5 "," (i % 9 ? a " kg" : -9999) "," (i % 50 ? i % 2 : "\\N")' >dump.csv
-	run ./dstrain init dump.csv
+	run -0 ./dstrain init dump.csv
 	assert_line "wrote dump.yaml: classification, 2 classes, 157 training samples, 6 features"
 	assert_line --partial "treating '-9999' in column 'weight' as a missing value"
 }
 
 @test "columns that are left out are listed with a masked example, also in JSON and in errors" {
 	table day,code,x,y 'sprintf("2024-%02d-%02d,\033[2J%d,", i % 12 + 1, i % 28 + 1, i) a "," b' >days.csv
-	run bash -c './dstrain init days.csv --json 2>/dev/null | python3 -c "
+	run -0 bash -c './dstrain init days.csv --json 2>/dev/null | python3 -c "
 import json, sys
 for column in json.load(sys.stdin)[\"omitted\"]: print(*column.values(), sep=\"|\")"'
 	assert_output "day|1|dates|2024-02-02
@@ -365,7 +365,7 @@ code|2|nearly all values unique|?[2J1"
 	assert_failure 1
 	assert_output --partial "no usable feature columns for the label, column 'y'; left out: column 'day' (dates, e.g. '2024-02-02')"
 	./dstrain init days.csv --force --set data.categorical=day --set data.omit=x --set data.label=4
-	run recipe days.yaml
+	run -0 recipe days.yaml
 	assert_line "  categorical: [day]"
 	assert_line "  omit: [code, x]"
 	assert_line "  label: y"
@@ -374,13 +374,13 @@ code|2|nearly all values unique|?[2J1"
 @test "hashtags and Chinese are text, and a column called label may have many integer classes" {
 	table post,review,label '"#tag wow " i "!," (b % 2 ? "这个产品很好" : "这个产品很差") i "," b' 900 >train.csv
 	head -n 20 train.csv | sed '2s/,[0-9]*$/,77/' >test.csv
-	run ./dstrain init train.csv
+	run -0 ./dstrain init train.csv
 	assert_line --partial "classification, 60 classes"
 	assert_line --partial "evaluation data: test.csv"
-	run recipe train.yaml
+	run -0 recipe train.yaml
 	assert_line "  text: [post, review]"
 	# The words are the 900 numbers, "tag", "wow" and 7 characters.
-	run head -n 1 train.yaml
+	run -0 head -n 1 train.yaml
 	assert_output --partial " 909 features"
 }
 
@@ -396,13 +396,13 @@ code|2|nearly all values unique|?[2J1"
 		open("large.svm", "w").write("".join(f"{y} 1:0.5 2:0.{'1' * 180}\n" * 50000 for y in "01"))
 	END
 	for file in csv:80000 svm:80000 txt:562500; do
-		run ./dstrain init "large.${file%:*}" -o "${file%:*}.yaml"
+		run -0 ./dstrain init "large.${file%:*}" -o "${file%:*}.yaml"
 		assert_line --partial "read a sample of the data"
 		[[ $output =~ about\ ([0-9]+)\ training ]]
 		((BASH_REMATCH[1] * 10 > ${file#*:} * 9 && BASH_REMATCH[1] * 10 < ${file#*:} * 11))
 	done
 	assert_equal "$(find . -path './cache/*' -type f -size +100k)" ""
-	run recipe csv.yaml
+	run -0 recipe csv.yaml
 	assert_line "  omit: [n]"
 	printf '100000,,p,1\n100001,refused,p,0\n' >>large.csv
 	run ./dstrain check csv.yaml

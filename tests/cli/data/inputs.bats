@@ -47,7 +47,7 @@ more=(--set train.steps=20)
 	train -q --run-dir first
 	weights=$(newest first)/model.safetensors
 	train -q --set "model.init_from=$weights"
-	run json '[f"{f[k]}" for f in it["history"][0]["files"] for k in ("key", "bytes", "sha256")]' <run/inputs.json
+	run -0 json '[f"{f[k]}" for f in it["history"][0]["files"] for k in ("key", "bytes", "sha256")]' <run/inputs.json
 	assert_output "data.train $(wc -c <t.csv) $(sha256sum <t.csv | cut -c-64) model.init_from $(wc -c <"$weights") $(sha256sum <"$weights" | cut -c-64)"
 	rm -r first
 	./dstrain resume run -q "${more[@]}"
@@ -90,17 +90,17 @@ more=(--set train.steps=20)
 	assert_equal "$(json '[it["test_may_overlap_train"], it["best"]["step"] > 10]' <run/result.json)" 'True True'
 	./dstrain resume run -q --set train.steps=30
 	assert_equal "$(schema run)" "$(schema before)"
-	run --separate-stderr ./dstrain eval run --json
+	run -0 --separate-stderr ./dstrain eval run --json
 	[[ $stderr == *'may have been used for training'* ]]
 	assert_equal "$(json 'it["test_may_overlap_train"]' <<<"$output")" True
-	run --separate-stderr ./dstrain compare before run
+	run -0 --separate-stderr ./dstrain compare before run
 	[[ $stderr == *"run used different data from before: '$PWD/t.csv'"* ]]
 	[[ $stderr == *'cannot pick a best run: the scores are not comparable' ]]
 	refute_line --regexp '^\*'
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_output --partial 'may have been used for training'
 	mv run '<i>'
-	run ./dstrain report before '<i>' --output -
+	run -0 ./dstrain report before '<i>' --output -
 	assert_line --regexp '^<p .*Warning.* &#60;i&#62;: the data changed .* may have been used for training'
 	assert_line --regexp '^<p .*Warning.* &#60;i&#62; used different data from before'
 }
@@ -111,10 +111,10 @@ more=(--set train.steps=20)
 	train -q
 	train -q --run-dir copy --set data.train=copy.csv
 	train -q --run-dir regression --set data.task=regress
-	run ./dstrain compare run copy
+	run -0 ./dstrain compare run copy
 	assert_line --regexp '^\* +(run|copy) '
 	refute_output --partial warning
-	run --separate-stderr ./dstrain compare run regression --json
+	run -0 --separate-stderr ./dstrain compare run regression --json
 	assert_equal "$(json 'it["best"]' <<<"$output")" None
 	[[ $stderr == *'only one is a classifier'* ]]
 }
@@ -156,7 +156,7 @@ print(json.loads(file.read(int.from_bytes(file.read(8), "little")))["__metadata_
 	./dstrain export run -o after.onnx
 	cmp before.onnx after.onnx
 	for _ in {1..40}; do echo 'the quick brown fo!'; done >t.txt
-	run train --run-dir tuned --set "model.init_from=$(newest run)/model.safetensors"
+	run -0 train --run-dir tuned --set "model.init_from=$(newest run)/model.safetensors"
 	assert_output --partial 'trained on data with different vocabulary'
 	characters=$(schema run)
 	for _ in {1..40}; do echo 'the brown ox'; done >t.txt
@@ -217,7 +217,7 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	table 50 1 >new.csv
 	train -q
 	before=$(./dstrain eval run --data new.csv --json | json 'it["loss"]')
-	run ./dstrain eval run --data t.csv
+	run -0 ./dstrain eval run --data t.csv
 	assert_output --partial "the model was trained on the contents of the test file '$PWD/t.csv'"
 	table 200 5 >t.csv
 	assert_equal "$(./dstrain eval run --data new.csv --json | json 'it["loss"]')" "$before"
@@ -282,7 +282,7 @@ assert_eval_needs_no_training_file() { # DATA [MODEL]
 	run ./dstrain resume run "${more[@]}"
 	assert_success
 	assert_output --partial 'cannot be detected'
-	run ./dstrain resume run --set train.steps=30
+	run -0 ./dstrain resume run --set train.steps=30
 	refute_output --partial 'cannot be detected'
 	table 300 >t.csv
 	for command in eval resume; do

@@ -83,7 +83,7 @@ documents() {
 
 @test "init chooses a language model only for records that have text and no label" {
 	documents
-	run ./dstrain init docs.jsonl
+	run -0 ./dstrain init docs.jsonl
 	assert_output --partial "the language model reads text and ignores id, meta.set"
 	grep -q 'fields: \[text\]' docs.yaml
 	grep -q 'vocabulary 26,' docs.yaml

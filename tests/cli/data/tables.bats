@@ -87,7 +87,7 @@ warned() { # TEXT
 		./dstrain predict m de.csv >expected
 		./dstrain predict m us.csv 2>warnings | diff expected -
 		warned "reading numbers like 1.234 with a decimal point"
-		run --separate-stderr ./dstrain eval m --data us.csv --json
+		run -0 --separate-stderr ./dstrain eval m --data us.csv --json
 		assert_output --partial "${expected:0:6}"
 		./dstrain predict m doubt.csv 2>warnings >/dev/null
 		warned "reading numbers like 1.234 as 1234"

@@ -97,7 +97,7 @@ on_a_terminal() {
 	table no yes
 	train -q
 	printf '%s\n' "x0,x1,prediction,n,n,n.1,=h,'=h,probability_no" $'1,0,a,b,c,d,"\t=e","\r@f",-1' >new.csv
-	run --separate-stderr ./dstrain predict run new.csv --keep --probabilities
+	run -0 --separate-stderr ./dstrain predict run new.csv --keep --probabilities
 	assert_line --index 0 "x0,x1,input_prediction,n,n.2,n.1,'=h,'=h.1,input_probability_no,prediction,probability,probability_no,probability_yes"
 	assert_line --index 1 --partial $'1,0,a,b,c,d,"\'\t=e","\''
 	./dstrain predict run new.csv --keep --json >line
@@ -116,14 +116,14 @@ on_a_terminal() {
 	table "$label" plain
 	train -q
 	assert_equal "$(predictions 1)" "$label"
-	run on_a_terminal "./dstrain predict run t.csv --keep --probabilities"
+	run -0 on_a_terminal "./dstrain predict run t.csv --keep --probabilities"
 	assert_line --partial ',?[31mred????grün,'
 	refute_output --regexp $'[\e\a\x7f]'
-	run on_a_terminal "./dstrain predict run t.csv --json"
+	run -0 on_a_terminal "./dstrain predict run t.csv --json"
 	assert_line --partial '"\u001b[31mred\u0007\u007f\u009bgrün"'
-	run on_a_terminal "./dstrain check \"\$(printf 'a\\033c\\377\\rb')\""
+	run -0 on_a_terminal "./dstrain check \"\$(printf 'a\\033c\\377\\rb')\""
 	assert_output --partial "a?c??b"
-	run on_a_terminal "./dstrain list --color always"
+	run -0 on_a_terminal "./dstrain list --color always"
 	assert_line --index 0 --regexp $'^\e\\[1m[a-z]+\e\\[0m$'
 }
 
@@ -131,7 +131,7 @@ on_a_terminal() {
 	table no yes
 	train -q
 	printf ' 10%%\r\033[32m100%%\033[0m \033]0;title\a\r\n' >run/logs/rank-0.log
-	run on_a_terminal "./dstrain logs run 0"
+	run -0 on_a_terminal "./dstrain logs run 0"
 	assert_output --regexp '^rank 0 \([^)]*\): 100% \?]0;title\?$'
 	./dstrain logs run 0 | sed 's/^[^:]*: //' | cmp - run/logs/rank-0.log
 }
@@ -176,7 +176,7 @@ on_a_terminal() {
 @test "plan honours the unit of a rate table, and refuses a host without rates" {
 	printf 'Mbit/s,a,b\na,,100\nb,100,\n' >mbit.csv
 	printf 'x,a,b\na,,0.1\nb,0.1,\n' >bare.csv
-	run --separate-stderr ./dstrain plan --links bare.csv --compute 10ms --bytes 1GiB
+	run -0 --separate-stderr ./dstrain plan --links bare.csv --compute 10ms --bytes 1GiB
 	[[ $stderr == *"no unit given; reading rates in Gbit/s"* ]]
 	assert_equal "$(./dstrain plan --links mbit.csv --compute 10ms --bytes 1GiB)" "$output"
 	printf 'Gbit/s,a,b,c\na,,1,\nb,1,,\nc,1,1,\n' >empty.csv

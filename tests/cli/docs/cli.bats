@@ -28,7 +28,7 @@ on_a_terminal() {
 }
 
 @test "the overview names all commands but the internal one" {
-	run commands
+	run -0 commands
 	assert_equal "$(xargs <<<"$output")" "init check run resume sweep queue ps status logs attach resize stop \
 report compare ckpt eval predict sample export hosts probe plan bench clean list simulate completion"
 }
@@ -61,13 +61,14 @@ report compare ckpt eval predict sample export hosts probe plan bench clean list
 		[ -n "$(flags_of "$command")" ]
 		for flag in $(flags_of "$command"); do
 			run "$DSTRAIN" "$command" "--$flag" --help
+			assert [ "$status" -le 2 ] # a flag may take --help for its value
 			refute_output --partial "unknown flag"
 		done
 	done
 }
 
 @test "the overview has groups and one line for each command, within 45 lines" {
-	run --keep-empty-lines "$DSTRAIN" --help
+	run -0 --keep-empty-lines "$DSTRAIN" --help
 	assert [ "${#lines[@]}" -le 45 ]
 	assert_line "Train:"
 	assert_line "  run         Train a model from a recipe or a PyTorch script"
@@ -105,7 +106,7 @@ examples_of() {
 		[ "${#examples[@]}" -gt 0 ] || fail "$command has no example"
 		for example in "${examples[@]}"; do
 			eval "words=($example)"
-			run "$DSTRAIN" "$command" --xyzzy "${words[@]}"
+			run -2 "$DSTRAIN" "$command" --xyzzy "${words[@]}"
 			assert_output "dstrain: error: unknown flag '--xyzzy'
 dstrain: see \`dstrain $command --help\`"
 		done
@@ -141,9 +142,9 @@ dstrain: see \`dstrain $command --help\`"
 	run "$DSTRAIN" check r.yaml --hosts 3
 	assert_failure 2
 	assert_output --partial "'3' is not a host name; for that many workers on this machine, use local:3"
-	run "$DSTRAIN" check r.yaml --hosts a b
+	run -2 "$DSTRAIN" check r.yaml --hosts a b
 	assert_output --partial "unexpected argument 'b'; separate several hosts with commas"
-	run "$DSTRAIN" check r.yaml --set train.batch_size=8
+	run -2 "$DSTRAIN" check r.yaml --set train.batch_size=8
 	assert_output --partial "unknown key 'train.batch_size'; did you mean 'batch'?"
 }
 
@@ -156,9 +157,9 @@ dstrain: see \`dstrain $command --help\`"
 		assert_output "dstrain: error: 'my data.csv' is a data file, not a recipe; create a recipe \
 for it with \`dstrain init 'my data.csv'\`"
 	done
-	run "$DSTRAIN" run large.csv
+	run -2 "$DSTRAIN" run large.csv
 	assert_output --partial "dstrain init large.csv"
-	run "$DSTRAIN" run missing.csv
+	run -2 "$DSTRAIN" run missing.csv
 	assert_output --partial "No such file"
 	cp r.yaml recipe.data
 	"$DSTRAIN" check recipe.data
@@ -269,22 +270,22 @@ dstrain: error: unknown flag '--xyzzy'"
 @test "colour on a terminal only, unless asked for or forbidden" {
 	local escape=$'\e['
 
-	run "$DSTRAIN" list
+	run -0 "$DSTRAIN" list
 	refute_output --partial "$escape"
-	run "$DSTRAIN" list --color always
+	run -0 "$DSTRAIN" list --color always
 	assert_output --partial "$escape"
 	export TERM=xterm
-	run on_a_terminal "$DSTRAIN list"
+	run -0 on_a_terminal "$DSTRAIN list"
 	assert_output --partial "$escape"
-	run on_a_terminal "$DSTRAIN list --color never"
+	run -0 on_a_terminal "$DSTRAIN list --color never"
 	refute_output --partial "$escape"
-	NO_COLOR='' run on_a_terminal "$DSTRAIN list"
+	NO_COLOR='' run -0 on_a_terminal "$DSTRAIN list"
 	assert_output --partial "$escape"
-	NO_COLOR=1 run on_a_terminal "$DSTRAIN list"
+	NO_COLOR=1 run -0 on_a_terminal "$DSTRAIN list"
 	refute_output --partial "$escape"
-	NO_COLOR=1 run on_a_terminal "$DSTRAIN list --color always"
+	NO_COLOR=1 run -0 on_a_terminal "$DSTRAIN list --color always"
 	assert_output --partial "$escape"
-	TERM=dumb run on_a_terminal "$DSTRAIN list"
+	TERM=dumb run -0 on_a_terminal "$DSTRAIN list"
 	refute_output --partial "$escape"
 }
 
@@ -329,7 +330,7 @@ complete_words() {
 		assert_success
 		python3 -m json.tool >/dev/null <<<"$output"
 	done
-	run "$DSTRAIN" hosts show --json --hosts 'a[1-2]:3'
+	run -0 "$DSTRAIN" hosts show --json --hosts 'a[1-2]:3'
 	assert_equal "$(python3 -c 'import json, sys; print([(h["name"], h["port"], h["slots"]) for h in json.load(sys.stdin)])' <<<"$output")" \
 		"[('a1', 22, 3), ('a2', 22, 3)]"
 }

@@ -38,7 +38,7 @@ for category, entries in json.load(sys.stdin).items():
 			json '" ".join(sorted(e["name"] for e in [*it.values()][0] if e["recommended"]))')
 		count=$(wc -w <<<"$marked")
 		assert [ "$count" -gt 0 ]
-		run "$DSTRAIN" list "$category"
+		run -0 "$DSTRAIN" list "$category"
 		assert_equal "$(grep -o '(recommended)' <<<"$output" | wc -l)" "$count"
 		assert_equal "$(awk '/^[a-z]/ { print $1 }' <<<"$output" | head -n "$count" | LC_ALL=C sort | xargs)" "$marked"
 	done
@@ -61,14 +61,14 @@ for category, entries in json.load(sys.stdin).items():
 }
 
 @test "a category shows the options that all its entries have in common" {
-	run "$DSTRAIN" list sync
+	run -0 "$DSTRAIN" list sync
 	assert_line "Options for every sync strategy:"
 	assert_regex "$(tr -s ' \n' ' ' <<<"$output")" \
 		' allreduce [a-z][^[]*\[auto, ring, halving_doubling, tree, direct, flat, hierarchical; default: auto\]'
 }
 
 @test "required options are marked" {
-	run "$DSTRAIN" list data
+	run -0 "$DSTRAIN" list data
 	assert_regex "$(tr -s ' \n' ' ' <<<"$output")" ' train.images [^[]*\[file; required\]'
 }
 

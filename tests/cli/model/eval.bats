@@ -37,7 +37,7 @@ samples() { # COUNT SEED
 		assert_equal "$(value accuracy)" "$(last_eval accuracy)"
 		near "$(value loss)" "$(last_eval loss)"
 	done
-	run --separate-stderr ./dstrain eval run/checkpoints/step-60 --json
+	run -0 --separate-stderr ./dstrain eval run/checkpoints/step-60 --json
 	assert_equal "$(value step)" 60
 	assert_equal "$(value model)" run/checkpoints/step-60/model.safetensors
 	run ./dstrain eval run
@@ -111,7 +111,7 @@ samples() { # COUNT SEED
 		assert eval["accuracy"] == run["accuracy"] == (a + d) / 103
 		assert eval["classes"][1]["recall"] == d / (c + d) > 0.5, eval
 	END
-	run ./dstrain eval run
+	run -0 ./dstrain eval run
 	assert_line --regexp "^baseline +accuracy [0-9.]+ % \(majority class 'no'\)$"
 	assert_line --regexp '^yes +[0-9]+ +[0-9.]+ % +[0-9.]+ % +[0-9.]+ %'
 }
@@ -126,7 +126,7 @@ samples() { # COUNT SEED
 		train: {epochs: 2, batch: 50}
 	END
 	train --quiet --hosts local:3
-	run --separate-stderr ./dstrain eval run --json --data known.csv
+	run -0 --separate-stderr ./dstrain eval run --json --data known.csv
 	accuracy=$(value accuracy) loss=$(value loss)
 	run --separate-stderr ./dstrain eval run --json --data test.csv
 	assert_success
@@ -145,9 +145,9 @@ samples() { # COUNT SEED
 		model: mlp
 		train: {epochs: 1, batch: 50}
 	END
-	run train
+	run -0 train
 	assert_output --partial "dropped 10 of 60 rows with a missing label"
-	run --separate-stderr ./dstrain predict run train.csv
+	run -0 --separate-stderr ./dstrain predict run train.csv
 	assert_equal "${#lines[@]}" 61
 	run --separate-stderr ./dstrain predict run < <(printf 'a,b,c,d\n-99,1 kg,1,1\n,1 kg,1,1\n')
 	assert_success
@@ -170,15 +170,15 @@ samples() { # COUNT SEED
 	assert_success
 	assert_equal "$(value accuracy)" None
 	near "$(value loss)" "$(last_eval loss)"
-	run ./dstrain eval run
+	run -0 ./dstrain eval run
 	refute_output --partial accuracy
 }
 
 @test "the number of threads changes nothing" {
 	train --quiet
-	run --separate-stderr ./dstrain eval run --json
+	run -0 --separate-stderr ./dstrain eval run --json
 	one=$output
-	run --separate-stderr ./dstrain eval run --json --set train.threads=2
+	run -0 --separate-stderr ./dstrain eval run --json --set train.threads=2
 	assert_equal "$output" "$one"
 }
 

@@ -115,7 +115,7 @@ has_numbers() { # DIR NAME: its newest model is that file's
 		--set model.init_from=model.safetensors
 	assert_success
 	assert_output --partial "$(sha256sum model.safetensors | cut -d ' ' -f 1)"
-	run ./dstrain check recipe.yaml --print --set model.init_from=model.safetensors
+	run -0 ./dstrain check recipe.yaml --print --set model.init_from=model.safetensors
 	assert_output --partial "init_from: $PWD/model.safetensors"
 }
 

@@ -166,7 +166,7 @@ tensors() { # FILE: names and shapes
 	diff first.yaml second.yaml
 	diff <(./dstrain check recipe.yaml | sed '$d') <(./dstrain check first.yaml | sed '$d')
 	assert grep -qxF '            name: shortcut.0' <(sed 's/- name/  name/' first.yaml)
-	run python3 - <(./dstrain check recipe.yaml --json) <<-'END'
+	run -0 python3 - <(./dstrain check recipe.yaml --json) <<-'END'
 	import json, sys
 	it = json.load(open(sys.argv[1]))
 	layers = it["recipe"]["model"]["layers"]
@@ -186,7 +186,7 @@ True"
 @test "tensors are named as in nn.Sequential, or as the recipe says" {
 	block
 	train --set train.steps=3
-	run tensors "$(newest run)/model.safetensors"
+	run -0 tensors "$(newest run)/model.safetensors"
 	assert_output "2.fc2.bias [8]
 2.fc2.weight [8, 24]
 2.layers.0.bias [24]

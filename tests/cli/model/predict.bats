@@ -55,9 +55,11 @@ towns_model() {
 	    csv.writer(file, delimiter=";").writerows(rows)
 	END
 	predict towns new.csv
+	assert_success
 	assert_output "$answers"
 	gzip new.csv
 	predict towns new.csv.gz
+	assert_success
 	assert_output "$answers"
 	predict towns --json --keep --probabilities <<<$'area\ttown\n70\tBern'
 	assert_failure 1
@@ -96,6 +98,7 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	assert_success
 	assert_equal "$(cut -d , -f 1 <<<"$output" | xargs)" "prediction yes no"
 	predict texts gone/t.csv
+	assert_success
 	assert_equal "${#lines[@]}" 5
 	predict texts <<<$'text\na good film'
 	assert_failure 1
@@ -168,7 +171,7 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 		assert_success
 		assert_equal "$(cut -d , -f 1 <<<"$output" | sort | uniq -c | xargs)" "20 $first 20 $second 1 prediction"
 		answers=$output
-		run --separate-stderr ./dstrain predict "$name" < <(cat "$file")
+		run -0 --separate-stderr ./dstrain predict "$name" < <(cat "$file")
 		assert_output "$answers"
 	done
 	predict idx x.npy
@@ -194,6 +197,7 @@ for (name, p), (other, q) in zip(ours[1:], theirs):
 	towns
 	model towns "format: csv, train: towns.csv, omit: id, categorical: town, text: said, standardise: yes" softmax recipe.yaml
 	predict towns towns.csv
+	assert_success
 	answers=$output
 	python3 - runs/towns/checkpoints/*/model.safetensors <<-'END'
 	import json, sys
@@ -205,6 +209,7 @@ for (name, p), (other, q) in zip(ours[1:], theirs):
 	open("bare.safetensors", "wb").write(len(text).to_bytes(8, "little") + text + data[end:])
 	END
 	predict bare.safetensors towns.csv --recipe towns.yaml
+	assert_success
 	assert_output "$answers"
 	mv towns.csv new.csv
 	predict bare.safetensors new.csv --recipe towns.yaml

@@ -26,11 +26,11 @@ trained() {
 hello world, how are you"
 	assert_equal "$stderr" ""
 	# Not a word more than asked for; by default it begins with a new line.
-	run --separate-stderr ./dstrain sample run/checkpoints/*/model.safetensors --recipe text.yaml \
+	run -0 --separate-stderr ./dstrain sample run/checkpoints/*/model.safetensors --recipe text.yaml \
 		--tokens 5 --top-k 1
 	assert_output "
 hello"
-	run --separate-stderr ./dstrain sample run --prompt 'you' --tokens 0
+	run -0 --separate-stderr ./dstrain sample run --prompt 'you' --tokens 0
 	assert_output you
 }
 

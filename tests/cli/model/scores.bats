@@ -103,7 +103,7 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	tables '5 * a + e' 'e - 5' 2
 	train --quiet --set data.task=regress --set checkpoint.best=r2
 	cp run/result.json first.json
-	run ./dstrain resume run --set train.epochs=5
+	run -0 ./dstrain resume run --set train.epochs=5
 	assert_line --regexp '^trained +55 steps in [^ ]+ in total$'
 	assert_line --regexp '^resumed +from step 44: 11 steps in .* samples/s$'
 	assert_line --regexp '^sent +.* since step 44: '
@@ -123,7 +123,7 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 		train: {steps: 5, batch: 4, optimizer: {name: adamw}}
 		metrics: [prometheus]
 	END
-	run train
+	run -0 train
 	assert_line --regexp '^trained .* samples/s, [0-9]+ tokens/s$'
 	head -1 run/metrics.jsonl >row.json
 	holds 'isclose(a["samples_per_s"] * a["step_s"], 4) and isclose(a["tokens_per_s"] * a["step_s"], 64)' row.json
@@ -134,7 +134,7 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 @test "eval labels its data as validation, test or training data" {
 	tables '"yes" if a + e > 0 else "no"'
 	table other.csv 50 '"yes" if a + e > 0 else "no"'
-	run train --set checkpoint.best=accuracy
+	run -0 train --set checkpoint.best=accuracy
 	assert_line --regexp '^epoch +step +train loss +validation loss +accuracy'
 	mv test.csv moved.csv
 	mv train.csv old.csv
@@ -147,10 +147,10 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 
 @test "the scores of a sweep are validation scores" {
 	tables '"yes" if a + e > 0 else "no"'
-	run ./dstrain sweep recipe.yaml --hosts local:1 --run-dir sweep --set train.epochs=1,2
+	run -0 ./dstrain sweep recipe.yaml --hosts local:1 --run-dir sweep --set train.epochs=1,2
 	assert_line --regexp '^best .* validation loss +validation accuracy'
 	assert_line --regexp '^dstrain: best: .*, validation accuracy '
-	run ./dstrain report sweep --output -
+	run -0 ./dstrain report sweep --output -
 	assert_line '<h1>epochs=1, epochs=2</h1>'
 	runs=(sweep/*)
 	./dstrain eval "${runs[0]}" --json >eval.json
@@ -160,7 +160,7 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	./dstrain resume winner --quiet --set train.epochs=2
 	holds 'a["split"] == b["split"] == "validation"' eval.json winner/result.json
 	train --quiet --hosts local:1
-	run ./dstrain compare sweep run --sort 'test loss'
+	run -0 ./dstrain compare sweep run --sort 'test loss'
 	assert_line --regexp '^best .* split$'
 }
 
@@ -169,28 +169,28 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	train --quiet --hosts local:1 --set data.task=regress
 	loss=$(python3 -c 'import json; print("%#.3g" % json.load(open("run/result.json"))["test_loss"])')
 	[[ $loss == *e-0* ]]
-	run ./dstrain compare run
+	run -0 ./dstrain compare run
 	assert_output --partial " $loss "
-	run ./dstrain report run --output -
+	run -0 ./dstrain report run --output -
 	assert_output --partial ">$loss<"
 }
 
 @test "run and eval warn unless the model beats the baseline by more than chance" {
 	tables '"yes" if e < 0.1 else "no"'
-	run train --hosts local:1 --set checkpoint.best=accuracy --set train.epochs=10
+	run -0 train --hosts local:1 --set checkpoint.best=accuracy --set train.epochs=10
 	holds 'a["model"]["accuracy"] > a["model"]["majority_accuracy"]' run/result.json
 	assert_output --partial 'does not beat the baseline significantly: validation accuracy'
 	refute_output --partial class_weights
-	run ./dstrain eval run
+	run -0 ./dstrain eval run
 	assert_output --partial 'with 101 samples, this difference can arise by chance'
 
 	tables '"yes" if e > 1.5 else "no"'
-	run train --hosts local:1 --run-dir rare
+	run -0 train --hosts local:1 --run-dir rare
 	assert_output --partial 'does not beat the baseline: test accuracy'
 	assert_output --partial train.class_weights
 
 	tables e
-	run train --hosts local:1 --run-dir noise --set data.task=regress
+	run -0 train --hosts local:1 --run-dir noise --set data.task=regress
 	assert_output --regexp 'does not beat the baseline.* for the mean of the training labels'
 
 	tables '"yes" if a > 0 else "no"'
@@ -237,7 +237,7 @@ make_legacy() {
 	run ./dstrain compare run
 	assert_success
 	refute_output --partial R2
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_line --regexp '^validation R2 +not recorded'
 	./dstrain resume run --quiet --set train.epochs=5
 	holds 'a["model"] == b["model"] and isclose(a["best"]["value"], b["best"]["value"])' run/result.json standard.json

@@ -82,7 +82,7 @@ assert 5 <= large <= small <= 10000 and small > 20, (small, large)'
 
 @test "no run directory is left" {
 	./dstrain bench broadcast -e 4K -n 2 >out
-	run find . -newer dstrain -type d -mindepth 1
+	run -0 find . -newer dstrain -type d -mindepth 1
 	assert_output ""
 }
 

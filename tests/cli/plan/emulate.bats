@@ -29,7 +29,7 @@ is() { # EXPRESSION, of awk
 	train --run-dir a --emulate net.yaml --set train.steps=25
 	train --run-dir b --hosts local:3 --set train.steps=25
 	assert_same_training a b
-	run grep -c '' a/hosts.yaml
+	run -0 grep -c '' a/hosts.yaml
 	grep -q "emulate: $PWD/net.yaml" a/recipe.yaml
 	rm -r b
 	train --run-dir b --emulate net.yaml --set train.steps=10
@@ -50,7 +50,7 @@ is() { # EXPRESSION, of awk
 	run ./dstrain bench allreduce --emulate net.yaml --end 4K --iters 1 --json
 	assert_success
 	assert_line --partial '"world": 4'
-	run ./dstrain bench allreduce --emulate net.yaml --hosts local:3 --end 4K --iters 1 --json
+	run -0 ./dstrain bench allreduce --emulate net.yaml --hosts local:3 --end 4K --iters 1 --json
 	assert_line --partial '"world": 3'
 	run ./dstrain bench allreduce --emulate net.yaml --hosts local:5
 	assert_failure 2

@@ -50,16 +50,16 @@ refused() { # TEXT FLAGS...
 }
 
 @test "the legend explains every column and only the terms in use, unless --quiet" {
-	run plan --links racks.yaml --bytes 1MiB --compute 2ms
+	run -0 plan --links racks.yaml --bytes 1MiB --compute 2ms
 	for term in "step ms" "comm ms" sent/step "sync steps" drift bottleneck "rack order" local_sgd; do
 		assert_line --regexp "^  $term  +[a-zA-Z]"
 	done
 	refute_output --partial codec
-	run plan --links racks.yaml --period 1
+	run -0 plan --links racks.yaml --period 1
 	refute_output --partial local_sgd
-	run compressing racks.yaml
+	run -0 compressing racks.yaml
 	assert_line --regexp "^  codec ms  +[a-z]"
-	run plan --links racks.yaml --quiet
+	run -0 plan --links racks.yaml --quiet
 	assert_line --regexp "^chosen: "
 	refute_line "Columns:"
 }
@@ -67,37 +67,37 @@ refused() { # TEXT FLAGS...
 # The mean variance over 8 steps alone is 3.5 updates, less the part that 4 ranks have in common.
 @test "averages now and then are there to compare with, and are never chosen" {
 	plan --links racks.yaml --bytes 1MiB --compute 2ms --json >out
-	run json '[(p["name"], p["exact_after"], round(p["consensus_distance"], 1))
+	run -0 json '[(p["name"], p["exact_after"], round(p["consensus_distance"], 1))
 		for p in it["candidates"] if p["kind"] == "local_sgd"]' <out
 	assert_output "('local_sgd, every 8 steps', 8, 1.6)"
-	run json 'it["chosen"]["kind"], 0 < it["chosen"]["consensus_distance"] < 1.6' <out
+	run -0 json 'it["chosen"]["kind"], 0 < it["chosen"]["consensus_distance"] < 1.6' <out
 	assert_output "('ds_sync', True)"
 }
 
 @test "an order that crosses the uplink twice is corrected" {
 	plan --links racks.yaml -H h1,h3,h2,h4 --bytes 16MiB --period 1 --json >out
-	run json '{c["exact_after"] for c in it["candidates"]}' <out
+	run -0 json '{c["exact_after"] for c in it["candidates"]}' <out
 	assert_output "{1}"
-	run json '[p["name"] for p in it["candidates"] if p["kind"] == "ring"][0]' <out
+	run -0 json '[p["name"] for p in it["candidates"] if p["kind"] == "ring"][0]' <out
 	assert_output "ring, rack-major"
-	run json '[round(a["step_s"] / b["step_s"], 1) for a in it["candidates"] for b in it["candidates"]
+	run -0 json '[round(a["step_s"] / b["step_s"], 1) for a in it["candidates"] for b in it["candidates"]
 		if a["name"] == "ring, given order" and b["name"] == "ring, rack-major"]' <out
 	assert_output 2.0
 }
 
 @test "JSON has all of it, and schedules that cover every rank once" {
 	plan --links "$topologies/sixteen.yaml" --json >out
-	run json 'sorted(it)' <out
+	run -0 json 'sorted(it)' <out
 	assert_output "bytes candidates chosen compute_s consensus_period gain note ranks world"
-	run json '[sorted(r for g in p for r in g) == list(range(16))
+	run -0 json '[sorted(r for g in p for r in g) == list(range(16))
 		for c in it["candidates"] for p in c["schedule"]].count(False)' <out
 	assert_output 0
-	run json 'it["chosen"] == it["candidates"][0]' <out
+	run -0 json 'it["chosen"] == it["candidates"][0]' <out
 	assert_output True
-	run json 'it["chosen"]["step_s"] <= 1.05 * min(c["step_s"] for c in it["candidates"]
+	run -0 json 'it["chosen"]["step_s"] <= 1.05 * min(c["step_s"] for c in it["candidates"]
 		if c["kind"] != "local_sgd")' <out
 	assert_output True
-	run json 'it["gain"] >= 1' <out
+	run -0 json 'it["gain"] >= 1' <out
 	assert_output True
 }
 
@@ -108,15 +108,15 @@ refused() { # TEXT FLAGS...
 		train: {batch: 8}
 		sync: {strategy: ds_sync, momentum: no}
 	END
-	run json '[it["bytes"], 0 < it["compute_s"] < 1]' < <(plan recipe.yaml --links racks.yaml --json)
+	run -0 json '[it["bytes"], 0 < it["compute_s"] < 1]' < <(plan recipe.yaml --links racks.yaml --json)
 	assert_output "400.0 True"
-	run plan recipe.yaml --links racks.yaml
+	run -0 plan recipe.yaml --links racks.yaml
 	assert_line --index 0 --regexp "^4 ranks .* [0-9.e-]+ m?s of compute per step \(measured on this machine\)$"
-	run json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us)
+	run -0 json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us)
 	assert_output 400.0
-	run json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us --set sync.momentum=yes)
+	run -0 json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us --set sync.momentum=yes)
 	assert_output 800.0
-	run json 'it["bytes"]' < <(plan recipe.yaml --links racks.yaml --json --bytes 1KiB)
+	run -0 json 'it["bytes"]' < <(plan recipe.yaml --links racks.yaml --json --bytes 1KiB)
 	assert_output 1024.0
 }
 
@@ -141,13 +141,13 @@ compressing() { # LINKS [FLAGS]
 	refute_line --regexp "^chosen: .*compressed"
 	assert_line --regexp "^note: compressing with qsgd would make a step [0-9.]+ ms longer here \(codec [0-9.]+ ms, .* on the wire\): not compressed$"
 	compressing fast.yaml --period 1 --json >out
-	run json '[it["chosen"]["compressed"], it["chosen"]["codec_s"], it["codec"]["scheme"]]' <out
+	run -0 json '[it["chosen"]["compressed"], it["chosen"]["codec_s"], it["codec"]["scheme"]]' <out
 	assert_output "False 0.0 qsgd"
-	run json '0.12 < it["codec"]["ratio"] < 0.14 and it["codec"]["encode_bytes_per_s"] > 0' <out
+	run -0 json '0.12 < it["codec"]["ratio"] < 0.14 and it["codec"]["encode_bytes_per_s"] > 0' <out
 	assert_output True
-	run json 'it["codec"]["verdict"].endswith("not compressed")' <out
+	run -0 json 'it["codec"]["verdict"].endswith("not compressed")' <out
 	assert_output True
-	run json '{c["compressed"] for c in it["candidates"]}' <out
+	run -0 json '{c["compressed"] for c in it["candidates"]}' <out
 	assert_output "{False, True}"
 }
 
@@ -157,9 +157,9 @@ compressing() { # LINKS [FLAGS]
 	assert_success
 	assert_line --regexp "^chosen: .*, compressed, .* times as fast as a ring in the given order$"
 	assert_line --regexp "^note: compressing with qsgd makes a step [0-9.]+ ms shorter here \(codec .* ms, saves .* ms on the wire\)$"
-	run json '[it["chosen"]["compressed"], it["chosen"]["codec_s"] > 0]' < <(compressing slow.yaml --json)
+	run -0 json '[it["chosen"]["compressed"], it["chosen"]["codec_s"] > 0]' < <(compressing slow.yaml --json)
 	assert_output "True True"
-	run compressing slow.yaml --set compress=none
+	run -0 compressing slow.yaml --set compress=none
 	refute_output --partial compress
 	refute_output --partial codec
 }
@@ -174,9 +174,9 @@ compressing() { # LINKS [FLAGS]
 
 @test "hosts are chosen with their slots" {
 	plan --links racks.yaml -H h4:2,h1:2 --json >out
-	run json 'it["ranks"]' <out
+	run -0 json 'it["ranks"]' <out
 	assert_output "h4 h4 h1 h1"
-	run plan --links racks.yaml -H h4:2,h1:2
+	run -0 plan --links racks.yaml -H h4:2,h1:2
 	assert_line --regexp "h4:0 h4:1 \| h1:0 h1:1"
 }
 
@@ -187,17 +187,17 @@ compressing() { # LINKS [FLAGS]
 }
 
 @test "computing that takes longer than all else leaves a ring" {
-	run plan --links racks.yaml --compute 100s
+	run -0 plan --links racks.yaml --compute 100s
 	assert_line "chosen: ring, given order"
 	assert_line "order: h1 h2 h3 h4"
 }
 
 @test "colour marks the choice where it is wanted, and nowhere else" {
-	run plan --links racks.yaml --color always
+	run -0 plan --links racks.yaml --color always
 	assert_line --index 2 --regexp $'^\e\\[1mds_sync.*\e\\[0m$'
-	run plan --links racks.yaml
+	run -0 plan --links racks.yaml
 	refute_output --partial $'\e'
-	NO_COLOR=1 run script -qec "$DSTRAIN plan --links racks.yaml --search 0" /dev/null
+	NO_COLOR=1 run -0 script -qec "$DSTRAIN plan --links racks.yaml --search 0" /dev/null
 	refute_output --partial $'\e'
 }
 
@@ -222,18 +222,18 @@ compressing() { # LINKS [FLAGS]
 @test "measured clouds: 64 regions" {
 	[ -d "$wan" ] || skip "no measured clouds here (../shared/data/wan)"
 	"$DSTRAIN" plan --links "$wan"/matrix_gbps_*.csv --rtt "$wan"/matrix_rtt_ms_*.csv --json >out
-	run json 'it["world"]' <out
+	run -0 json 'it["world"]' <out
 	assert_output 64
-	run json 'it["gain"] > 5' <out
+	run -0 json 'it["gain"] > 5' <out
 	assert_output True
-	run json 'it["chosen"]["exact_after"] <= 8' <out
+	run -0 json 'it["chosen"]["exact_after"] <= 8' <out
 	assert_output True
 }
 
 @test "measured clouds: ten regions in pairs" {
 	[ -d "$wan" ] || skip "no measured clouds here (../shared/data/wan)"
 	plan --links "$wan/dtfm_region_pairs.csv" --json >out
-	run json '[it["world"], it["gain"] > 1]' <out
+	run -0 json '[it["world"], it["gain"] > 1]' <out
 	assert_output "10 True"
 }
 
@@ -249,7 +249,7 @@ compressing() { # LINKS [FLAGS]
 	printf '# three hosts\n{\n  hosts: 3, nic: 10mbit}\n' >flow.yaml
 	printf '{hosts: 3, nic: 10mbit}\n' >line.yaml
 	for file in flow.yaml line.yaml; do
-		run plan --links $file --bytes 1MiB --compute 2s
+		run -0 plan --links $file --bytes 1MiB --compute 2s
 		assert_line --index 0 "3 ranks on 3 hosts, 1.0 MiB of parameters, 2 s of compute per step"
 	done
 }
@@ -258,9 +258,9 @@ compressing() { # LINKS [FLAGS]
 	printf 'hosts: 4\nnic: 10mbit\n' >slow.yaml
 	printf 'data: {format: synthetic, samples: 1010}\nmodel: mlp\ntrain: {epochs: 100, batch: 100}\n' >r.yaml
 	set -- r.yaml --links slow.yaml --bytes 1MiB --compute 300ms --auto --set plan.max_level=overlap
-	run plan "$@"
+	run -0 plan "$@"
 	assert_line --regexp '^quality: .* steps instead of 1100$'
-	run plan "$@" --set data.drop_last=yes
+	run -0 plan "$@" --set data.drop_last=yes
 	assert_line --regexp '^quality: .* steps instead of 1000$'
 }
 
@@ -268,28 +268,28 @@ compressing() { # LINKS [FLAGS]
 	printf 'hosts: 4\nnic: 10mbit\n' >slow.yaml
 	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000}\nplan: {max_level: overlap}\n' >r.yaml
 	set -- r.yaml --links slow.yaml --bytes 1MiB
-	run plan "$@" --compute 300ms --auto
+	run -0 plan "$@" --compute 300ms --auto
 	assert_line --index 1 --regexp '^choice +step ms +step factor +time to loss$'
 	assert_line --index 2 --regexp '^overlapped .* 1\.00$'
 	assert_line --regexp '^h1 alone +1200\.0 +1\.00 '
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'
 	read -ra flags <<<"$(sed -n 's/^to repeat this choice: //p' <<<"$output")"
-	run "$DSTRAIN" check r.yaml "${flags[@]}" --print
+	run -0 "$DSTRAIN" check r.yaml "${flags[@]}" --print
 	assert_line "  variant: overlap"
 	printf 'hosts: 4\nnic: 100mbit\noverrides: {h4: {nic: 100kbit}}\n' >one.yaml
-	run plan r.yaml --links one.yaml --bytes 1MiB --compute 300ms --auto
+	run -0 plan r.yaml --links one.yaml --bytes 1MiB --compute 300ms --auto
 	assert_line --regexp "^to repeat this choice: --set sync=.* --set 'plan.hosts=\[h1, h2, h3\]'$"
 	plan "$@" --compute 1ms --auto --json | python3 -c 'import json, sys
 it = json.load(sys.stdin)
 assert (it["decision"]["keeps"], it["decision"]["equivalent_steps"]) == ([0], 1000), it
 assert it["alternatives"][0]["relative_time"] > 1, it'
 
-	run plan "$@" --compute 300ms
+	run -0 plan "$@" --compute 300ms
 	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than the chosen plan'
-	run plan "$@" --compute 1ms
+	run -0 plan "$@" --compute 1ms
 	assert_line --regexp '^note: one host alone would be about [0-9]+ times faster'
-	run plan "$@" --compute 60s
+	run -0 plan "$@" --compute 60s
 	refute_output --partial 'would be about'
 	refused "--auto needs a RECIPE" --links slow.yaml --auto
 }

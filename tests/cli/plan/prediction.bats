@@ -56,7 +56,7 @@ emulated() { # [FLAGS]
 	assert_success
 	assert_line --partial "measured the links between 2 hosts"
 	assert_equal "$(json run/links.json 'it["hosts"], all(s > 0 for s in it["compute_s"])')" "(['h1', 'h2'], True)"
-	run ./dstrain resume run --set train.steps=6
+	run -0 ./dstrain resume run --set train.steps=6
 	assert_line --partial "(saved plan)"
 }
 
@@ -75,7 +75,7 @@ emulated() { # [FLAGS]
 	begin 1 --emulate net.yaml --links known.yaml --set model.hidden=1000 --set train.steps=1000000 \
 		--set train.eval_every=0 --set checkpoint.every=0
 	wait_for 60 grep -q 'warning: steps take' said
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	kill -9 "$orchestrator"
 	assert_line --regexp "^warning +steps take .* as long as predicted: the link .*'h2'.* is slow"
 	assert_equal "$(grep -c "warning: steps take .* the link .*'h2'" run/logs/orchestrator.log)" 1

@@ -68,6 +68,6 @@ groups_at() { # STEP
 	divide calm --set train.steps=100
 	cat run/logs/rank-0.log
 	assert_equal "$(said 'now runs at|regrouping|new groups')" 0
-	run groups_at 100
+	run -0 groups_at 100
 	assert_output --regexp '^[0 ]+$'
 }

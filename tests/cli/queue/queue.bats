@@ -14,7 +14,7 @@ load ../../support/queue
 	queue add recipe.yaml --set name=second --quiet
 	sed -i 's/epochs: 2/epochs: nonsense/' recipe.yaml # what is in the queue stays as it was
 	wait_for 20 are running waiting waiting
-	run queue
+	run -0 queue
 	assert_line --regexp "second +waiting +0 of 2 .*needs 2 slots, but none is free"
 	touch go
 	wait_for 60 are "done done done"
@@ -67,7 +67,7 @@ add_once() { # NAME
 	assert_success
 	assert_line --regexp '^best +run +lr +state'
 	assert_line --partial "lr=0.01: done"
-	run ./dstrain sweep recipe.yaml --set train.optimizer.lr=0.1,0.01 --dry-run
+	run -0 ./dstrain sweep recipe.yaml --set train.optimizer.lr=0.1,0.01 --dry-run
 	refute_output --partial new
 	wait_for 10 nothing_runs
 }
@@ -93,7 +93,7 @@ add_once() { # NAME
 	queue add --quiet -- sh -c 'echo once >>ran; printf "1 %%\r\033[1mno such data\033[0m\n" >&2; exit 3'
 	wait_for 20 are failed
 	assert_equal "$(cat ran)" once
-	run queue
+	run -0 queue
 	assert_output --regexp ' \?\[1mno such data\?\[0m$'
 }
 
@@ -130,7 +130,7 @@ add_once() { # NAME
 	wait_for 60 are "done failed failed"
 	queue resume 2 3
 	wait_for 60 are "done failed failed"
-	run queue --json
+	run -0 queue --json
 	assert_line --partial "results' is not empty"
 	assert_equal "$(find results other -type f -exec cksum {} + | sort)" "$before"
 	wait_for 10 nothing_runs
@@ -142,7 +142,7 @@ add_once() { # NAME
 	echo "first start" | tee out/notes.txt >>out/metrics.jsonl
 	queue resume 1
 	wait_for 60 are failed
-	run queue --json
+	run -0 queue --json
 	refute_output --partial "choose another"
 	assert_equal "$(cat out/notes.txt)" "first start"
 	refute grep "first start" out/metrics.jsonl

@@ -26,7 +26,7 @@ load ../../support/queue
 	train=$(queue add table.yaml --after "$prepare" --after "$copy" --run-dir out)
 	queue add --after "$train" -- ./dstrain eval out
 	wait_for 20 are running waiting waiting waiting
-	run queue
+	run -0 queue
 	assert_line --regexp '^id .* after +attempts +reason$'
 	assert_line --regexp '^ 3 +table +waiting .* 1-2 +0 +waiting for job 2'
 	assert_equal "$(job_field 3 after)" "[1, 2]"
@@ -57,7 +57,7 @@ load ../../support/queue
 	wait_for 20 are "done done done blocked"
 	assert_equal "$(xargs <ran)" "2 3"
 	assert_equal "$(job_field 5 why)" "depends on job 4, which was removed; this job will never start"
-	run queue resume 5
+	run -0 queue resume 5
 	assert_output --partial "job 5 cannot start, because it depends on job 4"
 }
 

@@ -13,7 +13,7 @@ load ../../support/dstrain
 	assert_line --index 1 --regexp '^\* +b +0 +0\.1 +accuracy +done '
 	assert_line --index 2 --regexp '^ +a +4 +1e-4 +none +done +4 '
 	[[ $stderr == "dstrain: best: b, validation accuracy "* ]]
-	run --separate-stderr ./dstrain compare a b --sort train.optimizer.lr --markdown
+	run -0 --separate-stderr ./dstrain compare a b --sort train.optimizer.lr --markdown
 	assert_line --index 1 --regexp '^\|---'
 	assert_line --index 2 --partial '| a |'
 	./dstrain compare a b --json | python3 -c 'import json, sys
@@ -52,6 +52,7 @@ sweep() { # FLAGS
 	assert_failure 2
 	[[ $stderr == *"--set model.hidden=[64],[64,32]"* ]]
 	sweep --set hosts=local:1,local:1 --set sync=bsp,fedavg --dry-run
+	assert_success
 	assert_equal "${#lines[@]}" 3 # with the heading
 	[ ! -e runs ]
 }
@@ -65,7 +66,7 @@ sweep() { # FLAGS
 	wait $sweep || status=$?
 	assert_equal "$status" 143
 	is_state runs/small-sweep/seed=1 stopped
-	run ./dstrain sweep recipe.yaml "${endless[@]}" --set seed=1,2 --dry-run
+	run -0 ./dstrain sweep recipe.yaml "${endless[@]}" --set seed=1,2 --dry-run
 	assert_line --regexp '^seed=1 +begun '
 	assert_line --regexp '^seed=2 +new '
 }

@@ -37,7 +37,7 @@ ended_well() {
 	assert_success
 	assert_output --partial "\"step\": $best,"
 	assert_regex "$stderr" "step $best has the best validation score, loss "
-	run ./dstrain ckpt list run
+	run -0 ./dstrain ckpt list run
 	assert_line --regexp "^ *$best .*yes \(best: loss "
 	run ./dstrain resume run
 	assert_success

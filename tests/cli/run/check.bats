@@ -55,14 +55,14 @@ r.yaml: ok"
 @test "every recipe that comes with dstrain is good" {
 	recipe_files
 	for file in "$root"/recipes/*.yaml; do
-		run "$DSTRAIN" check "$file"
+		run -0 "$DSTRAIN" check "$file"
 		assert_line --index -1 "$file: ok"
 		refute_output --partial warning
 	done
 }
 
 @test "agp warns about non-IID data if the optimizer uses momentum" {
-	run "$DSTRAIN" check "$REPO/recipes/agp.yaml" --set train.optimizer.momentum=0.9
+	run -0 "$DSTRAIN" check "$REPO/recipes/agp.yaml" --set train.optimizer.momentum=0.9
 	assert_output --partial "warning: sync.strategy=agp: on non-IID data, training can be unstable"
 }
 
@@ -219,7 +219,7 @@ r.yaml: ok"
 
 @test "--json gives the recipe, or the problems" {
 	recipe <<<$'model: {preset: mlp, hidden: [8, 4]}'
-	run --separate-stderr "$DSTRAIN" check r.yaml --json
+	run -2 --separate-stderr "$DSTRAIN" check r.yaml --json
 	assert_equal "$(json 'it["valid"]' <<<"$output")" False
 	assert_equal "$(json 'it["problems"][0]' <<<"$output")" \
 		"r.yaml:3:1: duplicate key 'model'; first defined on line 2"
@@ -231,7 +231,7 @@ r.yaml: ok"
 	assert_equal "$(json 'it["recipe"]["train"]["optimizer"]["lr"]' <<<"$output")" 0.1
 	assert_equal "$(json 'repr(it["recipe"]["train"]["recompute"])' <<<"$output")" False
 	for pair in On:True "auto:'auto'"; do
-		run --separate-stderr "$DSTRAIN" check r.yaml --json --set "train.recompute=${pair%:*}"
+		run -0 --separate-stderr "$DSTRAIN" check r.yaml --json --set "train.recompute=${pair%:*}"
 		assert_equal "$(json 'repr(it["recipe"]["train"]["recompute"])' <<<"$output")" "${pair#*:}"
 	done
 }
@@ -258,7 +258,7 @@ r.yaml: ok"
 	}
 	recipe <<<$'train: {batch: 12}'
 	assert_equal "$(ranks)" "n1 n2"
-	run --separate-stderr "$DSTRAIN" run r.yaml --dry-run
+	run -0 --separate-stderr "$DSTRAIN" run r.yaml --dry-run
 	assert_equal "$stderr" "dstrain: no --hosts given; using the hosts of Slurm job 7: n1 and others, 4 slots"
 	assert_equal "$(ranks --hosts local:3)" local
 	assert_equal "$(ranks --hosts 'a,[::1]')" 'a'
@@ -270,7 +270,7 @@ r.yaml: ok"
 	assert_equal "$(ranks)" "a b"
 	SLURM_JOB_NODELIST=$(uname -n)
 	recipe <<<$'train: {batch: 12}\nhosts: local:3'
-	run "$DSTRAIN" run r.yaml --dry-run
+	run -0 "$DSTRAIN" run r.yaml --dry-run
 	assert_line --partial 'local: ranks 0 to 2 on this machine'
 }
 

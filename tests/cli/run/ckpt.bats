@@ -26,7 +26,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_line --index 0 --regexp '^step  written +size  ranks  valid$'
 	assert_line --index 1 --regexp "^  20  $(date +%Y)-[0-9-]+ [0-9:]+  [0-9.]+ KiB      2  yes$"
 	assert_line --index 3 --regexp '^  60 .* yes$'
-	run --separate-stderr ./dstrain ckpt list run --json
+	run -0 --separate-stderr ./dstrain ckpt list run --json
 	json '[x["step"] for x in c["checkpoints"]] == [20, 40, 60] and all(x["valid"] for x in c["checkpoints"])'
 	json 'c["newest_valid"] == "run/checkpoints/step-60" and c["checkpoints"][0]["world"] == 2'
 	json 'c["checkpoints"][0]["written"].endswith("Z")'
@@ -61,7 +61,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	run --separate-stderr ./dstrain ckpt verify run --json
 	assert_failure 1
 	json 'c["newest_valid"] == "run/checkpoints/step-40" and len(c["checkpoints"][2]["problems"]) == 2'
-	run ./dstrain resume run --dry-run --set train.steps=80
+	run -0 ./dstrain resume run --dry-run --set train.steps=80
 	assert_output --partial "resuming from step 40"
 	run ./dstrain ckpt verify run/checkpoints/step-60
 	assert_failure 1
@@ -89,7 +89,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 	assert_line "problem step-70: its manifest is for step 60"
 	assert_line --partial "no valid checkpoint in 'run'"
 	echo '{}' >run/checkpoints/step-40/manifest.json
-	run ./dstrain ckpt verify run
+	run -1 ./dstrain ckpt verify run
 	assert_line "problem step-40: manifest.json is not a checkpoint manifest"
 }
 

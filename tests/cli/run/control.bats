@@ -52,7 +52,7 @@ killed() { # DIR
 @test "stopping one of two concurrent runs leaves the other running" {
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >/dev/null
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >/dev/null
-	run ./dstrain ps
+	run -0 ./dstrain ps
 	assert_line --regexp "^small +training +[0-9]+/1000000 .* $PWD/runs/small$"
 	assert_line --regexp "^small-2 +training +[0-9]+/1000000 .* $PWD/runs/small-2$"
 	./dstrain stop small
@@ -88,7 +88,7 @@ assert runs["gone"]["state"] == "done" and runs["run"]["state"] == "training", r
 assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1]["rank"] == 1, runs'
 	assert_equal "$(find state/dstrain/runs -name '*.json' | wc -l)" 2
 	rm -rf gone
-	run ./dstrain ps
+	run -0 ./dstrain ps
 	refute_output --partial gone
 	assert_equal "$(find state/dstrain/runs -name '*.json' | wc -l)" 1
 	./dstrain stop run
@@ -98,7 +98,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	mkdir home
 	HOME=$PWD/home XDG_STATE_HOME=here train --quiet
 	[ ! -e here ]
-	HOME=$PWD/home XDG_STATE_HOME='' run ./dstrain ps
+	HOME=$PWD/home XDG_STATE_HOME='' run -0 ./dstrain ps
 	assert_output --partial "$PWD/run"
 }
 
@@ -116,7 +116,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	wait_for 60 grep -q 'epoch .*  step .* loss' seen
 	kill -INT $!
 	wait $! || true
-	run cat seen
+	run -0 cat seen
 	assert_output --partial "3 ranks, 676 parameters"
 	assert_output --regexp 'epoch [0-9]+/[0-9]+  step [0-9]+/1000000  loss'
 	assert_output --partial "the run continues; to stop it: dstrain stop $PWD/run"
@@ -144,13 +144,13 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	assert_line --regexp '^model file  '"$PWD"'/run/checkpoints/step-[0-9]+/model.safetensors$'
 	assert_line --regexp '^ +2 +[0-9]+ '
 	rm -rf run/logs && train --quiet --run-dir bad --set train.optimizer.lr=0.1 --set data.samples=2000
-	run ./dstrain ps
+	run -0 ./dstrain ps
 	assert_line --regexp '^run +done '
 }
 
 @test "every command on a run whose orchestrator was killed" {
 	killed run
-	run ./dstrain ps
+	run -0 ./dstrain ps
 	assert_line --regexp '^run +killed +- '
 	run ./dstrain status run
 	assert_success
@@ -175,6 +175,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	wait_for 8 nothing_runs
 	for command in status stop attach; do
 		run ./dstrain "$command" run
+		assert [ "$status" -le 1 ]
 		assert_output --partial "was killed; no valid checkpoint in '$PWD/run/checkpoints'; to start over: dstrain run $PWD/run/recipe.yaml --run-dir NEW_DIR"
 		refute_output --partial "dstrain resume"
 	done
@@ -202,7 +203,7 @@ all_suspended() { # PID
 	detached run
 	kill -STOP "$orchestrator"
 	wait_for 60 all_suspended "$orchestrator"
-	run ./dstrain ps
+	run -0 ./dstrain ps
 	assert_line --regexp '^run +silent +- '
 	run timeout 60 ./dstrain stop run
 	assert_failure 1
@@ -218,9 +219,9 @@ all_suspended() { # PID
 	wait_for 60 grep -q orchestrator followed
 	echo "hello from nowhere" >>run/logs/rank-1.log
 	wait_for 60 grep -qx "rank 1 (local): hello from nowhere" followed
-	run ./dstrain logs run 1
+	run -0 ./dstrain logs run 1
 	assert_output --partial "rank 1 (local): hello from nowhere"
-	run ./dstrain logs run 0
+	run -0 ./dstrain logs run 0
 	refute_output --partial hello
 	run ./dstrain logs run 2
 	assert_failure 2

@@ -7,7 +7,7 @@ load ../../support/dstrain
 @test "a detached run prints its directory, keeps running, and can be stopped by name" {
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >out 2>said
 	assert_equal "$(cat out)" runs/small
-	run cat said
+	run -0 cat said
 	assert_output --partial "watch it: dstrain attach runs/small; to stop it: dstrain stop runs/small"
 	seen=$(grep -c step runs/small/metrics.jsonl || true)
 	wait_for 60 has_steps runs/small $((seen + 30))
@@ -17,7 +17,7 @@ load ../../support/dstrain
 	nothing_runs
 	assert_equal "runs/small/checkpoints/step-$(member small step)" "$(newest runs/small)"
 	[ ! -e runs/small/socket ]
-	run cat runs/small/logs/orchestrator.log
+	run -0 cat runs/small/logs/orchestrator.log
 	assert_output --partial "stopped after step"
 }
 
@@ -55,7 +55,7 @@ assert len(r["evaluations"]) == 2, r'
 	wait "$starter" || status=$?
 	assert_equal "$status" 130
 	assert_equal "$(cat out)" ""
-	run cat said
+	run -0 cat said
 	assert_output --partial "aborted"
 	nothing_runs
 }
@@ -113,7 +113,7 @@ assert len(r["evaluations"]) == 2, r'
 		status=0
 		wait "$orchestrator" || status=$?
 		assert_equal "$status" "${signal#*:}"
-		run cat said
+		run -0 cat said
 		assert_output --partial "stopped after step"
 	done
 }
@@ -136,7 +136,7 @@ assert len(r["evaluations"]) == 2, r'
 	wait "$orchestrator" || status=$?
 	assert_equal "$status" 143
 	assert_soon "$from"
-	run cat said
+	run -0 cat said
 	assert_output --partial "aborted: no checkpoint was completed within the grace period of 2.0s"
 	assert_output --regexp 'the checkpoint of step [0-9]+ is kept; continue with: dstrain resume run'
 	nothing_runs

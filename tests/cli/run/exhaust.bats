@@ -68,6 +68,7 @@ load ../../support/cgroup
 		assert_output --partial "but the limit is $((enough - 1))"
 		run bash -c "ulimit -n $enough; needs --run-dir $transport --set transport=$transport"
 		if [ "$transport" = inproc ]; then # one worker with all ranks
+			assert_failure 1
 			assert_output --regexp "the connections of 32 ranks need up to [0-9]+ open files, but the limit is $enough"
 			[[ $output =~ ulimit\ -n\ ([0-9]+) ]]
 			run bash -c "ulimit -n ${BASH_REMATCH[1]}; needs --run-dir more --set transport=$transport"
@@ -92,7 +93,7 @@ load ../../support/cgroup
 	[ "$(grep -c silent said || true)" = 0 ]
 	./dstrain run recipe.yaml --run-dir whole --quiet "${flags[@]}"
 	assert_same_training run whole
-	run grep -o '"elapsed_s":-' run/metrics.jsonl
+	run -1 grep -o '"elapsed_s":-' run/metrics.jsonl
 	assert_output ''
 }
 
@@ -113,15 +114,15 @@ load ../../support/cgroup
 		cp -r run after
 	END
 	assert_equal "$(cat status)" 1
-	run cat said
+	run -0 cat said
 	assert_output --regexp "error: cannot write 'run/checkpoints/\.step-[0-9]+\.tmp/[a-z0-9-]+\.safetensors': No space left on device; the checkpoint needs [0-9]+ more bytes, but only [0-9]+ are free; free some disk space and resume"
 	[[ $output =~ needs\ ([0-9]+)\ more\ bytes,\ but\ only\ ([0-9]+)\ are ]]
 	[ "${BASH_REMATCH[1]}" -gt "${BASH_REMATCH[2]}" ]
 	[ "${BASH_REMATCH[1]}" -lt 200000 ]
 	[ "$(wc -l <kept)" -ge 3 ]
-	run grep -v '^step-[0-9]*$' kept
+	run -1 grep -v '^step-[0-9]*$' kept
 	assert_output ''
-	run grep -c '^ok' verified
+	run -0 grep -c '^ok' verified
 	assert_output "$(wc -l <kept)"
 	./dstrain run recipe.yaml --run-dir whole --set train.steps=300 --quiet
 	assert_equal "$(digests after)" "$(digests whole)"
@@ -175,9 +176,9 @@ load ../../support/cgroup
 	assert_failure 2
 	assert_output --regexp "a rank needs 44[0-9.]+ MiB, but .*ulimit.* is 341.8 MiB; it would fit with parallel.shard=optimizer, or parallel.stages=2$"
 	limited check -q --set parallel.shard=optimizer
-	run limited check -q --set train.share=measured
+	run -2 limited check -q --set train.share=measured
 	assert_output --regexp "it would fit with parallel.shard=optimizer$"
-	run limited check -q --set model.width=64 --set data.context=256 --set data.stride=1 --set train.batch=1024
+	run -2 limited check -q --set model.width=64 --set data.context=256 --set data.stride=1 --set train.batch=1024
 	assert_output --regexp "it would fit with train.micro_batch=[0-9]+"
 	refute_output --partial parallel.shard
 	run limited run --run-dir run

@@ -23,7 +23,7 @@ assert_ends() { # STATUS
 }
 
 assert_said() {
-	run cat said
+	run -0 cat said
 	assert_output "$@"
 }
 
@@ -236,9 +236,9 @@ finishes_twice() {
 	run timeout 9 bash -c 'head -c 100000 /dev/urandom | ./dstrain worker | tail -c 0; exit ${PIPESTATUS[1]}'
 	assert_failure 1
 	# A frame of a type that is not for workers, and one that is too long.
-	run timeout 9 bash -c 'printf "\325DS\n\1\0\0\0\0\0\0\0" | ./dstrain worker 2>&1 >/dev/null'
+	run -1 timeout 9 bash -c 'printf "\325DS\n\1\0\0\0\0\0\0\0" | ./dstrain worker 2>&1 >/dev/null'
 	assert_output --partial "unexpected control message of type 1"
-	run timeout 9 bash -c 'printf "\325DS\n\14\0\0\0\0\0\0\377" | ./dstrain worker 2>&1 >/dev/null'
+	run -1 timeout 9 bash -c 'printf "\325DS\n\14\0\0\0\0\0\0\377" | ./dstrain worker 2>&1 >/dev/null'
 	assert_output --partial "invalid data on the control connection"
 }
 

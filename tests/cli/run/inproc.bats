@@ -21,7 +21,7 @@ load ../../support/dstrain
 	status=0
 	wait "$orchestrator" || status=$?
 	assert_equal "$status" 3
-	run cat said
+	run -0 cat said
 	assert_output --partial "error: ranks 0 to 3 on 'local' were killed by SIGKILL (9)"
 }
 

@@ -53,15 +53,15 @@ batch_norm() {
 @test "batch norm over few samples gets a warning with a remedy" {
 	batch_norm
 	few="warning: batch norm statistics are computed from only 2 samples per rank;"
-	run ./dstrain check recipe.yaml --hosts local:8
+	run -0 ./dstrain check recipe.yaml --hosts local:8
 	refute_output --partial warning
-	run ./dstrain check recipe.yaml --hosts local:8 --set model.layers.1.sync=no
+	run -0 ./dstrain check recipe.yaml --hosts local:8 --set model.layers.1.sync=no
 	assert_line "dstrain: $few set train.batch=128 or set sync: yes on the layer"
-	run ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd
+	run -0 ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd
 	assert_line "dstrain: $few set train.batch=128 or sync.strategy=bsp, or use group_norm"
-	run ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd --set train.batch=128
+	run -0 ./dstrain check recipe.yaml --hosts local:8 --set sync.strategy=local_sgd --set train.batch=128
 	refute_output --partial warning
-	run ./dstrain run recipe.yaml --hosts local:8 --set sync.strategy=local_sgd --set train.steps=1
+	run -0 ./dstrain run recipe.yaml --hosts local:8 --set sync.strategy=local_sgd --set train.steps=1
 	assert_line --partial "$few"
 }
 
@@ -79,8 +79,8 @@ batch_norm() {
 
 @test "runs that began with the statistics of each rank keep them" {
 	batch_norm
-	run ./dstrain check recipe.yaml --print --set version=1
+	run -0 ./dstrain check recipe.yaml --print --set version=1
 	assert_line --regexp '^ *sync: no$'
-	run ./dstrain check recipe.yaml --print
+	run -0 ./dstrain check recipe.yaml --print
 	assert_line --regexp '^ *sync: yes$'
 }

@@ -121,7 +121,7 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	./dstrain run "$REPO/recipes/synthetic-regression.yaml" --run-dir run --hosts local:1 --set data.samples=1000 \
 		--set checkpoint.best=loss
 	./dstrain report run
-	run read_page run.html
+	run -0 read_page run.html
 	assert_line --regexp '^dd best, step [0-9]+$'
 	run render run.html
 	assert_success
@@ -140,7 +140,7 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	cp -r a/runs b
 	cp -r a/runs/same b
 	./dstrain report a/runs/same b/runs/same b/same
-	run read_page report.html
+	run -0 read_page report.html
 	assert_line 'h1 a/runs/same, b/runs/same, b/same'
 }
 
@@ -149,9 +149,9 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	train --run-dir sub/a --set train.epochs=20 --set train.optimizer.lr=0.05
 	rm a/ranks.jsonl
 	echo mine >report.html
-	run ./dstrain report a sub/a
+	run -0 ./dstrain report a sub/a
 	assert_output "report-2.html"
-	run ./dstrain report a sub/a
+	run -0 ./dstrain report a sub/a
 	assert_output "report-2.html"
 	assert_equal "$(cat report.html)" mine
 	run read_page report-2.html
@@ -219,7 +219,7 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	END
 	printf '{"kind": "step", "step": %d, "step_s": 0.0%d}\n' 1 1 2 2 3 3 4 4 >run/metrics.jsonl
 	sed -i '1s/{/{"advice": "<i>advice",/' run/result.json
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_line --regexp '^note +<i>advice$'
 	assert_line --regexp '^ +0 +first +- +20 ms +none +start$'
 	assert_line --regexp '^ +3 +<img src=x> +50 ms +40 ms +25 % +</script>[? ]?$'
@@ -227,12 +227,12 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	run read_page run.html
 	assert_success
 	assert grep -qE '</b>: &[#a-z0-9]+;i&[#a-z0-9]+;advice</p>' run.html
-	run render run.html
+	run -0 render run.html
 	assert_line "Decisions of --auto"
 	assert grep -qF '<td>&lt;img src=x&gt;</td>' dom
 	assert grep -qF '<td>50 ms</td><td>40 ms</td><td>25 %</td>' dom
 
 	./dstrain resume run --set sync=bsp --set compress=none --set train.steps=5
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	refute_output --partial 'extra steps'
 }

@@ -81,7 +81,7 @@ after_checkpoint() { # COMMAND...
 	slowly
 	interrupted 2 130 signal INT
 	assert_equal "$(cat out)" ""
-	run cat said
+	run -0 cat said
 	assert_output --regexp 'stopped after step [0-9]+; continue with: dstrain resume run'
 	interrupted_again 143 TERM
 	interrupted_again 130 INT
@@ -99,7 +99,7 @@ interrupted_again() { # STATUS SIGNAL
 	signal "$2"
 	wait "$orchestrator" || status=$?
 	assert_equal "$status" "$1"
-	run cat said
+	run -0 cat said
 	assert_output --partial "resuming from step"
 }
 
@@ -107,7 +107,7 @@ interrupted_again() { # STATUS SIGNAL
 	slowly
 	interrupted 75 137 after_checkpoint signal KILL
 	assert_resumes_exactly
-	run cat out
+	run -0 cat out
 	[[ $output =~ "resuming from step "([0-9]+) ]]
 	[ "${BASH_REMATCH[1]}" -ge 60 ] && [ $((BASH_REMATCH[1] % 30)) = 0 ]
 }
@@ -115,7 +115,7 @@ interrupted_again() { # STATUS SIGNAL
 @test "a run whose worker was killed resumes exactly" {
 	slowly
 	interrupted 75 3 after_checkpoint kill_a_worker
-	run cat said
+	run -0 cat said
 	assert_output --regexp "the checkpoint of step [0-9]+0 is kept; continue with: dstrain resume run"
 	assert_resumes_exactly
 }
@@ -198,10 +198,10 @@ interrupted_again() { # STATUS SIGNAL
 	rm -r run/logs # as copies by git leave it
 	run ./dstrain resume run --set train.steps=80
 	assert_success
-	run grep '^version' run/recipe.yaml
+	run -0 grep '^version' run/recipe.yaml
 	assert_output "version: 1"
 	./dstrain resume run --quiet --set train.steps=90
-	run grep '^version' run/recipe.yaml
+	run -0 grep '^version' run/recipe.yaml
 	assert_output "version: 1"
 }
 
@@ -273,7 +273,7 @@ assert steps[40]["loss"] < steps[0]["loss"] / 2, (steps[0], steps[40])'
 	assert_success
 	assert_output --partial "resuming from step 64"
 	assert_same_training whole run
-	run grep epochs: run/recipe.yaml
+	run -0 grep epochs: run/recipe.yaml
 	assert_output --partial 4
 }
 
@@ -301,7 +301,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	./dstrain resume run --set train.epochs=1
 	assert test ! -e run/result.json
 	./dstrain resume run
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_line --regexp '^state +done$'
 }
 
@@ -330,7 +330,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	diff <(losses run) <(losses NEW_DIR)
 	rm -r run
 	train --quiet
-	run train
+	run -1 train
 	assert_output "dstrain: error: 'run' is not empty; to resume its run: dstrain resume run"
 }
 
@@ -342,7 +342,7 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	status=0
 	wait "$orchestrator" || status=$?
 	assert_equal "$status" 130
-	run cat said
+	run -0 cat said
 	[ -n "$(newest run)" ] || refute_output --partial "dstrain resume"
 }
 
@@ -393,11 +393,11 @@ r = json.loads(sys.argv[1]); assert r["result"] == "done" and r["step"] == r["st
 	sed -i '/^version:/d; /^  clip:/d' run/recipe.yaml
 	digest=$(sha256sum <run/recipe.yaml | cut -d ' ' -f 1)
 	sed -i "s/\"recipe_sha256\": \"[0-9a-f]*\"/\"recipe_sha256\": \"$digest\"/" "$(newest run)/manifest.json"
-	run ./dstrain resume run --dry-run --set train.steps=40
+	run -0 ./dstrain resume run --dry-run --set train.steps=40
 	assert_line 'dstrain: recipe changed: train.steps is 40, was 20'
 	refute_output --partial edited
 	sed -i 's/^  steps: 20/  steps: 60/' run/recipe.yaml
-	run ./dstrain resume run --dry-run
+	run -0 ./dstrain resume run --dry-run
 	assert_line "dstrain: 'run/recipe.yaml' was edited since the checkpoint was written"
 	refute_output --partial changed:
 }

@@ -9,13 +9,13 @@ images=/usr/share/datasets/fashion-mnist
 @test "a run leaves recipe, hosts, metrics, logs and pruned checkpoints" {
 	run train
 	assert_success
-	run ls -A run
+	run -0 ls -A run
 	assert_output $'checkpoints\nhosts.yaml\nlock\nlogs\nmetrics.jsonl\nranks.jsonl\nrecipe.yaml\nresult.json'
-	run ls -A run/checkpoints
+	run -0 ls -A run/checkpoints
 	assert_output $'step-60\nstep-64'
-	run ls -A run/checkpoints/step-64
+	run -0 ls -A run/checkpoints/step-64
 	assert_output $'.dstrain-owned-checkpoint\nmanifest.json\nmodel.safetensors\noptimizer.safetensors'
-	run ls run/logs
+	run -0 ls run/logs
 	assert_output $'orchestrator.log\nrank-0.log\nrank-1.log'
 	run ./dstrain check run/recipe.yaml
 	assert_success
@@ -76,12 +76,12 @@ images=/usr/share/datasets/fashion-mnist
 
 @test "the table goes to stdout, everything else to stderr" {
 	train >out 2>said
-	run cat out
+	run -0 cat out
 	assert_line --index 0 --regexp '^epoch +step +train loss +test loss +accuracy +seconds$'
 	assert_line --regexp '^model +[0-9]+ parameters, 2 ranks on 1 host$'
 	assert_line --regexp '^model file +run/checkpoints/step-64/model.safetensors$'
 	refute_output --partial dstrain:
-	run cat said
+	run -0 cat said
 	assert_line "dstrain: run directory run"
 	assert_line --regexp '^dstrain: epoch 2/2: loss .*, test loss .*, accuracy .* %, .* samples/s$'
 	refute_output --partial $'\r'
@@ -146,7 +146,7 @@ long_training() {
 }
 
 @test "a run without test data shows the training loss of each epoch" {
-	run train --set data.test_samples=0
+	run -0 train --set data.test_samples=0
 	assert_line --regexp '^dstrain: epoch 1/2: loss [0-9.]+, [0-9]+ samples/s$'
 	assert_line --regexp '^dstrain: epoch 2/2: loss [0-9.]+, [0-9]+ samples/s$'
 }
@@ -223,7 +223,7 @@ long_training() {
 	run train --dry-run
 	assert_success
 	assert_output "local: ranks 0 to 1 on this machine"
-	run train --dry-run --json --hosts local:2,a@node
+	run -0 train --dry-run --json --hosts local:2,a@node
 	assert_equal "$(python3 -c 'import json, sys
 it = json.load(sys.stdin)
 print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"], it["files"][0]["path"])' <<<"$output")" \
@@ -249,17 +249,17 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	assert_success
 	assert_line --regexp 'train.optimizer=adamw replaces .* ignored: train.optimizer.weight_decay$'
 	for set in train.optimizer=sgd train.optimizer.name=adamw model=mlp; do
-		run ./dstrain check adamw.yaml --set "$set"
+		run -0 ./dstrain check adamw.yaml --set "$set"
 		refute_output --partial 'replaces the whole section'
 	done
-	run ./dstrain check adamw.yaml --set train.lr=0.1
+	run -2 ./dstrain check adamw.yaml --set train.lr=0.1
 	assert_output --partial "unknown key 'train.lr'; did you mean 'optimizer.lr'?"
 }
 
 @test "a run without --run-dir finds a name of its own" {
 	./dstrain run recipe.yaml --quiet --set train.steps=2
 	./dstrain run recipe.yaml --quiet --set train.steps=2
-	run ls runs
+	run -0 ls runs
 	assert_output $'small\nsmall-2'
 }
 

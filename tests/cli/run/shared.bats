@@ -12,11 +12,11 @@ load ../../support/dstrain
 	(ulimit -f 8000 && train --hosts local:3 --run-dir c --set train.steps=30)
 	assert_same_training a b
 	assert_same_training a c
-	run cat c/logs/rank-0.log
+	run -0 cat c/logs/rank-0.log
 	assert_output --regexp "cannot use shared memory between the ranks on 'local'; falling back to TCP: rank 0: .*the file size limit"
-	run cat a/logs/rank-0.log b/logs/rank-0.log c/logs/rank-1.log c/logs/rank-2.log
+	run -0 cat a/logs/rank-0.log b/logs/rank-0.log c/logs/rank-1.log c/logs/rank-2.log
 	refute_output --partial "cannot use shared memory"
-	run ls -A runtime
+	run -0 ls -A runtime
 	assert_output ""
 }
 
@@ -27,7 +27,7 @@ load ../../support/dstrain
 	wait "$orchestrator" || status=$?
 	assert_equal "$status" 3
 	assert_soon "$from"
-	run cat said
+	run -0 cat said
 	assert_output --partial "rank 2 on 'local' was killed by SIGKILL (9)"
 }
 

@@ -33,7 +33,7 @@ assert len(json.load(open("attached"))["evaluations"]) == 8000'
 		status=0
 		wait "$orchestrator" || status=$?
 		assert_equal "$status" 1
-		run cat said
+		run -0 cat said
 		assert_output --partial "error: the run directory 'run' was removed or renamed during the run"
 		refute_output --partial 'dstrain resume'
 		[ ! -e run ]
@@ -67,7 +67,7 @@ assert len(json.load(open("attached"))["evaluations"]) == 8000'
 		./dstrain status disk/run >full
 	END
 	for what in half full; do
-		run cat $what
+		run -0 cat $what
 		assert_line --regexp '^state +failed$'
 		assert_line --regexp "^error +.*cannot write 'disk/run/.*No space left on device"
 	done

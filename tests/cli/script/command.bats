@@ -39,10 +39,10 @@ print(eval(sys.argv[2]))' "$@"
 	assert grep -q 'scheme: int8' runs/named/recipe.yaml
 	cp recipe.yaml plain
 	for recipe in recipe.yaml plain synthetic-mlp; do
-		run "${DSTRAIN:-$REPO/dstrain}" check --print -- "$recipe"
+		run -0 "${DSTRAIN:-$REPO/dstrain}" check --print -- "$recipe"
 		assert_output --partial "preset: mlp"
 	done
-	run ./dstrain check --print -- python -m my.module
+	run -0 ./dstrain check --print -- python -m my.module
 	assert_line "name: my.module"
 }
 
@@ -78,10 +78,10 @@ print(eval(sys.argv[2]))' "$@"
 	local say='printf "1 %%\r\033[1mrank $RANK\033[0m\nno newline"'
 
 	./dstrain run -H local:2 --json -- sh -c "$say" >out 2>said
-	run grep -v '^dstrain: ' said
+	run -0 grep -v '^dstrain: ' said
 	assert_output $'rank 0\nno newline'
 	python3 -m json.tool out
-	run ./dstrain run -H local:2 --quiet -- sh -c "$say"
+	run -0 ./dstrain run -H local:2 --quiet -- sh -c "$say"
 	assert_output ""
 	run ./dstrain run -H local:2 -- sh -c '[ "$RANK" = 0 ] || { echo "no data" && exit 4; }'
 	assert_failure 1
@@ -93,7 +93,7 @@ print(eval(sys.argv[2]))' "$@"
 		'trap "touch saved-$RANK; exit" TERM; touch up-$RANK; while :; do sleep 0.1; done' 3>&-
 	wait_for 60 test -e up-0 -a -e up-1
 	wait_for 60 status_shows run '^state +running$'
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_line --regexp '^command +sh -c '
 	./dstrain stop run
 	assert [ -e saved-0 -a -e saved-1 ]
@@ -105,7 +105,7 @@ print(eval(sys.argv[2]))' "$@"
 	add_gate
 	queue add --quiet --after 1 --train -H local:2 -- sh job.sh
 	queue add --quiet --after 2 --set compress=int8 --run-dir packed -- true
-	run queue add --after 3 -H local:2 -- sh -c 'echo "once $RANK" >>ran'
+	run -0 queue add --after 3 -H local:2 -- sh -c 'echo "once $RANK" >>ran'
 	assert_output --partial "add --train"
 	echo 'echo new >>ran' >job.sh
 	touch go
@@ -129,7 +129,7 @@ print(eval(sys.argv[2]))' "$@"
 	END
 	./dstrain run -H local:2 -- /usr/bin/python3 train.py >out 2>said 3>&- &
 	wait_for 120 grep -q 'waiting for rank 1 (local), which has been in step 3 ' said
-	run ./dstrain status runs/train
+	run -0 ./dstrain status runs/train
 	touch go
 	wait $!
 	assert_line --regexp '^state +training$'
@@ -166,7 +166,7 @@ print(eval(sys.argv[2]))' "$@"
 		"$(python3 -c 'import json; print(json.load(open("runs/train/plan.json"))["name"])')"
 	assert_equal "$(result runs/train 'r["step"], r["steps"], r["payload_sent"] > 6 * 60200 * 4')" \
 		"(6, 0, True)"
-	run ./dstrain status runs/train
+	run -0 ./dstrain status runs/train
 	assert_line --regexp '^steps +6$'
 	assert_line --regexp '^software +Python'
 	./dstrain ckpt verify runs/train

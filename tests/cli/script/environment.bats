@@ -47,9 +47,9 @@ environments() {
 @test "only the command form builds an environment by default" {
 	echo alpha >program/requirements.txt
 	cd program
-	run ../dstrain run --dry-run --json -- python train.py
+	run -0 ../dstrain run --dry-run --json -- python train.py
 	assert_equal "$(grep -v ^dstrain: <<<"$output" | json 'it["environment"]["packages"]')" "alpha 2.0 beta 1.0"
-	run ../dstrain run --dry-run -- python train.py
+	run -0 ../dstrain run --dry-run -- python train.py
 	assert_line "  alpha 2.0"
 	assert_output --partial "requirements.txt' does not require PyTorch"
 	touch train.py
@@ -70,11 +70,11 @@ environments() {
 	assert_failure 1
 	echo 'alpha==2.0' >program/requirements.txt
 	rm -r cache
-	run ./dstrain resume run
+	run -1 ./dstrain resume run
 	assert_output --partial "the run keeps its locked packages, without your changes to"
 	refute_output --partial "alpha 2.0"
 	assert_output --partial "alpha 1.0"
-	run ./dstrain resume run --allow-changes
+	run -1 ./dstrain resume run --allow-changes
 	assert_output --partial "alpha 2.0"
 }
 
@@ -87,7 +87,7 @@ environments() {
 	assert_output --partial "'$PWD/mine/bin/python' already satisfies"
 	assert_equal "$(last_lines)" $'alpha 1.0\nalpha 1.0'
 	assert [ ! -e cache/dstrain/environments ]
-	PATH=$PWD/mine/bin:$PATH run launch --hosts local,other --dry-run -- alpha
+	PATH=$PWD/mine/bin:$PATH run -0 launch --hosts local,other --dry-run -- alpha
 	assert_line "  alpha 1.0" # other hosts get the same version
 	echo 'alpha>1' >program/requirements.txt
 	PATH=$PWD/mine/bin:$PATH launch -- alpha
@@ -103,7 +103,7 @@ environments() {
 	assert_equal "$(last_lines)" $'second\nsecond'
 	assert_equal "$(environments)" 1
 	uv sync -q --project program --default-index "http://$INDEX/open" && rm program/uv.lock
-	run launch -- mine
+	run -0 launch -- mine
 	assert_output --partial "/program/.venv/bin/python' already satisfies"
 	uv pip uninstall -q --python program/.venv mine
 	run launch -- mine
@@ -169,7 +169,7 @@ environments() {
 	./dstrain run "${flags[@]}" --run-dir second -- slow >second.out 2>&1 3>&- &
 	second=$!
 	wait_for 60 grep -q 'waiting for another process' second.out
-	run ./dstrain clean --hosts local --dry-run
+	run -0 ./dstrain clean --hosts local --dry-run
 	assert_output --partial "because a process is using it"
 	kill -TERM "$first"
 	wait "$first" || assert_equal $? 143
@@ -188,7 +188,7 @@ environments() {
 	assert_equal "$(environments)" 1
 	mkdir cache/dstrain/environments/0123456789abcdef
 	touch cache/dstrain/environments/0123456789abcdef{/mine,.lock}
-	run ./dstrain clean --hosts local --yes
+	run -0 ./dstrain clean --hosts local --yes
 	assert_output --regexp "local: removed 2 environment items"
 	assert_equal "$(find cache/dstrain/environments -type f ! -name '*.lock' -printf %f)" mine
 }

@@ -86,7 +86,7 @@ count() { # FILE: of imports or starts
 	}
 	runs=0
 	assert_fails "the script failed: ValueError: no more pictures (script.py, line 13)" "raise ValueError('no more pictures')"
-	run grep -A 1 "^Traceback" run1/logs/rank-0.log
+	run -0 grep -A 1 "^Traceback" run1/logs/rank-0.log
 	assert_line --index 1 "  File \"$PWD/script.py\", line 13, in <module>"
 	assert_fails "the script exited with status 3" "sys.exit(3)"
 	assert_fails "the script was killed by SIGKILL" "os.kill(os.getpid(), 9)"

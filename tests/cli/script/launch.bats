@@ -45,7 +45,7 @@ ended_with() { # STATUS
 }
 
 said() {
-	run cat said
+	run -0 cat said
 }
 
 @test "two processes of torch.distributed find each other" {
@@ -69,7 +69,7 @@ said() {
 
 @test "a process gets the variables that torchrun sets" {
 	OMP_NUM_THREADS=7 launch --hosts local:2 --quiet -- env
-	run cat run/logs/rank-1.log
+	run -0 cat run/logs/rank-1.log
 	for line in RANK=1 WORLD_SIZE=2 LOCAL_RANK=1 LOCAL_WORLD_SIZE=2 GROUP_RANK=0 GROUP_WORLD_SIZE=1 ROLE_RANK=1 \
 		ROLE_WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 TORCHELASTIC_RESTART_COUNT=0 OMP_NUM_THREADS=7; do
 		assert_line "$line"
@@ -91,7 +91,7 @@ socket.socket().bind(("", port))'
 	cd here
 	../dstrain run --launch --run-dir ../run --quiet -- python3 -c \
 		'import os, sys; print(sys.argv[1:], os.getcwd())' '' 'a b' "it's" null '"' --hosts -- $'two\nlines'
-	run cat ../run/logs/rank-0.log
+	run -0 cat ../run/logs/rank-0.log
 	assert_output "['', 'a b', \"it's\", 'null', '\"', '--hosts', '--', 'two\\nlines'] $PWD"
 }
 
@@ -135,7 +135,7 @@ socket.socket().bind(("", port))'
 	kill -9 "$orchestrator"
 	wait_for 60 no_nap
 	wait_for 60 nothing_runs
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_output --partial "continue with: dstrain resume $PWD/run"
 	echo 'echo $RANK again' >stubborn
 	./dstrain resume run
@@ -191,7 +191,7 @@ socket.socket().bind(("", port))'
 	pid=$(cat pid-1)
 	kill -STOP "$pid"
 	wait_for 60 grep -q "rank 1 on 'local' is suspended; to resume it, run on that host: kill -CONT $pid" said
-	run ./dstrain status run
+	run -0 ./dstrain status run
 	assert_line --regexp '^ +1  local  suspended '
 	kill -CONT "$pid"
 	wait_for 60 grep -q "rank 1 on 'local' resumed" said
@@ -204,15 +204,15 @@ socket.socket().bind(("", port))'
 	./dstrain run --launch --run-dir run --detach --json -- sh -c 'echo at work; while [ ! -e go ]; do sleep 0.1; done' \
 		3>&- >out
 	assert_equal "$(python3 -c 'import json; print(json.load(open("out"))["run_dir"])')" run
-	run ./dstrain ps
+	run -0 ./dstrain ps
 	assert_line --regexp "^run +running +- "
 	./dstrain attach run >seen 2>&1 3>&- &
 	wait_for 60 grep -q 'running for .* at work' seen
 	touch go
 	wait $!
-	run cat seen
+	run -0 cat seen
 	assert_line --regexp '^ran +1 process on 1 host for '
-	run ./dstrain logs run 0
+	run -0 ./dstrain logs run 0
 	assert_output "rank 0 (local): at work"
 	python3 -c 'import json; r = json.load(open("run/result.json"))
 assert r["result"] == "done" and r["exit_status"] == 0 and r["command"].startswith("sh -c "), r

@@ -107,6 +107,6 @@ command_run() { # PROGRAM [FLAGS]
 @test "compare shows commands as they are typed" {
 	./dstrain run --quiet --run-dir a -- true --out a
 	./dstrain run --quiet --run-dir b -- true --out 'b c'
-	run ./dstrain compare a b
+	run -0 ./dstrain compare a b
 	assert_output --partial "true --out 'b c'"
 }

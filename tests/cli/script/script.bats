@@ -36,7 +36,7 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 
 @test "two ranks train as DistributedDataParallel does, bit for bit" {
 	OUT=$PWD/steps train --quiet --set train.steps=100
-	run /usr/bin/python3 ddp.py steps "$PWD/meeting"
+	run -0 /usr/bin/python3 ddp.py steps "$PWD/meeting"
 	assert_output $'100 losses, 0 differ []\n100 losses, 0 differ []'
 }
 
@@ -80,7 +80,7 @@ model.register_buffer('cache', mask.clone(), persistent=False)"
 		train --quiet --hosts local:1 --set compress=topk
 	EACH="assert optimizer.param_groups[0]['momentum'] == 0.9" \
 		train --quiet --hosts local:1 --run-dir plain --set compress=qsgd
-	run train --run-dir votes --set compress=signum
+	run -0 train --run-dir votes --set compress=signum
 	assert_output --partial "set the script's lr=0.0001"
 }
 
@@ -120,7 +120,7 @@ if run.step == 79:
 	runs=0 script=arrays.py # without PyTorch, where that makes no difference
 	ranks=2 assert_fails "the script failed: ValueError: no more pictures (arrays.py, line" "" \
 		"if run.step == 5 and run.rank == 1: raise ValueError('no more pictures')"
-	run cat 1/logs/rank-1.log
+	run -0 cat 1/logs/rank-1.log
 	assert_line --index 0 "Traceback (most recent call last):"
 	assert_line --index 1 --partial "File \"$PWD/arrays.py\", line"
 	assert_line "ValueError: no more pictures"
@@ -215,7 +215,7 @@ assert now["samples"] == 512 and now["accuracy"] == then["accuracy"], (now, then
 	wait_for 60 grep -q "runs its own training loop" said
 	./dstrain stop run
 	wait "$orchestrator" || true
-	run cat said
+	run -0 cat said
 	refute_output --partial error
 }
 

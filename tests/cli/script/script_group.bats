@@ -86,7 +86,7 @@ group() { # FLAGS: runs train.py
 	END
 	group --run-dir run --hosts local:2
 	for rank in 0 1; do
-		run cat "run/logs/rank-$rank.log"
+		run -0 cat "run/logs/rank-$rank.log"
 		assert_line --index 0 "$rank 2 0 1 true dstrain"
 		assert_line --index 1 --partial "the 2 ranks trained independently"
 	done

@@ -21,7 +21,7 @@ setup() {
 
 trains() { # NAME STEPS
 	./dstrain run "$scripts/$1.yaml" --run-dir run --quiet --set model.python="$python" --set train.steps="$2"
-	run tail -n 1 run/metrics.jsonl
+	run -0 tail -n 1 run/metrics.jsonl
 	assert_output --partial "\"kind\":\"eval\",\"step\":$2,"
 }
 
@@ -59,7 +59,7 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 	# Debian's hatchling, not PyPI's
 	env/bin/python "$(echo /usr/share/python-wheels/pip-*.whl)/pip" install -q --no-index --no-build-isolation \
 		"git+file://$PWD/clone#subdirectory=runtime/script"
-	run env/bin/python -c 'from importlib.metadata import version; print(version("dstrain"))'
+	run -0 env/bin/python -c 'from importlib.metadata import version; print(version("dstrain"))'
 	assert_output "$(./dstrain --version | awk 'NR == 1 { print $2 }')"
 	cd env
 	run env DSTRAIN_STEPS=20 bin/python "$scripts/fashion-mnist.py"
@@ -68,6 +68,6 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 	assert_output --partial "test loss"
 	echo 'import dstrain; dstrain.attach()' >wrong.py
 	printf '[mypy]\n[mypy-torch.*]\nfollow_imports = skip\n' >mypy.ini # half a minute of its own types
-	run mypy --python-executable bin/python wrong.py
+	run -1 mypy --python-executable bin/python wrong.py
 	assert_output --partial 'wrong.py:1: error: Missing positional arguments "model", "optimizer" in call to "attach"'
 }

@@ -43,18 +43,18 @@ trained() { # RUN: the versions that its steps used, in order
 	run ./dstrain resume run --set train.steps=4
 	assert_success
 	assert_output --partial "'config.yaml', 'main.py', 'package/late.py' (removed), 'start.sh', 'train.py', 'new.py' (new); to resume with them: dstrain resume run --allow-changes"
-	run ./dstrain eval run
+	run -0 ./dstrain eval run
 	assert_line --regexp '^loss +111$'
 	version 2
 	cp -r run before
 	./dstrain resume run -q --set train.steps=6 --allow-changes
-	run ./dstrain compare before run
+	run -0 ./dstrain compare before run
 	assert_output --partial "run used different code from before: '$PWD/p/config.yaml'"
-	run ./dstrain resume run --set train.steps=8
+	run -0 ./dstrain resume run --set train.steps=8
 	refute_output --partial snapshot
 	assert_equal "$(trained run)" '111 222'
 	assert_equal "$(cat run/snapshots/{1,2}/config.yaml | xargs)" '1 2'
-	run /usr/bin/python3 -c 'import json
+	run -0 /usr/bin/python3 -c 'import json
 for v in json.load(open("run/inputs.json"))["history"]:
     print(v["from_step"], *(f["sha256"] for f in v["files"] if f["path"].endswith("late.py")))'
 	assert_output "0 $(echo 'VERSION = 1' | sha256sum | cut -c -64)
@@ -69,7 +69,7 @@ for v in json.load(open("run/inputs.json"))["history"]:
 	assert_failure 1
 	assert_output --regexp "'$PWD/p' does not exist; .* --set model.script=FILE"
 	echo 2 >moved/config.yaml
-	run ./dstrain eval run --set model.script=moved/train.py
+	run -0 ./dstrain eval run --set model.script=moved/train.py
 	assert_line --regexp "differ from the run's code snapshot: 'config.yaml'$"
 	assert_line --regexp '^loss +112$'
 }
@@ -134,7 +134,7 @@ commands() { # COUNT
 	version 1
 	echo 'pathlib.Path("package/late.py").unlink(); __import__("os").system("echo VERSION=7 >package/late.py")' >>p/main.py
 	./dstrain sweep l.yaml -q --set "$(commands 2)" --run-dir sweep
-	run ./dstrain sweep l.yaml --set "$(commands 3)" --run-dir sweep
+	run -0 ./dstrain sweep l.yaml --set "$(commands 3)" --run-dir sweep
 	assert_output --partial "the sweep uses the code snapshot taken at its start, without your changes to 'package/late.py'"
 	./dstrain sweep l.yaml -q --set "$(commands 4)" --run-dir sweep --allow-changes
 	assert_equal "$(grep -v sh p/out | xargs)" '111 111 111 171'
@@ -170,7 +170,7 @@ commands() { # COUNT
 	END
 	../dstrain run --launch -q --run-dir ../run -- /usr/bin/python3 -u main.py
 	sed -i 's/child 1/child 2/' main.py
-	run ../dstrain resume ../run
+	run -0 ../dstrain resume ../run
 	assert_output --partial "without your changes to 'main.py';"
 	assert_equal "$(cat state.json atomic.json | xargs)" '2 2'
 	assert_equal "$(grep ^child ../run/logs/rank-0.log | xargs)" 'child 1 child 1'
@@ -208,7 +208,7 @@ commands() { # COUNT
 }
 
 @test "the Python module has the version of the program" {
-	run env PYTHONPATH="$REPO/runtime/script" /usr/bin/python3 -B -c \
+	run -0 env PYTHONPATH="$REPO/runtime/script" /usr/bin/python3 -B -c \
 		'import dstrain; print(dstrain.__version__)'
 	assert_equal "$(./dstrain --version | head -n 1 | cut -d ' ' -f 2)" "$output"
 }

@@ -39,11 +39,11 @@ uses() { # MIB, at least
 	wait_for 60 grep -qF 'rank 1 (local) is at hang.py:2 in wait; see the Python stack in run/logs/rank-1.log' said
 	kill -TERM "$orchestrator"
 	wait "$orchestrator" || assert_equal $? 143
-	run cat said
+	run -0 cat said
 	assert_line --partial 'aborted: rank 1 did not finish its step within the grace period of 4'
 	refute_output --partial 'longer --grace'
 	assert_equal "$(grep -c 'Python stack of rank 1' run/logs/rank-1.log)" 1
-	run cat run/logs/rank-1.log
+	run -0 cat run/logs/rank-1.log
 	assert_output --regexp 'threading.py", line [0-9]+ in wait'
 	refute_output --partial signalled
 }
@@ -54,7 +54,7 @@ uses() { # MIB, at least
 	status=0
 	wait "$orchestrator" || status=$?
 	assert_equal "$status" 1
-	run cat said
+	run -0 cat said
 	assert_line --regexp '^dstrain: no rank has completed a step or communicated for [0-9]+ s$'
 	assert_line --partial 'error: no rank has completed a step or communicated for 6'
 	assert_line --partial 'warning: rank 1 (local) is at hang.py:2 in <genexpr>'
@@ -77,7 +77,7 @@ uses() { # MIB, at least
 	wait_for 120 test -e ready-0 -a -e ready-1 -a -e ready-2
 	kill -TERM $!
 	wait $! || assert_equal $? 143
-	run cat said
+	run -0 cat said
 	assert_line --partial 'rank 0 (local) and 1 more are at train.py:6 in stuck; see the Python stack in run/logs/rank-0.log'
 	assert_line --partial 'rank 1 (local) is at train.py:5 in stuck'
 	assert_equal "$(grep -l 'train.py", line 8' run/logs/rank-*.log | wc -l)" 3

@@ -35,16 +35,16 @@ code_of() { # FUNCTION
 }
 
 @test "stacks are guarded, and calls of libc know how large their buffers are" {
-	run code_of ssh_login_name
+	run -0 code_of ssh_login_name
 	assert_output --partial __stack_chk_fail
-	run code_of error_prefix
+	run -0 code_of error_prefix
 	assert_output --partial __snprintf_chk
 }
 
 @test "large frames touch every page, and calls land where they may" {
 	[ "$(uname -m)" = x86_64 ] || skip "no hardware of the kind that has this"
-	run code_of ssh_login_name
+	run -0 code_of ssh_login_name
 	assert_line --regexp 'orq +[$]0x0,'
-	run code_of main
+	run -0 code_of main
 	assert_output --partial endbr64
 }

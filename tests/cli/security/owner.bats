@@ -43,7 +43,7 @@ trains_again() {
 	assert_success
 	assert_output --partial "owner: {hours: 19:00-08:00, cpu: 25%, idle: 900s}"
 	./dstrain hosts show --hosts hosts.yaml >again.yaml
-	run ./dstrain hosts show --hosts again.yaml --json
+	run -0 ./dstrain hosts show --hosts again.yaml --json
 	assert_output --partial '"hours": "19:00-08:00"'
 	printf 'hosts: {a: {local: yes, owner: {hours: 7pm, cpu: 25}}}\n' >hosts.yaml
 	run ./dstrain hosts show --hosts hosts.yaml

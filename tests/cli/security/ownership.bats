@@ -102,7 +102,7 @@ build_noflock() {
 }
 
 @test "hosts check counts the CPUs that a process may use" {
-	run taskset -c "$(taskset -cp $$ | sed 's/.*[ ,-]//')" ./dstrain hosts check --hosts local:1
+	run -0 taskset -c "$(taskset -cp $$ | sed 's/.*[ ,-]//')" ./dstrain hosts check --hosts local:1
 	assert_output --partial ', 1 cores, '
 }
 

@@ -34,11 +34,11 @@ begin_traced() { # STEPS [FLAGS]
 
 	[ "${#key}" = 64 ]
 	# shellcheck disable=SC2046
-	run "$tools/find" "$key" "$orchestrator" $(workers) "$PWD"
+	run -0 "$tools/find" "$key" "$orchestrator" $(workers) "$PWD"
 	assert_output --regexp '^looked at [0-9]{7,} bytes$'
 
 	# The search finds bytes that are there: the first of the recipe's name, as long as half a key.
-	run "$tools/find" "$(printf 'mlp\n  hidden: [3name: small\nhosts: ' | od -An -tx1 | tr -d ' \n')" "$PWD"
+	run -0 "$tools/find" "$(printf 'mlp\n  hidden: [3name: small\nhosts: ' | od -An -tx1 | tr -d ' \n')" "$PWD"
 	assert_output --partial 'found in'
 	kill -INT "$orchestrator"
 	wait "$orchestrator" || true
@@ -86,12 +86,12 @@ core_limit() { # PID
 @test "run directories are for their owner alone, whatever the umask" {
 	umask 000
 	run -0 train --set checkpoint.every=10
-	run find run -type d ! -perm 700
+	run -0 find run -type d ! -perm 700
 	assert_output ""
-	run find run -type f ! -perm 600
+	run -0 find run -type f ! -perm 600
 	assert_output ""
 	umask 777
 	run -0 train --run-dir second
-	run find second -type d ! -perm 700
+	run -0 find second -type d ! -perm 700
 	assert_output ""
 }

@@ -28,14 +28,14 @@ run_among() { # WAY
 	wait "$stranger"
 	cat strangers
 	assert_success
-	run cat strangers
+	run -0 cat strangers
 	assert_output --regexp '^[1-9][0-9]* connections were accepted'
 	assert_same_training quiet run
 }
 
 # One line in a rank's log, and nothing else that is wrong.
 assert_refused() { # WHY
-	run cat run/logs/rank-0.log
+	run -0 cat run/logs/rank-0.log
 	assert_output --regexp "^dstrain: warning: rank 0 refused [0-9]+ connections? from outside this run, most recently from 127\.0\.0\.1:[0-9]+: .*$1"
 	assert_equal "${#lines[@]}" 1
 }
@@ -58,7 +58,7 @@ assert_refused() { # WHY
 @test "an old TLS, and a hello without TLS, are refused" {
 	run_among old-tls
 	assert_refused ''
-	run cat strangers
+	run -0 cat strangers
 	assert_output --partial ', 0 of them were answered'
 	rm -r quiet run
 	run_among plain
@@ -72,13 +72,13 @@ assert_refused() { # WHY
 	rm -r "$BATS_TEST_TMPDIR.trace"
 	run_among "replay:words"
 	assert_refused ''
-	run cat strangers
+	run -0 cat strangers
 	assert_output --partial ', 0 of them were answered'
 }
 
 @test "the ranks stop listening once they are connected" {
 	begin 2 --set train.epochs=100000 --set "transport.port=$low-${ports[-1]}"
-	run "$tools/stranger" flood 1 "${ports[@]}"
+	run -0 "$tools/stranger" flood 1 "${ports[@]}"
 	assert_output --partial '0 connections were accepted'
 	# shellcheck disable=SC2154 # begin sets it
 	kill -INT "$orchestrator"

@@ -73,7 +73,7 @@ assert depth > 1'
 	}
 	search --json >result.json
 	before=$(stat -c %y runs/table-adanet/*/*/result.json)
-	run --separate-stderr search
+	run -0 --separate-stderr search
 	assert_line --regexp '^1 +lr=1e30 +- +- +diverged$'
 	assert_line --regexp '^2 +\* +lr=0\.0. +[0-9.]+ +[0-9.]+ +[0-9.]+ [0-9.]+$'
 	assert_line --regexp '^stopped +the objective did not improve$'

@@ -80,7 +80,7 @@ assert r["compression_ratio"] > 2 and abs(r["bits_per_coordinate"] - 8 * 19 / 30
 	run ./dstrain check recipe.yaml --set train.batch=5000 --set train.optimizer=adamw
 	assert_success
 	assert_output --partial "so it ignores train.batch, train.optimizer.name"
-	run ./dstrain check recipe.yaml --set sync.bits=2
+	run -0 ./dstrain check recipe.yaml --set sync.bits=2
 	assert_output --partial "can diverge; set sync.bits=4"
 	run ./dstrain check recipe.yaml
 	assert_success

@@ -38,11 +38,11 @@ script_run() { # [FLAGS]
 	local flags=(--set sync=fedavg --set sync.aggregation=auto --set 'model.hidden=[512,512]')
 
 	printf '%s\n' 'nic: 1gbit' 'uplink: 100mbit' 'racks: {a: "h[1-3]", b: "h[4-6]"}' >net.yaml
-	run ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}"
+	run -0 ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}"
 	assert_line --regexp '^aggregation: tree on h1, h4, predicted .*; allreduce: .*; single: .*; shards: '
-	run ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}" --json
+	run -0 ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}" --json
 	assert_line --partial '"mode": "tree"'
-	run train --emulate net.yaml "${flags[@]}" --set train.steps=40
+	run -0 train --emulate net.yaml "${flags[@]}" --set train.steps=40
 	assert_output --partial "aggregation: tree on h1, h4, predicted"
 	train --run-dir resumed --emulate net.yaml "${flags[@]}" --set train.steps=20
 	./dstrain resume resumed --set train.steps=40
@@ -53,7 +53,7 @@ script_run() { # [FLAGS]
 	local flags=(--emulate net.yaml --set sync=fedavg --set train.steps=40)
 
 	printf '%s\n' 'hosts: 4' 'nic: 1gbit' 'delay: 1ms' >net.yaml
-	run train "${flags[@]}" --set sync.aggregation=auto
+	run -0 train "${flags[@]}" --set sync.aggregation=auto
 	assert_line --regexp 'aggregation: allreduce, predicted .*; single: '
 	train --run-dir default "${flags[@]}"
 	assert_equal "$(digests run)" "$(digests default)"
@@ -64,10 +64,10 @@ script_run() { # [FLAGS]
 		--set sync.aggregation=single --set sync.aggregator_memory=1KiB)
 
 	printf '%s\n' 'hosts: 4' 'nic: 1gbit' >net.yaml
-	run ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}"
+	run -0 ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}"
 	assert_line --partial " 32 B of parameters"
 	assert_line --partial " 320 B per aggregator"
-	run train --emulate net.yaml "${flags[@]}" --set train.steps=20
+	run -0 train --emulate net.yaml "${flags[@]}" --set train.steps=20
 	assert_line --partial " 320 B per aggregator"
 	run ./dstrain check recipe.yaml --hosts local:4 "${flags[@]}" --set sync.aggregator_memory=300
 	assert_failure 2

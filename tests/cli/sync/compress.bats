@@ -89,7 +89,7 @@ unequal() { # FLAGS
 	unequal --run-dir a "$@"
 	train --run-dir b --hosts local:4 "$@" --set 'compress.rank_bits=[4, 6, 8, 8]'
 	assert_equal "$(digests a)" "$(digests b)"
-	run train --hosts local:4 "$@"
+	run -0 train --hosts local:4 "$@"
 	assert_output --partial 'the links are unknown, so all ranks send 4 bits'
 	[ "$(digests a)" != "$(digests run)" ]
 	run -2 train --run-dir c --hosts local:3 "$@" --set 'compress.rank_bits=[4, 6]'
@@ -114,7 +114,7 @@ unequal() { # FLAGS
 	assert_success
 	assert_output --partial 'dq_sgd: budget of 5.00 bits per element, from the links'
 	assert_output --partial 'an exchange transfers for 0.000625 s'
-	run train --run-dir b --emulate links.json --set compress.scheme=cat --set compress.cost=links
+	run -0 train --run-dir b --emulate links.json --set compress.scheme=cat --set compress.cost=links
 	assert_output --partial 'message on each rank, from the links: 3.9 KiB, 500 B'
 	run train --run-dir c --emulate links.json --set compress.scheme=cat --set compress.cost=measured
 	assert_success

@@ -24,7 +24,7 @@ print(int(100 * ([line["accuracy"] for line in lines if line["kind"] == "eval"] 
 	assert_success
 	assert_output --partial "fault injection is enabled: all steps of rank 1 take 3 times as long; each step takes at least 0.02 s to compute"
 	assert_same_training plain slow
-	run python3 -c 'import sys; print(float(sys.argv[1]) >= 0.6)' "$(seconds slow)"
+	run -0 python3 -c 'import sys; print(float(sys.argv[1]) >= 0.6)' "$(seconds slow)"
 	assert_output True
 }
 
@@ -72,7 +72,7 @@ print(*(int(x) for x in struct.unpack("<%df" % ((end - begin) // 4), data[8 + le
 
 	train --run-dir equal "${with[@]}"
 	train --run-dir run "${with[@]}" "${slow[@]}"
-	run shares run
+	run -0 shares run
 	python3 -c 'import sys
 shares = [int(x) for x in sys.argv[1].split()]
 assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2] + shares[3:]), shares' \
@@ -104,7 +104,7 @@ assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2]
 		run train --run-dir "$kind-$rule" "${with[@]}" --set "fault.kind=$kind" --json --quiet \
 			--set sync.strategy=robust --set sync.tolerate=2 --set "sync.rule=$rule"
 		assert_success
-		run accuracy "$kind-$rule"
+		run -0 accuracy "$kind-$rule"
 		assert [ "$output" -ge 70 ]
 	done <<-'END'
 		sign_flip trimmed_mean
@@ -114,15 +114,15 @@ assert len(shares) == 4 and sum(shares) == 64 and 2 * shares[2] < min(shares[:2]
 		nan trimmed_mean
 		nan krum
 	END
-	run train --run-dir bsp "${with[@]}" --set fault.kind=sign_flip
-	run accuracy bsp
+	run -0 train --run-dir bsp "${with[@]}" --set fault.kind=sign_flip
+	run -0 accuracy bsp
 	assert [ "$output" -lt 50 ]
 }
 
 @test "without options robust aggregation bears a liar, and says where it cannot" {
 	train --hosts local:5 --set transport=inproc --set train.steps=60 --set train.batch=320 \
 		--set fault.rank=2 --set fault.kind=sign_flip --set sync=robust
-	run accuracy run
+	run -0 accuracy run
 	assert [ "$output" -ge 70 ]
 	run train --run-dir pair --hosts local:2 --set train.steps=1 --set sync=robust
 	assert_success

@@ -76,7 +76,7 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 
 @test "check counts the memory of a shard and a subnet, not of the whole model" {
 	ist_recipe '{preset: mlp, hidden: [8192, 8192]}'
-	run ./dstrain check recipe.yaml --hosts local:8
+	run -0 ./dstrain check recipe.yaml --hosts local:8
 	# The model has 256.5 MiB of weights: a shard has 32.1 MiB, and a subnet 4.1 MiB.
 	assert_output --partial "(weights 36.1 MiB, gradient 4.1 MiB, adamw 72.2 MiB,"
 }

@@ -90,11 +90,11 @@ assert_of() { # DIRECTORY EXPRESSION
 }
 
 @test "the table at the end has the ratio" {
-	run --separate-stderr train --set train.steps=30
+	run -0 --separate-stderr train --set train.steps=30
 	assert_line --regexp '^sent +[0-9.]+ [KMG]iB: payload [0-9.]+ [KMG]iB, headers [0-9.]+ [KMG]?i?B, control [0-9.]+ [KMG]iB$'
 	refute_output --partial compression
 	rm -rf run
-	run --separate-stderr train --set train.steps=30 --set compress=fp16
+	run -0 --separate-stderr train --set train.steps=30 --set compress=fp16
 	assert_line --regexp '^compression +ratio 1\.[5-9][0-9] overall, 1[67]\.[0-9]+ bits per compressed value$'
 }
 
@@ -106,12 +106,12 @@ assert_of() { # DIRECTORY EXPRESSION
 		rm -rf run
 	}
 
-	run live 200 --set compress=int8
+	run -0 live 200 --set compress=int8
 	assert_output --regexp '/s  x3\.[89] fewer bytes  left '
-	run live 200
+	run -0 live 200
 	refute_output --partial "bytes  left"
-	run live 110 --set compress=int8
+	run -0 live 110 --set compress=int8
 	assert_output --regexp '/s  x3\.[89] fewer bytes$'
-	run live 60 --set compress=int8
+	run -0 live 60 --set compress=int8
 	assert [ "$(wc -L <<<"$output")" -lt 60 ]
 }
