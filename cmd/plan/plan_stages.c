@@ -15,6 +15,7 @@
 #include "lib/base/table.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan.h"
+#include "runtime/job/job_parallel.h"
 
 static bool has_speeds(const struct links *links)
 {

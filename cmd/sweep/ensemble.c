@@ -26,6 +26,7 @@
 #include "runtime/infer/predict.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_read.h"
 #include "runtime/model/weights.h"
 

@@ -16,6 +16,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "runtime/backend/calibrate.h"
+#include "runtime/job/job_parallel.h"
 
 enum { SEARCH_S = 2 };
 

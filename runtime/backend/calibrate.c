@@ -20,6 +20,7 @@
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
 
 /* Warm-up steps run with cold caches. */

@@ -15,6 +15,7 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_device.h"
 #include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/stage.h"
 
 /* Long enough to span several periods of a CPU quota. */

@@ -13,6 +13,7 @@
 #include "runtime/data/core/loader.h"
 #include "runtime/infer/frozen.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 

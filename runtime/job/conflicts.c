@@ -15,6 +15,7 @@
 #include "runtime/job/class_weights.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/layer.h"

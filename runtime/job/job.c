@@ -7,7 +7,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
-#include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
@@ -55,16 +54,6 @@ bool job_changes_shares(const struct job *job)
 bool job_data_on_hosts(const struct job *job)
 {
 	return job->loader_params.where == DATA_ON_HOSTS;
-}
-
-size_t job_stages(const struct job *job)
-{
-	struct error ignored;
-	uint64_t stages;
-
-	if (!job->parallel.stages)
-		return 1;
-	return units_count(&stages, job->parallel.stages, &ignored) < 0 ? 0 : (size_t)stages;
 }
 
 static bool scheme_wants_links(const struct job *job)
@@ -162,15 +151,6 @@ size_t job_rank_batch(const struct job *job, size_t ranks)
 	if (job_adapts(job) && job_changes_shares(job))
 		return choice_most_share(job->params.batch, ranks);
 	return share_most((enum share_rule)job->params.share, job->params.batch, ranks);
-}
-
-size_t job_part_batch(const struct job *job, size_t samples)
-{
-	size_t most = job->params.micro_batch;
-
-	if (most == 0 && job_stages(job) != 1)
-		most = 1;
-	return most && most < samples ? most : samples;
 }
 
 void job_begun(struct job *job)

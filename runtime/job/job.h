@@ -194,7 +194,6 @@ bool job_adapts(const struct job *job);
 /* Returns true if `--auto` may change the batch shares of this job. */
 bool job_changes_shares(const struct job *job);
 bool job_data_on_hosts(const struct job *job);
-size_t job_stages(const struct job *job); /* 0: auto */
 
 /* Returns true if the job's strategy or compression needs a plan. */
 bool job_wants_plan(const struct job *job);
@@ -219,8 +218,6 @@ bool job_shares_vary(const struct job *job);
 size_t job_batch(const struct job *job, size_t samples);
 /* Returns the maximum samples per rank and step. */
 size_t job_rank_batch(const struct job *job, size_t ranks);
-/* Returns the samples per pass: `samples`, limited by train.micro_batch. */
-size_t job_part_batch(const struct job *job, size_t samples);
 
 /* Drops the options that only affect the initial weights, when resuming from a checkpoint. */
 void job_begun(struct job *job);

@@ -6,6 +6,7 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_lora.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_stages.h"
 
 struct model_env job_model_env(const struct job *job, const struct dataset *dataset)

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
 
@@ -31,6 +32,25 @@ const struct opt parallel_options[] = {
 	  .choices = shards },
 	{ 0 }
 };
+
+size_t job_stages(const struct job *job)
+{
+	struct error ignored;
+	uint64_t stages;
+
+	if (!job->parallel.stages)
+		return 1;
+	return units_count(&stages, job->parallel.stages, &ignored) < 0 ? 0 : (size_t)stages;
+}
+
+size_t job_part_batch(const struct job *job, size_t samples)
+{
+	size_t most = job->params.micro_batch;
+
+	if (most == 0 && job_stages(job) != 1)
+		most = 1;
+	return most && most < samples ? most : samples;
+}
 
 static size_t tensor_ranks(const struct job *job)
 {

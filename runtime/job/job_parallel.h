@@ -25,6 +25,10 @@ struct position {
 	size_t index[AXES], count[AXES];
 };
 
+size_t job_stages(const struct job *job); /* 0: auto */
+/* Returns the samples per pass: `samples`, limited by train.micro_batch, whose default in a
+ * pipeline is 1. */
+size_t job_part_batch(const struct job *job, size_t samples);
 /* Returns true if the section asks for stages or for split matrices. */
 bool job_has_layout(const struct job *job);
 /* Returns the ranks among which the batch is divided, and which a rank plan is for. Unlike

@@ -4,6 +4,7 @@
 
 #include "lib/system/clock.h"
 #include "runtime/job/backend.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/train/activity.h"
 #include "runtime/train/loop_state.h"
 #include "runtime/train/straggler.h"
