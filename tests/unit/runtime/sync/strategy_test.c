@@ -6,6 +6,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_read.h"
 #include "runtime/sync/registry.h"
 #include "runtime/sync/rounds/round.h"
 
