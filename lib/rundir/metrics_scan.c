@@ -37,10 +37,15 @@ bool metrics_scan_next(struct metrics_scan *scan, const char *kind)
 
 bool metrics_scan_has(const struct metrics_scan *scan, const char *key, const char *value)
 {
-	char member[128];
+	size_t length = strlen(value);
 
-	snprintf(member, sizeof(member), "\"%s\":\"%s\"", key, value);
-	return strstr(scan->line, member);
+	for (const char *at = strstr(scan->line, key); at; at = strstr(at + 1, key)) {
+		const char *rest = at + strlen(key);
+
+		if (at > scan->line && at[-1] == '"' && strncmp(rest, "\":\"", 3) == 0)
+			return strncmp(rest + 3, value, length) == 0 && rest[3 + length] == '"';
+	}
+	return false;
 }
 
 struct json *metrics_scan_row(const struct metrics_scan *scan)
