@@ -39,13 +39,13 @@ static int evaluate_script(struct evaluation *out, const struct job *job, const 
 
 	if (backend_new(&backend, &env, err) < 0)
 		return -1;
-	*out = (struct evaluation){ .samples = backend->info.test_samples,
+	*out = (struct evaluation){ .samples = backend->report.test_samples,
 				    .parameters = model_count(backend->model),
-				    .accuracy = backend->info.accuracy,
+				    .accuracy = backend->report.accuracy,
 				    .mean_loss = NAN,
 				    .majority = { .accuracy = NAN } };
 	test.count = out->samples;
-	if (backend->info.test_samples == 0)
+	if (backend->report.test_samples == 0)
 		status = error_set(err,
 				   "the script has no test data; pass test= to dstrain.attach()");
 	else

@@ -67,7 +67,7 @@ static int add_whole(const struct checkpoint_parts *parts, const float *mean,
 
 	if (replica == 0 || in_pieces) {
 		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
-		add_arrays(sender, CHECKPOINT_MODEL, parts->backend->info.schema, &arrays);
+		add_arrays(sender, CHECKPOINT_MODEL, parts->backend->report.schema, &arrays);
 		checkpoint_arrays_slots(&arrays, parts->backend, parts->backend->model);
 		add_arrays(sender, CHECKPOINT_OPTIMIZER, NULL, &arrays);
 	}
@@ -108,7 +108,7 @@ void checkpoint_save_model(const struct backend *backend, const float *weight, s
 	checkpoint_sender_begin(sender, step);
 	if (sender->rank == 0) {
 		checkpoint_arrays_add(&arrays, "", backend->model, weight);
-		add_arrays(sender, CHECKPOINT_MODEL, backend->info.schema, &arrays);
+		add_arrays(sender, CHECKPOINT_MODEL, backend->report.schema, &arrays);
 	}
 	checkpoint_sender_send(sender, false);
 	checkpoint_sender_end(sender);

@@ -365,8 +365,8 @@ static void add_shared(const struct checkpoint_parts *parts, const float *mean,
 	while (leader->replica != 0 || !leader->leads)
 		leader++;
 	list_tensors(&model, "", mean + model.begin);
-	add_file(sender, CHECKPOINT_MODEL, &model, parts->backend->info.schema, leader->model_head,
-		 own == leader);
+	add_file(sender, CHECKPOINT_MODEL, &model, parts->backend->report.schema,
+		 leader->model_head, own == leader);
 	list_slots(&slots);
 	add_file(sender, CHECKPOINT_OPTIMIZER, &slots, NULL, 0, own == leader);
 }
@@ -378,7 +378,7 @@ static size_t measure_model_head(const struct checkpoint_parts *parts)
 	size_t length;
 
 	checkpoint_arrays_add(&model.whole, "", backend_undivided(parts->backend), NULL);
-	add_head(&head, &model, parts->backend->info.schema);
+	add_head(&head, &model, parts->backend->report.schema);
 	length = head.length;
 	buf_release(&head);
 	checkpoint_arrays_release(&model.whole);

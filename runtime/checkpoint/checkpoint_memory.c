@@ -53,7 +53,7 @@ static int collect_parts(struct checkpoint_file *files, const struct checkpoint_
 		if (files[i].arrays.count || i != RESIDUALS)
 			safetensors_header(&files[i].head, files[i].arrays.entries,
 					   files[i].arrays.count,
-					   i == MODEL ? backend->info.schema : NULL);
+					   i == MODEL ? backend->report.schema : NULL);
 	return backend->ops->save
 		       ? backend->ops->save(backend, BACKEND_COMMON, &files[SCRIPT].spool, err)
 		       : 0;

@@ -10,9 +10,9 @@ void backend_free(struct backend *backend)
 {
 	if (!backend)
 		return;
-	free(backend->info.device);
-	free(backend->info.software);
-	free(backend->info.notes);
+	free(backend->report.device);
+	free(backend->report.software);
+	free(backend->report.notes);
 	free(backend->outline);
 	free(backend->job);
 	if (backend->method_state)

@@ -154,7 +154,7 @@ struct backend_layout {
 };
 
 /* Describes the data and the device, for reports. */
-struct backend_info {
+struct backend_report {
 	size_t samples, test_samples;
 	size_t labels;		   /* targets per sample */
 	bool accuracy;		   /* accuracy is defined */
@@ -203,7 +203,7 @@ struct backend {
 	 * script's optimizer. NULL: the job applies as it is. */
 	struct job *job;
 	char *outline; /* owned JSON list of the tensors; NULL: the recipe defines them */
-	struct backend_info info;
+	struct backend_report report;
 };
 
 void backend_free(struct backend *backend); /* may be NULL */

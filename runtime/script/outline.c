@@ -121,21 +121,21 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 	*backend->job = *job;
 	if (feedback_of_script(backend->job, &momentum, adaptive && !sharded, leaves, err) < 0)
 		return -1;
-	backend->info.notes =
+	backend->report.notes =
 		advise(backend->job, json_get_real(json, "lr", NAN), &momentum, adaptive, world);
 	return 0;
 }
 
 int outline_read(struct backend *backend, const struct json *json, struct error *err)
 {
-	backend->info.samples = (size_t)json_get_count(json, "samples", 0);
-	backend->info.test_samples = (size_t)json_get_count(json, "test", 0);
-	backend->info.accuracy = json_get_bool(json, "accuracy", false);
-	backend->info.labels = 1;
-	backend->info.mean_loss = backend->info.label_variance = backend->info.majority.accuracy =
-		NAN;
-	backend->info.loss_scale = 1;
-	backend->info.device = take_text(json, "device");
-	backend->info.software = take_text(json, "software");
+	backend->report.samples = (size_t)json_get_count(json, "samples", 0);
+	backend->report.test_samples = (size_t)json_get_count(json, "test", 0);
+	backend->report.accuracy = json_get_bool(json, "accuracy", false);
+	backend->report.labels = 1;
+	backend->report.mean_loss = backend->report.label_variance =
+		backend->report.majority.accuracy = NAN;
+	backend->report.loss_scale = 1;
+	backend->report.device = take_text(json, "device");
+	backend->report.software = take_text(json, "software");
 	return outline_model(&backend->model, json, err);
 }

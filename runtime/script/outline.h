@@ -13,8 +13,8 @@ struct model;
 int outline_model(struct model **out, const struct json *json, struct error *err);
 /* Sets the backend's model and its members for reports. */
 int outline_read(struct backend *backend, const struct json *json, struct error *err);
-/* Sets backend->job and backend->info.notes. *leaves: the exchange applies the momentum instead of
- * the script's optimizer. */
+/* Sets backend->job and backend->report.notes. *leaves: the exchange applies the momentum instead
+ * of the script's optimizer. */
 int outline_optimizer(struct backend *backend, const struct json *json, const struct job *job,
 		      unsigned world, bool *leaves, struct error *err);
 

@@ -139,7 +139,7 @@ static size_t count_samples(const struct script *script, size_t step, double *pa
 /* On a CPU, the script computes in the shared memory, so there are no copies to avoid. */
 static bool is_on_gpu(const struct script *script)
 {
-	return script->backend.info.device && script->backend.info.device[0];
+	return script->backend.report.device && script->backend.report.device[0];
 }
 
 int script_load(struct backend *backend, size_t step, double *part, struct error *err)

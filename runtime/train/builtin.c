@@ -78,8 +78,9 @@ static void describe_gpu(struct builtin *builtin)
 		device_describe(builtin->own.gpu, job_precisions[builtin->job->params.precision],
 				builtin->ranks_here);
 
-	free(builtin->backend.info.device);
-	builtin->backend.info.device = xasprintf("%s%s%s", gpu, note ? "; " : "", note ? note : "");
+	free(builtin->backend.report.device);
+	builtin->backend.report.device =
+		xasprintf("%s%s%s", gpu, note ? "; " : "", note ? note : "");
 	free(gpu);
 }
 
@@ -453,38 +454,38 @@ static void note_initial_weights(const struct backend_env *env, struct buf *note
 	json_free(schema);
 }
 
-static void describe_pooled(struct backend_info *info, const struct pooled *pooled)
+static void describe_pooled(struct backend_report *report, const struct pooled *pooled)
 {
-	info->samples = pooled->samples;
-	info->test_samples = pooled->test_samples;
-	info->majority = pooled->majority;
-	info->mean_loss = pooled->mean_loss;
-	info->label_variance = pooled->label_variance;
+	report->samples = pooled->samples;
+	report->test_samples = pooled->test_samples;
+	report->majority = pooled->majority;
+	report->mean_loss = pooled->mean_loss;
+	report->label_variance = pooled->label_variance;
 }
 
 static void builtin_describe(struct backend *backend, const struct backend_env *env)
 {
-	struct backend_info *info = &backend->info;
+	struct backend_report *report = &backend->report;
 	struct buf notes = { 0 };
 
 	if (env->job->shard.kind != SHARD_HOSTS) /* the notes may quote rows */
 		notes_add(&notes, env->train, env->test, &env->job->data);
 	note_initial_weights(env, &notes);
-	info->notes = buf_take(&notes);
-	info->device = xstrdup("");
-	info->samples = env->train->count;
-	info->test_samples = env->test->count;
-	info->labels = env->train->labels;
-	info->accuracy = env->train->classes > 0;
-	info->perplexity = evaluate_has_perplexity(backend->model, env->train);
-	info->classes = evaluate_classes(env->train);
-	info->majority = majority_of(env->train, env->test);
-	info->mean_loss = dataset_mean_loss(env->train, env->test);
-	info->label_variance = dataset_label_variance(env->train, env->test);
-	info->loss_scale = dataset_loss_scale(env->train);
-	info->schema = env->train->schema;
+	report->notes = buf_take(&notes);
+	report->device = xstrdup("");
+	report->samples = env->train->count;
+	report->test_samples = env->test->count;
+	report->labels = env->train->labels;
+	report->accuracy = env->train->classes > 0;
+	report->perplexity = evaluate_has_perplexity(backend->model, env->train);
+	report->classes = evaluate_classes(env->train);
+	report->majority = majority_of(env->train, env->test);
+	report->mean_loss = dataset_mean_loss(env->train, env->test);
+	report->label_variance = dataset_label_variance(env->train, env->test);
+	report->loss_scale = dataset_loss_scale(env->train);
+	report->schema = env->train->schema;
 	if (env->train->pooled)
-		describe_pooled(info, env->train->pooled);
+		describe_pooled(report, env->train->pooled);
 }
 
 /* Makes the rank's state available through struct backend. */

@@ -389,7 +389,7 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 	job_choice_model(env->job, loop->backend->model, &inputs);
 	inputs.adam &= !loop->backend->plain_sgd;
 	job_choice_steps(env->job, loop->steps,
-			 loop->backend->info.test_samples ? loop->backend->steps_per_epoch : 0,
+			 loop->backend->report.test_samples ? loop->backend->steps_per_epoch : 0,
 			 &inputs);
 	inputs.fewest = env->plan->fewest;
 	if (loop->backend->hides_state && inputs.most > CHOICE_QUANTISED) /* it could not return */

@@ -12,40 +12,41 @@
 #include "runtime/model/batch.h"
 #include "runtime/train/parallel.h"
 
-static int check_metric(enum best_by by, const struct backend_info *info, struct error *err)
+static int check_metric(enum best_by by, const struct backend_report *report, struct error *err)
 {
-	if (info->test_samples == 0)
+	if (report->test_samples == 0)
 		return error_set(err,
 				 "checkpoint.best: %s requires test data, but the recipe has none",
 				 best_names[by]);
-	if (by == BEST_ACCURACY && !info->accuracy)
+	if (by == BEST_ACCURACY && !report->accuracy)
 		return error_set(err,
 				 "checkpoint.best: accuracy is not defined for a regression model; "
 				 "use loss%s",
-				 isnan(info->mean_loss) ? "" : " or r2");
-	if (by == BEST_R2 && isnan(info->mean_loss))
+				 isnan(report->mean_loss) ? "" : " or r2");
+	if (by == BEST_R2 && isnan(report->mean_loss))
 		return error_set(err, "checkpoint.best: r2 is not available for this model; use %s",
-				 info->accuracy ? "accuracy or loss" : "loss");
+				 report->accuracy ? "accuracy or loss" : "loss");
 	return 0;
 }
 
 int early_stop_new(struct early_stop *out, const struct job_params *params,
-		   const struct best *before, const struct backend_info *info, struct error *err)
+		   const struct best *before, const struct backend_report *report,
+		   struct error *err)
 {
 	*out = (struct early_stop){ .best = { .by = (uint32_t)params->best },
 				    .patience = params->patience,
-				    .loss_scale = info->loss_scale,
-				    .label_variance = info->label_variance };
+				    .loss_scale = report->loss_scale,
+				    .label_variance = report->label_variance };
 	if (params->best == BEST_NONE)
 		return 0;
 	if (before->by == out->best.by)
 		out->best = *before;
 	if (out->best.legacy_r2) {
 		out->best.value =
-			eval_r2((1 - before->value) * info->mean_loss, info->label_variance);
+			eval_r2((1 - before->value) * report->mean_loss, report->label_variance);
 		out->best.legacy_r2 = false;
 	}
-	return check_metric((enum best_by)params->best, info, err);
+	return check_metric((enum best_by)params->best, report, err);
 }
 
 /* Only rank 0 contributes the scale and the variance, so that all ranks compute the same number. */

@@ -13,7 +13,7 @@ struct group;
 struct job_params;
 struct net;
 struct score;
-struct backend_info;
+struct backend_report;
 
 struct early_stop {
 	struct best best;
@@ -26,7 +26,8 @@ struct early_stop {
 /* `before` is the best result in the checkpoint being resumed. Fails if the chosen metric is
  * undefined for the data. */
 int early_stop_new(struct early_stop *out, const struct job_params *params,
-		   const struct best *before, const struct backend_info *info, struct error *err);
+		   const struct best *before, const struct backend_report *report,
+		   struct error *err);
 /* Collective. Call it after each rank has scored its slice of the test data. Does nothing unless
  * checkpoint.best is set. */
 int early_stop_judge(struct early_stop *stop, struct net *net, const struct group *world,

@@ -30,11 +30,11 @@ static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct
 	struct backend *backend = loop->backend;
 	struct class_scores classes;
 	struct backend_test slice = { .classes = &classes },
-			    own = { .count = backend->info.test_samples };
+			    own = { .count = backend->report.test_samples };
 	const float *mean;
 	int status;
 
-	if (backend->info.test_samples == 0)
+	if (backend->report.test_samples == 0)
 		return 0;
 	if ((backend->ops->fetch && backend->ops->fetch(backend, err) < 0) ||
 	    sync_mean(loop->sync, backend->weight, &mean, err) < 0)
@@ -47,7 +47,7 @@ static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct
 		slice.first = 0;
 		slice.count = own.count = *backend->own_tests;
 	}
-	class_scores_new(&classes, backend->info.classes, false);
+	class_scores_new(&classes, backend->report.classes, false);
 	activity_computes(loop->activity, completed);
 	status = backend->ops->evaluate(backend, mean, &slice, err);
 	if (status == 0 && evaluates_own_weights(loop, last))
@@ -125,7 +125,7 @@ static bool meets(const struct loop *loop, size_t completed)
 {
 	if (!loop->backend->ops->meet)
 		return false;
-	return (loop->backend->info.test_samples && is_due(loop, loop->eval_every, completed)) ||
+	return (loop->backend->report.test_samples && is_due(loop, loop->eval_every, completed)) ||
 	       is_due(loop, loop->checkpoint_every, completed) ||
 	       (loop->parts.replicated && completed % MEET_EVERY == 0);
 }

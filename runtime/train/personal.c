@@ -119,8 +119,8 @@ static int personal_join(struct backend *backend, const struct backend_peers *pe
 	isolated.isolated = true;
 	status = whole->ops->join(whole, &isolated, summing, err);
 	backend->compares = whole->compares;
-	free(backend->info.device);
-	backend->info.device = xstrdup(whole->info.device);
+	free(backend->report.device);
+	backend->report.device = xstrdup(whole->report.device);
 	return status;
 }
 
@@ -256,7 +256,7 @@ static int personal_update(struct backend *backend, size_t done, struct backend_
 	out->norm = sqrt(shared * shared + own * own);
 	personal->stale[WEIGHTS] = personal->stale[SLOTS] = true;
 	/* On a CPU, another thread may read the state during the next pass; see recovery.h. */
-	return whole->info.device[0] ? 0 : backend_fetch(backend, err);
+	return whole->report.device[0] ? 0 : backend_fetch(backend, err);
 }
 
 static double personal_rate(const struct backend *backend, size_t step)
@@ -390,8 +390,8 @@ struct backend *personal_wrap(struct backend *whole, const struct backend_env *e
 	*backend = *whole;
 	backend->ops = &personal_ops;
 	backend->wrapped = whole;
-	backend->info.device = xstrdup(whole->info.device);
-	whole->info.notes = NULL;
+	backend->report.device = xstrdup(whole->report.device);
+	whole->report.notes = NULL;
 	divide_model(personal);
 	bytes = model_count(backend->model) * sizeof(float);
 	whole_bytes = model_count(whole->model) * sizeof(float);

@@ -18,7 +18,7 @@ void recovery_init(struct recovery *recovery, const struct checkpoint_parts *par
 	const struct backend *backend = parts->backend;
 
 	recovery->parts = parts;
-	recovery->readable = recovery->lock && !backend->ops->save && !backend->info.device[0];
+	recovery->readable = recovery->lock && !backend->ops->save && !backend->report.device[0];
 	recovery->completed = recovery->first_step = first_step;
 	recovery->weight = backend->weight;
 	if (recovery->lock && averages)
@@ -35,7 +35,7 @@ int recovery_write(const struct recovery *recovery, unsigned rank, struct checkp
 			   .step = recovery->completed,
 			   .common = recovery->common,
 			   .first_step = recovery->first_step,
-			   .samples = backend->info.samples,
+			   .samples = backend->report.samples,
 			   .steps_per_epoch = backend->steps_per_epoch },
 	};
 	if (backend_fetch(backend, err) < 0)

@@ -112,7 +112,7 @@ void sketcher_free(struct sketcher *sketcher)
 
 static bool is_on_gpu(const struct sketcher *sketcher)
 {
-	return sketcher->backend->info.device && sketcher->backend->info.device[0];
+	return sketcher->backend->report.device && sketcher->backend->report.device[0];
 }
 
 static void keep_weights(struct sketcher *sketcher)

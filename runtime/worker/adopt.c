@@ -65,8 +65,8 @@ static int build_strategy(struct adopted *adopted, struct rank *planned, struct 
 
 	if (ddp_prepare(&adopted->ddp, job, world, err) < 0)
 		return -1;
-	if (rank->rank == 0 && parts->backend->info.notes[0])
-		rank_warn(rank, parts->backend->info.notes);
+	if (rank->rank == 0 && parts->backend->report.notes[0])
+		rank_warn(rank, parts->backend->report.notes);
 	if (rank->rank == 0 && adopted->ddp.obstacle)
 		rank_warn(rank, adopted->ddp.obstacle);
 	parts->loop = (struct loop){

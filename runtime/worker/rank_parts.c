@@ -273,7 +273,7 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 	loop->metrics = (struct metrics){ .outbox = rank->env->outbox,
 					  .net = parts->all,
 					  .rank = rank->rank,
-					  .loss_scale = loop->backend->info.loss_scale };
+					  .loss_scale = loop->backend->report.loss_scale };
 	if ((job_adapts(job) && build_controller(rank, parts, err) < 0) ||
 	    build_strategy(parts, *env, err) < 0)
 		return -1;

@@ -95,8 +95,8 @@ static int build_own(struct rank *rank, struct parts *parts, struct error *err)
 		.eval_ranks = (enum eval_ranks)job->params.eval_ranks,
 		.recovery = recovery_of(rank)
 	};
-	return early_stop_new(&parts->loop.early, &job->params, &rank->env->plan->best, &own->info,
-			      err);
+	return early_stop_new(&parts->loop.early, &job->params, &rank->env->plan->best,
+			      &own->report, err);
 }
 
 static enum sync_stop stop(void *gate)
@@ -143,31 +143,32 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 	const struct backend *backend = parts->backend;
 	const struct model *whole = backend_undivided(backend_whole(backend));
 	char *loss = xstrdup(model_loss_name(whole)), none[] = "";
-	const struct json *names = json_get(json_get(backend->info.schema, "label"), "classes");
+	const struct json *names = json_get(json_get(backend->report.schema, "label"), "classes");
 	bool serves = backend->ops->serve; /* only the script knows its model then */
 	bool adds_up =
 		!serves && parts->world.count > 1 && sync_adds_up(job_strategy(rank->env->job));
 	struct control_ready ready = { .parameters = serves ? 0 : model_count(whole),
-				       .samples = backend->info.samples,
-				       .test_samples = backend->info.test_samples,
+				       .samples = backend->report.samples,
+				       .test_samples = backend->report.test_samples,
 				       .steps = backend->steps,
 				       .steps_per_epoch = backend->steps_per_epoch,
 				       .loss = loss,
-				       .device = backend->info.device,
-				       .software = backend->info.software ? backend->info.software
-									  : none,
-				       .notes = backend->info.notes,
+				       .device = backend->report.device,
+				       .software = backend->report.software
+							   ? backend->report.software
+							   : none,
+				       .notes = backend->report.notes,
 				       .asynchronous = is_asynchronous(rank),
-				       .accuracy = backend->info.accuracy,
-				       .perplexity = backend->info.perplexity,
-				       .labels = backend->info.labels,
+				       .accuracy = backend->report.accuracy,
+				       .perplexity = backend->report.perplexity,
+				       .labels = backend->report.labels,
 				       .sums_s = adds_up ? (double)model_sums(backend->model) *
 								   parts->cost.alpha_s
 							 : 0,
-				       .mean_loss = backend->info.mean_loss,
-				       .label_variance = backend->info.label_variance,
-				       .majority_accuracy = backend->info.majority.accuracy,
-				       .majority_class = backend->info.majority.class };
+				       .mean_loss = backend->report.mean_loss,
+				       .label_variance = backend->report.label_variance,
+				       .majority_accuracy = backend->report.majority.accuracy,
+				       .majority_class = backend->report.majority.class };
 	struct buf frame = { 0 }, classes = { 0 };
 
 	if (names)

@@ -270,7 +270,7 @@ static int build_trainer(struct subnets *subnets, const struct backend_env *env,
 	backend->model = NULL;
 	backend->weight = backend->grad = backend->velocity = NULL;
 	backend->shard = NULL;
-	trainer->info.device = trainer->info.notes = NULL;
+	trainer->report.device = trainer->report.notes = NULL;
 	return 0;
 }
 

@@ -576,19 +576,19 @@ static void allocate_round(struct vertical *v)
 
 static void vertical_describe(struct vertical *v, const struct pooled *pooled)
 {
-	v->backend.info = (struct backend_info){ .samples = v->data[DATA_TRAIN]->count,
-						 .test_samples = v->data[DATA_TEST]->count,
-						 .labels = 1,
-						 .accuracy = v->joined.classes > 0,
-						 .classes = v->joined.classes,
-						 .majority = pooled->majority,
-						 .mean_loss = pooled->mean_loss,
-						 .label_variance = pooled->label_variance,
-						 .loss_scale = dataset_loss_scale(&v->joined),
-						 .schema = v->own->schema,
-						 .device = xstrdup(""),
-						 .notes = xstrdup("") };
-	v->backend.own_tests = &v->backend.info.test_samples;
+	v->backend.report = (struct backend_report){ .samples = v->data[DATA_TRAIN]->count,
+						     .test_samples = v->data[DATA_TEST]->count,
+						     .labels = 1,
+						     .accuracy = v->joined.classes > 0,
+						     .classes = v->joined.classes,
+						     .majority = pooled->majority,
+						     .mean_loss = pooled->mean_loss,
+						     .label_variance = pooled->label_variance,
+						     .loss_scale = dataset_loss_scale(&v->joined),
+						     .schema = v->own->schema,
+						     .device = xstrdup(""),
+						     .notes = xstrdup("") };
+	v->backend.own_tests = &v->backend.report.test_samples;
 }
 
 static int vertical_build(struct vertical *v, const struct backend_env *env, struct error *err)
