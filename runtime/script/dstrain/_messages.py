@@ -3,7 +3,8 @@
 # Decoding calls the annotations, so they must not be postponed.
 import struct
 from dataclasses import dataclass, fields
-from typing import ClassVar, TypeVar
+from functools import cache
+from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
 SHARES_STATE = 2  # enum step_flags
@@ -31,7 +32,12 @@ class Message:
     @classmethod
     def decode(cls: type[M], body: bytes, text: bytes) -> M:
         values = (*cls.body.unpack_from(body), text)
-        return cls(*(member.type(value) for member, value in zip(fields(cls), values)))
+        return cls(*[convert(value) for convert, value in zip(member_types(cls), values)])
+
+
+@cache
+def member_types(cls: type[Message]) -> list[Any]:
+    return [member.type for member in fields(cls)]
 
 
 # From the script.
