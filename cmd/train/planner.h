@@ -20,7 +20,7 @@ struct planner {
 
 	/* Runs once the hosts are known, before plan.hosts applies. Errors are usage errors. */
 	int (*open)(struct train *train, struct error *err);
-	/* Reads the known links of the hosts that train. Errors are usage errors. */
+	/* Reads the known links of the hosts that train. */
 	int (*prepare)(struct train *train, struct error *err);
 	/* Replaces `prepare` when a run is resumed. */
 	int (*restore)(struct train *train, struct error *err);
@@ -47,7 +47,7 @@ struct planner {
 
 extern const struct planner auto_planner;
 
-/* Zeroed is valid and means no plan. */
+/* Until train_plan_open, a zeroed struct may only be released. */
 struct train_plan {
 	const struct planner *planner; /* set by train_plan_open */
 	void *state;

@@ -107,6 +107,7 @@ int train_probe(struct train *train)
 		.live = !flags->common.quiet && !flags->common.verbose &&
 			terminal_rewrites(STDERR_FILENO),
 		.quiet = flags->common.quiet,
+		/* Timing the model would start a command, which must run only once. */
 		.slots = job_kind(job)->model_is_known ? slots : NULL,
 	};
 	struct error err = { "" };

@@ -37,12 +37,12 @@ struct limit {
 };
 
 /* Returns the value of an option of the data format, or NULL if the format lacks the option. */
-static const void *data_option(const struct job *job, const char *key)
+static const void *data_option(const struct job *job, const char *key, enum opt_type type)
 {
 	const struct opt *row = job->data.entry ? job->data.entry->options : NULL;
 
 	for (; row && row->key; row++)
-		if (strcmp(row->key, key) == 0)
+		if (row->type == type && strcmp(row->key, key) == 0)
 			return (const char *)job->data.params + row->offset;
 	return NULL;
 }
@@ -75,14 +75,14 @@ static bool lacks_summary(const struct job *job)
 
 static bool has_text_columns(const struct job *job)
 {
-	const struct opt_texts *columns = data_option(job, "text");
+	const struct opt_texts *columns = data_option(job, "text", OPT_TEXTS);
 
 	return columns && columns->count && columns->values[0][0];
 }
 
 static bool has_row_groups(const struct job *job)
 {
-	char *const *column = data_option(job, "group");
+	char *const *column = data_option(job, "group", OPT_TEXT);
 
 	return column && *column;
 }
@@ -94,7 +94,7 @@ static bool augments(const struct job *job)
 
 static bool is_version1(const struct job *job)
 {
-	const size_t *version = data_option(job, "version");
+	const size_t *version = data_option(job, "version", OPT_COUNT);
 
 	return job->params.version == 1 || (version && *version == 1);
 }

@@ -33,7 +33,7 @@ int ds_adapt_step(struct ds_adapt *adapt, uint64_t step, struct schedule *schedu
 int ds_adapt_took(struct ds_adapt *adapt, uint64_t step, double seconds, struct error *err);
 void ds_adapt_serve(struct ds_adapt *adapt, int peer, uint64_t tag, const void *bytes,
 		    size_t length);
-/* Implements sync_strategy.state for the current `schedule`. */
+/* Lists the arrays to checkpoint for the current `schedule`. */
 size_t ds_adapt_state(struct ds_adapt *adapt, const struct schedule *schedule,
 		      struct state_array *arrays);
 

@@ -6,6 +6,7 @@
  */
 #include "runtime/sync/rounds/streaming.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -357,6 +358,7 @@ int streaming_init(void *state, const struct streaming_params *params,
 {
 	struct stream *stream = state;
 
+	assert(stream->velocity || !(rule->momentum > 0)); /* see streaming_momentum_arrays */
 	stream->env = *env;
 	stream->rule = *rule;
 	stream->period = round_period(&params->round, env);
