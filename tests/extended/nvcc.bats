@@ -4,7 +4,7 @@
 
 bats_require_minimum_version 1.5.0
 
-load ../../support/assertions
+load ../support/assertions
 
 setup() {
 	cd "$REPO" || return
