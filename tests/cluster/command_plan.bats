@@ -2,12 +2,14 @@
 # `dstrain run -- COMMAND` with a plan, on hosts over SSH.
 
 load ../support/lab
+load ../support/lean
 
 setup_file() {
 	lab_up four
 }
 
 @test "links are measured without the script, which then trains in the planned groups" {
+	lean_torch_on_hosts
 	cat >train.py <<-'END'
 		import torch, torch.distributed as dist
 		print("started")

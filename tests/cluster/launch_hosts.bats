@@ -3,6 +3,7 @@
 # shellcheck disable=SC2016,SC2154 # what stands in single quotes is expanded on the hosts; names of lab.bash
 
 load ../support/lab
+load ../support/lean
 
 setup_file() {
 	lab_up pair
@@ -37,6 +38,7 @@ both_idle() {
 }
 
 @test "processes of torch.distributed on two hosts find each other, at addresses that both reach" {
+	lean_torch_on_hosts
 	cat >sum.py <<-'END2'
 		import os, torch, torch.distributed as dist
 		dist.init_process_group("gloo")

@@ -4,6 +4,7 @@
 bats_require_minimum_version 1.5.0
 
 load ../../support/dstrain
+load ../../support/lean
 
 BEHIND="times the steps of bsp for the same loss, because"
 RISEN="the training loss has risen"
@@ -115,6 +116,7 @@ loss() { # DIRECTORY
 }
 
 @test "an unchanged script gets islands and a step factor with AdamW" {
+	lean_torch
 	cat >train.py <<-'END'
 		import torch, torch.distributed as dist
 		dist.init_process_group("gloo")

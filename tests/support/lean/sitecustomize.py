@@ -9,8 +9,10 @@ import sys
 
 POSTPONED = {
     "numpy.ctypeslib", "numpy.fft", "numpy.ma", "numpy.polynomial", "numpy.testing",
-    "torch._meta_registrations", "torch.ao", "torch.fx", "torch.hub", "torch.onnx",
-    "torch.package", "torch.quantization", "torch.testing",
+    "torch._meta_registrations", "torch._tensor_docs", "torch._torch_docs", "torch.ao",
+    "torch.distributions", "torch.fx", "torch.hub", "torch.masked", "torch.nn.intrinsic",
+    "torch.nn.qat", "torch.nn.quantizable", "torch.nn.quantized", "torch.onnx", "torch.package",
+    "torch.quantization", "torch.testing",
 }
 # The modules of PyTorch 2 import each other in cycles, which work only in their usual order.
 if os.path.isdir("/usr/lib/python3/dist-packages/torch/_dynamo"):
