@@ -9,7 +9,7 @@ UNIT_OBJECTS := $(UNIT_SOURCES:%.c=$(OUT)/%.o)
 UNITS   := $(addprefix $(OUT)/tests/unit/,$(notdir $(UNIT_SOURCES:.c=)))
 FUZZERS := $(patsubst %.c,$(OUT)/%,$(wildcard tests/fuzz/*_fuzz.c))
 SCRIPTS  = $(wildcard tests/cli/*/*.bats tests/cluster/*.bats)
-EXTENDED = $(wildcard tests/extended/*.bats)
+SLOW     = $(wildcard tests/extended/*.bats)
 
 # Unit tests spend their time in the library, so they need little optimisation.
 $(OUT)/tests/unit/%.o: CFLAGS := $(CFLAGS) $(if $(SAN),,$(O1))
@@ -63,13 +63,14 @@ hash    := \#
 # Filters the test sources $(2) down to those with the tag $(1): "/* tags: a, b */" or "# bats file_tags=a,b".
 tagged   = $(shell grep -lE '^(/\* tags:|$(hash) bats file_tags).*\<$(1)\>' $(2))
 # T=NAME selects the unit test NAME_test.c, the file NAME.bats, or both.
-named    = $(or $(filter %/$(T)_test.c %/$(T).bats,$(UNIT_SOURCES) $(SCRIPTS) $(EXTENDED)),\
+named    = $(or $(filter %/$(T)_test.c %/$(T).bats,$(UNIT_SOURCES) $(SCRIPTS) $(SLOW)),\
            $(error no test is named '$(T)'; expected $(T)_test.c below tests/unit or $(T).bats below tests))
 
 # Each tier selects test sources. The quick tests need neither root nor PyTorch.
 test:           selected = $(if $(T),$(named),$(call tagged,quick,$(UNIT_SOURCES) $(SCRIPTS)))
 check:          selected = $(UNIT_SOURCES) $(SCRIPTS)
-check-extended: selected = $(EXTENDED)
+check-extended: selected = $(SLOW) $(shell grep -lE 'test_tags=extended|by_tier|EXTENDED' $(SCRIPTS))
+check-extended: export EXTENDED = 1
 check-address:  selected = $(filter-out $(call tagged,unsanitized,$(UNIT_SOURCES)),$(UNIT_SOURCES)) \
                            $(call tagged,address,$(SCRIPTS))
 check-thread:   selected = $(call tagged,threads,$(UNIT_SOURCES))

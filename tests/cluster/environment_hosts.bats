@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Python environments on hosts over SSH, which have neither uv nor any of the packages.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # the hosts expand single quotes; names of lab.bash
+# Slow: the hosts build about twenty virtual environments.
 
 load ../support/lab
 load ../support/environment

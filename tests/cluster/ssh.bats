@@ -2,6 +2,7 @@
 # bats file_tags=long
 # shellcheck disable=SC2016  # single-quoted text is expanded on the hosts
 # dstrain over SSH: a lab of four hosts, each with a real sshd, a host key and a home of its own.
+# Slow: most tests log in to four hosts, with each of the two clients.
 
 load ../support/lab
 

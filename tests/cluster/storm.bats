@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # bats file_tags=long
 # A few random faults, and what dstrain promises of them. The long run: tests/extended/storm/storm --seed 1 --rounds 200
+# Slow: each round starts five ranks over SSH, and they train until the fault.
 
 bats_require_minimum_version 1.5.0
 
@@ -24,6 +25,8 @@ storm() {
 	assert_output --regexp "8 rounds, 0 failures, longest end [0-9.]+ s \(deadline [0-9.]+ s\)"
 }
 
+# Tests the storm itself.
+# bats test_tags=extended
 @test "a storm detects the faults that it checks for" {
 	# A dstrain that forgets to say who is to blame.
 	# shellcheck disable=SC2016 # for the inner shell

@@ -39,6 +39,11 @@ missing() { # NAME
 	return 1
 }
 
+# Prints the first argument in `make check`, and the second in `make check-extended`.
+by_tier() { # QUICK THOROUGH
+	if [ "${EXTENDED:-}" ]; then echo "$2"; else echo "$1"; fi
+}
+
 # Retries a command until it succeeds. Fails after SECONDS.
 wait_for() { # SECONDS COMMAND...
 	local end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05

@@ -308,14 +308,17 @@ complete_words() {
 }
 
 @test "every flag of every command is in every completion script" {
+	for command in $(commands); do
+		flags_of "$command"
+	done | sort -u >flags
+	assert grep -qx run-dir flags
 	for shell in bash zsh fish; do
 		"$DSTRAIN" completion "$shell" >"script.$shell"
 		for command in $(commands); do
 			assert grep -qw -e "$command" "script.$shell"
-			for flag in $(flags_of "$command"); do
-				assert grep -qwE -e "(--|-l )$flag" "script.$shell"
-			done
 		done
+		grep -oP -e '(?<!\w)(--|-l )\K[a-z-]+' "script.$shell" | sort -u >completed
+		assert_equal "$(comm -23 flags completed)" ""
 	done
 	bash -n script.bash
 	for shell in zsh fish; do

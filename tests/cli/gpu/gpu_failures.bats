@@ -2,6 +2,7 @@
 # Each call of the GPU libraries fails in turn: see tests/gpu/sweep. SWEEP=--all makes the tests exhaustive.
 # shellcheck disable=SC2030,SC2031 # each test is a subshell
 # bats file_tags=long
+# Slow: a command runs once for each call site, several hundred times in all.
 
 load ../../support/dstrain
 

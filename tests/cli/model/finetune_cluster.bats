@@ -40,9 +40,9 @@ assert_resumes_exactly() { # FLAGS
 	assert_same_training whole run
 }
 
-@test "adapters learn with every strategy, and resume exactly where ranks wait for each other" {
+@test "adapters learn with every kind of strategy, and resume exactly where ranks wait for each other" {
 	prepare
-	for strategy in $(batch_strategies | grep -vxE 'fedgen|ist'); do
+	for strategy in $(by_tier 'bsp local_sgd diloco ds_sync bsp_ps asp' "$(batch_strategies | grep -vxE 'fedgen|ist')"); do
 		assert_resumes_exactly --set sync="$strategy"
 		assert_learned run
 	done
@@ -51,9 +51,10 @@ assert_resumes_exactly() { # FLAGS
 	assert_output --partial "needs a classifier"
 }
 
-@test "adapters learn with every compression scheme" {
+@test "adapters learn with every kind of compression scheme" {
 	prepare
-	for scheme in $(registry compress | grep -vx dp_sign); do # its noise needs many more ranks
+	# The noise of dp_sign needs many more ranks.
+	for scheme in $(by_tier 'qsgd topk powersgd' "$(registry compress | grep -vx dp_sign)"); do
 		train --quiet --hosts local:3 --run-dir "$scheme" --set compress="$scheme"
 		assert_learned "$scheme"
 	done

@@ -32,14 +32,6 @@ near() { # A B: within rounding, which steps amplify
 	assert_same_training enough none
 }
 
-@test "every strategy trains in parts" {
-	for strategy in $(batch_strategies); do
-		[ "$strategy" != auto ] || continue
-		train --quiet --hosts local:4 --run-dir "$strategy" --set sync="$strategy" --set train.steps=12 \
-			--set train.micro_batch=3 || fail "$strategy"
-	done
-}
-
 @test "check knows of parts, and of layers that have none" {
 	run -0 ./dstrain check recipe.yaml --set train.micro_batch=5
 	assert_output --partial "memory per rank with 32 samples, 5 at a time: "

@@ -28,6 +28,8 @@ samples() {
 		} }'
 }
 
+# Runs no code of dstrain.
+# bats test_tags=extended
 @test "the golden trajectories match the installed PyTorch" {
 	run "$torch/trajectory.py" --check
 	assert_success
@@ -36,7 +38,7 @@ samples() {
 @test "PyTorch loads a trained model's state_dict strictly, with the same loss and accuracy" {
 	samples 3000 1 >train.csv
 	samples 500 2 >test.csv
-	for activation in relu tanh sigmoid; do
+	for activation in $(by_tier sigmoid 'relu tanh sigmoid'); do
 		cat >r.yaml <<-END
 			data: {format: csv, train: train.csv, test: test.csv, standardise: no}
 			model: {preset: mlp, hidden: [24, 12], activation: $activation}

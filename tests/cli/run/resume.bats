@@ -121,14 +121,14 @@ interrupted_again() { # STATUS SIGNAL
 }
 
 # A strategy may depend on the number of steps: both runs are asked for as many.
-@test "every strategy resumes, and synchronous ones resume exactly" {
+@test "every strategy trains in micro-batches and resumes, and synchronous ones resume exactly" {
 	local strategy
 
 	slowly
 	for strategy in $(batch_strategies); do
 		rm -rf whole run
 		train --quiet --set train.steps=40 --set checkpoint.every=23 --set fault.compute=0s \
-			--set sync.strategy="$strategy"
+			--set train.micro_batch=24 --set sync.strategy="$strategy"
 		cp -r run whole
 		rm -r run/checkpoints/step-40
 		if is_paced whole; then # these may have passed the step to save at

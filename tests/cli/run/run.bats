@@ -151,6 +151,8 @@ long_training() {
 	assert_line --regexp '^dstrain: epoch 2/2: loss [0-9.]+, [0-9]+ samples/s$'
 }
 
+# ranks.bats makes the same comparison on synthetic data.
+# bats test_tags=extended
 @test "any number of ranks loses the same over 200 steps" {
 	[ -e $images/train-images-idx3-ubyte.gz ] || skip "no such data: dataset-fashion-mnist"
 	sed '/^transport/d' "$REPO/recipes/fashion-mnist-mlp.yaml" >recipe.yaml
@@ -205,17 +207,6 @@ long_training() {
 		train --quiet --hosts local:5 --run-dir "$algorithm" --set train.steps=30 \
 			--set sync.allreduce="$algorithm" --set sync.bucket=1KiB
 		has_steps "$algorithm" 30
-	done
-}
-
-@test "every compression scheme, optimizer and schedule trains" {
-	for scheme in $(registry compress); do
-		train --quiet --run-dir "$scheme" --set compress.scheme="$scheme" --set train.optimizer.momentum=0
-	done
-	for optimizer in $(registry optim); do
-		train --quiet --run-dir "$optimizer" --set train.optimizer.name="$optimizer" \
-			--set train.optimizer.lr=0.01 --set train.optimizer.momentum=0 ||
-			train --quiet --run-dir "$optimizer" --set train.optimizer="$optimizer"
 	done
 }
 

@@ -2,6 +2,7 @@
 # Scripts of the user's: trained with every strategy and scheme, as by others; their failures; their checkpoints.
 # bats file_tags=long
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
+# Slow: about 40 processes import PyTorch, and a script trains with every strategy.
 
 load ../../support/dstrain
 load ../../support/lean

@@ -44,6 +44,8 @@ assert_peak_within() { # FACTOR
 	fi
 }
 
+# script.bats also saves and restores the state of each rank.
+# bats test_tags=extended
 @test "saving the state of each rank adds at most a tenth to the peak" {
 	train --quiet --set sync=local_sgd --set sync.period=2
 	assert_peak_within 1.1

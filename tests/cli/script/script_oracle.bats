@@ -2,6 +2,7 @@
 # dstrain.attach trains as plain PyTorch does, or refuses. PYTHON=... selects another PyTorch.
 # bats file_tags=long
 # shellcheck disable=SC2030,SC2031 # each test is a subshell
+# Slow: about 30 processes import PyTorch.
 
 load ../../support/dstrain
 load ../../support/lean

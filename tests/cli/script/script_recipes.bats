@@ -52,6 +52,8 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 	assert_equal "$(grep -c "test loss" <<<"$output")" 2
 }
 
+# Tests the packaging only.
+# bats test_tags=extended
 @test "pip installs the module from a git URL, with types" {
 	/usr/bin/python3 -m venv --system-site-packages --without-pip env # pip runs from its wheel
 	mkdir -p clone/runtime && cp -r "$module" clone/runtime/script

@@ -13,7 +13,7 @@ setup() {
 	cp "$REPO/tests/fixtures/scripts/scaler.py" .
 	python=${PYTHON:-/usr/bin/python3}
 	cat >recipe.yaml <<-END
-		hosts: local:3
+		hosts: local:$(by_tier 2 3)
 		model: {script: scaler.py, python: $python}
 		train: {steps: 8, batch: 6}
 		compress:

@@ -3,6 +3,7 @@
 # PYTHON selects an interpreter with another PyTorch, and also makes some tests more thorough.
 # shellcheck disable=SC2030,SC2031 # each test is a subshell
 # bats file_tags=long
+# Slow: about 60 processes import PyTorch.
 
 load ../../support/dstrain
 load ../../support/lean
@@ -113,7 +114,7 @@ print(sum(json.loads(line).get("payload_sent", 0) for line in open(sys.argv[1])
 }
 
 @test "strategies of every kind train an unchanged script" {
-	local strategies=(ds_sync fedprox adpsgd ssp) strategy ranks=2
+	local strategies=(ds_sync fedprox ssp) strategy ranks=2 # adpsgd has its own test
 
 	if [ "${PYTHON:-}" ]; then
 		mapfile -t strategies < <(batch_strategies | grep -vxE 'fedchain|fedgen|coded_reduce|ist')

@@ -21,12 +21,13 @@ advised() { # SCHEME
 
 # Two points are promised for longer trainings; what diverges ends near 10 here.
 @test "on eight ranks, every scheme is nearly as accurate as no compression, or warns and suggests settings" {
-	local scheme none got own
+	local scheme none got own steps
 
-	cat >recipe.yaml <<-'END'
+	steps=$(by_tier 30 150) # too few for accuracy, except in `make check-extended`
+	cat >recipe.yaml <<-END
 		data: {format: synthetic, samples: 8192, test_samples: 2048, features: 64, classes: 10, noise: 3}
 		model: {preset: mlp, hidden: [128, 64]}
-		train: {steps: 150, batch: 256, threads: 1, eval_every: 0, optimizer: {name: sgd, lr: 0.1, momentum: 0.9},
+		train: {steps: $steps, batch: 256, threads: 1, eval_every: 0, optimizer: {name: sgd, lr: 0.1, momentum: 0.9},
 		        schedule: {name: cosine, warmup: 20}}
 		transport: inproc
 		checkpoint: {every: 0}
@@ -41,7 +42,7 @@ advised() { # SCHEME
 		# shellcheck disable=SC2086 # flags
 		got=$(learn --set compress.scheme="$scheme" $own)
 		echo "$scheme $own: $got % where none has $none"
-		[ "$got" -ge $((none - 10)) ]
+		[ "$steps" = 30 ] || [ "$got" -ge $((none - 10)) ]
 	done
 }
 

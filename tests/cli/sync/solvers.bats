@@ -61,6 +61,8 @@ linear_recipe() {
 	DSTRAIN=$PWD/dstrain "$REPO/tests/bench/solvers" --problems ridge elastic-net --ranks 5
 }
 
+# admm.bats also solves sparse problems.
+# bats test_tags=extended
 @test "solvers reach scikit-learn's optimum on a9a" {
 	[ -e "$REPO/../shared/data/a9a" ] || skip "no such data: ../shared/data/a9a"
 	DSTRAIN=$PWD/dstrain DATA=$REPO/../shared/data "$REPO/tests/bench/solvers" --problems logistic --ranks 2

@@ -29,12 +29,13 @@ RANKS = {"h1": [0, 1], "h2": [2], "h3": [3], "h4": [4]}
 RACKS = {"r1": ["h1", "h2"], "r2": ["h3", "h4"]}
 STEPS = 240
 
-# Some 120 thousand parameters: a checkpoint of a megabyte, twenty of them in a few seconds.
+# Twenty checkpoints of 400 kB. The ranks sleep in each step, so that a run takes a few seconds but little CPU time.
 RECIPE = f"""name: storm
-data: {{format: synthetic, samples: 4000, features: 128, classes: 10, noise: 2}}
-model: {{preset: mlp, hidden: [512, 100]}}
-train: {{steps: {STEPS}, batch: 100, eval_every: 2, optimizer: {{name: sgd, lr: 0.05, momentum: 0.9}}}}
+data: {{format: synthetic, samples: 4000, test_samples: 100, features: 128, classes: 10, noise: 2}}
+model: {{preset: mlp, hidden: [256, 64]}}
+train: {{steps: {STEPS}, batch: 40, eval_every: 2, optimizer: {{name: sgd, lr: 0.05, momentum: 0.9}}}}
 checkpoint: {{every: 12, keep: 2}}
+fault: {{compute: 8ms}}
 transport: {{timeout: 8s}}
 """
 CONNECT_S = 6  # the hosts file's connect_timeout
