@@ -367,6 +367,7 @@ int control_get_step(struct control_step *out, const struct control_frame *frame
 {
 	struct wire wire = reader_of(frame);
 
+	*out = (struct control_step){ 0 };
 	fields_get(out, step_fields, &wire);
 	out->traffic = traffic_get(&wire);
 	out->drift = drift_get(&wire);

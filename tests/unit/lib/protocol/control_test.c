@@ -191,10 +191,11 @@ static void put_step(struct buf *out)
 
 static int get_step(const struct control_frame *frame, struct error *err)
 {
-	struct control_step got;
+	struct control_step got = { .best.legacy_r2 = true }; /* which is not sent */
 
 	if (control_get_step(&got, frame, err) < 0)
 		return -1;
+	assert_false(got.best.legacy_r2);
 	assert_true(got.step == 1 && got.loss_sum == 1e-300 && got.lr == 2 && got.padding == 18);
 	assert_true(got.gradient_norm == 3 && got.correct == 4 && got.count == 5);
 	assert_true(got.data_s == 6 && got.compute_s == 7 && got.comm_s == 8 && got.ignored == 19);
