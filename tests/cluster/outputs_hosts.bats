@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The recipe key `outputs`, and restarts of a command, on hosts over SSH.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # what stands in single quotes is expanded on the hosts; names of lab.bash
+# bats file_tags=address
 
 load ../support/lab
 

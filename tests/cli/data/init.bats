@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A newcomer's first command: a recipe from a data file, which trains without an edit.
+# bats file_tags=address
 
 load ../../support/dstrain
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A run identifies its input files by content.
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 load ../../support/dstrain

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Users' text stays text: class labels, CSV output, terminals and suggested commands.
 # shellcheck disable=SC2154 # run sets stderr
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Help, lists, a plan, a generated recipe and recipe errors, compared with tests/cli/docs/golden.
+# bats file_tags=address
 
 load ../../support/assertions
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# bats file_tags=quick
+# bats file_tags=quick,address
 # dstrain eval: a checkpoint, a run or a file, on the recipe's test data or on others.
 
 bats_require_minimum_version 1.5.0

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Models that a recipe lists layer by layer: what is wrong with a list, names, training, resuming.
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # dstrain predict: answers for new samples, without the training data.
 # shellcheck disable=SC2154 # run sets stderr
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

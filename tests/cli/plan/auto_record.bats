@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The orchestrator's part of --auto: records, fewer hosts, replays, and the fallback after a divergence.
+# bats file_tags=address
 
 load ../../support/dstrain
 load ../../support/auto

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # dstrain plan: what it chooses on made-up and on measured networks, how it says so, what it refuses.
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

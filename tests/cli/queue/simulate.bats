@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Policies on traces of jobs: tables of others, tables with mistakes, and the public trace of Philly.
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

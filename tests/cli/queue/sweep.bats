@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Tables of runs, and runs for each combination of values.
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell
+# bats file_tags=address
 
 load ../../support/dstrain
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Early stopping, and the best checkpoint: across strategies, resumes and checkpoint.keep.
 # shellcheck disable=SC2154 # stderr is set by run
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2154 # orchestrator comes from `begin`
 # dstrain ckpt: what checkpoints there are, and whether every byte of them is what was written.
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # `dstrain run --launch` runs a program of the user's once per slot, as torchrun does.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # programs in single quotes; names of dstrain.bash
+# bats file_tags=address
 
 load ../../support/dstrain
 load ../../support/lean

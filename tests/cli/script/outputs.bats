@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The recipe key `outputs` on this machine; tests/cluster/outputs_hosts.bats has remote hosts.
 # shellcheck disable=SC2016,SC2154 # programs in single quotes; names of dstrain.bash
+# bats file_tags=address
 
 load ../../support/dstrain
 

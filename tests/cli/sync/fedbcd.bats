@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Vertical federated learning: the hosts a, b and c hold different columns, and b holds the labels.
 # shellcheck disable=SC2154 # set by dstrain.bash
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 load ../../support/dstrain

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Independent subnet training.
+# bats file_tags=address
 
 load ../../support/dstrain
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A sharded optimizer trains as bsp does.
+# bats file_tags=address
 
 bats_require_minimum_version 1.5.0
 load ../../support/dstrain
