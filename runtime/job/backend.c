@@ -8,8 +8,11 @@
 
 void backend_free(struct backend *backend)
 {
+	void (*free_backend)(struct backend * backend);
+
 	if (!backend)
 		return;
+	free_backend = backend->ops->free; /* `ops` may be a part of the method's state */
 	free(backend->report.device);
 	free(backend->report.software);
 	free(backend->report.notes);
@@ -18,7 +21,7 @@ void backend_free(struct backend *backend)
 	if (backend->method_state)
 		backend->method->free_state(backend->method_state);
 	model_free(backend->layout.whole);
-	backend->ops->free(backend);
+	free_backend(backend);
 }
 
 int backend_fetch(struct backend *backend, struct error *err)

@@ -504,6 +504,8 @@ uint64_t conflicts_of_strategy(const struct job *job)
 	if (!job->sync.entry)
 		return 0;
 	excluded = job_strategy(job)->excludes;
+	if (job_strategy(job)->method) /* it replaces the passes, which a program runs itself */
+		excluded |= FEATURES_PROGRAM;
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
 		if (limits[i].applies(job))
 			excluded |= limits[i].excludes;

@@ -1,7 +1,8 @@
 /*
  * A method replaces the passes or the whole step of training, where a plain strategy only exchanges
  * gradients or weights. Each has a folder in runtime/methods, and is selected by a strategy that
- * points to it (sync_strategy.method). Methods train only built-in models.
+ * points to it (sync_strategy.method). Methods train only built-in models, so
+ * conflicts.c refuses scripts and commands for all of them.
  */
 #ifndef DSTRAIN_RUNTIME_JOB_METHOD_H
 #define DSTRAIN_RUNTIME_JOB_METHOD_H
@@ -58,7 +59,7 @@ struct method {
 
 	/* Creates the rank's backend, which the caller frees with backend_free. */
 	int (*create)(struct backend **out, const struct backend_env *env, struct error *err);
-	/* Optional. Replaces job_memory_at. */
+	/* Optional. Replaces job_memory_at; it may add to the job_memory of its own model. */
 	int (*memory)(struct job_memory *out, const struct job *job, const struct model_env *whole,
 		      const struct memory_env *env, struct error *err);
 	/* Optional. Replaces train_step. */

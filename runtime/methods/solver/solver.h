@@ -17,11 +17,11 @@
 		"coefficient of the L2 penalty on the weights", .min = 0, .max = 1e9
 
 /* Members of the strategy of a struct solver. */
-#define SOLVER_MEMBERS(solver)                                                                    \
-	.method = &solver_method, .method_data = (solver),                                        \
-	.excludes = FEATURES_PROGRAM | FEATURE(AUGMENT) | FEATURE(GPU) | FEATURE(CLASS_WEIGHTS) | \
-		    FEATURE(MEASURED_SHARES) | FEATURES_LAYOUT | FEATURE(PRIVATE) |               \
-		    FEATURE(CORRUPTION),                                                          \
+#define SOLVER_MEMBERS(solver)                                                      \
+	.method = &solver_method, .method_data = (solver),                          \
+	.excludes = FEATURE(AUGMENT) | FEATURE(GPU) | FEATURE(CLASS_WEIGHTS) |      \
+		    FEATURE(MEASURED_SHARES) | FEATURES_LAYOUT | FEATURE(PRIVATE) | \
+		    FEATURE(CORRUPTION),                                            \
 	.alternative = "set sync.strategy=bsp"
 
 struct solver {
