@@ -116,7 +116,7 @@ static int bench_agree(struct bench *bench, uint64_t *iterations, struct error *
 /* Merges the results of all ranks, whose words are concatenated in `all`. */
 static void sum_up(struct control_row *row, const unsigned char *all, size_t length)
 {
-	double *slowest = xcalloc(row->iterations, sizeof(*slowest));
+	SCOPED_FREE double *slowest = xcalloc(row->iterations, sizeof(*slowest));
 	struct wire wire = wire_reader(all, length);
 
 	while (wire.left) {
@@ -129,7 +129,6 @@ static void sum_up(struct control_row *row, const unsigned char *all, size_t len
 		}
 	}
 	row->seconds = numbers_median(slowest, row->iterations);
-	free(slowest);
 }
 
 /* Gathers the times and errors of all ranks; rank 0 reports them to the orchestrator. */
@@ -137,9 +136,11 @@ static int bench_report(struct bench *bench, struct control_row *row, uint64_t w
 			struct error *err)
 {
 	size_t world = (size_t)bench->world.count, total = 0;
-	size_t *starts = xcalloc(2 * world, sizeof(*starts)), *lengths = starts + world;
-	unsigned char *all = NULL;
-	struct buf mine = { 0 }, frame = { 0 };
+	SCOPED_FREE size_t *starts = xcalloc(2 * world, sizeof(*starts));
+	size_t *lengths = starts + world;
+	SCOPED_FREE unsigned char *all = NULL;
+	SCOPED_BUF struct buf mine = { 0 };
+	struct buf frame = { 0 };
 	int status;
 
 	wire_put_u64(&mine, wrong);
@@ -154,9 +155,6 @@ static int bench_report(struct bench *bench, struct control_row *row, uint64_t w
 		control_put_row(&frame, 0, row);
 		outbox_send(bench->rank->env->outbox, &frame);
 	}
-	buf_release(&mine);
-	free(all);
-	free(starts);
 	return status;
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -31,8 +32,9 @@ struct logged {
 /* Does not log the same stack twice in one wait. */
 static void answer(const struct inspector *inspector, unsigned rank, struct logged *logged)
 {
-	char *stack = python_stack_take(rank), *place = python_stack_place(stack);
-	struct buf text = { 0 };
+	char *stack = python_stack_take(rank);
+	SCOPED_FREE char *place = python_stack_place(stack);
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (stack[0] && (logged->at < inspector->progressed || !logged->stack ||
 			 strcmp(logged->stack, stack) != 0)) {
@@ -42,8 +44,6 @@ static void answer(const struct inspector *inspector, unsigned rank, struct logg
 	outbox_send_text(inspector->outbox, CONTROL_PLACE, rank, place);
 	free(logged->stack);
 	*logged = (struct logged){ stack, clock_now() };
-	buf_release(&text);
-	free(place);
 }
 
 /* Thread function. */

@@ -43,7 +43,7 @@ static int write_script(const char *dir, const char *name, const char *text, str
 /* Returns a directory whose `python` and `python3` start `python`, or NULL. Caller frees. */
 static char *make_aliases(const char *python, struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	char digest[DIGEST_HEX], *dir;
 
 	buf_addf(&text, "#!/bin/sh\nexec '");
@@ -60,7 +60,6 @@ static char *make_aliases(const char *python, struct error *err)
 		free(dir);
 		dir = NULL;
 	}
-	buf_release(&text);
 	return dir;
 }
 

@@ -16,6 +16,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -141,7 +142,7 @@ static void add_ranks(struct environment *environment, const struct rank *rank)
 /* Libraries that look for an address of their own often find one that other hosts cannot reach. */
 static void add_interface(struct environment *environment, const struct rank *rank)
 {
-	char *interface = address_interface(rank->env->peers[rank->rank].address);
+	SCOPED_FREE char *interface = address_interface(rank->env->peers[rank->rank].address);
 
 	if (interface && !rank->env->plan->loopback_allowed) {
 		char *exact = xasprintf("=%s", interface); /* NCCL would otherwise match a prefix */
@@ -150,7 +151,6 @@ static void add_interface(struct environment *environment, const struct rank *ra
 		add_unless_set(environment, "NCCL_SOCKET_IFNAME", exact);
 		free(exact);
 	}
-	free(interface);
 }
 
 /* True if there is a device file of a GPU or another accelerator. */
@@ -234,7 +234,7 @@ static int start(struct launched *launched, struct error *err)
 	const struct rank *rank = launched->rank;
 	const struct launch_params *params = &rank->env->job->launch;
 	struct environment environment = environment_of(launched);
-	char **argv = xcalloc(params->command.count + 1, sizeof(*argv));
+	SCOPED_FREE char **argv = xcalloc(params->command.count + 1, sizeof(*argv));
 	struct process_joining program = { .argv = argv,
 					   .directory = params->directory,
 					   .passed = -1 };
@@ -261,7 +261,6 @@ static int start(struct launched *launched, struct error *err)
 	for (size_t i = 0; i < environment.count; i++)
 		free(environment.entries[i]);
 	free(environment.entries);
-	free(argv);
 	return status;
 }
 

@@ -228,7 +228,7 @@ static int try_stages(struct probe *probe, const size_t *slots, struct error *er
 /* Measures computation only for a recipe that is trained next. */
 static int calibrate_hosts(struct probe *probe, struct error *err)
 {
-	size_t *slots = survey_slots_parse(probe->rank->env->plan->probe, probe->hosts);
+	SCOPED_FREE size_t *slots = survey_slots_parse(probe->rank->env->plan->probe, probe->hosts);
 	int status = 0;
 
 	if (slots)
@@ -236,7 +236,6 @@ static int calibrate_hosts(struct probe *probe, struct error *err)
 							       : try_steps(probe, slots, err);
 	if (slots && status == 0 && probe->rank->rank == 0)
 		probe_report(probe, NULL);
-	free(slots);
 	return status;
 }
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 /* The kernel lists the children of each thread separately. */
@@ -61,7 +62,7 @@ uint64_t process_resident(int pid)
 uint64_t process_tree_memory(void)
 {
 	size_t count;
-	int *pids = process_tree(&count);
+	SCOPED_FREE int *pids = process_tree(&count);
 	uint64_t sum = 0;
 
 	for (size_t i = 0; i < count; i++) {
@@ -69,6 +70,5 @@ uint64_t process_tree_memory(void)
 
 		sum += share ? share : process_resident(pids[i]);
 	}
-	free(pids);
 	return sum;
 }

@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "runtime/worker/process_tree.h"
@@ -68,7 +69,7 @@ static void await_dump(const struct offer *offer, double seconds, struct buf *st
 
 static void request(const struct offer *offer, struct buf *stack)
 {
-	char *path = xasprintf("/proc/%d/fd/%d", offer->pid, offer->pipe);
+	SCOPED_FREE char *path = xasprintf("/proc/%d/fd/%d", offer->pid, offer->pipe);
 	int requests = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
 
 	if (truncate(offer->dump, 0) == 0 && requests >= 0 && write(requests, "", 1) == 1) {
@@ -77,7 +78,6 @@ static void request(const struct offer *offer, struct buf *stack)
 			await_dump(offer, SIGNAL_S, stack);
 	}
 	file_close(&requests);
-	free(path);
 }
 
 char *python_stack_take(unsigned rank)

@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/straggler.h"
 #include "lib/system/clock.h"
@@ -70,14 +71,13 @@ struct net *rank_connect(struct rank *rank, struct error *err)
 /* Makes NCCL use the network of the transport between hosts. */
 void rank_select_interface(const struct rank *rank)
 {
-	char *interface;
+	SCOPED_FREE char *interface = NULL;
 
 	if (!PART_AS(&rank->env->job->transport, struct transport)->nccl)
 		return;
 	interface = address_interface(rank->env->peers[rank->rank].address);
 	if (interface)
 		gpu_ring_use_interface(interface);
-	free(interface);
 }
 
 void rank_fail(const struct rank *rank, struct net *net, struct error *err)

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/protocol/control.h"
@@ -36,8 +37,9 @@
 void reexec_report(const struct reexec *reexec)
 {
 	size_t size = reexec->memory_count * sizeof(*reexec->memories);
-	struct checkpoint_memory *memories = xmalloc(size); /* a rank that hangs has its own */
-	struct view_kept *kept = xcalloc(reexec->memory_count, sizeof(*kept));
+	SCOPED_FREE struct checkpoint_memory *memories =
+		xmalloc(size); /* a rank that hangs has its own */
+	SCOPED_FREE struct view_kept *kept = xcalloc(reexec->memory_count, sizeof(*kept));
 	struct buf frame = { 0 };
 	uint32_t count = 0;
 
@@ -48,8 +50,6 @@ void reexec_report(const struct reexec *reexec)
 		kept[count] = memories[count].about;
 	control_put_out(&frame, kept, count);
 	outbox_send(reexec->outbox, &frame);
-	free(kept);
-	free(memories);
 }
 
 /* Thread function. */

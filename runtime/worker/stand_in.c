@@ -42,7 +42,7 @@ static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 {
 	const char *base = path_base(original);
 	uint32_t token;
-	char *path;
+	SCOPED_FREE char *path = NULL;
 	int fd, status = 0;
 
 	if (random_bytes(&token, sizeof(token), err) < 0)
@@ -58,7 +58,6 @@ static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 		stand_ins->paths[stand_ins->count++] = xstrdup(path);
 	}
 	file_close(&fd);
-	free(path);
 	return status;
 }
 

@@ -5,6 +5,7 @@
  * wait for an orchestrator (contact.h).
  */
 #include "runtime/worker/worker.h"
+#include "lib/base/scoped.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_read.h"
 #include "runtime/worker/adopt.h"
@@ -313,12 +314,11 @@ static void show_job(uint64_t job)
 static void lock_slots(struct worker *worker)
 {
 	const struct control_plan *plan = &worker->plan;
-	char *users = slot_lock_take(plan);
+	SCOPED_FREE char *users = slot_lock_take(plan);
 
 	if (users[0] && plan->first_rank == plan->host_first) {
 		outbox_send_text(worker->outbox, CONTROL_IN_USE, plan->first_rank, users);
 	}
-	free(users);
 }
 
 static int take_plan(struct worker *worker, const struct control_frame *frame, struct error *err)
