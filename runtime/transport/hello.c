@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 
 static const uint32_t magic = 0x54535344; /* "DSST" */
@@ -15,7 +16,7 @@ enum { ENCRYPTS = 1, RELAYED = 2, PUBLIC = 4 }; /* bits */
 
 void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES])
 {
-	struct buf buf = { 0 };
+	SCOPED_BUF struct buf buf = { 0 };
 
 	wire_put_u32(&buf, magic);
 	wire_put_u32(&buf, hello->version);
@@ -34,7 +35,6 @@ void hello_put(const struct hello *hello, unsigned char out[HELLO_BYTES])
 	wire_put_u16(&buf, hello->padding);
 	assert(buf.length == HELLO_BYTES);
 	memcpy(out, buf.data, HELLO_BYTES);
-	buf_release(&buf);
 }
 
 int hello_get(struct hello *hello, const unsigned char bytes[HELLO_BYTES], struct error *err)

@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/base/wire.h"
 #include "runtime/transport/queue.h"
@@ -81,13 +82,12 @@ static struct header header_get(const void *bytes)
 
 static void header_put(unsigned char *bytes, struct header header)
 {
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	wire_put_u64(&out, header.length);
 	wire_put_u64(&out, header.serial);
 	wire_put_u8(&out, (uint8_t)(header.parts - 1));
 	memcpy(bytes, out.data, out.length);
-	buf_release(&out);
 }
 
 /* Fills in the requests for the parts of a message; returns their number. */
@@ -223,7 +223,7 @@ static bool reassemble(struct striper *striper, const struct net_request *head)
 	struct inbox *inbox = &striper->inboxes[head->peer];
 	struct net_request parts[NET_STREAMS_MAX], *found[NET_STREAMS_MAX];
 	struct header header = header_get(head->bytes);
-	struct buf whole = { 0 };
+	SCOPED_BUF struct buf whole = { 0 };
 	size_t count = split(head, header, parts);
 
 	for (size_t i = 0; i < count; i++)
@@ -235,7 +235,6 @@ static bool reassemble(struct striper *striper, const struct net_request *head)
 		free(found[i]);
 	}
 	striper->deliver(striper->arg, head->peer, head->tag, whole.data, whole.length);
-	buf_release(&whole);
 	return true;
 }
 

@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "runtime/transport/emulate.h"
@@ -230,13 +231,12 @@ static bool is_remote(const struct net *net, int peer)
 
 static void send_timestamp(struct net *net, int peer, int stream)
 {
-	struct buf now = { 0 };
+	SCOPED_BUF struct buf now = { 0 };
 
 	wire_put_f64(&now, clock_now());
 	atomic_fetch_add(&net->control_sent, now.length);
 	send_message(net, queue_detach(peer, NET_TAG_STREAM(TIMESTAMP_TAG, stream), now.data,
 				       now.length));
-	buf_release(&now);
 }
 
 /* Follows some messages to other hosts with a timestamp, on the same connection. */
