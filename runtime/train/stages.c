@@ -12,6 +12,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/coll/coll.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/data/core/data.h"
@@ -60,7 +61,7 @@ static void warn_of_bubble(const struct backend_env *env, size_t micro_batches)
 {
 	size_t stages = env->position.count[AXIS_STAGE];
 	double bubble = stages_bubble(stages, micro_batches);
-	char *text;
+	SCOPED_FREE char *text = NULL;
 
 	if (bubble <= 0.25 || !env->warn || env->rank || env->position.index[AXIS_STAGE] ||
 	    env->position.index[AXIS_TENSOR])
@@ -71,7 +72,6 @@ static void warn_of_bubble(const struct backend_env *env, size_t micro_batches)
 			 env->job->params.micro_batch > 1 ? " or lower train.micro_batch" : "",
 			 3 * (stages - 1));
 	env->warn(env->warn_arg, text);
-	free(text);
 }
 
 static void allocate_buffers(struct stages *stages, size_t floats, bool bf16)
