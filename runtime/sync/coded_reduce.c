@@ -7,6 +7,7 @@
  * queue abandons its computation, and so catches up. Each subtree reports the steps that all of its
  * ranks have taken from their queues, and the root waits before any queue exceeds sync.backlog.
  */
+#include "lib/base/scoped.h"
 #include "runtime/sync/core/strategy.h"
 
 #include <math.h>
@@ -254,7 +255,7 @@ static int send_sum(struct state *state, struct error *err)
 
 static int take_result(struct state *state, float *grad, struct score *score, struct error *err)
 {
-	struct sum *result = NULL;
+	SCOPED_FREE struct sum *result = NULL;
 	int status = -1;
 
 	sync_lock(state->env.sync);
@@ -272,7 +273,6 @@ static int take_result(struct state *state, float *grad, struct score *score, st
 					 .count = (size_t)llround(result->targets),
 					 .ignored = (size_t)llround(result->ignored),
 					 .padding = (size_t)llround(result->padding) };
-	free(result);
 	return status;
 }
 

@@ -14,6 +14,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 
 enum { UNIT = 1 << 12 }; /* the work of one node */
 
@@ -127,7 +128,7 @@ struct coded_range *coded_ranges(const struct coded_node *tree, size_t node, siz
 				 size_t most, size_t *count)
 {
 	size_t all;
-	struct sample *samples = samples_of(tree, node, batch, &all);
+	SCOPED_FREE struct sample *samples = samples_of(tree, node, batch, &all);
 	struct coded_range *ranges = NULL, *last = NULL;
 
 	*count = 0;
@@ -141,7 +142,6 @@ struct coded_range *coded_ranges(const struct coded_node *tree, size_t node, siz
 		}
 		last->count++;
 	}
-	free(samples);
 	return ranges;
 }
 

@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "runtime/transport/transport.h"
@@ -132,7 +133,7 @@ static bool is_spent(const struct pace *pace, const struct credit *credit)
 static void send_progress(struct pace *pace, int peer)
 {
 	struct credit *credit = &pace->credits[peer];
-	struct buf message = { 0 };
+	SCOPED_BUF struct buf message = { 0 };
 	struct error ignored;
 
 	credit->counted = credit->done;
@@ -141,7 +142,6 @@ static void send_progress(struct pace *pace, int peer)
 	wire_put_u64(&message, credit->counted);
 	net_notify(pace->net, peer, NET_TAG_UNSOLICITED | SYNC_TAG_END | PROGRESS, message.data,
 		   message.length, &ignored);
-	buf_release(&message);
 }
 
 /* The first multiple of `every` in (done, now]; 0: none. */

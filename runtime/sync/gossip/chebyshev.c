@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/device/cpu.h"
 #include "runtime/sync/core/strategy.h"
 #include "runtime/sync/gossip/graph.h"
@@ -46,7 +47,7 @@ static void diagonalise(double *a, size_t n)
 static void find_spectrum(struct chebyshev *gossip, const struct graph *graph)
 {
 	size_t n = (size_t)graph->count, zero = 0;
-	double *w = xcalloc(n * n, sizeof(*w));
+	SCOPED_FREE double *w = xcalloc(n * n, sizeof(*w));
 
 	for (size_t i = 0; i < n; i++)
 		for (size_t j = 0; j < n; j++)
@@ -61,7 +62,6 @@ static void find_spectrum(struct chebyshev *gossip, const struct graph *graph)
 		gossip->low = fmin(gossip->low, w[i * n + i]);
 		gossip->high = fmax(gossip->high, w[i * n + i]);
 	}
-	free(w);
 }
 
 struct chebyshev chebyshev_new(const struct graph *graph, size_t rounds, const struct sync_env *env)

@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/device/rng.h"
 
 enum { DRAWS = 1000 }; /* attempts at a connected random graph */
@@ -333,8 +334,8 @@ bool graph_has(const struct graph *graph, int from, int to)
 /* True if vertex 0 reaches all others. */
 static bool reaches_all(const struct graph *graph)
 {
-	bool *seen = xcalloc((size_t)graph->count, sizeof(*seen));
-	int *found = xcalloc((size_t)graph->count, sizeof(*found));
+	SCOPED_FREE bool *seen = xcalloc((size_t)graph->count, sizeof(*seen));
+	SCOPED_FREE int *found = xcalloc((size_t)graph->count, sizeof(*found));
 	int count = 1;
 
 	seen[0] = true;
@@ -349,8 +350,6 @@ static bool reaches_all(const struct graph *graph)
 			found[count++] = ends[i];
 		}
 	}
-	free(seen);
-	free(found);
 	return count == graph->count;
 }
 

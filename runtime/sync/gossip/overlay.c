@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 
 enum { MOST_DEGREE = 8 }; /* highest bound that is tried for a tree */
@@ -99,8 +100,9 @@ static double cycle_time(const struct network *net, const struct graph *graph)
 {
 	const struct links *links = net->env->links;
 	size_t edges = (size_t)graph->first[graph->count];
-	double *share = xcalloc(edges, sizeof(*share)), *delay = xcalloc(edges, sizeof(*delay));
-	int *crossing = xcalloc(edges, sizeof(*crossing));
+	SCOPED_FREE double *share = xcalloc(edges, sizeof(*share));
+	SCOPED_FREE double *delay = xcalloc(edges, sizeof(*delay));
+	SCOPED_FREE int *crossing = xcalloc(edges, sizeof(*crossing));
 	double most = 0;
 
 	for (size_t e = 0; e < edges; e++)
@@ -114,9 +116,6 @@ static double cycle_time(const struct network *net, const struct graph *graph)
 			most = fmax(most, compute_of(links, (size_t)net->env->host_of[v]));
 	}
 	most = fmax(most, graph_cycle_mean(graph, delay));
-	free(share);
-	free(delay);
-	free(crossing);
 	return most;
 }
 
@@ -136,14 +135,11 @@ static void keep_faster(const struct network *net, struct candidate *best, struc
 static struct graph tree_of(const struct network *net, int degree)
 {
 	int count = net->env->world;
-	double *speed = xcalloc(net->count * net->count, sizeof(*speed));
-	struct graph tree;
+	SCOPED_FREE double *speed = xcalloc(net->count * net->count, sizeof(*speed));
 
 	for (size_t i = 0; i < net->count * net->count; i++)
 		speed[i] = -mutual_delay(net, (int)(i / net->count), (int)(i % net->count));
-	tree = graph_tree(count, speed, degree);
-	free(speed);
-	return tree;
+	return graph_tree(count, speed, degree);
 }
 
 /* Lists the vertices of a path from one end to the other. */

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "runtime/sync/core/strategy.h"
 #include "runtime/sync/gossip/overlay.h"
@@ -52,13 +53,12 @@ static struct graph of_overlay(const struct topology_params *params, const struc
 			       bool directed)
 {
 	struct graph of_ranks = overlay_of(params, env, directed, NULL), graph;
-	int *vertex = xcalloc((size_t)of_ranks.count, sizeof(*vertex));
+	SCOPED_FREE int *vertex = xcalloc((size_t)of_ranks.count, sizeof(*vertex));
 
 	for (int v = 0; v < of_ranks.count; v++)
 		vertex[env->world->ranks[v]] = v;
 	graph = graph_relabel(&of_ranks, vertex);
 	graph_release(&of_ranks);
-	free(vertex);
 	return graph;
 }
 
@@ -127,14 +127,13 @@ static double *rates_of(const struct sync_env *env)
 static int of_links(struct graph *graph, const struct topology_params *params,
 		    const struct sync_env *env, struct error *err)
 {
-	double *rates;
+	SCOPED_FREE double *rates = NULL;
 
 	if (!env->links)
 		return error_set(err, "sync.graph: 'links' requires link measurements; set "
 				      "plan.links to a file or 'probe', or use another graph");
 	rates = rates_of(env);
 	*graph = graph_links(env->world->count, rates, (int)params->degree);
-	free(rates);
 	return 0;
 }
 

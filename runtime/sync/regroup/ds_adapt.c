@@ -267,7 +267,7 @@ static void receive_report(struct ds_adapt *adapt, int peer, const void *bytes, 
 	size_t every = adapt->params.every;
 	struct wire wire = wire_reader(bytes, length);
 	uint64_t number = wire_get_u64(&wire);
-	float *seconds;
+	SCOPED_FREE float *seconds = NULL;
 
 	if (!leads(adapt) || wire.left != every * sizeof(double))
 		return;
@@ -275,7 +275,6 @@ static void receive_report(struct ds_adapt *adapt, int peer, const void *bytes, 
 	for (size_t i = 0; i < every; i++)
 		seconds[i] = (float)wire_get_f64(&wire);
 	keep_report(adapt, peer, number, seconds);
-	free(seconds);
 }
 
 void ds_adapt_serve(struct ds_adapt *adapt, int peer, uint64_t tag, const void *bytes,

@@ -176,7 +176,7 @@ bool ds_agree_was_refused(struct ds_agree *agree)
  * other ranks detect in time. */
 static void send_decision(struct ds_agree *agree, int peer, uint64_t tag, uint32_t number, bool yes)
 {
-	struct buf message = { 0 };
+	SCOPED_BUF struct buf message = { 0 };
 	struct error ignored;
 
 	wire_put_u32(&message, number);
@@ -185,7 +185,6 @@ static void send_decision(struct ds_agree *agree, int peer, uint64_t tag, uint32
 		net_notify(agree->net, peer, tag, message.data, message.length, &ignored);
 	else
 		broadcast(agree, tag, &message, &ignored);
-	buf_release(&message);
 }
 
 static void receive_proposal(struct ds_agree *agree, int peer, struct wire *wire)
@@ -319,12 +318,11 @@ size_t ds_agree_record_size(const struct ds_agree *agree)
 static void ds_agree_put(const struct schedule *schedule, float *numbers)
 {
 	size_t count = (size_t)schedule->phases * (size_t)schedule->world;
-	uint32_t *codes = xcalloc(count, sizeof(*codes));
+	SCOPED_FREE uint32_t *codes = xcalloc(count, sizeof(*codes));
 
 	ds_agree_encode(schedule, codes);
 	for (size_t i = 0; i < count; i++)
 		numbers[i] = (float)codes[i];
-	free(codes);
 }
 
 void ds_agree_save(struct ds_agree *agree, const struct schedule *in_force, float *record)

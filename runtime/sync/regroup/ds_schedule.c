@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/plan.h"
 #include "runtime/sync/core/strategy.h"
 
@@ -40,7 +41,7 @@ static int given_radix(struct schedule *out, const struct group *world,
 		       const struct opt_counts *given, struct error *err)
 {
 	size_t product = 1;
-	int *radix;
+	SCOPED_FREE int *radix = NULL;
 
 	for (size_t i = 0; i < given->count && product <= (size_t)world->count; i++)
 		product *= given->values[i];
@@ -53,7 +54,6 @@ static int given_radix(struct schedule *out, const struct group *world,
 	for (size_t i = 0; i < given->count; i++)
 		radix[i] = (int)given->values[i];
 	*out = schedule_radix(world->count, world->ranks, radix, (int)given->count);
-	free(radix);
 	return 0;
 }
 

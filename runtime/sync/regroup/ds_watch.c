@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
 #include "lib/plan/cost.h"
@@ -118,15 +119,13 @@ static double soonest(const struct ds_window *window, size_t step, const int *ra
 static double needed(const struct ds_window *window, const struct schedule *schedule, int phase,
 		     const int *ranks, int count)
 {
-	double *seconds = xcalloc(window->steps, sizeof(*seconds)), middle;
+	SCOPED_FREE double *seconds = xcalloc(window->steps, sizeof(*seconds));
 	size_t found = 0;
 
 	for (size_t i = 0; i < window->steps; i++)
 		if ((window->first + i) % (uint64_t)schedule->phases == (uint64_t)phase)
 			seconds[found++] = soonest(window, i, ranks, count);
-	middle = numbers_median(seconds, found);
-	free(seconds);
-	return middle;
+	return numbers_median(seconds, found);
 }
 
 /* Durations of the groups of a phase: measured, and predicted for the links as measured. */
@@ -348,8 +347,8 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 bool ds_watch_take(struct ds_watch *watch, const struct schedule *schedule,
 		   const struct ds_window *window, struct schedule *better, struct buf *reason)
 {
-	struct sight *sights = xcalloc(watch->segments, sizeof(*sights));
-	double *parts = xcalloc(watch->segments, sizeof(*parts));
+	SCOPED_FREE struct sight *sights = xcalloc(watch->segments, sizeof(*sights));
+	SCOPED_FREE double *parts = xcalloc(watch->segments, sizeof(*parts));
 	bool found = false;
 
 	for (int p = 0; p < schedule->phases; p++)
@@ -364,7 +363,5 @@ bool ds_watch_take(struct ds_watch *watch, const struct schedule *schedule,
 		watch->changes += found;
 		watch->dwell = DWELL << (watch->changes < LONGEST ? watch->changes : LONGEST);
 	}
-	free(sights);
-	free(parts);
 	return found;
 }

@@ -6,6 +6,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/plan/aggregation.h"
 #include "runtime/device/cpu.h"
@@ -229,7 +230,7 @@ static int parent_of(const struct aggregator *self, const struct shard *shard, i
 static void find_children(struct aggregator *self)
 {
 	int world = self->env.plan->world;
-	bool *gives = xcalloc((size_t)world, sizeof(*gives));
+	SCOPED_FREE bool *gives = xcalloc((size_t)world, sizeof(*gives));
 	double samples = 0;
 
 	for (int rank = 0; rank < world; rank++) {
@@ -249,7 +250,6 @@ static void find_children(struct aggregator *self)
 		if (gives[rank])
 			self->sources[self->source_count++] = rank;
 	}
-	free(gives);
 }
 
 void aggregator_start(struct aggregator *self, const unsigned char *roles)

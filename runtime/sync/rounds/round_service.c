@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -323,7 +324,7 @@ static int service_count_step(void *state, size_t step, float *weight, struct er
 static void count_update(struct service *service)
 {
 	const struct sync_env *env = &service->round->env;
-	char *text;
+	SCOPED_FREE char *text = NULL;
 
 	service->updates++;
 	service->discarded += !service->result.counted;
@@ -335,7 +336,6 @@ static void count_update(struct service *service)
 			 "learns little from its data; raise sync.max_staleness or sync.quorum",
 			 service->rank);
 	env->warn(env->warn_arg, text);
-	free(text);
 }
 
 /* Locked. Continues from the new model, which has moved by a period of steps in each round. */

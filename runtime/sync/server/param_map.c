@@ -25,7 +25,7 @@ static double rate_of(const struct sync_env *env, const double *parts, size_t ra
 static void param_map_weigh(const struct sync_env *env, double *parts)
 {
 	size_t n = (size_t)env->world->count;
-	double *rates = xcalloc(n, sizeof(*rates));
+	SCOPED_FREE double *rates = xcalloc(n, sizeof(*rates));
 	bool known = env->links && env->host_of;
 
 	for (size_t r = 0; r < n && known; r++) {
@@ -34,7 +34,6 @@ static void param_map_weigh(const struct sync_env *env, double *parts)
 	}
 	for (size_t r = 0; r < n && known; r++)
 		parts[r] = rates[r];
-	free(rates);
 }
 
 static int param_map_choose(double *parts, const struct opt_counts *ranks, size_t world,
