@@ -114,7 +114,7 @@ static int ddp_join(struct backend *backend, const struct backend_peers *peers,
 {
 	struct ddp *ddp = ddp_of(backend);
 	const struct group *world = peers->world;
-	float *follows;
+	SCOPED_FREE float *follows = NULL;
 	int *ranks, status;
 
 	if (ddp->observes)
@@ -140,7 +140,6 @@ static int ddp_join(struct backend *backend, const struct backend_peers *peers,
 			       "and NCCL sums them on its GPUs");
 	}
 	ddp->observes |= ddp->follows;
-	free(follows);
 	return status;
 }
 

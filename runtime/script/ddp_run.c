@@ -1,4 +1,5 @@
 /* The phases of an unchanged script's training: initial weights, steps, and the final average. */
+#include "lib/base/scoped.h"
 #include "runtime/script/ddp.h"
 
 #include <math.h>
@@ -140,7 +141,7 @@ static void report_distance(const struct ddp *ddp, float *own, const float *mean
 {
 	size_t count = model_count(ddp->backend.model);
 	double distance;
-	char *text;
+	SCOPED_FREE char *text = NULL;
 
 	cpu_axpy(own, -1, mean, count);
 	distance = norms_ratio(own, mean, count);
@@ -151,7 +152,6 @@ static void report_distance(const struct ddp *ddp, float *own, const float *mean
 			 "run's model.safetensors holds the average",
 			 100 * distance);
 	ddp->link.warn(ddp->link.warn_arg, text);
-	free(text);
 }
 
 int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error *err)

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
@@ -123,8 +124,8 @@ void finish_expect(struct finish *finish, size_t steps)
 int finish_send(struct finish *finish, struct finish_report report, struct error *err)
 {
 	int world = net_world(finish->net), own = net_rank(finish->net), status;
-	struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
-	struct buf message = { 0 };
+	SCOPED_FREE struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
+	SCOPED_BUF struct buf message = { 0 };
 
 	add_report(finish, own, report);
 	wire_put_u64(&message, report.steps);
@@ -134,8 +135,6 @@ int finish_send(struct finish *finish, struct finish_report report, struct error
 		net_post_send(finish->net, (own + i) % world, FINISH_TAG, message.data,
 			      message.length, &requests[i - 1]);
 	status = net_wait_all(finish->net, requests, (size_t)world - 1, err);
-	buf_release(&message);
-	free(requests);
 	return status;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "runtime/script/group_store.h"
@@ -31,7 +32,7 @@ struct group_mail {
 static void mail_arrived(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
 {
 	struct group_mail *mail = arg;
-	struct buf answer = { 0 };
+	SCOPED_BUF struct buf answer = { 0 };
 	struct error ignored; /* the peer that asked is lost */
 
 	pthread_mutex_lock(&mail->lock);
@@ -47,7 +48,6 @@ static void mail_arrived(void *arg, int peer, uint64_t tag, const void *bytes, s
 	pthread_mutex_unlock(&mail->lock);
 	if (tag == TAG_QUERY)
 		net_notify(mail->net, peer, TAG_ANSWER, answer.data, answer.length, &ignored);
-	buf_release(&answer);
 }
 
 /* Waits until `from` has contents, and moves them. Fails if `peer` is lost, unless it is -1. */

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
 
@@ -122,14 +123,13 @@ void group_store_query(struct group_store *store, const void *query, size_t leng
 {
 	struct wire wire = wire_reader(query, length);
 	struct query parsed = { .operation = (enum operation)wire_get_u8(&wire) };
-	struct buf result = { 0 };
+	SCOPED_BUF struct buf result = { 0 };
 
 	parsed.key = take_field(&wire);
 	parsed.value = take_field(&wire);
 	parsed.expected = take_field(&wire);
 	wire_put_u8(answer, !wire.failed && run_query(store, &parsed, &result));
 	buf_add(answer, buf_text(&result), result.length);
-	buf_release(&result);
 	buf_release(&parsed.key);
 	buf_release(&parsed.value);
 	buf_release(&parsed.expected);

@@ -113,7 +113,7 @@ char *modules_install(unsigned rank, struct error *err)
 void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const struct job *job)
 {
 	const char *path = getenv("PYTHONPATH");
-	char *directory = job_directory(job);
+	SCOPED_FREE char *directory = job_directory(job);
 
 	out[0] = path && *path ? xasprintf("PYTHONPATH=%s/startup:%s", modules, path)
 			       : xasprintf("PYTHONPATH=%s/startup", modules);
@@ -121,5 +121,4 @@ void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const 
 		out[1] = xasprintf("DSTRAIN_SNAPSHOT=%s", job->snapshot);
 		out[2] = xasprintf("DSTRAIN_SNAPSHOT_OF=%s", directory);
 	}
-	free(directory);
 }

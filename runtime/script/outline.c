@@ -65,7 +65,7 @@ static void advise_on_strategy(const struct job *job, unsigned world, struct buf
 {
 	const struct sync_strategy *strategy = job_strategy(job);
 	struct sync_conditions conditions = { .ranks = world, .momentum = true };
-	struct buf given = { 0 }, advice = { 0 };
+	SCOPED_BUF struct buf given = { 0 }, advice = { 0 };
 
 	if (!strategy->planning.advise)
 		return;
@@ -74,8 +74,6 @@ static void advise_on_strategy(const struct job *job, unsigned world, struct buf
 	strategy->planning.advise(job->sync.params, &conditions, &advice);
 	if (advice.length && !given.length)
 		buf_addf(note, "sync.strategy=%s: %s\n", strategy->entry.name, buf_text(&advice));
-	buf_release(&given);
-	buf_release(&advice);
 }
 
 /* Returns the warnings that depend on the script's optimizer. */

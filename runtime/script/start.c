@@ -44,7 +44,7 @@ static char **variables(const struct backend_env *env, const char *modules)
 {
 	const struct job_params *params = &env->job->params;
 	char **all = xcalloc(VARIABLES + 1, sizeof(*all));
-	char *gpu = pick_gpu(env->index_here, env->ranks_here);
+	SCOPED_FREE char *gpu = pick_gpu(env->index_here, env->ranks_here);
 	size_t count = 0;
 
 	all[count++] = xstrdup("DSTRAIN_SOCKET=3");
@@ -62,7 +62,6 @@ static char **variables(const struct backend_env *env, const char *modules)
 			xstrdup(env->forks->once ? "DSTRAIN_FORKS=once" : "DSTRAIN_FORKS=often");
 	if (modules && env->job->snapshot)
 		modules_variables(all + count, modules, env->job);
-	free(gpu);
 	return all;
 }
 
@@ -75,7 +74,7 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 	SCOPED_FREE char *modules = modules_install(env->rank, err);
 	SCOPED_FREE char *directory = job_directory(env->job);
 	SCOPED_FREE char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
-	char **environment = variables(env, modules);
+	SCOPED_FREE char **environment = variables(env, modules);
 	SCOPED_FREE char *program = path_expand(python && *python      ? python
 						: params->python.count ? params->python.values[0]
 								       : "python3");
@@ -106,6 +105,5 @@ int script_start(struct link *link, const struct backend_env *env, struct error 
 				   why.text);
 	for (size_t i = 0; environment[i]; i++)
 		free(environment[i]);
-	free(environment);
 	return status;
 }
