@@ -185,7 +185,7 @@ static int probe_flow_receive_bytes(struct receiver *r, struct error *err)
 
 int probe_flow_receive(struct probe_flow *flow, struct error *err)
 {
-	struct receiver *r = xcalloc(1, sizeof(*r));
+	SCOPED_FREE struct receiver *r = xcalloc(1, sizeof(*r));
 	struct error later;
 	int status;
 
@@ -198,7 +198,6 @@ int probe_flow_receive(struct probe_flow *flow, struct error *err)
 	    ring_finish(&r->wishes, flow->site->net, status ? &later : err) < 0)
 		status = -1;
 	free(r->bytes);
-	free(r);
 	return status;
 }
 
@@ -235,7 +234,7 @@ static int receive_request(struct probe_flow *flow, uint32_t *count, uint32_t *l
 int probe_flow_send(struct probe_flow *flow, struct error *err)
 {
 	const struct probe_site *site = flow->site;
-	struct ring *out = xcalloc(1, sizeof(*out));
+	SCOPED_FREE struct ring *out = xcalloc(1, sizeof(*out));
 	uint32_t count = 0, length = 0;
 	struct error later;
 	size_t slot;
@@ -254,7 +253,6 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 		net_abort(site->net, err->text);
 	if (ring_finish(out, site->net, status ? &later : err) < 0)
 		status = -1;
-	free(out);
 	return status;
 }
 

@@ -117,7 +117,7 @@ static int expect(const struct probe_team *team, enum word word, struct error *e
 static int receive_flows(const struct probe_team *team, struct survey_step *step, struct error *err)
 {
 	uint32_t world = (uint32_t)net_world(team->net);
-	unsigned char *bytes;
+	SCOPED_FREE unsigned char *bytes = NULL;
 	struct wire wire;
 	int status = 0;
 
@@ -127,10 +127,8 @@ static int receive_flows(const struct probe_team *team, struct survey_step *step
 			step->count);
 	bytes = xcalloc(step->count, FLOW_BYTES);
 	step->flows = xcalloc(step->count, sizeof(*step->flows));
-	if (probe_step_receive(team, 0, TAG_FLOWS, bytes, step->count * FLOW_BYTES, err) < 0) {
-		free(bytes);
+	if (probe_step_receive(team, 0, TAG_FLOWS, bytes, step->count * FLOW_BYTES, err) < 0)
 		return -1;
-	}
 	wire = wire_reader(bytes, step->count * FLOW_BYTES);
 	for (size_t i = 0; i < step->count; i++) {
 		step->flows[i].from = (int)(wire_get_u32(&wire) % world);
@@ -140,7 +138,6 @@ static int receive_flows(const struct probe_team *team, struct survey_step *step
 				err,
 				"rank 0 requested a probe from a rank to itself (protocol error)");
 	}
-	free(bytes);
 	return status;
 }
 
@@ -260,7 +257,7 @@ int probe_team_dismiss(struct probe_team *team, struct error *err)
 
 static int take_part(struct probe_team *team, struct survey_step *step, struct error *err)
 {
-	struct survey_result *results;
+	SCOPED_FREE struct survey_result *results = NULL;
 	double bytes = 0;
 	int status;
 
@@ -270,7 +267,6 @@ static int take_part(struct probe_team *team, struct survey_step *step, struct e
 	status = run_step(team, step, results, &bytes, err);
 	if (status == 0)
 		status = report_results(team, step, results, bytes, err);
-	free(results);
 	return status;
 }
 
