@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 #include "runtime/onnx/graph.pb-c.h"
 
@@ -79,10 +80,9 @@ void graph_free(struct graph *graph)
 
 static char *new_name(struct graph *graph, const char *prefix)
 {
-	char *name = xasprintf("%s_%zu", prefix, ++graph->values), *kept = graph_text(graph, name);
+	SCOPED_FREE char *name = xasprintf("%s_%zu", prefix, ++graph->values);
 
-	free(name);
-	return kept;
+	return graph_text(graph, name);
 }
 
 static Onnx__Shape__Dim *new_dim(struct graph *graph)
