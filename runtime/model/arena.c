@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 
 enum { LINE = 64, MANY = 1 << 14 };
@@ -126,7 +127,7 @@ static void give_back(struct gaps *g, size_t begin, size_t end)
 /* Places very many items faster, by start of lifetime, but leaves more gaps. */
 static size_t place_by_time(struct arena_item **items, size_t count)
 {
-	struct arena_item **ending = xcalloc(count, sizeof(struct arena_item *));
+	SCOPED_FREE struct arena_item **ending = xcalloc(count, sizeof(struct arena_item *));
 	struct gaps free_ones = { xcalloc(1, sizeof(struct gap)), 1 };
 	size_t total = 0, ended = 0;
 
@@ -143,13 +144,12 @@ static size_t place_by_time(struct arena_item **items, size_t count)
 			total = items[i]->offset + rounded(items[i]->bytes);
 	}
 	free(free_ones.gaps);
-	free(ending);
 	return total;
 }
 
 size_t arena_place(struct arena_item *items, size_t count)
 {
-	struct arena_item **real = xcalloc(count, sizeof(struct arena_item *));
+	SCOPED_FREE struct arena_item **real = xcalloc(count, sizeof(struct arena_item *));
 	size_t found = 0, total;
 
 	for (size_t i = 0; i < count; i++) {
@@ -158,6 +158,5 @@ size_t arena_place(struct arena_item *items, size_t count)
 			real[found++] = &items[i];
 	}
 	total = (found < MANY ? place_by_size : place_by_time)(real, found);
-	free(real);
 	return total;
 }

@@ -260,7 +260,8 @@ static int read_arrays(struct safetensors *file, struct buf *bytes, const char *
 static void merge_files(struct buf *out, const struct model *model,
 			const struct safetensors *shared, const struct safetensors *own)
 {
-	struct safetensor *entries = xcalloc(shared->count + own->count, sizeof(*entries));
+	SCOPED_FREE struct safetensor *entries =
+		xcalloc(shared->count + own->count, sizeof(*entries));
 	size_t count = 0;
 
 	for (size_t i = 0; i < shared->count; i++)
@@ -271,7 +272,6 @@ static void merge_files(struct buf *out, const struct model *model,
 	safetensors_header(out, entries, count, NULL);
 	for (size_t i = 0; i < count; i++)
 		buf_add(out, entries[i].bytes, safetensor_size(&entries[i]));
-	free(entries);
 }
 
 int weights_read_personal(float *weight, const struct model *model, const char *path,
@@ -338,7 +338,7 @@ int weights_write_file(const float *weight, const struct model *model, const str
 {
 	size_t count;
 	const struct tensor *tensors = model_tensors(model, &count);
-	struct safetensor *entries = xcalloc(count, sizeof(*entries));
+	SCOPED_FREE struct safetensor *entries = xcalloc(count, sizeof(*entries));
 	struct output out = { .entries = entries, .count = count };
 	int status;
 
@@ -361,7 +361,6 @@ int weights_write_file(const float *weight, const struct model *model, const str
 	}
 	safetensors_header(&out.head, entries, count, schema);
 	status = file_save_stream(path, write_output, &out, err);
-	free(entries);
 	buf_release(&out.head);
 	return status;
 }
