@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/compress/core/bits.h"
@@ -154,7 +155,7 @@ static void order_chain(const struct state *state, size_t step, uint32_t *chain,
 static void join_chain(struct state *state, size_t step)
 {
 	const struct group *world = state->admm.env.world;
-	uint32_t *chain = xcalloc((size_t)world->count, sizeof(*chain));
+	SCOPED_FREE uint32_t *chain = xcalloc((size_t)world->count, sizeof(*chain));
 	int position = 0;
 
 	order_chain(state, step, chain, (size_t)world->count);
@@ -165,7 +166,6 @@ static void join_chain(struct state *state, size_t step)
 	for (int at = position - 1; at <= position + 1; at += 2)
 		if (at >= 0 && at < world->count)
 			state->neighbours[state->degree++] = world->ranks[chain[at]];
-	free(chain);
 }
 
 /* Changes are quantised in units of their effect on the loss. Otherwise, the large changes in the
@@ -184,7 +184,7 @@ static void encode_weights(const struct state *state, size_t step, const float *
 	struct rng rng = rng_make(env->seed, RNG_COMPRESS, (uint64_t)env->world->index, step);
 	size_t bits = state->params.bits;
 	unsigned char *message = state->messages[SIDES];
-	uint16_t *levels;
+	SCOPED_FREE uint16_t *levels = NULL;
 	double top = (double)((1u << bits) - 1);
 	float radius = 0;
 
@@ -203,14 +203,13 @@ static void encode_weights(const struct state *state, size_t step, const float *
 		levels[k] = (uint16_t)fmin(top, floor(exact + rng_uniform(&rng, k)));
 	}
 	bits_pack(message + sizeof(radius), levels, env->count, (unsigned)bits);
-	free(levels);
 }
 
 static void decode_weights(const struct state *state, const unsigned char *message, size_t bits,
 			   float *known)
 {
 	size_t count = state->admm.env.count;
-	uint16_t *levels;
+	SCOPED_FREE uint16_t *levels = NULL;
 	double top = (double)((1u << bits) - 1);
 	float radius;
 
@@ -223,7 +222,6 @@ static void decode_weights(const struct state *state, const unsigned char *messa
 	bits_unpack(levels, message + sizeof(radius), count, (unsigned)bits);
 	for (size_t k = 0; k < count; k++)
 		known[k] += (float)((2 * levels[k] - top) / top * radius * unit_of(state, k));
-	free(levels);
 }
 
 /* Sends a message to the neighbours unless it is NULL, and receives theirs if `receives` is set. */

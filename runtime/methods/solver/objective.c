@@ -8,6 +8,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "runtime/data/core/data.h"
 #include "runtime/model/layer.h"
@@ -159,7 +160,7 @@ static void ignore_ready(void *arg, size_t offset, size_t count)
 
 static struct score pass_model(struct objective *objective, const struct pass *pass)
 {
-	uint32_t *index = xcalloc(objective->traits.max_batch, sizeof(*index));
+	SCOPED_FREE uint32_t *index = xcalloc(objective->traits.max_batch, sizeof(*index));
 	struct batch *batch = &objective->batch;
 	struct score score = { 0 }, part;
 
@@ -179,7 +180,6 @@ static struct score pass_model(struct objective *objective, const struct pass *p
 		for (size_t k = 0; k < objective->count; k++)
 			objective->sum[k] += objective->work[k];
 	}
-	free(index);
 	return score;
 }
 
@@ -308,7 +308,7 @@ void objective_hessian(struct objective *objective, const float *weight, const f
 void objective_squares(const struct objective *objective, float *squares)
 {
 	const struct model_traits *traits = &objective->traits;
-	double *sums = xcalloc(traits->inputs, sizeof(*sums));
+	SCOPED_FREE double *sums = xcalloc(traits->inputs, sizeof(*sums));
 
 	for (size_t i = 0; i < objective->samples; i++) {
 		const struct sparse_row *row = &objective->rows[i];
@@ -320,7 +320,6 @@ void objective_squares(const struct objective *objective, float *squares)
 		squares[k] = (float)(k < traits->outputs * traits->inputs
 					     ? sums[k % traits->inputs] / (double)objective->total
 					     : objective->share);
-	free(sums);
 }
 
 struct score objective_score(struct objective *objective, const float *weight)

@@ -45,7 +45,7 @@ static void solver_defaults(const struct sync_strategy *strategy, struct setting
 static int refuse_model(const struct job *job, const struct model_traits *traits, const char *need,
 			struct error *err)
 {
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 
 	for (const struct entry *const *at = sync_strategies.entries; *at; at++) {
 		const struct solver *solver = solver_of(&(struct part){ .entry = *at });
@@ -56,7 +56,6 @@ static int refuse_model(const struct job *job, const struct model_traits *traits
 	}
 	error_set(err, "sync.strategy: the solver '%s' needs %s; for this model, use bsp%s",
 		  job->sync.entry->name, need, buf_text(&names));
-	buf_release(&names);
 	return -1;
 }
 
