@@ -99,7 +99,7 @@ static int refuse_class(const struct dataset *train, const struct json *names, c
 			struct error *err)
 {
 	enum { LISTED = 10 };
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 	char text[CLASS_TEXT], other[CLASS_TEXT];
 
 	for (size_t i = 0; i < train->classes && i < LISTED; i++) {
@@ -110,7 +110,6 @@ static int refuse_class(const struct dataset *train, const struct json *names, c
 	}
 	error_set(err, KEY ": unknown class '%s'; the classes are %s%s", class_show(text, name),
 		  buf_text(&list), train->classes > LISTED ? ", ..." : "");
-	buf_release(&list);
 	return -1;
 }
 

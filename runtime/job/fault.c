@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
@@ -149,14 +150,13 @@ struct fault_params fault_select(const struct fault_params *params, const bool *
 
 static void write_ranks(struct setting *setting, const struct opt_counts *ranks)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	buf_addf(&text, "[");
 	for (size_t i = 0; i < ranks->count; i++)
 		buf_addf(&text, "%s%zu", i ? "," : "", ranks->values[i]);
 	buf_addf(&text, "]");
 	setting_replace(setting, buf_text(&text));
-	buf_release(&text);
 }
 
 void fault_write(const struct fault_params *params, struct settings *recipe)

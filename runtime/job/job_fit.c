@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/limit.h"
 #include "runtime/compress/core/compress.h"
@@ -254,7 +255,7 @@ static void advise(struct buf *out, const struct trial *given)
 	struct part bsp = part_default(&sync_strategies, "bsp");
 	struct part uncompressed = part_default(&compressors, "none");
 	struct trial trial = *given;
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	trial.bsp = &bsp;
 	trial.uncompressed = &uncompressed;
@@ -263,7 +264,6 @@ static void advise(struct buf *out, const struct trial *given)
 		buf_addf(out, "; it would fit with %s", buf_text(&list));
 	else
 		buf_addf(out, "; use a smaller model, or a host with more memory");
-	buf_release(&list);
 	part_release(&bsp);
 	part_release(&uncompressed);
 }
@@ -272,7 +272,7 @@ int job_fit(const struct job *job, const struct model_env *whole, const struct f
 	    struct error *err)
 {
 	struct trial trial = { *job, *whole, *host };
-	struct buf advice = { 0 };
+	SCOPED_BUF struct buf advice = { 0 };
 	char wanted[TEXT], limit[TEXT], ranks[TEXT] = "a rank needs";
 	struct need need;
 	bool fails, each;
@@ -292,7 +292,6 @@ int job_fit(const struct job *job, const struct model_env *whole, const struct f
 		  each ? "the memory limit of a process (ulimit)" : "the host's memory limit",
 		  units_show_bytes(limit, TEXT, each ? host->process_bytes : host->bytes),
 		  buf_text(&advice));
-	buf_release(&advice);
 	return fails ? -1 : 1;
 }
 

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 int job_head(const struct job *job, const struct model *model, struct sync_head *head,
 	     struct error *err)
@@ -45,15 +46,14 @@ int job_head(const struct job *job, const struct model *model, struct sync_head 
 
 float *job_count_labels(const struct dataset *data, const struct shard *shard, size_t classes)
 {
-	size_t count, total, *exact = xcalloc(classes, sizeof(*exact));
-	uint32_t *samples = shard_fixed(shard, &count, &total);
+	size_t count, total;
+	SCOPED_FREE size_t *exact = xcalloc(classes, sizeof(*exact));
+	SCOPED_FREE uint32_t *samples = shard_fixed(shard, &count, &total);
 	float *counts = xcalloc(classes, sizeof(*counts));
 
 	for (size_t i = 0; i < count; i++)
 		exact[(size_t)data->targets[samples[i]]]++;
 	for (size_t c = 0; c < classes; c++)
 		counts[c] = exact[c] < data->min_count ? 0 : (float)exact[c];
-	free(samples);
-	free(exact);
 	return counts;
 }

@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/job/job.h"
 
 enum { LISTED_BYTES = 600 }; /* of tensor names in an error */
@@ -67,8 +68,7 @@ struct model *job_outline_tensors(const struct job *job, const struct model *mod
 {
 	size_t count, kept = 0, offset = 0;
 	const struct tensor *tensors = model_tensors(model, &count);
-	struct tensor *selected = xcalloc(count, sizeof(*selected));
-	struct model *part;
+	SCOPED_FREE struct tensor *selected = xcalloc(count, sizeof(*selected));
 
 	for (size_t i = 0; i < count; i++) {
 		if (job_shares(job, tensors[i].name) != shared)
@@ -77,9 +77,7 @@ struct model *job_outline_tensors(const struct job *job, const struct model *mod
 		selected[kept++].offset = shared ? offset : tensors[i].offset;
 		offset += tensors[i].count;
 	}
-	part = model_outline(selected, kept);
-	free(selected);
-	return part;
+	return model_outline(selected, kept);
 }
 
 struct model *job_shared_part(const struct job *job, struct model *model)
@@ -96,7 +94,7 @@ struct model *job_shared_part(const struct job *job, struct model *model)
 static int report_names(const struct model *model, const char *pattern, const char *problem,
 			struct error *err)
 {
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 	size_t count, i = 0;
 	const struct tensor *tensors = model_tensors(model, &count);
 
@@ -106,7 +104,6 @@ static int report_names(const struct model *model, const char *pattern, const ch
 		buf_addf(&names, ", ..., %s", tensors[count - 1].name);
 	error_set(err, "sync.only: '%s' %s; the tensors are: %s", pattern, problem,
 		  buf_text(&names));
-	buf_release(&names);
 	return -1;
 }
 

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/rng.h"
@@ -184,7 +185,7 @@ static float *exact_weights(const struct model *model)
 static int attach_base(struct model *on_cpu, struct model *on_gpu,
 		       unsigned char values[2 * BASE_VALUES], struct error *err)
 {
-	float *x = draw_floats(BASE_VALUES, 31, -15, 1 / 64.0f);
+	SCOPED_FREE float *x = draw_floats(BASE_VALUES, 31, -15, 1 / 64.0f);
 	struct safetensors file = { 0 };
 	size_t count;
 	const struct tensor *tensors = base_tensors(on_cpu, &count);
@@ -202,7 +203,6 @@ static int attach_base(struct model *on_cpu, struct model *on_gpu,
 	if (base_attach(on_cpu, &file, err) == 0 && base_attach(on_gpu, &file, err) == 0)
 		status = gpu_base_upload(on_gpu, GPU_PANEL_BYTES, err);
 	safetensors_release(&file);
-	free(x);
 	return status;
 }
 
@@ -212,8 +212,8 @@ static float *run_passes(struct model *model, const struct model_env *data, cons
 {
 	static const uint32_t columns[] = { 0, 1, 3, 4, 7, 9, 12, 16, 21, 26, 30, 31 };
 	size_t count = data->vocabulary ? 2 : BATCH, inputs = count * shape_count(&data->input);
-	float *x = data->vocabulary ? draw_floats(inputs, VOCABULARY, 0, 1)
-				    : draw_floats(inputs, 15, -7, 0.25f);
+	SCOPED_FREE float *x = data->vocabulary ? draw_floats(inputs, VOCABULARY, 0, 1)
+						: draw_floats(inputs, 15, -7, 0.25f);
 	float *grad = xaligned((model_count(model) + 1) * sizeof(*grad));
 	struct sparse_row rows[BATCH];
 	struct batch batch = { .x = data->sparse ? NULL : x,
@@ -232,7 +232,6 @@ static float *run_passes(struct model *model, const struct model_env *data, cons
 	}
 	grad[model_count(model)] = (float)score.loss_sum;
 	free(batch.targets);
-	free(x);
 	return grad;
 }
 
@@ -345,7 +344,7 @@ static int test_optimizer(struct gpu *gpu, const char *name, double tolerance, s
 				 .tensor_count = 1,
 				 .steps = 1,
 				 .clip = 1 };
-	float *before = draw_floats(2 * COUNT, 64, -31.5f, 1 / 128.0f);
+	SCOPED_FREE float *before = draw_floats(2 * COUNT, 64, -31.5f, 1 / 128.0f);
 	float wanted[COUNT], got[2 * COUNT];
 	struct optim *optim;
 	int status;
@@ -362,7 +361,6 @@ static int test_optimizer(struct gpu *gpu, const char *name, double tolerance, s
 		status = judge_error(distance(got, wanted, COUNT) / distance(before, wanted, COUNT),
 				     tolerance, "update", name, err);
 	optim_free(optim);
-	free(before);
 	part_release(&schedule);
 	part_release(&optimizer);
 	return status;
