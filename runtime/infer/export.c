@@ -6,6 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/infer/frozen.h"
 #include "runtime/job/job.h"
@@ -79,20 +80,19 @@ static void add_outputs(struct graph *graph, const struct frozen *frozen, const 
 
 static void add_property(struct graph *graph, const char *key, const struct json *value)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (value)
 		json_print(value, 0, &text);
 	if (value)
 		graph_set_property(graph, key, buf_text(&text));
-	buf_release(&text);
 }
 
 /* The texts of a language model's tokens, by their numbers; none if some are single bytes of longer
  * characters, which JSON cannot have. */
 static void add_vocabulary(struct graph *graph, const struct dataset *about)
 {
-	struct json *words = json_array_new();
+	SCOPED_JSON struct json *words = json_array_new();
 	bool complete = about->words != NULL;
 
 	for (size_t i = 0; complete && i < about->vocabulary; i++) {
@@ -101,7 +101,6 @@ static void add_vocabulary(struct graph *graph, const struct dataset *about)
 	}
 	if (complete)
 		add_property(graph, "vocabulary", words);
-	json_free(words);
 }
 
 static int export_model(const struct frozen *frozen, const struct json *schema, const char *path,

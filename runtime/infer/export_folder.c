@@ -93,7 +93,7 @@ static int copy(const struct export *export, const char *name, struct error *err
 static int add_end_tokens(const struct export *export, bool adapters, struct error *err)
 {
 	size_t added = 0;
-	struct json *config = origin_generation(export->job, &added, err);
+	SCOPED_JSON struct json *config = origin_generation(export->job, &added, err);
 	int status = config ? 0 : -1;
 
 	if (added)
@@ -103,7 +103,6 @@ static int add_end_tokens(const struct export *export, bool adapters, struct err
 			 "answers, "
 			 "and peft ignores the adapter's " ORIGIN_GENERATION "; pass its "
 			 "eos_token_id to generate()");
-	json_free(config);
 	return status;
 }
 

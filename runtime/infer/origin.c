@@ -6,6 +6,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
 #include "runtime/data/chat.h"
@@ -40,16 +41,15 @@ char *origin_tokenizer_folder(const struct job *job)
 
 static void add_file(struct opt_texts *paths, const char *folder, const char *name)
 {
-	char *path = folder ? path_join(folder, name) : NULL;
+	SCOPED_FREE char *path = folder ? path_join(folder, name) : NULL;
 
 	if (path && file_exists(path))
 		opt_texts_add(paths, path);
-	free(path);
 }
 
 void origin_metadata(const struct job *job, struct opt_texts *paths)
 {
-	char *folder;
+	SCOPED_FREE char *folder = NULL;
 
 	if (!job->model_params.pretrained && !chat_is_format(&job->data))
 		return;
@@ -60,7 +60,6 @@ void origin_metadata(const struct job *job, struct opt_texts *paths)
 	add_file(paths, folder, "special_tokens_map.json");
 	if (!chat_template_path(&job->data))
 		add_file(paths, folder, ORIGIN_TEMPLATE);
-	free(folder);
 }
 
 int origin_describe(const struct job *job, struct dataset *out, struct error *err)

@@ -46,7 +46,7 @@ struct predictor {
 
 int predict_schema(struct json **out, const char *model, struct error *err)
 {
-	struct buf bytes = { 0 };
+	SCOPED_BUF struct buf bytes = { 0 };
 	struct input *file;
 	size_t length = 0;
 	int got;
@@ -60,7 +60,6 @@ int predict_schema(struct json **out, const char *model, struct error *err)
 		got = input_read(file, &bytes, length - bytes.length, err);
 	*out = got < 0 ? NULL : safetensors_schema(bytes.data, bytes.length);
 	input_close(file);
-	buf_release(&bytes);
 	return got < 0 ? -1 : 0;
 }
 

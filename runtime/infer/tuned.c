@@ -271,7 +271,7 @@ static int put_tensor(const struct output *out, const struct safetensor *tensor,
 /* Releases *file. */
 static int put_file(struct output *out, struct safetensors *file, struct error *err)
 {
-	struct buf header = { 0 };
+	SCOPED_BUF struct buf header = { 0 };
 	int status;
 
 	safetensors_header_as(&header, file->entries, file->count, formats[out->dtype].type);
@@ -284,7 +284,6 @@ static int put_file(struct output *out, struct safetensors *file, struct error *
 	if (status == 0 && fsync(out->fd) < 0)
 		status = error_set(err, "cannot write '%s': %s", out->path, strerror(errno));
 	file_close(&out->fd);
-	buf_release(&header);
 	safetensors_release(file);
 	return status;
 }
