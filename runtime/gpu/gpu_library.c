@@ -61,7 +61,7 @@ static void add_if_safe(struct gpu_libraries *found, const char *directory, cons
 static void search(struct gpu_libraries *found, enum gpu_library library, const char *prefix,
 		   const char *pattern)
 {
-	struct buf whole = { 0 };
+	SCOPED_BUF struct buf whole = { 0 };
 	glob_t matches = { 0 };
 
 	if (!prefix || prefix[0] != '/') /* it would depend on the working directory */
@@ -78,7 +78,6 @@ static void search(struct gpu_libraries *found, enum gpu_library library, const 
 		free(directory);
 	}
 	globfree(&matches);
-	buf_release(&whole);
 }
 
 /* Returns the installation prefix of the host's Python, or NULL. Symbolic links are not followed,

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
@@ -41,7 +42,7 @@ static struct json *ask_child(const struct json *request, struct error *err)
 {
 	char program[] = "/proc/self/exe", command[] = "selftest";
 	double timeout_s = gpu_probe_is_off() ? TIMEOUT_S : probe_timeout(), begun = clock_now();
-	struct buf text = { 0 }, output = { 0 };
+	SCOPED_BUF struct buf text = { 0 }, output = { 0 };
 	struct json *reply = NULL;
 	int status;
 
@@ -68,8 +69,6 @@ static struct json *ask_child(const struct json *request, struct error *err)
 	}
 	if (status < 0)
 		err->kind = ERROR_KILLED;
-	buf_release(&output);
-	buf_release(&text);
 	return reply;
 }
 
@@ -78,7 +77,7 @@ static struct error none_listed;
 
 static void list_once(void)
 {
-	struct json *reply;
+	SCOPED_JSON struct json *reply = NULL;
 
 	/* Without a driver, and for MIG instances, gpu_list makes no driver call. */
 	if (gpu_probe_is_off() || gpu_instances() ||
@@ -95,7 +94,6 @@ static void list_once(void)
 	     listed.count++)
 		snprintf(listed.ids[listed.count], GPU_NAME, "%s",
 			 json_text(json_at(ids, listed.count)));
-	json_free(reply);
 }
 
 const struct gpu_list *gpu_probe_list(struct error *why)
@@ -112,7 +110,7 @@ const struct gpu_list *gpu_probe_list(struct error *why)
 static int test_with(struct gpu_verdict *out, const struct json *request, const char *blas,
 		     struct error *err)
 {
-	struct json *own = json_clone(request), *reply;
+	SCOPED_JSON struct json *own = json_clone(request), *reply = NULL;
 	int status;
 
 	json_add_text(own, "blas", blas);
@@ -124,8 +122,6 @@ static int test_with(struct gpu_verdict *out, const struct json *request, const 
 	}
 	if (status == 0 && !out->unusable && json_get_text(reply, "path"))
 		out->unusable = xstrdup(json_get_text(reply, "path"));
-	json_free(reply);
-	json_free(own);
 	return status;
 }
 

@@ -15,6 +15,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/library.h"
@@ -99,14 +100,13 @@ int gpu_ring_timeout(double *seconds, struct error *err)
  * second variable identifies a value that is not the user's. */
 void gpu_ring_use_interface(const char *name)
 {
-	char *exact;
+	SCOPED_FREE char *exact = NULL;
 
 	if (getenv("NCCL_SOCKET_IFNAME") && !getenv("DSTRAIN_NCCL_INTERFACE"))
 		return;
 	exact = xasprintf("=%s", name); /* NCCL would otherwise match a prefix */
 	setenv("NCCL_SOCKET_IFNAME", exact, 1);
 	setenv("DSTRAIN_NCCL_INTERFACE", name, 1);
-	free(exact);
 }
 
 int gpu_ring_id(unsigned char id[GPU_RING_ID], struct error *err)
@@ -399,7 +399,7 @@ static bool is_trial_sum(const float *x, int members)
 static void try_sums(struct gpu_ring *ring)
 {
 	size_t bytes = TRIAL_COUNT * sizeof(float);
-	float *x = xmalloc(bytes);
+	SCOPED_FREE float *x = xmalloc(bytes);
 	struct error why;
 
 	for (size_t i = 0; i < TRIAL_COUNT; i++)
@@ -416,7 +416,6 @@ static void try_sums(struct gpu_ring *ring)
 		if (gpu_check(ring->gpu, &why) < 0 || !is_trial_sum(x, ring->members.count))
 			fail(ring, &why);
 	}
-	free(x);
 }
 
 int gpu_ring_connect(struct gpu_ring *ring, const unsigned char id[GPU_RING_ID], double timeout_s,
