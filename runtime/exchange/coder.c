@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/registry.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/moments.h"
@@ -74,14 +75,13 @@ static void make_schemes(struct coder *coder)
 
 static void derive_schemes(struct coder *coder)
 {
-	struct buf note = { 0 }; /* the orchestrator logs the same text */
+	SCOPED_BUF struct buf note = { 0 }; /* the orchestrator logs the same text */
 
 	coder->link = compress_network_link(&coder->env.network, coder->env.rank);
 	for (size_t i = 0; i < coder->scheme_count; i++) {
 		scheme_derive(&coder->schemes[i], &coder->env.network, coder->env.rank, &note);
 		coder->uneven = coder->uneven || coder->schemes[i].uneven;
 	}
-	buf_release(&note);
 }
 
 static struct scheme *scheme_for(struct coder *coder, const struct coder_span *span)

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "runtime/compress/core/codes.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/buckets.h"
@@ -100,7 +101,7 @@ static void restore_state(struct exchange *exchange, struct overflow *overflow)
 static void send_flag(struct exchange *exchange, struct overflow *overflow,
 		      const struct group *group)
 {
-	size_t *lengths = xcalloc((size_t)group->count, sizeof(*lengths));
+	SCOPED_FREE size_t *lengths = xcalloc((size_t)group->count, sizeof(*lengths));
 
 	overflow->group = *group;
 	overflow->group.id = FLAGS;
@@ -110,7 +111,6 @@ static void send_flag(struct exchange *exchange, struct overflow *overflow,
 			 lengths, lengths);
 	*coll_round_buffer(overflow->round, group->index) = overflow->found;
 	coll_round_send(overflow->round, group->index, 1);
-	free(lengths);
 }
 
 static int receive_flags(struct overflow *overflow, struct error *err)
