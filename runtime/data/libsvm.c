@@ -196,7 +196,7 @@ static int libsvm_read_file(struct libsvm *file, const char *path, struct error 
 {
 	struct libsvm_line line = { .first = file->params->first };
 	struct text_stream stream;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	double done, total;
 	int status = text_stream_open(&stream, path, err);
 
@@ -210,7 +210,6 @@ static int libsvm_read_file(struct libsvm *file, const char *path, struct error 
 	}
 	text_stream_release(&stream);
 	libsvm_line_release(&line);
-	buf_release(&text);
 	return status;
 }
 
@@ -520,7 +519,7 @@ static int next_rows(struct rows_reader *reader, struct rows **rows, size_t *cou
 		     struct error *err)
 {
 	struct libsvm_rows *r = (struct libsvm_rows *)reader;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	int got = text_stream_read(&r->stream, &text, err);
 
 	rows_release(&r->rows);
@@ -530,7 +529,6 @@ static int next_rows(struct rows_reader *reader, struct rows **rows, size_t *cou
 		decode_lines(&text);
 		read_part(r, text.data);
 	}
-	buf_release(&text);
 	return got;
 }
 

@@ -10,6 +10,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/channel.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
@@ -99,7 +100,7 @@ static bool has_test(const struct npy_params *params)
 static void note_rounding(const struct npy_file *array, bool labels, struct dataset *out)
 {
 	size_t first, count = npy_samples_rounded(array, &first);
-	struct buf what = { 0 };
+	SCOPED_BUF struct buf what = { 0 };
 
 	if (count == 0)
 		return;
@@ -115,7 +116,6 @@ static void note_rounding(const struct npy_file *array, bool labels, struct data
 		     "such as the mean, from them in all files, or use a Parquet or CSV "
 		     "file",
 		     array->name, what.data);
-	buf_release(&what);
 }
 
 /* Moves the channels first. Reports a shape that the model cannot take as it is in the file. */

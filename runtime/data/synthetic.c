@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/device/rng.h"
@@ -174,7 +175,7 @@ static int synthetic_load(const void *params_of_format, enum data_part part, uin
 	bool classify = params->task == TASK_CLASSIFY;
 	bool inside = part == DATA_TEST && params->test_share > 0;
 	struct shape shape;
-	float *teacher;
+	SCOPED_FREE float *teacher = NULL;
 	size_t features;
 
 	*out = (struct dataset){ 0 };
@@ -197,7 +198,6 @@ static int synthetic_load(const void *params_of_format, enum data_part part, uin
 					  .first = inside ? count_of(params, DATA_TRAIN) : 0,
 					  .out = out,
 					  .features = features });
-	free(teacher);
 	return 0;
 }
 

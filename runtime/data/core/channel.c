@@ -6,6 +6,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/statistics.h"
 #include "runtime/device/kernels.h"
@@ -28,7 +29,7 @@ static void measure_bytes(const struct dataset *dataset, size_t channels, size_t
 			  struct moments *moments)
 {
 	double count = (double)(dataset->count * plane);
-	uint64_t *sums = xcalloc(channels, 2 * sizeof(*sums));
+	SCOPED_FREE uint64_t *sums = xcalloc(channels, 2 * sizeof(*sums));
 
 	for (size_t i = 0; i < dataset->count; i++) {
 		const uint8_t *bytes = dataset_sample(dataset, i);
@@ -43,7 +44,6 @@ static void measure_bytes(const struct dataset *dataset, size_t channels, size_t
 		moments[c].variance =
 			(double)sums[2 * c + 1] / count - moments[c].mean * moments[c].mean;
 	}
-	free(sums);
 }
 
 /* In two passes, as large means would cancel small deviations. */
@@ -83,7 +83,7 @@ static void standardise_channel(struct dataset *out, size_t c, struct moments of
 static void standardise(const struct dataset *train, struct dataset *out, size_t channels)
 {
 	size_t plane = shape_count(&out->shape) / channels;
-	struct moments *moments = xcalloc(channels, sizeof(*moments));
+	SCOPED_FREE struct moments *moments = xcalloc(channels, sizeof(*moments));
 
 	if (train->floats)
 		measure_floats(train, channels, plane, moments);
@@ -91,7 +91,6 @@ static void standardise(const struct dataset *train, struct dataset *out, size_t
 		measure_bytes(train, channels, plane, moments);
 	for (size_t c = 0; c < channels; c++)
 		standardise_channel(out, c, moments[c], train->floats);
-	free(moments);
 }
 
 void channels_set(const struct channel_params *params, const struct dataset *train,

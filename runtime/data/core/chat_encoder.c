@@ -69,7 +69,7 @@ static int add_sample(struct conversion *c, const struct json *parts, bool add_b
 {
 	const struct tokenizer *tokenizer = c->encoder->tokenizer;
 	struct chat_record record = { .line = (uint32_t)c->lines.line };
-	struct buf words = { 0 };
+	SCOPED_BUF struct buf words = { 0 };
 	size_t prefix_count;
 	const uint32_t *prefix = tokenizer_prefix(tokenizer, &prefix_count);
 
@@ -86,7 +86,6 @@ static int add_sample(struct conversion *c, const struct json *parts, bool add_b
 	record.count = (uint32_t)(prefix_count + c->tokens.count);
 	chat_record_put_header(&c->records, &record);
 	buf_add(&c->records, buf_text(&words), words.length);
-	buf_release(&words);
 	return 0;
 }
 
@@ -257,7 +256,7 @@ static int write_records(void *arg, struct cache_writer *writer, struct error *e
 static int open_encoder(struct chat_encoder *encoder, struct error *err)
 {
 	char build[DIGEST_HEX], digest[DIGEST_HEX];
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct file_stamp stamp;
 
 	if (digest_cached(digest, &stamp, encoder->tokenizer_path, err) < 0)
@@ -271,7 +270,6 @@ static int open_encoder(struct chat_encoder *encoder, struct error *err)
 	chat_template_describe(encoder->template, &text);
 	digest_bytes(digest, text.data, text.length);
 	encoder->key = xasprintf("chat %s", digest);
-	buf_release(&text);
 	return 0;
 }
 

@@ -171,8 +171,8 @@ static struct json *first_record(const struct corpus *c)
 /* Fails with `problem`, followed by the fields of the first record. */
 static int refuse_fields(const struct corpus *c, const char *problem, struct error *err)
 {
-	struct json *record = first_record(c);
-	struct buf names = { 0 };
+	SCOPED_JSON struct json *record = first_record(c);
+	SCOPED_BUF struct buf names = { 0 };
 	size_t count = 0;
 
 	for (const char *key = NULL; (key = json_next_key(record, key)); count++)
@@ -184,8 +184,6 @@ static int refuse_fields(const struct corpus *c, const char *problem, struct err
 			  "'%s' %s; set data.fields to the fields that hold the text (the first "
 			  "record has: %s)",
 			  c->chunk.path, problem, buf_text(&names));
-	buf_release(&names);
-	json_free(record);
 	return -1;
 }
 

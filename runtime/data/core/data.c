@@ -9,6 +9,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/chat_record.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/text/tokenizer.h"
@@ -90,15 +91,13 @@ double dataset_label_variance(const struct dataset *train, const struct dataset 
 
 void dataset_note(struct dataset *dataset, const char *format, ...)
 {
-	char *earlier = dataset->notes, *line;
+	SCOPED_FREE char *earlier = dataset->notes, *line = NULL;
 	va_list args;
 
 	va_start(args, format);
 	line = xvasprintf(format, args);
 	va_end(args);
 	dataset->notes = xasprintf("%s%s\n", earlier ? earlier : "", line);
-	free(earlier);
-	free(line);
 }
 
 void dataset_release(struct dataset *dataset)

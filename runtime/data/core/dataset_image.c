@@ -108,7 +108,7 @@ static int place_arrays(struct cache_writer *writer, struct span *spans, size_t 
 
 static void put_fields(struct buf *out, const struct dataset *data)
 {
-	struct buf schema = { 0 };
+	SCOPED_BUF struct buf schema = { 0 };
 
 	wire_put_u64(out, data->count);
 	wire_put_u64(out, data->shape.rank);
@@ -128,7 +128,6 @@ static void put_fields(struct buf *out, const struct dataset *data)
 	wire_put_u8(out, data->words != NULL);
 	for (size_t i = 0; data->words && i < data->vocabulary; i++)
 		wire_put_text(out, data->words[i]);
-	buf_release(&schema);
 }
 
 int dataset_image_write(struct cache_writer *writer, const struct dataset *splits,
@@ -214,7 +213,7 @@ static bool names_path(const char *notes, const char *at, const char *path)
 static char *update_notes(const char *notes, struct wire *wire, const struct opt_texts *paths)
 {
 	size_t count = paths && notes[0] ? paths->count : 0;
-	char **before = xcalloc(count + 1, sizeof(*before));
+	SCOPED_FREE char **before = xcalloc(count + 1, sizeof(*before));
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < count; i++)
@@ -232,7 +231,6 @@ static char *update_notes(const char *notes, struct wire *wire, const struct opt
 	}
 	for (size_t i = 0; i < count; i++)
 		free(before[i]);
-	free(before);
 	return out.data;
 }
 
@@ -240,7 +238,7 @@ static char *update_notes(const char *notes, struct wire *wire, const struct opt
 static bool get_split(struct dataset *out, struct wire *wire, const struct mapped *file,
 		      const struct opt_texts *paths)
 {
-	char *notes;
+	SCOPED_FREE char *notes = NULL;
 
 	out->image = true;
 	get_fields(wire, out);
@@ -255,7 +253,6 @@ static bool get_split(struct dataset *out, struct wire *wire, const struct mappe
 	out->shift = get_array(wire, file, true);
 	notes = out->notes;
 	out->notes = update_notes(notes, wire, paths);
-	free(notes);
 	return !wire->failed;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
@@ -154,7 +155,7 @@ static int write_image(void *arg, struct cache_writer *writer, struct error *err
 
 static int load_image(struct conversion *c, struct dataset *const splits[2], struct error *err)
 {
-	char *key = xasprintf("%d%d %s", c->parts[0], c->parts[1], buf_text(&c->key));
+	SCOPED_FREE char *key = xasprintf("%d%d %s", c->parts[0], c->parts[1], buf_text(&c->key));
 	struct cache_request request = { .key = c->uncached ? NULL : key,
 					 .sources = (const char *const *)c->paths.values,
 					 .source_count = c->paths.count,
@@ -171,7 +172,6 @@ static int load_image(struct conversion *c, struct dataset *const splits[2], str
 		    !(splits[i]->tokenizer = tokenizer_read(c->tokenizer, err)))
 			status = -1;
 	cache_file_close(file);
-	free(key);
 	return status;
 }
 

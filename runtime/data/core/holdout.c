@@ -5,6 +5,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "runtime/device/rng.h"
 
 enum { CHUNK = 256, BUCKETS = 4096 };
@@ -22,7 +23,7 @@ size_t holdout_count(size_t count, double share)
 
 static void keep_classes(bool *held, size_t count, const float *labels, size_t classes)
 {
-	bool *known = xcalloc(classes, sizeof(*known));
+	SCOPED_FREE bool *known = xcalloc(classes, sizeof(*known));
 
 	for (size_t i = 0; i < count; i++)
 		known[(size_t)labels[i]] |= !held[i];
@@ -31,7 +32,6 @@ static void keep_classes(bool *held, size_t count, const float *labels, size_t c
 			known[(size_t)labels[i]] = true;
 			held[i] = false;
 		}
-	free(known);
 }
 
 /* Each sample or group has its own random number, so that nearly all stay where they are if the
@@ -55,8 +55,9 @@ static double next_draw(struct draws *draws, size_t i)
 /* Returns the draw at `rank` in ascending order: finds its bucket, and sorts only that. */
 static double select_draw(struct draws *draws, size_t count, size_t rank, double *largest)
 {
-	size_t *sizes = xcalloc(BUCKETS, sizeof(*sizes)), bucket = 0, found = 0;
-	double *members, selected;
+	SCOPED_FREE size_t *sizes = xcalloc(BUCKETS, sizeof(*sizes));
+	size_t bucket = 0, found = 0;
+	SCOPED_FREE double *members = NULL;
 
 	*largest = 0;
 	for (size_t i = 0; i < count; i++) {
@@ -75,10 +76,7 @@ static double select_draw(struct draws *draws, size_t count, size_t rank, double
 			members[found++] = draw;
 	}
 	numbers_sort(members, found);
-	selected = members[rank];
-	free(members);
-	free(sizes);
-	return selected;
+	return members[rank];
 }
 
 bool *holdout_choose_groups(size_t count, double share, uint64_t seed, const uint32_t *groups)
@@ -111,7 +109,7 @@ bool *holdout_choose(size_t count, double share, uint64_t seed, const float *lab
 void holdout_take(struct dataset *dataset, double share, uint64_t seed, enum data_part part)
 {
 	size_t kept = 0;
-	bool *held;
+	SCOPED_FREE bool *held = NULL;
 
 	if (share == 0)
 		return;
@@ -125,5 +123,4 @@ void holdout_take(struct dataset *dataset, double share, uint64_t seed, enum dat
 		dataset->rows[kept++] = (uint32_t)i;
 	}
 	dataset->count = kept;
-	free(held);
 }

@@ -250,7 +250,7 @@ static bool spread_is_lost(const struct spread *spread, size_t samples)
 size_t npy_samples_rounded(const struct npy_file *x, size_t *first)
 {
 	size_t features = numbers_min(features_of(x), EXAMINED), step = probe_step(x), lost = 0;
-	struct spread *spreads;
+	SCOPED_FREE struct spread *spreads = NULL;
 
 	if (npy_file_has_text(x) || x->width < 4 || (x->kind == 'f' && x->width == 4))
 		return 0;
@@ -268,7 +268,6 @@ size_t npy_samples_rounded(const struct npy_file *x, size_t *first)
 	for (size_t i = 0; i < features; i++)
 		if (spread_is_lost(&spreads[i], x->dim[0]) && lost++ == 0)
 			*first = i;
-	free(spreads);
 	return lost;
 }
 

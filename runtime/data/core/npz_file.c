@@ -187,7 +187,7 @@ const struct npz_array *npz_file_find(const struct npz_file *file, const struct 
 	const struct npz_query train = { .labels = query->labels, .name = query->train_name };
 	const struct npz_array *found = choose(file, query);
 	bool held = query->split == NPZ_TEST || query->split == NPZ_VALIDATION;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (found && (!held || found != choose(file, &train)))
 		return found;
@@ -204,7 +204,6 @@ const struct npz_array *npz_file_find(const struct npz_file *file, const struct 
 	for (size_t i = 0; i < file->count && i < LISTED; i++)
 		buf_addf(&text, "%s'%.40s'", i ? ", " : "", file->arrays[i].name);
 	error_set(err, "'%s' %s%s", file->path, text.data, file->count > LISTED ? ", ..." : "");
-	buf_release(&text);
 	return NULL;
 }
 
@@ -297,7 +296,7 @@ static int extract(void *arg, struct cache_writer *writer, struct error *err)
 {
 	struct extraction *from = arg;
 	uint64_t bytes = from->array->bytes, source;
-	char *block = xmalloc(BLOCK);
+	SCOPED_FREE char *block = xmalloc(BLOCK);
 	int status = start_array(from, err) < 0 ? -1 : file_size(&source, from->file->path, err);
 
 	for (uint64_t at = 0; status == 0 && at < bytes; at += BLOCK) {
@@ -310,7 +309,6 @@ static int extract(void *arg, struct cache_writer *writer, struct error *err)
 			status = -1;
 	}
 	end_array(from);
-	free(block);
 	return status;
 }
 

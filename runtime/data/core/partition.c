@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "runtime/data/core/data.h"
 #include "runtime/device/rng.h"
@@ -128,8 +129,9 @@ static void fill_empty_ranks(uint32_t *owner, size_t *sizes, size_t world)
 static void deal_labels(const struct dataset *dataset, const struct labelled *sorted, double alpha,
 			size_t world, uint64_t seed, uint32_t *owner)
 {
-	double *share = xcalloc(world, sizeof(*share));
-	size_t labels, *starts = label_starts(dataset, sorted, &labels);
+	SCOPED_FREE double *share = xcalloc(world, sizeof(*share));
+	size_t labels;
+	SCOPED_FREE size_t *starts = label_starts(dataset, sorted, &labels);
 
 	for (size_t label = 0; label < labels; label++) {
 		struct rng rng = rng_make(seed, RNG_SHARD, label, 0);
@@ -146,8 +148,6 @@ static void deal_labels(const struct dataset *dataset, const struct labelled *so
 				owner[at] = (uint32_t)r;
 		}
 	}
-	free(share);
-	free(starts);
 }
 
 /* A random label among the least assigned ones that the rank does not have yet. */
@@ -171,7 +171,7 @@ static size_t draw_label(const struct rng *rng, uint64_t *counter, const size_t 
 static void deal_hands(const struct rng *rng, size_t classes, size_t world, size_t labels,
 		       bool *held)
 {
-	size_t *dealt = xcalloc(labels, sizeof(*dealt));
+	SCOPED_FREE size_t *dealt = xcalloc(labels, sizeof(*dealt));
 	size_t needed = (labels + world - 1) / world;
 	size_t hand = classes > needed ? classes : needed;
 	uint64_t counter = 0;
@@ -185,7 +185,6 @@ static void deal_hands(const struct rng *rng, size_t classes, size_t world, size
 			dealt[label]++;
 		}
 	}
-	free(dealt);
 }
 
 /* Splits each label equally among the ranks that have it. */
@@ -193,8 +192,9 @@ static void deal_classes(const struct dataset *dataset, const struct labelled *s
 			 size_t classes, size_t world, uint64_t seed, uint32_t *owner)
 {
 	struct rng rng = rng_make(seed, RNG_SHARD, 0, 1);
-	size_t labels, *starts = label_starts(dataset, sorted, &labels);
-	bool *held = xcalloc(world * labels, sizeof(*held));
+	size_t labels;
+	SCOPED_FREE size_t *starts = label_starts(dataset, sorted, &labels);
+	SCOPED_FREE bool *held = xcalloc(world * labels, sizeof(*held));
 
 	deal_hands(&rng, classes, world, labels, held);
 	for (size_t label = 0; label < labels; label++) {
@@ -212,8 +212,6 @@ static void deal_classes(const struct dataset *dataset, const struct labelled *s
 				owner[i] = (uint32_t)r;
 		}
 	}
-	free(starts);
-	free(held);
 }
 
 static void deal_slices(size_t count, size_t world, uint32_t *owner)
@@ -250,16 +248,14 @@ static uint32_t *deal(const struct shard_params *params, const struct dataset *d
 uint32_t *partition_of(const struct shard_params *params, const struct dataset *dataset, int rank,
 		       int world, uint64_t seed, size_t *sizes)
 {
-	struct labelled *sorted = sort_samples(dataset);
-	uint32_t *owner = deal(params, dataset, sorted, (size_t)world, seed, sizes);
+	SCOPED_FREE struct labelled *sorted = sort_samples(dataset);
+	SCOPED_FREE uint32_t *owner = deal(params, dataset, sorted, (size_t)world, seed, sizes);
 	uint32_t *own = xcalloc(dataset->count, sizeof(*own));
 	size_t count = 0;
 
 	for (size_t i = 0; i < dataset->count; i++)
 		if (owner[i] == (uint32_t)rank)
 			own[count++] = sorted[i].sample;
-	free(sorted);
-	free(owner);
 	return own;
 }
 
@@ -277,9 +273,10 @@ uint32_t *partition_test(const struct shard_params *params, const struct dataset
 			 const struct dataset *test, int rank, int world, uint64_t seed,
 			 size_t *count)
 {
-	struct labelled *sorted = sort_samples(train), *tests = sort_samples(test);
-	size_t *sizes = xcalloc((size_t)world, sizeof(*sizes)), low = 0;
-	uint32_t *owner = deal(params, train, sorted, (size_t)world, seed, sizes);
+	SCOPED_FREE struct labelled *sorted = sort_samples(train), *tests = sort_samples(test);
+	SCOPED_FREE size_t *sizes = xcalloc((size_t)world, sizeof(*sizes));
+	size_t low = 0;
+	SCOPED_FREE uint32_t *owner = deal(params, train, sorted, (size_t)world, seed, sizes);
 	uint32_t *own = xcalloc(test->count, sizeof(*own));
 
 	*count = 0;
@@ -296,9 +293,5 @@ uint32_t *partition_test(const struct shard_params *params, const struct dataset
 			    (uint32_t)rank)
 				own[(*count)++] = tests[i].sample;
 	}
-	free(sorted);
-	free(tests);
-	free(sizes);
-	free(owner);
 	return own;
 }

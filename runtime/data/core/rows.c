@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/stream/input.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/scale.h"
@@ -80,7 +81,7 @@ static int open_file(const struct rows_source *source, const void *params,
 {
 	struct file_rows *r = xcalloc(1, sizeof(*r));
 	int fd, status;
-	char *path = input_path(env->path, &fd, err);
+	SCOPED_FREE char *path = input_path(env->path, &fd, err);
 
 	r->base = (struct rows_reader){ .next = next_file, .close = close_file };
 	*out = &r->base;
@@ -92,7 +93,6 @@ static int open_file(const struct rows_source *source, const void *params,
 	if (status == 0)
 		scale_note_inputs(&r->rows.data, env->path);
 	file_close(&fd);
-	free(path);
 	return status;
 }
 

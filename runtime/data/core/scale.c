@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/data.h"
 
 #define FACTOR 1000.0 /* ratio between columns that is worth a note */
@@ -52,7 +53,7 @@ static void find_sizes(const struct dataset *data, double *least, double *most)
 {
 	size_t count = data->shape.dim[0];
 	size_t samples = VALUES / count < SAMPLES ? VALUES / count : SAMPLES;
-	struct column *columns = xcalloc(count, sizeof(*columns));
+	SCOPED_FREE struct column *columns = xcalloc(count, sizeof(*columns));
 
 	samples = samples < data->count ? samples : data->count;
 	for (size_t i = 0; i < samples; i++)
@@ -66,7 +67,6 @@ static void find_sizes(const struct dataset *data, double *least, double *most)
 		*least = fmin(*least, scale_size_of(&columns[i], samples));
 		*most = fmax(*most, scale_size_of(&columns[i], samples));
 	}
-	free(columns);
 }
 
 /* The option `standardise`, if the format has it. */
@@ -123,7 +123,7 @@ static void add_inputs(const struct dataset *data, size_t sample, struct inputs_
 static char *compare_inputs(const struct dataset *data, size_t samples)
 {
 	size_t count = data->shape.dim[0], values = samples * shape_count(&data->shape) / count;
-	struct inputs_seen *channels = xcalloc(count, sizeof(*channels));
+	SCOPED_FREE struct inputs_seen *channels = xcalloc(count, sizeof(*channels));
 	double variance = 0, n = (double)values;
 	char *how = NULL;
 
@@ -144,14 +144,13 @@ static char *compare_inputs(const struct dataset *data, size_t samples)
 	if (!how && samples >= FEWEST && variance > 1e-12 && variance < NARROW * NARROW)
 		how = xasprintf("the values vary at least %.0f times less than in training",
 				1 / sqrt(variance));
-	free(channels);
 	return how;
 }
 
 void scale_note_inputs(struct dataset *data, const char *path)
 {
 	size_t samples = numbers_min(INPUTS, 1 + VALUES / shape_count(&data->shape));
-	char *how;
+	SCOPED_FREE char *how = NULL;
 
 	if (!data->floats || !data->scale || data->count == 0)
 		return;
@@ -161,5 +160,4 @@ void scale_note_inputs(struct dataset *data, const char *path)
 			     "'%s': %s; check that the file has the same units as the training "
 			     "data, such as 0 to 1 or 0 to 255",
 			     path, how);
-	free(how);
 }

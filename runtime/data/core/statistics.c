@@ -8,6 +8,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/text/vocabulary.h"
 
@@ -149,13 +150,12 @@ void statistics_add_words(struct vocabulary *sum, const struct json *part)
 
 struct json *statistics_of_classes(const struct dataset *dataset, size_t least)
 {
-	size_t *counts = xcalloc(dataset->classes + 1, sizeof(*counts));
+	SCOPED_FREE size_t *counts = xcalloc(dataset->classes + 1, sizeof(*counts));
 	struct json *json = json_array_new();
 
 	for (size_t i = 0; i < dataset->count; i++)
 		counts[(size_t)dataset->targets[i]]++;
 	for (size_t i = 0; i < dataset->classes; i++)
 		json_add_count(json, NULL, counts[i] < least ? 0 : counts[i]);
-	free(counts);
 	return json;
 }

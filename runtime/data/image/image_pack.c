@@ -60,8 +60,8 @@ static int pack_pictures(struct packing *p, struct error *err)
 	const struct folder *files = &p->folder.files;
 	struct thread_pool *pool = thread_pool_new(thread_pool_size(0, 1));
 	size_t most = picture_batch_size(p->params, pool), bytes = picture_bytes(p->params);
-	struct picture *pictures = xcalloc(most, sizeof(*pictures));
-	uint8_t *samples = xcalloc(most, bytes);
+	SCOPED_FREE struct picture *pictures = xcalloc(most, sizeof(*pictures));
+	SCOPED_FREE uint8_t *samples = xcalloc(most, bytes);
 	int status = 0;
 
 	for (size_t first = p->folder.loose; status == 0 && first < files->count; first += most) {
@@ -76,8 +76,6 @@ static int pack_pictures(struct packing *p, struct error *err)
 		if (status == 0)
 			status = cache_progress(p->writer, p->bytes_read, err);
 	}
-	free(samples);
-	free(pictures);
 	thread_pool_free(pool);
 	return status;
 }

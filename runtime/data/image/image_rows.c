@@ -6,6 +6,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/stream/input.h"
 #include "lib/system/file.h"
@@ -79,7 +80,7 @@ static void read_chunk(struct image_rows *r, size_t count)
 {
 	const struct dataset *about = r->env.about;
 	size_t bytes = picture_bytes(&r->params);
-	struct picture *pictures = xcalloc(count, sizeof(*pictures));
+	SCOPED_FREE struct picture *pictures = xcalloc(count, sizeof(*pictures));
 	uint8_t *samples = xcalloc(count, bytes);
 	struct mapped file = mapped_own(samples, count * bytes);
 
@@ -95,7 +96,6 @@ static void read_chunk(struct image_rows *r, size_t count)
 	picture_read_all(pictures, count, r->env.pool);
 	for (size_t i = 0; i < count && !r->rows.failed; i++)
 		add_picture(r, &pictures[i], samples);
-	free(pictures);
 }
 
 static int image_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,

@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/schema/schema_table.h"
 
 enum { LISTED = 5 };
@@ -23,7 +24,7 @@ static void take_column(struct column *column, const struct column *from)
 static void omit_unknown(const struct schema_match *match, const struct column_names *found,
 			 struct buf *notes)
 {
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 	size_t count = 0;
 
 	for (size_t i = 0; i < match->width; i++) {
@@ -36,7 +37,6 @@ static void omit_unknown(const struct schema_match *match, const struct column_n
 	if (count)
 		buf_addf(notes, "'%s': ignoring columns that are not in '%s': %s%s\n", match->path,
 			 match->schema->path, buf_text(&names), count > LISTED ? ", ..." : "");
-	buf_release(&names);
 }
 
 static int samples_by_name(const struct schema_match *match, struct column_names *names,

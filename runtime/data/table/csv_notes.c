@@ -9,6 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/data/schema/label.h"
 #include "runtime/data/table/frame.h"
@@ -112,8 +113,9 @@ static void note_alike(const struct frame *train, const char *const *words, size
 void csv_note_labels(const struct frame *train, const struct label_classes *classes,
 		     const struct label_list *labels, bool declared, struct buf *notes)
 {
-	char *where = xasprintf("'%s': %s", train->path, show(train, frame_label(train)).text);
-	const char **words = xcalloc(classes->count, sizeof(*words));
+	SCOPED_FREE char *where =
+		xasprintf("'%s': %s", train->path, show(train, frame_label(train)).text);
+	SCOPED_FREE const char **words = xcalloc(classes->count, sizeof(*words));
 
 	if (!declared)
 		note_classes(train, classes->count, notes);
@@ -124,8 +126,6 @@ void csv_note_labels(const struct frame *train, const struct label_classes *clas
 		words[i] = classes->entries[i].text;
 	if (classes->kind == LABEL_WORDS)
 		note_alike(train, words, classes->count, frame_label(train), notes);
-	free(words);
-	free(where);
 }
 
 void csv_note_categories(const struct frame *train, const struct schema_table *schema,

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/limit.h"
 #include "lib/system/pipeline.h"
@@ -115,7 +116,7 @@ static void merge_strings(struct parse *parse, struct frame_slice *slice, size_t
 	const struct vocabulary *own = &slice->strings[field];
 	struct row_block *block = &slice->block;
 	double *x = row_field(block, parse->file->numbers + field);
-	uint32_t *ids = xcalloc(own->count, sizeof(*ids));
+	SCOPED_FREE uint32_t *ids = xcalloc(own->count, sizeof(*ids));
 	bool words = field + 1 == rows->string_count;
 
 	for (size_t i = 0; i < own->count; i++) {
@@ -136,7 +137,6 @@ static void merge_strings(struct parse *parse, struct frame_slice *slice, size_t
 		block->words[i] = ids[block->words[i]];
 	for (size_t i = 0; !words && i < block->count; i++)
 		x[i] = isnan(x[i]) ? x[i] : ids[(uint32_t)x[i]];
-	free(ids);
 }
 
 static bool column_has_field(const struct column *column, size_t field, size_t last)
@@ -254,7 +254,7 @@ int frame_parse(struct frame *file, struct table_reader *reader, const struct fr
 		struct frame_tally *tally, struct error *err)
 {
 	const struct opt_texts *na = &source->params->na_values;
-	struct parse *parse = xcalloc(1, sizeof(*parse));
+	SCOPED_FREE struct parse *parse = xcalloc(1, sizeof(*parse));
 	struct pipeline pipeline = { take_slice, parse_slice, store_slice, parse };
 	double size = table_reader_progress(reader).total;
 	size_t threads = size > 0 && size < TABLE_SLICE / 4 ? 1 : limit_cpus();
@@ -276,6 +276,5 @@ int frame_parse(struct frame *file, struct table_reader *reader, const struct fr
 		frame_slice_release(&parse->threads[i].slice);
 	pthread_mutex_destroy(&parse->reader_lock);
 	pthread_mutex_destroy(&parse->state_lock);
-	free(parse);
 	return status;
 }

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/table/frame.h"
 
 enum { LISTED = 5 };
@@ -100,7 +101,7 @@ int frame_tally_check_targets(const struct frame_tally *tally, const struct fram
 static int refuse_missing(const struct frame_tally *tally, const struct frame *frame,
 			  struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	size_t listed = 0;
 
 	for (size_t i = 0; i < frame->width; i++) {
@@ -117,7 +118,6 @@ static int refuse_missing(const struct frame_tally *tally, const struct frame *f
 	if (listed > LISTED)
 		buf_addf(&text, ", and %zu more with missing values", listed - LISTED);
 	error_set(err, "'%s':%s; set data.missing to mean or drop", frame->path, buf_text(&text));
-	buf_release(&text);
 	return -1;
 }
 

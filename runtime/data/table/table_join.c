@@ -191,7 +191,7 @@ static void add_normalised(struct buf *out, const char *id)
 static char *digest_ids(const char *key, const struct row_id *ids, size_t count)
 {
 	char *digests = xcalloc(count + 1, JOIN_DIGITS), hex[DIGEST_HEX];
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	for (size_t i = 0; i < count; i++) {
 		text.length = 0;
@@ -204,7 +204,6 @@ static char *digest_ids(const char *key, const struct row_id *ids, size_t count)
 		digest_bytes(hex, text.data, text.length);
 		memcpy(digests + i * JOIN_DIGITS + JOIN_EXACT, hex, JOIN_LOOSE);
 	}
-	buf_release(&text);
 	return digests;
 }
 
@@ -238,9 +237,10 @@ static void order_splits(uint32_t **order, const struct row_id *ids, struct fram
 			 struct frame *test, double share, uint64_t seed)
 {
 	size_t count = frame->count;
-	bool *drawn = holdout_choose(count, share, seed, NULL, 0);
-	bool *held = xcalloc(count, sizeof(*held));
-	uint32_t *sample = xcalloc(count, sizeof(*sample)), sizes[2] = { 0 }, used[2] = { 0 };
+	SCOPED_FREE bool *drawn = holdout_choose(count, share, seed, NULL, 0);
+	SCOPED_FREE bool *held = xcalloc(count, sizeof(*held));
+	SCOPED_FREE uint32_t *sample = xcalloc(count, sizeof(*sample));
+	uint32_t sizes[2] = { 0 }, used[2] = { 0 };
 
 	for (size_t i = 0; i < count; i++)
 		held[ids[i].row] = drawn[i];
@@ -254,9 +254,6 @@ static void order_splits(uint32_t **order, const struct row_id *ids, struct fram
 		order[drawn[i]][used[drawn[i]]++] = sample[ids[i].row];
 	if (test)
 		frame_split(frame, held, test);
-	free(sample);
-	free(held);
-	free(drawn);
 }
 
 int table_join_select(struct table_join *join, size_t part, struct frame *frame, struct frame *test,

@@ -246,7 +246,7 @@ int chat_template_prompt(struct chat_template *template, const struct json *mess
 			 struct buf *out, struct error *err)
 {
 	struct buf record = { 0 };
-	struct json *result;
+	SCOPED_JSON struct json *result = NULL;
 
 	if (start_renderer(template, err) < 0)
 		return -1;
@@ -258,7 +258,6 @@ int chat_template_prompt(struct chat_template *template, const struct json *mess
 	if (!result)
 		return -1;
 	buf_addf(out, "%s", json_text(result));
-	json_free(result);
 	return 0;
 }
 

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 
 int component_each(const struct json *component, const char *list, component_visit *visit,
@@ -43,7 +44,7 @@ bool component_has(const struct json *object, const char *key, const char *text)
 int component_refuse(struct error *err, const char *format, ...)
 {
 	va_list args;
-	char *subject;
+	SCOPED_FREE char *subject = NULL;
 
 	va_start(args, format);
 	subject = xvasprintf(format, args);
@@ -52,6 +53,5 @@ int component_refuse(struct error *err, const char *format, ...)
 	error_set(err,
 		  "%.200s is not supported; train with a PyTorch script (model.script) instead",
 		  subject);
-	free(subject);
 	return -1;
 }

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 enum { ESCAPE = 6 }; /* length of \uXXXX */
 
@@ -147,7 +148,7 @@ static int rewrite_line(const char *at, const char *end, struct buf *out, struct
 struct json *json_line_parse(const char *line, size_t length, struct error *err)
 {
 	const char *end = line + length, *start = skip_blanks(line, end);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct json *record = NULL;
 	struct error reason;
 
@@ -167,7 +168,6 @@ struct json *json_line_parse(const char *line, size_t length, struct error *err)
 		if (!record) /* the column in the reason is that of the rewritten line */
 			error_set(err, "invalid JSON:%s", strchr(reason.text, ':') + 1);
 	}
-	buf_release(&text);
 	return record;
 }
 

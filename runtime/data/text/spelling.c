@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/unicode.h"
 
@@ -125,7 +126,7 @@ static int by_text(const void *a, const void *b)
 bool spelling_find_variants(const char *const *words, size_t count, const char **one,
 			    const char **other)
 {
-	struct folded *folded = xcalloc(count, sizeof(*folded));
+	SCOPED_FREE struct folded *folded = xcalloc(count, sizeof(*folded));
 	bool found = false;
 
 	for (size_t i = 0; i < count; i++)
@@ -138,6 +139,5 @@ bool spelling_find_variants(const char *const *words, size_t count, const char *
 	}
 	for (size_t i = 0; i < count; i++)
 		free(folded[i].text);
-	free(folded);
 	return found;
 }

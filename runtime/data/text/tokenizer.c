@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 #include "runtime/data/text/added_tokens.h"
 #include "runtime/data/text/bpe.h"
@@ -286,7 +287,7 @@ struct tokenizer *tokenizer_read(const char *path, struct error *err)
 {
 	struct buf text = { 0 };
 	struct tokenizer *t;
-	struct json *file;
+	SCOPED_JSON struct json *file = NULL;
 
 	if (file_read(&text, path, LARGEST_FILE, err) < 0) {
 		buf_release(&text);
@@ -300,7 +301,6 @@ struct tokenizer *tokenizer_read(const char *path, struct error *err)
 		tokenizer_free(t);
 		t = NULL;
 	}
-	json_free(file);
 	return t;
 }
 

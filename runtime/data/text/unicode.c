@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/log.h"
 
 enum { ZERO_WIDTH_NON_JOINER = 0x200c, ZERO_WIDTH_JOINER = 0x200d };
@@ -90,7 +91,7 @@ bool unicode_is_word(uint32_t code)
 
 void unicode_add_nfc(struct buf *out, const char *text, size_t length)
 {
-	utf8proc_uint8_t *composed = NULL;
+	SCOPED_FREE utf8proc_uint8_t *composed = NULL;
 	utf8proc_ssize_t count =
 		utf8proc_map((const utf8proc_uint8_t *)text, (utf8proc_ssize_t)length, &composed,
 			     UTF8PROC_STABLE | UTF8PROC_COMPOSE);
@@ -98,7 +99,6 @@ void unicode_add_nfc(struct buf *out, const char *text, size_t length)
 	if (count < 0) /* the text is valid UTF-8, so memory has run out */
 		abort();
 	buf_add(out, composed, (size_t)count);
-	free(composed);
 }
 
 uint32_t unicode_casefold(uint32_t code)

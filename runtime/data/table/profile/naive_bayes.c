@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/table/profile/profile.h"
 
 enum { MOST_SAMPLES = 4000, MOST_CLASSES = 64 };
@@ -40,8 +41,8 @@ static void add_words(const struct feature *feature, const struct feature *label
 		      double *scores)
 {
 	size_t classes = label->levels;
-	double *times = xcalloc(classes * feature->levels, sizeof(*times));
-	double *totals = xcalloc(classes, sizeof(*totals));
+	SCOPED_FREE double *times = xcalloc(classes * feature->levels, sizeof(*times));
+	SCOPED_FREE double *totals = xcalloc(classes, sizeof(*totals));
 
 	for (size_t i = 0; i < samples; i += 2) {
 		times[(size_t)label->x[i] * feature->levels + (size_t)feature->x[i]]++;
@@ -52,8 +53,6 @@ static void add_words(const struct feature *feature, const struct feature *label
 			scores[i * classes + c] +=
 				log((times[c * feature->levels + (size_t)feature->x[i]] + 1) /
 				    (totals[c] + (double)feature->levels));
-	free(times);
-	free(totals);
 }
 
 struct normal {

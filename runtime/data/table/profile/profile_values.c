@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/config/setting.h"
 #include "runtime/data/schema/label.h"
@@ -245,7 +246,7 @@ void profile_add_na(struct profile *profile, char *cell)
 
 void profile_count_values(struct profile *profile)
 {
-	struct tally *tallies = xcalloc(profile->width, sizeof(*tallies));
+	SCOPED_FREE struct tally *tallies = xcalloc(profile->width, sizeof(*tallies));
 
 	count_columns(profile, tallies);
 	for (size_t at = 0; at < profile->width; at++)
@@ -254,5 +255,4 @@ void profile_count_values(struct profile *profile)
 				profile_add_na(profile, tallies[at].words[i]);
 	if (profile->rules.na_count > profile->na_given)
 		count_columns(profile, tallies);
-	free(tallies);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/schema/schema_match.h"
 #include "runtime/data/schema/schema_table.h"
 #include "runtime/data/table/syntax/dialect.h"
@@ -87,7 +88,7 @@ bool ahead_is_wanted(const struct table_layout *layout, const char *name)
 {
 	const struct schema_table *model = layout->model;
 	size_t count;
-	const char **named = recipe_names(layout->params, &count);
+	SCOPED_FREE const char **named = recipe_names(layout->params, &count);
 	bool wanted = false;
 
 	for (size_t i = 0; i < count; i++)
@@ -98,7 +99,6 @@ bool ahead_is_wanted(const struct table_layout *layout, const char *name)
 		if (column->kind != CELL_OMITTED && column->name)
 			wanted = wanted || strcmp(column->name, name) == 0;
 	}
-	free(named);
 	return wanted;
 }
 
@@ -126,7 +126,7 @@ static struct header first_as_header(const struct ahead *ahead)
 static struct header recipe_header(const struct ahead *ahead, const struct table_params *params)
 {
 	struct header header = { .width = ahead->records[0].count };
-	const char **named;
+	SCOPED_FREE const char **named = NULL;
 	size_t count;
 
 	if (params->version == 1 || params->header == HEADER_NO) {
@@ -138,9 +138,7 @@ static struct header recipe_header(const struct ahead *ahead, const struct table
 	if (params->header == HEADER_YES)
 		return first_as_header(ahead);
 	named = recipe_names(params, &count);
-	header = guess_header(ahead, params, 0, named, count);
-	free(named);
-	return header;
+	return guess_header(ahead, params, 0, named, count);
 }
 
 /* Returns the record that names the model's columns, perhaps below titles, or ahead->count. */

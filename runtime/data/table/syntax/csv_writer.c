@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/log.h"
 #include "runtime/data/text/vocabulary.h"
 
@@ -101,7 +102,7 @@ static char *claim_variant(struct vocabulary *used, const struct vocabulary *res
 void csv_writer_unique(struct csv_writer *writer, char **names, size_t count,
 		       const struct vocabulary *reserved)
 {
-	bool *kept = xcalloc(count, sizeof(*kept));
+	SCOPED_FREE bool *kept = xcalloc(count, sizeof(*kept));
 	struct vocabulary used = { 0 };
 
 	/* Unique names are claimed first, so that no variant displaces them. */
@@ -124,5 +125,4 @@ void csv_writer_unique(struct csv_writer *writer, char **names, size_t count,
 		names[i] = variant;
 	}
 	vocabulary_release(&used);
-	free(kept);
 }

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/schema/schema_table.h"
 #include "runtime/data/table/syntax/table_layout.h"
 #include "runtime/data/table/syntax/table_params.h"
@@ -344,14 +345,13 @@ static int choose_columns(struct survey *s, struct error *err)
 int json_columns_find(struct json_columns *out, const struct table_layout *layout, const char *text,
 		      size_t length, struct buf *notes, struct error *err)
 {
-	struct buf unused = { 0 };
+	SCOPED_BUF struct buf unused = { 0 };
 	struct survey s = { .layout = layout, .out = out, .notes = notes ? notes : &unused };
 	int status = survey_lines(&s, text, length, err) < 0 ? -1 : choose_columns(&s, err);
 
 	vocabulary_release(&s.names);
 	free(s.fields);
 	buf_release(&s.name);
-	buf_release(&unused);
 	return status;
 }
 

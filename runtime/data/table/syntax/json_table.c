@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/table/syntax/json_columns.h"
 #include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/table/syntax/table_slice.h"
@@ -62,7 +63,7 @@ static void report_new(struct json_row *row)
 
 static int set_cell(struct json_row *row, uint32_t column, const char *text, struct error *err)
 {
-	struct buf composed = { 0 };
+	SCOPED_BUF struct buf composed = { 0 };
 
 	if (row->cells[column][0])
 		return error_set(err, "the field '%s' occurs twice", row->name.data);
@@ -72,7 +73,6 @@ static int set_cell(struct json_row *row, uint32_t column, const char *text, str
 		text = composed.data;
 	}
 	row->cells[column] = table_slice_store(row->slice, text, strlen(text));
-	buf_release(&composed);
 	return 0;
 }
 
@@ -174,10 +174,9 @@ static int json_table_split(struct table_slice *slice, char *line, size_t length
 			    struct error *err)
 {
 	struct json_row row = { .slice = slice, .columns = slice->layout->state, .cells = fields };
-	struct json *record = json_line_parse(line, length, err);
+	SCOPED_JSON struct json *record = json_line_parse(line, length, err);
 	int status = record ? take_object(&row, record, err) : -1;
 
-	json_free(record);
 	buf_release(&row.name);
 	return status;
 }

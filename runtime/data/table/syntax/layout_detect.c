@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/table/syntax/ahead.h"
 #include "runtime/data/table/syntax/boundary.h"
 #include "runtime/data/table/syntax/table_params.h"
@@ -132,7 +133,7 @@ static bool split_comment(struct look *look, const char *text, char delimiter)
 	struct table_layout *layout = look->layout;
 	struct record_reader reader = { .delimiter = delimiter,
 					.plain_quotes = !layout->params->quote };
-	char *line = xasprintf("%.*s", (int)strcspn(text, "\n"), text);
+	SCOPED_FREE char *line = xasprintf("%.*s", (int)strcspn(text, "\n"), text);
 	struct error ignored;
 	struct record names;
 	bool fits;
@@ -148,7 +149,6 @@ static bool split_comment(struct look *look, const char *text, char delimiter)
 	for (size_t i = 0; fits && i < layout->width; i++)
 		layout->names[i] = xstrdup(names.fields[i]);
 	record_release(&reader);
-	free(line);
 	return fits;
 }
 
