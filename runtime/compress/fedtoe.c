@@ -3,6 +3,7 @@
  * together: the bit allocation of Wang et al., "Quantized federated learning under transmission
  * delay and outage constraints" (FedTOE), IEEE JSAC 2022. Every message carries its width.
  */
+#include "lib/base/scoped.h"
 #include "runtime/compress/core/compress.h"
 
 #include <stdlib.h>
@@ -81,7 +82,7 @@ static void fedtoe_derive(void *params, const struct compress_network *network, 
 			  struct buf *note)
 {
 	struct fedtoe_params *fedtoe = params;
-	int *bits = xcalloc((size_t)network->world, sizeof(*bits));
+	SCOPED_FREE int *bits = xcalloc((size_t)network->world, sizeof(*bits));
 
 	find_widths(fedtoe, network, bits);
 	for (int i = 1; i < network->world; i++)
@@ -96,7 +97,6 @@ static void fedtoe_derive(void *params, const struct compress_network *network, 
 		for (int i = 0; i < network->world; i++)
 			buf_addf(note, " %d", bits[i]);
 	}
-	free(bits);
 }
 
 static bool fedtoe_is_uneven(const void *params)

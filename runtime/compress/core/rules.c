@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/compress.h"
 
@@ -16,7 +17,7 @@ static const struct opt options[] = { { "match", OPT_TEXT, offsetof(struct compr
 static bool read_rule(struct compress_rules *rules, struct settings *given, const char *key,
 		      struct settings *resolved, struct problems *problems)
 {
-	char *match_key;
+	SCOPED_FREE char *match_key = NULL;
 	struct compress_rule *rule;
 	const struct setting *where;
 
@@ -31,7 +32,6 @@ static bool read_rule(struct compress_rules *rules, struct settings *given, cons
 		rule->place = where->value_location;
 	opt_read(options, given, key, rule, resolved, problems);
 	registry_read(&compressors, given, key, "scheme", NULL, &rule->scheme, resolved, problems);
-	free(match_key);
 	return true;
 }
 
