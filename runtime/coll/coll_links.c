@@ -64,7 +64,7 @@ static void post_receives(struct measurement *m)
 /* Sends each peer the time, and then the first peer->out of `bytes`. */
 static int exchange(struct measurement *m, const void *bytes, struct error *err)
 {
-	struct buf stamp = { 0 };
+	SCOPED_BUF struct buf stamp = { 0 };
 	struct error later;
 	int status = 0;
 
@@ -91,7 +91,6 @@ static int exchange(struct measurement *m, const void *bytes, struct error *err)
 		m->delay_sum += delay;
 	}
 	m->exchanges++;
-	buf_release(&stamp);
 	return status;
 }
 

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
@@ -110,8 +111,8 @@ static int time_fanout(struct measurement *m, int peers, size_t bytes, double al
 	const struct group *group = m->group;
 	struct coll_call call = { .net = m->net, .group = group, .kind = COLL_MEASURE };
 	struct coll_lane lane = coll_lane_new(2 * (size_t)peers);
-	unsigned char *buffer = xcalloc((size_t)peers + 1, bytes);
-	float *took = xcalloc((size_t)group->count, sizeof(*took));
+	SCOPED_FREE unsigned char *buffer = xcalloc((size_t)peers + 1, bytes);
+	SCOPED_FREE float *took = xcalloc((size_t)group->count, sizeof(*took));
 	double begin = clock_now(), mean = 0, longest = 0;
 	int status;
 
@@ -130,8 +131,6 @@ static int time_fanout(struct measurement *m, int peers, size_t bytes, double al
 		longest = fmax(longest, took[i]);
 	}
 	*seconds = fmax(mean, longest - alpha_s);
-	free(buffer);
-	free(took);
 	return status;
 }
 
