@@ -171,12 +171,11 @@ static void list_intact(struct listing *listing, const char *name, const char *p
 	struct selection_item item = { .whole = count,
 				       .ranges = { .length = count, .stride = count, .count = 1 },
 				       .count = count };
-	char *stored = xasprintf("%s%s%s", name, part ? "@" : "", part ? part : "");
+	SCOPED_FREE char *stored = xasprintf("%s%s%s", name, part ? "@" : "", part ? part : "");
 
 	checkpoint_arrays_flat(&listing->whole, "", stored, NULL, count);
 	if (x && count)
 		add_item(listing, name, stored, x, &item);
-	free(stored);
 }
 
 /* Returns true if the array refers to the rank's tensors, buckets or fragments, even if it happens
@@ -193,7 +192,7 @@ static void name_part(char name[PART_NAME], const struct checkpoint_parts *parts
 	size_t count;
 	const struct tensor *tensors = model_tensors(parts->backend->model, &count);
 	const size_t *index = parts->position.index;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	char digest[DIGEST_HEX];
 
 	buf_addf(&text, "%zu %zu", index[AXIS_STAGE], index[AXIS_TENSOR]);
@@ -202,7 +201,6 @@ static void name_part(char name[PART_NAME], const struct checkpoint_parts *parts
 	digest_bytes(digest, text.data, text.length);
 	memcpy(name, digest, PART_NAME - 1);
 	name[PART_NAME - 1] = '\0';
-	buf_release(&text);
 }
 
 static void summarise(struct summary *summary, const struct checkpoint_parts *parts,
@@ -374,13 +372,12 @@ static void add_shared(const struct checkpoint_parts *parts, const float *mean,
 static size_t measure_model_head(const struct checkpoint_parts *parts)
 {
 	struct listing model = { 0 };
-	struct buf head = { 0 };
+	SCOPED_BUF struct buf head = { 0 };
 	size_t length;
 
 	checkpoint_arrays_add(&model.whole, "", backend_undivided(parts->backend), NULL);
 	add_head(&head, &model, parts->backend->report.schema);
 	length = head.length;
-	buf_release(&head);
 	checkpoint_arrays_release(&model.whole);
 	return length;
 }

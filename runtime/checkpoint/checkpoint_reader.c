@@ -266,13 +266,12 @@ static void reader_spool(struct checkpoint_reader *reader, struct state_spool *s
 static void reader_add_own(struct checkpoint_reader *reader)
 {
 	const struct state_spool *own = &reader->own;
-	struct buf piece = { 0 };
+	SCOPED_BUF struct buf piece = { 0 };
 
 	for (size_t at = 0; at < own->length && !reader->failed; at += piece.length) {
 		reader->failed = state_spool_read(own, at, &piece, &reader->problem) < 0;
 		reader_add(reader, OWN, own->length, piece.data, piece.length);
 	}
-	buf_release(&piece);
 }
 
 void checkpoint_reader_take(struct checkpoint_reader *reader, const struct control_chunk *chunk)
