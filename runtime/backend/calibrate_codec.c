@@ -1,4 +1,5 @@
 /* Measures the throughput and ratio of a recipe's compressor on synthetic gradients. */
+#include "lib/base/scoped.h"
 #include "runtime/backend/calibrate.h"
 
 #include <assert.h>
@@ -180,7 +181,7 @@ void calibrate_codec(struct cost_codec *out, const struct job *job, const struct
 				 .count = whole,
 				 .steps = steps };
 	struct trial trial = { .count = whole < COUNT_MOST ? whole : COUNT_MOST };
-	struct coder_span *spans = job_spans(model, &env.span_count);
+	SCOPED_FREE struct coder_span *spans = job_spans(model, &env.span_count);
 	bool factors, opaque;
 
 	*out = (struct cost_codec){ 0 };
@@ -210,5 +211,4 @@ void calibrate_codec(struct cost_codec *out, const struct job *job, const struct
 	free(trial.y);
 	free(trial.message);
 	coder_free(trial.coder);
-	free(spans);
 }

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/state_spool.h"
 #include "lib/system/file.h"
@@ -19,12 +20,11 @@
 /* Restores script.pt, if it is next to the model file. It has the tensors that are not trained. */
 static int restore_script(struct backend *backend, const char *model, struct error *err)
 {
-	char *path = path_sibling(model, CHECKPOINT_SCRIPT);
+	SCOPED_FREE char *path = path_sibling(model, CHECKPOINT_SCRIPT);
 	struct state_spool state = { .fd = open(path, O_RDONLY | O_CLOEXEC) };
 	int status = state.fd < 0 ? 0 : backend->ops->restore(backend, &state, err);
 
 	file_close(&state.fd);
-	free(path);
 	return status;
 }
 

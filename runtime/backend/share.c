@@ -88,12 +88,11 @@ size_t shares_first(const struct shares *shares, unsigned rank)
 
 void shares_log(const struct shares *shares)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	for (size_t r = 0; r < shares->world; r++)
 		buf_addf(&text, " %.0f", shares->samples[r]);
 	log_info("batch size per rank:%s", buf_text(&text));
-	buf_release(&text);
 }
 
 void shares_release(struct shares *shares)
