@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/sock.h"
 
 struct network {
@@ -183,7 +184,7 @@ static char *from_routes(const struct address_hints *hints)
 static char *from_network(const struct address_hints *hints, struct error *err)
 {
 	struct network network;
-	struct buf seen = { 0 };
+	SCOPED_BUF struct buf seen = { 0 };
 	char *picked;
 
 	if (parse_network(&network, hints->network) < 0) {
@@ -198,7 +199,6 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 	if (!picked)
 		error_set(err, "this host has no address in network '%s'; its addresses are %s",
 			  hints->network, buf_text(&seen));
-	buf_release(&seen);
 	return picked;
 }
 

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -68,7 +69,7 @@ int cache_map_files(const struct control_plan *plan, struct job *job, struct err
 {
 	size_t count;
 	int status = 0;
-	char ***files = job_files(job, &count);
+	SCOPED_FREE char ***files = job_files(job, &count);
 
 	for (size_t i = 0; i < count && plan->cache_dir[0]; i++) {
 		for (uint32_t k = 0; k < plan->files; k++) {
@@ -80,6 +81,5 @@ int cache_map_files(const struct control_plan *plan, struct job *job, struct err
 			break;
 		}
 	}
-	free(files);
 	return status;
 }

@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -47,10 +48,9 @@ static char *next_lease(DIR *dir, const char *leases, const char *prefix)
 
 static void remove_record(const char *lease)
 {
-	char *record = xasprintf("%s" LOCK_RECORD, lease);
+	SCOPED_FREE char *record = xasprintf("%s" LOCK_RECORD, lease);
 
 	unlink(record);
-	free(record);
 }
 
 /* Removes the leases of this host's killed processes. A new lease may not be locked yet. */
@@ -73,7 +73,7 @@ static void take_lease(const char *leases, const char *run)
 {
 	struct utsname here;
 	struct error err;
-	char *prefix;
+	SCOPED_FREE char *prefix = NULL;
 
 	uname(&here);
 	prefix = xasprintf("%s-", here.nodename);
@@ -82,17 +82,15 @@ static void take_lease(const char *leases, const char *run)
 	if (dir_make(leases, &err) < 0 || lock_take(&own.lock, own.path, &err) != 0)
 		log_debug("cannot lock the cache: %s", err.text);
 	remove_expired(leases, prefix);
-	free(prefix);
 }
 
 void cache_lease_take(const char *run)
 {
 	struct error ignored;
-	char *leases = run && *run ? cache_path("leases", ".", &ignored) : NULL;
+	SCOPED_FREE char *leases = run && *run ? cache_path("leases", ".", &ignored) : NULL;
 
 	if (leases)
 		take_lease(leases, run);
-	free(leases);
 }
 
 void cache_lease_add(const char *digest)
@@ -113,7 +111,7 @@ void cache_lease_end(void)
 
 bool cache_lease_covers(const char *cache, const char *digest)
 {
-	char *leases = path_join(cache, "leases");
+	SCOPED_FREE char *leases = path_join(cache, "leases");
 	DIR *dir = opendir(leases);
 	bool covered = false;
 
@@ -126,6 +124,5 @@ bool cache_lease_covers(const char *cache, const char *digest)
 				    strstr(buf_text(&digests), digest) && lock_is_held(path, NULL));
 		buf_release(&digests);
 	}
-	free(leases);
 	return covered;
 }

@@ -40,10 +40,9 @@ static bool starts_with_digest(const char *text)
 
 static DIR *open_folder(const struct cache_store *store, const char *name)
 {
-	char *path = path_join(store->directory, name);
+	SCOPED_FREE char *path = path_join(store->directory, name);
 	DIR *folder = opendir(path);
 
-	free(path);
 	return folder;
 }
 
@@ -263,7 +262,7 @@ static bool is_current(const struct cache_store *store, const char *digest)
 
 static struct json *version_new(const struct cache_store *store, size_t file, const char *digest)
 {
-	char *path = xasprintf("%s/data/%s", store->directory, digest);
+	SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, digest);
 	struct json *version = json_object_new();
 	struct error ignored;
 	uint64_t bytes = 0;
@@ -272,7 +271,6 @@ static struct json *version_new(const struct cache_store *store, size_t file, co
 	json_add_count(version, "file", file);
 	json_add_text(version, "digest", digest);
 	json_add_count(version, "bytes", bytes);
-	free(path);
 	return version;
 }
 
@@ -297,7 +295,7 @@ struct json *cache_store_versions(const struct cache_store *store)
 void cache_store_extend(const struct cache_store *store, struct store_file *file,
 			const char *digest)
 {
-	char *path = xasprintf("%s/data/%s", store->directory, digest);
+	SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, digest);
 	int from = open(path, O_RDONLY | O_CLOEXEC);
 	off_t offset = (off_t)file->held;
 
@@ -306,7 +304,6 @@ void cache_store_extend(const struct cache_store *store, struct store_file *file
 		while (sendfile(file->partial, from, &offset, COPY_BYTES) > 0)
 			file->held = (uint64_t)offset;
 	file_close(&from);
-	free(path);
 }
 
 static size_t count_origins(const struct cache_store *store, const char *digest)
@@ -322,17 +319,14 @@ static size_t count_origins(const struct cache_store *store, const char *digest)
 void cache_store_remove(const struct cache_store *store, const struct store_file *file,
 			const char *digest)
 {
-	char *record = record_path(store, file->origin, digest);
-	char *path = xasprintf("%s/data/%s", store->directory, digest);
-	char *partial = xasprintf("%s.part", path);
+	SCOPED_FREE char *record = record_path(store, file->origin, digest);
+	SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, digest);
+	SCOPED_FREE char *partial = xasprintf("%s.part", path);
 
 	if (file_exists(record) &&
 	    (count_origins(store, digest) > 1 || (!cache_lease_covers(store->directory, digest) &&
 						  remove_unused(path) && remove_unused(partial))))
 		rmdir(record);
-	free(partial);
-	free(path);
-	free(record);
 }
 
 static int fail_to_write(struct store_file *file, struct error *err)

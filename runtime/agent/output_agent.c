@@ -116,14 +116,13 @@ static int serve(struct output_agent *agent, struct error *err)
 /* The orchestrator reads the error only once it has sent all its files. */
 static void report(struct output_stream *stream, struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	int type = 0;
 
 	wire_put_text(&text, err->text);
 	if (output_send(stream, OUTPUT_ERROR, &text, err) == 0)
 		while (type >= 0)
 			type = output_receive(stream, err);
-	buf_release(&text);
 }
 
 int output_agent_main(void)

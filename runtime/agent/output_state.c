@@ -13,6 +13,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/output_files.h"
 #include "lib/system/clock.h"
@@ -67,10 +68,11 @@ static uint32_t check_zip(int fd, uint64_t size)
 /* The header of a safetensors file gives the offsets of all its tensors. */
 static uint32_t check_safetensors(int fd, uint64_t size)
 {
-	char start[8] = { 0 }, *text;
+	char start[8] = { 0 };
+	SCOPED_FREE char *text = NULL;
 	struct wire wire = wire_reader(start, sizeof(start));
 	uint64_t length = pread(fd, start, sizeof(start), 0) < 0 ? 0 : wire_get_u64(&wire);
-	struct json *header = NULL;
+	SCOPED_JSON struct json *header = NULL;
 	struct error ignored;
 	uint32_t state;
 
@@ -88,8 +90,6 @@ static uint32_t check_safetensors(int fd, uint64_t size)
 		if (offsets && json_count(json_at(offsets, 1), 0) > size - sizeof(start) - length)
 			state = OUTPUT_TRUNCATED;
 	}
-	json_free(header);
-	free(text);
 	return state;
 }
 

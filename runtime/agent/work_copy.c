@@ -99,7 +99,7 @@ static int make_file(const char *temporary, const char *path, const struct snaps
 static int write_entry(const struct update *update, const char *path,
 		       const struct snapshot_entry *entry, struct error *err)
 {
-	char *temporary = temporary_path(update);
+	SCOPED_FREE char *temporary = temporary_path(update);
 	int status;
 
 	unlink(temporary);
@@ -108,7 +108,6 @@ static int write_entry(const struct update *update, const char *path,
 	if (status == 0)
 		status = move_into_place(temporary, path, err);
 	unlink(temporary);
-	free(temporary);
 	return status;
 }
 
@@ -262,11 +261,9 @@ static int update_locked(struct update *update, const char *directory, struct er
 /* A new copy is absent, or has nothing but restored outputs. */
 static bool is_new(const char *copy)
 {
-	char *mark = path_join(copy, RESTORED);
-	bool is = !file_exists(copy) || unlink(mark) == 0;
+	SCOPED_FREE char *mark = path_join(copy, RESTORED);
 
-	free(mark);
-	return is;
+	return !file_exists(copy) || unlink(mark) == 0;
 }
 
 /* Gives the lock the time at which the copy was created: later files count as the program's. */
@@ -314,7 +311,7 @@ int work_copy_create(const char *copy, struct error *err)
 
 void work_copy_omit_installed(struct output_files *files, const char *copy)
 {
-	char *list_path = path_join(copy, INSTALLED);
+	SCOPED_FREE char *list_path = path_join(copy, INSTALLED);
 	struct checksums installed = { 0 };
 	struct error ignored;
 	size_t kept = 0;
@@ -336,7 +333,6 @@ void work_copy_omit_installed(struct output_files *files, const char *copy)
 	}
 	files->count = kept;
 	checksums_release(&installed);
-	free(list_path);
 }
 
 int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err)
