@@ -16,6 +16,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -82,7 +83,7 @@ void cache_space_remove(const char *path)
 
 static struct cache_entry describe_entry(char *path)
 {
-	char *name = xasprintf("%s" CACHE_SEAL, path);
+	SCOPED_FREE char *name = xasprintf("%s" CACHE_SEAL, path);
 	struct cache_entry entry = { .path = path };
 	struct stat file, seal;
 
@@ -90,7 +91,6 @@ static struct cache_entry describe_entry(char *path)
 		entry.bytes = (uint64_t)file.st_size;
 		entry.used = lstat(name, &seal) == 0 && seal.st_size ? seal.st_mtime : 0;
 	}
-	free(name);
 	return entry;
 }
 

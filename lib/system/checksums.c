@@ -49,7 +49,7 @@ const char *checksums_find(const struct checksums *list, const char *name)
 int checksums_read(struct checksums *out, const char *path, struct error *err)
 {
 	struct checksums list = { 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	int status = file_read(&text, path, LARGEST, err);
 
 	for (char *line = text.data, *end; status == 0 && line && *line; line = end + 1) {
@@ -68,7 +68,6 @@ int checksums_read(struct checksums *out, const char *path, struct error *err)
 		*out = list;
 	else
 		checksums_release(&list);
-	buf_release(&text);
 	return status;
 }
 

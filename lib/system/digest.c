@@ -12,6 +12,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 enum { SHA256_BYTES = (DIGEST_HEX - 1) / 2, CHUNK = 1 << 16 };
 
@@ -94,7 +95,7 @@ int digest_prefix(char hex[DIGEST_HEX], const char *path, uint64_t length, struc
 {
 	FILE *file = fopen(path, "rbe");
 	struct digest *digest;
-	char *chunk;
+	SCOPED_FREE char *chunk = NULL;
 	size_t got;
 	int status = 0;
 
@@ -110,7 +111,6 @@ int digest_prefix(char hex[DIGEST_HEX], const char *path, uint64_t length, struc
 	} else {
 		digest_end(digest, hex);
 	}
-	free(chunk);
 	fclose(file);
 	return status;
 }

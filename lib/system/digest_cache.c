@@ -89,12 +89,10 @@ void file_stamp_settle(const struct file_stamp *stamp)
 /* The cache has one entry per inode. Returns NULL for a file that is not cached. */
 static char *entry_path(const struct file_stamp *stamp)
 {
-	char *name = xasprintf("%" PRIx64 "-%" PRIx64, stamp->device, stamp->inode);
+	SCOPED_FREE char *name = xasprintf("%" PRIx64 "-%" PRIx64, stamp->device, stamp->inode);
 	struct error ignored;
-	char *path = stamp->bytes < CACHED_BYTES ? NULL : cache_path("digests", name, &ignored);
 
-	free(name);
-	return path;
+	return stamp->bytes < CACHED_BYTES ? NULL : cache_path("digests", name, &ignored);
 }
 
 /* An entry is this text followed by the digest. */
@@ -122,17 +120,14 @@ static bool entry_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
 /* Failure only costs time later. */
 static void entry_write(const char hex[DIGEST_HEX], const struct file_stamp *stamp)
 {
-	char *path = entry_path(stamp), *key = entry_key(stamp);
-	char *entry = xasprintf("%s%s", key, hex);
-	char *folder = path ? xstrndup(path, (size_t)(strrchr(path, '/') - path)) : NULL;
+	SCOPED_FREE char *path = entry_path(stamp), *key = entry_key(stamp);
+	SCOPED_FREE char *entry = xasprintf("%s%s", key, hex);
+	SCOPED_FREE char *folder =
+		path ? xstrndup(path, (size_t)(strrchr(path, '/') - path)) : NULL;
 	struct error ignored;
 
 	if (path && dir_make(folder, &ignored) == 0)
 		file_write_unsynced(path, entry, strlen(entry), &ignored);
-	free(folder);
-	free(entry);
-	free(key);
-	free(path);
 }
 
 static int digest_folder(char hex[DIGEST_HEX], const char *path, struct error *err)

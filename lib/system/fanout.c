@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/thread.h"
 
 struct fan {
@@ -62,7 +63,7 @@ size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int 
 			   .stop = stop,
 			   .count = count };
 	size_t wanted = width < count ? width : count, started = 0;
-	pthread_t *threads = xcalloc(wanted, sizeof(*threads));
+	SCOPED_FREE pthread_t *threads = xcalloc(wanted, sizeof(*threads));
 	struct error ignored;
 
 	pthread_mutex_init(&fan.lock, NULL);
@@ -73,15 +74,14 @@ size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int 
 	for (size_t i = 0; i < started; i++)
 		pthread_join(threads[i], NULL);
 	pthread_mutex_destroy(&fan.lock);
-	free(threads);
 	return fan.failed;
 }
 
 int fanout_all(size_t count, size_t width, fanout_action *action, void *arg,
 	       const volatile int *stop, struct error *err)
 {
-	int *status = xcalloc(count, sizeof(*status));
-	struct error *errors = xcalloc(count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 	size_t failed = 0;
 
 	fanout(count, width, action, arg, status, errors, stop);
@@ -89,7 +89,5 @@ int fanout_all(size_t count, size_t width, fanout_action *action, void *arg,
 		failed++;
 	if (failed < count)
 		*err = errors[failed];
-	free(status);
-	free(errors);
 	return failed < count ? -1 : 0;
 }

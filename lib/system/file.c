@@ -65,20 +65,19 @@ int file_write_all(int fd, const void *bytes, size_t length)
 
 struct json *file_read_json(const char *path, size_t limit)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
 
 	if (file_read(&text, path, limit, &ignored) == 0)
 		json = json_parse(buf_text(&text), text.length, &ignored);
-	buf_release(&text);
 	return json;
 }
 
 uint64_t file_number(const char *path, const char *key)
 {
 	unsigned long long value = UINT64_MAX;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 	const char *at;
 
@@ -87,7 +86,6 @@ uint64_t file_number(const char *path, const char *key)
 		if (at)
 			sscanf(at + strlen(key), "%llu", &value);
 	}
-	buf_release(&text);
 	return value;
 }
 
@@ -122,7 +120,7 @@ static int sync_parent(const char *path, struct error *err)
 static int replace_with(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
 			mode_t mode, bool sync, struct error *err)
 {
-	char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
+	SCOPED_FREE char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
 	int status = 0;
 
@@ -136,7 +134,6 @@ static int replace_with(const char *path, int (*fill)(const void *arg, int fd), 
 		unlink(temporary);
 	else if (sync)
 		status = sync_parent(path, err);
-	free(temporary);
 	return status;
 }
 
@@ -229,11 +226,9 @@ char *path_join(const char *dir, const char *name)
 
 char *path_absolute(const char *path)
 {
-	char *here = path[0] == '/' ? NULL : getcwd(NULL, 0);
-	char *absolute = here ? path_join(here, path) : xstrdup(path);
+	SCOPED_FREE char *here = path[0] == '/' ? NULL : getcwd(NULL, 0);
 
-	free(here);
-	return absolute;
+	return here ? path_join(here, path) : xstrdup(path);
 }
 
 char *path_expand(const char *path)

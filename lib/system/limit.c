@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 enum { FILE_BYTES = 1 << 20 };
@@ -60,7 +61,8 @@ static uint64_t reclaimable_bytes(const char *usage)
 {
 	/* Version 1 has the sums over a group and its children under "total_". */
 	const char *prefix = strstr(usage, "_in_bytes") ? "total_" : "";
-	char *stat = xasprintf("%.*s/memory.stat", (int)(strrchr(usage, '/') - usage), usage);
+	SCOPED_FREE char *stat =
+		xasprintf("%.*s/memory.stat", (int)(strrchr(usage, '/') - usage), usage);
 	uint64_t sum = 0;
 
 	for (int inactive = 0; inactive < 2; inactive++) {
@@ -70,7 +72,6 @@ static uint64_t reclaimable_bytes(const char *usage)
 		sum += bytes == UINT64_MAX ? 0 : bytes;
 		free(key);
 	}
-	free(stat);
 	return sum;
 }
 
@@ -109,12 +110,10 @@ static void apply_cpu_quota(void *limit, const char *first, const char *second)
 
 static void apply_group(const struct hierarchy *kind, const char *group, apply *to, void *limit)
 {
-	char *first = xasprintf("%s%s/%s", kind->mount, group, kind->first);
-	char *second = xasprintf("%s%s/%s", kind->mount, group, kind->second);
+	SCOPED_FREE char *first = xasprintf("%s%s/%s", kind->mount, group, kind->first);
+	SCOPED_FREE char *second = xasprintf("%s%s/%s", kind->mount, group, kind->second);
 
 	to(limit, first, second);
-	free(first);
-	free(second);
 }
 
 /* The limits of all parent groups apply to a group, too. */
@@ -137,13 +136,12 @@ static void apply_groups(const struct hierarchy *kind, const char *groups, apply
 
 static void apply_all(const struct hierarchy *kinds, size_t count, apply *to, void *limit)
 {
-	struct buf groups = { 0 };
+	SCOPED_BUF struct buf groups = { 0 };
 	struct error ignored;
 
 	if (file_read(&groups, "/proc/self/cgroup", FILE_BYTES, &ignored) == 0)
 		for (size_t i = 0; i < count; i++)
 			apply_groups(&kinds[i], buf_text(&groups), to, limit);
-	buf_release(&groups);
 }
 
 /* `key` names the use of the resource in /proc/self/status. */

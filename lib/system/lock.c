@@ -15,6 +15,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -112,7 +113,7 @@ static bool read_record(struct record *out, const char *path)
 /* The time by the clock that stamps files next to `path`, which may differ from this machine's. */
 static double server_time(const char *path)
 {
-	char *probe = xasprintf("%s.XXXXXX", path);
+	SCOPED_FREE char *probe = xasprintf("%s.XXXXXX", path);
 	int fd = mkstemp(probe);
 	struct stat about;
 	double now = fd >= 0 && fstat(fd, &about) == 0 ? modified(&about) : clock_wall();
@@ -121,7 +122,6 @@ static double server_time(const char *path)
 		close(fd);
 		unlink(probe);
 	}
-	free(probe);
 	return now;
 }
 
@@ -334,13 +334,12 @@ bool lock_is_held(const char *path, struct lock_holder *holder)
 	int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	bool exists = fd >= 0, held;
 	enum flock_state state = exists ? try_flock(fd, LOCK_SH) : FLOCK_FREE;
-	char *record_path = xasprintf("%s" LOCK_RECORD, path);
+	SCOPED_FREE char *record_path = xasprintf("%s" LOCK_RECORD, path);
 	struct lock_holder found = { 0 };
 
 	file_close(&fd);
 	held = exists && find_holder(&found, state, record_path);
 	if (holder)
 		*holder = found;
-	free(record_path);
 	return held;
 }

@@ -14,6 +14,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 struct removal {
@@ -127,7 +128,7 @@ int owned_create(const char *path, const char *kind, struct error *err)
 {
 	DIR *dir =
 		mkdir(path, 0700) == 0 || errno == EEXIST ? open_directory(AT_FDCWD, path) : NULL;
-	char *mark;
+	SCOPED_FREE char *mark = NULL;
 	int fd = -1, status = 0;
 
 	if (!dir)
@@ -140,19 +141,17 @@ int owned_create(const char *path, const char *kind, struct error *err)
 		status = error_set(err, "cannot write '%s/%s': %s", path, mark, strerror(errno));
 	file_close(&fd);
 	closedir(dir);
-	free(mark);
 	return status;
 }
 
 bool owned_is_marked(const char *path, const char *kind)
 {
-	char *mark = xasprintf(OWNED_MARK "%s", kind);
+	SCOPED_FREE char *mark = xasprintf(OWNED_MARK "%s", kind);
 	DIR *dir = open_directory(AT_FDCWD, path);
 	bool marked = dir && has_mark(dir, mark);
 
 	if (dir)
 		closedir(dir);
-	free(mark);
 	return marked;
 }
 
