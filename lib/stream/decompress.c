@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
 #include "lib/stream/gzip.h"
@@ -232,7 +233,7 @@ static int scan_ahead(struct decompress *file, struct error *err)
 	double ratio = (double)file->produced / (double)(decompress_offset(file) + 1);
 	struct decompress *ahead;
 	size_t got = BUFFER;
-	char *piece;
+	SCOPED_FREE char *piece = NULL;
 	int status = 0;
 
 	if (file->scanned || file->produced < LARGEST_READ || (!file->gzip && !file->zstd) ||
@@ -245,7 +246,6 @@ static int scan_ahead(struct decompress *file, struct error *err)
 	piece = xmalloc(BUFFER);
 	while (status == 0 && got == BUFFER)
 		status = read_limited(ahead, piece, BUFFER, &got, err);
-	free(piece);
 	decompress_close(ahead);
 	return status;
 }

@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/stream/decompress.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -144,7 +145,7 @@ void input_close(struct input *input)
 
 static int copy_to_memory(const char *path, int fd, struct error *err)
 {
-	struct buf bytes = { 0 };
+	SCOPED_BUF struct buf bytes = { 0 };
 	struct input *input;
 	int got;
 
@@ -157,7 +158,6 @@ static int copy_to_memory(const char *path, int fd, struct error *err)
 			got = error_set(err, "cannot copy %s to memory: %s", input->name,
 					strerror(errno));
 	} while (got > 0);
-	buf_release(&bytes);
 	input_close(input);
 	return got;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 enum { PUMP_BYTES = 128 << 10 };
@@ -71,7 +72,7 @@ static struct pollfd await(const struct flow *flow)
 
 void pump_run(struct pump_end *a, struct pump_end *b, int stop)
 {
-	struct flow *flows = xcalloc(2, sizeof(*flows));
+	SCOPED_FREE struct flow *flows = xcalloc(2, sizeof(*flows));
 	bool works = true;
 
 	flows[0].from = a->in;
@@ -89,5 +90,4 @@ void pump_run(struct pump_end *a, struct pump_end *b, int stop)
 		for (int i = 0; i < 2 && works; i++)
 			works = !polls[i].revents || flow_move(&flows[i]);
 	}
-	free(flows);
 }
