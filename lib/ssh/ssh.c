@@ -15,6 +15,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts_load.h"
@@ -587,15 +588,12 @@ static bool is_hardware(const char *identity)
 {
 	size_t length = strlen(identity);
 	bool public = length > 4 && strcmp(identity + length - 4, ".pub") == 0;
-	char *path = xasprintf("%s%s", identity, public ? "" : ".pub");
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = xasprintf("%s%s", identity, public ? "" : ".pub");
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
-	bool hardware = file_exists(path) && file_read(&text, path, KEY_BYTES, &ignored) == 0 &&
-			strncmp(buf_text(&text), "sk-", 3) == 0;
 
-	buf_release(&text);
-	free(path);
-	return hardware;
+	return file_exists(path) && file_read(&text, path, KEY_BYTES, &ignored) == 0 &&
+	       strncmp(buf_text(&text), "sk-", 3) == 0;
 }
 
 /* The reason not to try libssh2 at all; NULL: there is none. */

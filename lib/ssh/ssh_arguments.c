@@ -68,13 +68,12 @@ static void set(struct ssh_arguments *arguments, const char *keyword, const char
 /* For keywords without tokens. */
 static void set_plain(struct ssh_arguments *arguments, const char *keyword, const char *value)
 {
-	struct buf word = { 0 };
+	SCOPED_BUF struct buf word = { 0 };
 
 	if (!value)
 		return;
 	add_word(&word, value, false);
 	set(arguments, keyword, word.data);
-	buf_release(&word);
 }
 
 /* For keywords that take one file, but may be repeated. */
@@ -94,7 +93,7 @@ static void set_files(struct ssh_arguments *arguments, const char *keyword, char
 static void set_list(struct ssh_arguments *arguments, const char *keyword, char *const *paths,
 		     size_t count, bool tokens)
 {
-	struct buf words = { 0 };
+	SCOPED_BUF struct buf words = { 0 };
 
 	for (size_t i = 0; i < count; i++) {
 		buf_addf(&words, i ? " " : "");
@@ -102,7 +101,6 @@ static void set_list(struct ssh_arguments *arguments, const char *keyword, char 
 	}
 	if (count)
 		set(arguments, keyword, words.data);
-	buf_release(&words);
 }
 
 static void set_identities(struct ssh_arguments *arguments, const struct host *host)

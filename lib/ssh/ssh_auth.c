@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/ssh/ssh_key.h"
 #include "lib/ssh/ssh_session.h"
@@ -50,7 +51,7 @@ static int try_file(struct login *login, const char *path, struct error *err)
 {
 	struct ssh *ssh = login->ssh;
 	const char *user = ssh->host->user;
-	char *outcome;
+	SCOPED_FREE char *outcome = NULL;
 	int rc;
 
 	while ((rc = libssh2_userauth_publickey_fromfile_ex(ssh->session, user,
@@ -68,7 +69,6 @@ static int try_file(struct login *login, const char *path, struct error *err)
 	}
 	outcome = xasprintf("unusable (%s)", ssh_reason(ssh));
 	note_tried(login, path, outcome);
-	free(outcome);
 	return 0;
 }
 
@@ -122,12 +122,11 @@ static void read_keys(struct login *login)
 /* True if the key of the agent is that of one of the files. */
 static bool is_named(const struct login *login, const struct libssh2_agent_publickey *key)
 {
-	char *blob = ssh_base64(key->blob, key->blob_len);
+	SCOPED_FREE char *blob = ssh_base64(key->blob, key->blob_len);
 	bool named = false;
 
 	for (size_t i = 0; i < login->count && !named; i++)
 		named = login->keys[i].public && strcmp(login->keys[i].public, blob) == 0;
-	free(blob);
 	return named;
 }
 
@@ -224,7 +223,7 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 {
 	const struct host *host = login->ssh->host;
 	char *remaining = ssh_auth_remaining(login->ssh);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	login->ssh->fallback_reason = "the server refused the keys offered by libssh2";
 	login->ssh->unclear = login->rsa_refused;
@@ -260,7 +259,6 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 		buf_addf(&text, "; for details, run: ssh -v -p %u %s@%s", (unsigned)host->port,
 			 shell_quote(host->user).text, shell_quote(host->address).text);
 	error_set(err, "%s", buf_text(&text));
-	buf_release(&text);
 	return -1;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/file.h"
 
@@ -94,14 +95,12 @@ static bool read_public(struct ssh_key *key, const char *text)
 
 static void read_public_file(struct ssh_key *key)
 {
-	char *path = xasprintf("%s.pub", key->path);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = xasprintf("%s.pub", key->path);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 
 	if (file_exists(path) && file_read(&text, path, KEY_BYTES, &ignored) == 0)
 		read_public(key, buf_text(&text));
-	buf_release(&text);
-	free(path);
 }
 
 void ssh_key_read(struct ssh_key *out, const char *path)

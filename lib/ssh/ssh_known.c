@@ -85,7 +85,7 @@ static bool hashed_matches(struct ssh *ssh, const char *hosts, const char *type,
 			   const char *name)
 {
 	LIBSSH2_KNOWNHOSTS *one = libssh2_knownhost_init(ssh->session);
-	char *line = xasprintf("%s %s %s\n", hosts, type, key);
+	SCOPED_FREE char *line = xasprintf("%s %s %s\n", hosts, type, key);
 	struct libssh2_knownhost *store;
 	bool matched = false;
 
@@ -97,7 +97,6 @@ static bool hashed_matches(struct ssh *ssh, const char *hosts, const char *type,
 						   &store) < LIBSSH2_KNOWNHOST_CHECK_NOTFOUND;
 	if (one)
 		libssh2_knownhost_free(one);
-	free(line);
 	return matched;
 }
 
@@ -152,9 +151,9 @@ static void read_known_line(struct ssh *ssh, char *text, const char *name, struc
 static void read_known_file(struct ssh *ssh, const char *path, const char *name,
 			    struct known_keys *out)
 {
-	char *full = path_expand(path);
+	SCOPED_FREE char *full = path_expand(path);
 	struct known_key place = { .file = full };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	if (file_exists(full) && file_read(&text, full, KNOWN_BYTES, &err) < 0)
@@ -163,8 +162,6 @@ static void read_known_file(struct ssh *ssh, const char *path, const char *name,
 		place.line++;
 		read_known_line(ssh, line, name, place, out);
 	}
-	buf_release(&text);
-	free(full);
 }
 
 static void read_known_files(struct ssh *ssh, char *const *paths, size_t count, const char *name,
@@ -225,9 +222,10 @@ void ssh_prefer_known_keys(struct ssh *ssh)
 					    "ssh-rsa" };
 	const char *pin = ssh->host->host_key;
 	struct known_keys keys = { 0 };
-	struct buf list = { 0 };
-	char *name = known_name(ssh->host);
-	char *pinned = pin && strchr(pin, ' ') ? xstrndup(pin, strcspn(pin, " ")) : NULL;
+	SCOPED_BUF struct buf list = { 0 };
+	SCOPED_FREE char *name = known_name(ssh->host);
+	SCOPED_FREE char *pinned =
+		pin && strchr(pin, ' ') ? xstrndup(pin, strcspn(pin, " ")) : NULL;
 	const char **able = NULL;
 	int count = libssh2_session_supported_algs(ssh->session, LIBSSH2_METHOD_HOSTKEY, &able);
 
@@ -244,9 +242,6 @@ void ssh_prefer_known_keys(struct ssh *ssh)
 	if (able)
 		libssh2_free(ssh->session, (void *)(size_t)able);
 	known_keys_release(&keys);
-	buf_release(&list);
-	free(pinned);
-	free(name);
 }
 
 static int read_shown(struct ssh *ssh, struct shown_key *shown, struct error *err)
@@ -257,7 +252,7 @@ static int read_shown(struct ssh *ssh, struct shown_key *shown, struct error *er
 		(const unsigned char *)libssh2_session_hostkey(ssh->session, &length, &kind);
 	const char *hash = libssh2_hostkey_hash(ssh->session, LIBSSH2_HOSTKEY_HASH_SHA256);
 	size_t type;
-	char *digest;
+	SCOPED_FREE char *digest = NULL;
 
 	if (!blob || length < 4 || !hash)
 		return error_set(err, "the server sent no host key");
@@ -269,7 +264,6 @@ static int read_shown(struct ssh *ssh, struct shown_key *shown, struct error *er
 	shown->type = xstrndup((const char *)blob + 4, type);
 	shown->key = ssh_base64(blob, length);
 	shown->fingerprint = xasprintf("SHA256:%s", digest);
-	free(digest);
 	return 0;
 }
 
@@ -308,7 +302,7 @@ static char *accept_command(const struct host *host, const struct shown_key *sho
 			   : strstr(shown->type, "ecdsa") ? "ecdsa"
 							  : "rsa";
 	bool home = strncmp(file, "~/", 2) == 0; /* unquoted, so that the shell expands it */
-	char *rename, *command;
+	SCOPED_FREE char *rename = NULL;
 
 	if (host->proxy_jump)
 		return xasprintf("ssh -o StrictHostKeyChecking=accept-new -J %s -p %u %s@%s true",
@@ -317,17 +311,15 @@ static char *accept_command(const struct host *host, const struct shown_key *sho
 	rename = host->host_key_alias ? xasprintf(" | sed 's/^[^ ]*/'%s/",
 						  shell_quote(host->host_key_alias).text)
 				      : xstrdup("");
-	command = xasprintf("ssh-keyscan -t %s -p %u %s%s >> %s%s", kind, (unsigned)host->port,
-			    shell_quote(host->address).text, rename, home ? "~/" : "",
-			    shell_quote(home ? file + 2 : file).text);
-	free(rename);
-	return command;
+	return xasprintf("ssh-keyscan -t %s -p %u %s%s >> %s%s", kind, (unsigned)host->port,
+			 shell_quote(host->address).text, rename, home ? "~/" : "",
+			 shell_quote(home ? file + 2 : file).text);
 }
 
 static int refuse_unknown(const struct host *host, const struct shown_key *shown,
 			  const struct known_keys *others, const char *file, struct error *err)
 {
-	char *command = accept_command(host, shown, file);
+	SCOPED_FREE char *command = accept_command(host, shown, file);
 
 	error_set(
 		err,
@@ -335,7 +327,6 @@ static int refuse_unknown(const struct host *host, const struct shown_key *shown
 		others->count ? " (known_hosts only has a key of type " : "",
 		others->count ? others->entries[0].type : "", others->count ? ")" : "", shown->type,
 		shown->fingerprint, command);
-	free(command);
 	return -1;
 }
 
@@ -345,17 +336,14 @@ static char *hash_name(const char *name)
 {
 	unsigned char salt[DIGEST_HMAC], hash[DIGEST_HMAC];
 	struct error ignored;
-	char *salt_text, *hash_text, *hashed;
+	SCOPED_FREE char *salt_text = NULL, *hash_text = NULL;
 
 	if (random_bytes(salt, sizeof(salt), &ignored) < 0 ||
 	    digest_hmac(hash, salt, sizeof(salt), name) < 0)
 		return xstrdup(name);
 	salt_text = ssh_base64(salt, sizeof(salt));
 	hash_text = ssh_base64(hash, sizeof(hash));
-	hashed = xasprintf("|1|%s|%s", salt_text, hash_text);
-	free(salt_text);
-	free(hash_text);
-	return hashed;
+	return xasprintf("|1|%s|%s", salt_text, hash_text);
 }
 
 /* Adds the line with a single write, so that parallel connections do not mix theirs. */
@@ -428,7 +416,7 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 	const struct host *host = ssh->host;
 	const char *file = host->known_hosts_count ? host->known_hosts[0] : "~/.ssh/known_hosts";
 	const struct known_key *which = NULL;
-	char *name = known_name(host), *hashed = hash_name(name);
+	SCOPED_FREE char *name = known_name(host), *hashed = hash_name(name);
 	struct known_keys keys = { 0 }, plain = { 0 };
 	enum verdict verdict;
 	bool authority;
@@ -457,10 +445,8 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 		status = add_known(file, host->hash_known_hosts ? hashed : name, shown, err);
 	if (status < 0 && verdict != KEY_REVOKED)
 		note_gap(ssh, authority);
-	free(hashed);
 	known_keys_release(&keys);
 	known_keys_release(&plain);
-	free(name);
 	return status;
 }
 
