@@ -40,14 +40,12 @@ static const struct code_file *add_file(struct code_snapshot *snapshot, const ch
 static const struct code_file *read_file(struct code_snapshot *snapshot, const char *directory,
 					 const char *name, struct error *err)
 {
-	char *path = path_join(directory, name);
+	SCOPED_FREE char *path = path_join(directory, name);
 	const struct code_file *file = NULL;
-	struct buf content = { 0 };
+	SCOPED_BUF struct buf content = { 0 };
 
 	if (file_read(&content, path, SIZE_MAX / 2, err) == 0)
 		file = add_file(snapshot, name, &content, access(path, X_OK) == 0);
-	buf_release(&content);
-	free(path);
 	return file;
 }
 
@@ -104,7 +102,7 @@ static int compare_priority(const void *a, const void *b)
 static void take_file(struct code_snapshot *snapshot, const struct code_source *source,
 		      const char *name)
 {
-	char *path = path_join(source->directory, name);
+	SCOPED_FREE char *path = path_join(source->directory, name);
 	struct error ignored;
 	uint64_t bytes;
 
@@ -115,7 +113,6 @@ static void take_file(struct code_snapshot *snapshot, const struct code_source *
 		else if (!snapshot->omitted)
 			snapshot->omitted = xstrdup(name);
 	}
-	free(path);
 }
 
 int code_snapshot_take(struct code_snapshot *out, const struct code_source *source,
@@ -187,11 +184,9 @@ size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct 
 /* Returns the absolute path of snapshots/NUMBER with a suffix. Caller frees. */
 static char *stored_path(const char *run_dir, unsigned number, const char *suffix)
 {
-	char *relative = xasprintf("%s/snapshots/%u%s", run_dir, number, suffix);
-	char *path = path_absolute(relative);
+	SCOPED_FREE char *relative = xasprintf("%s/snapshots/%u%s", run_dir, number, suffix);
 
-	free(relative);
-	return path;
+	return path_absolute(relative);
 }
 
 /* Returns the number of the newest complete snapshot, or 0. */
@@ -223,8 +218,8 @@ static int save_file(const struct code_file *file, const char *directory, struct
 int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, struct error *err)
 {
 	unsigned number = newest_number(run_dir) + 1;
-	char *path = stored_path(run_dir, number, "");
-	char *list_path = stored_path(run_dir, number, ".sha256");
+	SCOPED_FREE char *path = stored_path(run_dir, number, "");
+	SCOPED_FREE char *list_path = stored_path(run_dir, number, ".sha256");
 	struct checksums list = { 0 };
 	int status = dir_make(path, err);
 
@@ -237,8 +232,6 @@ int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, stru
 	if (status == 0)
 		snapshot->path = xstrdup(path);
 	checksums_release(&list);
-	free(list_path);
-	free(path);
 	return status;
 }
 

@@ -43,12 +43,10 @@ static int compare_names(const void *a, const void *b)
 
 static bool is_directory(const char *root, const char *name)
 {
-	char *path = path_join(root, name);
+	SCOPED_FREE char *path = path_join(root, name);
 	struct stat about;
-	bool is = lstat(path, &about) == 0 && S_ISDIR(about.st_mode);
 
-	free(path);
-	return is;
+	return lstat(path, &about) == 0 && S_ISDIR(about.st_mode);
 }
 
 /* True for a Python environment, which is not portable, and for a run directory, which changes with
@@ -74,14 +72,12 @@ static bool is_foreign(const char *root, const char *name, size_t length)
 
 static void read_rules(struct ignore *ignore, const char *root, const char *below)
 {
-	char *path = xasprintf("%s/%s.gitignore", root, below);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = xasprintf("%s/%s.gitignore", root, below);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 
 	if (file_exists(path) && file_read(&text, path, IGNORE_BYTES, &ignored) == 0)
 		ignore_add(ignore, below, buf_text(&text));
-	buf_release(&text);
-	free(path);
 }
 
 static bool is_wanted(const struct search *search, const char *name)
@@ -120,7 +116,7 @@ static int visit(struct search *search, const char *name, unsigned char type, st
 /* Lists the files below `below`, which is "" or "a/b/". */
 static int walk(struct search *search, const char *below, struct error *err)
 {
-	char *path = xasprintf("%s/%s", search->root, below);
+	SCOPED_FREE char *path = xasprintf("%s/%s", search->root, below);
 	DIR *dir = opendir(path);
 	size_t rules = search->ignore.count;
 	struct dirent *entry;
@@ -141,7 +137,6 @@ static int walk(struct search *search, const char *below, struct error *err)
 	ignore_keep(&search->ignore, rules);
 	if (dir)
 		closedir(dir);
-	free(path);
 	return status;
 }
 
@@ -219,7 +214,7 @@ static size_t foreign_part(const char *root, const char *name, const char *befor
 static void drop_foreign(struct directory *directory, const char *root)
 {
 	size_t kept = 0, length = 0; /* of the foreign directory's name */
-	char *foreign = xstrdup("");
+	SCOPED_FREE char *foreign = xstrdup("");
 
 	for (size_t i = 0; i < directory->count; i++) {
 		char *name = directory->names[i];
@@ -235,7 +230,6 @@ static void drop_foreign(struct directory *directory, const char *root)
 			directory->names[kept++] = name;
 	}
 	directory->count = kept;
-	free(foreign);
 }
 
 int directory_list(struct directory *out, const char *path, const char *needed,
@@ -243,7 +237,7 @@ int directory_list(struct directory *out, const char *path, const char *needed,
 {
 	struct search search = { .root = path, .filter = filter };
 	struct directory *found = &search.found;
-	struct buf listed = { 0 };
+	SCOPED_BUF struct buf listed = { 0 };
 	bool has_files;
 	int status;
 
@@ -264,7 +258,6 @@ int directory_list(struct directory *out, const char *path, const char *needed,
 		*out = *found;
 	else
 		directory_release(found);
-	buf_release(&listed);
 	return status;
 }
 

@@ -459,8 +459,8 @@ static bool examine_environment(struct checks *checks, size_t i)
 static void examine_scripts(struct checks *checks, const struct json *script)
 {
 	const struct json *first = NULL;
-	struct json **answers = xcalloc(checks->count, sizeof(*answers));
-	bool *asked = xcalloc(checks->count, sizeof(*asked));
+	SCOPED_FREE struct json **answers = xcalloc(checks->count, sizeof(*answers));
+	SCOPED_FREE bool *asked = xcalloc(checks->count, sizeof(*asked));
 
 	for (size_t i = 0; i < checks->count; i++) {
 		asked[i] = checks->hosts[i].facts && examine_environment(checks, i) &&
@@ -484,8 +484,6 @@ static void examine_scripts(struct checks *checks, const struct json *script)
 	for (size_t i = 0; i < checks->count; i++)
 		if (answers[i])
 			json_add(checks->out->scripts, NULL, answers[i]);
-	free(answers);
-	free(asked);
 }
 
 size_t doctor(const struct hosts *hosts, const struct provision_files *files, size_t width,

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/environment/environment.h"
@@ -108,9 +109,10 @@ static void send_files(const struct upload *all, const struct json *uploads, int
 static void supply(struct build *build, size_t first)
 {
 	struct upload *upload = build->upload;
-	struct json *request = json_object_new(), *record;
-	int *status = xcalloc(upload->count, sizeof(*status));
-	char *needs = xstrdup(build->builders[first].needs);
+	struct json *request = json_object_new();
+	SCOPED_JSON struct json *record = NULL;
+	SCOPED_FREE int *status = xcalloc(upload->count, sizeof(*status));
+	SCOPED_FREE char *needs = xstrdup(build->builders[first].needs);
 	struct error err;
 
 	json_copy_member(request, build->builders[first].reply, "needs");
@@ -136,17 +138,14 @@ static void supply(struct build *build, size_t first)
 		free(builder->needs);
 		*builder = (struct builder){ .record = record ? json_clone(record) : NULL };
 	}
-	json_free(record);
-	free(needs);
-	free(status);
 }
 
 /* Returns true if any host needs another round. All hosts build at once, as that takes minutes. */
 static bool run_round(struct build *build)
 {
 	struct upload *upload = build->upload;
-	struct error *errors = xcalloc(upload->count, sizeof(*errors));
-	int *status = xcalloc(upload->count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(upload->count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(upload->count, sizeof(*status));
 	bool again = false;
 
 	fanout(upload->count, upload->count, ask_host, build, status, errors, NULL);
@@ -159,8 +158,6 @@ static bool run_round(struct build *build)
 		}
 		again |= is_pending(upload, i);
 	}
-	free(status);
-	free(errors);
 	return again;
 }
 

@@ -14,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
@@ -46,15 +47,12 @@ static char *host_identity(const struct host *host)
 	const char *parts[] = { host->local && uname(&here) == 0 ? here.nodename : address,
 				host->proxy_jump, host->proxy_command, host->network,
 				host->data_addr };
-	struct buf text = { 0 };
-	char *identity;
+	SCOPED_BUF struct buf text = { 0 };
 
 	buf_addf(&text, "%d", host->port);
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		buf_addf(&text, "\n%s", parts[i] ? parts[i] : "");
-	identity = short_digest(&text);
-	buf_release(&text);
-	return identity;
+	return short_digest(&text);
 }
 
 /* Renames a host, and its segments "NAME.up" and "NAME.down". */
@@ -123,21 +121,20 @@ static struct cached *list_entries(const char *dir, size_t *count)
 static void remove_old_entries(const char *dir)
 {
 	size_t count;
-	struct cached *entries = list_entries(dir, &count);
+	SCOPED_FREE struct cached *entries = list_entries(dir, &count);
 
 	for (size_t i = 0; i < count; i++) {
 		if (i >= ENTRIES || entries[i].age_s > LINKS_CACHE_LIFETIME_S)
 			unlink(entries[i].path);
 		free(entries[i].path);
 	}
-	free(entries);
 }
 
 static void write_entry(const struct links *links, const char *dir)
 {
-	struct buf names = { 0 }, text = { 0 };
+	SCOPED_BUF struct buf names = { 0 }, text = { 0 };
 	struct error ignored;
-	char *name, *path;
+	SCOPED_FREE char *name = NULL, *path = NULL;
 
 	for (size_t i = 0; i < links->hosts; i++)
 		buf_addf(&names, "%s\n", links->names[i]);
@@ -147,16 +144,12 @@ static void write_entry(const struct links *links, const char *dir)
 	if (text.length <= ENTRY_BYTES && dir_make(dir, &ignored) == 0 &&
 	    file_write_unsynced(path, text.data, text.length, &ignored) == 0)
 		remove_old_entries(dir);
-	buf_release(&names);
-	buf_release(&text);
-	free(name);
-	free(path);
 }
 
 void links_cache_store(const struct links *links, const struct hosts *hosts)
 {
 	struct error ignored;
-	char *dir = cache_path("links", "", &ignored);
+	SCOPED_FREE char *dir = cache_path("links", "", &ignored);
 	struct links copy;
 	size_t renamed = 0;
 
@@ -178,12 +171,11 @@ void links_cache_store(const struct links *links, const struct hosts *hosts)
 	if (dir && renamed == links->hosts && is_usable(&copy))
 		write_entry(&copy, dir);
 	links_release(&copy);
-	free(dir);
 }
 
 static bool read_entry(struct links *out, const char *path, char **identities, size_t count)
 {
-	struct json *json = file_read_json(path, ENTRY_BYTES);
+	SCOPED_JSON struct json *json = file_read_json(path, ENTRY_BYTES);
 	struct links all = { 0 }, selected = { 0 };
 	struct error ignored;
 	bool found = json && links_from_json(&all, json, &ignored) == 0 &&
@@ -196,17 +188,16 @@ static bool read_entry(struct links *out, const char *path, char **identities, s
 	else
 		links_release(&selected);
 	links_release(&all);
-	json_free(json);
 	return found;
 }
 
 bool links_cache_load(struct links *out, const struct hosts *hosts, double age_s)
 {
 	struct error ignored;
-	char *dir = cache_path("links", "", &ignored);
-	char **identities = xcalloc(hosts->count, sizeof(*identities));
+	SCOPED_FREE char *dir = cache_path("links", "", &ignored);
+	SCOPED_FREE char **identities = xcalloc(hosts->count, sizeof(*identities));
 	size_t count;
-	struct cached *entries = list_entries(dir, &count);
+	SCOPED_FREE struct cached *entries = list_entries(dir, &count);
 	bool found = false;
 
 	for (size_t i = 0; i < hosts->count; i++)
@@ -221,8 +212,5 @@ bool links_cache_load(struct links *out, const struct hosts *hosts, double age_s
 			rename_host(out, i, hosts->entries[i].name);
 		free(identities[i]);
 	}
-	free(identities);
-	free(entries);
-	free(dir);
 	return found;
 }

@@ -132,14 +132,13 @@ static void read_limit(uint64_t *limit, const char *line, const char *key, uint6
 {
 	struct error ignored; /* "max", "unlimited" */
 	uint64_t units;
-	char *number;
+	SCOPED_FREE char *number = NULL;
 
 	if (strncmp(line, key, strlen(key)) != 0)
 		return;
 	number = xstrndup(line + strlen(key), strcspn(line + strlen(key), " "));
 	if (units_count(&units, number, &ignored) == 0 && (*limit == 0 || units < *limit / unit))
 		*limit = units * unit;
-	free(number);
 }
 
 static int provision_read_reply(struct host_session *session, const struct provision_files *files,
@@ -221,12 +220,11 @@ struct opening {
 static void enter_workdir(const struct host_session *session, const struct workdir *workdir,
 			  bool first)
 {
-	char *path = workdir_path(session->cache_dir, workdir->id);
+	SCOPED_FREE char *path = workdir_path(session->cache_dir, workdir->id);
 
 	if (!session->has_workdir)
 		workdir_warn_missing(workdir, session->host->name, path, first);
 	workdir_record(workdir, session->host->name, path);
-	free(path);
 }
 
 static int open_one(void *arg, size_t i, struct error *err)

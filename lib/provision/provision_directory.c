@@ -106,10 +106,11 @@ static int check_size(const struct package *package, struct error *err)
 static int put_link(struct package *package, struct buf *part, const char *name, const char *path,
 		    struct error *err)
 {
-	char *root = realpath(package->path, NULL), *leads = realpath(path, NULL);
+	SCOPED_FREE char *root = realpath(package->path, NULL);
+	char *leads = realpath(path, NULL);
 	size_t length = root ? strlen(root) : 0;
 	struct snapshot_entry entry = { .name = xstrdup(name), .kind = SNAPSHOT_LINK };
-	struct buf target = { 0 };
+	SCOPED_BUF struct buf target = { 0 };
 
 	if (root && leads && strncmp(leads, root, length) == 0 &&
 	    (!leads[length] || leads[length] == '/')) {
@@ -125,9 +126,7 @@ static int put_link(struct package *package, struct buf *part, const char *name,
 		snapshot_put(part, &entry);
 	else
 		error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	buf_release(&target);
 	free(entry.name);
-	free(root);
 	free(leads);
 	return leads ? 0 : -1;
 }
@@ -227,7 +226,7 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 			    const struct code_snapshot *code, struct error *err)
 {
 	struct package package = { .path = path, .code = code, .out = files, .part_count = 1 };
-	char *script = needed ? path_join(path, needed) : NULL;
+	SCOPED_FREE char *script = needed ? path_join(path, needed) : NULL;
 	int status = directory_list(&package.directory, path,
 				    script && file_exists(script) ? needed : NULL, NULL, err);
 
@@ -247,6 +246,5 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 	}
 	directory_release(&package.directory);
 	free(package.about);
-	free(script);
 	return status;
 }

@@ -85,12 +85,11 @@ static char *rundir_variable(const struct host_session *session)
 
 void host_session_kill_earlier(const struct host_session *session)
 {
-	char *variable = rundir_variable(session);
+	SCOPED_FREE char *variable = rundir_variable(session);
 	struct error err;
 
 	if (host_kill(session->ssh, variable, "", END_S, &err) < 0)
 		log_debug("%s", err.text);
-	free(variable);
 }
 
 void host_session_release(struct host_session *session)
@@ -169,14 +168,13 @@ static int start_local(const struct host_session *session, const char *command, 
 		       struct error *err)
 {
 	char program[] = "/proc/self/exe", shell[] = "/bin/sh";
-	char *word = command ? xstrdup(command) : NULL, *home = path_expand("~"), *rest = word;
+	SCOPED_FREE char *word = command ? xstrdup(command) : NULL, *home = path_expand("~");
+	char *rest = word;
 	char *argv[] = { command ? program : shell, strsep(&rest, " "), rest, NULL };
 	char **variables = variables_new(session, home);
 	int status = process_start(out, argv, variables, err);
 
 	variables_free(variables);
-	free(home);
-	free(word);
 	return status;
 }
 
@@ -212,7 +210,7 @@ static char *remote_command(const struct host_session *session, const char *comm
 /* Passes the command to the waiting remote shell. False if there is none, or it has exited. */
 static bool use_shell(struct process *shell, const char *remote, struct process *out)
 {
-	char *line = xasprintf("%s\n", remote);
+	SCOPED_FREE char *line = xasprintf("%s\n", remote);
 	ssize_t length = (ssize_t)strlen(line);
 	bool used = shell->ops && send(shell->in, line, (size_t)length, MSG_NOSIGNAL) == length;
 
@@ -221,7 +219,6 @@ static bool use_shell(struct process *shell, const char *remote, struct process 
 	else
 		process_release(shell);
 	*shell = (struct process){ 0 };
-	free(line);
 	return used;
 }
 
@@ -296,13 +293,12 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 static void log_kept(const struct host_session *session, const struct workdir *workdir,
 		     const char *files)
 {
-	char *path = workdir_path(session->cache_dir, workdir->id);
+	SCOPED_FREE char *path = workdir_path(session->cache_dir, workdir->id);
 
 	log_info(
 		"%s: the program left %.*s new file%s in '%s' (kept until you run `dstrain clean`)",
 		session->host->name, (int)strspn(files, "0123456789"), files,
 		strcmp(files, "1\n") == 0 ? "" : "s", path);
-	free(path);
 }
 
 void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
@@ -312,8 +308,8 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 	struct tidying tidying = { .sessions = sessions,
 				   .workdir = workdir,
 				   .kept = xcalloc(count, sizeof(*tidying.kept)) };
-	int *status = xcalloc(count, sizeof(*status));
-	struct error *errors = xcalloc(count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 	bool left = false;
 
 	fanout(count, width, tidy_one, &tidying, status, errors, NULL);
@@ -332,8 +328,6 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 		log_info("to have such files copied to this machine, name them in the recipe key "
 			 "outputs, as in --set outputs=out/");
 	free(tidying.kept);
-	free(status);
-	free(errors);
 }
 
 void host_sessions_release(struct host_sessions *sessions)

@@ -57,8 +57,8 @@ static int derive_id(struct workdir *workdir, bool resumes, struct error *err)
 static void read_record(struct workdir *workdir, const char *name)
 {
 	const char *suffix = strrchr(name, '.');
-	char *path = path_join(workdir->records, name);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(workdir->records, name);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 
 	if (suffix && strcmp(suffix, SUFFIX) == 0 &&
@@ -68,8 +68,6 @@ static void read_record(struct workdir *workdir, const char *name)
 			(struct workdir_record){ .host = xstrndup(name, (size_t)(suffix - name)),
 						 .path = buf_take(&text) };
 	}
-	buf_release(&text);
-	free(path);
 }
 
 int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct error *err)
@@ -133,7 +131,7 @@ void workdir_warn_missing(const struct workdir *workdir, const char *host, const
 
 void workdir_record(const struct workdir *workdir, const char *host, const char *path)
 {
-	char *record;
+	SCOPED_FREE char *record = NULL;
 	struct error err;
 
 	if (!workdir->records)
@@ -141,7 +139,6 @@ void workdir_record(const struct workdir *workdir, const char *host, const char 
 	record = xasprintf("%s/%s" SUFFIX, workdir->records, host);
 	if (file_write_unsynced(record, path, strlen(path), &err) < 0)
 		log_debug("%s", err.text);
-	free(record);
 }
 
 void workdir_release(struct workdir *workdir)

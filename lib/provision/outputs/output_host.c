@@ -106,7 +106,7 @@ static char *staged_name(const struct output_host *host, size_t i)
 static int stage(struct output_host *host, const char *run_dir, size_t i, struct error *err)
 {
 	struct output_file *file = &host->listed.entries[i];
-	char *name = staged_name(host, i), *path = path_join(run_dir, name);
+	SCOPED_FREE char *name = staged_name(host, i), *path = path_join(run_dir, name);
 	struct error why;
 	int status = output_receive(&host->stream, &why);
 
@@ -120,8 +120,6 @@ static int stage(struct output_host *host, const char *run_dir, size_t i, struct
 		file->flags ^= OUTPUT_WANTED | OUTPUT_DEFERRED;
 	if (status != 0)
 		error_set(err, "'%s': %s", file->name, why.text);
-	free(path);
-	free(name);
 	return status;
 }
 

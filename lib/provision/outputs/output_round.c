@@ -6,6 +6,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/provision/connection/host_session.h"
@@ -129,7 +130,8 @@ static void doubt_directory(const struct pass *pass, struct output_host *host, c
 {
 	const char *slash = strrchr(name, '/');
 	size_t length = slash ? (size_t)(slash - name) : 0;
-	char *directory = xstrndup(name, length), *copy = path_join(pass->home, directory);
+	SCOPED_FREE char *directory = xstrndup(name, length);
+	SCOPED_FREE char *copy = path_join(pass->home, directory);
 	char *above = strrchr(directory, '/');
 	bool is_new = false;
 
@@ -140,8 +142,6 @@ static void doubt_directory(const struct pass *pass, struct output_host *host, c
 	for (size_t i = 0; is_new && i < host->listed.count; i++)
 		if (strncmp(host->listed.entries[i].name, name, length + 1) == 0)
 			host->listed.entries[i].flags |= OUTPUT_DOUBTFUL;
-	free(copy);
-	free(directory);
 }
 
 /* True if the host's new files may be those of another run or of the user. */

@@ -10,6 +10,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/hosts/hosts.h"
@@ -74,7 +75,7 @@ static char *joined_patterns(const struct outputs *outputs)
 static void save_record(const struct outputs *outputs)
 {
 	char *patterns = joined_patterns(outputs);
-	struct buf bytes = { 0 };
+	SCOPED_BUF struct buf bytes = { 0 };
 	struct error err;
 
 	wire_put_u32(&bytes, RECORD_VERSION);
@@ -90,13 +91,12 @@ static void save_record(const struct outputs *outputs)
 	}
 	if (file_write(outputs->record, bytes.data, bytes.length, &err) < 0)
 		log_debug("%s", err.text);
-	buf_release(&bytes);
 }
 
 static void load_record(struct outputs *outputs)
 {
-	char *patterns = joined_patterns(outputs), *collected;
-	struct buf bytes = { 0 };
+	SCOPED_FREE char *patterns = joined_patterns(outputs), *collected = NULL;
+	SCOPED_BUF struct buf bytes = { 0 };
 	struct error ignored;
 	struct wire wire;
 
@@ -117,9 +117,6 @@ static void load_record(struct outputs *outputs)
 	if (wire.failed)
 		release_hosts(&outputs->round);
 	outputs->round.complete = !wire.failed && strcmp(collected, patterns) == 0;
-	buf_release(&bytes);
-	free(collected);
-	free(patterns);
 }
 
 struct outputs *outputs_new(const struct outputs_env *env)

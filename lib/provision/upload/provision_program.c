@@ -10,6 +10,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/stream/gzip.h"
 #include "lib/system/file.h"
@@ -34,12 +35,11 @@ static struct provision_program *push(struct provision_programs *programs, const
 static void name_static(struct provision_program *program, const char *build,
 			const struct stat *about)
 {
-	char *name = xasprintf("%s %s %lld %lld.%09ld", program->machine, build,
-			       (long long)about->st_size, (long long)about->st_mtim.tv_sec,
-			       about->st_mtim.tv_nsec);
+	SCOPED_FREE char *name = xasprintf(
+		"%s %s %lld %lld.%09ld", program->machine, build, (long long)about->st_size,
+		(long long)about->st_mtim.tv_sec, about->st_mtim.tv_nsec);
 
 	digest_bytes(program->digest, name, strlen(name));
-	free(name);
 }
 
 /* Adds the static program for a machine, if there is one from the same sources. */
@@ -202,7 +202,7 @@ void provision_programs_explain_static(const struct provision_programs *programs
 
 const struct buf *provision_program_packed(struct provision_program *program, struct error *err)
 {
-	struct buf file = { 0 };
+	SCOPED_BUF struct buf file = { 0 };
 	const struct buf *content = &program->content;
 	int status = 0;
 
@@ -216,7 +216,6 @@ const struct buf *provision_program_packed(struct provision_program *program, st
 			gzip_pack(&program->packed, content->data, content->length);
 	}
 	pthread_mutex_unlock(&program->lock);
-	buf_release(&file);
 	return status < 0 ? NULL : &program->packed;
 }
 

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts_load.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/system/file.h"
@@ -76,13 +77,11 @@ static bool is_ssh_file(const char *path, const char *name)
 					     "known_hosts.old", "ssh_known_hosts",
 					     "authorized_keys", NULL };
 	struct stat about;
-	char *target =
+	SCOPED_FREE char *target =
 		lstat(path, &about) == 0 && S_ISLNK(about.st_mode) ? realpath(path, NULL) : NULL;
-	bool is = matches(name, paths) || matches(path_base(name), names) ||
-		  (target && matches(target, paths));
 
-	free(target);
-	return is;
+	return matches(name, paths) || matches(path_base(name), names) ||
+	       (target && matches(target, paths));
 }
 
 static bool is_suspect(const char *name)

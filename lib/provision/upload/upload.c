@@ -11,6 +11,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
@@ -117,15 +118,13 @@ static void drop(struct rounds *rounds, size_t host, const struct error *err)
 static void on_all(struct rounds *rounds, size_t width, fanout_action *action)
 {
 	size_t count = rounds->upload->count;
-	struct error *errors = xcalloc(count, sizeof(*errors));
-	int *status = xcalloc(count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
 
 	fanout(count, width, action, rounds, status, errors, NULL);
 	for (size_t i = 0; i < count; i++)
 		if (status[i] < 0)
 			drop(rounds, i, &errors[i]);
-	free(errors);
-	free(status);
 }
 
 static struct json *files_new(const struct provision_files *files)

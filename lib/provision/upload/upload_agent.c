@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
@@ -143,7 +144,7 @@ static struct json *peer_new(const struct upload_agent *agent, uint64_t id)
 	struct json *peer = json_object_new(), *addresses = json_array_new();
 	uint64_t port = json_get_count(agent->reply, "port", 0);
 	const char *data_addr = agent->session->host->data_addr;
-	char *dialled = ssh_server_address(agent->session->ssh);
+	SCOPED_FREE char *dialled = ssh_server_address(agent->session->ssh);
 
 	if (port) {
 		add_address(addresses, json_get_text(agent->reply, "address"));
@@ -152,7 +153,6 @@ static struct json *peer_new(const struct upload_agent *agent, uint64_t id)
 	json_add_count(peer, "id", id);
 	json_add(peer, "addresses", addresses);
 	json_add_count(peer, "port", port);
-	free(dialled);
 	return peer;
 }
 

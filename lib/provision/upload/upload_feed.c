@@ -114,9 +114,9 @@ static void feed_fail(struct upload_feed *feed, const struct error *err)
 
 static void carry(struct upload_feed *feed, int fd, const volatile int *stop)
 {
-	char *bytes = xmalloc(BLOCK_BYTES);
+	SCOPED_FREE char *bytes = xmalloc(BLOCK_BYTES);
 	struct block_packer packer = { 0 };
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 	struct block block;
 	struct error err;
 	int status = 0;
@@ -139,8 +139,6 @@ static void carry(struct upload_feed *feed, int fd, const volatile int *stop)
 	if (status < 0)
 		feed_fail(feed, &err);
 	pthread_mutex_unlock(&feed->lock);
-	buf_release(&out);
-	free(bytes);
 }
 
 /* The lane copies its input to a pipe of the agent. The pipe's inode is checked first, as a new

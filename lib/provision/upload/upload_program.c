@@ -4,6 +4,7 @@
  * digest. That command line shows the key to other users of the host; the key protects nothing but
  * this transfer of the program.
  */
+#include "lib/base/scoped.h"
 #include "lib/provision/upload/provision_files.h"
 #include "lib/provision/upload/upload.h"
 
@@ -101,7 +102,7 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 	struct host_session *session = &sharing->upload->sessions[host];
 	const struct json *addresses = json_get(sharing->seed.peer, "addresses");
 	struct ssh_command command = { .timeout_s = FETCH_S, .stop = sharing->upload->stop };
-	struct buf script = { 0 }, output = { 0 };
+	SCOPED_BUF struct buf script = { 0 }, output = { 0 };
 	struct error err;
 
 	buf_addf(&script, "p='%s' b=%llu d=%s k=%s n=%zu peers='", session->binary,
@@ -123,8 +124,6 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 	else
 		upload_show(sharing->upload, host, sharing->seed.session->host->name,
 			    sharing->program->bytes, sharing->program->bytes);
-	buf_release(&script);
-	buf_release(&output);
 	return !session->lacks_program;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
@@ -37,8 +38,8 @@ static float guess_rate(const struct host *a, const struct host *b)
 void upload_tree_init(struct upload_tree *tree, const struct host_session *sessions, size_t count,
 		      const struct links *links)
 {
-	size_t *positions = find_all(links, sessions, count);
-	double *rates = positions ? links_rates(links) : NULL;
+	SCOPED_FREE size_t *positions = find_all(links, sessions, count);
+	SCOPED_FREE double *rates = positions ? links_rates(links) : NULL;
 
 	*tree = (struct upload_tree){ .nodes = xcalloc(count, sizeof(*tree->nodes)),
 				      .count = count,
@@ -54,8 +55,6 @@ void upload_tree_init(struct upload_tree *tree, const struct host_session *sessi
 				rate > 0 ? (float)rate
 					 : guess_rate(sessions[from].host, sessions[to].host);
 		}
-	free(rates);
-	free(positions);
 }
 
 void upload_tree_cut(struct upload_tree *tree, size_t a, size_t b)
@@ -134,13 +133,12 @@ static bool add_root(struct upload_tree *tree)
 
 void upload_tree_build(struct upload_tree *tree)
 {
-	size_t *children = xcalloc(tree->count, sizeof(*children));
+	SCOPED_FREE size_t *children = xcalloc(tree->count, sizeof(*children));
 
 	for (size_t i = 0; i < tree->count; i++)
 		tree->nodes[i].parent = UPLOAD_NONE;
 	while (add_edge(tree, children) || add_root(tree))
 		;
-	free(children);
 }
 
 void upload_tree_release(struct upload_tree *tree)

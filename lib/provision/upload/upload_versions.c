@@ -8,19 +8,18 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/provision/upload/provision_files.h"
 #include "lib/system/file.h"
 
 void upload_origin(char origin[DIGEST_HEX], const char *path)
 {
-	char *absolute = path_absolute(path), *name;
+	SCOPED_FREE char *absolute = path_absolute(path), *name = NULL;
 	struct utsname here;
 
 	uname(&here);
 	name = xasprintf("%s:%s", here.nodename, absolute);
 	digest_bytes(origin, name, strlen(name));
-	free(name);
-	free(absolute);
 }
 
 void upload_versions_init(struct upload_versions *versions, const struct provision_files *files)
