@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
@@ -267,7 +268,7 @@ static int by_connection(const void *left, const void *right)
 static void order_ranks(struct search *search)
 {
 	const struct aggregation_env *env = search->env;
-	struct ranked *ranked = xcalloc((size_t)env->world, sizeof(*ranked));
+	SCOPED_FREE struct ranked *ranked = xcalloc((size_t)env->world, sizeof(*ranked));
 
 	search->trial.shards = 1;
 	memset(search->trial.parent, -1, (size_t)env->world * sizeof(int));
@@ -282,7 +283,6 @@ static void order_ranks(struct search *search)
 	qsort(ranked, (size_t)env->world, sizeof(*ranked), by_connection);
 	for (int i = 0; i < env->world; i++)
 		search->trial.order[i] = ranked[i].rank;
-	free(ranked);
 }
 
 int aggregation_choose(struct aggregation *out, const struct aggregation_env *env,

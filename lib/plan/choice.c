@@ -10,6 +10,7 @@
 #include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 
 enum { MOST_RANKS = 65535 };
@@ -163,7 +164,7 @@ void choice_brief(const struct choice *choice, size_t width, struct buf *out)
 {
 	const char *summary = choice->summary, *delay = strstr(summary, ", delay ");
 	int reason = reason_length(choice->why);
-	struct buf text = { 0 }, cost = { 0 };
+	SCOPED_BUF struct buf text = { 0 }, cost = { 0 };
 
 	buf_addf(&text, "%.*s", (int)(delay ? (size_t)(delay - summary) : strlen(summary)),
 		 summary);
@@ -180,8 +181,6 @@ void choice_brief(const struct choice *choice, size_t width, struct buf *out)
 		free(whole);
 	}
 	buf_addf(out, "%s%s", buf_text(&text), buf_text(&cost));
-	buf_release(&text);
-	buf_release(&cost);
 }
 
 void choice_flags(const struct choice *choice, struct buf *out)

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_quality.h"
@@ -225,7 +226,7 @@ static void offer_bsp(struct pricing *pricing, struct choice_method method, enum
 static void offer_width(struct pricing *pricing, int bits)
 {
 	const struct choice_env *env = pricing->env;
-	int *rank_bits = xcalloc((size_t)env->world, sizeof(*rank_bits));
+	SCOPED_FREE int *rank_bits = xcalloc((size_t)env->world, sizeof(*rank_bits));
 	struct choice_method method = { .bits = bits };
 
 	if (pricing->islands)
@@ -240,7 +241,6 @@ static void offer_width(struct pricing *pricing, int bits)
 	offer_bsp(pricing, method, COST_GATHER, false);
 	if (method.rank_bits)
 		offer_bsp(pricing, method, COST_OWNERS, false);
-	free(rank_bits);
 }
 
 /* Fewer than PRICING_BITS cost steps, so they count as a relaxation. */

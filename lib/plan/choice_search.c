@@ -7,6 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
@@ -70,7 +71,7 @@ static size_t *find_shares(const struct choice_env *env)
 static void search_ranks(struct choices *out, const struct choice_env *env)
 {
 	size_t first = out->count, bytes = (size_t)env->world * sizeof(size_t);
-	size_t *shares = find_shares(env);
+	SCOPED_FREE size_t *shares = find_shares(env);
 
 	choice_methods(out, env, slowest(env, shares));
 	for (size_t i = first; i < out->count && shares; i++) {
@@ -81,7 +82,6 @@ static void search_ranks(struct choices *out, const struct choice_env *env)
 		free(choice->summary);
 		choice->summary = summary;
 	}
-	free(shares);
 }
 
 /* Index of the safest choice that is nearly as fast as any. They are in the order of levels. */
@@ -123,8 +123,8 @@ static void spread_shares(struct choice *choice)
 /* Finds the best choice on the hosts that are `kept` [hosts]. Returns the number of their ranks. */
 static int search_hosts(struct choice *out, const struct choice_env *env, const bool *kept)
 {
-	int *host_of = xcalloc((size_t)env->world, sizeof(*host_of));
-	double *compute_s = xcalloc((size_t)env->world, sizeof(*compute_s));
+	SCOPED_FREE int *host_of = xcalloc((size_t)env->world, sizeof(*host_of));
+	SCOPED_FREE double *compute_s = xcalloc((size_t)env->world, sizeof(*compute_s));
 	bool *keeps = xcalloc((size_t)env->world, sizeof(*keeps));
 	struct choice_env fewer = *env;
 	struct choices found = { 0 };
@@ -158,8 +158,6 @@ static int search_hosts(struct choice *out, const struct choice_env *env, const 
 	if (out->shares)
 		spread_shares(out);
 	choices_release(&found);
-	free(compute_s);
-	free(host_of);
 	return fewer.world;
 }
 
@@ -202,7 +200,8 @@ static void add_messages(double *seconds, const struct choice_env *env, const do
 static size_t *drop_order(const struct choice_env *env, const double *speed, size_t count)
 {
 	const struct links *links = env->links;
-	double *rates = links_rates(links), *seconds = xcalloc(links->classes, sizeof(*seconds));
+	SCOPED_FREE double *rates = links_rates(links);
+	SCOPED_FREE double *seconds = xcalloc(links->classes, sizeof(*seconds));
 	struct host_classes classes = host_classes_new(links);
 	size_t *order = xcalloc(count, sizeof(*order)), filled = 0;
 
@@ -238,8 +237,6 @@ static size_t *drop_order(const struct choice_env *env, const double *speed, siz
 		add_messages(seconds, env, rates, &classes, host, -1);
 	}
 	host_classes_release(&classes);
-	free(seconds);
-	free(rates);
 	return order;
 }
 
@@ -293,8 +290,9 @@ static void keep_near(struct choice *several, const struct choice_env *env, cons
 		      size_t centre)
 {
 	size_t hosts = env->links->hosts, near = 0;
-	double *rates = links_rates(env->links), farthest = 0;
-	bool *kept = xcalloc(hosts, sizeof(*kept));
+	SCOPED_FREE double *rates = links_rates(env->links);
+	double farthest = 0;
+	SCOPED_FREE bool *kept = xcalloc(hosts, sizeof(*kept));
 	struct choice choice = { 0 };
 
 	for (size_t host = 0; host < hosts; host++)
@@ -308,15 +306,14 @@ static void keep_near(struct choice *several, const struct choice_env *env, cons
 		keep_faster(several, &choice, env);
 	else
 		choice_release(&choice);
-	free(kept);
-	free(rates);
 }
 
 /* Appends the best choice on fewer hosts, and on one host. Returns the step time of that host. */
 static double search_fewer(struct choices *out, const struct choice_env *env, double to_beat_s)
 {
-	double *speed = xcalloc(env->links->hosts, sizeof(*speed)), single_s;
-	bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
+	SCOPED_FREE double *speed = xcalloc(env->links->hosts, sizeof(*speed));
+	double single_s;
+	SCOPED_FREE bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
 	struct choice single, several = { 0 };
 	size_t fastest = 0;
 	int ranks;
@@ -338,8 +335,6 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 	}
 	choice_release(&single);
 	choice_release(&several);
-	free(kept);
-	free(speed);
 	return single_s;
 }
 

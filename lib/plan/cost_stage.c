@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
@@ -101,13 +102,11 @@ static void explain(struct cost_total *total, const struct flow *slow, int limit
 static void find_limit(struct cost_total *total, size_t slowest)
 {
 	struct cost_stage *stage = &total->stage;
-	double *rates = xcalloc(stage->count, sizeof(*rates));
-	int *limits = xcalloc(stage->count, sizeof(*limits));
+	SCOPED_FREE double *rates = xcalloc(stage->count, sizeof(*rates));
+	SCOPED_FREE int *limits = xcalloc(stage->count, sizeof(*limits));
 
 	flow_rates(total->env->net, stage->flows, stage->count, rates, limits);
 	explain(total, &stage->flows[slowest], limits[slowest]);
-	free(rates);
-	free(limits);
 }
 
 void cost_run_stage(struct cost_total *total)
@@ -336,8 +335,8 @@ static double *count_flows(const struct cost_env *env, const struct partition *g
 {
 	const struct segment_index *index = flow_net_index(env->net);
 	double *flows = xcalloc(index->count, sizeof(*flows));
-	int *inside = xcalloc(index->count, sizeof(*inside));
-	int *here = xcalloc(env->links->hosts, sizeof(*here));
+	SCOPED_FREE int *inside = xcalloc(index->count, sizeof(*inside));
+	SCOPED_FREE int *here = xcalloc(env->links->hosts, sizeof(*here));
 	const int *ranks = groups->ranks;
 
 	PARTITION_GROUPS (groups, g, ranks)
@@ -345,8 +344,6 @@ static double *count_flows(const struct cost_env *env, const struct partition *g
 	for (size_t s = 0; s < index->count; s++)
 		if (!index->sides[s].is_cut)
 			flows[s] = crossing_of(env, &env->links->segments[s], groups, here);
-	free(inside);
-	free(here);
 	return flows;
 }
 

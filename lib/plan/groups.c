@@ -164,7 +164,7 @@ static int common_divisor(int a, int b)
 /* Visits places `stride` apart, from `start`, and cuts them into groups. */
 static struct partition strided(int world, const int *order, int size, int stride, int start)
 {
-	int *layout = xcalloc((size_t)world, sizeof(*layout));
+	SCOPED_FREE int *layout = xcalloc((size_t)world, sizeof(*layout));
 	struct partition partition;
 
 	for (int i = 0; i < world; i++) {
@@ -173,7 +173,6 @@ static struct partition strided(int world, const int *order, int size, int strid
 		layout[i] = order ? order[place] : place;
 	}
 	partition = groups_cut(world, layout, size);
-	free(layout);
 	return partition;
 }
 
@@ -363,7 +362,7 @@ static int steps_to_agree(const struct schedule *schedule, int start, int most, 
 int schedule_exact_after(const struct schedule *schedule)
 {
 	int most = 2 * schedule->phases, longest = 1;
-	uint64_t *x = xcalloc((size_t)schedule->world, sizeof(*x));
+	SCOPED_FREE uint64_t *x = xcalloc((size_t)schedule->world, sizeof(*x));
 
 	for (int start = 0; start < schedule->phases && longest <= most; start++)
 		for (uint64_t probe = 0; probe < PROBES && longest <= most; probe++) {
@@ -375,7 +374,6 @@ int schedule_exact_after(const struct schedule *schedule)
 			steps = steps_to_agree(schedule, start, most, x);
 			longest = steps > longest ? steps : longest;
 		}
-	free(x);
 	return longest <= most ? longest : 0;
 }
 

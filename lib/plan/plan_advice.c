@@ -30,14 +30,13 @@ static struct sample sample_new(const struct plan_env *env)
 {
 	struct sample sample = { .host = xcalloc(env->links->hosts, sizeof(size_t)),
 				 .value = xcalloc(env->links->hosts, sizeof(double)) };
-	bool *here = xcalloc(env->links->hosts, sizeof(*here));
+	SCOPED_FREE bool *here = xcalloc(env->links->hosts, sizeof(*here));
 
 	for (int i = 0; i < env->world; i++)
 		here[env->host_of[i]] = true;
 	for (size_t h = 0; h < env->links->hosts; h++)
 		if (here[h])
 			sample.host[sample.count++] = h;
-	free(here);
 	return sample;
 }
 

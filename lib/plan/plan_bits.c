@@ -145,7 +145,7 @@ void plan_bits(const struct links *links, const int *host_of, int world, int lea
 		.segment_s = xcalloc(links->hosts * links->segment_count, sizeof(double)),
 		.busy_s = xcalloc(links->segment_count, sizeof(double)),
 	};
-	int *widths = xcalloc(links->hosts, sizeof(*widths));
+	SCOPED_FREE int *widths = xcalloc(links->hosts, sizeof(*widths));
 
 	for (int rank = 0; rank < world; rank++)
 		loads.ranks[host_of[rank]]++;
@@ -153,7 +153,6 @@ void plan_bits(const struct links *links, const int *host_of, int world, int lea
 	for (int rank = 0; rank < world; rank++)
 		bits[rank] = widths[host_of[rank]];
 	trim(links, host_of, world, least, bits);
-	free(widths);
 	free(loads.ranks);
 	free(loads.pair_s);
 	free(loads.segment_s);

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/links/host_classes.h"
 #include "lib/links/links.h"
@@ -186,7 +187,7 @@ static struct link_pair worst_pair(const struct plan_draft *draft)
 	const struct links *links = &draft->links;
 	struct link_pair worst = { .bytes_per_s = INFINITY, .rtt_s = NAN };
 	struct host_classes classes = host_classes_new(links);
-	bool *here = hosts_here(draft->env);
+	SCOPED_FREE bool *here = hosts_here(draft->env);
 
 	for (size_t h = 0; h < links->hosts; h++)
 		if (here[h])
@@ -204,7 +205,6 @@ static struct link_pair worst_pair(const struct plan_draft *draft)
 			worst.rtt_s = fmax(worst.rtt_s, links->pairs[cell].rtt_s);
 		}
 	host_classes_release(&classes);
-	free(here);
 	return worst;
 }
 
@@ -235,9 +235,10 @@ static void assume_unknown(struct plan_draft *draft)
 static double slowness(const struct plan_env *env)
 {
 	const struct links *links = env->links;
-	double *seconds = xcalloc(links->hosts, sizeof(*seconds)), slow = 1;
+	SCOPED_FREE double *seconds = xcalloc(links->hosts, sizeof(*seconds));
+	double slow = 1;
 	size_t count = 0;
-	bool *here = hosts_here(env);
+	SCOPED_FREE bool *here = hosts_here(env);
 
 	for (size_t h = 0; links->compute_s && h < links->hosts; h++)
 		if (here[h] && links->compute_s[h] > 0)
@@ -247,8 +248,6 @@ static double slowness(const struct plan_env *env)
 
 		slow = seconds[count - 1] / middle;
 	}
-	free(seconds);
-	free(here);
 	return slow;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/plan_draft.h"
 #include "lib/plan/plan_search.h"
 #include "lib/plan/plan_shape.h"
@@ -266,7 +267,7 @@ static void add_plan(const struct choice *choice, const struct plan_shape *shape
 		     const char *order_name)
 {
 	const struct plan_draft *draft = choice->draft;
-	char *name = plan_shape_name(shape, order_name);
+	SCOPED_FREE char *name = plan_shape_name(shape, order_name);
 	struct plan plan = { .kind = PLAN_DS_SYNC,
 			     .compressed = choice->compressed,
 			     .name = xasprintf("%s%s", name,
@@ -294,7 +295,6 @@ static void add_plan(const struct choice *choice, const struct plan_shape *shape
 	plan.step_s = plan.compute_s + plan.codec_s + exposed / plan.schedule.phases;
 	plan.contraction_per_s = plan_contraction_per_s(&plan);
 	plan_list_add(draft->out, &plan);
-	free(name);
 }
 
 struct trial {

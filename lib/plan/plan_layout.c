@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
 
@@ -123,8 +124,9 @@ static struct sets sets_of_segments(const struct segment_index *index, const str
  * overlap it partly. `position` [world] is the inverse of `order`. */
 static void bring_together(int *order, int *position, const struct set *set, int world)
 {
-	int first = world, last = 0, members = 0, *moved;
-	bool *is_member;
+	int first = world, last = 0, members = 0;
+	SCOPED_FREE int *moved = NULL;
+	SCOPED_FREE bool *is_member = NULL;
 
 	for (int i = 0; i < set->count; i++) {
 		first = position[set->ranks[i]] < first ? position[set->ranks[i]] : first;
@@ -143,8 +145,6 @@ static void bring_together(int *order, int *position, const struct set *set, int
 		order[i] = moved[i];
 		position[order[i]] = i;
 	}
-	free(is_member);
-	free(moved);
 }
 
 static void bring_all_together(struct plan_layout *layout, int *position, const struct sets *sets)
@@ -226,7 +226,7 @@ struct plan_layout plan_layout_new(const struct segment_index *index, const int 
 				      .interleaved = xcalloc((size_t)world, sizeof(int)) };
 	struct sets hosts = sets_of_hosts(index->links->hosts, host_of, world);
 	struct sets segments = sets_of_segments(index, &hosts, host_of, world);
-	int *position = xcalloc((size_t)world, sizeof(*position));
+	SCOPED_FREE int *position = xcalloc((size_t)world, sizeof(*position));
 
 	for (int i = 0; i < world; i++)
 		layout.major[i] = position[i] = i;
@@ -237,7 +237,6 @@ struct plan_layout plan_layout_new(const struct segment_index *index, const int 
 		layout.rack = rack_groups(&layout);
 		interleave(&layout);
 	}
-	free(position);
 	sets_release(&hosts);
 	sets_release(&segments);
 	return layout;

@@ -7,6 +7,7 @@
 
 #include "lib/base/draw.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 
 /* Smaller gains are ignored, as they are within rounding errors. */
@@ -68,7 +69,7 @@ double plan_search_run(struct plan_search *search)
 {
 	int world = search->world, patience = 500 + (world < 64 ? 60 * world : 4000), tried = 0;
 	size_t bytes = (size_t)world * sizeof(int);
-	int *now = xmalloc(bytes), *next = xmalloc(bytes);
+	SCOPED_FREE int *now = xmalloc(bytes), *next = xmalloc(bytes);
 	double best = search->seconds(search->arg, search->order);
 
 	memcpy(now, search->order, bytes);
@@ -89,7 +90,5 @@ double plan_search_run(struct plan_search *search)
 		tried = 0;
 		memcpy(search->order, next, bytes);
 	}
-	free(now);
-	free(next);
 	return best;
 }
