@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
@@ -67,7 +68,7 @@ static void adoption_polls(const struct channel *channel, struct pollfd *polls)
 /* Waits until each has answered, or has ended. Returns the number of workers. */
 static size_t read_all(struct channel *channels, size_t count, struct heartbeat *heartbeat)
 {
-	struct pollfd *polls = xcalloc(count * CHANNEL_POLLS, sizeof(*polls));
+	SCOPED_FREE struct pollfd *polls = xcalloc(count * CHANNEL_POLLS, sizeof(*polls));
 	double deadline = clock_now() + REPLY_S;
 	size_t open = count, found = 0;
 
@@ -85,17 +86,16 @@ static size_t read_all(struct channel *channels, size_t count, struct heartbeat 
 			found += channels[i].left;
 		}
 	}
-	free(polls);
 	return found;
 }
 
 size_t adoption_run(const struct adoption *adoption)
 {
 	const struct hosts *hosts = adoption->hosts;
-	struct channel *channels = xcalloc(hosts_slots(hosts), sizeof(*channels));
-	struct error *errors = xcalloc(hosts->count, sizeof(*errors));
-	int *status = xcalloc(hosts->count, sizeof(*status));
-	char *command = xasprintf("adopt %s", adoption->survivors->mark);
+	SCOPED_FREE struct channel *channels = xcalloc(hosts_slots(hosts), sizeof(*channels));
+	SCOPED_FREE struct error *errors = xcalloc(hosts->count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(hosts->count, sizeof(*status));
+	SCOPED_FREE char *command = xasprintf("adopt %s", adoption->survivors->mark);
 	struct host_sessions sessions = { 0 };
 	size_t count = 0, found;
 	struct error err;
@@ -121,9 +121,5 @@ size_t adoption_run(const struct adoption *adoption)
 	for (size_t i = 0; i < count; i++)
 		channel_close(&channels[i]);
 	host_sessions_release(&sessions);
-	free(command);
-	free(status);
-	free(errors);
-	free(channels);
 	return found;
 }

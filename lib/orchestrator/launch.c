@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/ssh_config.h"
@@ -173,8 +174,8 @@ static int open_sessions(struct start *start, struct error *err)
 {
 	struct launch *launch = start->launch;
 	size_t count = launch->hosts->count;
-	int *status = xcalloc(count, sizeof(*status));
-	struct error *errors = xcalloc(count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 	struct setup setup = { .start = start, .status = status, .errors = errors };
 	size_t failed;
 
@@ -197,8 +198,6 @@ static int open_sessions(struct start *start, struct error *err)
 		report_failures(launch, status, errors, failed);
 		error_set(err, "%zu of %zu hosts cannot be used", failed, count);
 	}
-	free(status);
-	free(errors);
 	return failed ? -1 : 0;
 }
 
@@ -206,17 +205,15 @@ static int open_sessions(struct start *start, struct error *err)
 static char *log_of(const struct start *start, uint32_t first_rank)
 {
 	const struct rundir *rundir = start->launch->rundir;
-	char *name = xasprintf(RUNDIR_RANK_LOG, first_rank);
-	char *log = rundir ? rundir_file(rundir, name) : NULL;
+	SCOPED_FREE char *name = xasprintf(RUNDIR_RANK_LOG, first_rank);
 
-	free(name);
-	return log;
+	return rundir ? rundir_file(rundir, name) : NULL;
 }
 
 static int start_one(struct start *start, struct host_session *session, struct channel *channel,
 		     struct error *err)
 {
-	char *log = log_of(start, channel->first_rank);
+	SCOPED_FREE char *log = log_of(start, channel->first_rank);
 	struct process process = { .in = -1, .out = -1, .err = -1 };
 	int status = host_session_start(session, "worker", &process, err);
 
@@ -225,7 +222,6 @@ static int start_one(struct start *start, struct host_session *session, struct c
 	if (status == 0)
 		status = channel_open(channel, log, err);
 	heartbeat_away(start->heartbeat);
-	free(log);
 	return status;
 }
 
@@ -248,8 +244,7 @@ static int seat_survivor(struct start *start, const struct host *host, struct ch
 {
 	struct survivors *survivors = start->launch->survivors;
 	uint32_t slot = 0;
-	char *log;
-	int status;
+	SCOPED_FREE char *log = NULL;
 
 	for (const struct channel *other = start->channels; other < channel; other++)
 		slot += other->host == host ? other->ranks : 0;
@@ -261,9 +256,7 @@ static int seat_survivor(struct start *start, const struct host *host, struct ch
 		return 0;
 	}
 	log = log_of(start, first_rank);
-	status = channel_renew(channel, log, err);
-	free(log);
-	return status;
+	return channel_renew(channel, log, err);
 }
 
 static int divide_state_source(struct start *start, struct error *err)
@@ -315,8 +308,8 @@ static int start_remote(struct start *start, struct error *err)
 {
 	const struct launch *launch = start->launch;
 	size_t count = launch->hosts->count, first = 0;
-	int *status = xcalloc(count, sizeof(*status));
-	struct error *errors = xcalloc(count, sizeof(*errors));
+	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 	size_t failed =
 		fanout(count, launch->fanout, start_host, start, status, errors, stop_flag());
 
@@ -325,8 +318,6 @@ static int start_remote(struct start *start, struct error *err)
 	if (failed)
 		*err = errors[first];
 	start->lost = launch_loses(launch, status, errors);
-	free(status);
-	free(errors);
 	return failed ? -1 : 0;
 }
 
@@ -412,11 +403,9 @@ static int open_relay(void *arg, const struct channel *from, const struct channe
 static char *owner_new(void)
 {
 	const char *job = getenv("DSTRAIN_QUEUE_JOB");
-	char *login = ssh_login_here();
-	char *owner = xasprintf("%s %s %d", login, job && *job ? job : "-", (int)getpid());
+	SCOPED_FREE char *login = ssh_login_here();
 
-	free(login);
-	return owner;
+	return xasprintf("%s %s %d", login, job && *job ? job : "-", (int)getpid());
 }
 
 static int make_plan(struct start *start, struct error *err)
