@@ -98,12 +98,11 @@ static void show_progress(const struct transfer *transfer)
 {
 	double done = (double)size_or_zero(transfer->path), bytes = (double)transfer->bytes;
 	char done_text[32], bytes_text[32];
-	char *text = xasprintf("%s: %s of %s downloaded", transfer->name,
-			       units_show_bytes(done_text, sizeof(done_text), done),
-			       units_show_bytes(bytes_text, sizeof(bytes_text), bytes));
+	SCOPED_FREE char *text = xasprintf("%s: %s of %s downloaded", transfer->name,
+					   units_show_bytes(done_text, sizeof(done_text), done),
+					   units_show_bytes(bytes_text, sizeof(bytes_text), bytes));
 
 	log_status(done / bytes, text);
-	free(text);
 }
 
 static int read_reply(struct child *curl, const struct transfer *transfer, struct error *err)
@@ -174,22 +173,20 @@ static char *find_header(const char *reply, const char *name)
 /* Copies a header of size - 1 hex digits, unless an earlier response had one. */
 static void take_hex(char *to, size_t size, const char *reply, const char *name)
 {
-	char *value = find_header(reply, name);
+	SCOPED_FREE char *value = find_header(reply, name);
 
 	if (!to[0] && value && strlen(value) == size - 1 &&
 	    strspn(value, "0123456789abcdef") == size - 1)
 		memcpy(to, value, size);
-	free(value);
 }
 
 static void take_size(uint64_t *to, const char *reply, const char *name)
 {
-	char *value = find_header(reply, name);
+	SCOPED_FREE char *value = find_header(reply, name);
 	struct error ignored;
 
 	if (*to == UINT64_MAX && value)
 		units_count(to, value, &ignored);
-	free(value);
 }
 
 static int follow(char **url, const char *reply, struct error *err)
@@ -271,10 +268,9 @@ int download_describe(struct remote_file *out, const struct download_site *site,
 
 uint64_t download_stored(const char *path)
 {
-	char *partial = xasprintf("%s" PARTIAL, path);
+	SCOPED_FREE char *partial = xasprintf("%s" PARTIAL, path);
 	uint64_t bytes = size_or_zero(file_exists(path) ? path : partial);
 
-	free(partial);
 	return bytes;
 }
 
@@ -342,7 +338,7 @@ int download_file(const struct download_site *site, const char *resource, const 
 		  struct error *err)
 {
 	struct error why;
-	char *partial;
+	SCOPED_FREE char *partial = NULL;
 	int status;
 
 	if (file_exists(path))
@@ -355,6 +351,5 @@ int download_file(const struct download_site *site, const char *resource, const 
 	if (status < 0)
 		error_set(err, "cannot download '%s': %s%s", resource, why.text,
 			  size_or_zero(partial) ? "; repeat the command to continue" : "");
-	free(partial);
 	return status;
 }

@@ -217,14 +217,13 @@ static int plan_file(struct snapshot *snapshot, const char *file, bool required,
 {
 	struct remote_file info;
 	int found = describe(&info, snapshot, file, required, err);
-	char *path = path_join(snapshot->folder, file);
+	SCOPED_FREE char *path = path_join(snapshot->folder, file);
 
 	if (found > 0) {
 		opt_texts_add(&snapshot->files, file);
 		snapshot->bytes += info.bytes;
 		snapshot->stored += download_stored(path);
 	}
-	free(path);
 	return found;
 }
 
@@ -305,7 +304,7 @@ static int complete_snapshot(struct snapshot *snapshot, const char *repository, 
 
 static int wait_for_lock(struct lock **lock, const char *repository, struct error *err)
 {
-	char *path = path_join(repository, "lock");
+	SCOPED_FREE char *path = path_join(repository, "lock");
 	int status = dir_make(repository, err) < 0 ? -1 : lock_take(lock, path, err);
 
 	if (status == 1)
@@ -314,7 +313,6 @@ static int wait_for_lock(struct lock **lock, const char *repository, struct erro
 		clock_sleep(LOCK_POLL_S);
 		status = stop_signal() ? error_set(err, "interrupted") : lock_take(lock, path, err);
 	}
-	free(path);
 	return status;
 }
 
@@ -353,11 +351,11 @@ static int pin_commit(struct snapshot *snapshot, struct error *err)
 static int download_model(struct hub_model *out, const struct hub_request *request,
 			  const char *repository, struct error *err)
 {
-	char *endpoint = xstrdup(variable("HF_ENDPOINT") ? variable("HF_ENDPOINT")
-							 : "https://huggingface.co");
+	SCOPED_FREE char *endpoint = xstrdup(variable("HF_ENDPOINT") ? variable("HF_ENDPOINT")
+								     : "https://huggingface.co");
 	struct snapshot snapshot = { .request = request, .site = { endpoint, request->token } };
 	struct lock *lock = NULL;
-	char *saved = NULL;
+	SCOPED_FREE char *saved = NULL;
 	int status = request->token ? 0 : read_token(&saved, err);
 
 	if (saved)
@@ -374,8 +372,6 @@ static int download_model(struct hub_model *out, const struct hub_request *reque
 	lock_release(lock);
 	opt_texts_release(&snapshot.files);
 	free(snapshot.folder);
-	free(endpoint);
-	free(saved);
 	return status;
 }
 

@@ -15,11 +15,9 @@ enum { JSON_BYTES = 64 << 20 };
 
 bool model_folder_has(const char *folder, const char *name)
 {
-	char *path = path_join(folder, name);
-	bool exists = file_exists(path);
+	SCOPED_FREE char *path = path_join(folder, name);
 
-	free(path);
-	return exists;
+	return file_exists(path);
 }
 
 int model_folder_read(struct buf *out, const char *path, size_t limit, struct error *err)
@@ -35,15 +33,13 @@ int model_folder_read(struct buf *out, const char *path, size_t limit, struct er
 
 struct json *model_folder_json(const char *folder, const char *name, struct error *err)
 {
-	char *path = path_join(folder, name);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = path_join(folder, name);
+	SCOPED_BUF struct buf text = { 0 };
 	struct json *json = NULL;
 
 	if (model_folder_read(&text, path, JSON_BYTES, err) == 0 &&
 	    !(json = json_parse(buf_text(&text), text.length, err)))
 		error_prefix(err, "'%s'", path);
-	buf_release(&text);
-	free(path);
 	return json;
 }
 
