@@ -8,6 +8,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/rundir/inputs.h"
@@ -61,7 +62,7 @@ const char *split_name(const char *recipe, const char *run, uint64_t step,
 	const struct job_flags none = { 0 };
 	const char *name = "training";
 	struct error ignored;
-	char *was, *is;
+	SCOPED_FREE char *was = NULL, *is = NULL;
 	bool selects;
 
 	if (run)
@@ -74,8 +75,6 @@ const char *split_name(const char *recipe, const char *run, uint64_t step,
 	read_recipe_inputs(&now, &is, recipe, !flags->recipe, flags);
 	if (!input_history_find(&history, "data.train", &now, "data.test"))
 		name = eval_split(selects && is_evaluated(&history, &now, was, is));
-	free(was);
-	free(is);
 	inputs_release(&now);
 	inputs_release(&named);
 	input_history_release(&history);

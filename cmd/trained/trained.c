@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/system/log.h"
@@ -89,7 +90,7 @@ static bool read_schema(struct trained *trained, const struct trained_flags *fla
 static void warn_changed_code(const struct code_source *source, const char *run)
 {
 	struct code_snapshot code = { 0 };
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 	struct error why;
 
 	if (code_snapshot_load(&code, run, &why) < 0)
@@ -97,7 +98,6 @@ static void warn_changed_code(const struct code_source *source, const char *run)
 	else if (code.path && code_snapshot_compare(&code, source, &names))
 		log_warn("using the current files, which differ from the run's code snapshot: %s",
 			 buf_text(&names));
-	buf_release(&names);
 	code_snapshot_release(&code);
 }
 

@@ -9,6 +9,7 @@
 #include "cmd/trained/trained_find.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -28,12 +29,11 @@ struct data_state {
 static size_t count_files(struct job_load *load, const char *prefix, bool missing)
 {
 	size_t count, found = 0;
-	struct job_input *files = job_inputs_list(&load->job, &count);
+	SCOPED_FREE struct job_input *files = job_inputs_list(&load->job, &count);
 
 	for (size_t i = 0; i < count; i++)
 		found += strncmp(files[i].key, prefix, strlen(prefix)) == 0 &&
 			 (!missing || !file_exists(files[i].path));
-	free(files);
 	return found;
 }
 
@@ -173,7 +173,7 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 			   const char *setting, struct error *err)
 {
 	size_t count;
-	struct job_input *files = job_inputs_list(&load->job, &count);
+	SCOPED_FREE struct job_input *files = job_inputs_list(&load->job, &count);
 	struct inputs now = { 0 };
 	struct error change;
 	int status = 0;
@@ -188,7 +188,6 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 				  "them, or select the original with --set %s=PATH",
 				  change.text, setting);
 	inputs_release(&now);
-	free(files);
 	return status;
 }
 

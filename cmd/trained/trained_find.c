@@ -111,7 +111,7 @@ static int refuse_recipe(const char *path, struct error *err)
 static int find_model(struct trained *out, const char *word, struct error *err)
 {
 	struct stat about;
-	char *dir;
+	SCOPED_FREE char *dir = NULL;
 
 	if (run_file_exists(word, "manifest.json"))
 		return find_in_checkpoint(out, word, err);
@@ -120,7 +120,6 @@ static int find_model(struct trained *out, const char *word, struct error *err)
 	dir = path_parent(word);
 	out->model = xstrdup(word);
 	find_run_of(out, dir);
-	free(dir);
 	return EXIT_DONE;
 }
 
@@ -145,7 +144,7 @@ int trained_find(struct trained *out, const char *word, const char *recipe, stru
 
 int trained_find_private(struct trained *out, const char *host, struct error *err)
 {
-	char *dir = path_parent(out->model);
+	SCOPED_FREE char *dir = path_parent(out->model);
 	struct manifest manifest = { 0 };
 	struct error ignored;
 	const char *name;
@@ -163,7 +162,6 @@ int trained_find_private(struct trained *out, const char *host, struct error *er
 		status = EXIT_DONE;
 	}
 	manifest_release(&manifest);
-	free(dir);
 	return status;
 }
 
