@@ -109,11 +109,10 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 
 static void digest_recipe(struct collect *collect, const struct train *train)
 {
-	struct buf recipe = { 0 };
+	SCOPED_BUF struct buf recipe = { 0 };
 
 	settings_print(&train->load->resolved, &recipe);
 	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
-	buf_release(&recipe);
 }
 
 static void copy_decisions(struct collect *collect, const struct train *train)
@@ -163,7 +162,7 @@ static void begun(void *arg)
 {
 	struct attempt *attempt = arg;
 	struct train *train = attempt->train;
-	char *log = rundir_file(&train->rundir, RUNDIR_LOG);
+	SCOPED_FREE char *log = rundir_file(&train->rundir, RUNDIR_LOG);
 	struct error err;
 
 	log_aggregation(train, attempt->launched.supervise.progress);
@@ -175,18 +174,16 @@ static void begun(void *arg)
 	}
 	command_record_start(train);
 	train->begun = true;
-	free(log);
 }
 
 /* Keeps results of fault injection from being taken for those of the real network and hosts. */
 static void log_faults(const struct train *train)
 {
-	struct buf what = { 0 };
+	SCOPED_BUF struct buf what = { 0 };
 
 	fault_describe(&train->load->job.fault, &what);
 	if (what.length)
 		log_warn("fault injection is enabled: %s", buf_text(&what));
-	buf_release(&what);
 }
 
 static void log_compression(const struct planning *plan)

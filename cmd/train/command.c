@@ -128,13 +128,12 @@ uint64_t command_saved_step(const struct train *train, uint64_t step)
 
 void command_record_start(const struct train *train)
 {
-	char *text = xasprintf("%u\n", (unsigned)command_restarts(train) + 1);
+	SCOPED_FREE char *text = xasprintf("%u\n", (unsigned)command_restarts(train) + 1);
 	struct error err;
 
 	if (is_command(train) &&
 	    rundir_write(&train->rundir, RUNDIR_STARTS, text, strlen(text), &err) < 0)
 		log_warn("%s", err.text);
-	free(text);
 }
 
 void command_log_restart(const struct train *train)

@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/child.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -86,8 +87,9 @@ static bool logind_kills(const char *user)
 	     query[] = "exec busctl get-property org.freedesktop.login1 /org/freedesktop/login1 "
 		       "org.freedesktop.login1.Manager KillExcludeUsers KillOnlyUsers "
 		       "KillUserProcesses";
-	char *argv[] = { shell, flag, query, NULL }, *quoted = xasprintf("\"%s\"", user);
-	struct buf answer = { 0 };
+	char *argv[] = { shell, flag, query, NULL };
+	SCOPED_FREE char *quoted = xasprintf("\"%s\"", user);
+	SCOPED_BUF struct buf answer = { 0 };
 	struct error ignored;
 	bool answered = child_run(argv, LOGIND_S, &answer, &ignored) == 0;
 	char *rest;
@@ -103,24 +105,19 @@ static bool logind_kills(const char *user)
 	else
 		kills = strchr(only, '"') ? strstr(only, quoted) != NULL
 					  : !strcmp(rest, "b true\n");
-	buf_release(&answer);
-	free(quoted);
 	return kills;
 }
 
 /* Lingering protects a process only after it has left the scope of the login session. */
 static bool outlives_session(const char *user)
 {
-	char *linger = path_join("/var/lib/systemd/linger", user);
-	struct buf groups = { 0 };
+	SCOPED_FREE char *linger = path_join("/var/lib/systemd/linger", user);
+	SCOPED_BUF struct buf groups = { 0 };
 	struct error ignored;
-	bool safe = file_exists(linger) &&
-		    file_read(&groups, "/proc/self/cgroup", 1 << 20, &ignored) == 0 &&
-		    !strstr(buf_text(&groups), "/session-");
 
-	buf_release(&groups);
-	free(linger);
-	return safe;
+	return file_exists(linger) &&
+	       file_read(&groups, "/proc/self/cgroup", 1 << 20, &ignored) == 0 &&
+	       !strstr(buf_text(&groups), "/session-");
 }
 
 static void warn_about_logout(void)

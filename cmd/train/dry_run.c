@@ -15,6 +15,7 @@
 #include "cmd/train/train_layout.h"
 #include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 
 /* Path of a file as the recipe names it. */
@@ -117,8 +118,8 @@ static struct json *dry_run_host_json(const struct host *host, size_t first_rank
 
 static void dry_run_print_json(const struct train *train)
 {
-	struct json *result = json_object_new(), *hosts = json_array_new(),
-		    *files = json_array_new();
+	SCOPED_JSON struct json *result = json_object_new();
+	struct json *hosts = json_array_new(), *files = json_array_new();
 	size_t rank = 0;
 
 	for (size_t i = 0; i < train->hosts.count; i++) {
@@ -150,7 +151,6 @@ static void dry_run_print_json(const struct train *train)
 	if (train->layout.record)
 		json_add(result, "layout", json_clone(train->layout.record));
 	output_json(result);
-	json_free(result);
 }
 
 void train_dry_run(const struct train *train)

@@ -17,6 +17,7 @@
 #include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
 #include "lib/elastic/members.h"
@@ -474,7 +475,7 @@ void elastic_adopt(struct elastic *elastic)
 {
 	struct train *train = elastic->train;
 	struct hosts asked = elastic->unasked, *rest = &elastic->unasked;
-	bool *reached = xcalloc(asked.count, sizeof(*reached));
+	SCOPED_FREE bool *reached = xcalloc(asked.count, sizeof(*reached));
 	size_t found = adoption_run(&(struct adoption){ .survivors = &elastic->views.survivors,
 							.hosts = &asked,
 							.files = &train->files,
@@ -498,7 +499,6 @@ void elastic_adopt(struct elastic *elastic)
 			set_why(elastic, xstrdup("the orchestrator was restarted"));
 	}
 	free(asked.entries);
-	free(reached);
 }
 
 void elastic_save(struct elastic *elastic, uint64_t step, bool failed)

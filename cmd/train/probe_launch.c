@@ -20,7 +20,7 @@
 static void probe_launch_show(struct probe_launch *probe, const struct survey_report *now)
 {
 	char left[32], bytes[32];
-	char *full, *narrow;
+	SCOPED_FREE char *full = NULL, *narrow = NULL;
 
 	if (probe->quiet || !now->why || (!probe->live && clock_now() < probe->shown + PLAIN_S))
 		return;
@@ -34,8 +34,6 @@ static void probe_launch_show(struct probe_launch *probe, const struct survey_re
 	else
 		log_progress("%s", full);
 	probe->shown = clock_now();
-	free(full);
-	free(narrow);
 }
 
 /* A report without links keeps those of the report before. */
@@ -64,7 +62,7 @@ static void print_params(const struct probe_launch *probe, struct buf *out)
 {
 	struct survey_params params = probe->params;
 	size_t slots = hosts_slots(probe->hosts), rank = 0;
-	const char **groups = xcalloc(slots, sizeof(*groups));
+	SCOPED_FREE const char **groups = xcalloc(slots, sizeof(*groups));
 
 	for (size_t i = 0; i < probe->hosts->count; i++)
 		for (size_t slot = 0; slot < probe->hosts->entries[i].slots; slot++) {
@@ -74,12 +72,11 @@ static void print_params(const struct probe_launch *probe, struct buf *out)
 	survey_params_print(&params, slots, out);
 	if (probe->slots)
 		survey_slots_print(probe->slots, slots, out);
-	free(groups);
 }
 
 enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 {
-	struct buf params = { 0 };
+	SCOPED_BUF struct buf params = { 0 };
 	struct launch launched = {
 		.hosts = probe->hosts,
 		.files = probe->files,
@@ -104,7 +101,6 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 	    !probe->params.pairs_only)
 		links_cache_store(&probe->report.links, probe->hosts);
 	probe->failures = launched.supervise.report;
-	buf_release(&params);
 	return end;
 }
 

@@ -16,6 +16,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
@@ -218,12 +219,11 @@ static void print_privacy(struct table *table, const struct json *result)
 static void print_left_out(struct table *table, const struct json *result, const char *key,
 			   const char *reason)
 {
-	char *rows = left_out_describe(json_get(result, key));
+	SCOPED_FREE char *rows = left_out_describe(json_get(result, key));
 
 	if (!rows)
 		return;
 	table_add_pair(table, key, "%s (%s)", rows, reason);
-	free(rows);
 }
 
 static void print_model_file(struct table *table, const struct json *result,
@@ -291,7 +291,7 @@ static void print_trained(struct table *table, const struct json *result)
 {
 	unsigned long long step = json_get_count(result, "step", 0),
 			   start = json_get_count(result, "start_step", 0);
-	struct buf speed = { 0 };
+	SCOPED_BUF struct buf speed = { 0 };
 	char time[32];
 
 	progress_add_speed(&speed, json_get_real(result, "samples_per_s", 0),
@@ -306,7 +306,6 @@ static void print_trained(struct table *table, const struct json *result)
 			       units_show_seconds(time, sizeof(time),
 						  json_get_real(result, "since_start_s", 0)),
 			       buf_text(&speed));
-	buf_release(&speed);
 }
 
 /* Prints the model that eval, predict and export use, with its scores. */
@@ -370,13 +369,11 @@ void summary_print(const struct json *result)
 static double measured_step(const struct progress_totals *totals, size_t period)
 {
 	size_t count = totals->step_count / period;
-	double *means = xcalloc(count, sizeof(*means)), median;
+	SCOPED_FREE double *means = xcalloc(count, sizeof(*means));
 
 	for (size_t i = 0; i < count * period; i++)
 		means[i / period] += totals->step_s[i] / (double)period;
-	median = numbers_median(means, count);
-	free(means);
-	return median;
+	return numbers_median(means, count);
 }
 
 /* The period of a strategy without a prediction is unknown, so all its steps are averaged. */

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/elastic/members.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
@@ -15,7 +16,7 @@
 
 void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks)
 {
-	struct json *json = json_object_new();
+	SCOPED_JSON struct json *json = json_object_new();
 	struct error err;
 
 	json_add_text(json, "ranks", ranks);
@@ -25,7 +26,6 @@ void terms_record(const struct rundir *rundir, const struct train_flags *flags, 
 		json_add_text(json, "notify", flags->notify);
 	if (run_file_write_json(rundir->path, RUNDIR_ELASTIC, json, &err) < 0)
 		log_warn("%s", err.text);
-	json_free(json);
 }
 
 void terms_remove(const struct rundir *rundir)
@@ -37,7 +37,7 @@ void terms_remove(const struct rundir *rundir)
 
 static bool terms_parse(struct terms *out, const char *run_dir, const char *name)
 {
-	struct json *json = run_file_json(run_dir, name);
+	SCOPED_JSON struct json *json = run_file_json(run_dir, name);
 
 	*out = (struct terms){ 0 };
 	if (json && json_get_text(json, "ranks")) {
@@ -48,7 +48,6 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 		out->patience_s = json_get_real(json, "patience_s", 0);
 		out->orphans_s = json_get_real(json, "orphans_s", 0);
 	}
-	json_free(json);
 	return out->ranks;
 }
 

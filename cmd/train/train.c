@@ -9,6 +9,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "lib/base/scoped.h"
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
@@ -92,7 +93,7 @@ int train_exit_status(enum supervise_end end)
 /* Failing to watch a run does not end it. */
 void train_open(struct train *train)
 {
-	char *log;
+	SCOPED_FREE char *log = NULL;
 	struct error err;
 
 	if (train->started > 0)
@@ -107,7 +108,6 @@ void train_open(struct train *train)
 		log_warn("`dstrain attach` and `dstrain stop` will not work for this run: %s",
 			 err.text);
 	log_info("run directory %s", train->rundir.path);
-	free(log);
 }
 
 void train_serve(struct train *train)

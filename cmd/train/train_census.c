@@ -12,6 +12,7 @@
 #include "cmd/train/train_match.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/members.h"
 #include "lib/protocol/control.h"
@@ -31,17 +32,13 @@ static size_t split_samples(const struct json *host, const char *split)
 
 static bool same_json(const struct json *a, const struct json *b)
 {
-	struct buf one = { 0 }, two = { 0 };
-	bool same;
+	SCOPED_BUF struct buf one = { 0 }, two = { 0 };
 
 	if (!a || !b)
 		return a == b;
 	json_print(a, 0, &one);
 	json_print(b, 0, &two);
-	same = strcmp(buf_text(&one), buf_text(&two)) == 0;
-	buf_release(&one);
-	buf_release(&two);
-	return same;
+	return strcmp(buf_text(&one), buf_text(&two)) == 0;
 }
 
 /* Adds a copy of a host's member of `from`, if there is one. */
@@ -57,7 +54,7 @@ static void put_member(struct json *request, const char *key, const struct json 
 static void put_requests(struct agents *agents, const struct train *train, const char *key)
 {
 	const struct json *census = train->load->census;
-	struct buf recipe = { 0 };
+	SCOPED_BUF struct buf recipe = { 0 };
 
 	settings_print(&train->load->resolved, &recipe);
 	for (size_t i = 0; i < agents->hosts->count; i++) {
@@ -81,7 +78,6 @@ static void put_requests(struct agents *agents, const struct train *train, const
 		json_free(agents->messages[i]);
 		agents->messages[i] = request;
 	}
-	buf_release(&recipe);
 }
 
 /* Returns 1 if host i has replied with its aggregates, 0 if it is unreachable, and -1 if its data

@@ -8,6 +8,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/members.h"
 #include "lib/system/log.h"
@@ -47,7 +48,7 @@ static bool list_names(struct buf *names, const struct provision_files *files, e
 /* The run's own hosts file is usually in the directory, so it needs no message. */
 static void log_secrets(const struct provision_files *files)
 {
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 
 	if (list_names(&names, files, SECRECY_KEY))
 		log_warn("private keys are not copied to the hosts: %s; if the program needs one, "
@@ -61,7 +62,6 @@ static void log_secrets(const struct provision_files *files)
 		log_warn("files that may hold secrets are copied to every host: %s; to keep them "
 			 "here, add them to .gitignore and untrack them",
 			 buf_text(&names));
-	buf_release(&names);
 }
 
 int train_directory_add(struct train *train, struct error *err)

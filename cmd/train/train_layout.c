@@ -12,6 +12,7 @@
 #include "cmd/train/train.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
@@ -87,7 +88,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	const struct job *job = &train->load->job;
 	struct fault_params faults = train_subset_faults(&train->subset);
 	struct links links;
-	int *host_of = list_hosts(&links, train, hosts, known);
+	SCOPED_FREE int *host_of = list_hosts(&links, train, hosts, known);
 	struct mesh_request request = { .load = train->load,
 					.links = &links,
 					.host_of = host_of,
@@ -110,7 +111,6 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	job_mesh_apply(train->load, train->layout.record);
 	fault_release(&faults);
 	links_release(&links);
-	free(host_of);
 	return layout;
 }
 
@@ -144,7 +144,7 @@ int train_layout_fits(struct train *train, const struct hosts *hosts, struct err
 static void adopt_layout(struct train *train, struct json *layout)
 {
 	const struct json *ranks = json_get(layout, "ranks");
-	const char **hosts = xcalloc(json_size(ranks), sizeof(*hosts));
+	SCOPED_FREE const char **hosts = xcalloc(json_size(ranks), sizeof(*hosts));
 
 	json_free(train->layout.record);
 	train->layout = (struct train_layout){ .record = layout };
@@ -153,7 +153,6 @@ static void adopt_layout(struct train *train, struct json *layout)
 		hosts[i] = json_get_text(json_at(ranks, i), "host");
 	if (json_size(ranks) < hosts_slots(&train->hosts))
 		train_subset_narrow(&train->subset, hosts, json_size(ranks));
-	free(hosts);
 }
 
 int train_layout_choose(struct train *train, struct error *err)
@@ -220,11 +219,10 @@ int train_layout_world(const struct train *train)
 
 void train_layout_remove(const struct train *train)
 {
-	struct json *saved = train_layout_saved(train);
+	SCOPED_JSON struct json *saved = train_layout_saved(train);
 
 	if (saved)
 		run_file_remove(train->rundir.path, RUNDIR_PLAN);
-	json_free(saved);
 }
 
 void train_layout_replicas(struct train *train)
@@ -245,14 +243,13 @@ void train_layout_replicas(struct train *train)
 
 static void write_counts(struct settings *recipe, const char *key, const struct opt_counts *counts)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	buf_addf(&text, "[");
 	for (size_t i = 0; i < counts->count; i++)
 		buf_addf(&text, "%s%zu", i ? "," : "", counts->values[i]);
 	buf_addf(&text, "]");
 	setting_replace(settings_find(recipe, key), buf_text(&text));
-	buf_release(&text);
 }
 
 void train_layout_recipe(const struct train *train, struct settings *recipe)

@@ -13,6 +13,7 @@
 #include "cmd/train/train.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/transport/transport.h"
@@ -94,8 +95,8 @@ int train_probe(struct train *train)
 	const struct train_flags *flags = train->flags;
 	const struct job *job = &train->load->job;
 	struct hosts hosts = hosts_to_probe(train);
-	size_t *slots = xcalloc(hosts_slots(&hosts), sizeof(*slots));
-	struct buf recipe = { 0 };
+	SCOPED_FREE size_t *slots = xcalloc(hosts_slots(&hosts), sizeof(*slots));
+	SCOPED_BUF struct buf recipe = { 0 };
 	struct probe_launch probe = {
 		.hosts = &hosts,
 		.files = &train->files,
@@ -123,8 +124,6 @@ int train_probe(struct train *train)
 	end = probe_launch(&probe, &err);
 	status = take_links(train, &probe, end, &err);
 	probe_launch_release(&probe);
-	buf_release(&recipe);
 	free(hosts.entries);
-	free(slots);
 	return status;
 }

@@ -16,6 +16,7 @@
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
@@ -24,7 +25,7 @@
 
 static void print_detached(const struct train_flags *flags, const char *run_dir)
 {
-	struct json *json = json_object_new();
+	SCOPED_JSON struct json *json = json_object_new();
 
 	json_add_text(json, "run_dir", run_dir);
 	if (flags->common.json)
@@ -34,13 +35,12 @@ static void print_detached(const struct train_flags *flags, const char *run_dir)
 	log_info("the run has started in the background; to watch it: dstrain attach %s; to stop "
 		 "it: dstrain stop %s",
 		 shell_path(run_dir).text, shell_path(run_dir).text);
-	json_free(json);
 }
 
 bool train_detach(const struct train_flags *flags, int *status)
 {
 	struct error err;
-	char *run_dir;
+	SCOPED_FREE char *run_dir = NULL;
 	int left;
 
 	if (!flags->detach || flags->dry_run)
@@ -52,7 +52,6 @@ bool train_detach(const struct train_flags *flags, int *status)
 	} else if (left > 0 && run_dir) {
 		print_detached(flags, run_dir);
 	}
-	free(run_dir);
 	return left != 0;
 }
 

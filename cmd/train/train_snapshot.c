@@ -48,11 +48,10 @@ static int take_new(struct code_snapshot *out, const struct code_source *source,
 
 static bool lacks_script(const struct code_source *source)
 {
-	char *path = source->is_script ? path_join(source->directory, source->program) : NULL;
-	bool lacks = path && !file_exists(path);
+	SCOPED_FREE char *path =
+		source->is_script ? path_join(source->directory, source->program) : NULL;
 
-	free(path);
-	return lacks;
+	return path && !file_exists(path);
 }
 
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err)
@@ -85,7 +84,7 @@ static void warn_local_limits(const struct train *train)
 static int select_packed(struct train *train, const char *path, struct error *err)
 {
 	struct train_snapshot *snapshot = &train->snapshot;
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 
 	if (code_snapshot_unpack(&snapshot->code, path, err) < 0)
 		return -1;
@@ -95,7 +94,6 @@ static int select_packed(struct train *train, const char *path, struct error *er
 			 buf_text(&names));
 		warn_local_limits(train);
 	}
-	buf_release(&names);
 	return 0;
 }
 
@@ -243,7 +241,7 @@ int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, co
 			    struct error *err)
 {
 	struct code_source source = train_snapshot_source(job);
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 	int status = source.is_script ? code_snapshot_load(out, run_dir, err) : 0;
 
 	if (status < 0)
@@ -253,7 +251,6 @@ int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, co
 		log_warn("using the run's code snapshot, without your changes to %s; pass "
 			 "--allow-changes to use the current files",
 			 buf_text(&names));
-	buf_release(&names);
 	code_source_release(&source);
 	return status;
 }

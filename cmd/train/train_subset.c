@@ -164,7 +164,7 @@ struct fault_params train_subset_faults(const struct train_subset *subset)
 {
 	struct network_env env = { &subset->load->job, subset->hosts, &subset->names };
 	struct opt_texts ranks = all_ranks(subset), training = network_rank_hosts(&env);
-	bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
+	SCOPED_FREE bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
 	struct fault_params faults;
 
 	for (size_t rank = 0; rank < ranks.count; rank++) /* a host's first slots train */
@@ -174,7 +174,6 @@ struct fault_params train_subset_faults(const struct train_subset *subset)
 				count_name((const char *const *)training.values, training.count,
 					   ranks.values[rank]);
 	faults = fault_select(&subset->load->job.fault, keeps, ranks.count);
-	free(keeps);
 	opt_texts_release(&ranks);
 	opt_texts_release(&training);
 	return faults;

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
 
@@ -100,7 +101,7 @@ void decisions_log(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions);
 	const char *hint = decision->choice.keeps ? "; plan.drop_hosts=no keeps all hosts" : "";
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
 	choice_brief(&decision->choice, LINE - text.length - strlen(hint), &text);
@@ -108,14 +109,13 @@ void decisions_log(const struct decisions *decisions)
 		log_debug("%s", buf_text(&text));
 	else
 		log_info("%s%s", buf_text(&text), hint);
-	buf_release(&text);
 }
 
 static struct json *json_of(const struct decision *decision, bool groups, bool subset)
 {
 	struct choice choice = decision->choice;
 	struct json *json, *hosts = json_array_new();
-	struct buf text = { 0 }, flags = { 0 };
+	SCOPED_BUF struct buf text = { 0 }, flags = { 0 };
 
 	if (!groups)
 		choice.plan = (struct plan){ 0 };
@@ -139,8 +139,6 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 		buf_addf(&flags, "'");
 	}
 	json_add_text(json, "flags", buf_text(&flags));
-	buf_release(&text);
-	buf_release(&flags);
 	return json;
 }
 
@@ -204,7 +202,7 @@ static int add_read(struct decisions *decisions, const struct choice *choice,
 	const struct json *hosts = json_get(json, "hosts");
 	const struct decision *last = decisions_last(decisions);
 	struct decision *added;
-	char **names;
+	SCOPED_FREE char **names = NULL;
 	size_t named = 0;
 
 	if (last && last->choice.step > choice->step)
@@ -221,7 +219,6 @@ static int add_read(struct decisions *decisions, const struct choice *choice,
 	added->returns = json_get_bool(json, "returns", false);
 	added->restart_step = json_get_count(json, "restart_step", 0);
 	added->restarted = json_get(json, "restart_step") && decision_restarts(added);
-	free(names);
 	return 0;
 }
 
