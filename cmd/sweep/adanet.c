@@ -227,11 +227,9 @@ static int open_iteration(struct sweep *sweep, const struct search *search)
 
 static bool has_diverged(const struct sweep_run *run)
 {
-	struct json *result = run_file_json(run->dir, RUNDIR_RESULT);
-	bool diverged = json_get_bool(result, "diverged", false);
+	SCOPED_JSON struct json *result = run_file_json(run->dir, RUNDIR_RESULT);
 
-	json_free(result);
-	return diverged;
+	return json_get_bool(result, "diverged", false);
 }
 
 /* A candidate that diverged is finished. After any other failure the search stops, because its
@@ -364,7 +362,7 @@ static void add_row(struct table *table, const struct json *iteration, const str
 	const char *name = json_get_text(candidate, "name");
 	const char *chosen = json_get_text(iteration, "chosen");
 	const struct json *weights = json_get(candidate, "weights");
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	table_add(table, "%llu", json_get_count(iteration, "iteration", 0));
 	table_add(table, "%s", chosen && strcmp(chosen, name) == 0 ? "*" : "");
@@ -374,7 +372,6 @@ static void add_row(struct table *table, const struct json *iteration, const str
 	table_add(table, weights ? "%.5g" : "-", json_get_real(candidate, "loss", NAN));
 	table_add(table, weights ? "%.5g" : "-", json_get_real(candidate, "objective", NAN));
 	table_add(table, "%s", weights ? buf_text(&text) : "diverged");
-	buf_release(&text);
 }
 
 static void print_search(const struct search *search, const struct json *ensemble)

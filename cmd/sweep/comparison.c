@@ -79,8 +79,8 @@ static double number_of(const char *text)
 /* The names of runs have a column already. */
 static void find_differences(struct comparison *c)
 {
-	struct settings *recipes = xcalloc(c->count, sizeof(*recipes));
-	const struct settings **list = xcalloc(c->count, sizeof(*list));
+	SCOPED_FREE struct settings *recipes = xcalloc(c->count, sizeof(*recipes));
+	SCOPED_FREE const struct settings **list = xcalloc(c->count, sizeof(*list));
 
 	for (size_t i = 0; i < c->count; i++) {
 		complete_recipe(&recipes[i], &c->runs[i]);
@@ -91,8 +91,6 @@ static void find_differences(struct comparison *c)
 	settings_differences(list, c->count, &c->keys);
 	for (size_t i = 0; i < c->count; i++)
 		settings_release(&recipes[i]);
-	free(recipes);
-	free(list);
 }
 
 /* True if all runs belong to one sweep, which has accepted the differences between them. */
@@ -350,9 +348,9 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 
 static void print_table(const struct comparison *c, bool markdown)
 {
-	char *align = xcalloc(c->column_count + 1, 1);
+	SCOPED_FREE char *align = xcalloc(c->column_count + 1, 1);
 	struct table table = { .align = align };
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	for (size_t i = 0; i < c->column_count; i++) {
 		align[i] = 'l';
@@ -369,9 +367,7 @@ static void print_table(const struct comparison *c, bool markdown)
 	else
 		table_print(&table, &out);
 	fputs(buf_text(&out), stdout);
-	buf_release(&out);
 	table_release(&table);
-	free(align);
 }
 
 static struct json *run_json(const struct comparison *c, size_t i)

@@ -148,7 +148,7 @@ void member_release(struct member *member)
  */
 static int add_member(struct settings *to, const char *dir, size_t i, struct error *err)
 {
-	char *path = path_join(dir, RUNDIR_RECIPE);
+	SCOPED_FREE char *path = path_join(dir, RUNDIR_RECIPE);
 	struct problems ignored = { 0 };
 	struct settings own = { 0 };
 	int status = recipe_load(&own, path, &ignored, err);
@@ -173,7 +173,6 @@ static int add_member(struct settings *to, const char *dir, size_t i, struct err
 	}
 	settings_release(&own);
 	problems_release(&ignored);
-	free(path);
 	return status;
 }
 
@@ -260,13 +259,14 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 			    const struct finished *first, const struct buf *recipe,
 			    struct error *err)
 {
-	char *checkpoint = path_join(dir, CHECKPOINT), *path = path_join(checkpoint, MODEL);
+	SCOPED_FREE char *checkpoint = path_join(dir, CHECKPOINT);
+	SCOPED_FREE char *path = path_join(checkpoint, MODEL);
 	struct manifest manifest = { .step = 1,
 				     .steps_per_epoch = first->manifest.steps_per_epoch,
 				     .samples = first->manifest.samples,
 				     .seed = first->manifest.seed,
 				     .world = 1 };
-	char *fresh = xasprintf("%s.safetensors", dir);
+	SCOPED_FREE char *fresh = xasprintf("%s.safetensors", dir);
 	struct json *schema = NULL;
 	int status = -1;
 
@@ -280,9 +280,6 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 	json_free(schema);
 	manifest_release(&manifest);
 	remove(fresh);
-	free(fresh);
-	free(path);
-	free(checkpoint);
 	return status;
 }
 
@@ -308,7 +305,7 @@ int ensemble_write(const char *dir, const struct member *members, const double *
 		   size_t count, struct error *err)
 {
 	struct finished first = { 0 };
-	struct buf recipe = { 0 };
+	SCOPED_BUF struct buf recipe = { 0 };
 	struct job job = { 0 };
 	struct model *model = NULL;
 	int status = -1;
@@ -327,7 +324,6 @@ int ensemble_write(const char *dir, const struct member *members, const double *
 		status = write_records(dir, members[0].dir, &recipe, err);
 	model_free(model);
 	job_release(&job);
-	buf_release(&recipe);
 	finished_release(&first);
 	return status;
 }
@@ -335,8 +331,7 @@ int ensemble_write(const char *dir, const struct member *members, const double *
 /* Without a result, other commands would report the run as killed. */
 static int write_result(const char *dir, const struct json *scores, struct error *err)
 {
-	struct json *result = json_object_new();
-	int status;
+	SCOPED_JSON struct json *result = json_object_new();
 
 	json_add_text(result, "kind", "result");
 	json_add_text(result, "result", "done");
@@ -345,9 +340,7 @@ static int write_result(const char *dir, const struct json *scores, struct error
 	json_add_text(result, "run_dir", dir);
 	if (json_get(scores, "loss"))
 		json_add(result, "model", result_model(scores, false));
-	status = run_file_write_json(dir, RUNDIR_RESULT, result, err);
-	json_free(result);
-	return status;
+	return run_file_write_json(dir, RUNDIR_RESULT, result, err);
 }
 
 int ensemble_evaluate(struct json *to, const char *dir, struct error *err)

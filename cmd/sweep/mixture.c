@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 enum { NEWTON_STEPS = 100, HALVINGS = 60, SWEEPS = 100000 };
 #define TOLERANCE 1e-12
@@ -145,10 +146,9 @@ static bool take_step(struct mixture *mixture, const struct mixture_data *data,
 
 void mixture_fit(struct mixture *mixture, const struct mixture_data *data)
 {
-	struct derivatives *derivatives = xcalloc(1, sizeof(*derivatives));
+	SCOPED_FREE struct derivatives *derivatives = xcalloc(1, sizeof(*derivatives));
 
 	measure(mixture, data, derivatives);
 	for (size_t i = 0; i < NEWTON_STEPS && take_step(mixture, data, derivatives); i++)
 		continue;
-	free(derivatives);
 }

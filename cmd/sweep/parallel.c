@@ -13,6 +13,7 @@
 #include "cmd/sweep/sweep_run.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/job_queue.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -66,7 +67,7 @@ static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 /* Waits for all jobs, and logs the end of each. */
 static int await_all(struct parallel *all)
 {
-	bool *told = xcalloc(all->count, sizeof(*told));
+	SCOPED_FREE bool *told = xcalloc(all->count, sizeof(*told));
 	int first = EXIT_DONE;
 	struct error err;
 
@@ -92,7 +93,6 @@ static int await_all(struct parallel *all)
 				first = job->status;
 		}
 	}
-	free(told);
 	return first;
 }
 

@@ -17,16 +17,14 @@
 static char *packed_path(const struct sweep_run *run)
 {
 	const struct code_source *source = &run->source;
-	char *program = path_join(source->directory, source->program ? source->program : "");
-	char *records = path_parent(run->record), *absolute = path_absolute(records), *path;
+	SCOPED_FREE char *program =
+		path_join(source->directory, source->program ? source->program : "");
+	SCOPED_FREE char *records = path_parent(run->record);
+	SCOPED_FREE char *absolute = path_absolute(records);
 	char digest[DIGEST_HEX];
 
 	digest_bytes(digest, program, strlen(program));
-	path = xasprintf("%s/%.16s.snapshot", absolute, digest);
-	free(absolute);
-	free(records);
-	free(program);
-	return path;
+	return xasprintf("%s/%.16s.snapshot", absolute, digest);
 }
 
 static int write_packed(const struct sweep_run *run, struct error *err)
@@ -42,7 +40,7 @@ static int write_packed(const struct sweep_run *run, struct error *err)
 static int check_packed(const struct sweep_run *run, struct error *err)
 {
 	struct code_snapshot code = { 0 };
-	struct buf names = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
 	int status = code_snapshot_unpack(&code, run->snapshot, err);
 
 	if (status == 0 && code_snapshot_compare(&code, &run->source, &names))
@@ -51,7 +49,6 @@ static int check_packed(const struct sweep_run *run, struct error *err)
 			 "choose another --run-dir",
 			 buf_text(&names));
 	code_snapshot_release(&code);
-	buf_release(&names);
 	return status;
 }
 
