@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 
 extern const char simulate_script[];
@@ -29,10 +30,9 @@ struct page {
 static void print_title(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	char *title = scenario_title(page->scenario);
+	SCOPED_FREE char *title = scenario_title(page->scenario);
 
 	html_text(out, title);
-	free(title);
 }
 
 static void print_trace(const void *arg, struct buf *out)
@@ -80,14 +80,12 @@ static void print_notes(const void *arg, struct buf *out)
 static void print_figures(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	struct json *json =
+	SCOPED_JSON struct json *json =
 		outcome_curves(page->outcomes, page->count, page->scenario->env.job_count);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	json_print(json, 0, &text);
 	html_json(out, buf_text(&text));
-	buf_release(&text);
-	json_free(json);
 }
 
 static const struct template_field fields[] = {

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/plan/plan_scaling.h"
 #include "lib/protocol/rank_plan.h"
@@ -37,7 +38,7 @@ double *scaling_planned(size_t most, const struct hosts *hosts, const struct sca
 			struct error *err)
 {
 	struct links all = { 0 }, links = { 0 };
-	int *host_of = rank_plan_host_of(hosts);
+	SCOPED_FREE int *host_of = rank_plan_host_of(hosts);
 	const struct plan_scaling scaling = { .links = &links,
 					      .host_of = host_of,
 					      .ranks = numbers_min(hosts_slots(hosts), most),
@@ -51,6 +52,5 @@ double *scaling_planned(size_t most, const struct hosts *hosts, const struct sca
 	step_s = status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
 	links_release(&links);
 	links_release(&all);
-	free(host_of);
 	return step_s;
 }
