@@ -22,7 +22,7 @@ static void advise_on_strategy(const struct job *job, size_t ranks)
 	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
 	struct sync_conditions conditions = { .ranks = ranks,
 					      .uneven_labels = job->shard.kind != SHARD_IID };
-	struct buf advice = { 0 };
+	SCOPED_BUF struct buf advice = { 0 };
 
 	conditions.adaptive = optimizer && !optimizer->velocity;
 	conditions.momentum =
@@ -32,7 +32,6 @@ static void advise_on_strategy(const struct job *job, size_t ranks)
 		strategy->planning.advise(job->sync.params, &conditions, &advice);
 	if (advice.length)
 		log_warn("sync.strategy=%s: %s", strategy->entry.name, buf_text(&advice));
-	buf_release(&advice);
 }
 
 /* Returns the setting with which all ranks sum their gradients. */
@@ -65,7 +64,7 @@ static void advise_on_scheme(const struct job_load *load, size_t ranks)
 	struct compress_conditions conditions = { .ranks = (double)ranks,
 						  .steps = (double)load->steps,
 						  .uneven_labels = job->shard.kind != SHARD_IID };
-	struct buf advice = { 0 };
+	SCOPED_BUF struct buf advice = { 0 };
 
 	if (!optimizer)
 		return;
@@ -76,7 +75,6 @@ static void advise_on_scheme(const struct job_load *load, size_t ranks)
 	feedback_advise(job, &conditions, &advice);
 	if (advice.length)
 		log_warn("compress.scheme=%s: %s", scheme->entry.name, buf_text(&advice));
-	buf_release(&advice);
 }
 
 /* Only layers that normalise over a batch have an option `sync`. */

@@ -14,6 +14,7 @@
 #include "cmd/recipe/recipe_file.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/system/file.h"
 
@@ -84,8 +85,8 @@ static void settle_directory(struct job_load *load)
 	struct launch_params *launch = &load->job.launch;
 	const char *key = job_kind(&load->job)->directory_key;
 	struct setting *setting = settings_find(&load->resolved, key);
-	char *path = path_expand(launch->directory ? launch->directory : ".");
-	char *inside = path_join(path, "."); /* is an error below a file */
+	SCOPED_FREE char *path = path_expand(launch->directory ? launch->directory : ".");
+	SCOPED_FREE char *inside = path_join(path, "."); /* is an error below a file */
 
 	free(launch->directory);
 	launch->directory = realpath(inside, NULL);
@@ -96,8 +97,6 @@ static void settle_directory(struct job_load *load)
 		free(setting->values[0]);
 		setting->values[0] = xstrdup(launch->directory);
 	}
-	free(inside);
-	free(path);
 }
 
 void command_resolve(struct job_load *load)
@@ -249,8 +248,10 @@ static void add_without_launcher(struct buf *out, const struct job_load *load,
 static const char *missing_prefix(const struct launch_params *launch)
 {
 	const char *word = launch->command.values[0];
-	char *path = word[0] == '/' ? xstrdup(word) : path_join(launch->directory, word);
-	char *in_path = strchr(word, '/') ? NULL : path_find_program(word, getenv("PATH"));
+	SCOPED_FREE char *path =
+		word[0] == '/' ? xstrdup(word) : path_join(launch->directory, word);
+	SCOPED_FREE char *in_path =
+		strchr(word, '/') ? NULL : path_find_program(word, getenv("PATH"));
 	const char *prefix = NULL;
 
 	if (!in_path && is_program(path))
@@ -259,8 +260,6 @@ static const char *missing_prefix(const struct launch_params *launch)
 		prefix = path_has_suffix(word, ".py")	? "python3 "
 			 : path_has_suffix(word, ".sh") ? "sh "
 							: NULL;
-	free(in_path);
-	free(path);
 	return prefix;
 }
 
@@ -270,7 +269,7 @@ static void check_start(struct job_load *load, const struct job_flags *flags)
 	struct location place = settings_find(&load->given, "model.command")->value_location;
 	size_t words = launcher_words(&launch->command);
 	const char *prefix = launch->directory ? missing_prefix(launch) : NULL;
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 
 	if (words) {
 		add_without_launcher(&line, load, flags, words);
@@ -283,7 +282,6 @@ static void check_start(struct job_load *load, const struct job_flags *flags)
 		problems_add(&load->problems, place, "cannot execute '%s' directly; use: %s %s%s",
 			     launch->command.values[0], buf_text(&line), prefix, load->command);
 	}
-	buf_release(&line);
 }
 
 void command_check(struct job_load *load, const struct job_flags *flags)

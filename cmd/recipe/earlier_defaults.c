@@ -6,18 +6,18 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 
 /* This is not a default of recipe version 1, because a new run must ask for seeded noise. */
 static void keep_seeded_noise(struct settings *recorded, const char *section, const char *path)
 {
-	char *scheme = xasprintf("%s.scheme", section), *noise = xasprintf("%s.noise", section);
+	SCOPED_FREE char *scheme = xasprintf("%s.scheme", section);
+	SCOPED_FREE char *noise = xasprintf("%s.noise", section);
 
 	if (recipe_is(recorded, scheme, "dp_sign") && !settings_find(recorded, noise))
 		settings_set(recorded, noise, "seeded", (struct location){ .file = path });
-	free(scheme);
-	free(noise);
 }
 
 void keep_earlier_defaults(struct settings *recorded, const char *path)

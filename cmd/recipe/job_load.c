@@ -19,6 +19,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
@@ -68,7 +69,7 @@ static struct line line_at(const char *text, const char *path, size_t order)
 /* Sorts by position in the recipe; problems without one keep their order at the end. */
 static void sort_problems(struct problems *problems, const char *path)
 {
-	struct line *lines = NULL;
+	SCOPED_FREE struct line *lines = NULL;
 	struct buf sorted = { 0 };
 	size_t count = 0;
 
@@ -83,7 +84,6 @@ static void sort_problems(struct problems *problems, const char *path)
 		buf_add(&sorted, lines[i].text, lines[i].length);
 	buf_release(&problems->text);
 	problems->text = sorted;
-	free(lines);
 }
 
 /* Drops the options of other transports, which would be unknown keys. */
@@ -164,13 +164,12 @@ static void use_allocation(struct settings *given)
 {
 	const struct setting *named = settings_find(given, "hosts");
 	bool here = named && names_here(named);
-	char *hosts = NULL;
+	SCOPED_FREE char *hosts = NULL;
 
 	if (!has_threads(given) && (here || !settings_has(given, "hosts")))
 		hosts = allocation_hosts(NULL, here);
 	if (hosts)
 		set_hosts(given, hosts, "batch job");
-	free(hosts);
 }
 
 /* True for the hosts that a queue gives the run for now: the recipe keeps those that it was added
@@ -246,8 +245,8 @@ static void set_test_data(struct settings *given, const char *path)
 static void find_reset(struct job_load *load, const struct settings *before, const char *assignment)
 {
 	size_t length = strcspn(assignment, "=");
-	char *prefix = xasprintf("%.*s.", (int)length, assignment);
-	struct buf keys = { 0 };
+	SCOPED_FREE char *prefix = xasprintf("%.*s.", (int)length, assignment);
+	SCOPED_BUF struct buf keys = { 0 };
 	bool same = false;
 
 	for (size_t i = 0; i < before->count && assignment[length]; i++) {
@@ -266,8 +265,6 @@ static void find_reset(struct job_load *load, const struct settings *before, con
 			"--set %s replaces the whole section, so the recipe's values of these keys "
 			"are ignored: %s\n",
 			assignment, buf_text(&keys));
-	buf_release(&keys);
-	free(prefix);
 }
 
 static void apply_sets(struct job_load *load, const struct opt_texts *set)
@@ -335,22 +332,20 @@ static void check_share(struct job_load *load)
 
 static void use_store(struct job_load *load)
 {
-	char *store = path_sibling(load->path, RUNDIR_TOKENS);
+	SCOPED_FREE char *store = path_sibling(load->path, RUNDIR_TOKENS);
 
 	data_use_store(&load->job.data, store);
-	free(store);
 }
 
 static void use_stored_template(struct job_load *load)
 {
 	struct setting *template = settings_find(&load->given, "data.template");
-	char *copy = path_sibling(load->path, RUNDIR_TEMPLATE);
+	SCOPED_FREE char *copy = path_sibling(load->path, RUNDIR_TEMPLATE);
 
 	if (template && template->count == 1 && template->values[0][0] && file_exists(copy)) {
 		free(template->values[0]);
 		template->values[0] = path_absolute(copy);
 	}
-	free(copy);
 }
 
 static void resolve(struct job_load *load)

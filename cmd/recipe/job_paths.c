@@ -153,7 +153,7 @@ static void check_overlap(struct job_load *load)
 /* A run records its recipe with every path. */
 static void check_length(struct job_load *load)
 {
-	struct buf recipe = { 0 };
+	SCOPED_BUF struct buf recipe = { 0 };
 
 	settings_print(&load->resolved, &recipe);
 	if (recipe.length > YAML_BYTES && !load->unsettled.data.entry)
@@ -162,7 +162,6 @@ static void check_length(struct job_load *load)
 			 "shards "
 			 "into fewer files",
 			 YAML_BYTES >> 20);
-	buf_release(&recipe);
 }
 
 void job_paths_resolve(struct job_load *load)

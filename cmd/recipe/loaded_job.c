@@ -7,19 +7,19 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/job/job_read.h"
 
 void job_load_problem(struct job_load *load, const char *key, const char *format, ...)
 {
 	va_list args;
-	char *text;
+	SCOPED_FREE char *text = NULL;
 
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
 	problems_add(&load->problems, settings_find(&load->resolved, key)->value_location, "%s",
 		     text);
-	free(text);
 }
 
 void job_load_report(const struct job_load *load)

@@ -13,6 +13,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 #include "lib/system/log.h"
@@ -137,7 +138,7 @@ static const char *table_format(const char *folder)
 
 int shard_files_check_table(const char *path, struct error *err)
 {
-	char *folder = xstrndup(path, (size_t)(path_base(path) - path));
+	SCOPED_FREE char *folder = xstrndup(path, (size_t)(path_base(path) - path));
 	const char *format;
 
 	/* Partitions, and Iceberg's folder "data", are below the root of the table. */
@@ -156,7 +157,6 @@ int shard_files_check_table(const char *path, struct error *err)
 			  "'%s' is %s table, which is not supported, because its folder also holds "
 			  "removed rows; export the table to plain Parquet files",
 			  folder[0] ? folder : ".", format);
-	free(folder);
 	return format ? -1 : 0;
 }
 

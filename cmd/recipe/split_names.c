@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 
 static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -105,20 +106,19 @@ static bool has_twin(const struct split_name *name, struct opt_texts *own,
 		     const struct opt_texts *other)
 {
 	const char *suffix = name->at + strlen(name->word->word);
-	char *rest = xasprintf("%.*s/%.*s", (int)(name->at - name->start), name->start,
-			       (int)suffix_length(suffix), suffix);
+	SCOPED_FREE char *rest = xasprintf("%.*s/%.*s", (int)(name->at - name->start), name->start,
+					   (int)suffix_length(suffix), suffix);
 	bool found = opt_texts_contain(other, rest);
 
 	if (!opt_texts_contain(own, rest))
 		opt_texts_add(own, rest);
-	free(rest);
 	return found;
 }
 
 enum shard_split *split_names_find(char *const *paths, size_t count, size_t root)
 {
 	enum shard_split *splits = xcalloc(count, sizeof(*splits));
-	struct split_name *names = xcalloc(count, sizeof(*names));
+	SCOPED_FREE struct split_name *names = xcalloc(count, sizeof(*names));
 	struct opt_texts seen[2] = { 0 }; /* [is training data] */
 	bool certain = false;
 
@@ -138,6 +138,5 @@ enum shard_split *split_names_find(char *const *paths, size_t count, size_t root
 			splits[i] = names[i].word->split;
 	opt_texts_release(&seen[false]);
 	opt_texts_release(&seen[true]);
-	free(names);
 	return splits;
 }
