@@ -191,21 +191,19 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 
 static void add_time(struct json *facts, const char *name, double seconds)
 {
-	char *time = xasprintf("%gs", seconds);
+	SCOPED_FREE char *time = xasprintf("%gs", seconds);
 
 	if (seconds > 0)
 		json_add_text(facts, name, time);
-	free(time);
 }
 
 /* Adds the file with links that the recipe names, if any. */
 static void add_links(struct json *facts, const char *links)
 {
-	char *path = path_absolute(links);
+	SCOPED_FREE char *path = path_absolute(links);
 
 	if (network_is_file(links))
 		json_add_text(facts, "links", path);
-	free(path);
 }
 
 /* Runs on hosts have --ranks in any case, so that they can move, and wait for a lost one. Commands
@@ -377,8 +375,8 @@ static void add_escaped(struct buf *line, const char *word)
 static void log_reboot_advice(const struct job_queue *queue)
 {
 	const char *state = getenv("XDG_STATE_HOME");
-	struct buf line = { 0 };
-	char *program = server_is_active(queue) ? NULL : spawn_own_path();
+	SCOPED_BUF struct buf line = { 0 };
+	SCOPED_FREE char *program = server_is_active(queue) ? NULL : spawn_own_path();
 
 	if (!program)
 		return;
@@ -391,8 +389,6 @@ static void log_reboot_advice(const struct job_queue *queue)
 	log_info("after a reboot, the queue restarts with the next `dstrain queue` command; to "
 		 "restart it at boot, add this line with `crontab -e`: @reboot %s queue serve",
 		 buf_text(&line));
-	buf_release(&line);
-	free(program);
 }
 
 static void print_added(struct job_queue *queue, const struct queue_flags *flags, unsigned id)

@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
@@ -123,7 +124,7 @@ static double left_s(const struct queue_job *job, const struct json *view)
 /* Adds the dependencies, and the number of attempts. */
 static void add_chain(struct table *table, const struct queue_job *job)
 {
-	struct buf after = { 0 };
+	SCOPED_BUF struct buf after = { 0 };
 
 	for (size_t i = 0; i < job->after_count; i++) {
 		size_t first = i;
@@ -136,7 +137,6 @@ static void add_chain(struct table *table, const struct queue_job *job)
 	}
 	table_add(table, "%s", after.length ? buf_text(&after) : "-");
 	table_add(table, "%u", job->starts);
-	buf_release(&after);
 }
 
 static void add_row(struct table *table, const struct job_queue *queue, const struct queue_job *job,
@@ -199,7 +199,7 @@ static void add_step_times(struct json *to, const struct queue_job *job, const s
 {
 	struct json *list = json_array_new();
 	struct live live = { 0 };
-	double *step_s;
+	SCOPED_FREE double *step_s = NULL;
 
 	live_take(&live, view);
 	step_s = step_times_fill(&live.times, job->most);
@@ -215,7 +215,6 @@ static void add_step_times(struct json *to, const struct queue_job *job, const s
 		json_add(to, "step_times", list);
 	else
 		json_free(list);
-	free(step_s);
 	step_times_release(&live.times);
 }
 
@@ -270,7 +269,7 @@ static void print_json(const struct job_queue *queue, const struct json *views)
 
 int queue_list(const struct job_queue *queue, const struct flags *flags)
 {
-	struct json *views = queue_serve_view(queue);
+	SCOPED_JSON struct json *views = queue_serve_view(queue);
 	size_t listed = 0;
 
 	for (size_t i = 0; i < queue->count; i++)
@@ -281,6 +280,5 @@ int queue_list(const struct job_queue *queue, const struct flags *flags)
 		print_table(queue, views);
 	else
 		log_info("the queue is empty; add a job with `dstrain queue add RECIPE`");
-	json_free(views);
 	return EXIT_DONE;
 }

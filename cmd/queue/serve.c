@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/queue/claims.h"
@@ -65,11 +66,9 @@ void queue_serve_start(struct job_queue *queue)
 
 struct json *queue_serve_view(const struct job_queue *queue)
 {
-	char *path = path_join(queue->journal.dir, VIEW);
-	struct json *view = file_read_json(path, SIZE_MAX / 2);
+	SCOPED_FREE char *path = path_join(queue->journal.dir, VIEW);
 
-	free(path);
-	return view;
+	return file_read_json(path, SIZE_MAX / 2);
 }
 
 /* Ends the attempts of jobs whose process is gone, as after a reboot. */
@@ -233,7 +232,7 @@ static struct json *view_job(struct server *server, const struct queue_decision 
 	const struct queue_job *job = &server->queue->jobs[i];
 	const struct live *live = lives_get(&server->lives, job->id);
 	struct json *json = json_object_new();
-	struct buf why = { 0 };
+	SCOPED_BUF struct buf why = { 0 };
 
 	live_put(live, json);
 	if (live->step)
@@ -247,15 +246,15 @@ static struct json *view_job(struct server *server, const struct queue_decision 
 		json_add_text(json, "why", "checking its hosts");
 	else if (leftovers_may_run(&server->machines, job, &why))
 		json_add_text(json, "why", buf_text(&why));
-	buf_release(&why);
 	return json;
 }
 
 /* Writes the state that `dstrain queue` shows, if it has changed. */
 static void show(struct server *server, const struct queue_decision *decision)
 {
-	struct json *view = json_object_new(), *jobs = json_object_new();
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *view = json_object_new();
+	struct json *jobs = json_object_new();
+	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	for (size_t i = 0; i < decision->count; i++) {
@@ -285,8 +284,6 @@ static void show(struct server *server, const struct queue_decision *decision)
 		server->view = text;
 		text = (struct buf){ 0 };
 	}
-	buf_release(&text);
-	json_free(view);
 }
 
 /* Performs one iteration of the server. */
@@ -354,7 +351,7 @@ static bool leave(struct server *server)
 /* Restores the measurements of an earlier server. */
 static void remember(struct server *server)
 {
-	struct json *view = queue_serve_view(server->queue);
+	SCOPED_JSON struct json *view = queue_serve_view(server->queue);
 	const struct json *jobs = json_get(view, "jobs");
 
 	for (size_t i = 0; i < json_size(jobs); i++) {
@@ -364,18 +361,16 @@ static void remember(struct server *server)
 		if (units_count(&id, json_key_at(jobs, i), &ignored) == 0 && id <= UINT32_MAX)
 			live_take(lives_get(&server->lives, (unsigned)id), json_at(jobs, i));
 	}
-	json_free(view);
 }
 
 /* Descriptor that is readable after a change; -1: none, and changes are noticed later. */
 static int watch_journal(const struct job_queue *queue)
 {
 	int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
-	char *path = path_join(queue->journal.dir, JOURNAL_FILE);
+	SCOPED_FREE char *path = path_join(queue->journal.dir, JOURNAL_FILE);
 
 	if (watch >= 0 && inotify_add_watch(watch, path, IN_MODIFY) < 0)
 		file_close(&watch);
-	free(path);
 	return watch;
 }
 

@@ -24,37 +24,31 @@
 
 struct lock *server_lock(const struct job_queue *queue)
 {
-	char *path = path_join(queue->journal.dir, LOCK_FILE);
+	SCOPED_FREE char *path = path_join(queue->journal.dir, LOCK_FILE);
 	struct lock *lock = queue_lock_take(path, PROBE_S);
 
-	free(path);
 	return lock;
 }
 
 bool server_is_active(const struct job_queue *queue)
 {
-	char *path = path_join(queue->journal.dir, LOCK_FILE);
-	bool active = lock_is_held(path, NULL);
+	SCOPED_FREE char *path = path_join(queue->journal.dir, LOCK_FILE);
 
-	free(path);
-	return active;
+	return lock_is_held(path, NULL);
 }
 
 static bool has_deleted_program(int pid)
 {
-	char *link = xasprintf("/proc/%d/exe", pid), *program = realpath(link, NULL);
-	bool deleted = !program;
+	SCOPED_FREE char *link = xasprintf("/proc/%d/exe", pid), *program = realpath(link, NULL);
 
-	free(program);
-	free(link);
-	return deleted;
+	return !program;
 }
 
 /* A process can only lower its priority and hard limits. So the least restricted process should be
  * the server; if neither is less restricted in every respect, the server stays. */
 static bool is_too_restricted(int pid)
 {
-	struct json *ours = process_limits_of(0), *servers = process_limits_of(pid);
+	SCOPED_JSON struct json *ours = process_limits_of(0), *servers = process_limits_of(pid);
 	const char *missing = process_limits_exceed(ours, servers);
 	bool replace = missing && !process_limits_exceed(servers, ours);
 
@@ -63,8 +57,6 @@ static bool is_too_restricted(int pid)
 			 "may inherit that limit; to restart the server, add a job from a shell "
 			 "without nice or ulimit restrictions",
 			 missing);
-	json_free(servers);
-	json_free(ours);
 	return replace;
 }
 
