@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/links/links.h"
@@ -321,7 +322,7 @@ static struct json *rank_json(const struct planner *planner, const struct mesh *
 
 static void add_ranks(struct json *layout, const struct planner *planner, const struct mesh *mesh)
 {
-	size_t *numbers = number_ranks(mesh, planner->env.world);
+	SCOPED_FREE size_t *numbers = number_ranks(mesh, planner->env.world);
 	struct json *order = json_array_new(), *ranks = json_array_new(), *spare = json_array_new();
 
 	for (size_t i = 0; i < mesh_count(mesh); i++) {
@@ -335,7 +336,6 @@ static void add_ranks(struct json *layout, const struct planner *planner, const 
 	json_add(layout, "order", order);
 	json_add(layout, "ranks", ranks);
 	json_add(layout, "spare", spare);
-	free(numbers);
 }
 
 static struct json *shape_json(const struct planner *planner, const struct mesh *mesh)
@@ -399,7 +399,7 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 	const struct mesh_env *env = &planner->env;
 	const struct job *job = planner->job;
 	const struct mesh *mesh = list->meshes;
-	struct buf advice = { 0 };
+	SCOPED_BUF struct buf advice = { 0 };
 	struct job_memory reducible;
 	char missing[TEXT];
 
@@ -431,7 +431,6 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 		  mesh->stages, mesh->stages == 1 ? "" : "s",
 		  units_show_bytes(missing, sizeof(missing), mesh->missing_bytes),
 		  buf_text(&advice), advice.length ? "or " : "");
-	buf_release(&advice);
 	return -1;
 }
 
