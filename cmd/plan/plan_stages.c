@@ -12,6 +12,7 @@
 #include "cmd/recipe/job_mesh.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan.h"
@@ -38,7 +39,7 @@ static void add_table(const struct json *layout, void (*fill)(const struct json 
 
 static void print_layout(const struct json *layout, const struct plan_env *env)
 {
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	buf_addf(&out, "%d rank%s on %zu host%s, with the speed %s\n\n", env->world,
 		 env->world == 1 ? "" : "s", env->links->hosts, env->links->hosts == 1 ? "" : "s",
@@ -48,7 +49,6 @@ static void print_layout(const struct json *layout, const struct plan_env *env)
 	buf_addf(&out, "chosen: ");
 	layout_describe(layout, &out);
 	printf("%s\n", buf_text(&out));
-	buf_release(&out);
 }
 
 static void print_layout_json(const struct json *layout, const struct plan_env *env)

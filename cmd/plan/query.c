@@ -5,6 +5,7 @@
 
 #include "cmd/cli/flags.h"
 #include "cmd/cli/plan_label.h"
+#include "lib/base/scoped.h"
 
 enum { GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
 
@@ -62,7 +63,7 @@ double query_gain(const struct query *query)
 
 void query_print_groups(const struct query *query, const struct plan *chosen)
 {
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	if (chosen->kind == PLAN_DS_SYNC)
 		printf("averaging groups, separated by |:\n");
@@ -75,5 +76,4 @@ void query_print_groups(const struct query *query, const struct plan *chosen)
 		buf_addf(&out, "\n");
 	}
 	fputs(buf_text(&out), stdout);
-	buf_release(&out);
 }
