@@ -62,7 +62,7 @@ static void census_find_row(void *arg, const char *prefix, const struct opt *row
 {
 	struct opt_texts *paths = (struct opt_texts *)(void *)((char *)params + row->offset);
 	struct census_files *files = arg;
-	char *key;
+	SCOPED_FREE char *key = NULL;
 
 	if (strcmp(prefix, "data") != 0 || row->type != OPT_PATHS)
 		return;
@@ -71,20 +71,17 @@ static void census_find_row(void *arg, const char *prefix, const struct opt *row
 		files->status = error_prefix(files->err, "%s", key);
 	for (size_t i = 0; i < paths->count && files->status == 0; i++)
 		files->status = census_add_file(files->list, key, paths->values[i], files->err);
-	free(key);
 }
 
 static int census_enter(struct json *reply, const char *directory, struct error *err)
 {
-	char *path = path_expand(directory ? directory : "."), *entered;
+	SCOPED_FREE char *path = path_expand(directory ? directory : "."), *entered = NULL;
 	int status = chdir(path);
 
 	if (status < 0)
 		error_set(err, "cannot open data_dir '%s': %s", path, strerror(errno));
 	entered = getcwd(NULL, 0);
 	json_add_text(reply, "directory", entered);
-	free(entered);
-	free(path);
 	return status;
 }
 
@@ -149,24 +146,22 @@ static int census_find_files(struct json **out, struct job *job, struct error *e
 static int census_own_schema(struct json **out, const struct job *job, struct error *err)
 {
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
-	struct json *summary, *summaries;
-	int status;
+	struct json *summary;
+	SCOPED_JSON struct json *summaries = NULL;
 
 	if (format->summarise(job->data.params, job->params.seed, job->loader_params.min_count,
 			      &summary, err) < 0)
 		return -1;
 	summaries = json_object_new();
 	json_add(summaries, "local", summary);
-	status = format->agree(job->data.params, summaries, out, err);
-	json_free(summaries);
-	return status;
+	return format->agree(job->data.params, summaries, out, err);
 }
 
 int census_check_table(struct job *job, struct error *err)
 {
 	struct table_join join = { .alone = true };
 	struct dataset train = { 0 }, test = { 0 };
-	struct json *files, *schema = NULL;
+	SCOPED_JSON struct json *files = NULL, *schema = NULL;
 	int status = -1;
 
 	stored_of(&job->data)->agreed = true;
@@ -185,8 +180,6 @@ int census_check_table(struct job *job, struct error *err)
 		dataset_release(&test);
 	}
 	table_join_release(&join);
-	json_free(schema);
-	json_free(files);
 	return status;
 }
 

@@ -68,7 +68,7 @@ static int await_children(struct child *children, size_t count, double deadline,
 
 int nccl_check(size_t count, struct error *err)
 {
-	struct child *children;
+	SCOPED_FREE struct child *children = NULL;
 	unsigned char id[GPU_RING_ID];
 	double timeout_s;
 	int status = 0;
@@ -84,7 +84,6 @@ int nccl_check(size_t count, struct error *err)
 					err);
 	for (size_t i = 0; i < count; i++)
 		child_release(&children[i]);
-	free(children);
 	return status;
 }
 

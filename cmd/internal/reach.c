@@ -98,7 +98,7 @@ static struct json *ask_python(const struct json *words)
 	const char *key = getenv("DSTRAIN_PYTHON");
 	size_t count = key && *key ? 1 : json_size(words);
 	char *program = path_expand(key && *key ? key : json_text(json_at(words, 0)));
-	char **argv = xcalloc(count + 4, sizeof(*argv));
+	SCOPED_FREE char **argv = xcalloc(count + 4, sizeof(*argv));
 	struct buf output = { 0 };
 	struct json *answer = NULL;
 	struct error err;
@@ -122,7 +122,6 @@ static struct json *ask_python(const struct json *words)
 	buf_release(&output);
 	for (size_t i = 0; argv[i]; i++)
 		free(argv[i]);
-	free(argv);
 	return answer;
 }
 

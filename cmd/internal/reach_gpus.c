@@ -6,6 +6,7 @@
 
 #include "cmd/internal/nccl_check.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/provision/doctor.h"
 #include "lib/system/library.h"
 #include "runtime/gpu/device.h"
@@ -45,7 +46,7 @@ static void report_ignored(struct json *findings, enum gpu_library library)
 
 static bool report_self_test(struct json *findings, size_t number)
 {
-	struct json *request = json_object_new();
+	SCOPED_JSON struct json *request = json_object_new();
 	struct gpu_verdict verdict;
 	struct error err;
 	bool passed;
@@ -72,7 +73,6 @@ static bool report_self_test(struct json *findings, size_t number)
 					 : "slower built-in kernels, as no cuBLAS is usable");
 	}
 	gpu_verdict_release(&verdict);
-	json_free(request);
 	return passed;
 }
 
