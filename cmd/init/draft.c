@@ -7,6 +7,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/system/file.h"
 
@@ -52,10 +53,9 @@ char *draft_path(const struct draft *draft, const char *path)
 
 void draft_add_path(struct draft *draft, const char *key, const char *path, const char *comment)
 {
-	char *value = draft_shards_value(draft, path);
+	SCOPED_FREE char *value = draft_shards_value(draft, path);
 
 	draft_add(&draft->data, comment, "  %s: %s", key, value);
-	free(value);
 }
 
 size_t draft_stem(const char *name)

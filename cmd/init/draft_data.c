@@ -214,14 +214,14 @@ static int refuse_format(const struct head *head, struct error *err)
 
 static void note_test_file(struct draft *draft)
 {
-	char *test = draft_find_sibling(draft->path, &(struct swap){ "train", "test" }, 1);
+	SCOPED_FREE char *test =
+		draft_find_sibling(draft->path, &(struct swap){ "train", "test" }, 1);
 
 	if (test && draft->test && !draft->shards.count && strcmp(test, draft->test) != 0)
 		buf_addf(&draft->notes,
 			 "not using '%s': other data is used for evaluation during training; for "
 			 "the test score, pass it to `dstrain eval RUN --data`\n",
 			 test);
-	free(test);
 }
 
 static int draft_file(struct draft *draft, struct error *err)

@@ -8,6 +8,7 @@
 #include "cmd/recipe/split_names.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/config/recipe.h"
 #include "runtime/data/core/data.h"
@@ -190,7 +191,7 @@ static void list_classes(struct buf *out, const struct image_folder *folder)
 static int check_sample(struct draft *draft, const char *root, const struct image_folder *folder,
 			const struct image_sample *sample, struct error *err)
 {
-	struct buf lines = { 0 };
+	SCOPED_BUF struct buf lines = { 0 };
 
 	if (draft->operand_count > 1)
 		return error_set(err,
@@ -215,7 +216,6 @@ static int check_sample(struct draft *draft, const char *root, const struct imag
 	if (sample->usable == 0)
 		error_set(err, "'%s' has no readable JPEG or PNG images: %.*s", root,
 			  (int)strcspn(buf_text(&lines), "\n"), buf_text(&lines));
-	buf_release(&lines);
 	return sample->usable ? 0 : -1;
 }
 
@@ -272,7 +272,7 @@ int draft_images(struct draft *draft, struct error *err)
 	struct image_sample sample = { 0 };
 	struct image_folder folder;
 	size_t length = strlen(draft->path);
-	char *given, *root;
+	SCOPED_FREE char *given = NULL, *root = NULL;
 	int status;
 
 	if (!folder_is(draft->path) || (wanted && strcmp(wanted, "images") != 0))
@@ -295,7 +295,5 @@ int draft_images(struct draft *draft, struct error *err)
 	split_folders_release(&splits);
 	tally_release(&sample.left_out);
 	free(sample.invalid);
-	free(root);
-	free(given);
 	return status;
 }

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "runtime/data/table/profile/profile.h"
 #include "runtime/data/table/syntax/table_params.h"
@@ -100,7 +101,7 @@ static void take_census(struct field_census *census, const char *path)
 {
 	struct text_stream stream;
 	struct json_lines lines = { 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct json *record;
 	struct error ignored;
 
@@ -120,7 +121,6 @@ static void take_census(struct field_census *census, const char *path)
 		json_free(record);
 	}
 	text_stream_release(&stream);
-	buf_release(&text);
 }
 
 static void field_census_release(struct field_census *census)
@@ -192,7 +192,7 @@ int draft_jsonl_format(const struct draft *draft, const char **format, struct er
 
 void draft_jsonl_fields(struct draft *draft)
 {
-	struct buf chosen = { 0 }, others = { 0 };
+	SCOPED_BUF struct buf chosen = { 0 }, others = { 0 };
 	struct field_census census = { 0 };
 
 	if (draft_given(draft, "data.fields"))
@@ -212,7 +212,5 @@ void draft_jsonl_fields(struct draft *draft)
 			 "instead, use --label FIELD\n",
 			 draft->path, chosen.data, others.data);
 	buf_addf(&draft->notes, "%s", buf_text(&census.omitted));
-	buf_release(&chosen);
-	buf_release(&others);
 	field_census_release(&census);
 }

@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/data/table/profile/profile.h"
@@ -67,7 +68,7 @@ int draft_refuse_omitted(const struct draft *draft, const struct profile *profil
 			 struct error *err)
 {
 	size_t count = json_size(draft->omitted);
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < count && i < LISTED; i++) {
 		char *text = draft_show_omitted(draft, i);
@@ -83,7 +84,6 @@ int draft_refuse_omitted(const struct draft *draft, const struct profile *profil
 		  profile->path,
 		  column_show(profile->columns[profile->label].name, profile->label).text,
 		  buf_text(&list));
-	buf_release(&list);
 	return -1;
 }
 
@@ -106,7 +106,7 @@ static void list_column(struct buf *list, size_t listed, const struct profile *p
 static void note_marker(struct draft *draft, const struct profile *profile, const char *marker)
 {
 	size_t times = 0, listed = 0;
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t at = 0; at < profile->width; at++) {
 		size_t before = times;
@@ -124,7 +124,6 @@ static void note_marker(struct draft *draft, const struct profile *profile, cons
 			 "data.na_values in the recipe\n",
 			 draft->path, show_value(marker).text, buf_text(&list), times,
 			 times == 1 ? "" : "s");
-	buf_release(&list);
 }
 
 static bool has_sentinel(const struct profile *profile, size_t at, double sentinel)
@@ -139,7 +138,7 @@ static void note_sentinel(struct draft *draft, const struct profile *profile, si
 {
 	double sentinel = profile->columns[first].sentinel;
 	size_t times = 0, listed = 0;
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t at = 0; at < profile->width; at++) {
 		if (!has_sentinel(profile, at, sentinel))
@@ -153,7 +152,6 @@ static void note_sentinel(struct draft *draft, const struct profile *profile, si
 		 "'%s': %.10g in %s lies apart from the other values (%zu time%s); if it means "
 		 "'missing', run `dstrain init` again with --force --set data.na_values=%.10g\n",
 		 draft->path, sentinel, buf_text(&list), times, times == 1 ? "" : "s", sentinel);
-	buf_release(&list);
 }
 
 /* Random samples between known ones are easier to predict than future ones. */

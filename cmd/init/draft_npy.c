@@ -6,6 +6,7 @@
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/npy_file.h"
@@ -128,13 +129,12 @@ static void add_channels(struct draft *draft, const struct npy_file *x)
 
 static void add_array(struct draft *draft, char axis, const char *name)
 {
-	struct buf value = { 0 };
+	SCOPED_BUF struct buf value = { 0 };
 
 	if (!name)
 		return;
 	setting_print_value(&value, name);
 	draft_add(&draft->data, NULL, "    %c_array: %s", axis, value.data);
-	buf_release(&value);
 }
 
 /* The arrays of one split; both NULL if either is missing. */

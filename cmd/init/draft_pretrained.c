@@ -59,7 +59,7 @@ static enum content detect_content(const char *path, size_t *records)
 	enum content content = arrow_file_is(path) ? DOCUMENTS : PLAIN_TEXT;
 	struct json_lines lines = { 0 };
 	struct text_stream stream;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 	struct json *record;
 
@@ -82,7 +82,6 @@ static enum content detect_content(const char *path, size_t *records)
 	if (content == PLAIN_TEXT)
 		content = detect_structure(path, buf_text(&text));
 	text_stream_release(&stream);
-	buf_release(&text);
 	return content;
 }
 
@@ -110,16 +109,15 @@ static int add_data(struct draft *draft, struct error *err)
 
 static void add_model(struct draft *draft, const char *model)
 {
-	char *path = folder_is(model) && draft->absolute ? path_absolute(model) : xstrdup(model);
-	struct buf value = { 0 };
+	SCOPED_FREE char *path =
+		folder_is(model) && draft->absolute ? path_absolute(model) : xstrdup(model);
+	SCOPED_BUF struct buf value = { 0 };
 
 	setting_print_value(&value, path);
 	draft_add(&draft->rest, NULL, "model:");
 	draft_add(&draft->rest, NULL, "  pretrained: %s", buf_text(&value));
 	draft_add(&draft->rest, "remove to train all weights, with a lower lr",
 		  "  lora: {rank: 16}");
-	buf_release(&value);
-	free(path);
 }
 
 /* Loads the sections so far, with --set. The first call may download the model. */

@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/stream/input.h"
 #include "lib/system/cache_file.h"
@@ -135,7 +136,7 @@ static int write_excerpt(void *text, struct cache_writer *writer, struct error *
 /* Replaces *path with that of an excerpt if the file is large, once decompressed. */
 static int take_excerpt(struct excerpts *excerpts, char **path, double *scale, struct error *err)
 {
-	struct buf lines = { 0 };
+	SCOPED_BUF struct buf lines = { 0 };
 	struct cache_request request = { .name = *path, .write = write_excerpt, .arg = &lines };
 	struct excerpt excerpt = { .path = *path };
 	struct input *input = NULL;
@@ -153,7 +154,6 @@ static int take_excerpt(struct excerpts *excerpts, char **path, double *scale, s
 		*path = xstrdup(excerpt.file->path);
 	}
 	input_close(input);
-	buf_release(&lines);
 	return status;
 }
 
@@ -268,11 +268,11 @@ int draft_read_samples(struct draft *draft, struct dataset *train, struct error 
 {
 	struct excerpts excerpts = { 0 };
 	struct job_load load = { 0 };
-	struct buf notes = { 0 };
+	SCOPED_BUF struct buf notes = { 0 };
 	int status = draft_load(draft, &load, err);
 	const struct part *format = &load.job.data;
 	double unused;
-	char *text;
+	SCOPED_FREE char *text = NULL;
 
 	dataset_release(train);
 	if (status == 0 && draft->lines &&
@@ -295,8 +295,6 @@ int draft_read_samples(struct draft *draft, struct dataset *train, struct error 
 		free(excerpts.entries[i].path);
 	}
 	free(excerpts.entries);
-	free(text);
-	buf_release(&notes);
 	job_load_release(&load);
 	return status;
 }

@@ -8,6 +8,7 @@
 #include "cmd/recipe/job_pretrained.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/config/yaml.h"
@@ -38,10 +39,9 @@ void draft_take(struct draft *draft, const char *key)
 
 static bool is_taken(const struct draft *draft, const char *assignment)
 {
-	char *key = xstrndup(assignment, strcspn(assignment, "="));
+	SCOPED_FREE char *key = xstrndup(assignment, strcspn(assignment, "="));
 	const struct setting *setting = settings_find(&draft->given, key);
 
-	free(key);
 	return setting && setting->used;
 }
 
@@ -54,7 +54,7 @@ int draft_problem(const struct job_load *load, struct error *err)
 
 int draft_load(const struct draft *draft, struct job_load *load, struct error *err)
 {
-	char *text = xasprintf("data:\n%smodel: mlp\n", buf_text(&draft->data));
+	SCOPED_FREE char *text = xasprintf("data:\n%smodel: mlp\n", buf_text(&draft->data));
 	struct job_flags flags = { 0 };
 	int status;
 
@@ -69,7 +69,6 @@ int draft_load(const struct draft *draft, struct job_load *load, struct error *e
 	status =
 		job_load_text(load, text, draft->recipe, &flags) < 0 ? draft_problem(load, err) : 0;
 	opt_texts_release(&flags.set);
-	free(text);
 	return status;
 }
 
@@ -122,7 +121,7 @@ static void print_commented(struct buf *out, const struct settings *changed, con
 {
 	struct problems problems = { 0 };
 	struct settings printed = { 0 };
-	struct buf plain = { 0 };
+	SCOPED_BUF struct buf plain = { 0 };
 	struct error ignored; /* the caller checks the recipe */
 	int line = 1;
 
@@ -135,7 +134,6 @@ static void print_commented(struct buf *out, const struct settings *changed, con
 		draft_add(out, comment, "%.*s", (int)strcspn(at, "\n"), at);
 		free(comment);
 	}
-	buf_release(&plain);
 	settings_release(&printed);
 	problems_release(&problems);
 }

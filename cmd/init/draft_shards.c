@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
@@ -135,18 +136,17 @@ static int add_operand(struct opt_texts *files, const char *operand, struct erro
 
 static void note_unused(struct draft *draft, const struct opt_texts *files, const char *why)
 {
-	char *name = files->count ? shards_name(draft, files) : NULL;
+	SCOPED_FREE char *name = files->count ? shards_name(draft, files) : NULL;
 
 	if (name)
 		buf_addf(&draft->notes, "not using '%s': %s\n", name, why);
-	free(name);
 }
 
 /* For "data/train" or "train-*.csv", finds the files of the corresponding name with "test". */
 static void find_test_nearby(struct draft *draft)
 {
 	static const char *const words[] = { "validation", "valid", "val", "dev", "test" };
-	char *name = single_name(draft, &draft->shards);
+	SCOPED_FREE char *name = single_name(draft, &draft->shards);
 	const char *train = NULL;
 	struct error ignored;
 
@@ -160,7 +160,6 @@ static void find_test_nearby(struct draft *draft)
 			opt_texts_release(&draft->test_shards);
 		free(other);
 	}
-	free(name);
 }
 
 /* Training selects a checkpoint on data.test, so that gets the validation files, if there are any.
@@ -249,10 +248,9 @@ int draft_refuse_text_classes(const struct draft *draft, struct error *err)
 static void add_key(struct draft *draft, const char *key, const struct opt_texts *files,
 		    const char *comment)
 {
-	char *value = shards_value(draft, files);
+	SCOPED_FREE char *value = shards_value(draft, files);
 
 	draft_add(&draft->data, comment, "  %s: %s", key, value);
-	free(value);
 }
 
 char *draft_shards_value(const struct draft *draft, const char *path)

@@ -52,7 +52,7 @@ static size_t find_group(const struct profile *profile)
 
 static void add_group(struct draft *draft, const struct profile *profile)
 {
-	struct buf name = { 0 };
+	SCOPED_BUF struct buf name = { 0 };
 	size_t group = find_group(profile);
 
 	if (group == profile->width)
@@ -60,7 +60,6 @@ static void add_group(struct draft *draft, const struct profile *profile)
 	add_column(&name, profile, group);
 	draft_add(&draft->data, "keeps groups together in the split; not a feature", "  group: %s",
 		  buf_text(&name));
-	buf_release(&name);
 }
 
 /* Reasons of the omitted columns, each once. */
@@ -85,7 +84,7 @@ static void add_columns(struct draft *draft, const struct profile *profile, enum
 			const char *key, const char *comment)
 {
 	size_t group = find_group(profile);
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < profile->width; i++) {
 		const struct column_profile *column = &profile->columns[i];
@@ -101,7 +100,6 @@ static void add_columns(struct draft *draft, const struct profile *profile, enum
 	}
 	if (list.length)
 		draft_add(&draft->data, comment, "  %s: [%s]", key, buf_text(&list));
-	buf_release(&list);
 }
 
 static void add_na_values(struct draft *draft, const struct profile *profile)
@@ -123,7 +121,7 @@ static void add_na_values(struct draft *draft, const struct profile *profile)
 static void add_missing(struct draft *draft, const struct profile *profile, bool partial)
 {
 	size_t missing = 0, unlabelled = profile->columns[profile->label].missing;
-	struct buf comment = { 0 };
+	SCOPED_BUF struct buf comment = { 0 };
 
 	for (size_t i = 0; i < profile->width; i++)
 		if (profile->columns[i].kind == CELL_NUMBER && i != profile->label)
@@ -136,7 +134,6 @@ static void add_missing(struct draft *draft, const struct profile *profile, bool
 		buf_addf(&comment, "skip rows without a label (%zu)", unlabelled);
 	if (comment.length)
 		draft_add(&draft->data, buf_text(&comment), "  missing: mean");
-	buf_release(&comment);
 }
 
 /* A setting that is in the recipe needs no warning in every run. */
@@ -260,7 +257,7 @@ static void add_label(struct draft *draft, const struct profile *profile)
 
 static void add_keys(struct draft *draft, const struct profile *profile, bool partial)
 {
-	char *reasons = collect_reasons(profile);
+	SCOPED_FREE char *reasons = collect_reasons(profile);
 
 	add_dialect(draft, profile);
 	if (!profile->columns[0].name)
@@ -273,7 +270,6 @@ static void add_keys(struct draft *draft, const struct profile *profile, bool pa
 	add_columns(draft, profile, CELL_OMITTED, "omit", reasons);
 	add_na_values(draft, profile);
 	add_missing(draft, profile, partial);
-	free(reasons);
 }
 
 int draft_table(struct draft *draft, struct error *err)
