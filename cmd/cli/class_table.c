@@ -9,6 +9,7 @@
 #include "cmd/cli/output.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/protocol/class_scores.h"
 
@@ -56,7 +57,7 @@ static bool any_mistakes(const struct json *classes)
 void class_table_print(const struct json *classes, const struct json *means)
 {
 	size_t count = json_size(classes), shown = count > MANY ? WORST : count;
-	const struct json **order;
+	SCOPED_FREE const struct json **order = NULL;
 	bool mistakes = any_mistakes(classes);
 	struct table table = { .align = mistakes ? "lrrrrl" : "lrrrr" };
 	static const char *const head[] = { "class", "samples",	     "precision", "recall",
@@ -83,5 +84,4 @@ void class_table_print(const struct json *classes, const struct json *means)
 	if (shown < count)
 		printf("showing the %zu lowest-F1 classes of %zu; use --json for all\n", shown,
 		       count);
-	free(order);
 }

@@ -84,7 +84,7 @@ static void report_unknown(struct reading *r, const char *name)
 static void set_flag(struct reading *r, const struct flag *flag, const char *value)
 {
 	struct setting *entry;
-	char *key, *text;
+	SCOPED_FREE char *key = NULL, *text = NULL;
 
 	if (!value && flag->opt.type == OPT_BOOL)
 		value = "yes";
@@ -105,8 +105,6 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 	settings_remove(&r->given, key);
 	entry = settings_add(&r->given, key, SETTING_SCALAR, place);
 	setting_add_value(entry, text, strlen(text));
-	free(text);
-	free(key);
 }
 
 static void read_long(struct reading *r, const char *text)
@@ -197,7 +195,7 @@ static bool lacks_separator(const struct reading *r)
 /* Replaces the problems, which are mostly the command's own flags. */
 static void suggest_separator(struct reading *r)
 {
-	struct buf line = { 0 };
+	SCOPED_BUF struct buf line = { 0 };
 
 	for (int i = 0; i < r->argc; i++) {
 		buf_addf(&line, "%s ", r->argv[i] == r->flags->operands[0] ? " --" : "");
@@ -206,7 +204,6 @@ static void suggest_separator(struct reading *r)
 	problems_release(&r->problems);
 	problems_add(&r->problems, place, "a command must follow '--'; use: dstrain %s%s",
 		     r->command->name, buf_text(&line));
-	buf_release(&line);
 }
 
 static void check_operands(struct reading *r)

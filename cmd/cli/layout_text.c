@@ -5,6 +5,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 
@@ -76,7 +77,7 @@ static void add_blocks(struct table *table, const struct json *rank)
 {
 	unsigned long long first = json_get_count(rank, "first_block", 0);
 	unsigned long long count = json_get_count(rank, "blocks", 0);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (count > 0)
 		buf_addf(&text, "%llu", first);
@@ -85,7 +86,6 @@ static void add_blocks(struct table *table, const struct json *rank)
 	if (json_get_count(rank, "stage", 0) == 0)
 		buf_addf(&text, "%sembedding, head", count ? ", " : "");
 	table_add(table, "%s", buf_text(&text));
-	buf_release(&text);
 }
 
 void layout_table(const struct json *layout, struct table *table)

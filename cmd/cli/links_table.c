@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 
 enum { SMALL = 8, EXTREMES = 8, NAMED = 6 };
@@ -54,7 +55,8 @@ static int by_rate(const void *a, const void *b)
 /* Adds the slowest pairs, the median and the fastest, of those that are known. */
 static void add_extremes(struct table *table, const struct links *links, const int *streams)
 {
-	const struct link_pair **pairs = xcalloc(links->hosts * links->hosts, sizeof(*pairs));
+	SCOPED_FREE const struct link_pair **pairs =
+		xcalloc(links->hosts * links->hosts, sizeof(*pairs));
 	size_t count = 0;
 
 	for (size_t i = 0; i < links->hosts * links->hosts; i++)
@@ -67,7 +69,6 @@ static void add_extremes(struct table *table, const struct links *links, const i
 		if (i < EXTREMES || i == count / 2 || i + 1 == count)
 			add_pair(table, links, streams, at);
 	}
-	free(pairs);
 }
 
 void links_table_pairs(const struct links *links, const int *streams, bool all)
@@ -225,7 +226,7 @@ static void print_names(const char *title, struct buf names)
 
 void links_table_unsure(const struct links *links, const int *streams)
 {
-	struct buf names = name_pairs(links, streams, DOUBT_IMPRECISE);
+	SCOPED_BUF struct buf names = name_pairs(links, streams, DOUBT_IMPRECISE);
 	size_t segments = 0;
 
 	print_names("not measured (increase --seconds or --bytes)",
@@ -245,14 +246,14 @@ void links_table_unsure(const struct links *links, const int *streams)
 		       "low a "
 		       "--seconds limit): %s\n",
 		       LINKS_PRECISION * 100, buf_text(&names));
-	buf_release(&names);
 }
 
 void links_table_changes(const struct links *before, const struct links *links)
 {
 	struct table table = { .align = "lrrr" };
 	size_t count;
-	struct links_change *changes = links_compare(before, links, LEAST_CHANGE, &count);
+	SCOPED_FREE struct links_change *changes =
+		links_compare(before, links, LEAST_CHANGE, &count);
 
 	table_head(&table, (const char *const[]){ "changed link", "old Mbit/s", "new Mbit/s",
 						  "change %", NULL });
@@ -273,14 +274,14 @@ void links_table_changes(const struct links *before, const struct links *links)
 	else
 		printf("nothing has changed by more than %.0f %%\n", LEAST_CHANGE * 100);
 	table_release(&table);
-	free(changes);
 }
 
 struct json *links_changes_json(const struct links *before, const struct links *links)
 {
 	struct json *list = json_array_new();
 	size_t count;
-	struct links_change *changes = links_compare(before, links, LEAST_CHANGE, &count);
+	SCOPED_FREE struct links_change *changes =
+		links_compare(before, links, LEAST_CHANGE, &count);
 
 	for (size_t i = 0; i < count; i++) {
 		struct json *entry = json_object_new();
@@ -295,6 +296,5 @@ struct json *links_changes_json(const struct links *before, const struct links *
 		json_add_real(entry, "after", changes[i].after);
 		json_add(list, NULL, entry);
 	}
-	free(changes);
 	return list;
 }

@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/table.h"
 #include "lib/system/log.h"
@@ -18,20 +19,18 @@
 
 void output_json(const struct json *json)
 {
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	json_print(json, 2, &out);
 	fputs(buf_text(&out), stdout);
-	buf_release(&out);
 }
 
 void output_table(struct table *table)
 {
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	table_print(table, &out);
 	fputs(buf_text(&out), stdout);
-	buf_release(&out);
 	table_release(table);
 }
 
@@ -50,14 +49,13 @@ void output_paragraph(const char *format, ...)
 {
 	struct table table = { .align = "l", .width = terminal_width(STDOUT_FILENO) };
 	va_list args;
-	char *text;
+	SCOPED_FREE char *text = NULL;
 
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
 	table_add(&table, "%s", text);
 	output_table(&table);
-	free(text);
 }
 
 struct json *output_lines_json(const char *text)

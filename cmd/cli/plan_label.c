@@ -8,6 +8,7 @@
 #include "cmd/cli/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/plan.h"
 
 enum { TERM_WIDTH = 16 };
@@ -82,10 +83,9 @@ char *plan_label(const char *name)
 
 void plan_label_add(struct buf *out, const char *name)
 {
-	char *label = plan_label(name);
+	SCOPED_FREE char *label = plan_label(name);
 
 	buf_addf(out, "%s", label);
-	free(label);
 }
 
 static bool plan_label_occurs(const struct plan_list *list, const char *needle)
@@ -127,7 +127,7 @@ bool plan_label_same_groups(const struct schedule *schedule, int p, int q)
 
 bool plan_label_steps(const struct schedule *schedule, int p, struct buf *out)
 {
-	struct buf steps = { 0 };
+	SCOPED_BUF struct buf steps = { 0 };
 	int count = 0;
 
 	for (int i = 0; i < schedule->phases; i++) {
@@ -139,6 +139,5 @@ bool plan_label_steps(const struct schedule *schedule, int p, struct buf *out)
 		count++;
 	}
 	buf_addf(out, "step%s%s: ", count > 1 ? "s" : "", buf_text(&steps));
-	buf_release(&steps);
 	return true;
 }
