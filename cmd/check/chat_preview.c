@@ -3,6 +3,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/core/data.h"
 
@@ -27,7 +28,7 @@ void chat_preview(const struct json *report, const struct dataset *data, struct 
 	const struct json *example = json_get(report, "example");
 	const struct json *tokens = json_get(example, "tokens"),
 			  *marks = json_get(example, "trained");
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	bool open = false;
 
 	buf_addf(
@@ -50,5 +51,4 @@ void chat_preview(const struct json *report, const struct dataset *data, struct 
 	buf_addf(&text, "%s", open ? "]]" : "");
 	add_indented(out, &text);
 	buf_addf(out, "\n");
-	buf_release(&text);
 }

@@ -156,7 +156,7 @@ static void print_text(const struct findings *findings, const struct json *scrip
 
 static void hosts_check_print_json(const struct findings *findings)
 {
-	struct json *list = json_array_new();
+	SCOPED_JSON struct json *list = json_array_new();
 
 	for (size_t i = 0; i < findings->count; i++) {
 		struct json *entry = json_object_new();
@@ -168,7 +168,6 @@ static void hosts_check_print_json(const struct findings *findings)
 		json_add(list, NULL, entry);
 	}
 	output_json(list);
-	json_free(list);
 }
 
 bool hosts_check_applies(const struct job *job)
