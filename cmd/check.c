@@ -24,6 +24,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/hosts/hosts_load.h"
@@ -81,11 +82,9 @@ static void add_setting(struct json *to, const char *key, const struct setting *
 /* True if `name` is the index of the list's next item. */
 static bool is_next(const struct json *list, const char *name)
 {
-	char *next = xasprintf("%zu", json_size(list));
-	bool same = strcmp(name, next) == 0;
+	SCOPED_FREE char *next = xasprintf("%zu", json_size(list));
 
-	free(next);
-	return same;
+	return strcmp(name, next) == 0;
 }
 
 /* Settings below `prefix` ("" or "train.") as nested objects, numbered ones as a list. */
@@ -119,7 +118,7 @@ static struct json *nested(const struct settings *settings, const char *prefix)
 static void check_print_json(const struct job_load *load, const struct model *model, size_t ranks,
 			     const struct chats *chats)
 {
-	struct json *result = json_object_new();
+	SCOPED_JSON struct json *result = json_object_new();
 
 	json_add_bool(result, "valid", load->problems.count == 0);
 	if (load->problems.count) {
@@ -132,7 +131,6 @@ static void check_print_json(const struct job_load *load, const struct model *mo
 			json_add(result, "data", json_clone(chats->report));
 	}
 	output_json(result);
-	json_free(result);
 }
 
 /* Other hosts have GPUs of their own, which `hosts check` lists. */
@@ -154,14 +152,13 @@ static void print_gpus(const struct job *job)
 
 static void check_print_layout(const struct train *train)
 {
-	char *layout = train_layout_describe(train);
+	SCOPED_FREE char *layout = train_layout_describe(train);
 
 	if (layout)
 		printf("layout: %s%s\n", layout,
 		       train->plan.source == NETWORK_PROBE
 			       ? "; a run measures the hosts, and may choose another"
 			       : "");
-	free(layout);
 }
 
 static void check_print_text(const struct train *train, const struct model *model, size_t ranks,

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts.h"
@@ -98,7 +99,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 {
 	const struct clean_result *result = &cleaning->results[i];
 	const char *name = cleaning->hosts->entries[i].name;
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 	char bytes[32];
 
 	add_count(&list, result, CLEAN_PROGRAM, "program");
@@ -125,7 +126,6 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 				 "program wrote there",
 				 name, cleaning->order.dry ? "would remove" : "removed",
 				 result->items[k].what);
-	buf_release(&list);
 }
 
 static void log_busy(const struct cleaning *cleaning, size_t i)
@@ -194,12 +194,11 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 
 static void clean_print_json(const struct cleaning *cleaning)
 {
-	struct json *list = json_array_new();
+	SCOPED_JSON struct json *list = json_array_new();
 
 	for (size_t i = 0; i < cleaning->hosts->count; i++)
 		json_add(list, NULL, clean_host_json(cleaning, i));
 	output_json(list);
-	json_free(list);
 }
 
 /* Prints the results; returns the exit status. */
@@ -280,7 +279,7 @@ static int clean(const struct flags *common)
 	const struct clean_flags *flags = FLAGS_AS(common, struct clean_flags);
 	struct hosts hosts = { 0 };
 	struct cleaning cleaning = { .hosts = &hosts, .order = { .force = flags->force } };
-	char *allocated = flags->hosts ? NULL : allocation_hosts(NULL, false);
+	SCOPED_FREE char *allocated = flags->hosts ? NULL : allocation_hosts(NULL, false);
 	const char *spec = flags->hosts ? flags->hosts : allocated;
 	struct error err;
 	int status = EXIT_USAGE;
@@ -302,7 +301,6 @@ static int clean(const struct flags *common)
 		free(cleaning.errors);
 	}
 	hosts_release(&hosts);
-	free(allocated);
 	return status;
 }
 

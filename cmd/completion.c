@@ -7,6 +7,7 @@
 #include "cmd/commands.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
 #include "runtime/job/job.h"
@@ -44,11 +45,10 @@ static void add_words(struct buf *out, const char *const *words)
 
 static void add_key(struct settings *keys, const char *prefix, const char *key, const char *end)
 {
-	char *full = xasprintf("%s%s%s%s", prefix, prefix[0] ? "." : "", key, end);
+	SCOPED_FREE char *full = xasprintf("%s%s%s%s", prefix, prefix[0] ? "." : "", key, end);
 
 	if (!settings_find(keys, full))
 		settings_add(keys, full, SETTING_SCALAR, (struct location){ 0 });
-	free(full);
 }
 
 /* Adds every recipe key in the form that --set takes: "train.epochs=". */
@@ -117,7 +117,7 @@ static void bash_offer(enum offer offer, const char *words)
 
 static void bash_command(const struct command *command)
 {
-	struct buf words = words_operand(command);
+	SCOPED_BUF struct buf words = words_operand(command);
 
 	printf("\t%s)\n\t\tcase $before in\n", command->name);
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
@@ -139,7 +139,6 @@ static void bash_command(const struct command *command)
 	for (const struct flag *f = NULL; (f = flags_next(command, f));)
 		printf("--%s ", f->opt.key);
 	printf("' ;;\n\t\tesac\n\t\t;;\n");
-	buf_release(&words);
 }
 
 static void print_bash(void)
@@ -201,7 +200,7 @@ static void zsh_offer(enum offer offer, const char *words)
 
 static void zsh_flag(const struct flag *flag)
 {
-	struct buf words = words_for(flag);
+	SCOPED_BUF struct buf words = words_for(flag);
 
 	printf(" \\\n\t\t\t");
 	if (flag->letter)
@@ -217,12 +216,11 @@ static void zsh_flag(const struct flag *flag)
 		zsh_offer(offer_for(flag), buf_text(&words));
 	}
 	printf("'");
-	buf_release(&words);
 }
 
 static void zsh_command(const struct command *command)
 {
-	struct buf words = words_operand(command);
+	SCOPED_BUF struct buf words = words_operand(command);
 
 	printf("\t%s)\n\t\t_arguments%s", command->name,
 	       command->takes_command ? " -S '*:command:_files'" : "");
@@ -234,7 +232,6 @@ static void zsh_command(const struct command *command)
 		printf("'");
 	}
 	printf("\n\t\t;;\n");
-	buf_release(&words);
 }
 
 static void print_zsh(void)
@@ -278,7 +275,7 @@ static void fish_offer(enum offer offer, const char *words)
 
 static void fish_command(const struct command *command)
 {
-	struct buf words = words_operand(command);
+	SCOPED_BUF struct buf words = words_operand(command);
 
 	printf("complete -c dstrain -n __fish_use_subcommand -f -a %s -d '", command->name);
 	fish_quoted(command->summary);
@@ -302,7 +299,6 @@ static void fish_command(const struct command *command)
 		printf("'\n");
 		buf_release(&values);
 	}
-	buf_release(&words);
 }
 
 static void print_fish(void)

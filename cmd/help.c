@@ -11,6 +11,7 @@
 #include "cmd/commands.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/system/log.h"
 #include "lib/system/program.h"
@@ -182,7 +183,7 @@ void help_version(void)
 
 void help_unknown(const char *word)
 {
-	const char **names = NULL;
+	SCOPED_FREE const char **names = NULL;
 	struct error err;
 	size_t count = 0;
 
@@ -194,5 +195,4 @@ void help_unknown(const char *word)
 	}
 	output_unknown("command", word, names, count, "dstrain --help", &err);
 	log_error("%s", err.text);
-	free(names);
 }

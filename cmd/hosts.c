@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/allocation.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
@@ -77,24 +78,22 @@ static void add_ssh(struct json *json, const struct host *host)
 
 static void add_gpus(struct json *json, const char *gpus)
 {
-	char *list = xasprintf("[%s]", gpus);
+	SCOPED_FREE char *list = xasprintf("[%s]", gpus);
 	struct error never;
 
 	json_add(json, "gpus", json_parse(list, strlen(list), &never));
-	free(list);
 }
 
 static void add_owner(struct json *json, const struct owner *owner)
 {
 	struct json *terms = json_object_new();
-	char *hours = xasprintf("%02d:%02d-%02d:%02d", owner->from / 60, owner->from % 60,
-				owner->until / 60, owner->until % 60);
+	SCOPED_FREE char *hours = xasprintf("%02d:%02d-%02d:%02d", owner->from / 60,
+					    owner->from % 60, owner->until / 60, owner->until % 60);
 
 	json_add_text(terms, "hours", owner->from == owner->until ? NULL : hours);
 	json_add_real(terms, "cpu", owner->cpu > 0 ? owner->cpu : NAN);
 	json_add_real(terms, "idle", owner->idle_s);
 	json_add(json, "owner", terms);
-	free(hours);
 }
 
 static struct json *hosts_host_json(const struct host *host)
@@ -159,7 +158,8 @@ static int hosts(const struct flags *common)
 	struct hosts loaded = { 0 };
 	struct error err;
 	int status = EXIT_USAGE;
-	char *allocated = spec || flags->job.recipe ? NULL : allocation_hosts(NULL, false);
+	SCOPED_FREE char *allocated =
+		spec || flags->job.recipe ? NULL : allocation_hosts(NULL, false);
 	bool valid = !flags->job.recipe || job_load(&load, flags->job.recipe, &flags->job) == 0;
 
 	stop_install(false);
@@ -178,7 +178,6 @@ static int hosts(const struct flags *common)
 		status = act_on(&loaded, &load, flags);
 	hosts_release(&loaded);
 	job_load_release(&load);
-	free(allocated);
 	return status;
 }
 

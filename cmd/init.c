@@ -104,12 +104,11 @@ static char *name_run(const char *path)
 static char *name_data(const struct init *init)
 {
 	const struct flags *line = &init->flags->common;
-	char *stem = line->operand_count ? draft_shards_stem(line->operands, line->operand_count)
+	SCOPED_FREE char *stem = line->operand_count
+					 ? draft_shards_stem(line->operands, line->operand_count)
 					 : xstrdup(init->data);
-	char *name = name_run(stem);
 
-	free(stem);
-	return name;
+	return name_run(stem);
 }
 
 static void draft_synthetic(struct init *init)
@@ -258,7 +257,7 @@ static void print_result(const struct init *init, const char *samples)
 
 static void init_print_json(const struct init *init)
 {
-	struct json *result = json_object_new();
+	SCOPED_JSON struct json *result = json_object_new();
 
 	json_add_text(result, "recipe", init->recipe);
 	json_add_text(result, "format", init->draft.format);
@@ -269,7 +268,6 @@ static void init_print_json(const struct init *init)
 	json_add(result, "omitted",
 		 init->draft.omitted ? json_clone(init->draft.omitted) : json_array_new());
 	output_json(result);
-	json_free(result);
 }
 
 static int write_recipe(struct init *init, struct error *err)

@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
@@ -107,7 +108,7 @@ static void print_overview(const struct style *style)
 /* Adds "[auto, ring, tree; default: auto]". */
 static void add_values(struct table *table, const struct opt *row)
 {
-	struct buf type = { 0 }, text = { 0 };
+	SCOPED_BUF struct buf type = { 0 }, text = { 0 };
 
 	opt_describe(row, &type);
 	for (const char *c = buf_text(&type); *c; c++)
@@ -117,8 +118,6 @@ static void add_values(struct table *table, const struct opt *row)
 	else if (row->fallback[0])
 		buf_addf(&text, "; default: %s", row->fallback);
 	table_add(table, "[%s]", buf_text(&text));
-	buf_release(&type);
-	buf_release(&text);
 }
 
 static void print_options(const struct opt *options)
@@ -139,13 +138,12 @@ static void print_heading(const struct registry *registry, const struct entry *e
 			  const struct style *style)
 {
 	struct table table = { .align = "ll", .width = terminal_width(STDOUT_FILENO) };
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	add_entry(&table, registry, entry);
 	table_print(&table, &out);
 	terminal_print_styled(style->bold, entry->name);
 	fputs(buf_text(&out) + strlen(entry->name), stdout);
-	buf_release(&out);
 	table_release(&table);
 }
 
@@ -175,7 +173,7 @@ static void print_category(const struct registry *registry, const struct style *
 static void print_markdown(const struct registry *registry)
 {
 	struct table table = { .align = "lll" };
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	table_add(&table, "Name");
 	table_add(&table, "What it does");
@@ -193,7 +191,6 @@ static void print_markdown(const struct registry *registry)
 	}
 	table_print_markdown(&table, &out);
 	fputs(buf_text(&out), stdout);
-	buf_release(&out);
 	table_release(&table);
 }
 
@@ -235,14 +232,13 @@ static struct json *registry_json(const struct registry *registry)
 /* Prints one category, or all if `only` is NULL. */
 static void list_print_json(const struct registry *only)
 {
-	struct json *result = json_object_new();
+	SCOPED_JSON struct json *result = json_object_new();
 
 	for (size_t i = 0; job_registries[i]; i++)
 		if (!only || only == job_registries[i])
 			json_add(result, job_registries[i]->category,
 				 registry_json(job_registries[i]));
 	output_json(result);
-	json_free(result);
 }
 
 /* Returns NULL after logging an unknown category. */

@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
@@ -113,10 +114,9 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 
 static void print_for_terminal(const char *line, size_t length)
 {
-	char *shown = plain_line(line, length);
+	SCOPED_FREE char *shown = plain_line(line, length);
 
 	fputs(shown, stdout);
-	free(shown);
 }
 
 static void print_lines(struct source *source, bool all, bool terminal)
@@ -160,7 +160,7 @@ static void print_new(struct sources *sources, bool all)
 /* Wakes up on writes, and periodically to check whether the run has ended. */
 static int logs_follow(struct sources *sources, const char *dir, struct error *err)
 {
-	char *logs = path_join(dir, RUNDIR_LOGS);
+	SCOPED_FREE char *logs = path_join(dir, RUNDIR_LOGS);
 	int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
 	struct pollfd polls[] = { { .fd = watch, .events = POLLIN },
 				  { .fd = stop_fd(), .events = POLLIN },
@@ -178,7 +178,6 @@ static int logs_follow(struct sources *sources, const char *dir, struct error *e
 				;
 	}
 	file_close(&watch);
-	free(logs);
 	return status;
 }
 

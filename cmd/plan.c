@@ -19,6 +19,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
@@ -155,7 +156,7 @@ static void plan_print_table(const struct query *query)
 {
 	struct style style = terminal_style(STDOUT_FILENO, query->common->color);
 	struct table table = { 0 };
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 	char *choice, *rest;
 
 	report_of(query)->table(&table, query);
@@ -166,7 +167,6 @@ static void plan_print_table(const struct query *query)
 	printf("%.*s", (int)(choice - out.data), out.data);
 	terminal_print_styled(style.bold, choice);
 	printf("\n%s", rest);
-	buf_release(&out);
 	table_release(&table);
 }
 

@@ -174,7 +174,7 @@ static int dry_run(const struct probe *probe)
 	struct survey *survey = survey_new((const char *const *)probe->names.values,
 					   probe->names.count, &probe->launched.params);
 	struct survey_cost cost = survey_cost(survey, USUAL_BYTES_S, USUAL_RTT_S);
-	struct json *json = json_object_new();
+	SCOPED_JSON struct json *json = json_object_new();
 	char seconds[32], bytes[32];
 
 	units_show_seconds(seconds, sizeof(seconds), cost.seconds);
@@ -190,7 +190,6 @@ static int dry_run(const struct probe *probe)
 		printf("%zu hosts: would measure %zu flows in %zu steps, take about %s and send %s "
 		       "on 1 Gbit/s links\n",
 		       probe->names.count, cost.flows, cost.steps, seconds, bytes);
-	json_free(json);
 	survey_free(survey);
 	return EXIT_DONE;
 }
@@ -208,7 +207,7 @@ static struct json *result_json(const struct links *links, const char *why)
 static void probe_print_json(const struct probe *probe, int status, const char *why)
 {
 	const struct survey_report *report = &probe->launched.report;
-	struct json *json =
+	SCOPED_JSON struct json *json =
 		report->has_links ? result_json(&report->links, why) : json_object_new();
 	struct json *spent = json_object_new();
 
@@ -230,7 +229,6 @@ static void probe_print_json(const struct probe *probe, int status, const char *
 	if (probe->flags->against && report->has_links)
 		json_add(json, "changes", links_changes_json(&probe->before, &report->links));
 	output_json(json);
-	json_free(json);
 }
 
 static void probe_print_text(const struct probe *probe, const char *why)
@@ -240,7 +238,7 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	struct style style =
 		terminal_style(STDOUT_FILENO, (enum terminal_color)flags->train.common.color);
 	char bytes[32];
-	struct buf map = { 0 };
+	SCOPED_BUF struct buf map = { 0 };
 
 	if (!report->has_links)
 		return;
@@ -257,7 +255,6 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	printf("measured %zu flows in %zu steps, %.1f s, %s sent%s\n", report->flows, report->steps,
 	       report->done_s, units_show_bytes(bytes, sizeof(bytes), report->bytes),
 	       why ? "; incomplete" : "");
-	buf_release(&map);
 }
 
 static int save(const struct probe *probe, const char *why, struct error *err)

@@ -123,7 +123,7 @@ static bool same_value(const struct setting *one, const struct setting *two)
  * takes along. */
 static void log_keys(const struct settings *before, const struct settings *now)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	size_t changed = 0;
 
 	for (size_t i = 0; i < now->count; i++) {
@@ -143,7 +143,6 @@ static void log_keys(const struct settings *before, const struct settings *now)
 		buf_addf(&text, "; and %zu more", changed - KEYS_TOLD);
 	if (changed)
 		log_info("recipe changed: %s", buf_text(&text));
-	buf_release(&text);
 }
 
 /* True if the recipe differs from that of the run that wrote the checkpoint. */
@@ -176,7 +175,7 @@ static void log_changes(const struct train *train)
 {
 	const struct manifest *manifest = &train->restore;
 	struct job_load before = { .trained = true, .recorded = true };
-	char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
+	SCOPED_FREE char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
 	struct job_flags none = { 0 };
 
 	if (is_edited(train))
@@ -187,7 +186,6 @@ static void log_changes(const struct train *train)
 	}
 	log_replicas(train);
 	job_load_release(&before);
-	free(recipe);
 }
 
 /* True if early stopping ended the training, and would do so at once. */
@@ -267,15 +265,12 @@ static int read_before(const struct train *train, struct before *before, struct 
 /* True if the recorded recipe, which includes --hosts, is no longer `before`. */
 static bool recipe_changed(const struct train *train, const struct buf *before)
 {
-	char *path = rundir_file(&train->rundir, RUNDIR_RECIPE);
-	struct buf now = { 0 };
+	SCOPED_FREE char *path = rundir_file(&train->rundir, RUNDIR_RECIPE);
+	SCOPED_BUF struct buf now = { 0 };
 	struct error ignored;
-	bool changed = file_read(&now, path, SIZE_MAX / 2, &ignored) == 0 &&
-		       strcmp(buf_text(&now), buf_text(before)) != 0;
 
-	buf_release(&now);
-	free(path);
-	return changed;
+	return file_read(&now, path, SIZE_MAX / 2, &ignored) == 0 &&
+	       strcmp(buf_text(&now), buf_text(before)) != 0;
 }
 
 /* A finished run also keeps its `result`, except with --detach, where only the new result shows the
@@ -486,7 +481,7 @@ static int resume(const struct flags *common)
 	struct train_flags own = *flags;
 	struct train train = { .flags = &own, .load = &load };
 	struct terms terms = { 0 };
-	char *recipe = NULL, *dir;
+	SCOPED_FREE char *recipe = NULL, *dir = NULL;
 	struct error err;
 	int status;
 
@@ -507,8 +502,6 @@ static int resume(const struct flags *common)
 	train_release(&train);
 	job_load_release(&load);
 	terms_release(&terms);
-	free(recipe);
-	free(dir);
 	return status;
 }
 

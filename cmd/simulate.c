@@ -58,7 +58,7 @@ static void print_text(const struct scenario *scenario, const struct simulation_
 		       size_t count, const char *notes)
 {
 	struct table table = { 0 };
-	char *title = scenario_title(scenario);
+	SCOPED_FREE char *title = scenario_title(scenario);
 
 	printf("%s\n\n", title);
 	outcome_table(&table, outcomes, count);
@@ -68,13 +68,12 @@ static void print_text(const struct scenario *scenario, const struct simulation_
 		"wait is the time in the queue, and JCT (job completion time) the time from "
 		"submission to finish. speedup compares the mean JCT with the first policy's.");
 	printf("\nassumptions:\n%s", notes);
-	free(title);
 }
 
 static void print_json(const struct scenario *scenario, const struct simulation_outcome *outcomes,
 		       size_t count, const char *notes)
 {
-	struct json *json = json_object_new();
+	SCOPED_JSON struct json *json = json_object_new();
 
 	json_add_count(json, "hosts", scenario->hosts.count);
 	json_add_count(json, "slots", scenario->env.slots);
@@ -83,7 +82,6 @@ static void print_json(const struct scenario *scenario, const struct simulation_
 	json_add(json, "policies", outcome_json(outcomes, count));
 	json_add(json, "assumed", output_lines_json(notes));
 	output_json(json);
-	json_free(json);
 }
 
 static int write_page(const struct scenario *scenario, const struct simulation_outcome *outcomes,
@@ -104,7 +102,7 @@ static int simulate(const struct flags *common)
 	struct policies policies = { 0 };
 	struct scenario scenario = { 0 };
 	struct simulation_outcome outcomes[POLICIES];
-	struct buf notes = { 0 };
+	SCOPED_BUF struct buf notes = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
 
@@ -124,7 +122,6 @@ static int simulate(const struct flags *common)
 		status = write_page(&scenario, outcomes, policies.count, buf_text(&notes));
 	for (size_t i = 0; i < policies.count; i++)
 		outcome_release(&outcomes[i]);
-	buf_release(&notes);
 	scenario_release(&scenario);
 	return status;
 }

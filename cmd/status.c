@@ -14,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/rundir/inputs.h"
@@ -117,14 +118,13 @@ static void print_run(const struct run *run)
 static void log_remedy(const struct run *run)
 {
 	bool killed = strcmp(run_state(run), "killed") == 0;
-	char *remedy;
+	SCOPED_FREE char *remedy = NULL;
 
 	if (!killed && strcmp(run_state(run), "lost") != 0)
 		return;
 	remedy = run_remedy(run);
 	log_info("%s; %s", killed ? "the run's orchestrator was killed" : "the run lost a worker",
 		 remedy);
-	free(remedy);
 }
 
 static void status_add_row(struct table *table, const struct json *rank)
