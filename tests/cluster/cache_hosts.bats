@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The cache of converted data on SSH hosts.
 # shellcheck disable=SC2016 # expanded on the hosts
+# bats file_tags=disk
 
 load ../support/lab
 

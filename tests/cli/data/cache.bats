@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The cache of converted data.
+# bats file_tags=disk
 
 load ../../support/dstrain
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Files, memory and disk that run out: one line that says what, and what to do; nothing hangs.
+# bats file_tags=disk
 
 load ../../support/dstrain
 load ../../support/cgroup
