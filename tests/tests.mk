@@ -80,7 +80,7 @@ tier_san = $(or $(filter address thread,$(@:check-%=%)),$(SAN))
 tier_out = $(if $(tier_san),build-$(tier_san),$(OUT))
 
 test check check-extended check-address check-thread:
-	$(Q)$(MAKE) --no-print-directory $(parallel) SAN=$(tier_san) $(if $(scripts),all) \
+	$(Q)$(MAKE) --no-print-directory $(if $(V),,-s) $(parallel) SAN=$(tier_san) $(if $(scripts),all) \
 		$(addprefix $(tier_out)/tests/unit/,$(programs))
 	$(Q)$(if $(tier_san),DSTRAIN="$$PWD"/$(tier_out)/dstrain) tests/run \
 		$(if $(programs),units $(tier_out) $(programs)) $(if $(scripts),bats $(scripts))
