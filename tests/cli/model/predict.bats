@@ -222,3 +222,14 @@ for (name, p), (other, q) in zip(ours[1:], theirs):
 	assert_failure 1
 	[[ $stderr == *"to generate text"* ]]
 }
+
+@test "a missing label does not turn a number and its label into one decimal" {
+	seq 20 | awk 'BEGIN { print "x,y" } { print $1 "," 2 * $1 }' >line.csv
+	model line "format: csv, train: line.csv, task: regress" mlp line.csv
+	printf '3\n4\n5\n' >alone.csv
+	printf '3,6\n4,NA\n5,10\n' >labelled.csv
+	./dstrain predict line alone.csv >expected
+	predict line labelled.csv
+	assert_success
+	assert_output "$(cat expected)"
+}

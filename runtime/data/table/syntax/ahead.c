@@ -161,8 +161,13 @@ static bool is_single(const struct ahead *ahead, const struct schema_table *mode
 	for (size_t i = ahead->count > 1; model->feature_count == 1 && i < ahead->count; i++) {
 		const struct record *record = &ahead->records[i]; /* the first may be a header */
 
-		if (record->count != model->width || label >= record->count ||
-		    !schema_table_has_label(model, record->fields[label]))
+		if (record->count != model->width || label >= record->count)
+			return true;
+		/* A field without digits, such as a missing label, is not a part of a number. */
+		if (model->features[0]->kind == CELL_NUMBER &&
+		    !strpbrk(record->fields[label], "0123456789"))
+			continue;
+		if (!schema_table_has_label(model, record->fields[label]))
 			return true;
 	}
 	return false;
