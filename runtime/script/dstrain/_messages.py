@@ -3,7 +3,6 @@
 # Decoding calls the annotations, so they must not be postponed.
 import struct
 from dataclasses import dataclass, fields
-from functools import cache
 from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
@@ -11,6 +10,7 @@ SHARES_STATE = 2  # enum step_flags
 
 M = TypeVar("M", bound="Message")
 TYPES: dict[int, type["Message"]] = {}  # the first class with each number
+MEMBER_TYPES: dict[type["Message"], list[Any]] = {}
 
 
 @dataclass
@@ -32,12 +32,9 @@ class Message:
     @classmethod
     def decode(cls: type[M], body: bytes, text: bytes) -> M:
         values = (*cls.body.unpack_from(body), text)
-        return cls(*[convert(value) for convert, value in zip(member_types(cls), values)])
-
-
-@cache
-def member_types(cls: type[Message]) -> list[Any]:
-    return [member.type for member in fields(cls)]
+        if cls not in MEMBER_TYPES:
+            MEMBER_TYPES[cls] = [member.type for member in fields(cls)]
+        return cls(*[convert(value) for convert, value in zip(MEMBER_TYPES[cls], values)])
 
 
 # From the script.
