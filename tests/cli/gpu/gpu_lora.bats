@@ -55,6 +55,7 @@ same_adapters() { # RUN RUN
 	for case in stored:2 int8:1; do
 		mkdir "$case"
 		GPU_COUNTS=$PWD/$case on_gpus "run-${case%:*}" bf16 -q --hosts local:1 --set "model.base=${case%:*}"
+		# shellcheck disable=SC2016 # expanded by awk
 		run -0 awk '$1 == "upload" && $3 % (260 * 16) == 0 { print $3 / (260 * 16) }' "$case"/*
 		assert_output "${case#*:}"
 	done

@@ -50,6 +50,7 @@ assert json.load(sys.stdin)["accuracy"] > 0.5'
 	printf 'nic: 10gbit\nuplink: 100mbit\nracks: {r1: [h1, h2, h3], r2: [h4, h5]}\n' >racks.yaml
 	flags=(--quiet "${streaming[@]}" --set sync.islands=planned --set train.steps=9)
 	train "${flags[@]}" --emulate racks.yaml
+	# shellcheck disable=SC2016 # expanded by the inner shell
 	run -0 bash -c 'for file in run/checkpoints/step-9/rank-*; do
 		python3 - "$file" <<-END
 			import hashlib, json, sys
