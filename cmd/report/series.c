@@ -254,7 +254,7 @@ static double value_of(const struct series_point *point, size_t column, enum ser
 
 static void add_value(struct json *array, double value, enum series_kind kind)
 {
-	if (kind == SERIES_LAST && value >= 0 && value == floor(value))
+	if (kind == SERIES_LAST && value >= 0 && value < 0x1p63 && value == floor(value))
 		json_add_count(array, NULL, (uint64_t)value); /* steps and bytes, with all digits */
 	else
 		series_add_number(array, value);

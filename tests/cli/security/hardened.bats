@@ -44,7 +44,7 @@ code_of() { # FUNCTION
 @test "large frames touch every page, and calls land where they may" {
 	[ "$(uname -m)" = x86_64 ] || skip "no hardware of the kind that has this"
 	run -0 code_of ssh_login_name
-	assert_line --regexp 'orq +[$]0x0,'
+	assert_line --regexp '(orq|movq) +[$]0x0,\(%rsp\)' # GCC's probe, or Clang's
 	run -0 code_of main
 	assert_output --partial endbr64
 }

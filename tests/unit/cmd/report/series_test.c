@@ -78,12 +78,27 @@ static void a_file_that_was_cut_is_read_again(void **state)
 	metrics_reader_release(&reader);
 }
 
+static void a_whole_number_may_exceed_every_count(void **state)
+{
+	struct metrics_reader reader = { .dir = "." };
+	struct json *curves;
+
+	(void)state;
+	write_steps("w", 1, 0, "{\"kind\":\"step\",\"step\":1,\"lr\":1e19}\n");
+	metrics_reader_update(&reader);
+	curves = series_json(&reader.steps);
+	assert_true(point(curves, "lr", 0) == 1e19);
+	json_free(curves);
+	metrics_reader_release(&reader);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(long_runs_merge_neighbouring_points),
 		cmocka_unit_test(a_partial_line_is_read_once_it_is_complete),
 		cmocka_unit_test(a_file_that_was_cut_is_read_again),
+		cmocka_unit_test(a_whole_number_may_exceed_every_count),
 	};
 
 	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
