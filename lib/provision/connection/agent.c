@@ -70,13 +70,14 @@ static struct json *next_message(struct agent *agent, double deadline, struct er
 {
 	for (;;) {
 		SCOPED_FREE char *line = child_line(&agent->child, deadline);
+		struct json *message;
 
 		if (!line) {
 			explain_failure(agent, err);
 			return NULL;
 		}
-		if (line[0] == '{')
-			return json_parse(line, strlen(line), err);
+		if (line[0] == '{' && (message = json_parse(line, strlen(line), err)))
+			return message;
 	}
 }
 

@@ -107,7 +107,7 @@ static int relay_begin(struct agent *end, struct host_session *session,
 		json_add_count(request, "port", to->port);
 	}
 	reply = timed_call(end, request, seconds, err);
-	if (end->child.state == CHILD_TIMED_OUT)
+	if (end->child.state == CHILD_TIMED_OUT && end->child.process.out >= 0)
 		error_set(err, "no response within %g s", patience_s);
 	else if (json_get_text(reply, "error"))
 		error_set(err, "%s", json_get_text(reply, "error"));

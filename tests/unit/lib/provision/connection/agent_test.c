@@ -41,6 +41,7 @@ static void progress_and_stray_lines_are_no_replies(void **state)
 	(void)state;
 	expect_call(GREET "echo '{\"" SERVICE_STATUS "\": \"100 \"}'; echo '[1] done'; cat",
 		    "ping");
+	expect_call(GREET "echo '{not JSON'; cat", "ping");
 }
 
 static void stderr_is_quoted_only_before_the_greeting(void **state)
