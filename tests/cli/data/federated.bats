@@ -358,3 +358,12 @@ trains_on() { # RANKS
 	./dstrain resume run -q --hosts next.yaml --set train.steps=$(($(member run checkpoint_step) + 1))
 	assert_equal "$(json '[host["host"] for host in it["model"]["per_host"]] + [it["model"]["samples"]]' <run/result.json | xargs)" "b c 51"
 }
+
+@test "an agent refuses an unknown service, and a census without a recipe for data on hosts" {
+	run -2 ./dstrain agent poll </dev/null
+	assert_output --partial "unknown service 'poll'"
+	run -0 ./dstrain agent census <<<'{}'
+	assert_line '{"error":"invalid request (protocol error)"}'
+	run -0 ./dstrain agent census <<<'{"directory": ".", "recipe": "data: {format: synthetic}\nmodel: mlp"}'
+	assert_line '{"error":"invalid request (protocol error)"}'
+}

@@ -410,3 +410,14 @@ code|2|nearly all values unique|?[2J1"
 	assert_failure
 	assert_output --regexp "large.csv:100003: column 'x': 'refused' .*data.na_values"
 }
+
+@test "--set takes ranges of columns, and refuses unknown columns and formats" {
+	houses >houses.csv
+	run -0 ./dstrain init houses.csv --set data.categorical=3-4 --output -
+	assert_line --regexp '^  categorical: \[town, area, rooms[],]'
+	run -1 ./dstrain init houses.csv --set data.categorical=40-41
+	assert_output --partial "--set data.categorical: "
+	run -1 ./dstrain init houses.csv --set data.format=synthetic
+	assert_output --partial "--set data.format: 'synthetic' is not a format of files"
+	[ ! -e houses.yaml ]
+}

@@ -308,3 +308,13 @@ json.dump(manifest, open(sys.argv[1], "w"))' "$(newest common)/manifest.json"
 	assert_equal "$(digests run)" "$(digests common)"
 	./dstrain resume run -q --set train.steps=30 --set sync=auto
 }
+
+@test "a model file that has scaling parameters is evaluated with them, as its run is" {
+	csv_recipe
+	train -q
+	cp "$(newest run)/model.safetensors" .
+	loss=$(./dstrain eval run --json | json 'it["loss"]')
+	run -0 --separate-stderr ./dstrain eval model.safetensors --recipe recipe.yaml --json
+	assert_equal "$(json 'it["loss"]' <<<"$output")" "$loss"
+	[[ $stderr != *unscaled* ]]
+}

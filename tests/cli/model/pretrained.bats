@@ -290,3 +290,21 @@ refused() { # ERROR [FLAGS]
 	grep -q "/resolve/$commit/config.json" requests
 	run -1 grep /resolve/main/ requests
 }
+
+@test "a damaged index of shards is refused" {
+	cp -r "$models/f32" damaged
+	rm damaged/model.safetensors
+	prepare "$PWD/damaged"
+	echo '{"weight_map": {}}' >damaged/model.safetensors.index.json
+	refused "model.safetensors.index.json': 'weight_map' is missing or empty"
+	echo '{"weight_map":' >damaged/model.safetensors.index.json
+	refused "damaged/model.safetensors.index.json"
+}
+
+@test "a download needs curl and an endpoint with a scheme" {
+	prepare test/f32
+	start_hub
+	HF_ENDPOINT=${HF_ENDPOINT#http://}/ refused "HF_ENDPOINT must begin with https:// or http://"
+	run ! env PATH="$PWD/empty" ./dstrain check recipe.yaml
+	assert_output --partial "cannot find curl; install it"
+}

@@ -315,3 +315,17 @@ assert it["alternatives"][0]["relative_time"] > 1, it'
 	refused "more than 16384 hosts" --links larger.yaml
 	refused "too many ranks: 65536; the limit is 65535" --links large.yaml --hosts 'h[1-16]:4096'
 }
+
+@test "long lists of groups and of their ranks are shortened" {
+	printf 'nic: 1gbit\nuplink: 10mbit\nracks:\n  a: a[1-9]\n  b: b[1-9]\n' >many.yaml
+	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms --period 1
+	assert_line "order: a1 a2 a3 a4 a5 a6 a7 a8 and 1 more | b1 b2 b3 b4 b5 b6 b7 b8 and 1 more"
+	echo '  c: c[1-9]' >>many.yaml
+	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms
+	assert_line --regexp '^steps .*: a1 a2 a3 \| .* \| c4 c5 c6 \| and 1 more$'
+}
+
+@test "a list in place of a rate is refused with its place" {
+	sed -i 's/^nic: .*/nic: [1gbit, 2gbit]/' racks.yaml
+	refused "racks.yaml:1:6: expected a rate such as 100mbit" --links racks.yaml
+}

@@ -71,3 +71,21 @@ sweep() { # FLAGS
 	assert_line --regexp '^seed=1 +begun '
 	assert_line --regexp '^seed=2 +new '
 }
+
+@test "a dry run of a sweep lists its runs as JSON" {
+	sweep --set seed=1,2 --dry-run --json
+	assert_success
+	assert_equal "$(json '[run["name"] for run in it["runs"]]' <<<"$output")" "seed=1 seed=2"
+	[[ $(json 'it["runs"][1]["run_dir"]' <<<"$output") == *runs/small-sweep/seed=2 ]]
+	[ ! -e runs ]
+}
+
+@test "a sweep refuses duplicate values and flags that do not apply" {
+	run -2 ./dstrain sweep recipe.yaml --set seed=1,1
+	assert_output --partial "two combinations have the same name 'seed=1'"
+	run -2 ./dstrain sweep recipe.yaml --set seed=1,2 --ranks 2
+	assert_output --partial "--ranks requires --parallel"
+	run -2 ./dstrain sweep recipe.yaml --set seed=1,2 --adanet 2 --sort loss
+	assert_output --partial "--sort does not apply to --adanet"
+	[ ! -e runs ]
+}

@@ -93,6 +93,8 @@ for line in map(json.loads, sys.stdin):
 	run train --ranks 2-8
 	assert_failure 2
 	assert_output --partial "--ranks: invalid range '2-8'; expected MIN..MAX, such as 2..8"
+	run -2 train --ranks 8..2
+	assert_output --partial "--ranks: invalid range '8..2'; expected 1 <= MIN <= MAX"
 	run train --ranks 3..8
 	assert_failure 2
 	assert_output --partial "--ranks requires at least 3 ranks, but the hosts have only 2"

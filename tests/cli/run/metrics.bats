@@ -61,3 +61,9 @@ reader() { # the Python with their own readers; without a network it may be miss
 		assert samples["dstrain_active"].value == samples["dstrain_exit_status"].value == 0
 	END
 }
+
+@test "a line break in the path of a run is escaped for Prometheus" {
+	train --quiet --run-dir $'two\nlines/run' --hosts local:1 --set train.steps=1 --set metrics=prometheus
+	run -0 grep '^dstrain_active' $'two\nlines/run/metrics.prom'
+	assert_output --partial '/two\nlines/run"} 0'
+}

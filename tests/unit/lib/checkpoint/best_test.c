@@ -36,11 +36,25 @@ static void a_lower_loss_is_better(void **state)
 	assert_int_equal(best.since, 0);
 }
 
+static void a_legacy_r2_is_shown_as_a_ratio_of_errors(void **state)
+{
+	struct best best = { .by = BEST_R2, .value = 0.75 };
+	char text[BEST_TEXT];
+
+	(void)state;
+	best_show(text, &best);
+	assert_string_equal(text, "R2 0.7500");
+	best.legacy_r2 = true;
+	best_show(text, &best);
+	assert_string_equal(text, "MSE 0.2500 times the baseline's");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(of_equal_evaluations_the_last_is_the_best_but_none_is_progress),
 		cmocka_unit_test(a_lower_loss_is_better),
+		cmocka_unit_test(a_legacy_r2_is_shown_as_a_ratio_of_errors),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
 /* tags: quick */
 #include "tests/support/unit.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -86,11 +87,33 @@ static void without_a_cache_directory_it_stays_in_memory(void **state)
 	state_spool_release(&spool);
 }
 
+static void a_spool_whose_file_was_truncated_is_an_error(void **state)
+{
+	struct state_spool spool = { 0 };
+	struct buf piece = { 0 };
+	struct error err;
+	int sink = open("/dev/null", O_WRONLY);
+
+	(void)state;
+	setenv("XDG_CACHE_HOME", "/dev/null", 1);
+	add_parts(&spool, 1);
+	assert_int_equal(ftruncate(spool.fd, PART / 2), 0);
+	assert_int_equal(state_spool_read(&spool, PART / 2, &piece, &err), -1);
+	assert_string_equal(err.text,
+			    "cannot read a temporary checkpoint file: Input/output error");
+	assert_int_equal(state_spool_copy(&spool, sink), -1);
+	assert_int_equal(errno, EIO);
+	close(sink);
+	buf_release(&piece);
+	state_spool_release(&spool);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_large_spool_moves_to_disk_and_back_if_writes_fail),
 		cmocka_unit_test(without_a_cache_directory_it_stays_in_memory),
+		cmocka_unit_test(a_spool_whose_file_was_truncated_is_an_error),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

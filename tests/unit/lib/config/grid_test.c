@@ -40,10 +40,24 @@ static void lists_are_values_and_commas_separate_only_where_they_may(void **stat
 	settings_release(&grid);
 }
 
+static void a_quoted_bracket_does_not_end_a_list(void **state)
+{
+	struct settings grid = { 0 };
+	struct error err;
+
+	(void)state;
+	assert_int_equal(grid_add(&grid, "data.train=['a],b',c],[d,e]", false, &err), 0);
+	assert_int_equal(grid_count(&grid), 2);
+	assert_string_equal(grid_value(&grid, 0, 0), "['a],b',c]");
+	assert_string_equal(grid_value(&grid, 0, 1), "[d,e]");
+	settings_release(&grid);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(lists_are_values_and_commas_separate_only_where_they_may),
+		cmocka_unit_test(a_quoted_bracket_does_not_end_a_list),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

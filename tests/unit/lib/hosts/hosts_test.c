@@ -324,6 +324,8 @@ static void a_file_without_hosts_is_refused(void **state)
 	expect("user: x\n", "bad.yaml: missing 'hosts:' section; add 'hosts:' followed by one "
 			    "indented 'NAME:' line per host\n");
 	expect("hosts: {}\n", "bad.yaml: the file lists no hosts\n");
+	expect("user: x\nhosts: a\n", "bad.yaml:2:8: 'hosts' must list one host per indented line, "
+				      "each written as 'NAME:'\n");
 	expect("", "bad.yaml: the file lists no hosts\n");
 	expect("# nothing\n", "bad.yaml: the file lists no hosts\n");
 	expect("\tuser: x\n", "bad.yaml:1:1: indented with a tab; use spaces\n");
@@ -455,6 +457,8 @@ static void a_jump_target_is_a_single_host(void **state)
 	host_release(&host);
 	assert_int_equal(host_target(&host, "gate:x", &err), -1);
 	assert_string_equal(err.text, "gate:x: port: 'x' is not a whole number");
+	assert_int_equal(host_target(&host, "gate[1-2]", &err), -1);
+	assert_string_equal(err.text, "expected a single host, got 'gate[1-2]'");
 	setenv("DSTRAIN_SSH_CONFIG", "/dev/null", 1);
 }
 

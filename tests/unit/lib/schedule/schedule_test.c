@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/schedule/capacity.h"
 #include "lib/schedule/schedule.h"
 
 enum { HOUR = 3600 };
@@ -121,6 +122,20 @@ static void priority_and_age_go_before_every_policy(void **state)
 	}
 }
 
+static void hosts_are_lent_within_their_hours_even_across_midnight(void **state)
+{
+	const struct capacity_loans day = { .hosts = 3, .from_h = 9, .to_h = 17 };
+	const struct capacity_loans night = { .hosts = 3, .from_h = 17, .to_h = 9 };
+
+	(void)state;
+	for (int hour = 0; hour < 48; hour++) {
+		size_t by_day = hour % 24 >= 9 && hour % 24 < 17 ? 3 : 0;
+
+		assert_int_equal(capacity_lent(&day, hour * HOUR), by_day);
+		assert_int_equal(capacity_lent(&night, hour * HOUR), 3 - by_day);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -128,6 +143,7 @@ int main(void)
 		cmocka_unit_test(free_slots_go_where_they_save_most),
 		cmocka_unit_test(a_first_job_that_does_not_fit_blocks_a_plain_queue),
 		cmocka_unit_test(priority_and_age_go_before_every_policy),
+		cmocka_unit_test(hosts_are_lent_within_their_hours_even_across_midnight),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -108,12 +108,23 @@ static void expansion_is_limited_unless_the_limit_is_raised(void **state)
 	assert_non_null(strstr(err.text, "DSTRAIN_MAX_EXPANSION: "));
 }
 
+static void a_zstd_frame_that_needs_a_dictionary_is_refused(void **state)
+{
+	(void)state;
+	/* The magic number, a header with dictionary 7 and one byte of content, and a raw block. */
+	assert_int_equal(system("printf '\\50\\265\\57\\375\\41\\7\\1\\11\\0\\0x' >packed"), 0);
+	assert_int_equal(read_packed(NULL, 16), -1);
+	assert_string_equal(err.text,
+			    "'packed' needs a zstd dictionary; decompress it with zstd -d -D");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(common_options_give_the_original_bytes),
 		cmocka_unit_test(truncated_and_corrupt_zstd_files_are_refused),
 		cmocka_unit_test(expansion_is_limited_unless_the_limit_is_raised),
+		cmocka_unit_test(a_zstd_frame_that_needs_a_dictionary_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
