@@ -3,6 +3,7 @@
 #include "tests/support/unit.h"
 
 #include <poll.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/postmortem.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -93,11 +95,41 @@ static void hosts_with_other_kernels_are_named_with_a_remedy(void **state)
 	log_also(NULL);
 }
 
+static void expect_postmortem(struct process_status status, const char *expected)
+{
+	char name[] = "h", line[] = "bye";
+	const struct host host = { .name = name };
+	struct channel channel = {
+		.host = &host, .first_rank = 2, .ranks = 1, .gone = true, .status = status
+	};
+	struct buf cause = { 0 }, output = { 0 };
+
+	channel.tail[CHANNEL_TAIL - 1] = line;
+	postmortem_cause(&channel, &cause);
+	postmortem_log(&channel, &output);
+	assert_non_null(strstr(buf_text(&cause), expected));
+	assert_string_equal(buf_text(&output), "last output of rank 2 on 'h':\n  bye\n");
+	buf_release(&cause);
+	buf_release(&output);
+}
+
+static void the_end_of_a_worker_is_explained(void **state)
+{
+	(void)state;
+	expect_postmortem((struct process_status){ .signal = SIGBUS }, "a disk may be full");
+	expect_postmortem((struct process_status){ .signal = SIGILL }, "CPU does not support");
+	expect_postmortem((struct process_status){ .exited = true, .code = 127 },
+			  "rank 2 on 'h' could not be started");
+	expect_postmortem((struct process_status){ .exited = true }, "exited unexpectedly");
+	expect_postmortem((struct process_status){ 0 }, "disconnected: connection closed");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_long_text_goes_through_a_pipe_in_order),
 		cmocka_unit_test(hosts_with_other_kernels_are_named_with_a_remedy),
+		cmocka_unit_test(the_end_of_a_worker_is_explained),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

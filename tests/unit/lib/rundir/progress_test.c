@@ -487,6 +487,22 @@ static void merged_totals_count_a_repeated_evaluation_once(void **state)
 	progress_totals_release(&all);
 }
 
+static void the_live_line_has_the_score_that_suits_the_task(void **state)
+{
+	struct progress_eval eval = { .loss = log(20), .accuracy = NAN, .r2 = 0.75 };
+	struct progress_totals totals = { .evals = &eval, .eval_count = 1 };
+	struct buf full = { 0 }, narrow = { 0 };
+
+	(void)state;
+	progress_add_score(&totals, &full, &narrow);
+	totals.perplexity = true;
+	progress_add_score(&totals, &full, &narrow);
+	assert_string_equal(buf_text(&full), "  R2 0.750  perplexity 20.00");
+	assert_string_equal(buf_text(&narrow), "\tR2 0.750\tperplexity 20.00");
+	buf_release(&full);
+	buf_release(&narrow);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -509,6 +525,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_step_without_samples_is_an_error, remove_metrics),
 		cmocka_unit_test_teardown(a_file_that_cannot_grow_is_named, remove_metrics),
 		cmocka_unit_test(a_file_that_cannot_be_written_is_named),
+		cmocka_unit_test(the_live_line_has_the_score_that_suits_the_task),
 	};
 	int failed;
 

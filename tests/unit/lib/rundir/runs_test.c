@@ -136,6 +136,26 @@ static int make(void **state)
 	return status;
 }
 
+static void a_registry_that_cannot_be_found_or_read_is_an_error(void **state)
+{
+	char *usual = path_join(scratch, "state");
+	struct run *runs;
+	size_t count;
+	struct error err;
+
+	(void)state;
+	unsetenv("HOME");
+	unsetenv("XDG_STATE_HOME");
+	assert_int_equal(runs_list(&runs, &count, &err), -1);
+	assert_non_null(strstr(err.text, "cannot locate the list of runs"));
+	setenv("XDG_STATE_HOME", scratch, 1);
+	write_text("dstrain", "");
+	assert_int_equal(runs_list(&runs, &count, &err), -1);
+	assert_non_null(strstr(err.text, "/dstrain/runs': Not a directory"));
+	setenv("XDG_STATE_HOME", usual, 1);
+	free(usual);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -143,6 +163,7 @@ int main(void)
 		cmocka_unit_test(looking_never_keeps_a_run_from_its_lock),
 		cmocka_unit_test(names_are_found_where_they_are_unambiguous),
 		cmocka_unit_test(those_of_other_machines_and_nonsense_do_not_count),
+		cmocka_unit_test(a_registry_that_cannot_be_found_or_read_is_an_error),
 	};
 
 	return cmocka_run_group_tests(tests, make, scratch_remove);
