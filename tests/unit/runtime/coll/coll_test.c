@@ -513,6 +513,25 @@ static void an_abort_ends_a_collective_that_waits(void **state)
 	pthread_barrier_destroy(&end);
 }
 
+static void empty_spans_body(int rank, struct net *net, void *arg)
+{
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, net_world(net), rank);
+	float x = (float)rank;
+	struct coll_span spans[] = { { &x, 0 }, { &x, 0 } };
+	struct error err;
+
+	(void)arg;
+	cluster_must(coll_allreduce_many(net, &world, COLL_RING, spans, 2, &err), &err);
+	assert(x == (float)rank && net_payload_sent(net) == 0);
+}
+
+static void a_batch_of_empty_spans_sends_nothing(void **state)
+{
+	(void)state;
+	cluster_run("inproc", 3, empty_spans_body, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -527,6 +546,7 @@ int main(void)
 		cmocka_unit_test(an_abort_fails_all_ranks),
 		cmocka_unit_test(a_failed_message_fails_all_ranks),
 		cmocka_unit_test(an_abort_ends_a_collective_that_waits),
+		cmocka_unit_test(a_batch_of_empty_spans_sends_nothing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "runtime/compress/core/compress.h"
+#include "runtime/compress/core/network.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
 #include "tests/support/part.h"
@@ -376,6 +377,21 @@ static void with_eight_bits_training_is_that_with_float32(void **state)
 	part_release(&part);
 }
 
+static void unknown_links_leave_the_budget_as_it_is(void **state)
+{
+	struct part part = part_with(registry_find(&compressors, "dq_sgd"),
+				     (const char *const[]){ "mode", "links", "budget", "3", NULL });
+	struct compress_network network = { .world = 2, .count = 100 };
+	struct buf note = { 0 };
+
+	(void)state;
+	PART_AS(&part, struct compressor)->linking.derive(part.params, &network, 0, &note);
+	assert_string_equal(buf_text(&note),
+			    "the links are unknown, so the budget is 3 bits per element");
+	buf_release(&note);
+	part_release(&part);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -387,6 +403,7 @@ int main(void)
 		cmocka_unit_test(the_error_is_what_was_asked_for_on_any_number_of_ranks),
 		cmocka_unit_test(a_kappa_gives_as_many_bits_on_any_number_of_ranks),
 		cmocka_unit_test(with_eight_bits_training_is_that_with_float32),
+		cmocka_unit_test(unknown_links_leave_the_budget_as_it_is),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "runtime/data/core/rows.h"
 #include "tests/support/format.h"
 
 enum { PIXELS = 3072 };
@@ -148,6 +149,64 @@ static void packed_files_are_read(void **state)
 	buf_release(&bytes);
 }
 
+/* The number of images that a model of `about` gets from the file, or -1. */
+static int read_inputs(const char *format, const char *path, const struct dataset *about,
+		       bool labelled, struct error *err)
+{
+	struct part part = format_part(format, "train=one");
+	struct rows_env env = { .path = path, .about = about };
+	struct rows_reader *reader = NULL;
+	struct rows *rows;
+	size_t count;
+	int status = rows_open(PART_AS(&part, struct data_format)->rows, part.params, &env, &reader,
+			       err);
+
+	if (status == 0) {
+		assert_true(reader->next(reader, &rows, &count, err) >= 0);
+		assert_int_equal(count, 1);
+		assert_int_equal(reader->labelled, labelled);
+		assert_int_equal(dataset_sample(&rows->data, 1)[0], 10);
+		assert_int_equal(dataset_sample(&rows->data, 1)[PIXELS - 1], 12);
+		status = (int)rows->data.count;
+	}
+	rows_close(reader);
+	part_release(&part);
+	return status;
+}
+
+static void inputs_for_prediction_may_lack_labels(void **state)
+{
+	struct dataset about = format_read("cifar10", "train=one", DATA_TRAIN);
+	struct error err;
+
+	(void)state;
+	write_records("bare", 2, 0, 0);
+	write_records("hundred", 4, 2, 0);
+	write_text("text", "some text\n");
+	assert_int_equal(read_inputs("cifar10", "one", &about, true, &err), 3);
+	assert_int_equal(read_inputs("cifar10", "bare", &about, false, &err), 2);
+	assert_int_equal(read_inputs("cifar100", "hundred", &about, true, &err), 4);
+	assert_int_equal(read_inputs("cifar10", "text", &about, false, &err), -1);
+	assert_non_null(strstr(err.text, "10 bytes are left after 0 records of 3073 bytes"));
+	dataset_release(&about);
+}
+
+static void inputs_must_have_the_shape_and_type_of_the_training_data(void **state)
+{
+	struct dataset about = { .shape = { .dim = { 1, 28, 28 }, .rank = 3 } };
+	struct error err;
+
+	(void)state;
+	assert_int_equal(read_inputs("cifar10", "one", &about, true, &err), -1);
+	assert_string_equal(
+		err.text,
+		"'one' has samples of shape [3, 32, 32], but the model expects [1, 28, 28]");
+	about.shape = (struct shape){ .dim = { 3, 32, 32 }, .rank = 3 };
+	assert_int_equal(read_inputs("cifar10", "one", &about, true, &err), -1);
+	assert_string_equal(err.text,
+			    "'one' has uint8 data, but the model was trained on non-uint8 data");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -156,6 +215,8 @@ int main(void)
 		cmocka_unit_test(standardised_channels_have_the_training_part_s_mean),
 		cmocka_unit_test(broken_files_are_refused),
 		cmocka_unit_test(packed_files_are_read),
+		cmocka_unit_test(inputs_for_prediction_may_lack_labels),
+		cmocka_unit_test(inputs_must_have_the_shape_and_type_of_the_training_data),
 	};
 
 	return cmocka_run_group_tests(tests, make_files, scratch_remove);

@@ -301,6 +301,16 @@ static void broken_files_are_refused(void **state)
 		       "'.' is a directory; name a file inside it");
 }
 
+static void damaged_headers_are_refused(void **state)
+{
+	(void)state;
+	refuses_bytes("\x93NUMPY\1\0", 8, "'broken' is truncated: its header is incomplete");
+	refuses_header("{'descr': 'f4', 'fortran_order': False, 'shape': (2,)}",
+		       "'broken' has a corrupt .npy header");
+	refuses_bytes("\x93NUMPY\2\0\xff\xff\xff\x7f", 12,
+		      "'broken' has a header of more than 65536 bytes");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -312,6 +322,7 @@ int main(void)
 		cmocka_unit_test(random_arrays_have_the_values_of_numpy_load),
 		cmocka_unit_test(what_a_header_says_is_checked),
 		cmocka_unit_test(broken_files_are_refused),
+		cmocka_unit_test(damaged_headers_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, make_files, scratch_remove);

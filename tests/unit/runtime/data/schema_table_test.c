@@ -180,6 +180,27 @@ static void a_schema_with_a_repeated_word_or_no_inputs_is_refused(void **state)
 	}
 }
 
+static void columns_that_are_matched_by_position_must_not_have_moved(void **state)
+{
+	char age[] = "age", size[] = "size";
+	struct column trained[] = { { .name = age, .kind = CELL_NUMBER },
+				    { .name = size, .kind = CELL_NUMBER } };
+	struct column swapped[] = { { .name = size }, { .name = age } };
+	struct schema_table schema = { .path = "train.csv", .columns = trained, .width = 2 };
+	struct schema_match match = {
+		.schema = &schema, .path = "new.csv", .columns = trained, .width = 2
+	};
+	struct error err;
+
+	(void)state;
+	assert_int_equal(schema_match_check_order(&match, &err), 0);
+	match.columns = swapped;
+	assert_int_equal(schema_match_check_order(&match, &err), -1);
+	assert_string_equal(err.text, "'new.csv': column 1 is 'size', but the model expects 'age'");
+	swapped[0].name = swapped[1].name = NULL;
+	assert_int_equal(schema_match_check_order(&match, &err), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -188,6 +209,7 @@ int main(void)
 		cmocka_unit_test(inputs_without_a_header_may_have_only_the_features),
 		cmocka_unit_test(an_early_schema_without_positions_needs_a_header),
 		cmocka_unit_test(a_schema_with_a_repeated_word_or_no_inputs_is_refused),
+		cmocka_unit_test(columns_that_are_matched_by_position_must_not_have_moved),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 /* Teams: every chunk once, nothing left over, the same sums whoever adds them. */
 /* tags: threads */
+#define _GNU_SOURCE /* pthread_setattr_default_np */
 #include "tests/support/unit.h"
 
 #include <pthread.h>
@@ -173,6 +174,31 @@ static void workspaces_grow_and_are_aligned(void **state)
 	thread_pool_free(pool);
 }
 
+/* Returns the previous size. No thread can start with a stack of half the address space. */
+static size_t set_default_stack(size_t bytes)
+{
+	pthread_attr_t attributes;
+	size_t before;
+
+	assert_int_equal(pthread_getattr_default_np(&attributes), 0);
+	assert_int_equal(pthread_attr_getstacksize(&attributes, &before), 0);
+	assert_int_equal(pthread_attr_setstacksize(&attributes, bytes), 0);
+	assert_int_equal(pthread_setattr_default_np(&attributes), 0);
+	pthread_attr_destroy(&attributes);
+	return before;
+}
+
+static void a_pool_does_without_threads_that_cannot_start(void **state)
+{
+	size_t stack = set_default_stack(SIZE_MAX / 2 + 1);
+	struct thread_pool *pool = thread_pool_new(3);
+
+	(void)state;
+	set_default_stack(stack);
+	assert_int_equal(thread_pool_threads(pool), 1);
+	thread_pool_free(pool);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -182,6 +208,7 @@ int main(void)
 		cmocka_unit_test(members_run_at_the_same_time_also_after_they_slept),
 		cmocka_unit_test(sums_do_not_depend_on_the_number_of_threads),
 		cmocka_unit_test(workspaces_grow_and_are_aligned),
+		cmocka_unit_test(a_pool_does_without_threads_that_cannot_start),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -126,11 +126,50 @@ static void gradients_are_clipped_before_they_are_kept(void **state)
 	cluster_run("inproc", 4, clip_body, NULL);
 }
 
+/* Rank 1 aborts instead of contributing. */
+static void abort_body(int rank, struct net *net, void *arg)
+{
+	const struct trial *trial = arg;
+	struct exchange_env env = { .net = net,
+				    .params = { .collective = trial->way },
+				    .count = BLOCK,
+				    .coder = { .compressor = trial->compressor, .seed = 3 } };
+	struct exchange *exchange = exchange_new(&env);
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, net_world(net), rank);
+	float *x = xmalloc(BLOCK * sizeof(*x));
+	struct error err;
+
+	for (size_t i = 0; i < BLOCK; i++)
+		x[i] = gradient(rank, i);
+	if (rank == 1)
+		net_abort(net, "the disk is full");
+	else
+		assert(exchange_sum(exchange, &world, 0, 0, x, BLOCK, &err) < 0);
+	exchange_free(exchange);
+	free(x);
+}
+
+static void a_sum_fails_if_a_rank_aborts(void **state)
+{
+	(void)state;
+	for (size_t i = 0; compressors.entries[i]; i++) {
+		struct part part = part_seeded(&compressors, compressors.entries[i]->name);
+
+		cluster_run("inproc", 2, abort_body,
+			    &(struct trial){ .compressor = &part, .way = EXCHANGE_GATHER });
+		cluster_run("inproc", 2, abort_body,
+			    &(struct trial){ .compressor = &part, .way = EXCHANGE_OWNERS });
+		part_release(&part);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(sums_are_hardly_less_exact_than_those_of_whole_messages),
 		cmocka_unit_test(gradients_are_clipped_before_they_are_kept),
+		cmocka_unit_test(a_sum_fails_if_a_rank_aborts),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

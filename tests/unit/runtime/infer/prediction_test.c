@@ -76,6 +76,17 @@ static void an_infinite_output_is_no_answer(void **state)
 	assert_int_equal(line.length, 0);
 }
 
+static void quotes_in_a_cell_are_doubled(void **state)
+{
+	struct csv_writer writer = { 0 };
+	struct buf cell = { 0 };
+
+	(void)state;
+	csv_writer_cell(&writer, "a \"big\" cat", &cell);
+	assert_string_equal(buf_text(&cell), "\"a \"\"big\"\" cat\"");
+	buf_release(&cell);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -83,6 +94,7 @@ int main(void)
 		cmocka_unit_test(margins_are_distances),
 		cmocka_unit_test(values_have_the_unit_of_the_label),
 		cmocka_unit_test(an_infinite_output_is_no_answer),
+		cmocka_unit_test(quotes_in_a_cell_are_doubled),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -438,6 +438,17 @@ static void names_are_those_of_a_sequence_or_the_recipes(void **state)
 	bench_release(&b);
 }
 
+static void a_shared_table_must_have_the_shape_of_the_weight(void **state)
+{
+	struct model_env env = row_of(FEATURES);
+
+	(void)state;
+	env.vocabulary = 5;
+	refused("[{layer: embedding, width: 5, name: words}, "
+		"{layer: linear, outputs: 4, tie: words.weight}]",
+		&env, "cannot share 'words.weight': its shape does not match this layer's weight");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -455,6 +466,7 @@ int main(void)
 		cmocka_unit_test(critical_weights_keep_signals_alive_through_twenty_layers),
 		cmocka_unit_test(rules_of_initialisation_have_their_variance),
 		cmocka_unit_test(names_are_those_of_a_sequence_or_the_recipes),
+		cmocka_unit_test(a_shared_table_must_have_the_shape_of_the_weight),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

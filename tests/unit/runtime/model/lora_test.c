@@ -3,6 +3,8 @@
 #include "tests/support/unit.h"
 
 #include "lib/system/cache_file.h"
+#include "runtime/onnx/graph.h"
+#include "runtime/onnx/network.h"
 #include "tests/support/lora.h"
 #include "tests/support/scratch.h"
 
@@ -228,6 +230,24 @@ static void unknown_targets_and_other_bases_are_refused(void **state)
 	bench_release(&b);
 }
 
+static void adapters_are_not_exported_to_onnx(void **state)
+{
+	struct graph *graph = graph_new();
+	struct bench b;
+	struct shape shape;
+	struct error err;
+	const char *input;
+
+	(void)state;
+	bench_init(&b, (struct trial){ .target = "c_fc" });
+	input = graph_input(graph, "input", &(struct shape){ .dim = { 4 }, .rank = 1 }, true);
+	assert_null(network_add(graph, b.model, b.weight, input, &shape, &err));
+	assert_string_equal(err.text,
+			    "ONNX export does not support LoRA; use --format transformers");
+	graph_free(graph);
+	bench_release(&b);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -239,6 +259,7 @@ int main(void)
 		cmocka_unit_test(a_new_adapter_gives_the_loss_of_the_base),
 		cmocka_unit_test(threads_change_no_bit),
 		cmocka_unit_test(unknown_targets_and_other_bases_are_refused),
+		cmocka_unit_test(adapters_are_not_exported_to_onnx),
 	};
 
 	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);

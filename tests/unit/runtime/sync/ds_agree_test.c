@@ -339,6 +339,24 @@ static void a_record_holds_the_groups_in_force_and_those_to_come(void **state)
 	cluster_run("inproc", WORLD, record_body, NULL);
 }
 
+static void foreign_body(int rank, struct net *net, void *arg)
+{
+	struct rank_here here;
+
+	(void)rank;
+	(void)arg;
+	here_begin(&here, net);
+	assert(!ds_agree_serve(here.agree, 0, UINT64_MAX, "", 0));
+	must_pass(&here, 0, false);
+	here_end(&here);
+}
+
+static void messages_with_other_tags_are_left_to_the_caller(void **state)
+{
+	(void)state;
+	cluster_run("inproc", 2, foreign_body, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -348,6 +366,7 @@ int main(void)
 		cmocka_unit_test(a_rank_that_hears_too_late_keeps_all_from_changing),
 		cmocka_unit_test(a_verdict_that_never_comes_is_an_error),
 		cmocka_unit_test(a_record_holds_the_groups_in_force_and_those_to_come),
+		cmocka_unit_test(messages_with_other_tags_are_left_to_the_caller),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -321,6 +321,19 @@ static void each_client_tells_its_part_of_the_others(void **state)
 	}
 }
 
+static void a_long_period_on_uneven_labels_gets_a_warning(void **state)
+{
+	struct round_params params = { .period = 1000 };
+	struct buf advice = { 0 };
+
+	(void)state;
+	round_advise(&params, &(struct sync_conditions){ 0 }, &advice);
+	assert_int_equal(advice.length, 0);
+	round_advise(&params, &(struct sync_conditions){ .uneven_labels = true }, &advice);
+	assert_non_null(strstr(buf_text(&advice), "with sync.period=1000 on non-IID data"));
+	buf_release(&advice);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -335,6 +348,7 @@ int main(void)
 		cmocka_unit_test(what_is_owed_is_kept_until_a_rank_is_drawn_again),
 		cmocka_unit_test(aggregators_follow_the_allreduce_and_resume_exactly),
 		cmocka_unit_test(a_run_that_was_stopped_goes_on_within_a_round),
+		cmocka_unit_test(a_long_period_on_uneven_labels_gets_a_warning),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -105,6 +105,62 @@ static void a_run_that_was_stopped_keeps_its_period(void **state)
 						  stop));
 }
 
+struct refusal {
+	const char *strategy, *options[7], *message;
+};
+
+static void refusal_body(int rank, struct net *net, void *arg)
+{
+	const struct refusal *refusal = arg;
+	struct part strategy =
+		part_with(registry_find(&sync_strategies, refusal->strategy), refusal->options);
+	struct part compressor = part_seeded(&compressors, "none");
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, net_world(net), rank);
+	struct exchange_env exchange = { .net = net,
+					 .count = COUNT,
+					 .coder = { .compressor = &compressor } };
+	struct sync_params params = { .bucket_bytes = 64 };
+	struct sync_env env = {
+		.net = net, .world = &world, .count = COUNT, .exchange = exchange_new(&exchange)
+	};
+	struct sync *sync;
+	struct error err = { "it was accepted" };
+
+	cluster_must(sync_new(&sync, &strategy, &params, &env, &err) < 0 &&
+				     strstr(err.text, refusal->message)
+			     ? 0
+			     : -1,
+		     &err);
+	exchange_free(env.exchange);
+	part_release(&strategy);
+	part_release(&compressor);
+}
+
+static void options_that_do_not_fit_the_run_are_refused(void **state)
+{
+	static struct refusal refusals[] = {
+		{ "local_sgd",
+		  { "period", "8", "divergence", "1", "longest", "4" },
+		  "sync.longest: the maximum period (4) must be at least sync.period (8)" },
+		{ "fedavg", { "clients", "4" }, "sync.clients: 4 exceeds the number of ranks (3)" },
+		{ "scaffold",
+		  { "clients", "4" },
+		  "sync.clients: 4 exceeds the number of ranks (3)" },
+		{ "choco",
+		  { "graph", "erdos_renyi", "graph_probability", "0.001" },
+		  "increase sync.graph_probability" },
+		{ "dsgd_aau",
+		  { "graph", "links" },
+		  "sync.graph: 'links' requires link measurements" },
+		{ "gadmm", { "chain", "links" }, "sync.chain: 'links' requires link measurements" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(refusals); i++)
+		cluster_run("inproc", 3, refusal_body, &refusals[i]);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -113,6 +169,7 @@ int main(void)
 		cmocka_unit_test(the_period_shrinks_where_they_are_not),
 		cmocka_unit_test(all_ranks_have_the_same_period_whatever_each_of_them_sees),
 		cmocka_unit_test(a_run_that_was_stopped_keeps_its_period),
+		cmocka_unit_test(options_that_do_not_fit_the_run_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -444,6 +444,47 @@ static void what_is_no_update_is_an_error_that_names_the_rank(void **state)
 	cluster_run("inproc", 2, garble, topk);
 }
 
+static void damaged_body(int rank, struct net *net, void *arg)
+{
+	int ranks[CLUSTER_MAX];
+	struct group world = group_world(ranks, 1, rank);
+	struct part strategy = part_default(&sync_strategies, "asp");
+	struct part scheme = part_seeded(&compressors, "none");
+	struct exchange_env exchange = { .net = net,
+					 .count = COUNT,
+					 .coder = { .compressor = &scheme } };
+	struct sync_params params = { .bucket_bytes = 1024 };
+	struct sync_env env = { .net = net,
+				.exchange = exchange_new(&exchange),
+				.world = &world,
+				.count = COUNT,
+				.budget = { .steps = STEPS } };
+	struct state_array arrays[STATE_ARRAYS];
+	float weight[COUNT] = { 0 };
+	struct sync *sync;
+	struct error err;
+
+	cluster_must(sync_new(&sync, &strategy, &params, &env, &err), &err);
+	for (size_t i = 0, count = sync_state(sync, arrays); i < count; i++)
+		if (strstr(arrays[i].name, "counts"))
+			arrays[i].x[0] = -1;
+	assert(sync_await_step(sync, weight, arg) < 0);
+	sync_free(sync);
+	exchange_free(env.exchange);
+	part_release(&strategy);
+	part_release(&scheme);
+}
+
+static void damaged_counts_in_a_checkpoint_are_refused(void **state)
+{
+	struct error err;
+
+	(void)state;
+	cluster_run("inproc", 1, damaged_body, &err);
+	assert_string_equal(err.text,
+			    "the parameter server's update counts in the checkpoint are invalid");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -458,6 +499,7 @@ int main(void)
 		cmocka_unit_test(what_is_left_out_comes_later),
 		cmocka_unit_test(a_compressed_run_goes_on_bit_for_bit),
 		cmocka_unit_test(what_is_no_update_is_an_error_that_names_the_rank),
+		cmocka_unit_test(damaged_counts_in_a_checkpoint_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
