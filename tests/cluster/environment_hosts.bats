@@ -120,6 +120,55 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	assert_equal "$(last_lines)" $'old committed\nold committed'
 }
 
+@test "a workspace's build settings apply on a host, or here if their index needs a password" {
+	project program mine text kernels
+	project near near sibling alpha==1.0
+	sed -i 's/"kernels"/&, "near"/' program/pyproject.toml
+	cat >pyproject.toml <<-END
+		[tool.uv]
+		workspace.members = ["program", "near"]
+		sources.near.workspace = true
+		config-settings-package.kernels.mode = 'a"b'
+		extra-build-variables = { kernels = { ARCH = "8.0" } }
+		extra-build-dependencies.kernels = ["alpha"]
+		[[tool.uv.index]]
+		url = "http://$SHARED/open"
+		default = true
+	END
+	lab run -- uv lock -q
+	grep -v 'h2:' hosts.yaml >first.yaml
+	run -0 launch --hosts first.yaml -- sh -c 'echo "$(near) $(kernels)"'
+	refute_output --partial fetched
+	assert_equal "$(last_lines)" 'sibling 2.0 8.0 a"b'
+	sed -i "s,$SHARED/open,user:s3cret@$SHARED/private," pyproject.toml
+	run -0 launch --hosts first.yaml -- kernels
+	assert_output --partial "fetched kernels 1.0"
+	assert_equal "$(last_lines)" '2.0 8.0 a"b'
+	assert_no_password
+}
+
+@test "a build on this machine sees the locked packages that its settings ask for" {
+	printf 'alpha==1.0\nkernels\n' >program/requirements.txt
+	grep -v 'h2:' hosts.yaml >first.yaml
+	for setting in 'no-build-isolation-package = ["Kernels"]' \
+		'extra-build-dependencies.kernels = [{ requirement = "alpha", match-runtime = true }]'; do
+		echo "$setting" >program/uv.toml
+		run -0 launch --hosts first.yaml -- kernels
+		assert_output --partial "fetched kernels 1.0"
+		assert_equal "$(last_lines)" "1.0 - -"
+	done
+}
+
+@test "a host with an old uv receives the executable behind this machine's shim" {
+	old_uv old
+	lab exec h1 sh -c 'mkdir -p /root/old && echo "$1" >/root/old/uv && chmod +x /root/old/uv' sh "$(cat old/uv)"
+	grep -v 'h2:' hosts.yaml | sed 's,env: {,&PATH: "/root/old:/usr/bin:/bin"\, ,' >first.yaml
+	printf '#!/bin/sh\nexec "%s" "$@"\n' "$BATS_FILE_TMPDIR/bin/uv" >old/uv # hosts have their own /tmp
+	printf 'beta\nslow\n' >program/requirements.txt
+	PATH=$PWD/old:$PATH launch --hosts first.yaml -- sh -c 'cat "$VIRTUAL_ENV"/lib/*/*/slow-*/INSTALLER'
+	assert_equal "$(last_lines)" uv
+}
+
 @test "an interrupt ends the build on the hosts" {
 	printf -- '--index-url http://%s/open\nalpha\nslow\n' "$SHARED" >program/requirements.txt
 	touch "$BATS_FILE_TMPDIR/port.hold"
@@ -135,8 +184,8 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 
 @test "a host that cannot run the user's uv falls back on pip, and one without the Python is named" {
 	mkdir local
-	printf '#!/bin/sh\nexec "%s" "$@"\n' "$BATS_FILE_TMPDIR/bin/uv" >local/uv # hosts have their own /tmp
-	sed -i '1a [ -z "$DSTRAIN_RUNDIR" ] || exit 1' local/uv
+	printf '#!/bin/sh\nexec "%s" "$@"\n' "$BATS_FILE_TMPDIR/bin/uv" >local/uv
+	sed -i '1a [ "$1" != run ] || exec echo /bin/false' local/uv # the executable to upload
 	chmod +x local/uv
 	echo slow >program/requirements.txt
 	grep -v 'h2:' hosts.yaml >first.yaml

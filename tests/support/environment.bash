@@ -45,6 +45,14 @@ project() { # DIRECTORY NAME TEXT [DEPENDENCY]
 	END
 }
 
+# Writes a uv that is too old for anything.
+old_uv() { # DIRECTORY
+	mkdir -p "$1"
+	# shellcheck disable=SC2016 # the script expands it
+	printf '#!/bin/sh\n[ "$1" = --version ] && echo uv 0.5.31\n' >"$1/uv"
+	chmod +x "$1/uv"
+}
+
 last_lines() { # [RUN]: of all ranks
 	tail -qn 1 "${1:-run}"/logs/rank-*.log
 }

@@ -2,16 +2,21 @@
 
 /open/ needs no password, /private/ needs user:s3cret, and /cpu/ and /auto/ stand in for PyTorch's
 indexes. Each wheel has a module with VERSION, a console script and a data file. Requests are logged
-to stderr. The download of `slow` waits while PORT_FILE.hold exists.
+to stderr. /stale/ has only an old `alpha`.
+
+The download of `slow` waits while PORT_FILE.hold exists. `kernels` has only a source distribution,
+whose build imports `alpha` without declaring it. Its script prints what the build saw.
 """
 
 import base64
+import gzip
 import hashlib
 import http.server
 import io
 import json
 import os
 import sys
+import tarfile
 import time
 import zipfile
 
@@ -22,6 +27,7 @@ OPEN = [
     ("huge", "1.0"),
     ("broken", "1.0"),
     ("slow", "1.0"),
+    ("kernels", "1.0"),
     ("torch", "2.0", "nvidia-cuda-runtime", "beta"),
     ("nvidia-cuda-runtime", "13.0"),
     ("nvidia-cuda-runtime-cu12", "12.8"),
@@ -29,9 +35,21 @@ OPEN = [
 INDEXES = {
     "open": OPEN,
     "private": [*OPEN, ("inhouse", "1.0")],
+    "stale": [("alpha", "1.0")],
     "cpu": [("torch", "2.0+cpu", "beta")],
     "auto": [("torch", "2.0+cu128", "nvidia-cuda-runtime-cu12", "beta")],
 }
+BACKEND = """
+import os, zipfile, alpha
+def build_wheel(to, config_settings=None, metadata_directory=None):
+    name = "kernels-1.0-py3-none-any.whl"
+    words = [alpha.VERSION, os.environ.get("ARCH", "-"), (config_settings or {}).get("mode", "-")]
+    with zipfile.ZipFile(name) as old, zipfile.ZipFile(os.path.join(to, name), "w") as new:
+        for entry in old.infolist():
+            is_module = entry.filename == "kernels.py"
+            new.writestr(entry, f"def main(): print(*{words})" if is_module else old.read(entry))
+    return name
+"""
 
 
 def wheel(name, version, *requires):
@@ -57,6 +75,19 @@ def wheel(name, version, *requires):
     return f"{stem}-py3-none-any.whl", content.getvalue(), files[f"{stem}.dist-info/METADATA"]
 
 
+def source(file, content, metadata):
+    project = "[build-system]\nrequires = []\nbuild-backend = 'backend'\nbackend-path = ['.']\n"
+    metadata = metadata.replace("2.1", "2.2")  # from this version, it is valid without a build
+    texts = {"backend.py": BACKEND, "pyproject.toml": project, "PKG-INFO": metadata}
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name, body in [(file, content), *((k, v.encode()) for k, v in texts.items())]:
+            entry = tarfile.TarInfo(f"kernels-1.0/{name}")
+            entry.size = len(body)
+            archive.addfile(entry, io.BytesIO(body))
+    return "kernels-1.0.tar.gz", gzip.compress(packed.getvalue(), mtime=0), metadata
+
+
 def listing(name, wheels):
     files = [
         {
@@ -75,6 +106,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         index, name, file = [*self.path.replace("%2B", "+").split("/")[1:], "", ""][:3]
         wheels = [wheel(*entry) for entry in INDEXES.get(index, []) if entry[0] == name]
+        wheels = [source(*each) for each in wheels] if name == "kernels" else wheels
         password = "Basic " + base64.b64encode(b"user:s3cret").decode()
         bodies = {"": listing(name, wheels)} if wheels else {}
         for filename, content, metadata in wheels:

@@ -47,6 +47,7 @@ int environment_resolve(struct environment *out, const struct environment_query 
 	SCOPED_JSON struct json *record = NULL;
 
 	json_add(request, "candidates", find_candidates(query));
+	json_add_bool(request, "auto", !query->file);
 	json_add_text(request, "directory", query->directory);
 	json_add_text(request, "state", state);
 	json_add_bool(request, "local", query->local);

@@ -28,6 +28,8 @@ __asm__(".section .rodata\n.globl environment_files\nenvironment_files:\n"
 	EMBED("pylock.py")
 	EMBED("sources.py")
 	EMBED("host.py")
+	EMBED("toml.py")
+	EMBED("workspace.py")
 	EMBED("wheels.py")
 	EMBED("variants.py")
 	EMBED("home.py")
@@ -35,8 +37,8 @@ __asm__(".section .rodata\n.globl environment_files\nenvironment_files:\n"
 /* clang-format on */
 
 /* Each module follows those that it imports, and the last one handles the request. */
-static const char *const names[] = { "tools",  "pylock",   "sources", "host",
-				     "wheels", "variants", "home" };
+static const char *const names[] = { "tools",	  "pylock", "sources",	"host", "toml",
+				     "workspace", "wheels", "variants", "home" };
 
 enum { HOST_MODULES = 4, EXIT_S = 5, ERROR_TAIL = 400 };
 

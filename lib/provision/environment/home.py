@@ -2,7 +2,9 @@
 
 The result of a resolution is the record, which the run directory keeps as environment.json:
   source, files   the requirements file, and all files that affect its resolution
+  member          the program's directory, if `source` is the lock of its workspace
   digest          of those files
+  build           the text of a uv.toml with the build settings; `indexes` has variables for it
   active          a local interpreter that already satisfies the requirements, or null
   python, lock    the minor version of Python, and the text of pylock.toml; the lock is null
                   until a host needs it
@@ -11,6 +13,7 @@ The result of a resolution is the record, which the run directory keeps as envir
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -22,35 +25,61 @@ from typing import Any
 
 import pylock
 import sources
+import toml
 import tools
 import variants
 import wheels
+import workspace
 
 VERSION = "import sys; print('%d.%d' % sys.version_info[:2])"
 
 
 def require_uv() -> str:
+    wanted = "uv>={}.{}.{}".format(*tools.OLDEST_UV)
+
     def install(directory: Path) -> str:
-        tools.emit("info", "uv is not installed; installing it into dstrain's cache with pip")
+        tools.emit("info", f"found no {wanted}; installing it into dstrain's cache with pip")
         has_pip = tools.attempt(["python3", "-m", "pip", "--version"])
         command = ["python3" if has_pip else sys.executable, "-m", "pip", "install", "--target"]
-        tools.run([*command, directory / "uv", "--only-binary", ":all:", "uv"])
+        tools.run([*command, directory / "uv", "--only-binary", ":all:", wanted])
         return str(directory / "uv/bin/uv")
 
     try:
         return tools.find_uv() or str(tools.cached("uv", install))
     except tools.Failure as error:
         raise tools.Failure(
-            f"cannot install uv: {error}; install it yourself, or set environment=none"
+            f"cannot install {wanted}: {error}; install it yourself, or set environment=none"
         ) from None
 
 
-def export(uv: str, source: Path) -> str:
-    return tools.run([uv, "export", "--frozen", "--format", "pylock.toml"], source.parent)
+def describe_uv(uv: str) -> Any:
+    """Describes the executable behind `uv`, which may be a shim; None if there is none.
+
+    uv tells the programs that it starts where it is.
+    """
+    command = [uv, "run", "--no-project", "--no-config", "--python", sys.executable]
+    path = Path(tools.attempt([*command, "printenv", "UV"])).resolve()
+    with contextlib.suppress(OSError), path.open("rb") as file:
+        if file.read(4) == b"\x7fELF":
+            key = ["describe", str(path), path.stat().st_mtime]
+            return tools.cached(key, lambda _: tools.describe_file(path))
+    return None
 
 
-def satisfies(python: str, source: Path) -> bool:
+def project_of(record: dict[str, Any]) -> Path:
+    return Path(record.get("member") or Path(record["source"]).parent)
+
+
+def export(uv: str, record: dict[str, Any]) -> str:
+    command = [uv, "export", "--frozen", "--format", "pylock.toml"]
+    if record.get("member"):
+        command += ["--package", workspace.manifest(project_of(record), "project", "name")]
+    return tools.run(command, Path(record["source"]).parent)
+
+
+def satisfies(python: str, record: dict[str, Any]) -> bool:
     """True if installing the requirements for this interpreter would change nothing."""
+    source = Path(record["source"])
     has_uv = tools.find_uv() or (tools.entry_path("uv") / tools.COMPLETE).exists()
     if not has_uv and source.suffix not in (".toml", ".lock"):
         command = [python, "-m", "pip", "install", "--dry-run", "--no-index", "-r", source]
@@ -62,7 +91,7 @@ def satisfies(python: str, source: Path) -> bool:
     with tempfile.TemporaryDirectory() as work:
         wanted = Path(work, "pylock.toml") if source.name == "uv.lock" else source
         if wanted != source:
-            wanted.write_text(pylock.with_absolute_paths(export(uv, source), source.parent))
+            wanted.write_text(pylock.with_absolute_paths(export(uv, record), source.parent))
         report = tools.attempt([*command, wanted], source.parent)
     # uv would rebuild an installed local project whose metadata is newer; that one will do.
     added = set(re.findall(r"(?m)^\+ (\S+)", report))
@@ -73,16 +102,18 @@ def satisfies(python: str, source: Path) -> bool:
     return not name or bool(tools.attempt([uv, "pip", "show", "--python", python, name]))
 
 
-def requested_python(source: Path) -> str | None:
-    found = re.search(r"(?m)^[^#\n]*?(3\.\d+)", sources.read(source.with_name(".python-version")))
+def requested_python(project: Path) -> str | None:
+    files = [path / ".python-version" for path in (project, workspace.find_root(project))]
+    found = re.search(r"(?m)^[^#\n]*?(3\.\d+)", "\n".join(map(sources.read, files)))
     return found[1] if found else None
 
 
-def find_active(source: Path) -> str | None:
-    requested = requested_python(source)
+def find_active(record: dict[str, Any]) -> str | None:
+    project = project_of(record)
+    requested = requested_python(project)
     in_path = shutil.which("python") or shutil.which("python3")
-    for python in (in_path, shutil.which(str(source.with_name(".venv") / "bin/python"))):
-        if not python or not satisfies(python, source):
+    for python in (in_path, shutil.which(str(workspace.find_root(project) / ".venv/bin/python"))):
+        if not python or not satisfies(python, record):
             continue
         if not requested or tools.attempt([python, "-c", VERSION]) == requested:
             return python
@@ -90,12 +121,12 @@ def find_active(source: Path) -> str | None:
 
 
 def choose_python(record: dict[str, Any]) -> str:
-    source = Path(record["source"])
+    project = project_of(record)
     if record["active"]:
         return tools.run([record["active"], "-c", VERSION]).strip()
     command = [record["uv"], "python", "find", "--show-version"]
-    version = requested_python(source) or tools.attempt(command, source.parent)
-    required = sources.read(source.with_name("pyproject.toml"))
+    version = requested_python(project) or tools.attempt(command, project)
+    required = sources.read(project / "pyproject.toml")
     found = re.match(r"(3\.\d+)", version) or re.search(r"requires-python.*?=\s*(3\.\d+)", required)
     return found[1] if found else "{}.{}".format(*sys.version_info)
 
@@ -123,7 +154,7 @@ def add_lock(record: dict[str, Any], program: Path) -> None:
     record["python"] = choose_python(record)
     try:
         if source.name == "uv.lock":
-            lock = tools.redact(export(uv, source))
+            lock = tools.redact(export(uv, record))
         elif re.fullmatch(r"pylock\.(.*\.)?toml", source.name):
             lock = tools.redact(sources.read(source))
         else:
@@ -144,11 +175,38 @@ def add_lock(record: dict[str, Any], program: Path) -> None:
             wheels.build_local(record, package, program)
 
 
-def describe_source(source: Path) -> dict[str, Any]:
-    files = sources.related_files(source)
+def find_source(request: dict[str, Any], program: Path) -> Path | None:
+    """A member of a workspace has no lock of its own, but uses the root's."""
+    files = [Path(file) for file in request["candidates"]]
+    root = workspace.find_root(program)
+    if request["auto"] and root != program:
+        files = [file for file in files if file.name != "uv.lock"]
+        is_listed = sources.declares_dependencies(program / "pyproject.toml")
+        if is_listed or workspace.manifest(program, "dependency-groups"):
+            files.insert(0, root / "uv.lock")
+    return next((file for file in files if sources.declares_dependencies(file)), None)
+
+
+def describe_source(source: Path, program: Path) -> dict[str, Any]:
+    is_shared = source.resolve() == workspace.find_root(program) / "uv.lock"
+    member = program if is_shared and source.resolve().parent != program else None
+    project = member or source.parent
+    is_project = source.name in ("uv.lock", "pyproject.toml")
+    files = sources.related_files(source, workspace.manifests(project) if is_project else [])
     texts = [(str(file), tools.redact(sources.read(file))) for file in files]
-    digest = tools.digest_of([texts, requested_python(source)])
-    return {"source": str(source), "files": [*map(str, files)], "digest": digest}
+    return {
+        "source": str(source),
+        "member": member and str(member),
+        "files": [*map(str, files)],
+        "digest": tools.digest_of([texts, requested_python(project)]),
+    }
+
+
+def add_build_settings(record: dict[str, Any]) -> None:
+    record["build"] = toml.compose(workspace.build_settings(project_of(record)))
+    has_extras = "extra-build-dependencies" in record["build"]
+    indexes = sources.index_variables([*map(Path, record["files"])]) if has_extras else {}
+    record["indexes"] = {name: tools.redact(value) for name, value in indexes.items()}
 
 
 def load(state: Path) -> dict[str, Any] | None:
@@ -189,9 +247,9 @@ def save(record: dict[str, Any], state: Path) -> None:
 
 def resolve(request: dict[str, Any]) -> dict[str, Any]:
     """Returns the run's record, or a new one; {} if no file declares any dependencies."""
-    files = [Path(file) for file in request["candidates"]]
-    source = next((file for file in files if sources.declares_dependencies(file)), None)
-    current = describe_source(source) if source else {}
+    program = Path(request["directory"]).resolve()
+    source = find_source(request, program)
+    current = describe_source(source, program) if source else {}
     record = load(Path(request["state"]).absolute()) if request["state"] else None
     if record and current and record["digest"] != current["digest"]:
         warning = f"the run keeps its locked packages, without your changes to '{source}'"
@@ -200,14 +258,16 @@ def resolve(request: dict[str, Any]) -> dict[str, Any]:
         return {}
     record = record or {**current, "active": None, "lock": None, "wheels": [], "roots": []}
     sources.adopt_pip_settings([*map(Path, record["files"])])
+    if os.path.exists(record["source"]):  # also on resume, as this machine's uv reads them anew
+        add_build_settings(record)
     if source and not record["lock"]:
-        record["active"] = find_active(source) if request["local"] else None
+        record["active"] = find_active({**record, **current}) if request["local"] else None
     if record["active"] and not os.path.exists(record["active"]):
         record["active"] = None
     if record["lock"] or request["remote"] or (request["local"] and not record["active"]):
         record["uv"] = require_uv()
         if not record["lock"]:
-            add_lock(record, Path(request["directory"]).resolve())
+            add_lock(record, program)
     return record
 
 
@@ -231,13 +291,11 @@ def supply(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
                 replace(stored, reply["lock"])
     if "names" in needs:
         chosen = [p for p in pylock.packages(reply["lock"]) if p.name in needs["names"]]
-        reply["fetched"] = wheels.download(record, chosen, needs["platform"])
+        reply["fetched"] = wheels.download(reply, chosen, needs["platform"])
         reply["uploads"] += reply["fetched"] + record["wheels"]
-    if needs.get("uv") == os.uname().machine:
-        path = os.path.realpath(record["uv"])
-        key = ["describe", path, os.stat(path).st_mtime]
-        reply["sent_uv"] = tools.cached(key, lambda _: tools.describe_file(Path(path)))
-        reply["uploads"].append(reply["sent_uv"])
+    if needs.get("uv") == os.uname().machine and (uv := describe_uv(record["uv"])):
+        reply["sent_uv"] = uv
+        reply["uploads"].append(uv)
     return reply
 
 

@@ -23,6 +23,7 @@ CONNECT_S = 5
 MANYLINUX = (17, 28, *range(31, 41))  # the versions of glibc that uv can target
 DESCRIBE = "import os, sys; print('%d.%d' % sys.version_info[:2], os.path.realpath(sys.executable))"
 UNREACHABLE = re.compile(r"Failed to (fetch|download)(?! and build)|Request failed|status.* 40[13]")
+NO_BUILD_DEPENDENCY = re.compile(r"Failed to \w+ requirements from|match-runtime|--find-links")
 
 
 class Needs(Exception):
@@ -70,7 +71,9 @@ class Build:
             if "variant" not in self.supplied:
                 raise Needs(self.needs)
         self.packages = pylock.packages(self.record["lock"])
-        self.uv = self.record["uv"] if self.is_home else tools.find_uv()
+        self.settings: str = self.record.get("build", "")
+        oldest = tools.OLDEST_BUILDING_UV if self.settings else tools.OLDEST_UV
+        self.uv = self.record["uv"] if self.is_home else tools.find_uv(oldest)
 
     def require_uv(self, names: list[str] | None = None) -> None:
         """Asks for the user's uv if this host has none, together with the packages `names`."""
@@ -107,7 +110,8 @@ class Build:
 
     def key(self, python: str | None) -> object:
         built = [wheel["digest"] for wheel in self.record["wheels"]]
-        return [self.record["lock"], built, self.record["python"], python, self.needs["platform"]]
+        key = [self.record["lock"], built, self.record["python"], python, self.needs["platform"]]
+        return [*key, self.settings] if self.settings else key
 
     def unavailable(self) -> list[str]:
         """Returns the names of the packages that must come from the user's machine."""
@@ -171,17 +175,26 @@ class Build:
 
     def download(self, install: list[object], sent: list[str], directory: Path) -> None:
         wanted = [package for package in self.packages if package.name not in sent]
-        lock, cwd = pylock.compose(wanted), directory
+        prebuilt = [package for package in wanted if package.has("wheels")]
+        stages = [prebuilt, wanted] if "no-build-isolation" in self.settings else [wanted]
+        files, cwd = [*map(Path, self.record["files"])], directory
+        variables = self.record.get("indexes", {})
         if self.is_home:
-            files, cwd = [*map(Path, self.record["files"])], Path(self.record["source"]).parent
             sources.adopt_pip_settings(files)
-            lock = sources.authenticate(lock, files)
-        (directory / "pylock.toml").write_text(lock)
+            cwd = Path(self.record["source"]).parent
+            variables = variables and sources.index_variables(files)
+        elif self.settings:
+            (directory / "uv.toml").write_text(self.settings, encoding="utf-8")
+            if os.environ.get("UV_CONFIG_FILE") or sources.is_enabled("UV_NO_CONFIG"):
+                install = [*install, "--config-file", "uv.toml"]
         try:
-            if wanted:
-                tools.run([*install, "-r", directory / "pylock.toml"], cwd, True)
+            for lock in map(pylock.compose, filter(None, stages)):
+                authenticated = sources.authenticate(lock, files) if self.is_home else lock
+                (directory / "pylock.toml").write_text(authenticated)
+                tools.run([*install, "-r", directory / "pylock.toml"], cwd, True, **variables)
         except tools.Failure as error:
-            if self.is_home or not UNREACHABLE.search(str(error)):
+            lacks_files = UNREACHABLE.search(str(error)) or NO_BUILD_DEPENDENCY.search(str(error))
+            if self.is_home or not lacks_files:
                 raise
             tools.emit("info", f"fetching the packages through your machine instead: {error}")
             raise Needs({**self.needs, "names": self.names()}) from None
@@ -209,10 +222,10 @@ class Build:
         ]
         (directory / "wheels.txt").write_text("".join(lines))
         try:
-            self.download(install, sent, directory)
-            if lines:
+            if lines:  # first, because a build without isolation may import them
                 flags = ["--no-index", "--no-deps", "--require-hashes", "-r", "wheels.txt"]
                 tools.run([*install, *flags], directory, True, UV_OFFLINE="1")
+            self.download(install, sent, directory)
         except tools.Failure as error:
             raise tools.Failure(f"cannot build the environment: {error}") from None
         return {"venv": str(directory / "venv"), "installed": [p.label for p in self.packages]}
@@ -237,7 +250,7 @@ def activate(request: dict[str, Any], programs: Path, roots: list[str]) -> dict[
             raise tools.Failure(f"the path '{value}' contains special characters; rename it")
         return f"{value}${{{name}:+:${name}}}"
 
-    variables = {"PATH": prepend("PATH", programs)}
+    variables = {"PATH": prepend("PATH", programs), "DSTRAIN_ENVIRONMENT": "1"}
     if (programs.parent / "pyvenv.cfg").exists():
         variables["VIRTUAL_ENV"] = str(programs.parent)
     if roots:

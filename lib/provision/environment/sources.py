@@ -19,6 +19,7 @@ PIP_SETTINGS = {
     "find-links": ("UV_FIND_LINKS",),
     "cert": ("SSL_CERT_FILE",),
 }
+INDEX_VARIABLES = (*PIP_SETTINGS["index-url"], *PIP_SETTINGS["extra-index-url"], "UV_FIND_LINKS")
 
 
 def read(path: Path) -> str:
@@ -55,11 +56,12 @@ def installed_name(source: Path) -> str | None:
     return name[1] if name and is_needed else None
 
 
-def related_files(source: Path) -> list[Path]:
-    """Returns `source` and the files that it refers to, which all affect the resolution."""
+def related_files(source: Path, others: list[Path]) -> list[Path]:
+    """Returns these files and those that they refer to, which all affect the resolution."""
     found = [source]
     if source.name == "uv.lock":
         found.append(source.with_name("pyproject.toml"))
+    found = list(dict.fromkeys(found + others))
     for path in found:
         text = "" if path.name == "uv.lock" or path.suffix == ".whl" else read(path)
         included = re.findall(r"(?m)^\s*(?:-[rc]|--requirement|--constraint)[\s=]*(\S+)", text)
@@ -74,6 +76,22 @@ def related_files(source: Path) -> list[Path]:
 
 def index_options(files: list[Path]) -> list[str]:
     return [line for file in files for line in re.findall(INDEX_OPTION, read(file), re.M)]
+
+
+def index_variables(files: list[Path]) -> dict[str, str]:
+    """Returns the indexes of the requirement files and of uv's variables, all as variables."""
+    found: dict[str, str] = {}
+    for line in index_options([file for file in files if file.suffix != ".lock"]):
+        option = re.match(r"\s*(?:-i|--(index-url|extra-index-url))[\s=]*(\S+)", line)
+        if option:
+            name = PIP_SETTINGS[option[1] or "index-url"][0]
+            earlier = found.get(name, "") if option[1] == "extra-index-url" else ""
+            found[name] = f"{earlier} {os.path.expandvars(option[2])}".strip()
+    return {**found, **{name: os.environ[name] for name in INDEX_VARIABLES if os.environ.get(name)}}
+
+
+def is_enabled(variable: str) -> bool:
+    return os.environ.get(variable, "").lower() in ("1", "true", "t", "yes", "y", "on")
 
 
 def config_home() -> Path:

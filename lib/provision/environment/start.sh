@@ -12,7 +12,10 @@ done
 if [ -z "$python" ]; then
 	[ -z "$sent_uv" ] || chmod 700 "$cache/data/$sent_uv"
 	for uv in uv "$HOME/.local/bin/uv" "$HOME/.cargo/bin/uv" "$cache/data/$sent_uv" ''; do
-		"$uv" --version >/dev/null 2>&1 && break
+		case $("$uv" --version 2>/dev/null) in
+		'' | 'uv 0.'[0-5].*) ;; # missing or too old
+		*) break ;;
+		esac
 	done
 	if [ -z "$uv" ] && [ "$may_ask" ]; then
 		echo "{\"reply\": {\"needs\": {\"uv\": \"$(uname -m)\"}}}"

@@ -27,6 +27,12 @@ MARK = ".dstrain-owned-environment"
 COMPLETE = "complete.json"
 UNUSED_DAYS = 30
 REMINDER_S = 20
+OLDEST_UV = (0, 6, 17)  # reads and writes pylock.toml
+OLDEST_BUILDING_UV = (0, 9, 0)  # knows all build settings
+INDEX_ADVICE = (
+    "; each package comes from the first index that has it, extra ones first; if you trust all "
+    "the indexes, export UV_INDEX_STRATEGY=unsafe-best-match or set index-strategy in uv.toml"
+)
 USERINFO = re.compile(r"(https?://)[^/\s\"']+@")
 PROGRESS = re.compile(r"(Downloading|Downloaded|Building|Installed) ")
 
@@ -76,8 +82,10 @@ def summarise(lines: list[str]) -> str:
     starts = [i for i, line in enumerate(lines) if re.match("error|ERROR|\u00d7", line)]
     text = " ".join(lines[starts[0] if starts else -5 :])
     text = re.sub(r"^(error|ERROR): ", "", " ".join(re.sub("[^ -~]", " ", text).split()))
-    text = redact(text)
-    return text if len(text) <= 600 else f"{text[:350]} ... {text[-250:]}"
+    text, advice = redact(text), ""
+    if "--index-strategy" in text:  # users cannot pass the flag that uv recommends
+        text, advice = re.split(r"\.? (?:hint: |A compatible version)", text)[0], INDEX_ADVICE
+    return (text if len(text) <= 600 else f"{text[:350]} ... {text[-250:]}") + advice
 
 
 def run(argv: Sequence[object], cwd: object = None, show: bool = False, **variables: str) -> str:
@@ -121,10 +129,14 @@ def attempt(argv: Sequence[object], cwd: object = None) -> str:
         return ""
 
 
-def find_uv() -> str | None:
+def find_uv(oldest: tuple[int, ...] = OLDEST_UV) -> str | None:
     """Also looks where uv's installers put it, which a non-interactive shell may not search."""
-    usual = os.path.expanduser("~/.local/bin") + ":" + os.path.expanduser("~/.cargo/bin")
-    return shutil.which("uv") or shutil.which("uv", path=usual)
+    for directory in (*os.get_exec_path(), "~/.local/bin", "~/.cargo/bin"):
+        uv = shutil.which("uv", path=os.path.abspath(os.path.expanduser(directory)))
+        version = re.match(r"uv (\d+)\.(\d+)\.(\d+)", attempt([uv, "--version"])) if uv else None
+        if version and tuple(map(int, version.groups())) >= oldest:
+            return uv
+    return None
 
 
 def cache_root() -> Path:

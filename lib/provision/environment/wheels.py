@@ -20,7 +20,9 @@ from typing import Any
 
 import pylock
 import sources
+import toml
 import tools
+import workspace
 
 INSTALLER_FILES = ("INSTALLER", "REQUESTED", "RECORD", "direct_url.json")
 SHEBANG = re.compile(rb"\A#!(?:/bin/sh\n'''exec' .*\n' '''|.*python.*)\n")
@@ -79,19 +81,51 @@ def pack(prefix: Path, directory: Path) -> dict[str, Any] | None:
     return tools.describe_file(wheel)
 
 
+def canonical(requirement: str) -> str:
+    return re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement.strip())[0]).lower()
+
+
+def build_inputs(record: dict[str, Any], package: pylock.Package) -> tuple[list[Any], list[Any]]:
+    """Returns the locked packages that a build sees without isolation, and by match-runtime."""
+    settings = toml.parse(record.get("build", ""))
+    settings = workspace.merge(settings.get("pip", {}), settings)
+    others = [other for other in pylock.packages(record["lock"]) if other.name != package.name]
+    is_named = package.name in map(canonical, settings.get("no-build-isolation-package", []))
+    is_shared = is_named or (settings.get("no-build-isolation") and not package.has("wheels"))
+    matched = [
+        canonical(extra["requirement"])
+        for name, extras in settings.get("extra-build-dependencies", {}).items()
+        for extra in extras
+        if canonical(name) == package.name and workspace.lookup(extra, "match-runtime")
+    ]
+    shared = [other for other in others if is_shared and other.has("wheels")]
+    return shared, [other for other in others if other.name in matched]
+
+
 def install(record: dict[str, Any], package: pylock.Package, work: Path, *flags: str) -> Path:
     """Installs one package below `work`, and returns the prefix."""
-    lock, uv = work / "pylock.toml", record["uv"]
-    lock.write_text(sources.authenticate(pylock.compose([package]), [*map(Path, record["files"])]))
-    python = tools.attempt([uv, "python", "find", record["python"]])
-    command = [uv, "pip", "install", "-r", lock, "--prefix", work / "prefix", *flags]
-    command += ["--python", python] if python else []
+    lock, files = work / "pylock.toml", [*map(Path, record["files"])]
+    variables = sources.index_variables(files) if record.get("indexes") else {}
+
+    def uv(*words: object) -> None:
+        directory = Path(record["source"]).parent
+        tools.run([record["uv"], *words], directory, False, UV_COMPILE_BYTECODE="0", **variables)
+
+    def add(chosen: list[pylock.Package], *options: object) -> None:
+        lock.write_text(sources.authenticate(pylock.compose(chosen), files))
+        uv("pip", "install", "-r", lock, *options)
+
+    shared, matched = build_inputs(record, package)
+    python = tools.attempt([record["uv"], "python", "find", record["python"]])
     try:
-        tools.run(
-            [*command, "--python-version", record["python"]],
-            Path(record["source"]).parent,
-            UV_COMPILE_BYTECODE="0",
-        )
+        if shared:
+            uv("venv", "--no-project", "--python", python or record["python"], work / "venv")
+            python = str(work / "venv/bin/python")
+            add(shared, "--python", python)
+        target = ["--prefix", work / "prefix", *(["--python", python] if python else [])]
+        add([package, *matched], *target, *flags, "--python-version", record["python"])
+        if matched:
+            uv("pip", "uninstall", *target, *(other.name for other in matched))
     except tools.Failure as error:
         raise tools.Failure(f"cannot get '{package.label}' on this machine: {error}") from None
     return work / "prefix"
@@ -107,7 +141,10 @@ def download(record: dict[str, Any], chosen: list[pylock.Package], platform: str
                 tools.emit("info", f"fetched {package.label} ({tools.show_bytes(wheel['bytes'])})")
             return wheel
 
-        return tools.cached(["wheel", package.text, platform, record["python"]], fill)
+        key = ["wheel", package.text, platform, record["python"]]
+        if record.get("build"):
+            key += [record["build"], [*map(pylock.compose, build_inputs(record, package))]]
+        return tools.cached(key, fill)
 
     with ThreadPoolExecutor(4) as pool:
         return [wheel for wheel in pool.map(wheel_of, chosen) if wheel]

@@ -114,6 +114,66 @@ environments() {
 	assert_equal "$(last_lines)" $'second alpha 1.0\nsecond alpha 1.0'
 }
 
+@test "a member of a workspace uses the root's lock and its siblings, unless it is excluded" {
+	project packages/train train first alpha
+	project packages/near near sibling
+	project packages/other other unused slow
+	sed -i 's/"alpha"/&, "near"/' packages/train/pyproject.toml
+	cat >pyproject.toml <<-'END'
+		[tool.uv]
+		sources.near = { workspace = true }
+		[tool.uv.workspace]
+		members = [ # not "program"]
+			'./packages/*',
+		]
+	END
+	member=(--hosts local --set launch.directory=packages/train)
+	launch "${member[@]}" -- sh -c 'echo "$(train) $(near) $(alpha)"'
+	assert_equal "$(last_lines)" "first sibling alpha 2.0"
+	uv lock -q --default-index "http://$INDEX/open" --upgrade-package alpha==1.0
+	launch "${member[@]}" -- sh -c 'echo "$(train) $(near) $(alpha) $(command -v slow other)."'
+	assert_equal "$(last_lines)" "first sibling alpha 1.0 ."
+	project packages/train train first alpha
+	echo 'exclude = ["*n"]' >>pyproject.toml
+	run -0 launch "${member[@]}" --dry-run -- true
+	assert_line "  alpha 2.0"
+}
+
+@test "other build settings need another environment" {
+	printf 'alpha==1.0\nkernels\n' >program/requirements.txt
+	echo 'extra-build-dependencies.kernels = ["alpha"]' >program/uv.toml
+	launch --hosts local -- kernels
+	assert_equal "$(last_lines)" "2.0 - -"
+	printf 'no-build-isolation = true\nconfig-settings.mode = "fast"\n' >program/uv.toml
+	launch --hosts local -- kernels
+	assert_equal "$(last_lines)" "1.0 - fast"
+}
+
+@test "an extra index hides later ones, and the error says how to search them all" {
+	printf -- '--extra-index-url http://%s/stale\nalpha>=2\n' "$INDEX" >program/requirements.txt
+	run -1 launch --dry-run -- true
+	assert_output --regexp "cannot resolve .*alpha>=2.* export UV_INDEX_STRATEGY=unsafe-best-match"
+	refute_output --partial --index-strategy
+	UV_INDEX_STRATEGY=unsafe-best-match run -0 launch --dry-run -- true
+	assert_line "  alpha 2.0"
+}
+
+@test "an old uv is replaced, and the environment takes precedence over DSTRAIN_PYTHON" {
+	old_uv mock
+	cat >mock/python3 <<-END
+		#!/bin/sh
+		[ "\$2" = pip ] || exec /usr/bin/python3 "\$@"
+		[ "\$4" != --target ] || { mkdir -p "\$5/bin" && ln -s "$REAL_UV" "\$5/bin/uv"; } || exit
+		echo pip
+	END
+	chmod +x mock/python3
+	echo beta >program/requirements.txt
+	HOME=$PWD PATH=$PWD/mock:/usr/bin:/bin DSTRAIN_PYTHON=/usr/bin/python3 run -0 launch --hosts local -- \
+		python -c 'import beta; beta.main()'
+	assert_output --partial "found no uv>=0.6.17; installing it"
+	assert_equal "$(last_lines)" "beta 1.0"
+}
+
 @test "PyTorch's build follows the GPU driver, and each has a lock in the run directory" {
 	mkdir mock
 	cat >mock/uv <<-END
@@ -219,6 +279,7 @@ environments() {
 		model: {script: program/train.py, python: [env, WORD=listed, python]}
 		train: {steps: 80, batch: 64}
 	END
+	export DSTRAIN_PYTHON=/usr/bin/python3
 	train
 	assert grep -qx '2.0 listed' run/logs/rank-1.log
 	rm -r cache program/requirements.txt
