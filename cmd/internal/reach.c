@@ -24,6 +24,7 @@
 #include "runtime/agent/address.h"
 #include "runtime/agent/path_check.h"
 #include "runtime/agent/service.h"
+#include "runtime/script/start.h"
 
 #define PYTHON_S 170.0 /* a little less than the orchestrator waits */
 
@@ -95,9 +96,9 @@ static struct json *parse_last(struct buf *output, struct error *err)
 /* Returns the report of this host's Python, or only `problem` if it does not run. */
 static struct json *ask_python(const struct json *words)
 {
-	const char *key = getenv("DSTRAIN_PYTHON");
-	size_t count = key && *key ? 1 : json_size(words);
-	char *program = path_expand(key && *key ? key : json_text(json_at(words, 0)));
+	const char *key = script_python();
+	size_t count = key ? 1 : json_size(words);
+	char *program = path_expand(key ? key : json_text(json_at(words, 0)));
 	SCOPED_FREE char **argv = xcalloc(count + 4, sizeof(*argv));
 	struct buf output = { 0 };
 	struct json *answer = NULL;

@@ -65,17 +65,24 @@ static char **variables(const struct backend_env *env, const char *modules)
 	return all;
 }
 
+const char *script_python(void)
+{
+	const char *python = getenv("DSTRAIN_PYTHON");
+
+	return python && *python && !getenv("DSTRAIN_ENVIRONMENT") ? python : NULL;
+}
+
 int script_start(struct link *link, const struct backend_env *env, struct error *err)
 {
 	const struct script_params *params = &env->job->script;
-	const char *python = getenv("DSTRAIN_PYTHON"); /* of the hosts file */
-	size_t words = (python && *python) || !params->python.count ? 1 : params->python.count;
+	const char *python = script_python();
+	size_t words = python || !params->python.count ? 1 : params->python.count;
 	SCOPED_FREE char **argv = xcalloc(words + params->arguments.count + 3, sizeof(*argv));
 	SCOPED_FREE char *modules = modules_install(env->rank, err);
 	SCOPED_FREE char *directory = job_directory(env->job);
 	SCOPED_FREE char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
 	SCOPED_FREE char **environment = variables(env, modules);
-	SCOPED_FREE char *program = path_expand(python && *python      ? python
+	SCOPED_FREE char *program = path_expand(python		       ? python
 						: params->python.count ? params->python.values[0]
 								       : "python3");
 	struct link_env start = { .argv = argv,

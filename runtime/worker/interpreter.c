@@ -17,6 +17,7 @@
 #include "lib/system/file.h"
 #include "lib/system/owned.h"
 #include "runtime/job/job.h"
+#include "runtime/script/start.h"
 
 enum { NAME_DIGITS = 16 };
 
@@ -65,8 +66,8 @@ static char *make_aliases(const char *python, struct error *err)
 
 int interpreter_path(char **out, const struct job *job, struct error *err)
 {
-	const char *key = getenv("DSTRAIN_PYTHON"), *path = getenv("PATH");
-	const char *name = key && *key ? key : "python3";
+	const char *key = script_python(), *path = getenv("PATH");
+	const char *name = key ? key : "python3";
 	SCOPED_FREE char *python = NULL;
 	SCOPED_FREE char *aliases = NULL;
 	SCOPED_FREE char *own = NULL;
