@@ -144,7 +144,8 @@ static void print_decision(struct table *table, const struct json *result)
 		return;
 	table_add_pair(table, "auto", "from step %llu: %s", json_get_count(last, "step", 0),
 		       summary);
-	table_add_pair(table, "same as", "%s", flags);
+	if (flags[0])
+		table_add_pair(table, "same as", "%s", flags);
 }
 
 static void print_plan(struct table *table, const struct json *result)

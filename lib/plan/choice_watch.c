@@ -300,6 +300,13 @@ static bool loss_has_risen(struct choice_watch *watch)
 	return true;
 }
 
+void choice_watch_keep_equal(struct choice_watch *watch)
+{
+	if (watch->env.most > CHOICE_QUANTISED)
+		watch->env.most = CHOICE_QUANTISED;
+	watch->must_switch |= watch->current.level > watch->env.most;
+}
+
 /* Corrects the cost model if exchanges take longer than the links explain. */
 static bool exchanges_are_slow(struct choice_watch *watch)
 {
@@ -319,6 +326,8 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 
 	if (watch->current.world == 0 || (watch->samples == 1 && watch->searched_s[0] == 0))
 		return "";
+	if (watch->must_switch)
+		return "the script uses its weights in every step";
 	if (loss_has_risen(watch))
 		return "the training loss has risen";
 	if (watch->measured && (watch->links_changed || timed))

@@ -29,6 +29,8 @@ void choice_watch_measured(struct choice_watch *watch);
  * ignored if it is not finite, for exact sums, and between a CHOICE_SWITCH and the next
  * choice_watch_add, when it can only be that of the former setting. */
 void choice_watch_factor(struct choice_watch *watch, double factor);
+/* Rules out the levels at which the ranks' weights differ. */
+void choice_watch_keep_equal(struct choice_watch *watch);
 /* For CHOICE_SWITCH, sets *out, which the caller releases. It then counts as being in force,
  * unless it leaves hosts out. */
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,

@@ -187,6 +187,7 @@ struct backend {
 		*own_tests; /* test samples that only this rank evaluates; NULL: a slice of all */
 	bool plain_sgd;	    /* a script's optimizer is SGD, with or without momentum */
 	bool hides_state;   /* a script cannot average its optimizer state over the ranks */
+	bool needs_equal;   /* a script uses its weights in every step, as for a moving average */
 	bool compares;	/* set by join: only faulty hardware can make the ranks' weights differ */
 	bool drifts;	/* set by join: ranks that share weights may update them differently */
 	bool in_passes; /* a step consists of passes that alternate with those of other ranks */

@@ -38,9 +38,8 @@ int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_messag
 {
 	int status = link_receive(&ddp->link, message, err);
 
-	ddp->has_weights =
-		status == 0 && message->type == MESSAGE_LEAVE && message->ddp_leave.has_weights;
 	ddp->left = status == 0 ? message->type == MESSAGE_LEAVE : ddp->link.closed;
+	ddp->falls_back = status == 0 && message->type == MESSAGE_FALL_BACK && ddp->controller;
 	if (status == 0 && message->type == MESSAGE_LEAVE)
 		return error_set(err, "the script ended in the middle of a step");
 	if (status == 0 && message->type != type)
@@ -220,6 +219,7 @@ void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct
 
 	*out = (struct backend_step){ .score = { .loss_sum = known ? loss : 0, .count = known },
 				      .lr = message->ddp_updated.lr };
+	ddp->backend.needs_equal = message->ddp_updated.needs_equal;
 	ddp->lr = message->ddp_updated.lr;
 	ddp->steps++;
 }

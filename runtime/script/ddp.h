@@ -11,14 +11,24 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "runtime/coll/coll.h"
 #include "runtime/job/backend.h"
 #include "runtime/script/link.h"
 
+struct controller;
 struct finish;
 struct group_service;
 struct loop;
+
+/* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp_exchange.py. */
+struct ddp_status {
+	_Atomic uint64_t final_steps; /* from the script: `mean` is the average after so many */
+	_Atomic uint64_t stopping;    /* to the script */
+	uint64_t unused[6];
+	float mean[]; /* only if the ranks' weights may differ */
+};
 
 struct ddp {
 	struct backend backend;
@@ -26,24 +36,26 @@ struct ddp {
 	struct link link;
 	struct finish *finish;
 	struct group_service *service;
+	struct controller *controller; /* NULL without --auto */
 
-	bool left;	      /* the script has ended, or closed its connection */
-	bool has_weights;     /* it left its final weights in the gradient block */
-	atomic_bool finished; /* this rank has reported to `finish` */
-	size_t steps;	      /* completed by the script */
+	struct ddp_status *_Atomic status; /* NULL until training starts */
+	bool left;			   /* the script has ended, or closed its connection */
+	atomic_bool finished;		   /* this rank has reported to `finish` */
+	size_t steps;			   /* completed by the script */
 
 	const struct job *job;
 	struct sync *sync;
-	bool leaves;	/* the exchange applies momentum instead of the script's optimizer */
-	bool nccl;	/* NCCL can sum the gradients within this host */
-	bool follows;	/* NCCL passes them to another rank of this host, which exchanges them */
-	bool observes;	/* this rank exchanges nothing, and only records the script's steps */
-	bool reads;	/* the strategy reads the weights after the current step */
-	bool changed;	/* the strategy may have changed the weights */
-	bool idled;	/* it averaged the weights while the script was waiting in a collective */
-	bool stepping;	/* the script has started a step that it has not finished */
-	size_t step;	/* the current step, as the strategy counts */
-	char *obstacle; /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
+	bool leaves;	 /* the exchange applies momentum instead of the script's optimizer */
+	bool nccl;	 /* NCCL can sum the gradients within this host */
+	bool follows;	 /* NCCL passes them to another rank of this host, which exchanges them */
+	bool observes;	 /* this rank exchanges nothing, and only records the script's steps */
+	bool reads;	 /* the strategy reads the weights after the current step */
+	bool changed;	 /* the strategy may have changed the weights */
+	bool idled;	 /* it averaged the weights while the script was waiting in a collective */
+	bool stepping;	 /* the script has started a step that it has not finished */
+	bool falls_back; /* link.text has the reason */
+	size_t step;	 /* the current step, as the strategy counts */
+	char *obstacle;	 /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
 	double lr;
 	unsigned world;
 	struct group leaders; /* the ranks that do not follow; owns its array */
@@ -56,8 +68,8 @@ int ddp_await_model(struct ddp *ddp, struct error *err);
 int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err);
 /* Takes the script's steps until it ends, then reports to ddp->finish. */
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err);
-/* Collective, once all ranks have finished with weights that may differ. Saves their mean. */
-int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error *err);
+/* Saves the average of the ranks' weights, if the script has left one. */
+int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err);
 /* Returns true if the job does more than sum uncompressed gradients. */
 bool ddp_needs_exchange(const struct job *job);
 

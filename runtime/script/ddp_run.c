@@ -11,29 +11,47 @@
 #include "runtime/device/cpu.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
-#include "runtime/sync/core/norms.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
+#include "runtime/train/controller.h"
 #include "runtime/train/loop.h"
 #include "runtime/train/sketcher.h"
 
 /* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
-enum { EXCHANGES = 1, GRADIENTS = 2, REPLICATED = 4, LEAVES_MOMENTUM = 8, HOST_SUMS = 16 };
+enum {
+	EXCHANGES = 1,
+	GRADIENTS = 2,
+	REPLICATED = 4,
+	LEAVES_MOMENTUM = 8,
+	HOST_SUMS = 16,
+	ASYNCHRONOUS = 32,
+	SERVED = 64,
+	ADAPTS = 128
+};
 
 #define FINISH_POLL_S 0.02
-#define ROUNDING      1e-4 /* relative distance between weights that count as equal */
 
-static int share_memory(struct ddp *ddp, struct error *err)
+static int mode_of(const struct ddp *ddp)
 {
 	const struct sync_strategy *strategy = job_strategy(ddp->job);
 	bool gradients = strategy->gradients || sync_uses_gradients(ddp->sync);
-	int flags = (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
-		    (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
-		    (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0);
+	bool served = strategy->async && strategy->payload == SYNC_PAYLOAD_UPDATES;
+
+	return (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
+	       (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
+	       (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) |
+	       (strategy->async ? ASYNCHRONOUS : 0) | (served ? SERVED : 0) |
+	       (ddp->controller ? ADAPTS : 0);
+}
+
+static int share_memory(struct ddp *ddp, struct error *err)
+{
 	size_t count = model_count(ddp->backend.model);
+	bool differ = !ddp->observes && !job_strategy(ddp->job)->replicated;
 	struct link_message message = {
-		.ddp_memory = { .order_words = 1, /* a mapping cannot be empty */
-				.flags = flags,
+		.ddp_memory = { .order_words = sizeof(struct ddp_status) / sizeof(float) +
+					       (differ ? count : 0),
+				.flags = mode_of(ddp),
 				.sample_spacing = (double)sketcher_spacing(count) }
 	};
 
@@ -41,6 +59,7 @@ static int share_memory(struct ddp *ddp, struct error *err)
 		return -1;
 	ddp->backend.weight = link_block(&ddp->link, SCRIPT_WEIGHT);
 	ddp->backend.grad = link_block(&ddp->link, SCRIPT_GRADIENT);
+	ddp->status = (struct ddp_status *)(void *)link_block(&ddp->link, SCRIPT_BLOCKS);
 	return ddp_receive(ddp, MESSAGE_INITIAL, &message, err);
 }
 
@@ -81,6 +100,34 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 	}
 }
 
+static int abandon_step(struct ddp *ddp, struct error *err)
+{
+	return sync_abandon(ddp->sync, err) < 0 ? -1 : sync_drain(ddp->sync, err);
+}
+
+/* Leaves the remaining steps to the script's process group. */
+static int fall_back(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	struct link_message message = { .type = MESSAGE_FELL_BACK };
+	const char *why = buf_text(&ddp->link.text);
+	bool quantises;
+
+	if (abandon_step(ddp, err) < 0 ||
+	    controller_end(ddp->controller, ddp->steps, why, &quantises, err) < 0)
+		return -1;
+	if (loop->metrics.rank == 0) {
+		SCOPED_FREE char *text =
+			xasprintf("--auto sums %s gradients in every step from now on, because %s",
+				  quantises ? "8-bit" : "uncompressed", why);
+
+		ddp->link.warn(ddp->link.warn_arg, text);
+	}
+	message.ddp_fell_back.differ = !sync_is_replicated(ddp->sync);
+	message.ddp_fell_back.quantises = quantises;
+	ddp->observes = true;
+	return link_send(&ddp->link, &message, NULL, err) < 0 ? -1 : observe_steps(ddp, loop, err);
+}
+
 /* A step begins before the script knows whether it will take it, so the last one is abandoned. */
 static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 {
@@ -88,8 +135,11 @@ static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 		if (job_strategy(ddp->job)->async &&
 		    sync_await_step(ddp->sync, ddp->backend.weight, err) < 0)
 			return -1;
-		if (train_step(loop, ddp->steps, ddp->steps, err) < 0)
-			return ddp->left && !ddp->stepping ? 0 : -1;
+		if (train_step(loop, ddp->steps, ddp->steps, err) == 0)
+			continue;
+		if (ddp->falls_back)
+			return fall_back(ddp, loop, err);
+		return ddp->left && !ddp->stepping ? 0 : -1;
 	}
 }
 
@@ -125,42 +175,25 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 		return -1;
 	activity_waits(loop->activity);
 	report.steps = ddp->steps;
-	report.weights = ddp->has_weights;
+	report.weights = ddp->status->final_steps > 0;
 	if (finish_send(ddp->finish, report, err) < 0)
 		return -1;
 	ddp->finished = true;
 	if (ddp->observes)
 		return 0;
-	if (sync_abandon(ddp->sync, err) < 0)
+	if (abandon_step(ddp, err) < 0)
 		return -1;
 	return job_strategy(ddp->job)->async ? await_last_cut(ddp, err) : 0;
 }
 
-/* Files that the script saved hold one rank's weights. `own` is overwritten. */
-static void report_distance(const struct ddp *ddp, float *own, const float *mean)
+int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err)
 {
-	size_t count = model_count(ddp->backend.model);
-	double distance;
-	SCOPED_FREE char *text = NULL;
+	const struct ddp_status *status = ddp->status;
+	size_t steps = status ? (size_t)status->final_steps : 0;
+	const float *mean = status ? status->mean : NULL;
 
-	cpu_axpy(own, -1, mean, count);
-	distance = norms_ratio(own, mean, count);
-	if (!(distance > ROUNDING))
-		return;
-	text = xasprintf("the script ended with weights on rank 0 that differ from the average of "
-			 "all ranks by %.2g %%; files that it saved hold rank 0's weights, and the "
-			 "run's model.safetensors holds the average",
-			 100 * distance);
-	ddp->link.warn(ddp->link.warn_arg, text);
-}
-
-int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error *err)
-{
-	float *own = link_block(&ddp->link, SCRIPT_GRADIENT);
-	const float *mean;
-
-	if (sync_mean(ddp->sync, own, &mean, err) < 0)
-		return -1;
+	if (steps == 0 || ddp->observes || job_strategy(ddp->job)->replicated)
+		return 0;
 	if (!isfinite(cpu_sum_squares(mean, model_count(ddp->backend.model))))
 		return error_diverged(err,
 				      "the final weights are NaN or infinite (first seen in '%s'); "
@@ -169,7 +202,5 @@ int ddp_save_mean(struct ddp *ddp, struct loop *loop, size_t steps, struct error
 	/* An empty evaluation reports the traffic since the last step. */
 	metrics_eval(&loop->metrics, steps, &(struct backend_test){ 0 }, NULL, &(struct best){ 0 });
 	checkpoint_save_model(&ddp->backend, mean, steps, &loop->sender);
-	if (loop->sender.rank == 0 && mean != own)
-		report_distance(ddp, own, mean);
 	return 0;
 }

@@ -24,6 +24,7 @@ enum link_message_type {
 	MESSAGE_GATHER = 30, /* text: this rank's part */
 	MESSAGE_FINISH,	     /* the script has ended early; its remaining steps are empty */
 	MESSAGE_MET,
+	MESSAGE_FALL_BACK,     /* text: why --auto cannot follow the script any further */
 	MESSAGE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */
@@ -43,6 +44,7 @@ enum link_message_type {
 	MESSAGE_START,	  /* the initial or restored state is complete */
 	MESSAGE_GATHERED, /* text: each rank's part, after its length as a u64 */
 	MESSAGE_MEET,	  /* see backend_ops.meet */
+	MESSAGE_FELL_BACK,
 };
 
 /* The weights have changed; the ranks must average their optimizer states. */
@@ -134,15 +136,16 @@ struct link_message {
 			double loss_scale;
 		} ddp_ready;
 		struct {
-			uint64_t unused;
+			uint64_t needs_equal; /* see struct backend */
 			uint64_t duration_us; /* the script does not wait for the rank's clock */
 			double mean_loss;     /* NaN: unknown */
 			double lr;
 			double waited_s; /* for the gradients */
 		} ddp_updated;
 		struct {
-			uint64_t has_weights; /* its final weights are in the gradient block */
-		} ddp_leave;
+			uint64_t differ;    /* the ranks' weights and optimizer states */
+			uint64_t quantises; /* the script should compress its gradients */
+		} ddp_fell_back;
 		struct {
 			uint64_t block_floats, order_words; /* as in `memory` */
 			double flags;			    /* see ddp_run.c */

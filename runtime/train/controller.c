@@ -33,12 +33,14 @@ enum { SKETCHES = 16 }; /* most in one message */
 enum { SETTLED = 32 };	/* sketches before the step factor counts */
 
 static const double RESTART_S = 5; /* longest wait for the orchestrator to end the attempt */
+static const double SLOW_BYTES_PER_S = 60e6; /* on faster links, a script's encoding does not pay */
 
 /* A rank's report and sketches for one interval. */
 struct interval {
 	struct choice_report report;
 	struct sketch sketches[SKETCHES]; /* the most recent, in a ring */
 	uint64_t sketched;
+	uint64_t needs_equal; /* see struct backend */
 };
 
 struct verdict {
@@ -69,7 +71,9 @@ const struct choice *controller_inherited(const struct rank_plan *plan, size_t s
 {
 	const struct choice *choice = choices_at(&plan->choices, step);
 
-	return choice && choice->world == plan->world && !choice->keeps ? choice : NULL;
+	if (!choice || !choice->settings[0]) /* see controller_end */
+		return NULL;
+	return choice->world == plan->world && !choice->keeps ? choice : NULL;
 }
 
 static int measure_links(struct links *links, const struct rank_plan *plan, const struct loop *loop,
@@ -138,8 +142,11 @@ static void add_intervals(struct controller *controller, const struct interval *
 	struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
 	uint64_t end = intervals->sketched;
 
-	for (size_t rank = 0; rank < ranks; rank++)
+	for (size_t rank = 0; rank < ranks; rank++) {
 		reports[rank] = intervals[rank].report;
+		if (intervals[rank].needs_equal)
+			choice_watch_keep_equal(controller->watch);
+	}
 	choice_watch_add(controller->watch, reports);
 	free(reports);
 	for (uint64_t i = end > SKETCHES ? end - SKETCHES : 0; i < end; i++)
@@ -372,7 +379,7 @@ static int replay(struct controller *controller, size_t completed, struct error 
 			return 0;
 		}
 		if (choice->step == completed && choice->world == controller->group.count &&
-		    apply(controller, choice, err) < 0)
+		    choice->settings[0] && apply(controller, choice, err) < 0)
 			return -1;
 	}
 	return 0;
@@ -454,7 +461,46 @@ static int controller_step(void *arg, size_t completed, struct error *err)
 		return replay(controller, completed, err);
 	add_step(&controller->now.report, &loop->metrics.last);
 	add_sketch(&controller->now, &loop->metrics.last.sketch);
+	controller->now.needs_equal = loop->backend->needs_equal;
 	return completed == controller->review_at ? review(controller, completed, err) : 0;
+}
+
+static bool has_slow_link(const struct links *links)
+{
+	for (size_t from = 0; from < links->hosts; from++) {
+		size_t to = links_slowest(links, from);
+
+		if (to < links->hosts && links_rate(links, from, to) < SLOW_BYTES_PER_S)
+			return true;
+	}
+	return false;
+}
+
+int controller_end(struct controller *controller, size_t completed, const char *why,
+		   bool *quantises, struct error *err)
+{
+	static char no_settings[] = "", exact[] = "exact sums", quantised[] = "sums, 8 bits";
+	const struct controller_env *env = &controller->env;
+	SCOPED_FREE char *reason = xstrdup(why);
+
+	*quantises = env->job->plan.max_level > CHOICE_EXACT && has_slow_link(env->links);
+	if (coll_broadcast(env->loop->net, &controller->group, 0, quantises, sizeof(*quantises),
+			   err) < 0)
+		return -1;
+	if (controller->group.index == 0)
+		announce(controller,
+			 &(struct choice){ .step = completed,
+					   .world = controller->group.count,
+					   .level = *quantises ? CHOICE_QUANTISED : CHOICE_EXACT,
+					   .most = (enum choice_level)env->job->plan.max_level,
+					   .settings = no_settings,
+					   .step_s = NAN,
+					   .exact_s = NAN,
+					   .single_s = NAN,
+					   .factor = 1,
+					   .summary = *quantises ? quantised : exact,
+					   .why = reason });
+	return 0;
 }
 
 struct controller *controller_new(const struct controller_env *env)

@@ -8,6 +8,7 @@
 #ifndef DSTRAIN_RUNTIME_TRAIN_CONTROLLER_H
 #define DSTRAIN_RUNTIME_TRAIN_CONTROLLER_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct choice;
@@ -39,6 +40,10 @@ int controller_links(struct links *links, const struct rank_plan *plan, const st
 
 /* Sets the hooks of env->loop. */
 struct controller *controller_new(const struct controller_env *env);
+/* Collective. Records the last decision of a script that sums its gradients by itself from now on,
+ * and tells whether it should quantise them to 8 bits. */
+int controller_end(struct controller *controller, size_t completed, const char *why,
+		   bool *quantises, struct error *err);
 void controller_free(struct controller *controller); /* may be NULL; before net_close */
 
 #endif

@@ -40,6 +40,7 @@ struct adopted {
 
 	pthread_mutex_t lock; /* guards `ended` and the opening of ddp.link.socket */
 	bool ended;	      /* the command has ended */
+	bool concluded;	      /* the second thread has saved the average */
 	int status;	      /* of the second thread */
 	struct error problem;
 };
@@ -99,6 +100,7 @@ static int train(struct adopted *adopted, struct error *err)
 	if (rank_announce(adopted->rank, ddp->backend.outline, &env.job, &env.rank_plan, err) < 0 ||
 	    build_strategy(adopted, &planned, err) < 0)
 		return -1;
+	ddp->controller = adopted->parts.controller;
 	return ddp_train(ddp, &adopted->parts.loop, err);
 }
 
@@ -145,8 +147,9 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 	struct ddp *ddp = &adopted->ddp;
 	struct rank *rank = adopted->rank;
 
-	if (all->weights && all->steps)
-		return ddp_save_mean(ddp, &adopted->parts.loop, all->steps, err);
+	adopted->concluded = all->weights;
+	if (all->weights)
+		return ddp_save_mean(ddp, &adopted->parts.loop, err);
 	if (rank->rank != 0 || gate_is_interrupted(&rank->gate))
 		return 0;
 	/* After a restart, the script may have had nothing left to do. */
@@ -214,8 +217,9 @@ static int supervise(struct adopted *adopted, struct error *err)
 		net_abort(net, err->text);
 	end_connection(adopted);
 	pthread_join(thread, NULL);
-	if (adopted->launch.stopped)
-		return 0;
+	if (adopted->launch.stopped) /* the ranks may have stopped after different steps */
+		return adopted->concluded ? 0
+					  : ddp_save_mean(&adopted->ddp, &adopted->parts.loop, err);
 	if (adopted->status < 0 && (status == 0 || adopted->ddp.link.reported)) {
 		*err = adopted->problem;
 		return -1;

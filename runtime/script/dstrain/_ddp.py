@@ -10,15 +10,17 @@ import os
 import sys
 import time
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from . import _process_group, _scaler
 from ._connection import Link, warn
-from ._ddp_exchange import Exchange, Mode, Tensors, refuse
+from ._ddp_exchange import JOINS, Exchange, Mode, Tensors, real
+from ._ddp_fallback import Sums, equalise
+from ._ddp_view import View
 from ._group_script import Updates
 from ._group_usage import usage
-from ._messages import DdpLeave, DdpMemory, DdpUpdated, Initial
+from ._messages import DdpFallBack, DdpFellBack, DdpMemory, DdpUpdated, Initial, Leave
 from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
 from ._tensors import digests, first_difference, untraced
@@ -26,10 +28,11 @@ from ._tensors import digests, first_difference, untraced
 FIRST_CHECK = 10  # step of the first comparison between ranks
 CHECK_EVERY = 200  # minimum steps between later ones
 WAIT_SHARE = 0.1  # of the training time, above which a collective of the script is reported
+VIEW_SHARE = 0.25  # likewise, for the averages that evaluating and saving need
 
 
-def share_states(optimizers: list[Any]) -> None:
-    """These collectives do not count as the script's own."""
+def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
+    """Also averages the gradients of `weights`. These collectives are not the script's own."""
     import torch.distributed as dist
 
     def gather(value: Any) -> list[Any]:
@@ -43,6 +46,9 @@ def share_states(optimizers: list[Any]) -> None:
 
     waits = usage.waits.copy()
     share_state(optimizers, gather, add_up)
+    if weights:
+        dense = gather([w.grad is not None and not w.grad.is_sparse for w in weights])
+        equalise([real(w.grad) for w, *present in zip(weights, *dense) if all(present)])
     usage.waits = waits
 
 
@@ -124,8 +130,8 @@ class Meter:
     def take(self, lr: float) -> DdpUpdated:
         start, waited = self.start, self.waited
         self.start, self.waited = time.monotonic(), 0.0
-        return DdpUpdated(duration_us=int(1e6 * (self.start - start)), mean_loss=self._take_loss(),
-                          lr=lr, waited_s=waited)
+        return DdpUpdated(needs_equal=False, duration_us=int(1e6 * (self.start - start)),
+                          mean_loss=self._take_loss(), lr=lr, waited_s=waited)
 
 
 class Training:
@@ -136,15 +142,19 @@ class Training:
         self.link: Link | None = None  # set once the worker knows the model
         self.mode = Mode(0)
         self.exchange: Exchange | None = None
+        self.view: View | None = None  # with an exchange that lets the ranks' weights differ
+        self.sums: Sums | None = None  # replaces both if --auto cannot follow the script
+        self.silenced: weakref.WeakSet[Any] = weakref.WeakSet()  # no longer broadcast buffers
         self.wrappers: weakref.WeakSet[Any] = weakref.WeakSet()  # DDP modules that have trained
-        self.optimizers: weakref.WeakSet[Any] = weakref.WeakSet()
+        # In the order of their creation, which all ranks share.
+        self.optimizers: weakref.WeakKeyDictionary[Any, None] = weakref.WeakKeyDictionary()
         self.optimizer_classes: set[type] = set()
         self.stepped: set[int] = set()  # optimizers that have stepped once in the last step
         self.updating: list[Any] = []  # optimizers whose step() is running, outermost first
         self.momenta: list[tuple[dict[str, Any], Any]] = []  # disabled during an update
         self.without_ddp: Updates | None = None  # detects ranks that never synchronise
         self.meter = Meter()
-        self.passes = 0  # running calls of backward()
+        self.forwards = self.passes = 0  # running calls of forward() in training, and backward()
         self.steps, self.next_check, self.lr = 0, FIRST_CHECK, math.nan
         self.began = time.monotonic()
 
@@ -161,18 +171,27 @@ class Training:
     def _forward(self, ddp: Any, *_: Any) -> Iterator[None]:
         import torch
 
-        if torch.is_grad_enabled():
+        trains = torch.is_grad_enabled()
+        if trains:
             self._before_forward(ddp)
-        yield
+        elif self.view:
+            self.view.before_inference(ddp)
+        self.forwards += trains
+        try:
+            yield
+        finally:
+            self.forwards -= trains
 
     def _optimizer_init(self, optimizer: Any, *_: Any) -> Iterator[None]:
         yield
-        self.optimizers.add(optimizer)
+        self.optimizers[optimizer] = None
         if type(optimizer) not in self.optimizer_classes:
             self.optimizer_classes.add(type(optimizer))
             patch(type(optimizer), "step", self._step)
 
     def _step(self, optimizer: Any, *_: Any) -> Iterator[None]:
+        if self.view and self.exchange and self.exchange.open:
+            self.view.begin_step()
         self.updating.append(optimizer)
         self._disable_momentum()
         try:
@@ -201,15 +220,61 @@ class Training:
         """Joins at the first training pass, when the script has loaded its own checkpoint."""
         if self.exchange and self.exchange.open and not self.passes:
             self._end_step()  # the script is accumulating, or has skipped the update
+        if self.view and ddp.module.training:
+            self.view.begin_step()
         if self.exchange and ddp._join_config.enable:
-            raise refuse("the script uses DistributedDataParallel.join for uneven inputs")
+            self._fall_back(JOINS)
         if ddp in self.wrappers or not self.connect():
             return
         self.wrappers.add(ddp)
+        tensors = Tensors(ddp)
+        if self.exchange and not self.exchange.fits(tensors):
+            self._fall_back("the script trains more than one DistributedDataParallel model")
+        if not self.link:
+            self._adopt(ddp, tensors)
+        elif self.exchange or (self.sums and self.sums.quantises
+                               and "any" not in tensors.obstacles(ddp, [])):
+            self._take_over(ddp, tensors)
+
+    def _take_over(self, ddp: Any, tensors: Tensors) -> None:
+        group = ddp.process_group
+        ddp.register_comm_hook(None, untraced(lambda _, bucket: self._reduce(group, bucket)))
         if self.exchange:
-            self.exchange.adopt(ddp, Tensors(ddp))
-        elif not self.link:
-            self._adopt(ddp, Tensors(ddp))
+            self.exchange.adopt(ddp, tensors, lambda: self.view.freeze() if self.view else None)
+            if not self.mode & Mode.REPLICATED and ddp.broadcast_buffers:
+                ddp.broadcast_buffers = False  # it would make the ranks meet in every step
+                self.silenced.add(ddp)
+
+    def _reduce(self, group: Any, bucket: Any) -> Any:
+        if self.exchange and self.exchange.open:
+            self._fall_back("the script runs several backward passes after one forward pass")
+        if self.exchange:
+            return self.exchange.reduce(bucket)
+        assert self.sums
+        return self.sums.reduce(group, bucket.buffer())
+
+    def _fall_back(self, reason: str) -> None:
+        """Makes the ranks equal and keeps them so, as DDP does. All call it at the same point."""
+        assert self.link and self.exchange
+        if not self.mode & Mode.ADAPTS:
+            raise RuntimeError(f"cannot use this sync strategy or compression, because {reason}; "
+                               "run it with --auto, or with sync=bsp and compress=none")
+        if self.exchange.open:
+            self._end_step()
+        self.link.send(DdpFallBack(reason.encode()))
+        reply = self.link.expect(DdpFellBack)
+        if self.view and reply.differ:
+            self.view.restore()
+            weights = self.exchange.weights()
+            equalise([real(weight.data) for weight in weights])
+            share_states(list(filter(self.exchange.is_updated_by, self.optimizers)), weights)
+        if self.view:
+            self.view.close()
+        for ddp in self.silenced:
+            ddp.broadcast_buffers = True
+        self.exchange.detach()
+        self.exchange = self.view = None
+        self.mode, self.sums = Mode.REPLICATED, Sums(reply.quantises)
 
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
@@ -223,8 +288,11 @@ class Training:
         assert self.link
         if self.mode & (Mode.EXCHANGES | Mode.HOST_SUMS):
             self.exchange = Exchange(self.link, memory, layout, self.mode, tensors, host)
-            self.exchange.adopt(ddp, tensors)
+            self._take_over(ddp, tensors)
             self._disable_momentum()
+            if not self.mode & Mode.REPLICATED:
+                self.view = View(self.exchange, tensors, self.mode,
+                                 lambda: bool(self.forwards or self.passes or self.updating))
         self.link.send(Initial())
         if self.exchange:
             self.exchange.begin_step()
@@ -304,11 +372,15 @@ class Training:
     def _end_step(self) -> None:
         assert self.link
         updated = self.meter.take(self.lr)
-        if self.exchange:
-            if self.exchange.end_step(updated):
-                share_states(self.exchange.optimizers(self.optimizers))
-        else:
+        if self.view:
+            self.view.begin_step()  # if the script has skipped the update
+            updated.needs_equal = self.view.needs_equal
+        if not self.exchange:
             self.link.send(updated)
+        elif self.exchange.end_step(updated):
+            share_states(self.exchange.optimizers(self.optimizers))
+        if self.view:
+            self.view.end_step()
         self.steps += 1
         if self.steps == self.next_check:
             self.next_check += max(CHECK_EVERY, self.steps // 8)
@@ -316,6 +388,7 @@ class Training:
                 self._compare_weights()
             elif self.exchange:
                 self._check_local_steps()
+                self._check_averages()
 
     # Checks that the strategy is doing what the user expects.
 
@@ -351,13 +424,21 @@ class Training:
                  f"{WAIT_SHARE * 100:.0f} % of the training time, because it makes the ranks wait "
                  f"for each other whatever the sync strategy; {remedy}")
 
+    def _check_averages(self) -> None:
+        view = self.view
+        if view and self.steps > FIRST_CHECK and (
+                view.waited_s > VIEW_SHARE * (time.monotonic() - self.began)):
+            view.waited_s = -math.inf  # report it once
+            warn(f"averaging the weights for {view.line} takes more than {VIEW_SHARE * 100:.0f} % "
+                 "of the training time; evaluate and save less often")
+
     def leave(self, link: Link) -> None:
+        """The average comes first: if the run is stopping, the step may never end."""
         if self.without_ddp and self.steps > 1 and (problem := self.without_ddp.problem()):
             warn(problem)
-        if self.exchange and self.exchange.open:
-            self._end_step()
-        saves = bool(self.exchange) and not self.mode & Mode.REPLICATED
-        if self.exchange and saves:
+        if self.exchange and self.view:
+            self.view.leave()
             self._check_local_steps()
-            self.exchange.release()
-        link.send(DdpLeave(has_weights=saves))
+        if self.exchange and self.exchange.open and not self.exchange.is_stopping():
+            self._end_step()
+        link.send(Leave())

@@ -5,14 +5,17 @@ from __future__ import annotations
 import contextlib
 import enum
 import weakref
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _scaler
-from ._connection import GRADIENT, WEIGHT, Link, warn
+from ._connection import BLOCKS, GRADIENT, WEIGHT, Link, warn
 from ._messages import SHARES_STATE, DdpMemory, DdpReady, DdpStep, DdpUpdated, Summed
-from ._tensors import digests, first_difference, pin, untraced
+from ._tensors import digests, first_difference, pin
 from ._weights import clean
+
+JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
+FINAL_STEPS, STOPPING, STATUS_FLOATS = 0, 1, 16  # struct ddp_status in runtime/script/ddp.h
 
 
 class Mode(enum.IntFlag):
@@ -23,11 +26,9 @@ class Mode(enum.IntFlag):
     REPLICATED = 4  # all ranks have the same weights
     LEAVES_MOMENTUM = 8  # the compression scheme applies the momentum
     HOST_SUMS = 16  # NCCL sums gradients within the host, whose first rank exchanges them
-
-
-def refuse(reason: str) -> RuntimeError:
-    return RuntimeError(f"cannot use this sync strategy or compression, because {reason}; run it "
-                        "with sync=bsp and compress=none")
+    ASYNCHRONOUS = 32
+    SERVED = 64  # each step fetches the weights from a parameter server
+    ADAPTS = 128  # --auto
 
 
 def real(tensor: Any) -> Any:
@@ -58,11 +59,14 @@ class Tensors:
         return [(name, weight) for name, weight in ddp.module.named_parameters()
                 if weight.requires_grad and name not in ddp.parameters_to_ignore]
 
-    def other_buffers(self) -> dict[str, Any]:
-        """Returns digests of the saved floating-point buffers that are not exchanged."""
+    def other_buffers(self) -> set[str]:
+        """Returns the names of the saved floating-point buffers that are not exchanged."""
         saved = self.module.state_dict().keys() - set(self.statistics)
-        return digests((name, buffer) for name, buffer in self.module.named_buffers()
-                       if name in saved and buffer.is_floating_point() and not buffer.is_sparse)
+        return {name for name, buffer in self.module.named_buffers()
+                if name in saved and buffer.is_floating_point() and not buffer.is_sparse}
+
+    def digest_buffers(self, names: Iterable[str]) -> dict[str, Any]:
+        return digests(item for item in self.module.named_buffers() if item[0] in names)
 
     def named(self) -> list[tuple[str, Any]]:
         """Looks buffers up by name, because modules may replace them."""
@@ -93,8 +97,7 @@ class Tensors:
              "the script registers its own DDP communication hook"),
             ("any", ddp.process_group.size() != torch.distributed.get_world_size(),
              "the script's DistributedDataParallel module uses only some of the ranks"),
-            ("any", ddp._join_config.enable,
-             "the script uses DistributedDataParallel.join for uneven inputs"),
+            ("any", ddp._join_config.enable, JOINS),
             ("any", any(type(w.data) is not torch.Tensor for _, w in self.weights),
              "the model has sharded or quantised trainable parameters"),
             ("any", any(w.device != self.device for _, w in self.weights),
@@ -129,10 +132,15 @@ class Exchange:
         floats = torch.frombuffer(memory, dtype=torch.float32)
         shapes = [real(tensor).shape for _, tensor in tensors.named()]
         sizes = [shape.numel() for shape in shapes]
-        self._views = {
-            which: [part.view(shape) for part, shape in
-                    zip(floats[which * block :][: sum(sizes)].split(sizes), shapes)]
-            for which in (WEIGHT, GRADIENT)}
+
+        def split(start: int) -> list[Any]:
+            parts = floats[start:][: sum(sizes)].split(sizes)
+            return [part.view(shape) for part, shape in zip(parts, shapes)]
+
+        self.views = {which: split(which * block) for which in (WEIGHT, GRADIENT)}
+        self.mean = floats[BLOCKS * block + STATUS_FLOATS :]  # of all ranks; see _ddp_view.py
+        self.means = [] if mode & Mode.REPLICATED else split(BLOCKS * block + STATUS_FLOATS)
+        self._status = memoryview(memory)[4 * BLOCKS * block :][: 4 * STATUS_FLOATS].cast("Q")
         trained = floats[GRADIENT * block :][sum(sizes[: self._first]) : sum(sizes)]
         self._samples = trained[(len(trained) - 1) % self._spacing :: self._spacing]
         self._sampled = 0  # in this backward pass
@@ -151,33 +159,47 @@ class Exchange:
         self._finalizer: Any = None
         self._buffers: dict[str, Any] | None = None
         if not mode & Mode.REPLICATED:
-            self._buffers = tensors.other_buffers()
-            self._copy_out(WEIGHT)
+            self._buffers = tensors.digest_buffers(tensors.other_buffers())
+            self._copy_out()
 
-    def adopt(self, ddp: Any, tensors: Tensors) -> None:
-        """Takes over a module's communication. A later module must wrap the same parameters."""
-        if [id(weight()) for weight in self._weights] != [id(w) for _, w in tensors.weights]:
-            raise refuse("the script trains more than one DistributedDataParallel model")
+    def fits(self, tensors: Tensors) -> bool:
+        return [id(weight()) for weight in self._weights] == [id(w) for _, w in tensors.weights]
+
+    def adopt(self, ddp: Any, tensors: Tensors, on_free: Callable[[], None]) -> None:
+        """Takes the weights from a module that `fits`, until the script frees it."""
+
+        def release() -> None:
+            if not self.open:
+                on_free()
+                self._tensors = None
+
+        self.detach()
         self._tensors = tensors
-        ddp.register_comm_hook(None, untraced(lambda _, bucket: self._reduce(bucket)))
-        if not self._mode & Mode.REPLICATED:
-            ddp.broadcast_buffers = False  # it would make the ranks meet in every step
-        if self._finalizer:
-            self._finalizer.detach()
-        self._finalizer = weakref.finalize(ddp, self.release)
+        self._finalizer = weakref.finalize(ddp, release)
         self._finalizer.atexit = False
 
-    def release(self) -> None:
-        """Keeps the final weights for the worker, and lets the script free the model."""
-        if self._tensors and not self.open:
-            if not self._mode & Mode.REPLICATED:
-                self._copy_out(GRADIENT)
-            self._tensors = None
+    def detach(self) -> None:
+        if self._finalizer:
+            self._finalizer.detach()
+
+    def weights(self) -> list[Any]:
+        return [weight for reference in self._weights if (weight := reference()) is not None]
+
+    def is_updated_by(self, optimizer: Any) -> bool:
+        ids = set(map(id, self.weights()))
+        return any(id(p) in ids for group in optimizer.param_groups for p in group["params"])
+
+    def is_stopping(self) -> bool:
+        return bool(self._status[STOPPING])
+
+    def publish_mean(self, steps: int) -> None:
+        self._status[FINAL_STEPS] = steps
 
     def check_buffers(self) -> None:
         if not self._tensors or not self._buffers:
             return
-        name = first_difference(self._buffers, self._tensors.other_buffers())
+        name = first_difference(self._buffers,
+                                self._tensors.digest_buffers(self._buffers["tensors"]))
         if name:
             self._buffers = None
             warn(f"buffer '{name}' changes during training, but this sync strategy averages "
@@ -186,7 +208,7 @@ class Exchange:
 
     # Gradients.
 
-    def _reduce(self, bucket: Any) -> Any:
+    def reduce(self, bucket: Any) -> Any:
         torch, buffer = self._torch, bucket.buffer()
         future = torch.futures.Future(devices=[buffer.device] if buffer.is_cuda else None)
         if self._mode & Mode.GRADIENTS:
@@ -213,9 +235,6 @@ class Exchange:
             self._sampled = 0
 
     def _finish_pass(self) -> None:
-        if self.open:
-            raise refuse("the script runs two synchronising backward passes without a forward "
-                         "pass between them")
         if not self._mode & Mode.GRADIENTS:
             self._link.send(DdpReady())
         self.open = True
@@ -233,7 +252,7 @@ class Exchange:
         return found
 
     def _send_bucket(self, bucket: Any, future: Any) -> None:
-        torch, stream, views = self._torch, self._stream, self._views[GRADIENT]
+        torch, stream, views = self._torch, self._stream, self.views[GRADIENT]
         gradients = self._gradients(bucket)
         self._buckets.append((future, bucket.buffer(), gradients))
         if stream:
@@ -269,7 +288,7 @@ class Exchange:
             self._link.send(DdpReady(tensor=index, loss_scale=_scaler.current_scale()))
 
     def _receive_buckets(self) -> None:
-        views = self._views[GRADIENT]
+        views = self.views[GRADIENT]
         if self._stream:
             self._torch.cuda.current_stream(self._stream.device).wait_stream(self._stream)
         if self._mode & Mode.EXCHANGES:
@@ -296,17 +315,17 @@ class Exchange:
             self._updated == self._tensors.ids
             or all(self._tensors.owned_by(other) <= self._updated for other in known))
 
-    def _pairs(self, block: int) -> Iterable[tuple[Any, Any]]:
+    def _pairs(self) -> Iterable[tuple[Any, Any]]:
         assert self._tensors
         return ((real(tensor.data), view)
-                for (_, tensor), view in zip(self._tensors.named(), self._views[block]))
+                for (_, tensor), view in zip(self._tensors.named(), self.views[WEIGHT]))
 
     def _synchronize(self) -> None:
         if self._stream:
             self._torch.cuda.current_stream(self._stream.device).synchronize()
 
-    def _copy_out(self, block: int) -> None:
-        for tensor, view in self._pairs(block):
+    def _copy_out(self) -> None:
+        for tensor, view in self._pairs():
             view.copy_(tensor, non_blocking=True)
         self._synchronize()
 
@@ -315,7 +334,7 @@ class Exchange:
             return
         self._step = self._link.expect(DdpStep)
         if self._step.flags:
-            for tensor, view in self._pairs(WEIGHT):
+            for tensor, view in self._pairs():
                 tensor.copy_(view, non_blocking=True)
             self._synchronize()
 
@@ -325,7 +344,7 @@ class Exchange:
         if not self._mode & Mode.GRADIENTS:
             self._link.expect(Summed)  # the worker no longer reads the old weights
         if self._step.sends_weights:
-            self._copy_out(WEIGHT)
+            self._copy_out()
         self._link.send(updated)
         self.begin_step()
         return bool(self._step.flags & SHARES_STATE)

@@ -7,6 +7,7 @@ process that trains connects.
 from __future__ import annotations
 
 import atexit
+import contextlib
 import os
 import socket
 import sys
@@ -59,14 +60,15 @@ class Entry:
                trace: TracebackType | None) -> None:
         self.excepthook(kind, error, trace)
         link = self.connect()
-        if link:
+        if link and not issubclass(kind, KeyboardInterrupt):  # a stopped run saves its average
             atexit.unregister(self.leave)
             link.send(Failed(describe(error, trace)))
 
     def leave(self) -> None:
         link = self.connect()
         if link:
-            self.training.leave(link)
+            with contextlib.suppress(KeyboardInterrupt):
+                self.training.leave(link)
 
 
 def install() -> None:

@@ -53,6 +53,8 @@ class Mail:
         self.progress: dict[tuple[int, int], Progress] = {}  # by key and rank
         self.exits: dict[int, float] = {}  # when each rank's script was found to have exited
         self.exiting = False  # this script has failed, and waits for nothing
+        # By kind of notice. Each gets the sender and the fields, and must not block.
+        self.listeners: dict[str, Callable[..., None]] = {}
         self._lock = threading.Lock()
         self._envelopes: dict[tuple[int, int], list[Envelope]] = collections.defaultdict(list)
         self._receives: dict[tuple[int, int], list[Receive]] = collections.defaultdict(list)
@@ -87,6 +89,8 @@ class Mail:
             self.exits[sender] = time.monotonic()
         elif kind == "progress":
             self.progress[key, sender] = Progress(dict(fields[0]), fields[1])
+        elif kind in self.listeners:
+            self.listeners[kind](sender, key, *fields)
         else:
             with self._lock:
                 self._envelopes[key, fields[0]].append(Envelope(sender, *fields[1:]))

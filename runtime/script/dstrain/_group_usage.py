@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import collections
+import contextlib
+import copy
 import os
 import sys
+import threading
 from collections.abc import Callable, Sequence
 from types import FrameType
 from typing import Any
@@ -15,7 +18,7 @@ class Usage:
         self.bytes = self.calls = 0
         self.listener: Callable[[str, int], None] | None = None  # gets a method and its elements
         self.waits: dict[str, float] = collections.defaultdict(float)  # seconds by calling line
-        self._skipped: tuple[str, ...] = ()  # directories; empty unless waits are watched
+        self._skipped: tuple[str, ...] = ()  # prefixes of paths; empty unless waits are watched
 
     def note(self, method: str, tensors: Sequence[Any]) -> None:
         elements = 0
@@ -30,7 +33,8 @@ class Usage:
     def watch(self) -> None:
         import torch
 
-        self._skipped = tuple(os.path.dirname(file) + os.sep for file in (__file__, torch.__file__))
+        self._skipped = (*(os.path.dirname(file) + os.sep for file in (__file__, torch.__file__)),
+                         contextlib.__file__, copy.__file__, threading.__file__)
 
     def caller(self) -> str:
         """Returns the innermost line outside PyTorch and this package, if waits are watched."""

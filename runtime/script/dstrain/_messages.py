@@ -216,7 +216,8 @@ class DdpReady(Message, number=Ready.number, body="Q8xd"):
 
 
 @dataclass
-class DdpUpdated(Message, number=Updated.number, body="8xQddd"):
+class DdpUpdated(Message, number=Updated.number, body="QQddd"):
+    needs_equal: bool
     duration_us: int
     mean_loss: float
     lr: float
@@ -224,8 +225,14 @@ class DdpUpdated(Message, number=Updated.number, body="8xQddd"):
 
 
 @dataclass
-class DdpLeave(Message, number=Leave.number, body="Q"):
-    has_weights: bool
+class DdpFallBack(Message, number=33):
+    text: bytes
+
+
+@dataclass
+class DdpFellBack(Message, number=134, body="QQ"):
+    differ: bool
+    quantises: bool
 
 
 @dataclass

@@ -22,6 +22,7 @@ from ._group_usage import usage
 
 if TYPE_CHECKING:
     from ._group_backend import Group
+    from ._group_messages import Mail
 
 NCCL = "nccl"  # the backend for CUDA tensors
 
@@ -219,6 +220,21 @@ def init(backend: str | None = None, timeout: timedelta | None = None, **options
 def store() -> Any:
     """Returns the run's Store, which lasts until all ranks have exited."""
     return _connected().store
+
+
+def mail() -> Mail:
+    return _connected().mail
+
+
+def private_group() -> Group:
+    """Returns a group of all ranks that outlives the script's groups, and has no timeout."""
+    session = _connected()
+    session.new_group(range(session.world), session.store, timedelta.max)
+    return session.groups.pop()
+
+
+def close_groups() -> None:
+    _connected().close_groups()
 
 
 def host_group() -> Any:

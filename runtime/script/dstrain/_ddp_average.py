@@ -1,0 +1,191 @@
+"""Averages the ranks' weights when any rank asks for it, whatever the others are doing.
+
+The other ranks answer from a background thread, because they may be training, waiting for an
+exchange, or inside one of the script's collectives. Each answers once it has completed the step
+after which the request was made, so an average lacks no earlier step. All ranks that ask after the
+same step get the same average.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import itertools
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from . import _process_group
+from ._ddp_broadcast import fingerprint
+
+END = 1 << 62  # a step that follows all others
+POLL_S = 0.25
+SILENT_S = 10.0  # without a step, after which an asynchronous rank answers any request
+
+
+class Pace(enum.Enum):
+    SYNCHRONOUS = enum.auto()
+    ASYNCHRONOUS = enum.auto()  # the ranks may take different numbers of steps
+    SERVED = enum.auto()  # likewise, and each step fetches the weights from a parameter server
+
+
+class Averages:
+    """Computes averages in `mean`, a float32 vector of tensors with these sizes. `read` copies this
+    rank's weights there, and returns False if they should not count."""
+
+    def __init__(self, mean: Any, sizes: Sequence[int], read: Callable[[], bool],
+                 pace: Pace) -> None:
+        self._mean, self._sizes, self._read, self._pace = mean, sizes, read, pace
+        self._group, self._mail = _process_group.private_group(), _process_group.mail()
+        self._changed = threading.Condition()  # guards the members below
+        self.steps = 0
+        self.differing: list[int] = []  # tensors that the ranks did not all have alike
+        self.averaged: list[int] = []  # each rank's steps in `mean`; empty while it is invalid
+        self.used = False  # the script has asked for an average on some rank
+        self.problem = ""
+        self._stepped = time.monotonic()
+        self._step: int | None = None  # after which the ranks asked for `mean`
+        self._wanted: int | None = None
+        self._asked: dict[int, int] = {}  # the earliest step that others want, by round
+        self._rounds = 0
+        self._running = self._closed = False
+        self._final = False  # a rank has left, so there will be no later average
+        self._mail.listeners.update(average=self._take_request, left=self._take_departure)
+
+    def _take_request(self, _: int, number: int, step: int) -> None:
+        with self._changed:
+            self._asked[number] = min(step, self._asked.get(number, END))
+            self._wake()
+
+    def _take_departure(self, *_: int) -> None:
+        with self._changed:
+            self._final = True
+            self._changed.notify_all()
+
+    def _wake(self) -> None:
+        from ._group_work import pool
+
+        self._changed.notify_all()
+        if not self._running and not self._closed and not self._mail.exiting:
+            self._running = True
+            pool.start(self._serve)
+
+    def end_step(self) -> None:
+        with self._changed:
+            self.steps, self._stepped = self.steps + 1, time.monotonic()
+            self._changed.notify_all()
+
+    def _has(self, step: int) -> bool:
+        return bool(self.averaged) and (self._step == step or self._final)
+
+    @contextlib.contextmanager
+    def current(self, gives_up: Callable[[], bool], step: int | None = None) -> Iterator[bool]:
+        """Waits for the average after this rank's latest step, and keeps it valid. Yields False if
+        there is none."""
+        with self._changed:
+            self.used |= step is None
+            step = self.steps if step is None else step
+            try:
+                while not self._has(step) and not self._closed and not gives_up():
+                    if self._wanted is None:
+                        self._wanted = step
+                        self._wake()
+                    self._changed.wait(POLL_S)
+            finally:
+                self._wanted = None
+            yield self._has(step)
+
+    def leave(self, gives_up: Callable[[], bool]) -> bool:
+        """Takes part in the last average, which other ranks may still need. Returns True if `mean`
+        holds it."""
+        last = self.steps
+        if self._pace is not Pace.SYNCHRONOUS:
+            _process_group.close_groups()  # or a rank could wait in one until this one has left
+            last = END
+        with self.current(gives_up, last) as known:
+            self._final |= known
+            self._mail.exiting |= not known  # ends a round that is under way
+        for peer in self._peers() if known else ():
+            with contextlib.suppress(OSError, RuntimeError):  # it may have ended
+                self._mail.post(peer, "left")
+        self.close()
+        return known
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+        self._group.shutdown()
+
+    def _peers(self) -> list[int]:
+        return [rank for rank in self._group.ranks if rank != self._mail.rank]
+
+    # The background thread.
+
+    def _serve(self) -> None:
+        try:
+            while (step := self._await_round()) is not None:
+                self._take_part(step)
+        except (OSError, RuntimeError) as error:
+            with self._changed:
+                self.problem, self._closed = str(error), True
+                self._changed.notify_all()
+
+    def _await_round(self) -> int | None:
+        """Returns the step that this rank wants or else END, or None if nobody wants any."""
+        with self._changed:
+            while not self._closed and not self._mail.exiting:
+                if self._wanted is not None and not self._has(self._wanted):
+                    return self._wanted
+                if self._rounds not in self._asked:
+                    break
+                if self.steps >= self._asked[self._rounds] or (
+                        self._pace is not Pace.SYNCHRONOUS
+                        and time.monotonic() > self._stepped + SILENT_S):
+                    return END
+                self._changed.wait(POLL_S)
+            self._running = False
+            return None
+
+    def _gather(self, *numbers: int) -> list[list[int]]:
+        """Returns each number of all ranks."""
+        import torch
+
+        own = torch.tensor(numbers, dtype=torch.int64, device="cpu")
+        table = own.new_empty(len(self._group.ranks), len(own))
+        self._group.allgather([list(table)], [own]).wait()
+        columns: list[list[int]] = table.t().tolist()
+        return columns
+
+    def _take_part(self, wanted: int) -> None:
+        """A round serves the earliest request. Ranks that want a later step ask again."""
+        for peer in self._peers() if wanted != END else ():
+            self._mail.post(peer, "average", self._rounds, wanted)
+        wants, steps, used = self._gather(wanted, self.steps, self.used)
+        if steps != self.averaged:
+            with self._changed:
+                self.averaged = []
+            self._average()
+        with self._changed:
+            self._asked.pop(self._rounds, None)
+            self._rounds += 1
+            self.averaged, self.used = steps, self.used or any(used)
+            self._step = min(wants) if min(wants) in (END, steps[self._mail.rank]) else None
+            self._changed.notify_all()
+
+    def _average(self) -> None:
+        idle_us, counts = int(1e6 * (time.monotonic() - self._stepped)), self._read()
+        hashes = [fingerprint(part, 0)[0] for part in self._mean.split(self._sizes)]
+        all_idle_us, all_count, *columns = self._gather(idle_us, counts, *hashes)
+        ranks = [rank for rank in self._group.ranks if all_count[rank] or not any(all_count)]
+        if self._pace is Pace.SERVED:  # the last rank to fetch the weights has all updates
+            ranks = [min(ranks, key=all_idle_us.__getitem__)]
+        self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
+        if self.differing:
+            starts = [0, *itertools.accumulate(self._sizes)]
+            span = self._mean[starts[self.differing[0]] : starts[self.differing[-1] + 1]]
+            if self._mail.rank not in ranks:
+                span.zero_()
+            self._group.allreduce([span]).wait()
+            span /= len(ranks)

@@ -1,0 +1,85 @@
+"""Sums gradients in every step, for scripts that the strategies of --auto cannot follow."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from . import _process_group
+
+BLOCK = 128  # gradients with a common scale
+LEVELS = 127
+
+
+def equalise(tensors: Sequence[Any]) -> None:
+    """Replaces tensors with their mean over the ranks."""
+    import torch
+    import torch.distributed as dist
+
+    if tensors:
+        flat = torch.cat([tensor.to("cpu", torch.float32).reshape(-1) for tensor in tensors])
+        dist.all_reduce(flat)
+        flat /= dist.get_world_size()
+        for tensor, part in zip(tensors, flat.split([tensor.numel() for tensor in tensors])):
+            tensor.copy_(part.view(tensor.shape))
+
+
+class Sums:
+    """DDP's communication hook. Between hosts, it can send 8 bits per gradient."""
+
+    def __init__(self, quantises: bool) -> None:
+        mail = _process_group.mail()
+        self.quantises, self._rank, self._hosts = quantises, mail.rank, mail.hosts
+        self._generators: dict[Any, Any] = {}  # by device; the script's own stay untouched
+
+    def reduce(self, group: Any, buffer: Any) -> Any:
+        """Returns a future of the mean."""
+        buffer /= group.size()
+        if self.quantises and not buffer.is_sparse and buffer.is_floating_point():
+            job = group._submit(f"all_reduce({buffer.numel()} gradients)",
+                                lambda collective: self._sum(collective, buffer), None, [buffer])
+        else:
+            job = group.allreduce([buffer])
+        return job.get_future().then(lambda done: done.value()[0])
+
+    def _sum(self, collective: Any, buffer: Any) -> None:
+        """The ranks of a host sum exactly, and its first rank takes part between hosts."""
+        here = [rank for rank, first in enumerate(self._hosts) if first == self._hosts[self._rank]]
+        leaders = sorted(set(self._hosts))
+        if len(here) > 1:
+            collective.among(here).allreduce(buffer, "SUM")
+        if self._rank in leaders:
+            self._sum_quantised(collective.among(leaders), leaders.index(self._rank), len(leaders),
+                                buffer)
+        if len(here) > 1:
+            collective.among(here).broadcast(buffer, 0)
+
+    def _sum_quantised(self, collective: Any, index: int, count: int, buffer: Any) -> None:
+        """Each member sums one slice, and sends the sum to all. Two members exchange everything at
+        once instead, which takes the same bytes."""
+        import torch
+
+        def exchange(parts: list[list[Any]]) -> list[Any]:
+            received = [[torch.empty_like(tensor) for tensor in parts[0]] for _ in parts]
+            collective.exchange(received, parts)
+            return [codes * scales for codes, scales in received]
+
+        padded = torch.nn.functional.pad(buffer.float(), (0, -len(buffer) % (count * BLOCK)))
+        blocks = padded.view(count, -1, BLOCK)
+        if count == 2:
+            total = torch.add(*exchange([self._encode(blocks, index)] * 2))
+        else:
+            own = torch.stack(exchange([self._encode(part, index) for part in blocks])).sum(0)
+            total = torch.stack(exchange([self._encode(own, index)] * count))
+        buffer.copy_(total.view(-1)[: len(buffer)])
+
+    def _encode(self, blocks: Any, seed: int) -> list[Any]:
+        """Rounds at random, without bias. An overflow reaches all ranks through the scale."""
+        import torch
+
+        if blocks.device not in self._generators:
+            self._generators[blocks.device] = torch.Generator(blocks.device).manual_seed(seed)
+        scales = blocks.abs().amax(-1, keepdim=True) / LEVELS
+        codes = torch.empty_like(blocks).uniform_(generator=self._generators[blocks.device])
+        codes.addcdiv_(blocks, scales).floor_().nan_to_num_().clamp_(-LEVELS, LEVELS)
+        return [codes.to(torch.int8), scales]

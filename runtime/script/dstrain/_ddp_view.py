@@ -1,0 +1,258 @@
+"""Puts the average of the ranks' weights in place while a script evaluates or saves its model.
+
+Each rank gets its own weights back before it trains on, so evaluations do not change the training.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import math
+import os
+import threading
+import time
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ._connection import GRADIENT, WEIGHT, warn
+from ._ddp_average import Averages, Pace
+from ._ddp_exchange import Exchange, Mode, Tensors, real
+from ._group_usage import usage
+from ._tensors import digests
+
+HABIT = 3  # successive steps after which a use of the weights counts as a part of every step
+SAMPLE = 64  # elements that reveal whether the script has replaced the weights
+STOP_S = 15.0  # longest wait once the run is stopping; half of the default grace period
+MERGES = "merge_and_unload", "merge_adapter"  # methods of peft that read the weights directly
+
+
+def precede(owner: Any, name: str, action: Callable[[Any], None]) -> None:
+    """Makes a function first call `action` with its first argument."""
+    original = getattr(owner, name)
+
+    @functools.wraps(original)
+    def patched(*args: Any, **options: Any) -> Any:
+        action(args[0] if args else None)
+        return original(*args, **options)
+
+    setattr(owner, name, patched)
+
+
+class View:
+    """Holds only weak references to the model, so that the script can free it."""
+
+    def __init__(self, exchange: Exchange, tensors: Tensors, mode: Mode,
+                 in_step: Callable[[], bool]) -> None:
+        import torch
+
+        self._torch, self._exchange, self._mode, self._in_step = torch, exchange, mode, in_step
+        self._root = weakref.ref(tensors.module)
+        self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
+        self._statistics = [(weakref.ref(tensors.module.get_submodule(layer)), name)
+                            for layer, _, name in (n.rpartition(".") for n in tensors.statistics)]
+        self._modules = weakref.WeakSet(
+            layer for layer in tensors.module.modules()
+            if any(id(weight) in tensors.ids for weight in layer.parameters()))
+        self._trainer = os.getpid(), threading.get_ident()
+        self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
+        self._stepped: Any = None  # a CUDA event that follows the last step
+        self._own: dict[int, Any] | None = None  # while the average is in place
+        self._shown: dict[str, Any] = {}  # digests of the average
+        self._sample: Any = None  # taken after a step, and dropped when the next one begins
+        self._edits: Any = 0  # steps after which the script changed the weights
+        self._runs: dict[str, range] = {}  # by kind of use, the last successive steps with one
+        self._warned: set[str] = set()
+        self._frozen = self._closed = False
+        self._stop_by = math.inf
+        self.needs_equal = False  # the script relies on equal weights between evaluations too
+        self.waited_s, self.line = 0.0, ""
+        pace = (Pace.SERVED if mode & Mode.SERVED
+                else Pace.ASYNCHRONOUS if mode & Mode.ASYNCHRONOUS else Pace.SYNCHRONOUS)
+        self._averages = Averages(exchange.mean, [view.numel() for view in exchange.means],
+                                  self._read, pace)
+        self._install(tensors)
+
+    def _install(self, tensors: Tensors) -> None:
+        torch, module, ids = self._torch, self._torch.nn.Module, tensors.ids
+        call, is_grad_enabled = module.__call__, torch.is_grad_enabled
+        is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", None) or getattr(
+            torch._utils, "is_compiling", bool)
+
+        def called(layer: Any, /, *args: Any, **options: Any) -> Any:
+            if not is_grad_enabled() and not is_compiling():
+                self.before_inference(layer)
+            return call(layer, *args, **options)
+
+        def saved(_: Any) -> None:
+            if self._averages.steps in self._runs.get("copies", ()):
+                self.show()
+
+        def copied(weight: Any) -> None:
+            if id(weight) in ids:
+                self._use("copies")
+
+        module.__call__ = called
+        precede(module, "state_dict", lambda m: self._use("copies") if m in self._modules else None)
+        precede(torch.nn.Parameter, "__reduce_ex__", copied)
+        precede(torch.nn.Parameter, "__deepcopy__", copied)
+        precede(torch, "save", saved)
+        precede(module, "load_state_dict", self._show_within)
+        precede(module, "eval", self._before_eval)
+        precede(torch.nn.parallel.DistributedDataParallel, "__init__", lambda _: self.show())
+        for kind in {type(layer) for layer in self._modules}:
+            for name in MERGES:
+                if hasattr(kind, name):
+                    precede(kind, name, self._show_within)
+
+    # Uses of the weights.
+
+    def before_inference(self, layer: Any) -> None:
+        if self._own is None and not self._in_step() and any(
+                part in self._modules for part in (layer, *layer.children())):
+            self._use("runs")
+
+    def _before_eval(self, layer: Any) -> None:
+        """Models may keep some of their layers in evaluation mode while they train."""
+        root = self._root()
+        if any(part is root for part in layer.modules()):
+            self._count("evaluates")
+            self.show()
+
+    def _show_within(self, layer: Any) -> None:
+        if any(part in self._modules for part in layer.modules()):
+            self.show()
+
+    def _count(self, kind: str) -> int:
+        """Returns the number of successive steps after which the script did this."""
+        step, run = self._averages.steps, self._runs.get(kind, range(0))
+        if step > 0 and step not in run:
+            run = self._runs[kind] = range(run.start if run and run.stop == step else step, step + 1)
+        self.needs_equal |= len(run) >= min(HABIT, step) > 1  # --auto first decides at step 3
+        return len(run)
+
+    def _use(self, kind: str) -> None:
+        """A use in every step, as for a moving average, is no evaluation."""
+        if self._own is not None or self._closed:
+            return
+        if self._count(kind) < HABIT:
+            self.show()
+        elif not self._mode & Mode.ADAPTS:
+            self._warn(kind, f"the script {kind} its model in every step, at {usage.caller()}, "
+                       "where each rank sees its own weights; they are averaged only after "
+                       "eval() and for torch.save()")
+
+    def _warn(self, topic: str, text: str) -> None:
+        if topic not in self._warned:
+            self._warned.add(topic)
+            warn(text)
+
+    # Replacing the weights.
+
+    def _tensors(self) -> Iterator[tuple[int, Any]]:
+        """Yields the index and the data of each tensor that the script still has."""
+        buffers = [getattr(layer(), name, None) for layer, name in self._statistics]
+        for i, tensor in enumerate([*buffers, *(weight() for weight in self._weights)]):
+            if tensor is not None and real(tensor.data).shape == self._exchange.means[i].shape:
+                yield i, real(tensor.data)
+
+    def _take_sample(self) -> Any:
+        weight = self._weights[-1]()
+        return None if weight is None else real(weight.data).reshape(-1)[:SAMPLE].nan_to_num()
+
+    def _is_edited(self) -> Any:
+        """Returns a tensor or False, so that it does not wait for a GPU."""
+        before, now = self._sample, self._take_sample()
+        if before is None or now is None or self._own is not None or before.shape != now.shape:
+            return False
+        return (before.to(now) != now).any()
+
+    def _is_replaced(self) -> bool:
+        """Changes after every step, such as clipping, belong to the training."""
+        return bool(self._is_edited()) and self._sample is not None and int(self._edits) < HABIT - 1
+
+    def _gives_up(self) -> bool:
+        if self._exchange.is_stopping():
+            self._stop_by = min(self._stop_by, time.monotonic() + STOP_S)
+        return time.monotonic() > self._stop_by
+
+    def show(self) -> None:
+        if (self._own is not None or self._closed or not self._averages.steps
+                or self._trainer != (os.getpid(), threading.get_ident())):
+            return
+        if self._is_replaced():
+            self.needs_equal = True
+            self._warn("replaced", f"the script has replaced its weights before {usage.caller()}, "
+                       "perhaps with a moving average, so they are not averaged over the ranks")
+            return
+        began = time.monotonic()
+        with self._averages.current(self._gives_up) as known:
+            differing = set(self._averages.differing if known else ())
+            tensors = [(i, tensor) for i, tensor in self._tensors() if i in differing]
+            self._own = {i: tensor.to("cpu", copy=True) for i, tensor in tensors}
+            for i, tensor in tensors:
+                tensor.copy_(self._exchange.means[i])
+        self._shown = digests((str(i), tensor) for i, tensor in tensors)["tensors"]
+        self.waited_s, self.line = self.waited_s + time.monotonic() - began, usage.caller()
+        if not known:
+            why = self._averages.problem or "the run is stopping, and that takes too long"
+            self._warn("failed", f"the script gets this rank's own weights at {self.line}, because "
+                       f"the ranks could not average them: {why}")
+
+    def restore(self) -> None:
+        """Keeps what the script has written to a tensor meanwhile."""
+        own, self._own = self._own, None
+        for i, tensor in self._tensors() if own else ():
+            if own and i in own and digests([("", tensor)])["tensors"][""] == self._shown[str(i)]:
+                tensor.copy_(own[i])
+
+    # The course of training.
+
+    def begin_step(self) -> None:
+        if self._sample is not None:
+            self._edits, self._sample = self._edits + self._is_edited(), None
+        self._frozen = False
+        self.restore()
+
+    def end_step(self) -> None:
+        self._sample = self._take_sample()
+        if self._stream:
+            self._stepped = self._torch.cuda.current_stream(self._stream.device).record_event()
+        self._averages.end_step()
+
+    def freeze(self) -> None:
+        """Keeps this rank's weights for later averages, because the script may free them."""
+        for i, tensor in self._tensors():
+            self._exchange.views[GRADIENT][i].copy_(tensor)
+        self._frozen = True
+
+    def _read(self) -> bool:
+        """Runs on another thread, and may see parts of two steps if this rank is training on."""
+        means, asynchronous = self._exchange.means, self._mode & Mode.ASYNCHRONOUS
+        if asynchronous or self._frozen:  # an asynchronous worker goes on averaging its copy
+            for mean, view in zip(means, self._exchange.views[WEIGHT if asynchronous else GRADIENT]):
+                mean.copy_(view)
+            return True
+        # The script's stream may hold a collective that waits for the rank that asked.
+        with self._torch.cuda.stream(self._stream) if self._stream else contextlib.nullcontext():
+            if self._stepped:
+                self._stepped.synchronize()
+            copied = [means[i].copy_(tensor) for i, tensor in self._tensors()]
+            return len(copied) == len(means) and not self._is_replaced()
+
+    def leave(self) -> None:
+        """Gives the final average to the worker."""
+        averages = self._averages
+        if not averages.leave(self._gives_up):
+            return
+        self._exchange.publish_mean(max(averages.averaged))
+        differ = max(averages.differing, default=-1) >= len(self._statistics)
+        if differ and not averages.used and not self._exchange.is_stopping():
+            self._warn("unused", "the script never called eval(), state_dict() or torch.save() "
+                       "on its model, so any weights that it wrote are those of one rank; the "
+                       "run's model.safetensors holds the average")
+
+    def close(self) -> None:
+        """For ranks whose weights stay equal from now on."""
+        self._closed = True
+        self._averages.close()

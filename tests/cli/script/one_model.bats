@@ -1,0 +1,73 @@
+#!/usr/bin/env bats
+# What an unchanged script sees of its model when the ranks' weights differ, and scripts that the
+# strategies of --auto cannot follow. PYTHON selects an interpreter with another PyTorch.
+# bats file_tags=long
+
+load ../../support/dstrain
+load ../../support/lean
+load ../../support/unchanged
+
+setup_file() {
+	lean_torch
+}
+
+setup() {
+	unchanged_setup unchanged_uses.py
+	printf 'nic: 20mbit\ndelay: 2ms\nracks: {r1: [h1, h2, h3]}\n' >slow.yaml
+}
+
+# With --emulate, all ranks write to one log.
+agree() { # DIR WORD RANKS
+	assert_equal "$(awk -v word="$2" '$1 == word { print $2 }' "$1"/logs/rank-*.log | uniq -c |
+		awk '{ print $1 }')" "$3"
+}
+
+@test "evaluating and saving see the average, also on rank 0 alone, and do not change the training" {
+	local flags="--hosts local:3 --set sync=diloco --set sync.period=7"
+
+	run -0 adopt uses "$flags" evaluates
+	refute_output --partial warning
+	for step in 3 5 9 11; do agree uses "after-$step" 3; done
+	same_weights final.pt uses/checkpoints/step-30/model.safetensors
+	adopt plain "$flags"
+	agree plain weights 3
+	assert_equal "$(printed uses weights)" "$(printed plain weights)"
+}
+
+@test "a parameter server's model includes the last steps of a slow rank" {
+	adopt run "--set sync=asp" slow
+	agree run weights 2
+	same_weights final.pt run/checkpoints/step-30/model.safetensors
+	assert_true "$(printed run loss) < 1.2"
+}
+
+@test "a moving average is no evaluation, and weights that the script puts in place stay" {
+	run -0 adopt run "--set sync=local_sgd --set sync.period=8" smooths swaps
+	assert_output --regexp "the script copies its model in every step, at [^ ]*unchanged_uses.py:"
+	assert_output --partial "the script has replaced its weights"
+	assert_equal "$(printed run ones 0) $(printed run ones 1)" "True False"
+}
+
+@test "--auto keeps the weights equal for a script that uses them in every step" {
+	run -0 adopt run "--emulate slow.yaml --auto" smooths
+	refute_output --partial warning
+	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
+}
+
+@test "--auto sums 8-bit gradients once a script trains a second model" {
+	run -0 adopt run "--hosts local:3 --emulate slow.yaml --auto" second
+	assert_output --partial "--auto sums 8-bit gradients in every step from now on, because the script trains more than one"
+	agree run weights 3
+	agree run second 3
+	assert_true "$(printed run second-loss | sort -u) < 1.2"
+	assert_equal "$(json 'it["step"], it["decisions"][-1]["step"]' <run/result.json)" "(65, 30)"
+	assert_true "$(payload run 31) < 0.3 * 35 * 4 * 4 * 23050"
+}
+
+@test "several backward passes make --auto fall back, and are refused by a named strategy" {
+	run -0 adopt auto "--emulate slow.yaml --auto" twice
+	assert_output --partial "from now on, because the script runs several backward passes"
+	agree auto weights 2
+	run -1 adopt named "--set compress=int8" twice
+	assert_output --partial "because the script runs several backward passes after one forward pass; run it with --auto"
+}
