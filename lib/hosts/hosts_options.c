@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
+#include "lib/config/variable.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/hosts_entry.h"
 #include "lib/hosts/ssh_config.h"
@@ -134,15 +135,6 @@ static void take_paths(struct settings *given, const char *key, char ***list, si
 			hosts_options_add_text(list, count, path_expand(entry->values[i]));
 }
 
-static bool is_variable(const char *name)
-{
-	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_";
-
-	return *name && strchr(letters, *name) &&
-	       strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789") ==
-		       strlen(name);
-}
-
 /* True if a text can stand in double quotes for a shell, whatever the login shell is. */
 static bool is_plain(const char *text)
 {
@@ -157,7 +149,7 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 
 		if (strncmp(entry->key, "env.", strlen("env.")) != 0)
 			continue;
-		if (!is_variable(name) || entry->kind != SETTING_SCALAR)
+		if (!name[0] || name[variable_name_length(name)] || entry->kind != SETTING_SCALAR)
 			problems_add(problems, entry->place,
 				     "env: invalid entry '%s'; expected NAME: VALUE", name);
 		else if (!is_plain(entry->values[0]))

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/mask.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/terminal.h"
@@ -57,6 +58,7 @@ line(enum log_level level, const char *word, void (*also)(const char *text), con
 	used += vsnprintf(text + used, sizeof(text) - (size_t)used, format, args);
 	if (used >= (int)sizeof(text))
 		memcpy(text + sizeof(text) - sizeof(cut), cut, sizeof(cut));
+	mask_text(text);
 	if (clear_line)
 		clear_line();
 	erase_bar();

@@ -2,6 +2,8 @@
 #define _DEFAULT_SOURCE /* strsep */
 #include "lib/provision/connection/host_session.h"
 
+#include <errno.h>
+#include <poll.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/variable.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/ssh/ssh.h"
@@ -103,8 +106,8 @@ void host_session_release(struct host_session *session)
 	json_free(session->environment);
 }
 
-/* True if the host's own keys or its environment set a variable of its `env`. A remote shell
- * extends the value instead. */
+/* True if the host's own keys or its environment set a variable of the run or of the host's `env`.
+ * A remote shell extends the value instead. */
 static bool is_replaced(const struct host_session *session, const char *variable)
 {
 	const struct host *host = session->host;
@@ -125,20 +128,33 @@ static char *owner_variable(const struct owner *owner)
 	return buf_take(&text);
 }
 
-/* Returns the host's variables as "NAME=value", NULL-terminated; `home` is its home directory. */
-static char **variables_new(const struct host_session *session, const char *home)
+/* Adds a variable of the user's, unless an earlier one has its name. */
+static void add_given(const struct host_session *session, char **variables, size_t *count,
+		      const char *variable)
+{
+	if (!is_replaced(session, variable) && variable_find(variables, *count, variable) == *count)
+		variables[(*count)++] = xstrdup(variable);
+}
+
+/* Returns the host's variables as "NAME=value", NULL-terminated; `home` is its home directory. The
+ * first `*given` come from the user, and a shell must not expand them. */
+static char **variables_new(const struct host_session *session, const char *home, size_t *given)
 {
 	const struct host *host = session->host;
 	const char *python = host->python, *mark = host->local ? NULL : session->mark;
 	const struct json *activation = json_get(session->environment, "variables");
-	char **variables = xcalloc(host->env_count + json_size(activation) + 6, sizeof(*variables));
+	char **variables =
+		xcalloc(session->variables.count + host->env_count + json_size(activation) + 6,
+			sizeof(*variables));
 	size_t count = 0;
 
-	if (host->gpus) /* the numbers are those of nvidia-smi */
-		variables[count++] = xstrdup("CUDA_DEVICE_ORDER=PCI_BUS_ID");
+	for (size_t i = 0; i < session->variables.count; i++)
+		add_given(session, variables, &count, session->variables.values[i]);
 	for (size_t i = 0; i < host->env_count; i++)
-		if (!is_replaced(session, host->env[i]))
-			variables[count++] = xstrdup(host->env[i]);
+		add_given(session, variables, &count, host->env[i]);
+	*given = count;
+	if (host->gpus) /* the numbers are those of nvidia-smi */
+		add_given(session, variables, &count, "CUDA_DEVICE_ORDER=PCI_BUS_ID");
 	for (size_t i = 0; i < json_size(activation); i++)
 		variables[count++] = xasprintf("%s=%s", json_key_at(activation, i),
 					       json_text(json_at(activation, i)));
@@ -171,14 +187,30 @@ static int start_local(const struct host_session *session, const char *command, 
 	SCOPED_FREE char *word = command ? xstrdup(command) : NULL, *home = path_expand("~");
 	char *rest = word;
 	char *argv[] = { command ? program : shell, strsep(&rest, " "), rest, NULL };
-	char **variables = variables_new(session, home);
+	size_t given;
+	char **variables = variables_new(session, home, &given);
 	int status = process_start(out, argv, variables, err);
 
 	variables_free(variables);
 	return status;
 }
 
-/* Command for the remote /bin/sh. hosts_entry.c allows no quotes in `env` and `python`. */
+/* Keeps the command on one line. shell_add_word would pass some values to printf(1), which need not
+ * be built in. */
+static void add_export(struct buf *line, const char *variable)
+{
+	if (strchr(variable, '\n'))
+		buf_addf(line, "dstrain_n=$(echo; echo .); ");
+	buf_addf(line, "export '");
+	for (; *variable; variable++)
+		if (*variable == '\n')
+			buf_addf(line, "'\"${dstrain_n%%.}\"'");
+		else
+			buf_addf(line, *variable == '\'' ? "'\\%c'" : "%c", *variable);
+	buf_addf(line, "'; ");
+}
+
+/* Command for the remote /bin/sh. hosts_entry.c allows no quotes in `python`. */
 static char *remote_command(const struct host_session *session, const char *command)
 {
 	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789"
@@ -188,7 +220,8 @@ static char *remote_command(const struct host_session *session, const char *comm
 					      "DSTRAIN_NCCL",	  "DSTRAIN_NCCL_TIMEOUT",
 					      "NCCL_DEBUG",	  "NCCL_DEBUG_SUBSYS",
 					      "NCCL_P2P_DISABLE", "DSTRAIN_GPU_TIMEOUT" };
-	char **variables = variables_new(session, "$HOME");
+	size_t given;
+	char **variables = variables_new(session, "$HOME", &given);
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(passed); i++) {
@@ -198,7 +231,10 @@ static char *remote_command(const struct host_session *session, const char *comm
 			buf_addf(&text, "export %s=%s; ", passed[i], value);
 	}
 	for (size_t i = 0; variables[i]; i++)
-		buf_addf(&text, "export \"%s\"; ", variables[i]);
+		if (i < given)
+			add_export(&text, variables[i]);
+		else
+			buf_addf(&text, "export \"%s\"; ", variables[i]);
 	if (command)
 		buf_addf(&text, "exec \"%s\" %s", session->binary, command);
 	else
@@ -207,12 +243,31 @@ static char *remote_command(const struct host_session *session, const char *comm
 	return buf_take(&text);
 }
 
-/* Passes the command to the waiting remote shell. False if there is none, or it has exited. */
-static bool use_shell(struct process *shell, const char *remote, struct process *out)
+/* Passes a command to a shell that reads one line. Returns false if the shell has exited. */
+static bool send_command(const struct process *shell, const char *remote, double timeout_s)
 {
 	SCOPED_FREE char *line = xasprintf("%s\n", remote);
-	ssize_t length = (ssize_t)strlen(line);
-	bool used = shell->ops && send(shell->in, line, (size_t)length, MSG_NOSIGNAL) == length;
+	struct pollfd room = { .fd = shell->in, .events = POLLOUT };
+	double deadline = clock_now() + timeout_s;
+
+	for (const char *rest = line; *rest;) {
+		ssize_t sent = send(shell->in, rest, strlen(rest), MSG_NOSIGNAL);
+
+		if (sent >= 0)
+			rest += sent;
+		else if ((errno != EAGAIN && errno != EINTR) ||
+			 poll(&room, 1, clock_poll_ms(deadline)) == 0)
+			return false;
+	}
+	return true;
+}
+
+/* Passes the command to the waiting remote shell. False if there is none, or it has exited. */
+static bool use_shell(struct host_session *session, const char *remote, struct process *out)
+{
+	struct process *shell = &session->shell;
+	bool used = shell->ops && clock_now() <= session->shell_until &&
+		    send_command(shell, remote, session->host->connect_timeout_s);
 
 	if (used)
 		*out = *shell;
@@ -220,6 +275,23 @@ static bool use_shell(struct process *shell, const char *remote, struct process 
 		process_release(shell);
 	*shell = (struct process){ 0 };
 	return used;
+}
+
+/* Other users of both machines can read a command in `ps`. With the user's variables, it therefore
+ * travels through stdin, which costs a round trip. */
+static int start_remote(const struct host_session *session, const char *remote, struct process *out,
+			struct error *err)
+{
+	const struct host *host = session->host;
+
+	if (session->variables.count + host->env_count == 0)
+		return ssh_start(session->ssh, remote, out, err);
+	if (ssh_start(session->ssh, "IFS= read -r dstrain_l && eval \"$dstrain_l\"", out, err) < 0)
+		return -1;
+	/* If the shell has exited, the caller reports that with its stderr. */
+	if (!send_command(out, remote, host->connect_timeout_s))
+		shutdown(out->in, SHUT_WR);
+	return 0;
 }
 
 int host_session_start(struct host_session *session, const char *command, struct process *out,
@@ -230,10 +302,7 @@ int host_session_start(struct host_session *session, const char *command, struct
 	if (session->host->local)
 		return start_local(session, command, out, err);
 	remote = remote_command(session, command);
-	if (clock_now() > session->shell_until)
-		process_release(&session->shell);
-	return use_shell(&session->shell, remote, out) ? 0
-						       : ssh_start(session->ssh, remote, out, err);
+	return use_shell(session, remote, out) ? 0 : start_remote(session, remote, out, err);
 }
 
 int host_session_shell(const struct host_session *session, struct process *out, struct error *err)
@@ -243,7 +312,7 @@ int host_session_shell(const struct host_session *session, struct process *out, 
 	if (session->host->local)
 		return start_local(session, NULL, out, err);
 	remote = remote_command(session, NULL);
-	return ssh_start(session->ssh, remote, out, err);
+	return start_remote(session, remote, out, err);
 }
 
 struct tidying {

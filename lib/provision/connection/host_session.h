@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/config/opt.h"
 #include "lib/system/process.h"
 
 struct buf;
@@ -36,7 +37,8 @@ struct host_session {
 	/* Run marker: the value of DSTRAIN_RUN for remote processes (unset for local processes).
 	 * Borrowed; may be NULL. */
 	const char *mark;
-	const char *rundir; /* run directory ID, see rundir_id; borrowed, may be NULL */
+	const char *rundir;	    /* run directory ID, see rundir_id; borrowed, may be NULL */
+	struct opt_texts variables; /* provision_files.variables; borrowed */
 	/* The `variables` and `summary` of its environment (environment/host.py); may be NULL. */
 	struct json *environment;
 };
