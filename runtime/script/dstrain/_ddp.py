@@ -239,6 +239,7 @@ class Training:
     def _take_over(self, ddp: Any, tensors: Tensors) -> None:
         group = ddp.process_group
         ddp.register_comm_hook(None, untraced(lambda _, bucket: self._reduce(group, bucket)))
+        getattr(ddp, "_comm_hooks", []).clear()  # or the script could not pickle the module
         if self.exchange:
             self.exchange.adopt(ddp, tensors, lambda: self.view.freeze() if self.view else None)
             if not self.mode & Mode.REPLICATED and ddp.broadcast_buffers:

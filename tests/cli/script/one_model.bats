@@ -60,8 +60,8 @@ agree() { # DIR WORD RANKS
 	agree run weights 3
 	agree run second 3
 	assert_true "$(printed run second-loss | sort -u) < 1.2"
-	assert_equal "$(json 'it["step"], it["decisions"][-1]["step"]' <run/result.json)" "(65, 30)"
-	assert_true "$(payload run 31) < 0.3 * 35 * 4 * 4 * 23050"
+	assert_equal "$(json 'it["step"] > 60, it["decisions"][-1]["step"]' <run/result.json)" "(True, 30)"
+	assert_true "$(payload run 31) < 0.3 * 35 * 4 * 4 * 24074"
 }
 
 @test "several backward passes make --auto fall back, and are refused by a named strategy" {

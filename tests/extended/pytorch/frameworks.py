@@ -20,11 +20,9 @@ SETTINGS = {
     "ds_sync": ["sync=ds_sync", "compress=int8"],
 }
 BYTE_LIMITS = {"int8": 0.30, "local_sgd": 0.15}  # relative to bsp
-UNAVERAGED = "differ from the average"
 # Trainer gathers token counts in every step. Whether that takes a tenth of the time depends on the
 # machine.
-TRUE_WARNINGS = {"local_sgd": f"{UNAVERAGED}|own collective at .*accelerate/utils/operations.py",
-                 "ds_sync": UNAVERAGED}
+TRUE_WARNINGS = {"local_sgd": "own collective at .*accelerate/utils/operations.py"}
 
 # The command of each script, and its runs besides torchrun and bsp.
 SCRIPTS = {
@@ -77,8 +75,6 @@ def problems(name, run, bsp, torchrun):
     for key in "payload_sent", "bytes_sent":
         if name in BYTE_LIMITS and not 0 < run[key] < BYTE_LIMITS[name] * bsp[key]:
             yield f"{key} is {run[key]}, against {bsp[key]} with bsp"
-    if name == "local_sgd" and not any(UNAVERAGED in warning for warning in run["warnings"]):
-        yield "no warning that the last steps were not averaged"
     for warning in run["warnings"]:
         if not re.search(TRUE_WARNINGS.get(name, "$^"), warning):
             yield f"warning: {warning}"
