@@ -14,6 +14,7 @@
 #include "lib/base/shell.h"
 #include "lib/elastic/orphans.h"
 #include "lib/rundir/control_client.h"
+#include "lib/rundir/echo.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
@@ -47,12 +48,24 @@ static void show_picture(struct watching *w, const struct json *picture)
 	}
 }
 
+static void show_output(struct watching *w, const char *stream, const char *lines)
+{
+	bool to_stdout = strcmp(stream, "stdout") == 0 && !w->flags->json;
+
+	if (w->flags->quiet)
+		return;
+	w->live &= !to_stdout || !echo_is_piped();
+	echo_print(lines, to_stdout);
+}
+
 static void show_answer(struct watching *w, struct json *answer)
 {
 	const char *kind = json_get_text(answer, "kind"), *text = json_get_text(answer, "text");
 
 	if (kind && strcmp(kind, "picture") == 0) {
 		show_picture(w, answer);
+	} else if (kind && json_get_text(answer, "lines")) {
+		show_output(w, kind, json_get_text(answer, "lines"));
 	} else if (kind && text) { /* a message, or an error */
 		progress_hide();
 		fprintf(stderr, "%s\n", text);

@@ -1,5 +1,6 @@
 /* dstrain: the table of commands, and their dispatch. */
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,6 +11,7 @@
 #include "cmd/help.h"
 #include "cmd/internal/commands.h"
 #include "lib/base/json.h"
+#include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
@@ -60,8 +62,8 @@ static int main_run(const struct command *command, int argc, char **argv)
 
 	if (!flags)
 		return EXIT_USAGE;
-	if (!command->publishes)
-		umask(S_IRWXG | S_IRWXO); /* only the user may read the files of a run */
+	if (!command->publishes) /* only the user may read the files of a run */
+		file_keep_user_umask(umask(S_IRWXG | S_IRWXO));
 	if (flags->help)
 		help_command(command);
 	else if (flags->version)
@@ -120,6 +122,14 @@ static void hold_streams(void)
 	close(fd);
 }
 
+/* A reader that has seen enough, such as head, is no error. */
+static bool has_lost_reader(void)
+{
+	struct pollfd output = { .fd = STDOUT_FILENO };
+
+	return poll(&output, 1, 0) > 0 && output.revents & POLLERR;
+}
+
 int main(int argc, char **argv)
 {
 	int status;
@@ -130,7 +140,7 @@ int main(int argc, char **argv)
 	json_start();
 	status = dispatch(argc, argv);
 
-	if (fflush(stdout) != 0 || ferror(stdout)) {
+	if ((fflush(stdout) != 0 || ferror(stdout)) && !has_lost_reader()) {
 		log_error("cannot write to standard output");
 		return status == EXIT_DONE ? EXIT_FAILED : status;
 	}

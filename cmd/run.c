@@ -133,7 +133,7 @@ const struct command run_command = {
 		   "exchanges its gradients with the strategy and compression of --auto, --set or "
 		   "RECIPE.\n"
 		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
-		   "Ctrl-C within a second aborts. A COMMAND receives SIGTERM instead.",
+		   "Ctrl-C within a second aborts. A COMMAND is asked to exit instead.",
 	.examples = run_examples,
 	.manual = "dstrain-run",
 	.run = run_main,

@@ -115,7 +115,9 @@ void command_watch(const struct train *train, struct programs *programs, struct 
 	programs->before.traffic = train->totals.traffic;
 	programs->before.loss = train->totals.last_loss;
 	programs->before.parameters = train->totals.parameters;
-	programs->echoes = !flags->common.quiet && !flags->common.verbose && !flags->detach;
+	programs->echo.prints = !flags->common.quiet && !flags->detach;
+	programs->echo.json = flags->common.json;
+	programs->live &= flags->common.json || !echo_is_piped();
 }
 
 uint64_t command_saved_step(const struct train *train, uint64_t step)

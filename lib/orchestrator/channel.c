@@ -46,8 +46,6 @@ static double kill_time(const struct channel *channel)
 	return KILL_S + 4 * ssh_round_trip(channel->ssh);
 }
 
-enum { UNSHOWN_BYTES = 1 << 24 }; /* while the terminal blocks, the rest only goes to the log */
-
 int channel_open(struct channel *channel, const char *log_path, struct error *err)
 {
 	channel->last_received = clock_now();
@@ -257,27 +255,34 @@ static void keep_line(struct channel *channel, const char *line, size_t length)
 	log_debug("%s, rank %u: %s", channel->host->name, channel->first_rank, channel->tail[last]);
 }
 
-static void read_log(struct channel *channel)
+void channel_log(struct channel *channel, const void *bytes, size_t length)
 {
 	struct buf *line = &channel->line;
-	char *at = buf_reserve(line, LINE_BYTES), *end;
-	ssize_t got = read(channel->process.err, at, LINE_BYTES);
+	size_t at = 0;
+	char *end;
 
-	if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
-		file_close(&channel->process.err);
-	if (got <= 0)
-		return;
-	if (channel->log_path && file_write_all(channel->log, at, (size_t)got) < 0)
+	if (channel->log_path && file_write_all(channel->log, bytes, length) < 0)
 		log_debug("cannot write '%s': %s", channel->log_path, strerror(errno));
-	if (channel->echoes && channel->unshown.length < UNSHOWN_BYTES)
-		buf_add(&channel->unshown, at, (size_t)got);
-	line->length += (size_t)got;
-	while ((end = memchr(line->data, '\n', line->length))) {
-		keep_line(channel, line->data, (size_t)(end - line->data));
-		buf_consume(line, (size_t)(end - line->data) + 1);
+	buf_add(line, bytes, length);
+	while ((end = memchr(line->data + at, '\n', line->length - at))) {
+		size_t next = (size_t)(end - line->data) + 1;
+
+		if (next - at <= 2 * LINE_BYTES) /* longer lines are dropped */
+			keep_line(channel, line->data + at, next - 1 - at);
+		at = next;
 	}
-	if (line->length > LINE_BYTES) /* longer lines are dropped */
-		buf_consume(line, line->length);
+	buf_consume(line, line->length - at > LINE_BYTES ? line->length : at);
+}
+
+static void read_log(struct channel *channel)
+{
+	char bytes[LINE_BYTES];
+	ssize_t got = read(channel->process.err, bytes, sizeof(bytes));
+
+	if (got > 0)
+		channel_log(channel, bytes, (size_t)got);
+	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
+		file_close(&channel->process.err);
 }
 
 static bool has_come(int fd)
@@ -475,7 +480,6 @@ void channel_close(struct channel *channel)
 	control_reader_release(&channel->reader);
 	control_hello_release(&channel->hello);
 	buf_release(&channel->line);
-	buf_release(&channel->unshown);
 	buf_release(&channel->out);
 	free(channel->log_path);
 	free(channel->kept);

@@ -29,8 +29,6 @@ struct channel {
 	int log;		  /* descriptor that receives the worker's stderr */
 	char *tail[CHANNEL_TAIL]; /* last log lines, oldest first; unused entries are NULL */
 	struct buf line;	  /* incomplete last line */
-	bool echoes;		  /* collects `unshown` */
-	struct buf unshown;	  /* output for the terminal */
 	struct control_reader reader;
 	struct buf out;	      /* to be written; empty when done */
 	size_t written;	      /* bytes of `out` already written */
@@ -81,6 +79,8 @@ int channel_check_program(struct channel *channel, const char *cache_dir, struct
 bool channel_compare(const struct channel *first, const struct channel *other);
 /* Fills CHANNEL_POLLS entries (fd -1 for those not in use). */
 void channel_polls(const struct channel *channel, struct pollfd *polls);
+/* Adds output to the worker's log, and keeps its last lines. */
+void channel_log(struct channel *channel, const void *bytes, size_t length);
 /* Moves bytes after a poll: never blocks. */
 void channel_move(struct channel *channel, const struct pollfd *polls);
 /* Reads available input, to be handled later; never blocks. */

@@ -436,6 +436,7 @@ static int make_plan(struct start *start, struct error *err)
 	plan->probe = text_or_empty(launch->probe);
 	plan->plan = text_or_empty(launch->plan);
 	plan->owner = owner_new();
+	plan->umask = 0777 & ~file_user_mode(0777);
 	if (random_bytes(&mark, sizeof(mark), err) < 0 ||
 	    random_bytes(plan->key, sizeof(plan->key), err) < 0)
 		return -1;

@@ -97,6 +97,16 @@ static void log_places(struct watch *w)
 	w->stall.cause = STALL_NONE;
 }
 
+/* Slow imports are normal, so they get only one line. */
+static void log_start(struct watch *w)
+{
+	const char *place = w->rank_states[0].place;
+
+	log_info("still waiting for the first step after %.0f s%s%s", w->stall.idle_s,
+		 place[0] ? "; rank 0 is at " : "", place);
+	w->stall.cause = STALL_NONE;
+}
+
 static void fail_stalled(struct watch *w)
 {
 	char limit[32];
@@ -142,7 +152,8 @@ static void check_idle(struct watch *w)
 		   idle_s >= fmax(report_s, 2 * stall->idle_s)) {
 		stall->reported = true;
 		stall->idle_s = idle_s;
-		log_info("no rank has completed a step or communicated for %.0f s", idle_s);
+		if (w->s->stepped > 0)
+			log_info("no rank has completed a step or communicated for %.0f s", idle_s);
 		ask(w, STALL_IDLE);
 	}
 }
@@ -181,7 +192,10 @@ void stall_check(struct watch *w)
 	if (stall->cause != STALL_NONE && stall->cause != STALL_GRACE && is_answered(w)) {
 		if (stall->cause == STALL_TIMEOUT)
 			fail_stalled(w);
-		log_places(w);
+		if (stall->cause == STALL_IDLE && w->s->stepped == 0)
+			log_start(w);
+		else
+			log_places(w);
 	} else if (stall->cause != STALL_NONE) {
 		return;
 	} else if (w->halt.holding &&

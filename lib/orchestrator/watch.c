@@ -284,6 +284,8 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_FILES_END: return w->s->progress && w->started;
 	case CONTROL_OUTLINE: return w->s->outlined && w->started;
 	case CONTROL_DECISION: return w->s->decided && w->started;
+	case CONTROL_STDOUT:
+	case CONTROL_STDERR:
 	case CONTROL_SUSPENDED: return w->s->programs != NULL;
 	case CONTROL_HELD: return w->s->measured == NULL;
 	case CONTROL_FINISH:
@@ -449,6 +451,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_TRIAL:
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
 	case CONTROL_WARNING: watch_take_warning(w, frame); return 0;
+	case CONTROL_STDOUT:
+	case CONTROL_STDERR: watch_take_output(w, channel, frame); return 0;
 	case CONTROL_STATUS: take_status(w, channel, frame); return 0;
 	case CONTROL_OUTLINE: return watch_take_outline(w, frame, err);
 	case CONTROL_DECISION: return take_decision(w, frame, err);

@@ -106,13 +106,14 @@ int watch_take_ready(struct watch *w, struct watch_rank *state, const struct con
 /* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);
 
-/* Scripts (watch_script.c): handlers for WARNING, PLACE and OUTLINE. */
+/* Scripts (watch_script.c): handlers for WARNING, PLACE, OUTLINE, STDOUT and STDERR. */
 void watch_take_place(struct watch *w, const struct control_frame *frame);
 void watch_take_warning(struct watch *w, const struct control_frame *frame);
 int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err);
-/* Prints the new output of rank 0, if it is echoed. `last`: with its incomplete line. */
+void watch_take_output(struct watch *w, struct channel *channel, const struct control_frame *frame);
+/* Shows the new lines of that output. `last`: also incomplete ones. */
 void watch_echo(struct watch *w, bool last);
-/* Shows the output and the progress of a command. */
+/* Shows the progress of a command. */
 void watch_show_programs(struct watch *w);
 
 #endif

@@ -17,10 +17,7 @@
 #include "lib/rundir/progress.h"
 #include "lib/system/log.h"
 
-enum {
-	WARNED_BYTES = 1 << 16, /* later warnings are not remembered, and may be repeated */
-	LINE_BYTES = 1 << 18,	/* longer lines of output are printed in pieces */
-};
+enum { WARNED_BYTES = 1 << 16 }; /* later warnings are not remembered, and may be repeated */
 
 void watch_take_warning(struct watch *w, const struct control_frame *frame)
 {
@@ -88,45 +85,41 @@ int watch_take_outline(struct watch *w, const struct control_frame *frame, struc
 	return 0;
 }
 
-/* Length of the text up to and including its last `mark`; 0: it has none. */
-static size_t length_through(const char *text, size_t length, char mark)
-{
-	while (length > 0 && text[length - 1] != mark)
-		length--;
-	return length;
-}
-
 void watch_echo(struct watch *w, bool last)
 {
-	struct buf *unshown = &w->s->channels[0].unshown, lines = { 0 };
-	size_t length = length_through(unshown->data, unshown->length, '\n');
+	struct programs *programs = w->s->programs;
 
-	if (unshown->length == 0)
+	if (!programs)
 		return;
-	if (last || unshown->length - length > LINE_BYTES)
-		length = unshown->length;
-	buf_add(&lines, unshown->data, length);
-	buf_consume(unshown, length);
-	if (unshown->length) /* a progress bar needs only its last state */
-		buf_consume(unshown, length_through(unshown->data, unshown->length - 1, '\r'));
-	if (lines.length) {
-		heartbeat_away(w->s->heartbeat); /* the terminal may block */
-		programs_echo(w->s->programs, lines.data, lines.length);
-		heartbeat_back(w->s->heartbeat);
-	}
-	buf_release(&lines);
+	programs->echo.stopping = w->holding;
+	heartbeat_away(w->s->heartbeat); /* the terminal may block */
+	echo_flush(&programs->echo, last, w->s->server);
+	heartbeat_back(w->s->heartbeat);
+}
+
+void watch_take_output(struct watch *w, struct channel *channel, const struct control_frame *frame)
+{
+	struct programs *programs = w->s->programs;
+	struct echo_stream *stream =
+		frame->type == CONTROL_STDOUT ? &programs->echo.out : &programs->echo.err;
+
+	if (frame->length == 0)
+		return;
+	if (memchr(frame->payload, '\n', frame->length))
+		programs->shown = 0; /* printing hides the live line */
+	channel_log(channel, frame->payload, frame->length);
+	buf_add(&stream->pending, frame->payload, frame->length);
+	watch_echo(w, false);
 }
 
 void watch_show_programs(struct watch *w)
 {
-	const struct channel *first = &w->s->channels[0];
+	struct programs *programs = w->s->programs;
+	const char *line = programs->progress ? echo_incomplete_line(&programs->echo)
+					      : w->s->channels[0].tail[CHANNEL_TAIL - 1];
 	struct error err;
 
-	watch_echo(w, false);
-	/* Output that is echoed leaves only its incomplete line, such as a progress bar. */
-	if (programs_show(w->s->programs,
-			  first->echoes ? buf_text(&first->unshown) : first->tail[CHANNEL_TAIL - 1],
-			  w->s->server, &err) < 0)
+	if (programs_show(programs, line, w->s->server, &err) < 0)
 		watch_fail_here(w, &err);
 }
 

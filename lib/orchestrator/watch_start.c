@@ -118,7 +118,6 @@ static void start_ranks(struct watch *w)
 		watch_fail_here(w, &err);
 		return;
 	}
-	w->s->channels[0].echoes = w->s->programs && w->s->programs->echoes;
 	w->started = true;
 	w->saved = clock_now();
 	w->halt.ends = w->s->seconds > 0 ? w->saved + w->s->seconds : 0;

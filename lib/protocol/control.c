@@ -63,6 +63,7 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, run),
 	FIELD(control_plan, orphans_s),
 	FIELD(control_plan, outlives),
+	FIELD(control_plan, umask),
 	FIELD(control_plan, restarts),
 	FIELD(control_plan, restartable),
 	{ 0 },

@@ -91,6 +91,8 @@ enum control_type {
 	   32 to 47: the peer */
 	CONTROL_RELAY,
 	CONTROL_STATUS, /* text, from a worker: progress of a conversion; see log_status_relay */
+	CONTROL_STDOUT, /* bytes that the command of rank 0 has written, like the next one */
+	CONTROL_STDERR,
 	CONTROL_TYPES
 };
 
@@ -154,6 +156,7 @@ struct control_plan {
 	uint64_t run;	   /* run ID, constant across views */
 	double orphans_s;  /* longest wait after losing contact with the orchestrator; 0: none */
 	bool outlives;	   /* workers wait even if the orchestrator has exited */
+	uint32_t umask;	   /* the user's, for programs */
 	uint32_t restarts; /* earlier starts of the command */
 	bool restartable;  /* it starts again after a failure */
 	struct view_state_source state_source;

@@ -216,9 +216,8 @@ void output_file_describe(struct output_file *file, const struct stat *about)
 	file->size = (uint64_t)about->st_size;
 	file->modified_ns =
 		(uint64_t)about->st_mtim.tv_sec * 1000000000 + (uint64_t)about->st_mtim.tv_nsec;
-	file->flags = S_ISLNK(about->st_mode)	 ? OUTPUT_LINK
-		      : about->st_mode & S_IXUSR ? OUTPUT_EXECUTABLE
-						 : 0;
+	file->flags = S_ISLNK(about->st_mode) ? OUTPUT_LINK : 0;
+	file->mode = about->st_mode & 0777;
 }
 
 bool output_file_same(const struct output_file *one, const struct output_file *other)
@@ -232,6 +231,7 @@ void output_file_put(struct buf *out, const struct output_file *file)
 	wire_put_u64(out, file->size);
 	wire_put_u64(out, file->modified_ns);
 	wire_put_u32(out, file->flags);
+	wire_put_u32(out, file->mode);
 }
 
 struct output_file output_file_get(struct wire *wire)
@@ -241,6 +241,7 @@ struct output_file output_file_get(struct wire *wire)
 	file.size = wire_get_u64(wire);
 	file.modified_ns = wire_get_u64(wire);
 	file.flags = wire_get_u32(wire);
+	file.mode = wire_get_u32(wire);
 	return file;
 }
 
@@ -252,10 +253,11 @@ static int open_parent(const char *root, const char **name, bool creates)
 	for (const char *slash; dir >= 0 && (slash = strchr(*name, '/')); *name = slash + 1) {
 		char *part = xstrndup(*name, (size_t)(slash - *name));
 		int parent = dir;
+		bool made = creates && mkdirat(parent, part, 0700) == 0;
 
-		if (creates)
-			mkdirat(parent, part, 0700);
 		dir = openat(parent, part, DIRECTORY | O_NOFOLLOW);
+		if (made && dir >= 0)
+			fchmod(dir, file_user_mode(0777) | 0700);
 		close(parent);
 		free(part);
 	}

@@ -14,7 +14,6 @@ struct stat;
 struct wire;
 
 enum output_flag {
-	OUTPUT_EXECUTABLE = 1,
 	OUTPUT_LINK = 2,       /* a symbolic link, which is never copied */
 	OUTPUT_OPEN = 4,       /* a process has it open for writing */
 	OUTPUT_RECENT = 8,     /* it was modified in the last few seconds */
@@ -27,7 +26,7 @@ enum output_flag {
 struct output_file {
 	char *name; /* relative to the directory */
 	uint64_t size, modified_ns;
-	uint32_t flags;
+	uint32_t flags, mode;
 };
 
 /* Zeroed is valid and empty. */

@@ -160,13 +160,14 @@ int output_receive_file(struct output_stream *stream, const struct output_file *
 	int fd, status;
 
 	unlink(path);
-	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-		  file->flags & OUTPUT_EXECUTABLE ? 0700 : 0600);
+	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	status = receive_bytes(stream, fd, path, err);
-	if (status == 0)
+	if (status == 0) {
+		fchmod(fd, file_user_mode(file->mode) | 0600);
 		futimens(fd, times);
+	}
 	if (close(fd) < 0 && status == 0)
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	if (status != 0)

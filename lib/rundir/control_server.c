@@ -23,7 +23,7 @@
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
 
-enum { QUESTION = 4096, UNREAD = 1 << 18, HISTORY = 1 << 16 };
+enum { QUESTION = 4096, UNREAD = 1 << 23, HISTORY = 1 << 16 };
 
 #define SILENT_S   5.0 /* time limit for a request */
 #define PROGRESS_S 0.2 /* seconds between two progress lines */
@@ -330,6 +330,18 @@ void control_server_progress(struct control_server *server, const char *full, co
 	for (size_t i = 0; i < server->count; i++)
 		if (server->clients[i].attached)
 			buf_add(&server->clients[i].out, server->picture, strlen(server->picture));
+}
+
+void control_server_output(struct control_server *server, const char *stream, const char *lines)
+{
+	SCOPED_JSON struct json *json = new_message(stream);
+
+	if (!server)
+		return;
+	json_add_text(json, "lines", lines);
+	pthread_mutex_lock(&server->lock);
+	add_line(&server->unsent, json);
+	pthread_mutex_unlock(&server->lock);
 }
 
 static void send_result(struct control_server *server, const struct json *result)

@@ -55,7 +55,8 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 		log_before_line(progress_hide);
 	log_info("%u process%s: %s", count, count == 1 ? "" : "es", programs->command);
 	log_info("to see the output%s: dstrain logs %s --follow",
-		 programs->echoes ? " of all ranks" : "", shell_path(programs->rundir->path).text);
+		 programs->echo.prints ? " of all ranks" : "",
+		 shell_path(programs->rundir->path).text);
 	return status;
 }
 
@@ -147,24 +148,6 @@ int programs_show(struct programs *programs, const char *output, struct control_
 	return rundir_check(programs->rundir, err);
 }
 
-void programs_echo(struct programs *programs, const char *lines, size_t length)
-{
-	static const char warning[] = "dstrain: warning: "; /* these arrive as messages too */
-
-	progress_hide();
-	for (size_t at = 0, end; at < length; at = end + 1) {
-		const char *newline = memchr(lines + at, '\n', length - at);
-		char *line;
-
-		end = newline ? (size_t)(newline - lines) : length;
-		line = plain_line(lines + at, end - at);
-		if (strncmp(line, warning, strlen(warning)) != 0)
-			fprintf(stderr, "%s\n", line);
-		free(line);
-	}
-	programs->shown = 0;
-}
-
 struct progress_totals programs_totals(const struct programs *programs)
 {
 	double seconds = programs_elapsed(programs);
@@ -190,6 +173,7 @@ void programs_release(struct programs *programs)
 		progress_hide();
 		log_before_line(NULL);
 	}
+	echo_release(&programs->echo);
 	free(programs->output);
 	programs->output = NULL;
 }

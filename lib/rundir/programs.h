@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "lib/protocol/traffic.h"
+#include "lib/rundir/echo.h"
 
 struct control_server;
 struct error;
@@ -22,7 +23,7 @@ struct programs {
 	const struct rundir *rundir;
 	bool live; /* `live` and `quiet`: as in struct progress_env */
 	bool quiet;
-	bool echoes;			 /* prints the output of rank 0 */
+	struct echo echo;		 /* its flags; not for --launch */
 	const struct progress *progress; /* NULL for --launch, like `metrics` */
 	struct metrics *metrics;
 	struct {
@@ -41,8 +42,6 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
  * and to attached clients. Fails if the run directory has been removed. */
 int programs_show(struct programs *programs, const char *output, struct control_server *server,
 		  struct error *err);
-/* Prints lines of output above the live line. May block. */
-void programs_echo(struct programs *programs, const char *lines, size_t length);
 struct progress_totals programs_totals(const struct programs *programs);
 void programs_release(struct programs *programs);
 

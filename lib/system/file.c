@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pwd.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +18,23 @@
 #include "lib/base/scoped.h"
 
 enum { READ_BYTES = 1 << 16, SMALL_BYTES = 1 << 20 };
+
+static atomic_int user_umask = -1;
+
+void file_keep_user_umask(unsigned mask)
+{
+	user_umask = (int)(mask & 0777);
+}
+
+int file_user_umask(void)
+{
+	return user_umask;
+}
+
+unsigned file_user_mode(unsigned mode)
+{
+	return mode & 0777 & ~(user_umask < 0 ? 077U : (unsigned)user_umask);
+}
 
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err)
 {

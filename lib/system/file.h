@@ -13,6 +13,12 @@ struct json;
 /* Suffix of a file while it is being written. Users have files of their own that end in ".tmp". */
 #define FILE_TEMPORARY ".dstrain.tmp"
 
+/* Remembers the user's umask, after this process has replaced it with a private one. */
+void file_keep_user_umask(unsigned mask);
+int file_user_umask(void); /* -1: this process has not replaced it */
+/* Returns the mode that a new file of the user's would get instead of `mode`. */
+unsigned file_user_mode(unsigned mode);
+
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err); /* appends */
 /* NULL if the file cannot be read, exceeds `limit` or is not JSON. Caller frees. */
 struct json *file_read_json(const char *path, size_t limit);

@@ -79,6 +79,15 @@ int local_connect(int *out, const char *dir, const char *name, struct error *err
 	return open_socket(out, dir, name, false, err);
 }
 
+int local_peer_pid(int fd)
+{
+	struct ucred peer = { 0 };
+	socklen_t length = sizeof(peer);
+
+	getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &length);
+	return (int)peer.pid;
+}
+
 bool local_peer_is_ours(int fd)
 {
 	struct ucred peer = { 0 };

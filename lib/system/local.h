@@ -10,6 +10,7 @@ struct error;
  * user can use the new one. */
 int local_listen(int *out, const char *dir, const char *name, struct error *err);
 int local_connect(int *out, const char *dir, const char *name, struct error *err);
+int local_peer_pid(int fd);	 /* 0: unknown */
 bool local_peer_is_ours(int fd); /* true if the peer has the same user ID */
 
 #endif

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -116,6 +117,7 @@ struct program {
 	int streams[3], passed;	  /* passed: becomes number 3; -1: none */
 	int failure;		  /* gets errno if it cannot start */
 	int guarded;		  /* delivers a byte once the guard runs; -1: no guard */
+	int umask;		  /* -1: ours */
 };
 
 /* Runs in the child, so only async-signal-safe calls. Descriptors are first copied above 3, as a
@@ -135,6 +137,8 @@ static void exec_program(const struct program *program, pid_t parent)
 	setsid();
 	priority_keep();
 	reset_signals();
+	if (program->umask >= 0)
+		umask((mode_t)program->umask);
 	for (int i = 0; i < 3; i++)
 		if (dup2(streams[i], i) < 0)
 			goto out;
@@ -339,9 +343,12 @@ static int start_child(struct process *out, char *const argv[], char *const envi
 	SCOPED_FREE char **all = environment_with(environment);
 	SCOPED_FREE struct spawned *child = spawned_new();
 	struct pipes pipes;
-	struct program program = {
-		.path = argv[0], .argv = argv, .environment = all, .passed = -1, .guarded = -1
-	};
+	struct program program = { .path = argv[0],
+				   .argv = argv,
+				   .environment = all,
+				   .passed = -1,
+				   .guarded = -1,
+				   .umask = -1 };
 	int status;
 
 	if (pipes_open(&pipes, err) < 0)
@@ -411,13 +418,16 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 				   .environment = all,
 				   .directory = joining->directory,
 				   .streams = { -1, STDERR_FILENO, STDERR_FILENO },
-				   .passed = joining->passed };
+				   .passed = joining->passed,
+				   .umask = file_user_umask() };
 	SCOPED_FREE struct spawned *child = spawned_new();
 	struct pipes pipes;
 	int status, nowhere = -1;
 
 	if (pipes_open(&pipes, err) < 0)
 		return -1;
+	if (joining->outputs)
+		memcpy(&program.streams[1], joining->outputs, 2 * sizeof(int));
 	if (joining->quiet)
 		program.streams[1] = program.streams[2] = nowhere =
 			open("/dev/null", O_WRONLY | O_CLOEXEC);

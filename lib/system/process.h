@@ -42,12 +42,14 @@ int process_start_on(struct process *out, char *const argv[], const int streams[
  * background processes, such as a mail delivery agent, keep running after it exits. */
 int process_start_shell(struct process *out, const char *command, char *const environment[],
 			int input, struct error *err);
-/* A program that writes its stdout and stderr to our stderr, and has no input. */
+/* A program that writes its stdout and stderr to our stderr. It has no input, and the user's umask.
+ */
 struct process_joining {
 	char *const *argv;	  /* a name without a slash is searched for in PATH */
 	char *const *environment; /* as above */
 	const char *directory;	  /* its working directory; NULL: ours */
 	int passed;		  /* the descriptor that it gets as number 3; -1: none */
+	const int *outputs;	  /* descriptors for its stdout and stderr instead; may be NULL */
 	bool quiet;		  /* its output is dropped instead */
 };
 /* Like process_start, without streams. The calling thread must outlive the process. Everything in

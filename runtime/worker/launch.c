@@ -30,11 +30,14 @@
 #include "runtime/job/job.h"
 #include "runtime/script/group.h"
 #include "runtime/script/modules.h"
+#include "runtime/worker/capture.h"
 #include "runtime/worker/interpreter.h"
+#include "runtime/worker/interrupt.h"
 #include "runtime/worker/rank.h"
 #include "runtime/worker/stand_in.h"
 
-#define LOOK_S 0.2 /* interval of looking for a request to stop, and whether it is suspended */
+#define LOOK_S	0.2 /* interval of looking for a request to stop, and whether it is suspended */
+#define AGREE_S 1.0 /* longest wait until all workers know of a stop */
 
 /* Below the kernel's ephemeral ports, so that no connection takes the reserved port between its
  * release and the start of the program. */
@@ -45,6 +48,8 @@ struct launched {
 	struct launch_adoption *adoption; /* may be NULL */
 	const char *name;		  /* of the program */
 	struct process process;
+	struct capture capture;
+	struct interrupt interrupt;
 	struct stand_ins stand_ins;
 	char *kills_file;
 	uint64_t kills; /* before it started */
@@ -256,6 +261,10 @@ static int start(struct launched *launched, struct error *err)
 	program.environment = environment.entries;
 	if (status == 0)
 		status = stand_ins_make(&launched->stand_ins, argv, rank->env->job, err);
+	if (status == 0 && launched->adoption && rank->rank == 0) {
+		status = capture_start(&launched->capture, rank->env->outbox, err);
+		program.outputs = launched->capture.writers;
+	}
 	if (status == 0)
 		status = process_start_joining(&launched->process, &program, err);
 	for (size_t i = 0; i < environment.count; i++)
@@ -264,22 +273,22 @@ static int start(struct launched *launched, struct error *err)
 	return status;
 }
 
-/* Asks the program alone to end: it may need its children until it has saved. */
-static void request_exit(struct launched *launched)
+/* First lets the other workers learn of the stop, or they would take this exit for a failure. */
+static void request_exit(struct launched *launched, struct gate *gate)
 {
-	int pid = process_pid(&launched->process);
+	double deadline = clock_now() + AGREE_S;
 
-	if (launched->stopping || pid == 0)
-		return;
+	while (!gate_closes(gate) && clock_now() < deadline)
+		clock_sleep(AGREE_S / 100);
 	launched->stopping = true;
-	kill(pid, SIGTERM);
-	kill(pid, SIGCONT); /* it may be suspended */
+	interrupt_begin(&launched->interrupt, process_pid(&launched->process),
+			launched->adoption ? launched->adoption->script : 0);
 }
 
 static void report_suspension(struct launched *launched)
 {
 	const struct rank *rank = launched->rank;
-	bool suspended = process_is_stopped(&launched->process);
+	bool suspended = !launched->stopping && process_is_stopped(&launched->process);
 
 	if (suspended == launched->suspended)
 		return;
@@ -323,8 +332,10 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 		report_suspension(launched);
 		if (launched->adoption)
 			note_collective(&rank->activity, launched->adoption->service);
-		if (gate_is_interrupted(gate))
-			request_exit(launched);
+		if (launched->stopping)
+			interrupt_continue(&launched->interrupt);
+		else if (gate_is_interrupted(gate))
+			request_exit(launched, gate);
 		else if (launched->adoption && launched->adoption->failed)
 			return 0; /* the caller has the reason */
 	}
@@ -344,6 +355,8 @@ int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error
 		adoption->stopped = launched.stopping;
 	stand_ins_release(&launched.stand_ins);
 	process_release(&launched.process);
+	capture_release(&launched.capture);
+	interrupt_release(&launched.interrupt);
 	free(launched.kills_file);
 	return status;
 }

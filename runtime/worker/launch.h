@@ -19,8 +19,9 @@ struct launch_adoption {
 	const char *socket; /* see struct door */
 	uint16_t master_port;
 	struct group_service *_Atomic service; /* borrowed; NULL until it has started */
-	atomic_bool failed;		       /* input: kill the program */
-	bool stopped;			       /* output: the program was asked to stop */
+	atomic_int script;  /* input: pid of the process that has connected; 0: none */
+	atomic_bool failed; /* input: kill the program */
+	bool stopped;	    /* output: the program was asked to stop */
 };
 
 /* Runs the rank's command until it ends. `adoption` is NULL for launch.command. */

@@ -11,7 +11,7 @@
 #include "lib/system/file.h"
 
 /* The kernel lists the children of each thread separately. */
-static int *add_children(int *pids, size_t *count, int parent)
+int *process_add_children(int *pids, size_t *count, int parent)
 {
 	char pattern[64];
 	glob_t lists = { 0 };
@@ -40,7 +40,7 @@ int *process_tree(size_t *count)
 	pids[0] = (int)getpid();
 	*count = 1;
 	for (size_t i = 0; i < *count; i++)
-		pids = add_children(pids, count, pids[i]);
+		pids = process_add_children(pids, count, pids[i]);
 	return pids;
 }
 

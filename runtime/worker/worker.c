@@ -331,6 +331,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		return -1;
 	worker->planned = true;
 	show_job(worker->plan.job);
+	file_keep_user_umask(worker->plan.umask);
 	for (uint32_t i = 0; i < worker->plan.files; i++)
 		cache_lease_add(worker->plan.digests[i]);
 	lock_slots(worker);

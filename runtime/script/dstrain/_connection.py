@@ -8,17 +8,31 @@ import os
 import socket
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 from ._messages import HEAD, TYPES, Attach, DdpMemory, Failed, M, Memory, Message, Warn
 
 REPLICATED, SUMS, ASYNC, COMPRESSES = 1, 2, 4, 8  # enum script_mode in runtime/script/step.h
 WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
+SIGNAL_S = 0.5  # how much later than its peers a rank may get the signal of a stop
 
 Layout = TypeVar("Layout", Memory, DdpMemory)
+
+
+class Stopped(KeyboardInterrupt):
+    """The run is stopping, and the other ranks no longer train."""
+
+
+def _disconnected() -> NoReturn:
+    """A command's worker closes the link only during a stop, in which the script may save."""
+    if "DSTRAIN_WORKER" not in os.environ:
+        os._exit(1)  # the worker has exited
+    time.sleep(SIGNAL_S)  # otherwise the signal could interrupt the script's handler
+    raise Stopped from None
 
 
 class Link:
@@ -35,14 +49,17 @@ class Link:
         self.on_exit: Callable[[], None] = lambda: None  # called if the script succeeds
 
     def send(self, message: Message) -> None:
-        self.socket.sendall(message.encode())
+        try:
+            self.socket.sendall(message.encode())
+        except ConnectionError:
+            _disconnected()
 
     def _read(self, length: int) -> bytes:
         parts = []
         while length:
             part = self.socket.recv(min(length, 1 << 30), socket.MSG_WAITALL)
             if not part:
-                os._exit(1)  # the worker has exited
+                _disconnected()
             parts.append(part)
             length -= len(part)
         return b"".join(parts)
@@ -67,7 +84,7 @@ class Link:
         self.send(Attach(json.dumps(about).encode()))
         data, descriptors, _, _ = socket.recv_fds(self.socket, HEAD.size, 1)
         if not data:
-            os._exit(1)
+            _disconnected()
         layout = kind.decode(HEAD.unpack(data)[2], b"")
         memory = mmap.mmap(descriptors[0], 4 * (BLOCKS * layout.block_floats + layout.order_words))
         os.close(descriptors[0])

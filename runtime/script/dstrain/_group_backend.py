@@ -13,6 +13,7 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
+from ._connection import SIGNAL_S
 from ._group_channel import Channel, assign, size_of
 from ._group_collectives import REDUCTIONS, Collective, flattened, fold
 from ._group_host import HostCollective, Neighbours, connect
@@ -171,6 +172,8 @@ class Group(dist.ProcessGroup):
                 why += "; the tensors' sizes must match" if " bytes instead of " in why else ""
                 self._close(f"the group was closed after {call} failed: {why}")
                 if isinstance(error, Exception):
+                    # In a stop, the script must get its KeyboardInterrupt before this error.
+                    time.sleep(0 if self._mail.exiting else SIGNAL_S)
                     raise RuntimeError(f"{call} failed: {why}") from None
                 raise
             finally:

@@ -217,6 +217,9 @@ def start() -> None:
         if snapshot.is_changed(getattr(sys, "argv", [""])[0]):
             restart_with_copy()
         install(snapshot)
+    signal = __import__("_signal")  # importing signal would slow down every start
+    if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:  # a shell has started it with `&`
+        signal.signal(signal.SIGINT, signal.default_int_handler)
     if "DSTRAIN_WORKER" in os.environ:
         finders: list[Any] = sys.meta_path
         finders.insert(0, Adopter())

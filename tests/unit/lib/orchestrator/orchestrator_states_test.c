@@ -125,7 +125,9 @@ static const struct row {
 	[CONTROL_SUSPENDED] = NEVER, /* only of launched programs */
 	[CONTROL_WARNING] = { "ddddddddsslll0d" },
 	[CONTROL_STATUS] = { "ddddddddsslll0d" },
-	[CONTROL_OUTLINE] = NEVER,  /* only of commands */
+	[CONTROL_OUTLINE] = NEVER, /* only of commands, like the next two */
+	[CONTROL_STDOUT] = NEVER,
+	[CONTROL_STDERR] = NEVER,
 	[CONTROL_DECISION] = NEVER, /* only if the ranks adapt */
 	[CONTROL_PLACE] = { "ddddddddsslll0d" },
 	[CONTROL_FINISH] = { "dfffddddsslll0f", "unexpected control message" },

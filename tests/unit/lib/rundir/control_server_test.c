@@ -196,20 +196,20 @@ static void who_does_not_read_is_dropped_and_the_others_are_not(void **state)
 	struct handlers handlers = { 0 };
 	struct control_server *server = open_server(&handlers);
 	struct control_client deaf = dial("attach"), good = dial("attach");
-	char *long_line = xcalloc(1, 4001);
+	char *long_line = xcalloc(1, 40001);
 	size_t heard = 0;
 
 	(void)state;
-	memset(long_line, 'x', 4000);
+	memset(long_line, 'x', 40000);
 	assert_int_equal(answer_is(server, &good, "status", NULL), 1);
 	for (size_t i = 0; i < 400; i++) {
 		control_server_progress(server, long_line, "x");
 		heard += answer_is(server, &good, "picture", NULL) == 1;
 	}
 	assert_int_equal(heard, 400);
-	while (sock_read(deaf.fd, long_line, 4000, &(struct error){ "" }) > 0)
+	while (sock_read(deaf.fd, long_line, 40000, &(struct error){ "" }) > 0)
 		;
-	assert_int_equal(sock_read(deaf.fd, long_line, 4000, &(struct error){ "" }), -1);
+	assert_int_equal(sock_read(deaf.fd, long_line, 40000, &(struct error){ "" }), -1);
 	free(long_line);
 	control_client_close(&deaf);
 	control_client_close(&good);
