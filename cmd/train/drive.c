@@ -20,6 +20,7 @@
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
 #include "cmd/train/train_plan.h"
+#include "cmd/train/train_unsent.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
@@ -243,7 +244,7 @@ static int drive_finish(struct drive *drive)
 				   .diverged = attempt->launched.supervise.nonfinite,
 				   .checkpoint_step = train->saved_step,
 				   .totals = train->totals };
-	struct error missed;
+	struct error missed, explained;
 	char time[32];
 
 	if (drive->status != EXIT_DONE) {
@@ -267,6 +268,7 @@ static int drive_finish(struct drive *drive)
 		summary.end = SUPERVISE_FAILED;
 		summary.why = &missed;
 	}
+	train_unsent_explain(train, &summary, &explained);
 	return train_finish(train, &summary, &attempt->collect);
 }
 

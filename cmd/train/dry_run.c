@@ -43,7 +43,8 @@ static void print_files(const struct provision_files *files)
 	printf("files to upload to each host, unless cached (%s):\n",
 	       units_show_bytes(text, sizeof(text), (double)bytes));
 	for (size_t i = 0; i < files->count; i++)
-		printf("  %.12s  %s\n", files->entries[i].digest, shown_path(files, i));
+		if (!files->entries[i].input) /* they are summarised */
+			printf("  %.12s  %s\n", files->entries[i].digest, shown_path(files, i));
 	printf("each host runs: <cache directory>/bin/%.12s.../dstrain worker\n",
 	       files->entries[0].digest);
 }

@@ -14,6 +14,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/supervise.h"
 #include "lib/provision/code_snapshot.h"
+#include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
 #include "lib/rundir/inputs.h"
 #include "lib/rundir/progress.h"
@@ -52,6 +53,7 @@ struct train {
 	struct job_load *load;
 	struct hosts hosts; /* those that train */
 	struct train_subset subset;
+	struct program_inputs program_inputs;
 	struct provision_files files;
 	struct inputs inputs;	      /* set by train_files */
 	struct input_history history; /* inputs of earlier steps; includes `inputs` once recorded */

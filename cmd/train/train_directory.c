@@ -7,9 +7,11 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_unsent.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/base/units.h"
 #include "lib/elastic/members.h"
 #include "lib/system/log.h"
 
@@ -52,7 +54,7 @@ static void log_secrets(const struct provision_files *files)
 
 	if (list_names(&names, files, SECRECY_KEY))
 		log_warn("private keys are not copied to the hosts: %s; if the program needs one, "
-			 "install it on the hosts yourself",
+			 "name the file in the recipe key inputs",
 			 buf_text(&names));
 	if (list_names(&names, files, SECRECY_OTHER_HOSTS))
 		log_info("hosts files are not copied to the hosts: %s", buf_text(&names));
@@ -60,20 +62,29 @@ static void log_secrets(const struct provision_files *files)
 		log_info("SSH files are not copied to the hosts: %s", buf_text(&names));
 	if (list_names(&names, files, SECRECY_SUSPECT))
 		log_warn("files that may hold secrets are copied to every host: %s; to keep them "
-			 "here, add them to .gitignore and untrack them",
+			 "here, add them to .dstrainignore",
 			 buf_text(&names));
 }
 
 int train_directory_add(struct train *train, struct error *err)
 {
 	const struct code_source *source = &train->snapshot.source;
+	struct program_inputs *inputs = &train->program_inputs;
 
+	if (program_inputs_find(inputs, &train->load->job.params.inputs, source->directory, err) <
+	    0)
+		return -1;
+	if (!train_is_remote(train))
+		return 0;
 	name_secrets(train);
-	if (provision_add_directory(&train->files, source->directory,
+	train->files.inputs = inputs;
+	if (program_inputs_add(inputs, &train->files, &train->snapshot.code, err) < 0 ||
+	    provision_add_directory(&train->files, source->directory,
 				    source->is_script ? source->program : NULL,
 				    &train->snapshot.code, err) < 0)
 		return -1;
 	log_secrets(&train->files);
+	train_unsent_log(train);
 	return 0;
 }
 
@@ -96,8 +107,39 @@ static void print_listed(const struct train *train, bool withheld)
 	}
 }
 
+static void print_inputs(const struct program_inputs *inputs)
+{
+	char size[32];
+
+	if (inputs->count)
+		printf("inputs, unless cached:\n");
+	for (const struct program_input *input = inputs->entries;
+	     input < inputs->entries + inputs->count; input++)
+		printf("  %s (%llu file%s, %s)\n", shell_path(input->pattern).text,
+		       (unsigned long long)input->files, input->files == 1 ? "" : "s",
+		       units_show_bytes(size, sizeof(size), (double)input->bytes));
+}
+
+static struct json *inputs_json(const struct program_inputs *inputs)
+{
+	struct json *list = json_array_new();
+
+	for (size_t i = 0; i < inputs->count; i++) {
+		struct json *input = json_object_new();
+
+		json_add_text(input, "name", inputs->entries[i].pattern);
+		json_add_count(input, "files", inputs->entries[i].files);
+		json_add_count(input, "bytes", inputs->entries[i].bytes);
+		json_add(list, NULL, input);
+	}
+	return list;
+}
+
 void train_directory_print(const struct train *train)
 {
+	if (!train->files.inputs)
+		return;
+	print_inputs(train->files.inputs);
 	print_listed(train, false);
 	print_listed(train, true);
 }
@@ -106,6 +148,8 @@ void train_directory_add_json(const struct train *train, struct json *to)
 {
 	struct json *files;
 
+	if (train->files.inputs && train->files.inputs->count)
+		json_add(to, "inputs", inputs_json(train->files.inputs));
 	if (train->files.listed_count == 0)
 		return;
 	files = json_array_new();

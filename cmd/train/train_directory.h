@@ -6,9 +6,10 @@ struct error;
 struct json;
 struct train;
 
-/* Call it after the hosts, the snapshot and the environment have been selected. */
+/* Finds the inputs and, if a host is remote, adds them and the directory to the uploads. Call it
+ * after the hosts, the snapshot and the environment have been selected. */
 int train_directory_add(struct train *train, struct error *err);
-/* For --dry-run. These list the directory's files, if it is uploaded. */
+/* For --dry-run. These list the directory's files and the inputs, if they are uploaded. */
 void train_directory_print(const struct train *train);
 void train_directory_add_json(const struct train *train, struct json *to);
 

@@ -26,9 +26,7 @@ static int add_directory(struct train *train, struct error *err)
 {
 	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
 		return -1;
-	if (!train->snapshot.source.directory || !train_is_remote(train))
-		return 0;
-	return train_directory_add(train, err);
+	return train->snapshot.source.directory ? train_directory_add(train, err) : 0;
 }
 
 static int add_input(struct train *train, const struct input_file *input, struct error *err)
@@ -128,6 +126,7 @@ int train_record(struct train *train, struct error *err)
 void train_files_release(struct train *train)
 {
 	provision_files_release(&train->files);
+	program_inputs_release(&train->program_inputs);
 	train_inputs_release(train);
 	json_free(train->owners);
 }

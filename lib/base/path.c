@@ -25,6 +25,36 @@ char *path_sibling(const char *path, const char *name)
 	return xasprintf("%.*s%s", (int)(path_base(path) - path), path, name);
 }
 
+char *path_resolve(const char *directory, const char *path)
+{
+	char *whole = xasprintf("/%s/%s", path[0] == '/' ? "" : directory, path), *end = whole;
+
+	for (const char *part = whole; *(part += strspn(part, "/"));) {
+		size_t length = strcspn(part, "/");
+
+		if (length == 2 && strncmp(part, "..", 2) == 0) {
+			while (end > whole && *--end != '/')
+				;
+		} else if (length != 1 || *part != '.') {
+			*end++ = '/';
+			memmove(end, part, length);
+			end += length;
+		}
+		part += length;
+	}
+	end[end == whole] = '\0';
+	return whole;
+}
+
+const char *path_below(const char *directory, const char *path)
+{
+	size_t length = strcmp(directory, "/") == 0 ? 0 : strlen(directory);
+
+	if (strncmp(path, directory, length) != 0 || (path[length] && path[length] != '/'))
+		return NULL;
+	return path + length + (path[length] == '/');
+}
+
 bool path_has_suffix(const char *path, const char *suffix)
 {
 	size_t length = strlen(path), wanted = strlen(suffix);

@@ -8,6 +8,11 @@ const char *path_base(const char *path); /* the part after the last slash; borro
 char *path_parent(const char *path);	 /* "." if there is no slash; caller frees */
 /* Returns the path of `name` in the directory of the file `path`. Caller frees. */
 char *path_sibling(const char *path, const char *name);
+/* Returns `path` relative to the absolute `directory` as an absolute path without ".", ".." or
+ * extra slashes. Caller frees. */
+char *path_resolve(const char *directory, const char *path);
+/* Returns the part of `path` below `directory`: "" if they are equal, NULL if it is elsewhere. */
+const char *path_below(const char *directory, const char *path);
 bool path_has_suffix(const char *path, const char *suffix);
 /* True if the path has one of the NULL-terminated suffixes, in any case, after other text. */
 bool path_has_extension(const char *path, const char *const *extensions);

@@ -1,11 +1,16 @@
-/* Matches .gitignore patterns, for directories outside a git repository. */
+/* Matches the patterns of .gitignore and .dstrainignore files. */
 #include "lib/provision/ignore.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/system/file.h"
+
+enum { IGNORE_BYTES = 1 << 20 };
 
 struct ignore_rule {
 	char *below, *pattern;
@@ -42,8 +47,16 @@ static void add_rule(struct ignore *ignore, const char *below, const char *line,
 	ignore->rules[ignore->count++] = rule;
 }
 
-void ignore_add(struct ignore *ignore, const char *below, const char *text)
+void ignore_read(struct ignore *ignore, const char *below, const char *file)
 {
+	SCOPED_FREE char *path = xasprintf("%s%s", below, file);
+	SCOPED_BUF struct buf content = { 0 };
+	struct error ignored;
+	const char *text;
+
+	if (!file_exists(path) || file_read(&content, path, IGNORE_BYTES, &ignored) < 0)
+		return;
+	text = buf_text(&content);
 	while (*text) {
 		size_t line = strcspn(text, "\n"), length = line;
 
@@ -55,17 +68,53 @@ void ignore_add(struct ignore *ignore, const char *below, const char *text)
 	}
 }
 
+void ignore_read_parents(struct ignore *ignore, const char *path, const char *file)
+{
+	for (const char *slash = path; slash; slash = strchr(slash + 1, '/')) {
+		SCOPED_FREE char *below = xstrndup(path, (size_t)(slash - path) + 1);
+		SCOPED_FREE char *git = xasprintf("%s.git", below);
+
+		if (strcmp(file, IGNORE_GIT) == 0 && file_exists(git)) {
+			ignore_keep(ignore, 0);
+			ignore_read(ignore, below, ".git/info/exclude");
+		}
+		ignore_read(ignore, below, file);
+	}
+}
+
+/* Two asterisks between slashes stand for any number of directories. */
+static bool fits(const char *pattern, const char *name, bool anywhere)
+{
+	const char *gap = strstr(pattern, "/**/");
+	SCOPED_FREE char *head = gap ? xstrndup(pattern, (size_t)(gap - pattern)) : NULL;
+
+	if (!gap && fnmatch(pattern, name, FNM_PATHNAME) == 0)
+		return true;
+	for (const char *slash = name; gap && (slash = strchr(slash, '/')); slash++) {
+		SCOPED_FREE char *start = xstrndup(name, (size_t)(slash - name));
+
+		if (fnmatch(head, start, FNM_PATHNAME) == 0 && fits(gap + 4, slash + 1, true))
+			return true;
+	}
+	name = strchr(name, '/');
+	return anywhere && name && fits(pattern, name + 1, true);
+}
+
 static bool is_matched(const struct ignore_rule *rule, const char *name)
 {
-	name += strlen(rule->below);
-	for (; name; name = strchr(name, '/')) {
-		name += *name == '/';
-		if (fnmatch(rule->pattern, name, FNM_PATHNAME) == 0)
-			return true;
-		if (!rule->anywhere)
-			break;
-	}
-	return false;
+	size_t length = strlen(rule->below);
+
+	return strncmp(name, rule->below, length) == 0 &&
+	       fits(rule->pattern, name + length, rule->anywhere);
+}
+
+void ignore_admit(struct ignore *ignore, const char *below)
+{
+	SCOPED_FREE char *any = xasprintf("%s\n", below); /* a name that no rule can spell */
+
+	for (size_t i = 0; i < ignore->count; i++)
+		if (is_matched(&ignore->rules[i], any))
+			ignore->rules[i].pattern[0] = '\0';
 }
 
 /* The last rule that matches decides. */

@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/environment_hosts.h"
 #include "lib/provision/upload/provision_program.h"
@@ -26,6 +27,7 @@
 /* A host's shell waits WAIT_S for its input. It gets a command only during the first FRESH_S, so
  * that it does not exit while the command is on its way. */
 enum { QUERY_S = 30, WAIT_S = 30, FRESH_S = 10 };
+enum { NAMES_BYTES = 32 << 10 }; /* in the arguments of one command */
 
 static const char marker[] = "dstrain-cache", ready[] = "ready";
 
@@ -44,6 +46,28 @@ static const char memory_script[] =
 	"echo cgroup $dstrain_m\n"
 	"case $dstrain_g in */*) dstrain_g=${dstrain_g%/*} ;; *) break ;; esac; done\n"
 	"done </proc/self/cgroup; } 2>/dev/null\n";
+
+/* There may be thousands of inputs, so each test covers many. Their time proves them unchanged. */
+static void ask_inputs(const struct provision_files *files, struct buf *script)
+{
+	for (size_t i = 1; i < files->count;) {
+		SCOPED_BUF struct buf names = { 0 }, times = { 0 };
+
+		for (; i < files->count && names.length < NAMES_BYTES; i++) {
+			const char *digest = files->entries[i].digest;
+
+			if (!files->entries[i].input)
+				continue;
+			buf_addf(&names, " %s", digest);
+			buf_addf(&times, " %lld", (long long)snapshot_time(digest));
+		}
+		if (names.length)
+			buf_addf(script,
+				 "[ \"$(echo $(cd \"$dstrain_c/data\" && stat -c %%Y%s "
+				 "2>/dev/null))\" = '%s' ] &&\n",
+				 names.data, times.data + 1);
+	}
+}
 
 /*
  * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
@@ -79,9 +103,11 @@ static void write_query(const struct host *host, const struct provision_files *f
 		buf_addf(script, "[ -d \"%s\" ] && echo workdir\n", path);
 		free(path);
 	}
+	ask_inputs(files, script);
 	for (size_t i = 1; i < files->count; i++)
-		buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
-			 (unsigned long long)files->entries[i].bytes);
+		if (!files->entries[i].input)
+			buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
+				 (unsigned long long)files->entries[i].bytes);
 	buf_addf(script,
 		 "true || echo lacks data\n"
 		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"

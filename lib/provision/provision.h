@@ -11,11 +11,12 @@ struct hosts;
 
 /*
  * Adds a program's directory, for work_copy_update on the hosts: the files from directory_list, and
- * symbolic links to directories. Other links are followed. Large files are sent individually and
- * small files are packed into parts, so that a change re-sends little. Fails if the directory is so
- * large that it probably holds a dataset or an environment. `needed` is as in directory_list. Files
- * in the snapshot `code` are sent from that snapshot. Set files->environment and files->secrets
- * first, so that index credentials and the files that give access to hosts are left out.
+ * symbolic links to directories. Other links are followed. They form one archive, which no other
+ * run shares, so that hosts can delete it. It leaves out files->inputs. Fails if the directory is
+ * so large that it probably holds a dataset or an environment. `needed` is as in directory_list.
+ * Files in the snapshot `code` are sent from that snapshot. Set files->environment and
+ * files->secrets first, so that index credentials and the files that give access to hosts are left
+ * out.
  */
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err);

@@ -1,39 +1,35 @@
 /* Sends the files of a user's directory to hosts. */
 #define _DEFAULT_SOURCE /* realpath */
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/provision/directory.h"
+#include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
-#include "lib/system/digest.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 
-enum {
-	LARGE_BYTES = 1 << 20, /* a file that travels by itself */
-	PART_BYTES = 4 << 20,  /* of others together, on average */
-	MOST_PARTS = 64,
-	MOST_BYTES = 512 << 20,
-};
+enum { NOTICED_BYTES = 32 << 20, MOST_BYTES = 512 << 20 };
 
 struct package {
 	const char *path;
-	const struct code_snapshot *code; /* takes precedence over the directory */
+	const struct code_snapshot *code;    /* takes precedence over the directory */
+	const struct program_inputs *inputs; /* take precedence over both */
 	struct provision_files *out;
 	struct directory directory;
 	struct stat *about; /* of what each name leads to; st_mode 0: nothing to send */
 	size_t files;
-	uint64_t bytes, small_bytes;
-	struct buf parts[MOST_PARTS];
-	size_t part_count; /* a power of two */
+	uint64_t bytes;
+	struct buf archive;
 };
 
 /* Files that git tracks may have been deleted, and links may be broken. */
@@ -54,12 +50,9 @@ static void measure(struct package *package)
 			about->st_size = 0; /* it stays a link */
 		package->files += about->st_mode != 0;
 		package->bytes += (uint64_t)about->st_size;
-		if (about->st_size < LARGE_BYTES)
-			package->small_bytes += (uint64_t)about->st_size;
 	}
 	package->files += package->code->count;
 	package->bytes += package->code->bytes;
-	package->small_bytes += package->code->bytes;
 }
 
 /* Returns the top-level file or directory with the most bytes, or the most files. Caller frees. */
@@ -87,59 +80,42 @@ static char *largest(const struct package *package, bool by_files)
 static int check_size(const struct package *package, struct error *err)
 {
 	bool many = package->files > DIRECTORY_FILES;
-	char bytes[32], *most;
+	SCOPED_FREE char *most = largest(package, many && package->bytes <= MOST_BYTES);
+	char bytes[32];
 
-	if (!many && package->bytes <= MOST_BYTES)
-		return 0;
-	most = largest(package, package->bytes <= MOST_BYTES);
-	error_set(err,
-		  "directory '%s' is too large to upload: %s in %s%zu files, mostly in '%s'; add "
-		  "datasets and virtual environments to .gitignore and install them on each host, "
-		  "or move the program to a separate directory",
-		  package->path, units_show_bytes(bytes, sizeof(bytes), (double)package->bytes),
-		  many ? "more than " : "", many ? (size_t)DIRECTORY_FILES : package->files, most);
-	free(most);
-	return -1;
+	units_show_bytes(bytes, sizeof(bytes), (double)package->bytes);
+	if (many || package->bytes > MOST_BYTES)
+		return error_set(err,
+				 "directory '%s' is too large to upload: %s in %s%zu files, mostly "
+				 "in '%s'; name data in the recipe key inputs, and add files that "
+				 "the program does not need to .dstrainignore",
+				 package->path, bytes, many ? "more than " : "",
+				 many ? (size_t)DIRECTORY_FILES : package->files, most);
+	if (package->bytes > NOTICED_BYTES)
+		log_info("the program's directory has %s, mostly in '%s', and is sent for every "
+			 "run; hosts keep the files that the recipe key inputs names",
+			 bytes, most);
+	return 0;
 }
 
-/* A link to a directory elsewhere becomes absolute, one to a directory in this one relative. */
-static int put_link(struct package *package, struct buf *part, const char *name, const char *path,
-		    struct error *err)
+/* A link to an input or to a directory in this one becomes relative, any other absolute. */
+static int put_link(struct package *package, char *name, const char *path, struct error *err)
 {
-	SCOPED_FREE char *root = realpath(package->path, NULL);
-	char *leads = realpath(path, NULL);
-	size_t length = root ? strlen(root) : 0;
-	struct snapshot_entry entry = { .name = xstrdup(name), .kind = SNAPSHOT_LINK };
+	SCOPED_FREE char *root = realpath(package->path, NULL), *leads = realpath(path, NULL);
+	SCOPED_FREE char *input = NULL;
 	SCOPED_BUF struct buf target = { 0 };
+	const char *inside;
 
-	if (root && leads && strncmp(leads, root, length) == 0 &&
-	    (!leads[length] || leads[length] == '/')) {
-		for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
-			buf_addf(&target, "../");
-		buf_addf(&target, ".%s", leads + length);
-	} else if (leads) {
-		buf_addf(&target, "%s", leads);
-	}
-	entry.bytes = buf_text(&target);
-	entry.length = target.length;
-	if (leads)
-		snapshot_put(part, &entry);
-	else
-		error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	free(entry.name);
-	free(leads);
-	return leads ? 0 : -1;
-}
-
-/* A name always maps to the same part, so that a changed file affects only one part. */
-static struct buf *part_of(struct package *package, const char *name)
-{
-	char digest[DIGEST_HEX];
-	unsigned first = 0;
-
-	digest_bytes(digest, name, strlen(name));
-	sscanf(digest, "%2x", &first);
-	return &package->parts[first % package->part_count];
+	if (!root || !leads)
+		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
+	input = program_inputs_name(package->inputs, leads);
+	inside = directory_covers(&package->inputs->names, input) ? input : path_below(root, leads);
+	for (const char *slash = name; inside && (slash = strchr(slash, '/')); slash++)
+		buf_addf(&target, "../");
+	buf_addf(&target, "%s%s", inside ? "./" : "", inside ? inside : leads);
+	snapshot_put(&package->archive,
+		     &(struct snapshot_entry){ name, SNAPSHOT_LINK, target.data, target.length });
+	return 0;
 }
 
 /* Lists a file, and returns true if it may be sent. `content` may be NULL. */
@@ -150,8 +126,7 @@ static bool admit(struct package *package, const char *name, const struct buf *c
 				       ? SECRECY_CREDENTIALS
 				       : secrecy_of(&out->secrets, package->path, name, content);
 
-	out->listed = xgrow(out->listed, out->listed_count, sizeof(*out->listed));
-	out->listed[out->listed_count++] = (struct listed_file){ xstrdup(name), secrecy };
+	provision_list(out, name, secrecy);
 	return !secrecy_withholds(secrecy);
 }
 
@@ -167,7 +142,7 @@ static void put_content(struct package *package, const struct code_file *file)
 		environment_redact(&copy.content);
 		file = &copy;
 	}
-	code_file_put(file, part_of(package, file->name));
+	code_file_put(file, &package->archive);
 	buf_release(&copy.content);
 }
 
@@ -183,27 +158,22 @@ static int put_file(struct package *package, char *name, const char *path, bool 
 	return status;
 }
 
-static int put(struct package *package, size_t i, struct provision_files *files, struct error *err)
+/* A link gives way to the inputs that are named through it. */
+static int put(struct package *package, size_t i, struct error *err)
 {
 	char *name = package->directory.names[i];
 	SCOPED_FREE char *path = path_join(package->path, name);
-	const struct stat *about = &package->about[i];
+	mode_t mode = package->about[i].st_mode;
 
-	if (S_ISDIR(about->st_mode)) {
-		if (admit(package, name, NULL))
-			return put_link(package, part_of(package, name), name, path, err);
-	} else if (about->st_size >= LARGE_BYTES &&
-		   environment_secrecy(&files->environment, name) == ENVIRONMENT_PLAIN) {
-		if (admit(package, name, NULL))
-			return provision_add_file(files, path, true, err);
-	} else if (about->st_mode) {
-		return put_file(package, name, path, about->st_mode & S_IXUSR, err);
-	}
-	return 0;
+	if (!mode || directory_covers(&package->inputs->names, name))
+		return 0;
+	if (!S_ISDIR(mode))
+		return put_file(package, name, path, mode & S_IXUSR, err);
+	return admit(package, name, NULL) ? put_link(package, name, path, err) : 0;
 }
 
-/* Merges the snapshot and the directory by name, so that the same files give the same parts. */
-static int put_all(struct package *package, struct provision_files *files, struct error *err)
+/* Merges the snapshot and the directory by name. */
+static int put_all(struct package *package, struct error *err)
 {
 	const struct directory *directory = &package->directory;
 	const struct code_snapshot *code = package->code;
@@ -212,38 +182,58 @@ static int put_all(struct package *package, struct provision_files *files, struc
 	for (size_t i = 0, k = 0; status == 0 && (i < directory->count || k < code->count);) {
 		if (k == code->count || (i < directory->count &&
 					 strcmp(directory->names[i], code->files[k].name) < 0)) {
-			status = put(package, i++, files, err);
+			status = put(package, i++, err);
 			continue;
 		}
-		if (!code->files[k].is_output)
+		if (!code->files[k].is_output &&
+		    !directory_has(&package->inputs->names, code->files[k].name))
 			put_content(package, &code->files[k]);
 		k++;
 	}
 	return status;
 }
 
+/* The token makes the archive differ from those of other runs. */
+static int add_archive(struct package *package, struct error *err)
+{
+	struct provision_files *files = package->out;
+	const struct buf *paths = &package->inputs->paths;
+	char paths_name[] = SNAPSHOT_PATHS, token_name[] = ".dstrain-run";
+	uint64_t token;
+
+	if (random_bytes(&token, sizeof(token), err) < 0)
+		return -1;
+	snapshot_put(&package->archive,
+		     &(struct snapshot_entry){ token_name, SNAPSHOT_FILE, &token, sizeof(token) });
+	snapshot_put(&package->archive, &(struct snapshot_entry){ paths_name, SNAPSHOT_FILE,
+								  buf_text(paths), paths->length });
+	provision_add_part(files, package->path, &package->archive);
+	return 0;
+}
+
 int provision_add_directory(struct provision_files *files, const char *path, const char *needed,
 			    const struct code_snapshot *code, struct error *err)
 {
-	struct package package = { .path = path, .code = code, .out = files, .part_count = 1 };
+	char root[] = "/";
+	const struct program_inputs none = { .directory = root };
+	struct package package = { .path = path,
+				   .code = code,
+				   .out = files,
+				   .inputs = files->inputs ? files->inputs : &none };
 	SCOPED_FREE char *script = needed ? path_join(path, needed) : NULL;
-	int status = directory_list(&package.directory, path,
-				    script && file_exists(script) ? needed : NULL, NULL, err);
+	int status = directory_list_except(&package.directory, path,
+					   script && file_exists(script) ? needed : NULL,
+					   &package.inputs->names, err);
 
 	if (status == 0) {
 		measure(&package);
 		status = check_size(&package, err);
 	}
-	while (package.small_bytes / package.part_count > PART_BYTES &&
-	       package.part_count < MOST_PARTS)
-		package.part_count *= 2;
 	if (status == 0)
-		status = put_all(&package, files, err);
-	for (size_t i = 0; i < MOST_PARTS; i++) {
-		if (status == 0 && package.parts[i].length)
-			provision_add_part(files, path, &package.parts[i]);
-		buf_release(&package.parts[i]);
-	}
+		status = put_all(&package, err);
+	if (status == 0)
+		status = add_archive(&package, err);
+	buf_release(&package.archive);
 	directory_release(&package.directory);
 	free(package.about);
 	return status;

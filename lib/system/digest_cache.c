@@ -24,6 +24,23 @@ enum { CACHED_BYTES = 1 << 20, SLOW_BYTES = 1 << 29, ENTRY_BYTES = 256, NANO = 1
 /* Timestamp granularity: one kernel tick, or up to 2 s on file systems without fractions. */
 static const double fine_tick_s = 0.011, coarse_tick_s = 2;
 
+void file_stamp_add(struct file_stamp *stamp, struct digest *sum, const char *name,
+		    const struct file_stamp *file)
+{
+	digest_add(sum, name, strlen(name) + 1);
+	digest_add(sum, file, sizeof(*file));
+	stamp->bytes += file->bytes;
+	stamp->ctime_ns = file->ctime_ns > stamp->ctime_ns ? file->ctime_ns : stamp->ctime_ns;
+}
+
+void file_stamp_end(struct file_stamp *stamp, struct digest *sum)
+{
+	char hex[DIGEST_HEX];
+
+	digest_end(sum, hex);
+	sscanf(hex, "%15" SCNx64, &stamp->mtime_ns);
+}
+
 /* Adding, removing, renaming or writing a file changes the checksum that takes the place of the
  * folder's mtime. */
 static int stamp_folder(struct file_stamp *out, const char *path, const struct stat *about,
@@ -32,20 +49,13 @@ static int stamp_folder(struct file_stamp *out, const char *path, const struct s
 	struct file_stamp stamp = { .device = about->st_dev, .inode = about->st_ino }, file = { 0 };
 	struct digest *digest = digest_begin();
 	struct folder folder = { 0 };
-	char hex[DIGEST_HEX];
 	int status = folder_list(&folder, path, err);
 
 	for (size_t i = 0; i < folder.count && status == 0; i++) {
-		const char *name = folder.paths[i] + folder.root_length;
-
 		status = file_stamp_read(&file, folder.paths[i], err);
-		digest_add(digest, name, strlen(name) + 1);
-		digest_add(digest, &file, sizeof(file));
-		stamp.bytes += file.bytes;
-		stamp.ctime_ns = file.ctime_ns > stamp.ctime_ns ? file.ctime_ns : stamp.ctime_ns;
+		file_stamp_add(&stamp, digest, folder.paths[i] + folder.root_length, &file);
 	}
-	digest_end(digest, hex);
-	sscanf(hex, "%15" SCNx64, &stamp.mtime_ns);
+	file_stamp_end(&stamp, digest);
 	folder_release(&folder);
 	if (status == 0)
 		*out = stamp;
@@ -102,7 +112,7 @@ static char *entry_key(const struct file_stamp *stamp)
 			 stamp->ctime_ns);
 }
 
-static bool entry_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
+bool digest_cache_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
 {
 	SCOPED_FREE char *path = entry_path(stamp);
 	SCOPED_FREE char *key = entry_key(stamp);
@@ -118,7 +128,7 @@ static bool entry_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
 }
 
 /* Failure only costs time later. */
-static void entry_write(const char hex[DIGEST_HEX], const struct file_stamp *stamp)
+void digest_cache_write(const char hex[DIGEST_HEX], const struct file_stamp *stamp)
 {
 	SCOPED_FREE char *path = entry_path(stamp), *key = entry_key(stamp);
 	SCOPED_FREE char *entry = xasprintf("%s%s", key, hex);
@@ -156,7 +166,7 @@ int digest_cached(char hex[DIGEST_HEX], struct file_stamp *stamp, const char *pa
 
 	if (file_stamp_read(stamp, path, err) < 0)
 		return -1;
-	if (entry_read(hex, stamp))
+	if (digest_cache_read(hex, stamp))
 		return 0;
 	if (stamp->bytes >= SLOW_BYTES)
 		log_info("computing the checksum of '%s', which is new or has changed", path);
@@ -168,6 +178,6 @@ int digest_cached(char hex[DIGEST_HEX], struct file_stamp *stamp, const char *pa
 		return error_set(
 			err, "'%s' changed while it was being read; wait until it is fully written",
 			path);
-	entry_write(hex, stamp);
+	digest_cache_write(hex, stamp);
 	return 0;
 }

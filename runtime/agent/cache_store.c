@@ -19,6 +19,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/block.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -124,6 +125,7 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	file->path = xasprintf("%s/data/%s", store->directory, file->digest);
 	file->partial_path = xasprintf("%s.part", file->path);
 	file->bytes = json_get_count(entry, "bytes", 0);
+	file->dated = json_get_bool(entry, "dated", false);
 	file->partial = -1;
 	cache_lease_add(file->digest);
 	record = record_path(store, file->origin, file->digest);
@@ -176,7 +178,8 @@ static bool find_complete(struct store_file *file)
 {
 	struct stat about;
 
-	file->complete = stat(file->path, &about) == 0 && (uint64_t)about.st_size == file->bytes;
+	file->complete = stat(file->path, &about) == 0 && (uint64_t)about.st_size == file->bytes &&
+			 (!file->dated || about.st_mtime == snapshot_time(file->digest));
 	if (file->complete)
 		file->held = file->bytes;
 	return file->complete;
@@ -358,6 +361,16 @@ int store_file_append(struct store_file *file, const void *bytes, size_t length,
 	return 0;
 }
 
+static int publish(const struct store_file *file)
+{
+	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
+					  { .tv_sec = snapshot_time(file->digest) } };
+
+	if (rename(file->partial_path, file->path) < 0)
+		return -1;
+	return file->dated ? utimensat(AT_FDCWD, file->path, times, 0) : 0;
+}
+
 int store_file_verify(struct store_file *file, struct error *err)
 {
 	char digest[DIGEST_HEX];
@@ -371,7 +384,7 @@ int store_file_verify(struct store_file *file, struct error *err)
 		discard(file);
 		return 0;
 	}
-	if (!file->complete && rename(file->partial_path, file->path) < 0 && !find_complete(file))
+	if (!file->complete && publish(file) < 0 && !find_complete(file))
 		return fail_to_write(file, err);
 	file->complete = true;
 	unclaim(file);

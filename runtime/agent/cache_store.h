@@ -24,6 +24,7 @@ struct store_file {
 	uint64_t bytes;
 	_Atomic uint64_t held; /* bytes received so far; read by other threads */
 	bool complete;
+	bool dated; /* programs may write to it, so it counts only while it has its snapshot_time */
 	struct digest *sum; /* running digest, if this claim wrote all held bytes; else NULL */
 	atomic_int partial; /* descriptor of the partial file, if this process locked it; or -1 */
 	/* While another process writes the file: its modification time, and when that changed. */
@@ -36,8 +37,8 @@ struct cache_store {
 	size_t count;
 };
 
-/* `files` is a list of {digest, origin, bytes}. Records their origins, and removes partial files
- * that were abandoned long ago. */
+/* `files` is a list of {digest, origin, bytes, dated}. Records their origins, and removes partial
+ * files that were abandoned long ago. */
 int cache_store_open(struct cache_store *store, const char *directory, const struct json *files,
 		     struct error *err);
 /* Locks the missing files that no other process is writing. Fails if such a process hangs. */

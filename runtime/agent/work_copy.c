@@ -4,10 +4,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -32,10 +35,24 @@
 #define START	  "."
 #define RESTORED  ".dstrain-restored" /* exists until the first update */
 
+enum {
+	DATED_BYTES = 1 << 20,	/* larger files, like all inputs, are compared by snapshot_time */
+	COPIED_BYTES = 1 << 30, /* of large inputs; the others become hard links into the cache */
+};
+
 struct update {
 	const struct control_plan *plan;
 	const char *copy;
 	struct checksums before, after;
+	uint64_t copied;
+};
+
+/* A file to install. */
+struct sent {
+	struct snapshot_entry entry;
+	char digest[DIGEST_HEX];
+	bool is_input;
+	const char *cached; /* has the bytes of a large input; or NULL */
 };
 
 /* Returns the name under which this worker prepares a file: on some network file systems, another
@@ -65,8 +82,8 @@ static int make_link(const char *path, const struct snapshot_entry *entry, struc
 	if (target[0] == '/' && !file_exists(target))
 		return error_set(err,
 				 "'%s' in the program's directory is a symbolic link to '%s', "
-				 "which does not exist on this host; copy the target to the "
-				 "host, or add '%s' to .gitignore",
+				 "which does not exist on this host; add '%s' to the recipe key "
+				 "inputs to send its files, or to .dstrainignore",
 				 entry->name, target, entry->name);
 	return 0;
 }
@@ -81,107 +98,154 @@ static void distinguish_time(int fd, const char *replaced)
 							{ .tv_sec = was.st_mtime + 1 } });
 }
 
-static int make_file(const char *temporary, const char *path, const struct snapshot_entry *entry,
+static int fill(int fd, const struct sent *sent)
+{
+	int from = sent->cached ? open(sent->cached, O_RDONLY | O_CLOEXEC) : -1;
+	ssize_t copied = from < 0 ? -1 : ioctl(fd, FICLONE, from) != 0;
+
+	if (!sent->cached)
+		return file_write_all(fd, sent->entry.bytes, sent->entry.length);
+	while (copied > 0)
+		copied = sendfile(fd, from, NULL, COPIED_BYTES);
+	file_close(&from);
+	return (int)copied;
+}
+
+static int make_file(const char *temporary, const char *path, const struct sent *sent,
 		     struct error *err)
 {
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-		      entry->kind == SNAPSHOT_PROGRAM ? 0700 : 0600);
+		      sent->entry.kind == SNAPSHOT_PROGRAM ? 0700 : 0600);
 	int status = 0;
 
-	if (fd < 0 || file_write_all(fd, entry->bytes, entry->length) < 0)
+	if (fd < 0 || fill(fd, sent) < 0)
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	else if (sent->is_input || sent->entry.length >= DATED_BYTES)
+		futimens(fd,
+			 (const struct timespec[]){ { .tv_nsec = UTIME_OMIT },
+						    { .tv_sec = snapshot_time(sent->digest) } });
 	else
 		distinguish_time(fd, path);
 	file_close(&fd);
 	return status;
 }
 
-static int write_entry(const struct update *update, const char *path,
-		       const struct snapshot_entry *entry, struct error *err)
+/* A write through a hard link changes the cached file's time, so the next run replaces the file. */
+static bool share(struct update *update, const struct sent *sent, const char *temporary)
+{
+	if (update->copied + sent->entry.length > COPIED_BYTES)
+		return link(sent->cached, temporary) == 0;
+	update->copied += sent->entry.length;
+	return false;
+}
+
+static int write_entry(struct update *update, const char *path, const struct sent *sent,
+		       struct error *err)
 {
 	SCOPED_FREE char *temporary = temporary_path(update);
-	int status;
+	int status = 0;
 
 	unlink(temporary);
-	status = entry->kind == SNAPSHOT_LINK ? make_link(temporary, entry, err)
-					      : make_file(temporary, path, entry, err);
+	if (sent->entry.kind == SNAPSHOT_LINK)
+		status = make_link(temporary, &sent->entry, err);
+	else if (!sent->cached || !share(update, sent, temporary))
+		status = make_file(temporary, path, sent, err);
 	if (status == 0)
 		status = move_into_place(temporary, path, err);
 	unlink(temporary);
 	return status;
 }
 
-/* Hashes the content of a file, or the target of a symbolic link. "": it is neither. */
-static void digest_entry(char digest[DIGEST_HEX], const char *path)
+/* True if a file, or the target of a symbolic link, is as it was installed with this digest. */
+static bool is_unchanged(const char *path, const char *digest)
 {
-	char target[4096];
-	ssize_t length = readlink(path, target, sizeof(target));
+	char target[4096], found[DIGEST_HEX] = "";
 	struct error ignored;
-	uint64_t bytes;
-
-	if (length >= 0)
-		digest_bytes(digest, target, (size_t)length);
-	else if (file_size(&bytes, path, &ignored) < 0 || digest_file(digest, path, &ignored) < 0)
-		digest[0] = '\0';
-}
-
-static int install(struct update *update, const struct snapshot_entry *entry, struct error *err)
-{
-	const char *installed = checksums_find(&update->before, entry->name);
-	char *path = path_join(update->copy, entry->name), sent[DIGEST_HEX], found[DIGEST_HEX];
 	struct stat about;
-	int status = 0;
+	ssize_t length;
 
-	digest_bytes(sent, entry->bytes, entry->length);
-	digest_entry(found, path);
-	if (strcmp(found, sent) != 0) {
-		if (lstat(path, &about) < 0 || snapshot_is_source(entry->name) ||
-		    (installed && strcmp(found, installed) == 0))
-			status = write_entry(update, path, entry, err);
-		else if (!installed || strcmp(sent, installed) != 0)
-			log_warn("not replacing '%s' with your newer version, because the training "
-				 "program modified this host's copy",
-				 path);
-	}
-	checksums_add(&update->after, entry->name, sent);
-	free(path);
-	return status;
+	if (!digest || lstat(path, &about) < 0)
+		return false;
+	if (S_ISREG(about.st_mode) && about.st_mtime == snapshot_time(digest))
+		return true;
+	if (S_ISREG(about.st_mode) && about.st_size < DATED_BYTES)
+		digest_file(found, path, &ignored);
+	else if ((length = readlink(path, target, sizeof(target))) >= 0)
+		digest_bytes(found, target, (size_t)length);
+	return strcmp(found, digest) == 0;
 }
 
-/* Installs the entries of a part. */
-static int install_part(struct update *update, const struct buf *part, struct error *err)
+/* In a new copy, existing files are restored outputs. */
+static int install(struct update *update, const struct sent *sent, struct error *err)
 {
-	struct wire wire = wire_reader(part->data, part->length);
-	struct snapshot_entry entry;
-	int status = 0;
+	const char *name = sent->entry.name, *installed = checksums_find(&update->before, name);
+	SCOPED_FREE char *path = path_join(update->copy, name);
+	struct stat about;
 
-	while (status == 0 && (status = snapshot_next(&wire, &entry, err)) > 0) {
-		status = install(update, &entry, err);
-		free(entry.name);
+	checksums_add(&update->after, name, sent->digest);
+	if (is_unchanged(path, sent->digest))
+		return 0;
+	if (lstat(path, &about) < 0 || snapshot_is_source(name) || is_unchanged(path, installed))
+		return write_entry(update, path, sent, err);
+	if (installed ? strcmp(sent->digest, installed) != 0 : update->before.count > 0)
+		log_warn("not replacing '%s' with your newer version, because the training "
+			 "program modified this host's copy",
+			 path);
+	return 0;
+}
+
+/* Small inputs are not hashed again: the part's digest and the name identify each of them. */
+static int install_part(struct update *update, const char *cached, bool is_input, struct error *err)
+{
+	SCOPED_BUF struct buf part = { 0 };
+	int status = file_read(&part, cached, SIZE_MAX / 2, err);
+	struct wire wire = wire_reader(part.data, part.length);
+	struct sent sent = { .is_input = is_input };
+
+	while (status == 0 && (status = snapshot_next(&wire, &sent.entry, err)) > 0) {
+		SCOPED_FREE char *identity = path_join(path_base(cached), sent.entry.name);
+
+		if (is_input)
+			digest_bytes(sent.digest, identity, strlen(identity));
+		else
+			digest_bytes(sent.digest, sent.entry.bytes, sent.entry.length);
+		status = install(update, &sent, err);
+		free(sent.entry.name);
 	}
 	return status;
 }
 
 /* `name` is "" for a part. A large file arrives by itself, without its mode. */
-static int install_sent(struct update *update, const char *name, const char *digest,
-			struct error *err)
+static int install_input(struct update *update, char *name, const char *cached, struct error *err)
 {
-	SCOPED_FREE char *cached = xasprintf("%s/data/%s", update->plan->cache_dir, digest);
-	struct snapshot_entry entry = { .kind = SNAPSHOT_PROGRAM };
-	SCOPED_BUF struct buf content = { 0 };
-	int status;
+	struct sent sent = { .entry = { .name = name, .kind = SNAPSHOT_PROGRAM },
+			     .is_input = true,
+			     .cached = cached };
+	struct stat about;
 
-	if (cache_check(cached, digest, err) < 0 ||
-	    file_read(&content, cached, SIZE_MAX / 2, err) < 0)
+	snprintf(sent.digest, sizeof(sent.digest), "%s", path_base(cached));
+	if (stat(cached, &about) < 0 || about.st_mtime != snapshot_time(sent.digest))
+		return error_set(
+			err,
+			"cached input '%s' has been modified or removed; run again to upload it",
+			cached);
+	sent.entry.length = (size_t)about.st_size;
+	return *name ? install(update, &sent, err) : install_part(update, cached, true, err);
+}
+
+/* Skips the plan's other files. */
+static int install_sent(struct update *update, uint32_t i, const char *directory, struct error *err)
+{
+	const struct control_plan *plan = update->plan;
+	SCOPED_FREE char *cached = xasprintf("%s/data/%s", plan->cache_dir, plan->digests[i]);
+
+	if (strncmp(plan->paths[i], SNAPSHOT_INPUT, strlen(SNAPSHOT_INPUT)) == 0)
+		return install_input(update, plan->paths[i] + strlen(SNAPSHOT_INPUT), cached, err);
+	if (strcmp(plan->paths[i], directory) != 0)
+		return 0;
+	if (cache_check(cached, plan->digests[i], err) < 0)
 		return -1;
-	if (!*name)
-		return install_part(update, &content, err);
-	entry.name = xstrdup(name);
-	entry.bytes = content.data;
-	entry.length = content.length;
-	status = install(update, &entry, err);
-	free(entry.name);
-	return status;
+	return install_part(update, cached, false, err);
 }
 
 /* Removes the files that are no longer sent, unless the program has changed them. */
@@ -189,40 +253,22 @@ static void remove_obsolete(const struct update *update)
 {
 	for (size_t i = 0; i < update->before.count; i++) {
 		const struct checksum *installed = &update->before.entries[i];
-		char *path = path_join(update->copy, installed->name), found[DIGEST_HEX];
+		SCOPED_FREE char *path = path_join(update->copy, installed->name);
 
-		if (!checksums_find(&update->after, installed->name)) {
-			digest_entry(found, path);
-			if (strcmp(found, installed->digest) == 0)
-				unlink(path);
-		}
-		free(path);
+		if (!checksums_find(&update->after, installed->name) &&
+		    is_unchanged(path, installed->digest))
+			unlink(path);
 	}
-}
-
-/* Sent parts of the directory have its path, large files in it their own: "" or the name within it.
- * NULL: another file. */
-static const char *name_within(const char *directory, const char *path)
-{
-	size_t length = strlen(directory);
-
-	if (strncmp(path, directory, length) != 0)
-		return NULL;
-	return path[length] == '/' ? path + length + 1 : path[length] ? NULL : "";
 }
 
 static int install_all(struct update *update, const char *directory, const char *list_path,
 		       struct error *err)
 {
-	const struct control_plan *plan = update->plan;
 	SCOPED_FREE char *temporary = temporary_path(update);
 
-	for (uint32_t i = 0; i < plan->files; i++) {
-		const char *name = name_within(directory, plan->paths[i]);
-
-		if (name && install_sent(update, name, plan->digests[i], err) < 0)
+	for (uint32_t i = 0; i < update->plan->files; i++)
+		if (install_sent(update, i, directory, err) < 0)
 			return -1;
-	}
 	if (checksums_write(&update->after, temporary, err) < 0)
 		return -1;
 	remove_obsolete(update);
@@ -319,13 +365,9 @@ void work_copy_omit_installed(struct output_files *files, const char *copy)
 	checksums_read(&installed, list_path, &ignored);
 	for (size_t i = 0; i < files->count; i++) {
 		const char *sent = checksums_find(&installed, files->entries[i].name);
-		char *path = path_join(copy, files->entries[i].name), found[DIGEST_HEX];
+		char *path = path_join(copy, files->entries[i].name);
 
-		if (sent && !(files->entries[i].flags & OUTPUT_LINK))
-			digest_entry(found, path);
-		else
-			found[0] = '\0';
-		if (sent && strcmp(found, sent) == 0)
+		if (is_unchanged(path, sent))
 			free(files->entries[i].name);
 		else
 			files->entries[kept++] = files->entries[i];
@@ -335,9 +377,42 @@ void work_copy_omit_installed(struct output_files *files, const char *copy)
 	checksums_release(&installed);
 }
 
+/* A path may follow an option, a key or a separator, as in data.dirs=[/a,/b]. Caller frees. */
+static char *map_word(const char *word, const struct buf *paths, const char *copy)
+{
+	struct buf mapped = { 0 };
+
+	for (const char *at = word; *at;) {
+		bool starts = at == word || strchr("=,:[{(<> \t\n'\"", at[-1]);
+		SCOPED_FREE char *name = starts ? snapshot_map_path(paths, at, &at) : NULL;
+
+		if (name)
+			buf_addf(&mapped, "%s%s%s", copy, *name ? "/" : "", name);
+		else
+			buf_add(&mapped, at++, 1);
+	}
+	return buf_take(&mapped);
+}
+
+static int map_command(struct opt_texts *command, const char *copy, struct error *err)
+{
+	SCOPED_FREE char *path = path_join(copy, SNAPSHOT_PATHS);
+	SCOPED_BUF struct buf paths = { 0 };
+
+	if (file_exists(path) && file_read(&paths, path, SIZE_MAX / 2, err) < 0)
+		return -1;
+	for (size_t i = 0; i < command->count; i++) {
+		char *mapped = map_word(command->values[i], &paths, copy);
+
+		free(command->values[i]);
+		command->values[i] = mapped;
+	}
+	return 0;
+}
+
 int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err)
 {
-	char *directory, *copy;
+	SCOPED_FREE char *directory = NULL, *copy = NULL;
 
 	if (!plan->cache_dir[0]) {
 		job->snapshot = plan->work[0] ? plan->work : NULL;
@@ -347,10 +422,8 @@ int work_copy_map(const struct control_plan *plan, struct job *job, struct error
 	if (!directory)
 		return 0;
 	copy = work_copy_update(plan, directory, err);
-	free(directory);
 	if (!copy)
 		return -1;
 	job_set_directory(job, copy);
-	free(copy);
-	return 0;
+	return map_command(&job->launch.command, copy, err);
 }

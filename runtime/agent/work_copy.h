@@ -9,8 +9,9 @@ struct output_files;
 
 /*
  * Creates or updates the copy of `directory` from the files that provision_add_directory has sent.
- * An update keeps the files that the program wrote or changed, except source files that were sent.
- * All workers and resumes of the run share the copy. Returns its path, which the caller frees.
+ * It includes the inputs. An update keeps the files that the program wrote or changed, except
+ * source files that were sent. All workers and resumes of the run share the copy. Returns its path,
+ * which the caller frees.
  */
 char *work_copy_update(const struct control_plan *plan, const char *directory, struct error *err);
 
@@ -20,7 +21,7 @@ int work_copy_create(const char *copy, struct error *err);
 void work_copy_omit_installed(struct output_files *files, const char *copy);
 
 /* Points the job's script or command at its copy or, on the orchestrator's machine, its snapshot.
- */
+ * In a copy, the command's paths to inputs are replaced, too. */
 int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err);
 
 #endif

@@ -57,6 +57,7 @@ struct job_params {
 	size_t patience;  /* evaluations without improvement before stopping; 0: never stop */
 	double timeout_s; /* timeout of a single wait for another rank */
 	char *port;	  /* "0", "40000" or "40000-40100" */
+	struct opt_texts inputs;  /* further files to send with the program's directory */
 	struct opt_texts outputs; /* the program's files to collect, relative to its directory */
 	double outputs_s;	  /* interval of collecting them; 0: only at the end */
 	double stall_s;	     /* time without progress after which a script's run fails; 0: none */

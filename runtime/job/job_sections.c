@@ -32,6 +32,9 @@ static const struct opt trained_options[] = {
 };
 
 static const struct opt output_options[] = {
+	{ "inputs", OPT_TEXTS, ROW(inputs), "",
+	  "further files and directories that the program reads, to send to the hosts and cache "
+	  "there" },
 	{ "outputs", OPT_TEXTS, ROW(outputs), "",
 	  "files and directories that the program writes, to copy to the run directory and restore "
 	  "before a restart" },

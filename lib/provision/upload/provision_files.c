@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload_sources.h"
 #include "lib/rundir/inputs.h"
@@ -72,6 +73,41 @@ void provision_add_part(struct provision_files *files, const char *path, struct 
 	digest_bytes(file.digest, part->data, part->length);
 	*part = (struct buf){ 0 };
 	push(files, &file);
+}
+
+int provision_add_large(struct provision_files *files, const char *path, const char *name,
+			struct error *err)
+{
+	struct provision_file file = { 0 };
+	struct file_stamp stamp;
+
+	if (digest_cached(file.digest, &stamp, path, err) < 0)
+		return -1;
+	file.path = xstrdup(path);
+	file.input = xasprintf(SNAPSHOT_INPUT "%s", name);
+	file.bytes = stamp.bytes;
+	push(files, &file);
+	return 0;
+}
+
+int provision_add_pack(struct provision_files *files, const char *path, struct pack *pack,
+		       struct error *err)
+{
+	struct provision_file file = { .bytes = pack->bytes, .pack = *pack };
+
+	if (pack_digest_cached(file.digest, pack, err) < 0)
+		return -1;
+	file.path = xstrdup(path);
+	file.input = xstrdup(SNAPSHOT_INPUT);
+	*pack = (struct pack){ 0 };
+	push(files, &file);
+	return 0;
+}
+
+void provision_list(struct provision_files *files, const char *name, enum secrecy secrecy)
+{
+	files->listed = xgrow(files->listed, files->listed_count, sizeof(*files->listed));
+	files->listed[files->listed_count++] = (struct listed_file){ xstrdup(name), secrecy };
 }
 
 /* Hosts get the program without debug information. */
@@ -176,7 +212,9 @@ void provision_files_release(struct provision_files *files)
 {
 	for (size_t i = 0; i < files->count; i++) {
 		free(files->entries[i].path);
+		free(files->entries[i].input);
 		buf_release(&files->entries[i].content);
+		pack_release(&files->entries[i].pack);
 		cache_file_close(files->entries[i].prepared);
 	}
 	free(files->entries);

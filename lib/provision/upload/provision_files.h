@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/provision/environment/environment.h"
+#include "lib/provision/upload/pack.h"
 #include "lib/provision/upload/secrecy.h"
 
 struct cache_file;
@@ -16,6 +17,7 @@ struct error;
 struct host_sessions;
 struct input_file;
 struct links;
+struct program_inputs;
 struct upload_sources;
 
 /* A file that workers need. */
@@ -28,12 +30,15 @@ struct provision_file {
 	/* If not NULL, sent instead of the file; `digest` and `bytes` then describe it. Owned. */
 	struct cache_file *prepared;
 	char local_digest[65]; /* of the file at `path`, if it is a recorded input */
+	struct pack pack;      /* if not empty, sent instead of the file */
+	char *input; /* the path in workers' plans (SNAPSHOT_INPUT), if it is a program's input */
 };
 
 /* Returns the path from which the bytes for the hosts are read. */
 const char *provision_file_source(const struct provision_file *file);
 
-/* A file in the program's directory. It is sent unless secrecy_withholds it. */
+/* A file in the program's directory, or an input that may be secret. It is sent unless
+ * secrecy_withholds it. */
 struct listed_file {
 	char *name; /* relative to the directory */
 	enum secrecy secrecy;
@@ -54,7 +59,8 @@ struct provision_files {
 	struct workdir workdir;
 	struct environment environment;
 	struct secret_files secrets;
-	struct listed_file *listed; /* set by provision_add_directory; sorted by name */
+	const struct program_inputs *inputs; /* borrowed, may be NULL */
+	struct listed_file *listed;
 	size_t listed_count;
 	struct upload_sources *sources;
 	int pins; /* descriptor that holds the locks of provision_is_pinned, if positive */
@@ -77,6 +83,13 @@ int provision_add_input(struct provision_files *files, const struct input_file *
 			struct cache_file *prepared, struct error *err);
 /* Adds a part of the directory `path`; takes ownership of its bytes. */
 void provision_add_part(struct provision_files *files, const char *path, struct buf *part);
+/* Add a program's inputs: a large file under a name, or small files that `path` selects. Takes
+ * ownership of the pack. */
+int provision_add_large(struct provision_files *files, const char *path, const char *name,
+			struct error *err);
+int provision_add_pack(struct provision_files *files, const char *path, struct pack *pack,
+		       struct error *err);
+void provision_list(struct provision_files *files, const char *name, enum secrecy secrecy);
 
 bool provision_has_directory(const struct provision_files *files);
 /* True if a process on this machine has collected a file with this digest, or if that cannot be

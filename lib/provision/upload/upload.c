@@ -139,6 +139,7 @@ static struct json *files_new(const struct provision_files *files)
 		json_add_text(entry, "digest", files->entries[i].digest);
 		json_add_text(entry, "origin", origin);
 		json_add_count(entry, "bytes", files->entries[i].bytes);
+		json_add_bool(entry, "dated", files->entries[i].input != NULL);
 		json_add(list, NULL, entry);
 	}
 	return list;
@@ -307,7 +308,10 @@ static void find_changed(struct rounds *rounds)
 
 		if (file->content.length)
 			continue;
-		digest_prefix(digest, provision_file_source(file), file->bytes, &ignored);
+		if (file->pack.count)
+			pack_digest(digest, &file->pack, &ignored);
+		else
+			digest_prefix(digest, provision_file_source(file), file->bytes, &ignored);
 		if (strcmp(digest, file->digest) != 0)
 			rounds->changed = file;
 	}

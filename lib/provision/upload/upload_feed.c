@@ -75,6 +75,8 @@ static int read_block(struct upload_feed *feed, const struct block *block, char 
 		memcpy(bytes, file->content.data + block->offset, block->length);
 		return 0;
 	}
+	if (file->pack.count)
+		return pack_read(&file->pack, block->offset, bytes, block->length, err);
 	if (feed->fd < 0)
 		feed->fd = open(provision_file_source(file), O_RDONLY | O_CLOEXEC);
 	got = feed->fd < 0 ? -1 : pread(feed->fd, bytes, block->length, (off_t)block->offset);

@@ -37,7 +37,7 @@ static bool is_prefix(struct upload_versions *versions, size_t index, uint64_t b
 	struct error ignored;
 	bool equal;
 
-	if (file->content.length || bytes >= file->bytes)
+	if (file->content.length || file->pack.count || bytes >= file->bytes)
 		return false;
 	key = xasprintf("%zu %llu", index, (unsigned long long)bytes);
 	pthread_mutex_lock(&versions->lock);

@@ -1,0 +1,146 @@
+/* Points out files that a program refers to and that exist here, but that hosts do not receive. */
+#define _GNU_SOURCE /* strcasestr */
+#include "cmd/train/train_unsent.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/recipe/job_load.h"
+#include "cmd/train/summary.h"
+#include "cmd/train/train.h"
+#include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/base/scoped.h"
+#include "lib/base/shell.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+
+/* A hidden file, such as .gitkeep, does not make its directory count as sent. */
+static bool is_sent(const struct train *train, const char *path)
+{
+	SCOPED_FREE char *name = program_inputs_name(&train->program_inputs, path);
+
+	for (size_t i = 0; i < train->files.listed_count; i++) {
+		const struct listed_file *file = &train->files.listed[i];
+		const char *below = path_below(name, file->name);
+
+		if (path_below(file->name, name)) /* the file itself, or a link above it */
+			return !secrecy_withholds(file->secrecy);
+		if (below && path_base(below)[0] != '.')
+			return true;
+	}
+	return directory_covers(&train->program_inputs.names, name);
+}
+
+static bool is_system(const char *path)
+{
+	static const char *const directories[] = { "/bin",  "/dev",  "/etc", "/lib", "/lib64",
+						   "/proc", "/sbin", "/sys", "/usr" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(directories); i++)
+		if (path_below(directories[i], path))
+			return true;
+	return strcmp(path, "/tmp") == 0 || path_has_suffix(path, "/bin/python") ||
+	       strstr(path, "/bin/python3");
+}
+
+/* Undoes what a host makes of a path. Caller frees. */
+static char *path_here(const struct train *train, const char *text)
+{
+	const char *work = strstr(text, "/dstrain/work/"), *name;
+
+	if (!work)
+		return path_expand(text);
+	work += strlen("/dstrain/work/");
+	name = path_below(train->files.workdir.id, work);
+	if (!name)
+		return path_join("..", work);
+	return xstrdup(path_below(SNAPSHOT_OUTSIDE, name) ? name + strlen(SNAPSHOT_OUTSIDE) : name);
+}
+
+/* Returns the advice if the text is the path of such a file, or NULL. Caller frees. */
+static char *advise(const struct train *train, const char *text, size_t length)
+{
+	const char *directory = train->program_inputs.directory;
+	SCOPED_FREE char *word = xstrndup(text, length), *given = path_here(train, word);
+	SCOPED_FREE char *path = path_resolve(directory, given);
+	const char *shown = path_below(directory, path) ? path_below(directory, path) : given;
+	SCOPED_FREE char *setting = xasprintf("inputs=%s", shown);
+
+	if (!file_exists(path) || path_below(path, directory) || is_system(path) ||
+	    is_sent(train, path))
+		return NULL;
+	return xasprintf(
+		"'%s' exists on this machine but is not sent to the hosts; to send it, %s%s", shown,
+		train->program_inputs.count ? "add it to inputs" : "pass --set ",
+		train->program_inputs.count ? "" : shell_quote(setting).text);
+}
+
+void train_unsent_log(const struct train *train)
+{
+	const struct opt_texts *command = &train->load->job.launch.command;
+
+	for (size_t i = 1; i < command->count; i++) {
+		const char *word = command->values[i], *equals = strrchr(word, '=');
+		const char *value = equals ? equals + 1 : word;
+		SCOPED_FREE char *advice = advise(train, value, strlen(value));
+
+		if (advice)
+			log_info("%s", advice);
+	}
+}
+
+static bool reports_missing(const char *line)
+{
+	static const char *const phrases[] = { "no such file", "not found", "NotFound",
+					       "not exist",    "n't exist", "not find",
+					       "n't find",     "to find",   "not open",
+					       "n't open",     "to open",   "not a valid",
+					       "missing" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(phrases); i++)
+		if (strcasestr(line, phrases[i]))
+			return true;
+	return false;
+}
+
+/* Tries quoted texts, then words. A bare word without a dot or slash must precede a colon, as in
+ * the messages of shell tools. Caller frees. */
+static char *search_line(const struct train *train, const char *line)
+{
+	static const char separators[] = " \t'\"`:,;=()[]";
+	char *advice = NULL;
+
+	for (const char *at = line; !advice && (at = strpbrk(at, "'\"`")); at++)
+		advice = advise(train, at + 1, strcspn(at + 1, "'\"`"));
+	for (const char *at = line; !advice && *(at += strspn(at, separators));) {
+		size_t length = strcspn(at, separators);
+		size_t word = length - (at[length - 1] == '.'); /* without a full stop */
+
+		if (strcspn(at, "./") < word || at[length] == ':')
+			advice = advise(train, at, word);
+		at += length;
+	}
+	return advice;
+}
+
+void train_unsent_explain(const struct train *train, struct summary *summary, struct error *room)
+{
+	SCOPED_FREE char *text = NULL, *advice = NULL;
+	char *rest;
+
+	if (summary->end != SUPERVISE_FAILED && summary->end != SUPERVISE_LOST)
+		return;
+	if (!train->files.inputs || !summary->why)
+		return;
+	rest = text =
+		xasprintf("%s\n%s", summary->why->text, summary->report ? summary->report : "");
+	for (const char *line; !advice && (line = strsep(&rest, "\n"));)
+		advice = reports_missing(line) ? search_line(train, line) : NULL;
+	if (!advice)
+		return;
+	error_set(room, "%.600s; %s", summary->why->text, advice);
+	room->kind = summary->why->kind;
+	summary->why = room;
+}
