@@ -147,7 +147,7 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	assert_no_password
 }
 
-@test "a build on this machine sees the locked packages that its settings ask for" {
+@test "a build, here or on a host, sees the locked packages that its settings ask for" {
 	printf 'alpha==1.0\nkernels\n' >program/requirements.txt
 	grep -v 'h2:' hosts.yaml >first.yaml
 	for setting in 'no-build-isolation-package = ["Kernels"]' \
@@ -157,6 +157,10 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 		assert_output --partial "fetched kernels 1.0"
 		assert_equal "$(last_lines)" "1.0 - -"
 	done
+	echo "--index-url http://$SHARED/open" >>program/requirements.txt
+	PIP_INDEX_URL='' run -0 launch --hosts first.yaml -- kernels
+	refute_output --partial fetched
+	assert_equal "$(last_lines)" "1.0 - -"
 }
 
 @test "a host with an old uv receives the executable behind this machine's shim" {

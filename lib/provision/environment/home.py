@@ -22,6 +22,7 @@ import sys
 import tempfile
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pylock
 import sources
@@ -149,6 +150,20 @@ def compile_lock(record: dict[str, Any], pins: list[str], work: Path) -> str:
     return tools.redact(tools.run(command, source.parent))
 
 
+def name_index(package: pylock.Package, record: dict[str, Any]) -> pylock.Package:
+    """`uv pip compile` omits a package's index, where match-runtime would look for it."""
+    if package.has("index") or not package.is_indexed:
+        return package
+    url = urlsplit(package.url() or "")
+    text = " ".join([record["build"], *record["indexes"].values()])
+    known = re.findall(rf"{url.scheme}://{re.escape(url.netloc)}(/[^\s\",]*)", text)
+    if not url.netloc or not known:
+        return package
+    path = max(known, key=lambda each: sources.shared_parts(each, url.path))
+    line = f'index = "{url.scheme}://{url.netloc}{path}"'
+    return pylock.Package(package.text.replace("\n", f"\n{line}\n", 1))
+
+
 def add_lock(record: dict[str, Any], program: Path) -> None:
     source, uv = Path(record["source"]), record["uv"]
     record["python"] = choose_python(record)
@@ -167,6 +182,8 @@ def add_lock(record: dict[str, Any], program: Path) -> None:
         raise tools.Failure(f"cannot resolve the packages in '{source}': {error}") from None
     locked = pylock.packages(pylock.with_absolute_paths(lock, source.parent))
     locked = [package for package in locked if package.may_apply(record["python"])]
+    if "match-runtime" in record.get("build", ""):
+        locked = [name_index(package, record) for package in locked]
     record["lock"] = pylock.compose(package for package in locked if not package.directory)
     record["packages"] = [package.label for package in locked]
     record["has_variants"] = variants.applies(record["lock"])
