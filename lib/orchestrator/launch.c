@@ -428,7 +428,8 @@ static int make_plan(struct start *start, struct error *err)
 	plan->paths = xcalloc(files->count, sizeof(*plan->paths));
 	plan->digests = xcalloc(files->count, sizeof(*plan->digests));
 	for (size_t i = 1; i < files->count; i++)
-		plan->paths[i - 1] = files->entries[i].path;
+		plan->paths[i - 1] =
+			files->entries[i].input ? files->entries[i].input : files->entries[i].path;
 	if (launch->bench)
 		plan->bench = *launch->bench;
 	else
