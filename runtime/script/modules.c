@@ -12,6 +12,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/system/cache.h"
+#include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
@@ -35,6 +36,11 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_ddp_fallback.py")
 	EMBED("dstrain/_ddp_view.py")
 	EMBED("dstrain/_entry.py")
+	EMBED("dstrain/_files.py")
+	EMBED("dstrain/_files_hooks.py")
+	EMBED("dstrain/_files_keeper.py")
+	EMBED("dstrain/_files_transfer.py")
+	EMBED("dstrain/_files_watch.py")
 	EMBED("dstrain/_fork_server.py")
 	EMBED("dstrain/_gradients.py")
 	EMBED("dstrain/_group_backend.py")
@@ -118,10 +124,16 @@ void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const 
 	const char *path = getenv("PYTHONPATH");
 	SCOPED_FREE char *directory = job_directory(job);
 
-	out[0] = path && *path ? xasprintf("PYTHONPATH=%s/startup:%s", modules, path)
+	*out++ = path && *path ? xasprintf("PYTHONPATH=%s/startup:%s", modules, path)
 			       : xasprintf("PYTHONPATH=%s/startup", modules);
+	if (job_has_command(job)) {
+		SCOPED_FREE char *absolute = path_absolute(directory);
+
+		*out++ = xasprintf("DSTRAIN_DIRECTORY=%s", absolute);
+		*out++ = xasprintf("DSTRAIN_STARTED=%.6f", clock_wall());
+	}
 	if (job->snapshot) {
-		out[1] = xasprintf("DSTRAIN_SNAPSHOT=%s", job->snapshot);
-		out[2] = xasprintf("DSTRAIN_SNAPSHOT_OF=%s", directory);
+		*out++ = xasprintf("DSTRAIN_SNAPSHOT=%s", job->snapshot);
+		*out++ = xasprintf("DSTRAIN_SNAPSHOT_OF=%s", directory);
 	}
 }

@@ -14,6 +14,7 @@ import torch
 import torch.distributed as dist
 
 from ._connection import SIGNAL_S
+from ._files import Files
 from ._group_channel import Channel, assign, size_of
 from ._group_collectives import REDUCTIONS, Collective, flattened, fold
 from ._group_host import HostCollective, Neighbours, connect
@@ -128,6 +129,7 @@ class Group(dist.ProcessGroup):
         self.nccl: Any = None  # a group of the same ranks, for all CUDA tensors
         self.leaders: dict[int, int] = {}  # by host, if NCCL is used only within hosts
         self.local: Any = None  # then a group of the members on this host, if there are several
+        self.files: Files | None = None  # shared at barriers, if the group has all ranks
         self.batch: list[Job] | None = None  # the operations since _start_coalescing
         self._mail, self._key, self._store = mail, key, store
         self._index, self._count = self.ranks.index(mail.rank), len(ranks)
@@ -460,7 +462,13 @@ class Group(dist.ProcessGroup):
     def barrier(self, opts: Any = None) -> Job:
         if (self.nccl or self.leaders) and torch.cuda.is_initialized():
             torch.cuda.synchronize()  # as NCCL's barrier does
-        return self._submit("barrier", Collective.barrier, opts)
+        return self._submit("barrier", self._barrier, opts)
+
+    def _barrier(self, collective: Collective) -> None:
+        if self.files and self.files.active:
+            self.files.barrier(collective.gather_values)
+        else:
+            collective.barrier()
 
     def _peer(self, member: int, tag: int) -> int:
         require(tag >= 0, "Tag must be nonnegative")
@@ -482,6 +490,11 @@ class Group(dist.ProcessGroup):
     @untraced
     def monitored_barrier(self, timeout: timedelta | float | None = None,
                           wait_all_ranks: bool = False) -> None:
+        self._monitor(timeout, wait_all_ranks)
+        if self.files and self.files.active:
+            self._submit("barrier", self._barrier, None).wait()
+
+    def _monitor(self, timeout: timedelta | float | None, wait_all_ranks: bool) -> None:
         """Uses gloo's protocol and error messages, which programs look for."""
         given = self._timeout if timeout is None else timeout
         seconds = given.total_seconds() if isinstance(given, timedelta) else given

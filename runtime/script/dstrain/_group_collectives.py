@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 import struct
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
@@ -26,6 +27,7 @@ from ._group_channel import (
 
 SMALL = 32 << 10  # up to this many bytes per rank, one exchange of whole tensors is faster than two
 ALIGNMENT = 64
+VALUE = struct.Struct("<Q504s")  # the length of a JSON value, and its first bytes
 INVARIANTS = "check_sparse_tensor_invariants"  # versions that have it warn unless told
 REDUCTIONS = {"SUM": torch.add, "PRODUCT": torch.mul, "MIN": torch.minimum, "MAX": torch.maximum,
               "BAND": torch.bitwise_and, "BOR": torch.bitwise_or, "BXOR": torch.bitwise_xor}
@@ -131,6 +133,20 @@ class Collective:
         for (buffer, start), part in zip(self._move(outputs, inputs), outputs):
             for offset, tensor in _offsets(start, part):
                 buffer.get(offset, tensor)
+
+    def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
+        buffers = [bytearray(length) for length in lengths]
+        self.exchange([[torch.frombuffer(buffer, dtype=torch.uint8)] for buffer in buffers],
+                      [[torch.frombuffer(bytearray(own), dtype=torch.uint8)]] * self._count)
+        return buffers
+
+    def gather_values(self, value: Any) -> list[Any]:
+        """Returns each member's JSON value. Short values take a single exchange."""
+        text = json.dumps(value).encode()
+        heads = self._gather_bytes(VALUE.pack(len(text), text), [VALUE.size] * self._count)
+        lengths, texts = zip(*map(VALUE.unpack, heads))
+        whole = self._gather_bytes(text, lengths) if max(lengths) > len(texts[0]) else texts
+        return [json.loads(part[:length]) for part, length in zip(whole, lengths)]
 
     def reduce_scatter(self, output: Any, inputs: Parts, operation: str) -> None:
         """Each member gets the reduction of the inputs for it, which are one tensor each."""

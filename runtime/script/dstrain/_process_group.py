@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
+from . import _files_hooks
 from ._group_usage import usage
 
 if TYPE_CHECKING:
@@ -31,6 +32,7 @@ class Session:
     """The groups of this process, and its connection to the worker."""
 
     def __init__(self, sock: socket.socket) -> None:
+        from ._files import Files
         from ._group_channel import Channel
         from ._group_messages import Mail
         from ._group_store import Store
@@ -38,6 +40,7 @@ class Session:
         self.pid = os.getpid()
         self.mail = Mail(Channel(sock))
         self.store = Store(self.mail.channel.open())
+        self.files = Files(self.mail)
         self.rank, self.world = self.mail.rank, len(self.mail.hosts)
         self.groups: list[Group] = []
         self.generation = 0  # number of default groups so far
@@ -59,6 +62,8 @@ class Session:
         self._created[tuple(ranks)] += 1
         digest = hashlib.sha256(repr((list(ranks), self._created[tuple(ranks)])).encode()).digest()
         group = Group(self.mail, int.from_bytes(digest[:7], "little"), ranks, prefixed, timeout)
+        if list(ranks) == list(range(self.world)):
+            group.files = self.files
         self.groups.append(group)
         return group
 
@@ -100,6 +105,7 @@ def close() -> None:
 
         _session.mail.exiting = hasattr(sys, "last_value")  # an uncaught exception
         _session.close_groups()
+        _session.files.close()
         pool.drain()
 
 
@@ -204,6 +210,7 @@ def redirect(open_socket: Callable[[], socket.socket]) -> None:
     """Makes all later process groups dstrain's. The first one connects through `open_socket`."""
     global _open_socket
     _open_socket = open_socket
+    _files_hooks.inherit()
     _install()
 
 
