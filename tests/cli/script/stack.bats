@@ -63,7 +63,7 @@ uses() { # MIB, at least
 @test "all ranks of a command log their stacks after mismatched collectives, even behind a wrapper" {
 	lean_torch
 	cat >train.py <<-'END'
-		import torch, torch.distributed as dist
+		import signal, torch, torch.distributed as dist; signal.signal(signal.SIGINT, signal.SIG_IGN)
 		dist.init_process_group("gloo"); dist.all_reduce(torch.zeros(1))  # imports modules
 		def stuck():
 		    if dist.get_rank() == 1:
