@@ -161,6 +161,10 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	PIP_INDEX_URL='' run -0 launch --hosts first.yaml -- kernels
 	refute_output --partial fetched
 	assert_equal "$(last_lines)" "1.0 - -"
+	echo 'extra-build-dependencies.kernels = ["alpha"]' >program/uv.toml
+	mkdir folder
+	UV_INDEX=file://$PWD/folder run -0 launch --hosts first.yaml -- kernels
+	assert_output --partial "fetched kernels 1.0" # the host lacks this index
 }
 
 @test "a host with an old uv receives the executable behind this machine's shim" {

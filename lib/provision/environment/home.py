@@ -224,6 +224,10 @@ def add_build_settings(record: dict[str, Any]) -> None:
     has_extras = "extra-build-dependencies" in record["build"]
     indexes = sources.index_variables([*map(Path, record["files"])]) if has_extras else {}
     record["indexes"] = {name: tools.redact(value) for name, value in indexes.items()}
+    # A host would skip an index in a directory, and take a package of that name from the next one.
+    urls = re.findall(r'url" = (\[.*?"]|".*?")', record["build"]) + [*indexes.values()]
+    words = re.findall(r'[^\s"[\],][^\s",]*', " ".join(urls)) if has_extras else []
+    record["builds_at_home"] = any(not re.search("https?://", word) for word in words)
 
 
 def load(state: Path) -> dict[str, Any] | None:

@@ -123,7 +123,8 @@ class Build:
             url = package.url()
             if url and url.split("/")[2] not in reachable:
                 reachable[url.split("/")[2]] = can_download(url)
-            if not url or not reachable[url.split("/")[2]]:
+            is_built_at_home = self.record.get("builds_at_home") and not package.has("wheels")
+            if not url or not reachable[url.split("/")[2]] or is_built_at_home:
                 names.add(package.name)
         return sorted(names)
 
