@@ -264,6 +264,21 @@ void summary_add_steps(struct table *table, const struct json *facts)
 		print_traffic(table, facts);
 }
 
+/* Prints where the program's own files are. */
+static void print_outputs(struct table *table, const struct json *result)
+{
+	const struct json *outputs = json_get(result, "outputs"),
+			  *models = json_get(outputs, "models");
+	const char *dir = json_get_text(result, "run_dir");
+
+	for (size_t i = 0; i < json_size(models); i++)
+		table_add_pair(table, i ? "" : "saved model", "%s/" RUNDIR_OUTPUTS "/%s", dir,
+			       json_text(json_at(models, i)));
+	if (outputs)
+		table_add_pair(table, "saved files", "%llu in %s/" RUNDIR_OUTPUTS,
+			       json_get_count(outputs, "files", 0), dir);
+}
+
 static void print_command(const struct json *result)
 {
 	unsigned long long world = json_get_count(result, "world", 0),
@@ -283,6 +298,7 @@ static void print_command(const struct json *result)
 	print_privacy(&table, result);
 	if (json_get_count(result, "checkpoint_step", 0))
 		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
+	print_outputs(&table, result);
 	table_add_pair(&table, "output", "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
 	output_table(&table);
 }
@@ -347,6 +363,7 @@ void summary_print(const struct json *result)
 			       units_show_seconds(time, sizeof(time),
 						  json_get_real(result, "elapsed_s", 0)),
 			       world, world == 1 ? "" : "s");
+		print_outputs(&table, result);
 		output_table(&table);
 		return;
 	}
@@ -362,6 +379,7 @@ void summary_print(const struct json *result)
 	print_quality(&table, result);
 	print_privacy(&table, result);
 	print_model(&table, result);
+	print_outputs(&table, result);
 	output_table(&table);
 }
 

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,12 +16,15 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
 
 #define DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+
+enum { MODE_SHIFT = 20 }; /* the mode shares a word with the flags, as run directories store it */
 
 static bool is_plain(const char *name)
 {
@@ -64,13 +68,46 @@ static bool leads(const char *pattern, const char *name)
 	       fnmatch(pattern, name, FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0;
 }
 
+static bool is_allowed(const char *name)
+{
+	return is_plain(name) && !strstr(name, ".dstrain-");
+}
+
+static bool is_named(const char *name, const char *const *patterns)
+{
+	while (*patterns && fnmatch(*patterns, path_base(name), 0) != 0)
+		patterns++;
+	return *patterns != NULL;
+}
+
+bool output_is_model(const char *name)
+{
+	static const char *const models[] = { "*.pt",	     "*.pth",	       "*.pt.tar",
+					      "*.pth.tar",   "*.ckpt",	       "*.safetensors",
+					      "*model*.bin", "optimizer*.bin", "*.distcp",
+					      "*.onnx",	     "*.gguf",	       "*.h5",
+					      "*.keras",     "*.msgpack",      NULL };
+
+	return is_named(name, models);
+}
+
+bool output_is_log(const char *name)
+{
+	static const char *const logs[] = { "*.log",   "*.out", "*.txt",	"*.csv",
+					    "*.jsonl", "log",	"*.tfevents.*", NULL };
+
+	return is_named(name, logs);
+}
+
 bool output_matches(const char *pattern, const char *name)
 {
-	return is_plain(name) && !strstr(name, ".dstrain-") && leads(pattern, name);
+	return is_allowed(name) && leads(pattern, name);
 }
 
 bool output_matches_any(const struct opt_texts *patterns, const char *name)
 {
+	if (patterns->count == 0)
+		return is_allowed(name);
 	for (size_t i = 0; i < patterns->count; i++)
 		if (output_matches(patterns->values[i], name))
 			return true;
@@ -103,6 +140,34 @@ static bool is_run_directory(int dir)
 	       faccessat(dir, "hosts.yaml", F_OK, 0) == 0 && faccessat(dir, "lock", F_OK, 0) == 0;
 }
 
+/* True if `base` in `dir` belongs to a tool, such as Python, git, an editor or a model hub. */
+static bool is_of_tool(int dir, const char *base, const struct stat *about)
+{
+	static const char *const files[] = { "*.pyc", ".nfs*", ".*.sw?", NULL };
+	static const char *const directories[] = { "__pycache__",
+						   ".cache",
+						   ".*_cache",
+						   ".git",
+						   ".ipynb_checkpoints",
+						   ".nv",
+						   ".triton",
+						   "torchinductor_*",
+						   "*.egg-info",
+						   "node_modules",
+						   "models--*",
+						   "datasets--*",
+						   NULL };
+	static const char *const marks[] = { "CACHEDIR.TAG", "pyvenv.cfg", "conda-meta" };
+	bool is = is_named(base, S_ISDIR(about->st_mode) ? directories : files);
+
+	for (size_t i = 0; !is && S_ISDIR(about->st_mode) && i < ARRAY_SIZE(marks); i++) {
+		SCOPED_FREE char *mark = path_join(base, marks[i]);
+
+		is = faccessat(dir, mark, F_OK, 0) == 0;
+	}
+	return is;
+}
+
 struct listing {
 	const char *root;
 	const struct opt_texts *patterns;
@@ -114,12 +179,14 @@ static int walk(struct listing *listing, int fd, const char *below, struct error
 static int visit(struct listing *listing, int dir, const char *base, char *name, struct error *err)
 {
 	bool matches = output_matches_any(listing->patterns, name);
+	bool all = listing->patterns->count == 0;
 	struct output_file file = { .name = name };
 	struct stat about;
 	int status = 0;
 
 	if ((!matches && !is_on_path(listing->patterns, name)) || !is_plain(base) ||
-	    fstatat(dir, base, &about, AT_SYMLINK_NOFOLLOW) < 0)
+	    fstatat(dir, base, &about, AT_SYMLINK_NOFOLLOW) < 0 ||
+	    (all && is_of_tool(dir, base, &about)))
 		return 0;
 	if (S_ISDIR(about.st_mode)) {
 		char *below = xasprintf("%s/", name);
@@ -127,7 +194,15 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 		status = walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below, err);
 		free(below);
 	} else if (S_ISLNK(about.st_mode) || (matches && S_ISREG(about.st_mode))) {
+		SCOPED_FREE char *target = all && S_ISLNK(about.st_mode)
+						   ? output_link_target(listing->root, name)
+						   : NULL;
+
 		output_file_describe(&file, &about);
+		if (target) {
+			file.size = strlen(target);
+			file.flags = OUTPUT_INNER_LINK;
+		}
 		output_files_add(&listing->files, &file);
 	}
 	return status;
@@ -142,7 +217,7 @@ static int walk(struct listing *listing, int fd, const char *below, struct error
 	int status = 0;
 
 	if (!dir) {
-		if (errno != ENOENT)
+		if (errno != ENOENT && (errno != EACCES || listing->patterns->count))
 			status = error_set(err, "cannot open '%s/%s': %s", listing->root, below,
 					   strerror(errno));
 		file_close(&fd);
@@ -230,8 +305,7 @@ void output_file_put(struct buf *out, const struct output_file *file)
 	wire_put_text(out, file->name);
 	wire_put_u64(out, file->size);
 	wire_put_u64(out, file->modified_ns);
-	wire_put_u32(out, file->flags);
-	wire_put_u32(out, file->mode);
+	wire_put_u32(out, file->flags | file->mode << MODE_SHIFT);
 }
 
 struct output_file output_file_get(struct wire *wire)
@@ -241,8 +315,35 @@ struct output_file output_file_get(struct wire *wire)
 	file.size = wire_get_u64(wire);
 	file.modified_ns = wire_get_u64(wire);
 	file.flags = wire_get_u32(wire);
-	file.mode = wire_get_u32(wire);
+	file.mode = file.flags >> MODE_SHIFT & 0777;
+	file.flags &= (1U << MODE_SHIFT) - 1;
 	return file;
+}
+
+bool output_link_is_inner(const char *name, const char *target)
+{
+	for (; strncmp(target, "../", 3) == 0 && strchr(name, '/'); target += 3)
+		name = strchr(name, '/') + 1;
+	return is_plain(target);
+}
+
+char *output_link_target(const char *root, const char *name)
+{
+	SCOPED_FREE char *path = path_join(root, name), *real = realpath(root, NULL);
+	SCOPED_BUF struct buf target = { 0 };
+	char text[PATH_MAX] = "";
+	ssize_t length = readlink(path, text, sizeof(text) - 1);
+	const char *rest = strncmp(text, "./", 2) == 0 ? text + 2 : text;
+
+	if (length > 1 && text[length - 1] == '/')
+		text[length - 1] = '\0';
+	if (real && strncmp(text, real, strlen(real)) == 0 && text[strlen(real)] == '/') {
+		rest = text + strlen(real) + 1;
+		for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
+			buf_addf(&target, "../");
+	}
+	buf_addf(&target, "%s", rest);
+	return output_link_is_inner(name, buf_text(&target)) ? buf_take(&target) : NULL;
 }
 
 /* Opens the directory that contains *name, and advances *name to its last component. */

@@ -1,5 +1,6 @@
 /* The files that the recipe key `outputs` selects in a directory. Nothing here follows a symbolic
- * link below that directory. */
+ * link below that directory. An empty list of patterns selects all files but the caches of tools.
+ */
 #ifndef DSTRAIN_LIB_PROTOCOL_OUTPUT_FILES_H
 #define DSTRAIN_LIB_PROTOCOL_OUTPUT_FILES_H
 
@@ -14,13 +15,19 @@ struct stat;
 struct wire;
 
 enum output_flag {
-	OUTPUT_LINK = 2,       /* a symbolic link, which is never copied */
-	OUTPUT_OPEN = 4,       /* a process has it open for writing */
-	OUTPUT_RECENT = 8,     /* it was modified in the last few seconds */
-	OUTPUT_COMPLETE = 16,  /* its format shows that it is complete */
-	OUTPUT_TRUNCATED = 32, /* its format shows that it is not */
-	OUTPUT_LAST_FLAG = OUTPUT_TRUNCATED
+	OUTPUT_LINK = 2,	   /* a symbolic link that is not copied */
+	OUTPUT_OPEN = 4,	   /* a process has it open for writing */
+	OUTPUT_RECENT = 8,	   /* it was modified in the last few seconds */
+	OUTPUT_COMPLETE = 16,	   /* its format shows that it is complete */
+	OUTPUT_TRUNCATED = 32,	   /* its format shows that it is not */
+	OUTPUT_INNER_LINK = 64,	   /* a symbolic link that is copied; its content is its target */
+	OUTPUT_SHARED = 1 << 16,   /* some version of it came from another host */
+	OUTPUT_RECEIVED = 1 << 17, /* this version did */
+	OUTPUT_HOST_FLAGS = 127 | OUTPUT_SHARED | OUTPUT_RECEIVED
 };
+
+/* Has a line "MODIFIED_NS NAME" for each file that a rank has copied from another host. */
+#define OUTPUT_RECEIVED_LIST ".dstrain-received"
 
 /* Copies keep the modification time, so size and time identify a version on every machine. */
 struct output_file {
@@ -40,6 +47,9 @@ int output_pattern_settle(char *pattern, struct error *err);
 /* True if `name` is a relative path without "." or "..", and is or lies in a match of `pattern`. */
 bool output_matches(const char *pattern, const char *name);
 bool output_matches_any(const struct opt_texts *patterns, const char *name);
+/* Classify a file by its name. Models include the other parts of checkpoints. */
+bool output_is_model(const char *name);
+bool output_is_log(const char *name);
 
 /* Lists the matching files and links, sorted by name. A missing `root` has none. Skips run
  * directories and dstrain's own files. */
@@ -56,6 +66,10 @@ bool output_file_same(const struct output_file *one, const struct output_file *o
 void output_file_put(struct buf *out, const struct output_file *file);
 struct output_file output_file_get(struct wire *wire); /* the caller frees the name */
 
+/* True if a link `name` to `target` stays in the directory, even through other such links. */
+bool output_link_is_inner(const char *name, const char *target);
+/* Returns the target of a link as a relative path, or NULL unless it is inner. Caller frees. */
+char *output_link_target(const char *root, const char *name);
 /* Returns a descriptor for reading, or -1 with errno set. */
 int output_open(const char *root, const char *name);
 /* Renames a file within `root`. Creates the new parents, and removes old ones that become empty. */

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -82,12 +83,18 @@ static bool is_version(int fd, const struct output_file *file)
 int output_send_file(struct output_stream *stream, const char *root, const struct output_file *file,
 		     struct error *err)
 {
-	int fd = output_open(root, file->name);
-	const char *problem = fd < 0 ? strerror(errno) : NULL;
+	SCOPED_FREE char *target =
+		file->flags & OUTPUT_INNER_LINK ? output_link_target(root, file->name) : NULL;
+	int fd = target ? -1 : output_open(root, file->name);
+	const char *problem = fd < 0 && !target ? strerror(errno) : NULL;
 	int status = output_send_entry(stream, OUTPUT_FILE, file, err);
 	SCOPED_BUF struct buf piece = { 0 };
 
-	while (status == 0 && !problem) {
+	if (status == 0 && target)
+		status =
+			output_send(stream, OUTPUT_DATA,
+				    &(struct buf){ .data = target, .length = strlen(target) }, err);
+	while (status == 0 && !problem && !target) {
 		ssize_t got = read(fd, buf_reserve(&piece, BLOCK_BYTES), BLOCK_BYTES);
 
 		if (got < 0)
@@ -151,6 +158,22 @@ static int receive_bytes(struct output_stream *stream, int fd, const char *path,
 	return type < 0 ? -1 : error_set(err, "unexpected message within a file (protocol error)");
 }
 
+/* Replaces the file at `path` with a link to its content. */
+static int make_link(const struct output_file *file, const char *path,
+		     const struct timespec times[2], struct error *err)
+{
+	SCOPED_BUF struct buf target = { 0 };
+
+	if (file_read(&target, path, PATH_MAX, err) < 0)
+		return -1;
+	if (!output_link_is_inner(file->name, buf_text(&target)))
+		return error_set(err, "the link leaves the directory (protocol error)");
+	if (unlink(path) < 0 || symlink(buf_text(&target), path) < 0)
+		return error_set(err, "cannot create '%s': %s", path, strerror(errno));
+	utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW);
+	return 0;
+}
+
 int output_receive_file(struct output_stream *stream, const struct output_file *file,
 			const char *path, struct error *err)
 {
@@ -170,6 +193,8 @@ int output_receive_file(struct output_stream *stream, const struct output_file *
 	}
 	if (close(fd) < 0 && status == 0)
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	if (status == 0 && file->flags & OUTPUT_INNER_LINK)
+		status = make_link(file, path, times, err);
 	if (status != 0)
 		unlink(path);
 	return status;

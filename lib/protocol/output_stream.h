@@ -14,7 +14,8 @@
 
 enum output_message {
 	/* texts: the directory and its subdirectory for ASIDE; u8: it is a work copy; u32: number
-	   of the host; then the patterns */
+	   of the host; u8: the program runs; u64: time before which formats need no check; then the
+	   patterns */
 	OUTPUT_SETUP = 1,
 	OUTPUT_ENTRY,  /* a listed output_file */
 	OUTPUT_WANT,   /* an output_file to send */

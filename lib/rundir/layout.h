@@ -27,10 +27,12 @@
 #define RUNDIR_RANK_LOG	   RUNDIR_LOGS "/rank-%u.log" /* a format for the rank number */
 
 /* The files of its program. */
-#define RUNDIR_OUTPUTS "outputs"
-#define RUNDIR_PARTIAL "outputs.partial"
-#define RUNDIR_WORK    "work"
-#define RUNDIR_STARTS  RUNDIR_WORK "/starts" /* how often the command has started */
+#define RUNDIR_OUTPUTS	 "outputs"
+#define RUNDIR_PARTIAL	 "outputs.partial"
+#define RUNDIR_OVERRULED "outputs.hosts"
+#define RUNDIR_LEFT	 "outputs.left"
+#define RUNDIR_WORK	 "work"
+#define RUNDIR_STARTS	 RUNDIR_WORK "/starts" /* how often the command has started */
 
 /* Its processes. */
 #define RUNDIR_LOCK    "lock" /* the modification time is the creation time of the run */

@@ -19,7 +19,8 @@ struct output_agent {
 	struct output_stream stream;
 	char *root, *aside;
 	char *temporary; /* differs between hosts, which may share the directory */
-	bool is_copy;
+	bool is_copy, program_runs;
+	uint64_t since_ns;
 	struct opt_texts patterns;
 	struct output_files wanted;
 };
@@ -35,11 +36,38 @@ static int take_setup(struct output_agent *agent, struct error *err)
 	agent->aside = wire_get_text(wire);
 	agent->is_copy = wire_get_u8(wire);
 	agent->temporary = xasprintf(".dstrain-output-%u", (unsigned)wire_get_u32(wire));
+	agent->program_runs = wire_get_u8(wire);
+	agent->since_ns = wire_get_u64(wire);
 	while (wire->left && !wire->failed) {
 		patterns->values = xgrow(patterns->values, patterns->count, sizeof(char *));
 		patterns->values[patterns->count++] = wire_get_text(wire);
 	}
 	return output_receive(&agent->stream, err) < 0 ? -1 : 0;
+}
+
+/* A dangling link stands for another host's file until a rank reads it, and may outlive the ranks.
+ */
+static void clear_placeholders(const struct output_agent *agent, struct output_files *files)
+{
+	static const char prefix[] = "/proc/dstrain-remote/";
+	size_t kept = 0;
+
+	for (size_t i = 0; i < files->count; i++) {
+		struct output_file *file = &files->entries[i];
+		SCOPED_FREE char *path = path_join(agent->root, file->name);
+		char start[sizeof(prefix)] = "";
+
+		if (file->flags & OUTPUT_LINK && readlink(path, start, strlen(prefix)) > 0 &&
+		    strcmp(start, prefix) == 0)
+			file->flags = OUTPUT_RECEIVED;
+		if (file->flags == OUTPUT_RECEIVED && !agent->program_runs) {
+			output_remove(agent->root, file->name);
+			free(file->name);
+		} else {
+			files->entries[kept++] = *file;
+		}
+	}
+	files->count = kept;
 }
 
 static int send_listing(struct output_agent *agent, struct error *err)
@@ -49,7 +77,8 @@ static int send_listing(struct output_agent *agent, struct error *err)
 
 	if (agent->is_copy)
 		work_copy_omit_installed(&files, agent->root);
-	output_state_find(&files, agent->root);
+	clear_placeholders(agent, &files);
+	output_state_find(&files, agent->root, agent->since_ns);
 	for (size_t i = 0; i < files.count && status == 0; i++)
 		status = output_send_entry(&agent->stream, OUTPUT_ENTRY, &files.entries[i], err);
 	output_files_release(&files);

@@ -1,5 +1,5 @@
 /* Determines whether a program has finished writing its output files. */
-#define _GNU_SOURCE /* memmem */
+#define _GNU_SOURCE /* memmem, strsep */
 #include "runtime/agent/output_state.h"
 
 #include <glob.h>
@@ -9,11 +9,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/output_files.h"
 #include "lib/system/clock.h"
@@ -46,6 +48,24 @@ static void mark_open(struct output_files *files, const char *root)
 	}
 	globfree(&links);
 	free(real);
+}
+
+static void mark_received(struct output_files *files, const char *root)
+{
+	SCOPED_FREE char *path = path_join(root, OUTPUT_RECEIVED_LIST);
+	SCOPED_BUF struct buf list = { 0 };
+	struct error ignored;
+
+	file_read(&list, path, SIZE_MAX / 2, &ignored);
+	for (char *rest = list.data, *name; (name = strsep(&rest, "\n"));) {
+		const char *time = strsep(&name, " ");
+		struct output_file *file = name ? output_files_find(files, name) : NULL;
+		uint64_t modified_ns;
+
+		if (file && units_count(&modified_ns, time, &ignored) == 0)
+			file->flags |= OUTPUT_SHARED |
+				       (file->modified_ns == modified_ns ? OUTPUT_RECEIVED : 0);
+	}
 }
 
 /* torch.save and numpy.savez write ZIP archives, whose last record has a signature. */
@@ -115,13 +135,15 @@ static uint32_t check_format(const char *root, const struct output_file *file)
 	return state;
 }
 
-void output_state_find(struct output_files *files, const char *root)
+void output_state_find(struct output_files *files, const char *root, uint64_t since_ns)
 {
 	mark_open(files, root);
+	mark_received(files, root);
 	for (size_t i = 0; i < files->count; i++) {
 		struct output_file *file = &files->entries[i];
 
-		file->flags |= check_format(root, file);
+		if (file->modified_ns >= since_ns)
+			file->flags |= check_format(root, file);
 		if ((double)file->modified_ns * 1e-9 > clock_wall() - RECENT_S)
 			file->flags |= OUTPUT_RECENT;
 	}

@@ -339,7 +339,7 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "echo dstrain-tidy\n%s"
 		 "d=\"%s\"\n"
 		 "n=0\n"
-		 "if [ -d \"$d\" ]; then\n"
+		 "if %s && [ -d \"$d\" ]; then\n"
 		 "[ -e \"$d.lock\" ] || exit 0\n"
 		 "new() { find \"$d\" ! -type d $1 \"$d.lock\" ! -name \"*.pyc\" ! -name "
 		 "\".dstrain-*\"; }\n"
@@ -348,7 +348,7 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
 		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
 		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
-		 host_work_script, path);
+		 host_work_script, path, session->is_collected ? "false" : "true");
 	command.input = script.data;
 	command.input_length = script.length;
 	if (ssh_run(session->ssh, &command, &tidying->kept[i], err) < 0)

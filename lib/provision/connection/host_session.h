@@ -32,6 +32,7 @@ struct host_session {
 		has_workdir; /* set by provision_hosts */
 	uint64_t sent;	     /* bytes uploaded from this machine, after compression */
 	bool has_gpus;
+	bool is_collected; /* all files that the program wrote there are on this machine */
 	/* Memory limits of a remote host and of each of its processes; 0: none is known. */
 	uint64_t memory_bytes, process_bytes;
 	/* Run marker: the value of DSTRAIN_RUN for remote processes (unset for local processes).
@@ -77,8 +78,8 @@ int host_session_shell(const struct host_session *session, struct process *out, 
 void host_session_release(struct host_session *session);
 
 /* Removes a finished run's working directories from remote hosts (see provision_add_directory).
- * Keeps a directory in which the program added or changed files, and logs its path. Skips
- * unreachable hosts. */
+ * Keeps a directory in which the program added or changed files that were not collected, and logs
+ * its path. Skips unreachable hosts. */
 void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
 			size_t width);
 void host_sessions_release(struct host_sessions *sessions);

@@ -7,14 +7,18 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
+#include "lib/base/utf8.h"
 #include "lib/config/opt.h"
 #include "lib/protocol/service.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 
-#define ASK_S 2.0 /* silence after which the host must prove reachable */
+#define ASK_S	  2.0 /* silence after which the host must prove reachable */
+#define OUTSIDE_S 20.0
 
 static struct ssh *ssh_of(const struct output_host *host)
 {
@@ -78,6 +82,8 @@ int output_host_list(struct output_host *host, const struct opt_texts *patterns,
 	wire_put_text(&setup, aside);
 	wire_put_u8(&setup, ssh_of(host) != NULL);
 	wire_put_u32(&setup, host->number);
+	wire_put_u8(&setup, host->program_runs);
+	wire_put_u64(&setup, host->since_ns);
 	for (size_t i = 0; i < patterns->count; i++)
 		wire_put_text(&setup, patterns->values[i]);
 	type = output_send(&host->stream, OUTPUT_SETUP, &setup, err);
@@ -87,7 +93,7 @@ int output_host_list(struct output_host *host, const struct opt_texts *patterns,
 	while ((type = output_receive(&host->stream, err)) == OUTPUT_ENTRY) {
 		struct output_file file = output_file_get(&host->stream.payload);
 
-		file.flags &= 2 * OUTPUT_LAST_FLAG - 1;
+		file.flags &= OUTPUT_HOST_FLAGS;
 		if (file.flags & OUTPUT_LINK || output_matches_any(patterns, file.name))
 			output_files_add(&host->listed, &file);
 		free(file.name);
@@ -114,7 +120,7 @@ static int stage(struct output_host *host, const char *run_dir, size_t i, struct
 		status = output_receive_file(&host->stream, file, path, &why);
 	else if (status >= 0)
 		status = error_set(&why, "expected a file (protocol error)");
-	if (status == 0)
+	if (status == 0 && !(file->flags & OUTPUT_INNER_LINK))
 		status = file_sync(path, &why);
 	if (status > 0)
 		file->flags ^= OUTPUT_WANTED | OUTPUT_DEFERRED;
@@ -127,8 +133,10 @@ static int commit(const struct output_host *host, const char *run_dir, size_t i,
 {
 	const struct output_file *file = &host->listed.entries[i];
 	SCOPED_FREE char *from = staged_name(host, i);
-	SCOPED_FREE char *to = path_join(
-		file->flags & OUTPUT_DOUBTFUL ? RUNDIR_PARTIAL : RUNDIR_OUTPUTS, file->name);
+	const char *place = file->flags & OUTPUT_DOUBTFUL ? RUNDIR_PARTIAL : RUNDIR_OUTPUTS;
+	SCOPED_FREE char *to = file->flags & OUTPUT_OVERRULED ? xasprintf(RUNDIR_OVERRULED "/%s/%s",
+									  host->name, file->name)
+							      : path_join(place, file->name);
 
 	return output_move(run_dir, from, to, err);
 }
@@ -174,6 +182,50 @@ int output_host_restore(struct output_host *host, const struct output_files *asi
 	if (output_send(&host->stream, OUTPUT_END, NULL, err) < 0)
 		return -1;
 	return output_receive(&host->stream, err) < 0 ? -1 : 0;
+}
+
+/* Prints the arguments, and the paths that sitecustomize.py has noted, that are outside the current
+ * directory $d and hold files that are newer than it. Omits those within a printed one. */
+static const char outside_script[] =
+	"{ for p; do case $p in ../*) p=${d%/*}/${p#../} ;; esac; printf '%s\\n' \"$p\"; done\n"
+	"cat .dstrain-outside; } | sed 's,/*$,/,' | LC_ALL=C sort -u | {\n"
+	"last=//; while IFS= read -r p; do\n"
+	"case $p in [!/]* | \"$last\"* | \"$d\"/* | /dev/* | /proc/* | /sys/*) continue ;; esac\n"
+	"case $d/ in \"$p\"*) continue ;; esac\n"
+	"find -H \"${p%/}\" -maxdepth 3 -type f -newer \"$d.lock\" | grep -q . || continue\n"
+	"last=$p; printf '%s\\n' \"${p%/}\"; done; } | head -n 10\n";
+
+void output_host_warn_outside(const struct output_host *host, const struct opt_texts *command)
+{
+	struct ssh_command run = { .marker = "dstrain-outside",
+				   .timeout_s = OUTSIDE_S,
+				   .stop = host->stop };
+	SCOPED_BUF struct buf script = { 0 }, paths = { 0 };
+	struct error err;
+
+	buf_addf(&script, "echo %s\nexec 2>/dev/null\nd=\"%s\"\ncd \"$d\" || exit 0\nset --",
+		 run.marker, host->root);
+	for (size_t i = 1; i < command->count; i++) {
+		const char *word = command->values[i], *equals = strchr(word, '=');
+
+		if (!strchr(word, '/') || strchr(word, '\n'))
+			continue;
+		buf_addf(&script, " ");
+		shell_add_word(&script, equals ? equals + 1 : word);
+	}
+	buf_addf(&script, "\n%s", outside_script);
+	run.input = script.data;
+	run.input_length = script.length;
+	if (ssh_run(ssh_of(host), &run, &paths, &err) < 0)
+		log_debug("%s", err.text);
+	for (char *line = paths.data, *end; line && (end = strchr(line, '\n')); line = end + 1) {
+		*end = '\0';
+		utf8_mask_controls(line);
+		log_warn("%s: '%s' is outside the program's directory, so its new files stay on "
+			 "that "
+			 "host; copy them with scp, and next time write to a path such as out/",
+			 host->name, line);
+	}
 }
 
 void output_host_end_round(struct output_host *host)

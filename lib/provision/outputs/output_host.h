@@ -17,6 +17,7 @@ enum {
 	OUTPUT_WANTED = 1 << 10,   /* it is fetched in this round */
 	OUTPUT_DOUBTFUL = 1 << 11, /* it may be half-written */
 	OUTPUT_DEFERRED = 1 << 12, /* it has changed, but is left for a later round */
+	OUTPUT_LEFT = 1 << 13,	   /* it stays on the host, because it exceeds the limit */
 };
 
 struct output_host {
@@ -24,13 +25,15 @@ struct output_host {
 	struct output_files known; /* its files as of the last round */
 
 	/* While the host takes part in the run. */
-	const struct host_session *session; /* borrowed; NULL: it does not */
-	struct ssh *own;		    /* a second connection; may be NULL */
-	char *root;			    /* the program's directory */
-	const volatile int *stop;	    /* cancels the round when nonzero */
+	struct host_session *session; /* borrowed; NULL: it does not */
+	struct ssh *own;	      /* a second connection; may be NULL */
+	char *root;		      /* the program's directory */
+	const volatile int *stop;     /* cancels the round when nonzero */
 	unsigned number;
 
 	/* During a round. */
+	bool program_runs;
+	uint64_t since_ns; /* the formats of older files are not checked */
 	struct process process;
 	struct output_stream stream;
 	struct output_files listed;
@@ -50,6 +53,9 @@ int output_host_fetch(struct output_host *host, const char *run_dir, struct erro
 /* Has the host move the files `aside` out of the way, then sends it `files` from `home`. */
 int output_host_restore(struct output_host *host, const struct output_files *aside,
 			const char *home, const struct output_files *files, struct error *err);
+/* Warns about files that the program has written outside its directory on a remote host. The words
+ * of its command may name such places. */
+void output_host_warn_outside(const struct output_host *host, const struct opt_texts *command);
 void output_host_end_round(struct output_host *host);
 void output_host_release(struct output_host *host);
 

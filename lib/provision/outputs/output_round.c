@@ -1,6 +1,7 @@
 /* One pass over all hosts, which collects or restores their output files. */
 #include "lib/provision/outputs/output_round.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #include "lib/config/opt.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/output_host.h"
+#include "lib/provision/outputs/output_limit.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
@@ -31,9 +33,17 @@ struct pass {
 	int (*action)(const struct pass *pass, struct output_host *host);
 };
 
-static bool takes_part(const struct output_host *host)
+/* True if the host lists the user's whole directory, with files that are not the program's. */
+static bool is_mixed(const struct pass *pass, const struct output_host *host)
 {
-	return host->session && !host->failed;
+	return pass->round->limit && host->session && !host->session->ssh;
+}
+
+/* The user's whole directory is not scanned periodically: its files cannot be lost with a host. */
+static bool takes_part(const struct pass *pass, const struct output_host *host)
+{
+	return host->session && !host->failed &&
+	       (pass->moment != OUTPUT_RUNNING || !is_mixed(pass, host));
 }
 
 static int act(void *arg, size_t i, struct error *err)
@@ -42,7 +52,7 @@ static int act(void *arg, size_t i, struct error *err)
 	struct output_host *host = &pass->round->hosts[i];
 
 	(void)err;
-	if (takes_part(host))
+	if (takes_part(pass, host))
 		host->failed = pass->action(pass, host) != 0;
 	return 0;
 }
@@ -55,8 +65,36 @@ static void for_all(struct pass *pass, int (*action)(const struct pass *, struct
 	fanout_all(pass->round->count, pass->round->width, act, pass, NULL, &ignored);
 }
 
+/* The program has ended, so an open file is another's, such as a log of this terminal. A model that
+ * has changed since then may be another run's. */
+static bool is_programs(const struct output_local *local, const struct output_host *host,
+			const struct output_file *file)
+{
+	const struct output_file *known = output_files_find(&host->known, file->name);
+	bool meanwhile =
+		file->modified_ns >= local->since_ns && file->modified_ns <= local->until_ns;
+
+	if (known)
+		return meanwhile || output_file_same(file, known) || !output_is_model(file->name);
+	return meanwhile && !(file->flags & OUTPUT_OPEN) &&
+	       !local->is_users(local->arg, file->name);
+}
+
+static void omit_users(const struct pass *pass, struct output_host *host)
+{
+	struct output_files kept = { 0 };
+
+	for (size_t i = 0; i < host->listed.count; i++)
+		if (is_programs(&pass->round->local, host, &host->listed.entries[i]))
+			output_files_add(&kept, &host->listed.entries[i]);
+	output_files_release(&host->listed);
+	host->listed = kept;
+}
+
 static int list_host(const struct pass *pass, struct output_host *host)
 {
+	host->program_runs = pass->moment == OUTPUT_RUNNING;
+	host->since_ns = is_mixed(pass, host) ? pass->round->local.since_ns : 0;
 	if (host->session->ssh && output_host_start(host, &host->error) < 0)
 		return -1;
 	return output_host_list(host, pass->round->patterns,
@@ -78,7 +116,7 @@ static void pass_begin(struct pass *pass)
 		host->failed = status < 0;
 		if (host->failed)
 			host->error = err;
-		else if (host->session &&
+		else if (takes_part(pass, host) &&
 			 !host->session->ssh) /* it would die with a fanout thread */
 			host->failed = output_host_start(host, &host->error) < 0;
 	}
@@ -96,20 +134,40 @@ static void pass_end(struct pass *pass)
 
 static bool has_changed(const struct output_host *host, const struct output_file *file)
 {
-	return file && !(file->flags & OUTPUT_LINK) &&
-	       !output_file_same(file, output_files_find(&host->known, file->name));
+	const struct output_file *known = file ? output_files_find(&host->known, file->name) : NULL;
+
+	return file && !(file->flags & (OUTPUT_LINK | OUTPUT_RECEIVED)) &&
+	       (!output_file_same(file, known) || known->flags & OUTPUT_LEFT);
 }
 
-static bool is_overruled(const struct pass *pass, const struct output_host *host, const char *name)
+/* Returns the latest version that the program has written on a host; NULL: none. */
+static const struct output_file *written_on(const struct output_host *host, const char *name)
 {
-	for (const struct output_host *first = pass->round->hosts; first < host; first++) {
-		const struct output_file *known = output_files_find(&first->known, name);
+	const struct output_file *listed = output_files_find(&host->listed, name);
+	const struct output_file *known = output_files_find(&host->known, name);
 
-		if ((known && known->flags & OUTPUT_WRITTEN) ||
-		    has_changed(first, output_files_find(&first->listed, name)))
-			return true;
+	if (has_changed(host, listed))
+		return listed;
+	return known && known->flags & OUTPUT_WRITTEN ? known : NULL;
+}
+
+/* Returns the version that counts: the first host's, or the newest if the hosts have passed the
+ * file on to each other. */
+static const struct output_file *winner_of(const struct output_round *round, const char *name)
+{
+	const struct output_file *first = NULL, *newest = NULL;
+	bool passed_on = false;
+
+	for (size_t i = 0; i < round->count; i++) {
+		const struct output_file *file = written_on(&round->hosts[i], name);
+
+		if (!file)
+			continue;
+		passed_on |= (file->flags & OUTPUT_SHARED) != 0;
+		first = first ? first : file;
+		newest = newest && newest->modified_ns >= file->modified_ns ? newest : file;
 	}
-	return false;
+	return passed_on ? newest : first;
 }
 
 /* A file of an unknown format that was cut short is smaller than its previous version. */
@@ -138,6 +196,8 @@ static void doubt_directory(const struct pass *pass, struct output_host *host, c
 	if (above) {
 		*above = '\0';
 		is_new = output_matches_any(pass->round->patterns, directory) && !file_exists(copy);
+	} else if (pass->round->limit && length) {
+		is_new = isdigit((unsigned char)name[length - 1]) && !file_exists(copy);
 	}
 	for (size_t i = 0; is_new && i < host->listed.count; i++)
 		if (strncmp(host->listed.entries[i].name, name, length + 1) == 0)
@@ -150,20 +210,38 @@ static bool is_shared(const struct pass *pass, const struct output_host *host)
 	return pass->moment == OUTPUT_ABANDONED && host->session && !host->session->ssh;
 }
 
+/* Returns what to do with another version than the winner's. The host's copy of the directory will
+ * be removed, so it is saved at the end, unless it looks like a duplicate. */
+static uint32_t overrule(const struct pass *pass, const struct output_host *host,
+			 const struct output_file *file, const struct output_file *winner)
+{
+	bool unpacked =
+		output_file_same(file, winner) && file->modified_ns < pass->round->local.since_ns;
+
+	if (!pass->round->limit || !host->session->ssh || unpacked ||
+	    (file->size == winner->size && file->size >= SMALL_BYTES))
+		return OUTPUT_OVERRULED;
+	return OUTPUT_OVERRULED |
+	       (pass->moment == OUTPUT_RUNNING ? OUTPUT_DEFERRED : OUTPUT_WANTED);
+}
+
 static void choose_files(const struct pass *pass, struct output_host *host)
 {
 	for (size_t i = 0; i < host->listed.count; i++) {
 		struct output_file *file = &host->listed.entries[i];
+		const struct output_file *winner;
 
 		if (!has_changed(host, file))
 			continue;
-		if (is_shared(pass, host) && output_files_find(&pass->copies, file->name)) {
+		if (is_shared(pass, host) && !is_mixed(pass, host) &&
+		    output_files_find(&pass->copies, file->name)) {
 			file->flags |= OUTPUT_DEFERRED;
 			continue;
 		}
 		file->flags |= OUTPUT_WRITTEN;
-		if (is_overruled(pass, host, file->name)) {
-			file->flags |= OUTPUT_OVERRULED;
+		winner = winner_of(pass->round, file->name);
+		if (winner != file) {
+			file->flags |= overrule(pass, host, file, winner);
 		} else if (is_doubtful(pass, file)) {
 			file->flags |= OUTPUT_DOUBTFUL;
 			doubt_directory(pass, host, file->name);
@@ -171,10 +249,12 @@ static void choose_files(const struct pass *pass, struct output_host *host)
 	}
 	for (size_t i = 0; i < host->listed.count; i++) {
 		struct output_file *file = &host->listed.entries[i];
-		bool waits = pass->moment == OUTPUT_RUNNING &&
-			     file->flags & (OUTPUT_OPEN | OUTPUT_DOUBTFUL);
+		uint32_t open = pass->round->limit && output_is_log(file->name) ? 0 : OUTPUT_OPEN;
+		bool waits =
+			pass->moment == OUTPUT_RUNNING && file->flags & (open | OUTPUT_DOUBTFUL);
 
-		if ((file->flags & (OUTPUT_WRITTEN | OUTPUT_OVERRULED)) == OUTPUT_WRITTEN)
+		if ((file->flags & (OUTPUT_WRITTEN | OUTPUT_OVERRULED)) == OUTPUT_WRITTEN &&
+		    !output_file_same(file, output_files_find(&pass->copies, file->name)))
 			file->flags |= waits ? OUTPUT_DEFERRED : OUTPUT_WANTED;
 	}
 }
@@ -210,19 +290,26 @@ static bool mirrors_removals(const struct pass *pass, const struct output_host *
 	       !count_flagged(host, OUTPUT_DOUBTFUL, &name);
 }
 
-/* Updates what is known of a host, and removes the copies of files that it has removed. */
+/* Updates what is known of a host, and removes the copies of files that it has removed, or that
+ * have made room for newer ones. */
 static void remember(const struct pass *pass, struct output_host *host, bool removes)
 {
 	struct output_files known = { 0 };
 
 	for (size_t i = 0; i < host->listed.count; i++) {
-		const struct output_file *file = &host->listed.entries[i];
-		const struct output_file *was = output_files_find(&host->known, file->name);
+		struct output_file file = host->listed.entries[i];
+		const struct output_file *was = output_files_find(&host->known, file.name);
 
-		if (file->flags & OUTPUT_DEFERRED || output_file_same(file, was))
-			file = was;
-		if (file)
-			output_files_add(&known, file);
+		if (file.flags & OUTPUT_LEFT && removes &&
+		    output_file_same(&file, output_files_find(&pass->copies, file.name)))
+			output_remove(pass->home, file.name);
+		if (output_file_same(&file, was) && !(file.flags & OUTPUT_WRITTEN))
+			file.flags = (was->flags & ~(uint32_t)OUTPUT_LEFT) |
+				     (file.flags & (OUTPUT_LEFT | OUTPUT_DEFERRED));
+		if (!(file.flags & OUTPUT_DEFERRED))
+			output_files_add(&known, &file);
+		else if (was)
+			output_files_add(&known, was);
 	}
 	for (size_t i = 0; i < host->known.count; i++) {
 		const struct output_file *was = &host->known.entries[i];
@@ -240,14 +327,15 @@ static void remember(const struct pass *pass, struct output_host *host, bool rem
 	host->known = known;
 }
 
-/* A file that changes during a periodic copy is left for the next one. */
+/* A file that changes during a periodic copy is left for the next one. On this machine, it stays
+ * where the user expects it. */
 static int fetch_host(const struct pass *pass, struct output_host *host)
 {
 	int status = output_host_fetch(host, pass->round->run_dir, &host->error);
 
 	if (status < 0)
 		output_files_release(&host->listed);
-	return status > 0 && pass->moment == OUTPUT_RUNNING ? 0 : status;
+	return status > 0 && (pass->moment == OUTPUT_RUNNING || is_mixed(pass, host)) ? 0 : status;
 }
 
 static void log_omissions(const struct pass *pass, const struct output_host *host)
@@ -259,6 +347,15 @@ static void log_omissions(const struct pass *pass, const struct output_host *hos
 		log_warn("%s: %zu output file%s, such as '%s', may be half-written; saved in "
 			 "'%s/" RUNDIR_PARTIAL "', without replacing earlier copies",
 			 host->name, count, count == 1 ? "" : "s", name, pass->round->run_dir);
+	count = count_flagged(host, OUTPUT_WANTED | OUTPUT_OVERRULED, &name);
+	if (count)
+		log_info("%s: another host also wrote %zu file%s, such as '%s'; this host's "
+			 "versions "
+			 "are in '%s/" RUNDIR_OVERRULED "/%s'",
+			 host->name, count, count == 1 ? "" : "s", name, pass->round->run_dir,
+			 host->name);
+	if (pass->round->limit)
+		return;
 	count = is_shared(pass, host) ? count_flagged(host, OUTPUT_WANTED, &name) : 0;
 	if (count)
 		log_warn("assuming that this run wrote %zu file%s in '%s' that it had not copied, "
@@ -277,10 +374,14 @@ void output_round_collect(const struct output_round *round, enum output_moment m
 
 	pass_begin(&pass);
 	for (size_t i = 0; i < round->count; i++)
-		if (takes_part(&round->hosts[i]))
-			choose_files(&pass, &round->hosts[i]);
-		else
+		if (!takes_part(&pass, &round->hosts[i]))
 			output_files_release(&round->hosts[i].listed);
+		else if (is_mixed(&pass, &round->hosts[i]))
+			omit_users(&pass, &round->hosts[i]);
+	for (size_t i = 0; i < round->count; i++)
+		choose_files(&pass, &round->hosts[i]);
+	if (round->limit)
+		output_limit_apply(round, &pass.copies);
 	for_all(&pass, fetch_host);
 	output_files_release(&pass.copies);
 	output_files_list(&pass.copies, pass.home, round->patterns, &ignored);
@@ -288,7 +389,7 @@ void output_round_collect(const struct output_round *round, enum output_moment m
 		struct output_host *host = &round->hosts[i];
 		const char *name;
 
-		if (takes_part(host) || count_flagged(host, OUTPUT_WANTED, &name))
+		if (takes_part(&pass, host) || count_flagged(host, OUTPUT_WANTED, &name))
 			remember(&pass, host, !host->failed && mirrors_removals(&pass, host));
 		log_omissions(&pass, host);
 	}
@@ -307,7 +408,8 @@ static const struct output_files *known_before(const struct pass *pass,
 
 /* Chooses the files to move out of the way: other versions than the run's, and files that the run
  * does not have. In the user's own directory, the latter stay unless they have changed since the
- * previous start. All others become `known`. */
+ * previous start, and always stay without patterns. So do files that are in use or beyond the
+ * limit. Those that stay become `known`, unless they are the user's. */
 static void choose_aside(const struct pass *pass, struct output_host *host,
 			 struct output_files *aside)
 {
@@ -321,8 +423,17 @@ static void choose_aside(const struct pass *pass, struct output_host *host,
 		bool unchanged = output_file_same(was, file);
 		bool overruled = unchanged && was->flags & OUTPUT_OVERRULED;
 
-		if (file->flags & OUTPUT_LINK && !copy)
+		if (!copy && unchanged && was->flags & OUTPUT_LEFT) {
+			output_files_add(&host->known, was);
 			continue;
+		}
+		if (!copy && (file->flags & OUTPUT_LINK || is_mixed(pass, host)))
+			continue;
+		if (pass->round->limit && file->flags & OUTPUT_OPEN) {
+			if (copy)
+				output_files_add(&host->known, file);
+			continue;
+		}
 		/* Two hosts may write different small files of one size in the same clock tick. */
 		if (copy ? output_file_same(file, copy) && !(overruled && file->size < SMALL_BYTES)
 			 : !host->session->ssh && (unchanged || !before))
@@ -367,7 +478,7 @@ static int restore_host(const struct pass *pass, struct output_host *host)
 
 void output_round_restore(const struct output_round *round, const struct output_round *before)
 {
-	struct pass pass = { .round = round, .before = before };
+	struct pass pass = { .round = round, .before = before, .moment = OUTPUT_INTERRUPTED };
 
 	pass_begin(&pass);
 	for_all(&pass, restore_host);

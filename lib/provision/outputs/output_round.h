@@ -8,6 +8,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 struct opt_texts;
 struct output_host;
@@ -20,9 +21,18 @@ enum output_moment {
 	OUTPUT_FINISHED	    /* it has exited with status 0 on all ranks */
 };
 
+/* Without patterns, tells the program's files on this machine from the user's. */
+struct output_local {
+	uint64_t since_ns, until_ns; /* when the program ran here, by the file system's clock */
+	bool (*is_users)(const void *arg, const char *name); /* whatever its time */
+	const void *arg;
+};
+
 struct output_round {
 	const char *run_dir;
 	const struct opt_texts *patterns;
+	uint64_t limit; /* bytes; nonzero if and only if there are no patterns */
+	struct output_local local;
 	size_t width;		   /* hosts served in parallel */
 	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */
 	size_t count;

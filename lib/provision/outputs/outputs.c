@@ -1,15 +1,19 @@
 /* Keeps a copy of a program's output files in the run directory, and restores them to the hosts. */
 #include "lib/provision/outputs/outputs.h"
 
+#include <fcntl.h>
 #include <math.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
@@ -17,11 +21,13 @@
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/provision/outputs/output_host.h"
+#include "lib/provision/outputs/output_limit.h"
 #include "lib/provision/outputs/output_round.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
+#include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -31,15 +37,19 @@
 #define SLOW_S 2.0 /* duration of the last collection after which it is announced */
 #define PAUSES 4   /* collections use the network for at most a fifth of the time */
 
-enum { RECORD_VERSION = 2 };
+#define LOCAL "this machine" /* without patterns, the name of all local hosts */
+
+enum { RECORD_VERSION = 3, SHOWN_MODELS = 3 };
 
 struct outputs {
 	struct outputs_env env;
 	struct output_round round; /* the hosts of the latest start */
-	char *record;
-	bool begun;	     /* some start has succeeded */
-	bool runs;	     /* the thread exists */
-	struct error missed; /* why the last collection is incomplete; empty: it is not */
+	char *record, *home;
+	struct host_session local; /* for LOCAL, whose files are at hand even if it has no ranks */
+	bool begun;		   /* some start has succeeded */
+	bool in_place;		   /* the program runs, and needs no thread */
+	bool runs;		   /* the thread exists */
+	struct error missed;	   /* why the last collection is incomplete; empty: it is not */
 	pthread_t thread;
 	_Atomic enum output_moment moment;
 	atomic_bool ended;
@@ -81,6 +91,8 @@ static void save_record(const struct outputs *outputs)
 	wire_put_u32(&bytes, RECORD_VERSION);
 	wire_put_text(&bytes, outputs->round.complete ? patterns : "");
 	free(patterns);
+	wire_put_u64(&bytes, outputs->round.local.since_ns);
+	wire_put_u64(&bytes, outputs->round.local.until_ns);
 	for (size_t i = 0; i < outputs->round.count; i++) {
 		const struct output_host *host = &outputs->round.hosts[i];
 
@@ -99,11 +111,17 @@ static void load_record(struct outputs *outputs)
 	SCOPED_BUF struct buf bytes = { 0 };
 	struct error ignored;
 	struct wire wire;
+	uint32_t version;
 
 	file_read(&bytes, outputs->record, SIZE_MAX / 2, &ignored);
 	wire = wire_reader(buf_text(&bytes), bytes.length);
-	wire.failed |= wire_get_u32(&wire) != RECORD_VERSION;
+	version = wire_get_u32(&wire);
+	wire.failed |= version < 2 || version > RECORD_VERSION;
 	collected = wire_get_text(&wire);
+	if (version > 2) {
+		outputs->round.local.since_ns = wire_get_u64(&wire);
+		outputs->round.local.until_ns = wire_get_u64(&wire);
+	}
 	while (wire.left && !wire.failed) {
 		struct output_host *host = add_host(&outputs->round, wire_get_text(&wire));
 
@@ -124,17 +142,38 @@ struct outputs *outputs_new(const struct outputs_env *env)
 	struct outputs *outputs = xcalloc(1, sizeof(*outputs));
 
 	outputs->env = *env;
-	outputs->round = (struct output_round){ .run_dir = env->run_dir,
-						.patterns = env->patterns,
-						.width = env->width };
+	outputs->round =
+		(struct output_round){ .run_dir = env->run_dir,
+				       .patterns = env->patterns,
+				       .limit = env->limit,
+				       .local = { .is_users = env->is_users, .arg = env->arg },
+				       .width = env->width };
+	outputs->home = path_join(env->run_dir, RUNDIR_OUTPUTS);
 	outputs->record = path_join(env->run_dir, RUNDIR_WORK "/outputs");
 	if (env->resumes)
 		load_record(outputs);
 	return outputs;
 }
 
+/* Returns the time that a file would get now, which on a network file system is the server's. */
+static uint64_t file_clock(const struct outputs *outputs)
+{
+	SCOPED_FREE char *path = path_join(outputs->env.run_dir, RUNDIR_WORK);
+	struct output_file now = { .modified_ns = (uint64_t)(clock_wall() * 1e9) };
+	struct stat about;
+
+	if (utimensat(AT_FDCWD, path, NULL, 0) == 0 && stat(path, &about) == 0)
+		output_file_describe(&now, &about);
+	return now.modified_ns;
+}
+
+static const char *name_of(const struct outputs *outputs, const struct host_session *session)
+{
+	return session->ssh || !outputs->env.limit ? session->host->name : LOCAL;
+}
+
 /* Gives the hosts of a round their sessions; with NULL, takes them away. */
-static void seat(const struct outputs *outputs, struct output_round *round,
+static void seat(struct outputs *outputs, struct output_round *round,
 		 const struct host_sessions *sessions)
 {
 	for (size_t i = 0; i < round->count; i++) {
@@ -144,17 +183,22 @@ static void seat(const struct outputs *outputs, struct output_round *round,
 		free(host->root);
 		*host = (struct output_host){ .name = host->name, .known = host->known };
 		for (size_t k = 0; sessions && k < sessions->count; k++) {
-			const struct host_session *session = &sessions->entries[k];
-
-			if (strcmp(session->host->name, host->name) != 0 || host->session)
+			if (host->session ||
+			    strcmp(name_of(outputs, &sessions->entries[k]), host->name) != 0)
 				continue;
-			host->session = session;
+			host->session = &sessions->entries[k];
 			host->number = (unsigned)k;
-			host->stop = stop_flag();
-			host->root = session->ssh ? workdir_path(session->cache_dir,
-								 outputs->env.work_id)
-						  : xstrdup(outputs->env.directory);
 		}
+		if (sessions && !host->session && strcmp(host->name, LOCAL) == 0) {
+			host->session = &outputs->local;
+			host->number = (unsigned)sessions->count;
+		}
+		if (!host->session)
+			continue;
+		host->stop = stop_flag();
+		host->root = host->session->ssh
+				     ? workdir_path(host->session->cache_dir, outputs->env.work_id)
+				     : xstrdup(outputs->env.directory);
 	}
 }
 
@@ -192,6 +236,31 @@ static void collect_running(struct outputs *outputs, bool *warned)
 	}
 }
 
+static int warn_outside(void *arg, size_t i, struct error *err)
+{
+	const struct outputs *outputs = arg;
+	const struct output_host *host = &outputs->round.hosts[i];
+
+	(void)err;
+	if (host->session->ssh && !host->failed)
+		output_host_warn_outside(host, outputs->env.command);
+	return 0;
+}
+
+static void collect_last(struct outputs *outputs)
+{
+	struct output_round *round = &outputs->round;
+	struct error ignored;
+
+	round->local.until_ns = file_clock(outputs);
+	output_round_collect(round, outputs->moment);
+	round->complete = true;
+	for (size_t i = 0; i < round->count; i++)
+		round->complete &= !round->hosts[i].failed;
+	save_record(outputs);
+	fanout_all(round->count, round->width, warn_outside, outputs, NULL, &ignored);
+}
+
 /* Thread function. */
 static void *outputs_main(void *arg)
 {
@@ -208,11 +277,7 @@ static void *outputs_main(void *arg)
 		collect_running(outputs, &warned);
 		due = clock_now() + fmax(every_s, PAUSES * (clock_now() - began));
 	}
-	output_round_collect(&outputs->round, outputs->moment);
-	outputs->round.complete = true;
-	for (size_t i = 0; i < outputs->round.count; i++)
-		outputs->round.complete &= !outputs->round.hosts[i].failed;
-	save_record(outputs);
+	collect_last(outputs);
 	outputs->ended = true;
 	return NULL;
 }
@@ -224,12 +289,12 @@ static size_t take_failures(const struct output_round *round, const char *verb, 
 
 	for (size_t i = 0; i < round->count; i++) {
 		const struct output_host *host = &round->hosts[i];
+		size_t number = host->session && host->session->host ? host->number : 0;
 
 		if (!host->session || !host->failed)
 			continue;
-		status[host->number] =
-			error_set(&errors[host->number], "%s: cannot %s the outputs: %s",
-				  host->name, verb, host->error.text);
+		status[number] = error_set(&errors[number], "%s: cannot %s the outputs: %s",
+					   host->name, verb, host->error.text);
 		failed++;
 	}
 	return failed;
@@ -246,39 +311,64 @@ static int start_thread(struct outputs *outputs, struct error *err)
 	return outputs->runs ? 0 : -1;
 }
 
-size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessions, int *status,
-		     struct error *errors)
+/* Returns the hosts of a start. */
+static struct output_round new_round(struct outputs *outputs, struct host_sessions *sessions)
 {
 	struct output_round *before = &outputs->round, next = *before;
 	bool unrecorded = before->count == 0 && outputs->env.resumes, has_local = false;
-	size_t failed;
 
 	next.hosts = NULL;
 	next.count = 0;
 	next.complete = false;
 	for (size_t i = 0; i < sessions->count; i++) {
-		if (!sessions->entries[i].ssh && has_local) /* they share one directory */
+		struct host_session *session = &sessions->entries[i];
+
+		session->is_collected = false;
+		if (!session->ssh && has_local) /* they share one directory */
 			continue;
-		has_local |= !sessions->entries[i].ssh;
-		add_host(&next, xstrdup(sessions->entries[i].host->name));
+		has_local |= !session->ssh;
+		add_host(&next, xstrdup(name_of(outputs, session)));
 		if (unrecorded) /* the run had no `outputs` so far */
-			add_host(before, xstrdup(sessions->entries[i].host->name));
+			add_host(before, xstrdup(name_of(outputs, session)));
 	}
+	return next;
+}
+
+/* A program that has only run on this machine leaves its files in place. Its times are recorded, so
+ * that a later start on other hosts can find them. */
+size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
+		     struct error *errors)
+{
+	struct output_round *before = &outputs->round, next = new_round(outputs, sessions);
+	bool has_none = next.limit && !file_exists(outputs->home);
+	bool in_place = has_none && next.count == 1 && strcmp(next.hosts[0].name, LOCAL) == 0;
+	bool restores = !in_place && !(has_none && before->count == 0);
+	size_t failed;
+
 	seat(outputs, before, sessions);
-	if (!before->complete)
+	if (restores && (!before->complete || next.limit))
 		output_round_collect(before, OUTPUT_ABANDONED);
 	failed = take_failures(before, "copy", status, errors);
-	if (!failed) {
+	if (!failed && next.limit) {
+		status[0] = output_limit_check(before, &next, &errors[0]);
+		failed = sessions->refused = status[0] < 0;
+	}
+	if (!failed && !in_place)
 		seat(outputs, &next, sessions);
+	if (!failed && restores) {
 		output_round_restore(&next, before);
 		failed = take_failures(&next, "restore", status, errors);
 	}
 	seat(outputs, before, NULL);
 	release_hosts(failed ? &next : before);
+	if (!in_place || !next.local.since_ns)
+		next.local.since_ns = file_clock(outputs);
+	next.local.until_ns = UINT64_MAX;
 	if (!failed)
 		outputs->round = next;
 	save_record(outputs);
-	if (failed)
+	outputs->in_place = in_place && !failed;
+	if (failed || in_place)
 		return failed;
 	status[0] = start_thread(outputs, &errors[0]);
 	return status[0] < 0;
@@ -320,6 +410,13 @@ static void await_thread(struct outputs *outputs, struct control_server *server)
 
 void outputs_end(struct outputs *outputs, bool finished, struct control_server *server)
 {
+	SCOPED_FREE char *received = path_join(outputs->env.directory, OUTPUT_RECEIVED_LIST);
+
+	if (outputs->in_place) {
+		outputs->in_place = false;
+		outputs->round.local.until_ns = file_clock(outputs);
+		save_record(outputs);
+	}
 	if (!outputs->runs)
 		return;
 	outputs->moment = finished ? OUTPUT_FINISHED : OUTPUT_INTERRUPTED;
@@ -329,6 +426,10 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 	for (size_t i = 0; i < outputs->round.count; i++) {
 		const struct output_host *host = &outputs->round.hosts[i];
 
+		host->session->is_collected =
+			outputs->env.limit && !host->failed && !output_limit_leaves(host);
+		if (!host->failed && !host->session->ssh)
+			unlink(received);
 		if (!host->failed)
 			continue;
 		log_warn("%s: cannot copy the latest outputs: %s", host->name, host->error.text);
@@ -336,13 +437,15 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 			  "not all outputs were copied; they remain in '%s' on %s", host->root,
 			  host->name);
 	}
+	output_limit_report(&outputs->round);
 	seat(outputs, &outputs->round, NULL);
 }
 
 int outputs_report(const struct outputs *outputs, struct error *err)
 {
 	const struct opt_texts *patterns = outputs->env.patterns;
-	char *home = path_join(outputs->env.run_dir, RUNDIR_OUTPUTS), size[32];
+	const char *home = outputs->home;
+	char size[32];
 	struct output_files copies = { 0 };
 	uint64_t bytes = 0;
 
@@ -364,9 +467,49 @@ int outputs_report(const struct outputs *outputs, struct error *err)
 			 copies.count == 1 ? "" : "s",
 			 units_show_bytes(size, sizeof(size), (double)bytes), home);
 	output_files_release(&copies);
-	free(home);
 	*err = outputs->missed;
 	return err->text[0] ? -1 : 0;
+}
+
+/* False for the parts of a checkpoint that have no weights. */
+static bool has_weights(const char *name)
+{
+	static const char *const others[] = { "optim", "sched", "scaler", "rng_state" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+		if (strncmp(path_base(name), others[i], strlen(others[i])) == 0)
+			return false;
+	return output_is_model(name);
+}
+
+static int compare_newest(const void *a, const void *b)
+{
+	const struct output_file *one = a, *other = b;
+
+	if (one->modified_ns == other->modified_ns)
+		return strcmp(one->name, other->name);
+	return one->modified_ns < other->modified_ns ? 1 : -1;
+}
+
+void outputs_add_result(const struct outputs *outputs, struct json *result)
+{
+	struct output_files copies = { 0 };
+	struct json *json, *models;
+	struct error ignored;
+
+	output_files_list(&copies, outputs->home, outputs->env.patterns, &ignored);
+	if (copies.count == 0)
+		return;
+	qsort(copies.entries, copies.count, sizeof(*copies.entries), compare_newest);
+	models = json_array_new();
+	for (size_t i = 0; i < copies.count && json_size(models) < SHOWN_MODELS; i++)
+		if (has_weights(copies.entries[i].name))
+			json_add_text(models, NULL, copies.entries[i].name);
+	json = json_object_new();
+	json_add_count(json, "files", copies.count);
+	json_add(json, "models", models);
+	json_add(result, "outputs", json);
+	output_files_release(&copies);
 }
 
 void outputs_free(struct outputs *outputs)
@@ -375,5 +518,6 @@ void outputs_free(struct outputs *outputs)
 		return;
 	release_hosts(&outputs->round);
 	free(outputs->record);
+	free(outputs->home);
 	free(outputs);
 }

@@ -3,6 +3,8 @@
  * before it starts again. The run directory has:
  *   outputs/          the copies
  *   outputs.partial/  files that may be half-written; never restored
+ *   outputs.hosts/    other hosts' versions of files in outputs/; never restored
+ *   outputs.left      lists the files that stay on the hosts, because they exceed the limit
  *   work/outputs      the hosts of the latest start, and the versions of their files
  */
 #ifndef DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUTS_H
@@ -10,16 +12,23 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 struct control_server;
 struct error;
 struct host_sessions;
+struct json;
 struct opt_texts;
 struct outputs;
 
 /* All borrowed until outputs_free. */
 struct outputs_env {
-	const struct opt_texts *patterns;
+	const struct opt_texts *patterns; /* none: all files, up to `limit` bytes */
+	uint64_t limit;			  /* 0 with patterns */
+	const struct opt_texts *command;  /* of the program; may be empty */
+	/* Without patterns: true if a changed file on this machine is no output. */
+	bool (*is_users)(const void *arg, const char *name);
+	const void *arg;
 	const char *run_dir;
 	const char *directory; /* of the program on this machine */
 	const char *work_id;   /* see workdir.h */
@@ -32,7 +41,7 @@ struct outputs *outputs_new(const struct outputs_env *env);
 /* Before the workers start: collects what the last collection missed on these hosts, restores the
  * outputs, and begins to collect periodically. Borrows the sessions until outputs_end. Returns the
  * number of hosts that failed, as provision_hosts does. */
-size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessions, int *status,
+size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
 		     struct error *errors);
 /* After the workers have exited: collects the outputs, while serving `server`. A further signal
  * cancels that. `finished`: the program has completed. Does nothing unless outputs_begin succeeded.
@@ -40,6 +49,8 @@ size_t outputs_begin(struct outputs *outputs, const struct host_sessions *sessio
 void outputs_end(struct outputs *outputs, bool finished, struct control_server *server);
 /* At the end of the run, logs where the outputs are. Fails if the last collection missed any. */
 int outputs_report(const struct outputs *outputs, struct error *err);
+/* Adds `outputs` to the result of the run, if there are any. */
+void outputs_add_result(const struct outputs *outputs, struct json *result);
 void outputs_free(struct outputs *outputs); /* accepts NULL */
 
 #endif

@@ -154,6 +154,74 @@ def install(snapshot: Snapshot) -> None:
     finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), snapshot)
 
 
+class Outside:
+    """An audit hook that notes where the program writes outside a host's copy of its directory.
+
+    lib/provision/outputs/output_host.c reports the places that still have new files at the end.
+    """
+
+    EVENTS = frozenset(("open", "os.mkdir", "os.rename", "import"))
+    SCRATCH = (".", "tmp", "pymp-", "torchinductor_", "torchelastic_", "wandb-")
+
+    def __init__(self, root: str) -> None:
+        self.root = root
+        self.seen: set[str] = set()
+        self.follows_torch = False
+
+    def __call__(self, event: str, args: tuple[Any, ...]) -> None:
+        if event not in self.EVENTS:
+            return
+        if event == "import":
+            self._follow_torch()
+        elif event != "open" or args[2] & (os.O_WRONLY | os.O_RDWR):
+            self.note(args[1] if event == "os.rename" else args[0])
+
+    def _follow_torch(self) -> None:
+        """torch.save opens its file in C++."""
+        names = getattr(sys.modules.get("torch.serialization"), "__dict__", {})
+        real = names.get("_open_zipfile_writer")
+        if real and not self.follows_torch:
+            self.follows_torch = True
+
+            def open_writer(file: Any, *args: Any, **options: Any) -> Any:
+                self.note(file)
+                return real(file, *args, **options)
+
+            names["_open_zipfile_writer"] = open_writer
+
+    def note(self, file: Any) -> None:
+        try:
+            given = os.fsdecode(file)
+            path = os.path.abspath(given)
+            if path in self.seen or len(self.seen) > 1000 or not self._is_result(given, path):
+                return
+            self.seen.add(path)
+            with real_open(os.path.join(self.root, ".dstrain-outside"), "ab") as places:
+                places.write(os.fsencode(path + "\n"))
+        except (TypeError, ValueError, OSError):  # a descriptor, or a full disk
+            pass
+
+    def _is_result(self, given: str, path: str) -> bool:
+        if path.startswith((self.root + "/", os.path.join(sys.prefix, "lib", ""))):
+            return False
+        near = os.path.dirname(self.root)  # lies in a cache itself
+        name = path[len(near):] if path.startswith(near) else given
+        parts = [part for part in name.split("/") if part not in ("", ".", "..")]
+        parts = parts[1:] if name.startswith("/tmp/") else parts
+        return not any(part.startswith(self.SCRATCH) or "cache" in part for part in parts)
+
+
+def find_work_copy() -> str | None:
+    """Returns the copy of the program's directory that contains the current one, if any."""
+    try:
+        path = os.getcwd()
+    except OSError:
+        return None
+    while path != "/" and not os.path.exists(os.path.join(path, ".dstrain-owned-work")):
+        path = os.path.dirname(path)
+    return None if path == "/" else path
+
+
 class Adopter:
     """An import hook that provides this run's dstrain package, and starts it after PyTorch."""
 
@@ -220,6 +288,9 @@ def start() -> None:
     signal = __import__("_signal")  # importing signal would slow down every start
     if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:  # a shell has started it with `&`
         signal.signal(signal.SIGINT, signal.default_int_handler)
+    copy = None if "DSTRAIN_SNAPSHOT" in os.environ else find_work_copy()
+    if copy:
+        sys.addaudithook(Outside(copy))
     if "DSTRAIN_WORKER" in os.environ:
         finders: list[Any] = sys.meta_path
         finders.insert(0, Adopter())
