@@ -363,7 +363,7 @@ static int launch_again(struct train *train)
 	if ((job_kind(&train->load->job)->synchronises && train_plan_restore(train, &err) < 0) ||
 	    train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	if (train->load->job.params.outputs.count == 0)
+	if (!job_has_outputs(&train->load->job))
 		warn_moved_ranks(train);
 	train_privacy_resume(train, false);
 	if (!train->flags->dry_run)

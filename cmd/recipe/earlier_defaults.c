@@ -9,6 +9,7 @@
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
+#include "runtime/job/job_kind.h"
 
 /* This is not a default of recipe version 1, because a new run must ask for seeded noise. */
 static void keep_seeded_noise(struct settings *recorded, const char *section, const char *path)
@@ -33,6 +34,7 @@ void keep_earlier_defaults(struct settings *recorded, const char *path)
 		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
 		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
 		{ recipe_is(recorded, "sync.strategy", "ds_sync"), "sync.islands", "none" },
+		{ job_kind_of(recorded) != JOB_KIND_BUILTIN, "outputs_limit", "0" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(added); i++)

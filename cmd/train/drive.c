@@ -19,6 +19,7 @@
 #include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_outputs.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_unsent.h"
 #include "lib/base/json.h"
@@ -197,6 +198,8 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	summary->exit_status = train_exit_status(summary->end);
 	json = summary_json(summary);
 	train_inputs_add_result(train, json);
+	if (train->outputs)
+		outputs_add_result(train->outputs, json);
 	if (decisions)
 		json_add(json, "decisions", decisions);
 	if (train->elastic)
@@ -272,21 +275,6 @@ static int drive_finish(struct drive *drive)
 	return train_finish(train, &summary, &attempt->collect);
 }
 
-static struct outputs *open_outputs(const struct train *train)
-{
-	const struct job_params *params = &train->load->job.params;
-
-	if (params->outputs.count == 0)
-		return NULL;
-	return outputs_new(&(struct outputs_env){ .patterns = &params->outputs,
-						  .run_dir = train->rundir.path,
-						  .directory = train->snapshot.source.directory,
-						  .work_id = train->files.workdir.id,
-						  .every_s = params->outputs_s,
-						  .width = train->flags->fanout,
-						  .resumes = train->load->recorded });
-}
-
 static void drive_begin(struct drive *drive)
 {
 	struct train *train = drive->train;
@@ -299,7 +287,7 @@ static void drive_begin(struct drive *drive)
 					 .max_restarts = train->load->job.params.max_restarts };
 	train->files.admit = train_memory_admit;
 	train->files.admit_arg = train;
-	train->outputs = open_outputs(train);
+	train->outputs = train_outputs_new(train);
 	train->saved_step = train->restore.step;
 	train->totals = (struct progress_totals){ .step = train->restore.step,
 						  .start_step = train->restore.step,

@@ -202,7 +202,7 @@ int train_snapshot_record(struct train *train, struct error *err)
 	    workdir_open(&train->files.workdir, train->rundir.path, train->load->recorded, err) < 0)
 		return -1;
 	train->files.snapshot = code->path;
-	train->files.workdir.has_outputs = train->load->job.params.outputs.count > 0;
+	train->files.workdir.has_outputs = job_has_outputs(&train->load->job);
 	record_local_workdir(train);
 	return 0;
 }

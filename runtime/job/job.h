@@ -59,6 +59,7 @@ struct job_params {
 	char *port;	  /* "0", "40000" or "40000-40100" */
 	struct opt_texts inputs;  /* further files to send with the program's directory */
 	struct opt_texts outputs; /* the program's files to collect, relative to its directory */
+	size_t outputs_limit;	  /* bytes of all its files to collect, if `outputs` is empty */
 	double outputs_s;	  /* interval of collecting them; 0: only at the end */
 	double stall_s;	     /* time without progress after which a script's run fails; 0: none */
 	size_t max_restarts; /* of a command in an elastic run, after failures */
@@ -237,5 +238,10 @@ char *job_directory(const struct job *job);
 void job_set_directory(struct job *job, const char *copy);
 /* Returns the script or the first word of the command, or NULL if the recipe has no program. */
 const char *job_program(const struct job *job);
+
+static inline bool job_has_outputs(const struct job *job)
+{
+	return job->params.outputs.count > 0 || job->params.outputs_limit > 0;
+}
 
 #endif

@@ -15,7 +15,7 @@ static void expect_failure(bool resumes, const char *expected)
 	const struct opt_texts patterns = { (char *[]){ pattern }, 1 };
 	const struct host hosts[] = { { .name = first }, { .name = second } };
 	struct host_session entries[] = { { .host = &hosts[0] }, { .host = &hosts[1] } };
-	const struct host_sessions sessions = { .entries = entries, .count = 2 };
+	struct host_sessions sessions = { .entries = entries, .count = 2 };
 	struct outputs *outputs = outputs_new(&(struct outputs_env){ .patterns = &patterns,
 								     .run_dir = "run",
 								     .directory = scratch,

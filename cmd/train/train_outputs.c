@@ -1,0 +1,68 @@
+/* Sets up the collection of the files that a run's program writes. */
+#include "cmd/train/train_outputs.h"
+
+#include <string.h>
+
+#include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/train/train.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/protocol/snapshot.h"
+#include "lib/provision/outputs/outputs.h"
+#include "lib/system/file.h"
+
+enum { SECRET_BYTES = 1 << 16 }; /* larger files are not searched for keys */
+
+static bool is_overwritten(const struct code_snapshot *code, const char *name)
+{
+	SCOPED_FREE char *path = xasprintf("%s.written", code->path),
+			 *line = xasprintf("\n%s\n", name);
+	SCOPED_BUF struct buf written = { 0 };
+	struct error ignored;
+
+	buf_addf(&written, "\n");
+	file_read(&written, path, SIZE_MAX / 2, &ignored);
+	return strstr(buf_text(&written), line) != NULL;
+}
+
+/* Code, settings and secrets that the user edits during a run must not reach the hosts. */
+static bool is_users(const void *arg, const char *name)
+{
+	const struct train *train = arg;
+	const struct train_snapshot *snapshot = &train->snapshot;
+	SCOPED_FREE char *path = path_join(snapshot->source.directory, name);
+	SCOPED_BUF struct buf content = { 0 };
+	struct error ignored;
+	uint64_t bytes;
+	bool is_read;
+
+	if (code_snapshot_find(&snapshot->code, name))
+		return !is_overwritten(&snapshot->code, name);
+	is_read = file_size(&bytes, path, &ignored) == 0 && bytes > 0 && bytes <= SECRET_BYTES &&
+		  file_read(&content, path, SECRET_BYTES, &ignored) == 0;
+	return snapshot_is_source(name) ||
+	       secrecy_of(&train->files.secrets, snapshot->source.directory, name,
+			  is_read ? &content : NULL) != SECRECY_NONE;
+}
+
+struct outputs *train_outputs_new(const struct train *train)
+{
+	const struct job *job = &train->load->job;
+	const struct job_params *params = &job->params;
+
+	if (!job_has_outputs(job))
+		return NULL;
+	return outputs_new(
+		&(struct outputs_env){ .patterns = &params->outputs,
+				       .limit = params->outputs.count ? 0 : params->outputs_limit,
+				       .command = &job->launch.command,
+				       .is_users = is_users,
+				       .arg = train,
+				       .run_dir = train->rundir.path,
+				       .directory = train->snapshot.source.directory,
+				       .work_id = train->files.workdir.id,
+				       .every_s = params->outputs_s,
+				       .width = train->flags->fanout,
+				       .resumes = train->load->recorded });
+}

@@ -1,0 +1,11 @@
+/* Sets up the collection of the files that a run's program writes. */
+#ifndef DSTRAIN_CMD_TRAIN_TRAIN_OUTPUTS_H
+#define DSTRAIN_CMD_TRAIN_TRAIN_OUTPUTS_H
+
+struct outputs;
+struct train;
+
+/* NULL if the run collects nothing. Borrows `train` until outputs_free. */
+struct outputs *train_outputs_new(const struct train *train);
+
+#endif
