@@ -44,7 +44,7 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	run grep -rl s3cret run/environment run/logs run/result.json
 	assert_failure 1
 	for host in h1 h2; do
-		run lab exec "$host" grep -rl s3cret /root/.cache
+		run lab exec "$host" grep -rl s3cret /root
 		assert_failure 1
 	done
 }

@@ -225,7 +225,8 @@ def add_build_settings(record: dict[str, Any]) -> None:
     indexes = sources.index_variables([*map(Path, record["files"])]) if has_extras else {}
     record["indexes"] = {name: tools.redact(value) for name, value in indexes.items()}
     # A host would skip an index in a directory, and take a package of that name from the next one.
-    urls = re.findall(r'url" = (\[.*?"]|".*?")', record["build"]) + [*indexes.values()]
+    urls = re.findall(r'url" = (\[.*?"]|".*?")', record["build"])
+    urls += indexes.values()
     words = re.findall(r'[^\s"[\],][^\s",]*', " ".join(urls)) if has_extras else []
     record["builds_at_home"] = any(not re.search("https?://", word) for word in words)
 
