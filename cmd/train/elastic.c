@@ -528,6 +528,7 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 	if (survivors->mark[0] && provision_has_directory(&train->files))
 		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
 				   train->flags->fanout);
+	provision_remove_archive(&survivors->sessions, &train->files, train->flags->fanout);
 	if (!abandoned) {
 		orphans_end(&train->rundir);
 		return;

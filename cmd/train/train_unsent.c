@@ -60,7 +60,7 @@ static char *path_here(const struct train *train, const char *text)
 }
 
 /* Returns the advice if the text is the path of such a file, or NULL. Caller frees. */
-static char *advise(const struct train *train, const char *text, size_t length)
+static char *advise(const struct train *train, const char *text, size_t length, bool is_missed)
 {
 	const char *directory = train->program_inputs.directory;
 	SCOPED_FREE char *word = xstrndup(text, length), *given = path_here(train, word);
@@ -68,8 +68,14 @@ static char *advise(const struct train *train, const char *text, size_t length)
 	const char *shown = path_below(directory, path) ? path_below(directory, path) : given;
 	SCOPED_FREE char *setting = xasprintf("inputs=%s", shown);
 
-	if (!file_exists(path) || path_below(path, directory) || is_system(path) ||
-	    is_sent(train, path))
+	if (!file_exists(path) || path_below(path, directory) || is_system(path))
+		return NULL;
+	if (is_sent(train, path) && is_missed && !path_below(directory, path))
+		return xasprintf("'%s' is an input, but only the command line and Python's file "
+				 "functions find it under that path; use a symbolic link in the "
+				 "program's directory instead",
+				 shown);
+	if (is_sent(train, path))
 		return NULL;
 	return xasprintf(
 		"'%s' exists on this machine but is not sent to the hosts; to send it, %s%s", shown,
@@ -84,7 +90,7 @@ void train_unsent_log(const struct train *train)
 	for (size_t i = 1; i < command->count; i++) {
 		const char *word = command->values[i], *equals = strrchr(word, '=');
 		const char *value = equals ? equals + 1 : word;
-		SCOPED_FREE char *advice = advise(train, value, strlen(value));
+		SCOPED_FREE char *advice = advise(train, value, strlen(value), false);
 
 		if (advice)
 			log_info("%s", advice);
@@ -113,13 +119,13 @@ static char *search_line(const struct train *train, const char *line)
 	char *advice = NULL;
 
 	for (const char *at = line; !advice && (at = strpbrk(at, "'\"`")); at++)
-		advice = advise(train, at + 1, strcspn(at + 1, "'\"`"));
+		advice = advise(train, at + 1, strcspn(at + 1, "'\"`"), true);
 	for (const char *at = line; !advice && *(at += strspn(at, separators));) {
 		size_t length = strcspn(at, separators);
 		size_t word = length - (at[length - 1] == '.'); /* without a full stop */
 
 		if (strcspn(at, "./") < word || at[length] == ':')
-			advice = advise(train, at, word);
+			advice = advise(train, at, word, true);
 		at += length;
 	}
 	return advice;

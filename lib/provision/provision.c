@@ -26,7 +26,7 @@
 
 /* A host's shell waits WAIT_S for its input. It gets a command only during the first FRESH_S, so
  * that it does not exit while the command is on its way. */
-enum { QUERY_S = 30, WAIT_S = 30, FRESH_S = 10 };
+enum { QUERY_S = 30, REMOVE_S = 10, WAIT_S = 30, FRESH_S = 10 };
 enum { NAMES_BYTES = 32 << 10 }; /* in the arguments of one command */
 
 static const char marker[] = "dstrain-cache", ready[] = "ready";
@@ -367,4 +367,39 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 	upload_sources_end(files->sources);
 	environment_build(&upload);
 	return count_failed(&upload);
+}
+
+struct removal {
+	const struct host_sessions *sessions;
+	const char *digest;
+};
+
+static int remove_one(void *arg, size_t i, struct error *err)
+{
+	const struct removal *removal = arg;
+	const struct host_session *session = &removal->sessions->entries[i];
+	struct ssh_command command = { .timeout_s = REMOVE_S };
+	SCOPED_BUF struct buf output = { 0 };
+	SCOPED_FREE char *script = NULL;
+
+	if (!session->ssh || !session->cache_dir || !ssh_is_reachable(session->ssh))
+		return 0;
+	command.command = script =
+		xasprintf("d=%s; cd \"%s\" && rm -f data/$d data/$d.part && rmdir origins/*.$d",
+			  removal->digest, session->cache_dir);
+	return ssh_run(session->ssh, &command, &output, err);
+}
+
+/* The next upload of the directory removes an archive that is left behind. */
+void provision_remove_archive(const struct host_sessions *sessions,
+			      const struct provision_files *files, size_t width)
+{
+	SCOPED_FREE int *status = xcalloc(sessions->count, sizeof(*status));
+	SCOPED_FREE struct error *errors = xcalloc(sessions->count, sizeof(*errors));
+
+	for (size_t i = 1; i < files->count; i++)
+		if (files->entries[i].content.length)
+			fanout(sessions->count, width, remove_one,
+			       &(struct removal){ sessions, files->entries[i].digest }, status,
+			       errors, NULL);
 }

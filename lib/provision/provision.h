@@ -29,5 +29,8 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 		       const struct provision_files *files, size_t width, int *status,
 		       struct error *errors);
+/* Deletes the archive of the program's directory, if there is one, from the reachable hosts. */
+void provision_remove_archive(const struct host_sessions *sessions,
+			      const struct provision_files *files, size_t width);
 
 #endif

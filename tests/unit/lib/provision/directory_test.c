@@ -37,14 +37,14 @@ static void a_plain_directory_is_listed_without_what_is_ignored(void **state)
 	shell("mkdir -p plain/lib/__pycache__ plain/data/raw plain/.cache plain/out plain/src/out "
 	      "&& cd plain && "
 	      "touch train.py lib/net.py lib/__pycache__/net.pyc data/raw/x data/keep .cache/y "
-	      ".env a.log "
+	      ".env .netrc .python_history a.log "
 	      "b.log lib/c.log out/z src/out/z src/deep.tmp 'with blank.txt' && ln -s lib/net.py "
 	      "link");
 	write_text("plain/.gitignore", "# comment\n\n*.log\n!b.log\n/out/\ndata/*\n!data/keep\n");
 	write_text("plain/src/.gitignore", "*.tmp\r\n");
 	expect("plain", "train.py",
-	       "b.log data/keep lib/net.py link src/out/z train.py with blank.txt");
-	expect("plain", NULL, "b.log data/keep lib/net.py link src/out/z train.py with blank.txt");
+	       ".env .gitignore b.log data/keep lib/net.py link src/.gitignore src/out/z train.py "
+	       "with blank.txt");
 }
 
 static void environments_and_runs_are_left_out(void **state)
@@ -87,6 +87,31 @@ static void a_repository_that_ignores_the_script_does_not_count(void **state)
 	expect("home/work", NULL, "net.py train.py");
 }
 
+static void the_rules_of_parent_directories_apply(void **state)
+{
+	(void)state;
+	shell("git init -q top && cd top && mkdir -p scratch/a/b && "
+	      "printf 'scratch/\\n*.pem\\nscratch/**/token\\n' >.gitignore && "
+	      "echo notes >>.git/info/exclude && cd scratch && touch train.py key.pem notes token "
+	      "a/b/token");
+	expect("top/scratch", NULL, "train.py");
+	shell("rm top/.git/HEAD"); /* git refuses the repository */
+	expect("top/scratch", "train.py", "train.py");
+}
+
+static void dstrainignore_also_leaves_out_tracked_files(void **state)
+{
+	(void)state;
+	shell("mkdir -p own/docs own/sub && cd own && touch train.py a.md docs/x sub/b.md sub/c "
+	      "sub/d && "
+	      "printf '/docs/\\n*.md\\n.*\\n' >.dstrainignore && printf 'c\\n!b.md\\n' "
+	      ">sub/.dstrainignore");
+	expect("own", NULL, "sub/b.md sub/d train.py");
+	shell("git init -q own && git -C own add .");
+	expect("own", NULL, "sub/b.md sub/d train.py");
+	expect("own/sub", NULL, "b.md d");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -94,6 +119,8 @@ int main(void)
 		cmocka_unit_test(environments_and_runs_are_left_out),
 		cmocka_unit_test(a_repository_is_listed_as_git_knows_it),
 		cmocka_unit_test(a_repository_that_ignores_the_script_does_not_count),
+		cmocka_unit_test(the_rules_of_parent_directories_apply),
+		cmocka_unit_test(dstrainignore_also_leaves_out_tracked_files),
 	};
 
 	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);

@@ -3,8 +3,11 @@
 
 #include <pthread.h>
 
+#include "lib/config/opt.h"
 #include "lib/protocol/control.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/provision/code_snapshot.h"
+#include "lib/provision/program_inputs.h"
 #include "runtime/agent/work_copy.h"
 
 static const struct code_snapshot no_code;
@@ -14,11 +17,12 @@ static char first[] = "first", second[] = "second", third[] = "third", one[] = "
 /* A host that was provisioned with the directory `path`, as a worker there knows it. */
 struct there {
 	struct provision_files files;
+	struct program_inputs inputs;
 	struct control_plan plan;
 	uint64_t sent;
 };
 
-static void send_directory(struct there *there, const char *path)
+static void send_with(struct there *there, const char *path, const struct opt_texts *inputs)
 {
 	struct host host = make_host("h", server_port);
 	struct host_sessions got = { 0 };
@@ -27,7 +31,11 @@ static void send_directory(struct there *there, const char *path)
 
 	*there = (struct there){ 0 };
 	if (provision_collect(&there->files, NULL, 0, true, &err) < 0 ||
-	    provision_add_directory(&there->files, path, "train.py", &no_code, &err) < 0 ||
+	    program_inputs_find(&there->inputs, inputs, path, &err) < 0 ||
+	    program_inputs_add(&there->inputs, &there->files, &no_code, &err) < 0)
+		fail_msg("%s", err.text);
+	there->files.inputs = &there->inputs;
+	if (provision_add_directory(&there->files, path, "train.py", &no_code, &err) < 0 ||
 	    provision(&got, &host, &there->files, &err) < 0)
 		fail_msg("%s", err.text);
 	there->plan.cache_dir = xstrdup(got.entries->cache_dir);
@@ -37,15 +45,23 @@ static void send_directory(struct there *there, const char *path)
 	there->plan.paths = xcalloc(count, sizeof(char *));
 	there->plan.digests = xcalloc(count, sizeof(char *));
 	for (size_t i = 1; i < count; i++) {
-		there->plan.paths[i - 1] = there->files.entries[i].path;
+		there->plan.paths[i - 1] = there->files.entries[i].input
+						   ? there->files.entries[i].input
+						   : there->files.entries[i].path;
 		there->plan.digests[i - 1] = there->files.entries[i].digest;
 	}
 	host_sessions_release(&got);
 	host_release(&host);
 }
 
+static void send_directory(struct there *there, const char *path)
+{
+	send_with(there, path, &(struct opt_texts){ 0 });
+}
+
 static void there_release(struct there *there)
 {
+	program_inputs_release(&there->inputs);
 	free(there->plan.paths);
 	free(there->plan.digests);
 	free(there->plan.cache_dir);
@@ -77,35 +93,76 @@ static void a_directory_arrives_as_it_is_here(void **state)
 	      "ln -s ../lib/deep lib/linked && ln -s %s/elsewhere out && ln -s nowhere dangling",
 	      directory);
 	send_directory(&there, "proj");
-	assert_int_equal(there.files.count, 3);
+	assert_int_equal(there.files.count, 2);
 	there.plan.work = one;
 	copy = lay_out(&there, "proj");
-	shell("rm proj/dangling proj/data/set && rmdir proj/data && rm proj/.gitignore && "
+	shell("rm proj/dangling proj/data/set && rmdir proj/data && "
 	      "diff -r -x '.dstrain-*' proj %s && test -x %s/tool && ! test -x %s/train.py",
 	      copy, copy, copy);
 	free(copy);
 	there_release(&there);
 }
 
-static void a_change_sends_little_again(void **state)
+/* Returns the bytes that were sent. */
+static uint64_t send_and_compare(const struct opt_texts *inputs, const char *afterwards)
 {
 	struct there there;
-	uint64_t whole;
+	uint64_t sent;
+	char *copy;
+
+	send_with(&there, "many", inputs);
+	there.plan.work = one;
+	shell("rm -rf %s/work/one*", there.plan.cache_dir);
+	copy = lay_out(&there, "many");
+	shell("diff -r many/data %s/data && cd %s && %s", copy, copy, afterwards);
+	sent = there.sent;
+	free(copy);
+	there_release(&there);
+	return sent;
+}
+
+static void only_changed_inputs_are_sent_again(void **state)
+{
+	struct opt_texts inputs = { 0 };
 
 	(void)state;
-	shell("mkdir -p many/sub && cd many && for i in $(seq 300); do "
-	      "head -c 100000 /dev/urandom >sub/$i; done; echo 1 >train.py");
-	send_directory(&there, "many");
-	whole = there.sent;
-	assert_true(whole > 30000000);
-	there_release(&there);
-	send_directory(&there, "many");
-	assert_int_equal(there.sent, 0);
-	there_release(&there);
-	shell("echo 2 >many/train.py");
-	send_directory(&there, "many");
-	assert_in_range(there.sent, 1, whole / 4);
-	there_release(&there);
+	opt_texts_add(&inputs, "data");
+	shell("mkdir -p many/data/sub && cd many && touch train.py data/.empty && echo data "
+	      ">.gitignore && "
+	      "head -c 17000000 /dev/urandom >data/large && cd data/sub && "
+	      "head -c 3000000 /dev/urandom | split -b 10001");
+	assert_true(
+		send_and_compare(&inputs, "echo x | tee -a data/large data/sub/xaa >/dev/null") >
+		20000000);
+	assert_in_range(send_and_compare(&inputs, "true"), 1, 10000);
+	shell("echo 2 >many/data/sub/xab");
+	assert_in_range(send_and_compare(&inputs,
+					 "find ../../data -size 17000000c -exec dd if=/dev/zero "
+					 "of={} count=1 conv=notrunc status=none \\;"),
+			10000, 4000000);
+	assert_in_range(send_and_compare(&inputs, "true"), 17000000, 18000000);
+	opt_texts_release(&inputs);
+}
+
+static void a_huge_input_is_linked_and_checked_by_its_time(void **state)
+{
+	char name[] = SNAPSHOT_INPUT "set/huge", digest[] = "0123456789", cache[] = "cache";
+	char *paths[] = { name }, *digests[] = { digest }, *copy;
+	struct control_plan plan = {
+		.cache_dir = cache, .work = first, .files = 1, .paths = paths, .digests = digests
+	};
+	struct error err;
+
+	(void)state;
+	shell("mkdir -p cache/data && cd cache/data && truncate -s 50G %s && touch -d @%lld %s",
+	      digest, (long long)snapshot_time(digest), digest);
+	copy = work_copy_update(&plan, "none", &err);
+	assert_non_null(copy);
+	shell("test %s/set/huge -ef cache/data/%s && echo x >>%s/set/huge", copy, digest, copy);
+	plan.work = second;
+	assert_null(work_copy_update(&plan, "none", &err));
+	assert_non_null(strstr(err.text, "has been modified or removed"));
+	free(copy);
 }
 
 enum { WORKERS = 6 };
@@ -206,14 +263,12 @@ static void what_is_no_program_is_refused(void **state)
 	      "truncate -s 600M vast/images/all");
 	expect_refusal("vast",
 		       "directory 'vast' is too large to upload: 600.0 MiB in 3 files, mostly in "
-		       "'images'; add datasets and virtual environments to .gitignore and install "
-		       "them on each host, or move the program to a separate directory");
+		       "'images'; name data in the recipe key inputs, and add files that the "
+		       "program does not need to .dstrainignore");
 	shell("rm vast/images/all && cd vast/images && seq 20100 | xargs touch");
-	expect_refusal(
-		"vast",
-		"directory 'vast' is too large to upload: 0 B in more than 20000 "
-		"files, mostly in 'images'; add datasets and virtual environments to .gitignore "
-		"and install them on each host, or move the program to a separate directory");
+	expect_refusal("vast", "directory 'vast' is too large to upload: 0 B in more than 20000 "
+			       "files, mostly in 'images'; name data in the recipe key inputs, and "
+			       "add files that the program does not need to .dstrainignore");
 }
 
 static void a_link_to_what_a_host_lacks_is_said_there(void **state)
@@ -229,8 +284,9 @@ static void a_link_to_what_a_host_lacks_is_said_there(void **state)
 	assert_null(work_copy_update(&there.plan, "linking", &err));
 	assert_non_null(
 		strstr(err.text, "'data' in the program's directory is a symbolic link to '/tmp/"));
-	assert_non_null(strstr(err.text, "/set', which does not exist on this host; copy the "
-					 "target to the host, or add 'data' to .gitignore"));
+	assert_non_null(strstr(
+		err.text,
+		"/set', which does not exist on this host; add 'data' to the recipe key inputs"));
 	there_release(&there);
 }
 
@@ -238,7 +294,8 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_directory_arrives_as_it_is_here),
-		cmocka_unit_test(a_change_sends_little_again),
+		cmocka_unit_test(only_changed_inputs_are_sent_again),
+		cmocka_unit_test(a_huge_input_is_linked_and_checked_by_its_time),
 		cmocka_unit_test(workers_of_a_run_share_a_copy_that_other_runs_do_not_see),
 		cmocka_unit_test(an_update_replaces_code_and_keeps_what_the_program_wrote),
 		cmocka_unit_test(what_is_no_program_is_refused),
