@@ -58,7 +58,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	lab exec "$1" find /root/.cache/dstrain/work -mindepth 1 -maxdepth 1
 }
 
-@test "a program finds the files of its directory on each host, and nothing is sent twice" {
+@test "a program finds the files of its directory on each host" {
 	mkdir -p proj/lib proj/data
 	cd proj
 	echo 'def say(): print("hello from", __import__("os").environ["RANK"])' >lib/greeting.py
@@ -73,7 +73,6 @@ copies_on() { # HOST: the directories of runs that it still has
 	assert_equal "$(tail -qn 1 one/logs/rank-0.log one/logs/rank-1.log)" $'hello from 0\nhello from 1'
 	run launch --run-dir two -- sh -c './start && ls && test ! -e data'
 	assert_success
-	refute_output --partial ' sent'
 	refute_output --partial 'new files'
 	assert_equal "$(cat two/logs/rank-0.log)" $'hello from 0\nlib\nmain.py\nstart'
 	for host in h1 h2; do

@@ -94,3 +94,31 @@ files not copied from $PWD:
 	rm -rf .git
 	assert_equal "$(listed True -H machines)" "config.yaml recipe.yaml train.py"
 }
+
+@test "inputs are summarised, and a key is sent only if they name the file itself" {
+	project
+	mkdir data ../far
+	echo data >.gitignore
+	echo '*.tmp' >.dstrainignore
+	echo 1 | tee data/a data/.b data/c.tmp ../far/d.bin >../far/e.txt
+	pem 'PRIVATE KEY' >data/key
+	ln -s . data/loop
+	run -0 dry --set 'inputs=[data, ../far/*.bin]'
+	assert_line '  data (2 files, 4 B)'
+	assert_line "  '../far/*.bin' (1 file, 2 B)"
+	assert_line '  data/key (private key)'
+	assert_equal "$(listed False --set 'inputs=[., data/k*]')" 'data/key hosts.yaml'
+	assert_equal "$(listed False --set 'inputs=[data, data/key, hosts.yaml]')" ''
+}
+
+@test "bad inputs are refused, and paths in the command that are not sent get a hint" {
+	project
+	mkdir ../far
+	run ! dry --set inputs=dta
+	assert_output --partial "inputs: no file matches 'dta'"
+	run ! dry --set inputs=..
+	assert_output --partial "contains the program's directory"
+	run -0 "$program" run --dry-run -H hosts.yaml -- python3 train.py data.dir=../far /dev/null .
+	assert_equal "$(grep -c 'exists on this machine' <<<"$output")" 1
+	assert_output --partial 'pass --set inputs=../far'
+}
