@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/mask.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
@@ -255,7 +256,7 @@ static void keep_line(struct channel *channel, const char *line, size_t length)
 	log_debug("%s, rank %u: %s", channel->host->name, channel->first_rank, channel->tail[last]);
 }
 
-void channel_log(struct channel *channel, const void *bytes, size_t length)
+static void write_log(struct channel *channel, const void *bytes, size_t length)
 {
 	struct buf *line = &channel->line;
 	size_t at = 0;
@@ -274,14 +275,27 @@ void channel_log(struct channel *channel, const void *bytes, size_t length)
 	buf_consume(line, line->length - at > LINE_BYTES ? line->length : at);
 }
 
+void channel_log(struct channel *channel, enum channel_stream stream, const void *bytes,
+		 size_t length, struct buf *copy)
+{
+	SCOPED_BUF struct buf masked = { 0 };
+
+	buf_add(&channel->held[stream], bytes, length);
+	mask_stream(&masked, &channel->held[stream], length == 0);
+	write_log(channel, masked.data, masked.length);
+	if (copy)
+		buf_add(copy, masked.data, masked.length);
+}
+
 static void read_log(struct channel *channel)
 {
 	char bytes[LINE_BYTES];
 	ssize_t got = read(channel->process.err, bytes, sizeof(bytes));
 
-	if (got > 0)
-		channel_log(channel, bytes, (size_t)got);
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
+	if (got < 0 && (errno == EAGAIN || errno == EINTR))
+		return;
+	channel_log(channel, CHANNEL_WORKER, bytes, got > 0 ? (size_t)got : 0, NULL);
+	if (got <= 0)
 		file_close(&channel->process.err);
 }
 
@@ -480,6 +494,8 @@ void channel_close(struct channel *channel)
 	control_reader_release(&channel->reader);
 	control_hello_release(&channel->hello);
 	buf_release(&channel->line);
+	for (size_t i = 0; i < CHANNEL_STREAMS; i++)
+		buf_release(&channel->held[i]);
 	buf_release(&channel->out);
 	free(channel->log_path);
 	free(channel->kept);

@@ -18,6 +18,9 @@ struct ssh;
 
 enum { CHANNEL_TAIL = 10, CHANNEL_POLLS = 3 };
 
+/* The worker's stderr, and the two streams of a program that it captures. */
+enum channel_stream { CHANNEL_WORKER, CHANNEL_STDOUT, CHANNEL_STDERR, CHANNEL_STREAMS };
+
 struct channel {
 	const struct host *host; /* borrowed */
 	struct ssh *ssh;	 /* borrowed; NULL for a local worker */
@@ -29,6 +32,7 @@ struct channel {
 	int log;		  /* descriptor that receives the worker's stderr */
 	char *tail[CHANNEL_TAIL]; /* last log lines, oldest first; unused entries are NULL */
 	struct buf line;	  /* incomplete last line */
+	struct buf held[CHANNEL_STREAMS]; /* output that may begin a secret */
 	struct control_reader reader;
 	struct buf out;	      /* to be written; empty when done */
 	size_t written;	      /* bytes of `out` already written */
@@ -79,8 +83,10 @@ int channel_check_program(struct channel *channel, const char *cache_dir, struct
 bool channel_compare(const struct channel *first, const struct channel *other);
 /* Fills CHANNEL_POLLS entries (fd -1 for those not in use). */
 void channel_polls(const struct channel *channel, struct pollfd *polls);
-/* Adds output to the worker's log, and keeps its last lines. */
-void channel_log(struct channel *channel, const void *bytes, size_t length);
+/* Masks the secrets in output, adds it to the worker's log and to `copy` (may be NULL), and keeps
+ * its last lines. A `length` of 0 ends the stream. */
+void channel_log(struct channel *channel, enum channel_stream stream, const void *bytes,
+		 size_t length, struct buf *copy);
 /* Moves bytes after a poll: never blocks. */
 void channel_move(struct channel *channel, const struct pollfd *polls);
 /* Reads available input, to be handled later; never blocks. */

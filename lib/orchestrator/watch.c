@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/mask.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
@@ -352,6 +353,7 @@ static int take_failed(struct watch *w, struct channel *channel, const struct co
 		free(failure.text);
 		return 0;
 	}
+	mask_text(failure.text);
 	log_debug("rank %u on '%s' failed: %s", frame->rank, channel->host->name, failure.text);
 	watch_record(w, channel, frame->rank, &failure);
 	free(failure.text);

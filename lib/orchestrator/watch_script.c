@@ -91,6 +91,10 @@ void watch_echo(struct watch *w, bool last)
 
 	if (!programs)
 		return;
+	if (last) {
+		channel_log(w->s->channels, CHANNEL_STDOUT, "", 0, &programs->echo.out.pending);
+		channel_log(w->s->channels, CHANNEL_STDERR, "", 0, &programs->echo.err.pending);
+	}
 	programs->echo.stopping = w->holding;
 	heartbeat_away(w->s->heartbeat); /* the terminal may block */
 	echo_flush(&programs->echo, last, w->s->server);
@@ -100,15 +104,15 @@ void watch_echo(struct watch *w, bool last)
 void watch_take_output(struct watch *w, struct channel *channel, const struct control_frame *frame)
 {
 	struct programs *programs = w->s->programs;
-	struct echo_stream *stream =
-		frame->type == CONTROL_STDOUT ? &programs->echo.out : &programs->echo.err;
+	bool is_out = frame->type == CONTROL_STDOUT;
 
 	if (frame->length == 0)
 		return;
 	if (memchr(frame->payload, '\n', frame->length))
 		programs->shown = 0; /* printing hides the live line */
-	channel_log(channel, frame->payload, frame->length);
-	buf_add(&stream->pending, frame->payload, frame->length);
+	channel_log(channel, is_out ? CHANNEL_STDOUT : CHANNEL_STDERR, frame->payload,
+		    frame->length,
+		    is_out ? &programs->echo.out.pending : &programs->echo.err.pending);
 	watch_echo(w, false);
 }
 
