@@ -114,3 +114,23 @@ both_idle() {
 	assert_output --partial "warning: the first rank on host 'h1' is now 1 instead of 0"
 	both_idle
 }
+
+@test "a script behind a shell on hosts saves on Ctrl-C, with the user's streams and umask" {
+	cat >save.py <<-'END'
+		import os, time
+		try:
+		    print("ready")
+		    time.sleep(600)
+		except KeyboardInterrupt:
+		    open("saved-" + os.environ["RANK"], "w").close()
+	END
+	(exec lab run -- sh -c 'umask 027; exec "$@"' sh "$DSTRAIN" run --hosts hosts.yaml --run-dir run \
+		--set 'outputs=saved-*' -- sh -c 'python3 save.py & wait; echo next' >out 2>said 3>&-) &
+	pid=$!
+	until_true are_ready
+	kill -INT "$pid"
+	wait "$pid" || assert_equal $? 130
+	assert_equal "$(cat out)" ready
+	assert_equal "$(stat -c %a run/outputs/saved-{0,1} | xargs)" "640 640"
+	both_idle
+}
