@@ -84,7 +84,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	mkdir proj
 	cd proj
 	echo 'echo one >>ckpt; xargs <ckpt' >train.sh
-	launch --run-dir ../run --quiet -- sh train.sh
+	launch --run-dir ../run --quiet --set outputs_limit=0 -- sh train.sh
 	sed -i s/one/two/ train.sh
 	user resume ../run --quiet
 	run -0 user resume ../run --allow-changes
@@ -100,11 +100,11 @@ copies_on() { # HOST: the directories of runs that it still has
 	user clean --hosts ../hosts.yaml
 }
 
-@test "files in a program's directory stay on the host, hidden from other runs" {
+@test "without outputs, files in a program's directory stay on the host, hidden from other runs" {
 	mkdir proj
 	cd proj
 	touch main.py
-	run launch --run-dir one -- sh -c '[ $RANK = 1 ] || echo result >out.txt'
+	run launch --run-dir one --set outputs_limit=0 -- sh -c '[ $RANK = 1 ] || echo result >out.txt'
 	assert_success
 	line=$(grep -o "h1: the program left 1 new file in '[^']*' (kept until you run .dstrain clean.)" <<<"$output")
 	refute_output --partial 'h2: the program'

@@ -215,10 +215,7 @@ static bool is_shared(const struct pass *pass, const struct output_host *host)
 static uint32_t overrule(const struct pass *pass, const struct output_host *host,
 			 const struct output_file *file, const struct output_file *winner)
 {
-	bool unpacked =
-		output_file_same(file, winner) && file->modified_ns < pass->round->local.since_ns;
-
-	if (!pass->round->limit || !host->session->ssh || unpacked ||
+	if (!pass->round->limit || !host->session->ssh || output_file_same(file, winner) ||
 	    (file->size == winner->size && file->size >= SMALL_BYTES))
 		return OUTPUT_OVERRULED;
 	return OUTPUT_OVERRULED |
