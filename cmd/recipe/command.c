@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/job_flags.h"
+#include "cmd/recipe/launcher.h"
 #include "cmd/recipe/loaded_job.h"
 #include "cmd/recipe/recipe_file.h"
 #include "lib/base/memory.h"
@@ -17,11 +18,6 @@
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/system/file.h"
-
-static bool is_script(const char *word)
-{
-	return path_has_suffix(word, ".py") || path_has_suffix(word, ".sh");
-}
 
 static bool is_executable(const char *path)
 {
@@ -49,7 +45,7 @@ static bool is_recipe(const char *word)
 	bool recipe = file_exists(path) && !is_program(path);
 
 	free(path);
-	if (is_script(word))
+	if (launcher_is_script(word))
 		return false;
 	return recipe || word[0] == '-' || path_has_suffix(word, ".yaml") ||
 	       path_has_suffix(word, ".yml");
@@ -112,18 +108,21 @@ void command_resolve(struct job_load *load)
 	settle_directory(load);
 }
 
-/* Returns the stem of the first script, or else the module after -m or the program. */
+/* Returns the stem of the first script, or else the module after -m or the program. A launcher
+ * and its options do not count. */
 static char *name_of(const struct setting *command)
 {
-	for (size_t i = 0; i < command->count; i++) {
+	size_t first = launcher_find(command->values, command->count).script % command->count;
+
+	for (size_t i = first; i < command->count; i++) {
 		const char *word = path_base(command->values[i]);
 
-		if (is_script(word))
+		if (launcher_is_script(word))
 			return xstrndup(word, strlen(word) - strlen(".py"));
 		if (strcmp(word, "-m") == 0 && i + 1 < command->count)
 			return xstrdup(command->values[i + 1]);
 	}
-	return xstrdup(path_base(command->values[0]));
+	return xstrdup(path_base(command->values[first]));
 }
 
 void command_name_run(struct settings *recipe)
@@ -141,58 +140,18 @@ void command_name_run(struct settings *recipe)
 	free(name);
 }
 
-static bool is_python(const char *word)
+void command_default_hosts(struct settings *recipe)
 {
-	return strncmp(path_base(word), "python", strlen("python")) == 0;
-}
+	const struct setting *command = settings_find(recipe, "model.command");
+	struct launcher launcher = { 0 };
+	char hosts[32];
 
-static bool is_one_of(const char *word, const char *const *words)
-{
-	while (*words && strcmp(*words, word) != 0)
-		words++;
-	return *words;
-}
-
-/* Returns the number of words that name a launcher at the start of the command; 0: none. */
-static size_t launcher_words(const struct opt_texts *command)
-{
-	static const char *const programs[] = { "torchrun", "deepspeed",  "mpirun",
-						"mpiexec",  "horovodrun", "accelerate-launch",
-						NULL };
-	static const char *const modules[] = { "torch.distributed.run", "torch.distributed.launch",
-					       "accelerate.commands.launch", NULL };
-	char *const *words = command->values;
-	const char *program = path_base(words[0]);
-
-	if (strcmp(program, "accelerate") == 0)
-		return command->count > 1 && strcmp(words[1], "launch") == 0 ? 2 : 0;
-	for (size_t i = 1; is_python(program) && i + 1 < command->count && words[i][0] == '-'; i++)
-		if (strcmp(words[i], "-m") == 0)
-			return is_one_of(words[i + 1], modules) ? i + 2 : 0;
-	return is_one_of(program, programs);
-}
-
-/* Returns the number of processes if `word` is such an option of a launcher, otherwise 0. `next`
- * is the word after it. */
-static unsigned long processes_of(const char *word, const char *next)
-{
-	static const char *const options[] = { "--nproc_per_node",
-					       "--nproc-per-node",
-					       "--num_processes",
-					       "--num-processes",
-					       "--num_gpus",
-					       "-np",
-					       "-n",
-					       NULL };
-	size_t length = strcspn(word, "=");
-	char *option = xstrndup(word, length);
-	bool counts = is_one_of(option, options);
-	unsigned long count = 0;
-
-	free(option);
-	return counts && sscanf(word[length] ? word + length + 1 : next, "%6lu", &count) == 1
-		       ? count
-		       : 0;
+	if (command && !settings_has(recipe, "hosts"))
+		launcher = launcher_find(command->values, command->count);
+	if (!launcher.supported || !launcher.processes)
+		return;
+	snprintf(hosts, sizeof(hosts), "local:%lu", launcher.processes);
+	settings_set(recipe, "hosts", hosts, command->place);
 }
 
 /* Adds the start of a command line with the job's recipe and settings, up to "--". */
@@ -217,30 +176,15 @@ static void add_flags(struct buf *out, const struct job_load *load, const struct
 	buf_addf(out, " --");
 }
 
-/* Adds the command line that runs the launcher's script, whose options start at word `at`. */
-static void add_without_launcher(struct buf *out, const struct job_load *load,
-				 const struct job_flags *flags, size_t at)
+/* Adds the words that run the launcher's script, which begins at word `at`. */
+static void add_script(struct buf *out, const struct opt_texts *command, size_t at)
 {
-	const struct opt_texts *command = &load->job.launch.command;
-	char *const *words = command->values;
-	const char *python = is_python(words[0]) ? words[0] : "python3";
-	unsigned long processes = 0;
-	bool module = false;
-
-	for (; at < command->count; at++) {
-		const char *word = words[at];
-
-		if (word[0] != '-' && (module || is_python(word) || is_script(word)))
-			break;
-		module = strcmp(word, "-m") == 0 || strcmp(word, "--module") == 0;
-		if (!processes && at + 1 < command->count)
-			processes = processes_of(word, words[at + 1]);
-	}
-	add_flags(out, load, flags, processes);
 	if (at == command->count)
-		buf_addf(out, " %s SCRIPT", shell_quote(python).text);
-	else if (module || path_has_suffix(words[at], ".py"))
-		buf_addf(out, " %s%s", shell_quote(python).text, module ? " -m" : "");
+		buf_addf(out, " python3 SCRIPT");
+	else if (strcmp(command->values[at - 1], "--module") == 0)
+		buf_addf(out, " python3 -m");
+	else if (path_has_suffix(command->values[at], ".py"))
+		buf_addf(out, " python3");
 	add_words(out, command, at);
 }
 
@@ -267,16 +211,17 @@ static void check_start(struct job_load *load, const struct job_flags *flags)
 {
 	const struct launch_params *launch = &load->job.launch;
 	struct location place = settings_find(&load->given, "model.command")->value_location;
-	size_t words = launcher_words(&launch->command);
+	struct launcher launcher = launcher_find(launch->command.values, launch->command.count);
 	const char *prefix = launch->directory ? missing_prefix(launch) : NULL;
 	SCOPED_BUF struct buf line = { 0 };
 
-	if (words) {
-		add_without_launcher(&line, load, flags, words);
+	if (launcher.name && !launcher.supported) {
+		add_flags(&line, load, flags, launcher.processes);
+		add_script(&line, &launch->command, launcher.script);
 		problems_add(&load->problems, place,
-			     "dstrain starts the ranks itself, so it replaces '%s'; use: %s",
-			     path_base(launch->command.values[words > 2 ? words - 1 : 0]),
-			     buf_text(&line));
+			     "dstrain starts the ranks itself, so '%s' and its options do not "
+			     "apply; use: %s",
+			     launcher.name, buf_text(&line));
 	} else if (prefix) {
 		add_flags(&line, load, flags, 0);
 		problems_add(&load->problems, place, "cannot execute '%s' directly; use: %s %s%s",

@@ -20,8 +20,10 @@ void command_set(struct settings *recipe, const char *key, const char *const *wo
 void command_resolve(struct job_load *load);
 /* Names a run of model.command after its script, unless the recipe has a name. */
 void command_name_run(struct settings *recipe);
+/* Gives a recipe without hosts as many local ranks as the launcher in model.command asks for. */
+void command_default_hosts(struct settings *recipe);
 /* Adds a problem, with the command line to use, if the model.command of a new run begins with a
- * launcher such as torchrun, or with a script that cannot be executed. */
+ * launcher such as mpirun, or with a script that cannot be executed. */
 void command_check(struct job_load *load, const struct job_flags *flags);
 
 #endif

@@ -410,6 +410,8 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	keep_share(&load->given, recorded);
 	free(recorded);
 	command_name_run(&load->given);
+	if (!load->recorded)
+		command_default_hosts(&load->given);
 	if (job_pretrained_expand(load) < 0)
 		return -1;
 	resolve(load);

@@ -55,10 +55,12 @@ int door_accept(struct door *door, int *socket, struct error *err)
 
 	while ((*socket = accept_own_user(door->listener)) < 0 && !polled[2].revents) {
 		if (polled[1].revents)
-			return error_set(err,
-					 "the script connected to MASTER_PORT instead of dstrain's "
-					 "process group; do not reset PYTHONPATH or start Python "
-					 "with -E, -I or -S, or run the command with --launch");
+			return error_set(
+				err,
+				"the script connected to MASTER_PORT instead of dstrain's "
+				"process group; extend PYTHONPATH instead of replacing it, as in "
+				"PYTHONPATH=.:$PYTHONPATH, and do not start Python with -E, -I or "
+				"-S; or run the command with --launch");
 		if (poll(polled, 3, -1) < 0 && errno != EINTR)
 			return error_set(err, "cannot wait for the script: %s", strerror(errno));
 	}

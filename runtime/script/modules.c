@@ -52,6 +52,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_group_store.py")
 	EMBED("dstrain/_group_usage.py")
 	EMBED("dstrain/_group_work.py")
+	EMBED("dstrain/_launchers.py")
 	EMBED("dstrain/_messages.py")
 	EMBED("dstrain/_optimizer_state.py")
 	EMBED("dstrain/_process_group.py")

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -191,6 +192,8 @@ static int add_modules(struct environment *environment, const struct rank *rank,
 	modules_variables(variables, modules, rank->env->job);
 	for (size_t i = 0; i < MODULES_VARIABLES && variables[i]; i++)
 		add(environment, variables[i]);
+	if (job_adopts(rank->env->job)) /* for the scripts of interpreter.c */
+		add(environment, xasprintf("DSTRAIN_STARTUP=%s/startup", modules));
 	free(modules);
 	return 0;
 }
@@ -214,6 +217,27 @@ static void add_rendezvous(struct environment *environment, const struct launche
 		add(environment, xstrdup("DSTRAIN_NCCL=all"));
 }
 
+/* Saves the variables that torchrun would set, since a wrapper may change them before it calls
+ * torchrun. A torchrun without dstrain's hooks would train independently on each rank, so it gets
+ * an invalid default that explains the problem. See runtime/script/dstrain/_launchers.py. */
+static void add_for_launchers(struct environment *environment)
+{
+	struct buf saved = { 0 };
+
+	buf_addf(&saved, "DSTRAIN_RENDEZVOUS=");
+	for (size_t i = 0; i < environment->count; i++) {
+		const char *entry = environment->entries[i];
+
+		if (strstr(entry, "RANK=") || strstr(entry, "WORLD_SIZE=") ||
+		    strstr(entry, "MASTER_"))
+			buf_addf(&saved, "%s ", entry);
+	}
+	add(environment, buf_take(&saved));
+	add(environment,
+	    xstrdup("PET_MONITOR_INTERVAL=dstrain cannot adapt this launcher; extend "
+		    "PYTHONPATH instead of replacing it, as in PYTHONPATH=.:$PYTHONPATH"));
+}
+
 static struct environment environment_of(const struct launched *launched)
 {
 	const struct rank *rank = launched->rank;
@@ -222,6 +246,8 @@ static struct environment environment_of(const struct launched *launched)
 	add_ranks(&environment, rank);
 	add_interface(&environment, rank);
 	add_rendezvous(&environment, launched);
+	if (launched->adoption)
+		add_for_launchers(&environment);
 	add(&environment, xstrdup("ROLE_NAME=default"));
 	add(&environment, xasprintf("TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job));
 	add_count(&environment, "TORCHELASTIC_RESTART_COUNT", rank->env->plan->restarts);

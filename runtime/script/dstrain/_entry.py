@@ -13,7 +13,7 @@ import socket
 import sys
 from types import TracebackType
 
-from . import _connection, _ddp_broadcast, _process_group, _stack
+from . import _connection, _ddp_broadcast, _launchers, _process_group, _stack
 from ._connection import Link, describe
 from ._ddp import Training
 from ._messages import HEAD, Failed
@@ -46,14 +46,15 @@ class Entry:
         self.excepthook, sys.excepthook = sys.excepthook, self.failed
         atexit.register(self.leave)
         _stack.install()  # this may be a fork of the process that imported PyTorch
+        _launchers.check_rank()
         return _connection.current
 
     def open_group(self) -> socket.socket:
         if not self.connect() or not self.group:
             raise RuntimeError(
                 "only one process per rank can use torch.distributed under `dstrain run`, and "
-                "another one already has; start one script per run and let dstrain create the "
-                "processes, or run the command with --launch")
+                "another one already has; give each distributed script its own `dstrain run` and "
+                "let dstrain create the processes, or run the command with --launch")
         return self.group
 
     def failed(self, kind: type[BaseException], error: BaseException,

@@ -1,6 +1,7 @@
 """Prepares a program's Python processes, which import this module at startup through PYTHONPATH.
 
-For an unchanged script (model.command), it connects PyTorch to dstrain as soon as it is imported.
+For an unchanged script (model.command), it connects PyTorch to dstrain as soon as it is imported,
+and adapts torchrun and `accelerate launch`.
 
 It also makes Python read a run's snapshot in place of the source and configuration files of a
 directory. Local workers run in the user's own directory, where the data and outputs are. Only the
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 real_open = io.open
+LAUNCHERS = "torch.distributed.run", "accelerate.commands.launch"
 
 
 class Snapshot:
@@ -232,7 +234,7 @@ class Adopter:
                   target: Any = None) -> ModuleSpec | None:
         if name == "dstrain":
             return PathFinder.find_spec(name, [os.path.dirname(os.path.dirname(__file__))])
-        if name != "torch" or self.searching:
+        if name not in ("torch", *LAUNCHERS) or self.searching:
             return None
         from importlib.util import find_spec
 
@@ -242,15 +244,29 @@ class Adopter:
         finally:
             self.searching = False
         if spec and spec.loader:
-            run_torch = spec.loader.exec_module
-
-            def exec_module(module: Any) -> None:
-                run_torch(module)
-                if module.__name__ == name:
-                    __import__("dstrain._entry")._entry.install()
-
-            setattr(spec.loader, "exec_module", exec_module)  # noqa: B010
+            self._extend(spec.loader, name)
         return spec
+
+    @staticmethod
+    def _extend(loader: Any, name: str) -> None:
+        real_exec_module = loader.exec_module
+
+        def exec_module(module: Any) -> None:
+            real_exec_module(module)
+            if module.__name__ == name == "torch":
+                __import__("dstrain._entry")._entry.install()
+            elif module.__name__ == name:
+                __import__("dstrain._launchers")._launchers.adapt(module)
+
+        def get_code(wanted: str) -> Any:
+            """`python -m` would run the launcher without importing it."""
+            if wanted == name and name not in sys.modules:
+                return compile(f"from {name} import main; main()", "<launcher>", "exec")
+            return real_get_code(wanted)
+
+        loader.exec_module = exec_module
+        if name in LAUNCHERS:
+            real_get_code, loader.get_code = loader.get_code, get_code
 
 
 def restart_with_copy() -> None:

@@ -46,16 +46,13 @@ print(eval(sys.argv[2]))' "$@"
 	assert_line "name: my.module"
 }
 
-@test "launchers and incomplete command lines get the command to use" {
+@test "unsupported launchers and incomplete command lines get the command to use" {
 	touch train.py
 	refuses "use: dstrain run -H local:2 -- python train.py --lr 0.1" -H local:2 python train.py --lr 0.1
 	refute_output --partial "unknown flag"
 	refuses "use: dstrain run -- python3 train.py --lr 0.1" -- train.py --lr 0.1
-	refuses "replaces 'torchrun'; use: dstrain run --hosts local:4 -- python3 train.py -n 'a b'" \
-		-- torchrun --standalone --nproc_per_node=4 train.py -n 'a b'
-	refuses "use: dstrain run --hosts a,b --set sync=diloco -- python -m my.module" \
-		-H a,b --set sync=diloco -- python -m torch.distributed.run --nnodes 2 -m my.module
-	refuses "--hosts local:2 -- python3 train.py" -- accelerate launch --num_processes 2 train.py
+	refuses "'deepspeed' and its options do not apply; use: dstrain run --hosts a,b --set sync=diloco -- python3 -m my.module -n 'a b'" \
+		-H a,b --set sync=diloco -- deepspeed --num_nodes 2 --module my.module -n 'a b'
 	refuses "--hosts local:8 -- python3 train.py" -- deepspeed --num_gpus 8 train.py
 	refuses "--hosts local:3 -- python -u train.py" -- /usr/bin/mpirun -np 3 python -u train.py
 }

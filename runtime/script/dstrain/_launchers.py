@@ -1,0 +1,136 @@
+"""Makes torchrun and `accelerate launch` start only this rank's process.
+
+Every rank runs the whole command, including any launcher. The launcher reads its options and
+configuration files as usual; sitecustomize calls adapt() to replace the step that starts processes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import signal
+import subprocess
+import sys
+from argparse import Namespace
+from collections.abc import Callable, Mapping
+from typing import Any, NoReturn
+
+from ._connection import notify
+
+PROGRAMS = {"torchrun", "accelerate", "accelerate-launch", "torch.distributed.run",
+            "torch.distributed.launch", "accelerate.commands.launch",
+            "accelerate.commands.accelerate_cli"}
+# torchrun's options that select the program, or that dstrain's own rendezvous replaces.
+HANDLED = {"training_script", "training_script_args", "module", "no_python", "run_path", "nnodes",
+           "nproc_per_node", "node_rank", "standalone", "master_addr", "master_port", "local_addr",
+           "rdzv_backend", "rdzv_conf", "rdzv_endpoint", "rdzv_id", "monitor_interval",
+           "start_method"}
+ALTERNATIVES = {"max_restarts": "use `dstrain run --ranks` for restarts",
+                **dict.fromkeys(("log_dir", "redirects", "tee", "local_ranks_filter"),
+                                "`dstrain logs` shows the output of each rank")}
+
+
+def _rendezvous() -> dict[str, str]:
+    """Returns RANK, WORLD_SIZE and related variables as the worker has set them."""
+    return dict(entry.split("=", 1) for entry in os.environ["DSTRAIN_RENDEZVOUS"].split())
+
+
+def check_rank() -> None:
+    """Fails if a launcher or a wrapper has given this process another rank or world size."""
+    own = _rendezvous()
+    for name in "RANK", "WORLD_SIZE":
+        if os.environ.get(name, own[name]) != own[name]:
+            raise RuntimeError(
+                f"{name} was changed to {os.environ[name]}, but this process is rank {own['RANK']} "
+                f"of {own['WORLD_SIZE']}; do not set this variable, and start the script directly "
+                "or with torchrun or `accelerate launch`, as dstrain supports no other launcher")
+
+
+def _say(text: str) -> None:
+    if _rendezvous()["RANK"] == "0":
+        notify(text)
+
+
+def _report(least: int, most: int, ignored: list[str]) -> None:
+    """Reports how the run differs from what the launcher would have started."""
+    own = _rendezvous()
+    world = int(own["WORLD_SIZE"])
+    if not least <= world <= most:
+        _say(f"the launcher asks for a world size of {least if world < least else most}, but the "
+             f"run has {world}, so the global batch size may differ; --hosts sets the world size")
+    for name in ignored:
+        _say(f"ignoring the launcher's option --{name}"
+             + (f"; {ALTERNATIVES[name]}" if name in ALTERNATIVES else ""))
+    if own["LOCAL_WORLD_SIZE"] != "1" and os.getpgrp() != os.getpid():
+        _say("any commands before and after the launcher run once per rank, not once per host")
+
+
+def _start(command: list[str], variables: Mapping[str, str]) -> None:
+    """Replaces this process, unless it is a program of its own that may have more to do."""
+    environment = {**variables, **_rendezvous()}
+    spec = getattr(sys.modules["__main__"], "__spec__", None)
+    sys.stdout.flush()
+    sys.stderr.flush()
+    if (spec.name if spec else os.path.basename(sys.argv[0])) in PROGRAMS:
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it
+        try:
+            os.execvpe(command[0], command, environment)
+        except OSError as error:
+            sys.exit(f"dstrain: cannot start '{command[0]}': {error.strerror}")
+    child = subprocess.Popen(command, env=environment)
+    while child.returncode is None:
+        with contextlib.suppress(KeyboardInterrupt):  # the child may be saving
+            child.wait()
+    if child.returncode:
+        raise subprocess.CalledProcessError(child.returncode, command)
+
+
+def _torchrun(module: Any, args: Namespace) -> None:
+    defaults = vars(module.get_args_parser().parse_args(["script"]))
+    ignored = [name for name, value in defaults.items()
+               if name not in HANDLED and getattr(args, name, value) != value]
+    args.log_dir = os.devnull  # or PyTorch would create a directory
+    config, program, words = module.config_from_args(args)
+    _report(config.min_nodes * config.nproc_per_node, config.max_nodes * config.nproc_per_node,
+            ignored)
+    words = module.macros.substitute(words, _rendezvous()["LOCAL_RANK"])
+    if callable(program):  # --run-path
+        os.environ.update(_rendezvous())
+        program(*words)
+    else:
+        _start([program, *words], os.environ)
+
+
+def _accelerate_simple(module: Any, args: Namespace) -> None:
+    _report(args.num_processes, args.num_processes,
+            ["mpirun_hostfile"] if getattr(args, "mpirun_hostfile", None) else [])
+    args.num_machines, args.mpirun_hostfile = 1, None
+    command, variables = module.prepare_simple_launcher_cmd_env(args)
+    if variables["ACCELERATE_USE_CPU"] == "False":  # the worker sets it on hosts without GPUs
+        variables["ACCELERATE_USE_CPU"] = os.environ.get("ACCELERATE_USE_CPU", "False")
+    variables.pop("KMP_AFFINITY", None)  # would bind all ranks to the same cores
+    _start(command, {**os.environ, **variables})
+
+
+def _accelerate_distributed(launcher: Callable[[Namespace], None], args: Namespace) -> None:
+    """For one machine, Accelerate calls torchrun in this process. Port 0 is never in use."""
+    args.num_machines, args.main_process_port = 1, 0
+    launcher(args)
+
+
+def _refuse(*_: Any) -> NoReturn:
+    sys.exit("dstrain: cannot run `accelerate launch` for TPUs or SageMaker; "
+             "use another Accelerate configuration")
+
+
+def adapt(module: Any) -> None:
+    """Takes torch.distributed.run or accelerate.commands.launch, once it has been imported."""
+    if module.__name__ == "torch.distributed.run":
+        os.environ.pop("PET_MONITOR_INTERVAL", None)  # see runtime/worker/launch.c
+        module.run = functools.partial(_torchrun, module)
+        return
+    module.simple_launcher = functools.partial(_accelerate_simple, module)
+    for name in "multi_gpu_launcher", "deepspeed_launcher":
+        setattr(module, name, functools.partial(_accelerate_distributed, getattr(module, name)))
+    module.tpu_launcher = module.tpu_pod_launcher = module.sagemaker_launcher = _refuse

@@ -1,0 +1,106 @@
+#!/usr/bin/env bats
+# torchrun and `accelerate launch` in a command, directly or behind a wrapper.
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # programs in single quotes; names of dstrain.bash
+
+load ../../support/dstrain
+load ../../support/lean
+
+setup_file() {
+	lean_torch
+	export DSTRAIN_PYTHON=${PYTHON:-/usr/bin/python3}
+}
+
+write_show() { # a script that records its place, its arguments and the variables that they name
+	cat >show.py <<-'END'
+		import os, sys
+		words = [os.environ.get(word, word) for word in ["RANK", "WORLD_SIZE", *sys.argv[1:]]]
+		with open("seen", "a") as seen:
+		    seen.write(" ".join(words) + "\n")
+	END
+}
+
+plans() { # NAME HOSTS ARGUMENTS...
+	run -0 "${DSTRAIN:-$REPO/dstrain}" check --print "${@:3}"
+	assert_line "name: $1"
+	assert_line --regexp "^hosts: \"?$2\"?$"
+}
+
+@test "a launcher's script names the run, and its process count is the default of --hosts" {
+	plans train local:4 -- torchrun --standalone --nproc_per_node=4 train.py --nproc 2
+	plans my.module local:3 -- python -m torch.distributed.run --nproc-per-node 3 -m my.module
+	plans tool local:1 -- torchrun --nproc_per_node gpu --no-python tool --nproc 2
+	plans train local:2 -- uv run accelerate launch --multi_gpu --num_processes 2 train.py
+	plans train local:3 -H local:3 -- torchrun --nproc_per_node 4 train.py
+	plans train local:1 -- python train.py torchrun --nproc_per_node 4
+	plans torchrun local:1 -- torchrun --help
+}
+
+@test "torchrun behind a wrapper that replaces variables starts one process per rank" {
+	cat >train.py <<-'END'
+		import os, torch, torch.distributed as dist
+		dist.init_process_group("gloo")
+		total = torch.tensor([1.0 + int(os.environ["RANK"])])
+		dist.all_reduce(total)
+		print("sum", int(total), "of", os.environ["WORLD_SIZE"])
+	END
+	cat >run.sh <<-'END'
+		export PYTHONPATH=. WORLD_SIZE=8 RANK=0
+		torchrun --nproc_per_node 8 --master_port 1 --max_restarts 2 --log_dir logs train.py
+		exit
+	END
+	run -0 ./dstrain run -H local:2 -- sh run.sh
+	assert_line "sum 3 of 2"
+	assert_line --partial "asks for a world size of 8, but the run has 2"
+	assert_line --partial "ignoring the launcher's option --max_restarts"
+	assert_line --partial "ignoring the launcher's option --log_dir"
+	assert_line --partial "run once per rank"
+	refute_output --partial "option --master_port"
+}
+
+@test "the old launcher passes the local rank, and the script's exit status is the command's" {
+	write_show
+	echo 'sys.exit(7)' >>show.py
+	run -1 ./dstrain run -- python -m torch.distributed.launch -m show
+	assert_output --partial "exited with status 7"
+	refute_output --partial "dstrain: ignoring"
+	assert_regex "$(cat seen)" '^0 1 --local.rank=0$'
+}
+
+@test "a program that calls torchrun as a function continues afterwards" {
+	write_show
+	run -1 ./dstrain run -- python -c 'from torch.distributed.run import main
+main(["--run_path", "show.py", "first"])
+main(["--no_python", "sh", "-c", "echo second >>seen"])
+main(["--no_python", "false"])'
+	assert_output --partial "CalledProcessError"
+	assert_equal "$(cat seen)" $'0 1 first\nsecond'
+}
+
+@test "accelerate launch keeps its variables, and does not start ranks of its own" {
+	write_show
+	mkdir -p packages/accelerate/commands
+	cat >packages/accelerate/commands/launch.py <<-'END'
+		import argparse, os, sys
+		def prepare_simple_launcher_cmd_env(args):
+		    assert args.num_machines == 1 and not args.mpirun_hostfile
+		    return [sys.executable, *sys.argv[1:]], dict(os.environ, ACCELERATE_USE_CPU="False",
+		        ACCELERATE_MIXED_PRECISION="bf16", MASTER_ADDR="elsewhere")
+		simple_launcher = multi_gpu_launcher = deepspeed_launcher = None
+		def main():
+		    simple_launcher(argparse.Namespace(num_processes=2, num_machines=2, mpirun_hostfile="f"))
+	END
+	PYTHONPATH=$PWD/packages ACCELERATE_USE_CPU=true run -0 ./dstrain run -H local:2 -- \
+		python -m accelerate.commands.launch show.py ACCELERATE_{MIXED_PRECISION,USE_CPU} MASTER_ADDR
+	assert_equal "$(sort seen)" $'0 2 bf16 true 127.0.0.1\n1 2 bf16 true 127.0.0.1'
+	assert_line --partial "ignoring the launcher's option --mpirun_hostfile"
+	refute_output --partial "world size"
+	refute_output --partial "once per rank"
+}
+
+@test "a launcher that dstrain cannot adapt fails at the start" {
+	run -1 ./dstrain run -- sh -c 'PYTHONPATH=. python -m torch.distributed.run --standalone none.py'
+	assert_output --partial 'as in PYTHONPATH=.:$PYTHONPATH'
+	echo 'import torch; torch.distributed.init_process_group("gloo")' >train.py
+	run -1 ./dstrain run -- sh -c 'WORLD_SIZE=4 python train.py'
+	assert_output --partial "WORLD_SIZE was changed to 4, but this process is rank 0 of 1"
+}
