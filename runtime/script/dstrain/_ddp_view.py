@@ -76,8 +76,9 @@ class View:
     def _install(self, tensors: Tensors) -> None:
         torch, module, ids = self._torch, self._torch.nn.Module, tensors.ids
         call, is_grad_enabled = module.__call__, torch.is_grad_enabled
-        is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", None) or getattr(
-            torch._utils, "is_compiling", bool)
+        is_compiling: Callable[[], bool] = bool  # PyTorch 1.13 compiles nothing
+        for owner in torch._utils, getattr(torch, "compiler", None):
+            is_compiling = getattr(owner, "is_compiling", is_compiling)
 
         def called(layer: Any, /, *args: Any, **options: Any) -> Any:
             if not is_grad_enabled() and not is_compiling():
@@ -127,7 +128,8 @@ class View:
         """Returns the number of successive steps after which the script did this."""
         step, run = self._averages.steps, self._runs.get(kind, range(0))
         if step > 0 and step not in run:
-            run = self._runs[kind] = range(run.start if run and run.stop == step else step, step + 1)
+            first = run.start if run and run.stop == step else step
+            run = self._runs[kind] = range(first, step + 1)
         self.needs_equal |= len(run) >= min(HABIT, step) > 1  # --auto first decides at step 3
         return len(run)
 
@@ -230,7 +232,8 @@ class View:
         """Runs on another thread, and may see parts of two steps if this rank is training on."""
         means, asynchronous = self._exchange.means, self._mode & Mode.ASYNCHRONOUS
         if asynchronous or self._frozen:  # an asynchronous worker goes on averaging its copy
-            for mean, view in zip(means, self._exchange.views[WEIGHT if asynchronous else GRADIENT]):
+            block = WEIGHT if asynchronous else GRADIENT
+            for mean, view in zip(means, self._exchange.views[block]):
                 mean.copy_(view)
             return True
         # The script's stream may hold a collective that waits for the rank that asked.

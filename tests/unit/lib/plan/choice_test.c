@@ -421,6 +421,21 @@ static void a_rising_loss_lowers_the_level_for_good(void **state)
 	run_end(&run);
 }
 
+static void a_script_that_needs_equal_weights_leaves_the_relaxed_levels(void **state)
+{
+	struct run run;
+
+	(void)state;
+	run_begin(&run, 0.5 * MBIT);
+	assert_true(run.current.level > CHOICE_QUANTISED);
+	choice_watch_keep_equal(run.watch);
+	train(&run, 2);
+	assert_non_null(strstr(run.current.why, "uses its weights in every step"));
+	train(&run, 100);
+	assert_int_equal(run.current.level, CHOICE_QUANTISED);
+	run_end(&run);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -437,6 +452,7 @@ int main(void)
 		cmocka_unit_test(a_collapse_is_seen_in_one_short_interval),
 		cmocka_unit_test(measurements_that_explain_nothing_become_rare),
 		cmocka_unit_test(a_rising_loss_lowers_the_level_for_good),
+		cmocka_unit_test(a_script_that_needs_equal_weights_leaves_the_relaxed_levels),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
