@@ -104,8 +104,7 @@ class Snapshot:
 class Replacement:
     """Stands in for a built-in function: it can be pickled, and does not bind as a method."""
 
-    def __init__(self, snapshot: Snapshot, module: Any, name: str) -> None:
-        self.snapshot = snapshot
+    def __init__(self, module: Any, name: str) -> None:
         self.__wrapped__: Callable[..., Any] = getattr(module, name)
         self.__name__ = self.__qualname__ = name
         self.__module__, self.__doc__ = module.__name__, self.__wrapped__.__doc__
@@ -114,7 +113,13 @@ class Replacement:
         return self.__name__
 
 
-class Open(Replacement):
+class SnapshotReplacement(Replacement):
+    def __init__(self, snapshot: Snapshot, module: Any, name: str) -> None:
+        super().__init__(module, name)
+        self.snapshot = snapshot
+
+
+class Open(SnapshotReplacement):
     def __call__(self, file: Any, mode: str = "r", *args: Any, **options: Any) -> Any:
         copy = self.snapshot.find(file)
         opener = options.get("opener")  # pathlib passes one before Python 3.10
@@ -126,7 +131,7 @@ class Open(Replacement):
         return real_open(file, mode, *args, **options)
 
 
-class Rename(Replacement):
+class Rename(SnapshotReplacement):
     def __call__(self, src: Any, dst: Any, **options: Any) -> None:
         self.__wrapped__(src, dst, **options)
         if options.get("dst_dir_fd") is None:
@@ -224,6 +229,81 @@ def find_work_copy() -> str | None:
     return None if path == "/" else path
 
 
+class Inputs:
+    """Maps the paths that inputs have on the user's machine into a host's working directory.
+
+    snapshot_put_path in lib/protocol/snapshot.h describes the records.
+    """
+
+    def __init__(self, copy: str, records: list[str]) -> None:
+        self.copy = os.path.join(copy, "")
+        self.places = {
+            os.path.normpath(os.path.join(copy, os.path.expanduser(path[1:]))):
+            os.path.normpath(os.path.join(copy, name))
+            for path, name in zip(records[::2], records[1::2])
+            if path[0] == "=" or not os.path.exists(path[1:])}
+
+    def map(self, file: Any) -> Any:
+        try:
+            given = os.fsdecode(file)
+            if not given.startswith("/") and ".." not in given:
+                return file
+            path = start = os.path.abspath(given)
+        except (TypeError, OSError):  # a descriptor, or no working directory
+            return file
+        while start and start not in self.places:
+            start = start.rpartition("/")[0]
+        if not start or path.startswith(self.copy):
+            return file
+        path = self.places[start] + path[len(start):]
+        return os.fsencode(path) if isinstance(file, bytes) else path
+
+    def path_hook(self, entry: str) -> Any:
+        mapped = self.map(entry)
+        if mapped == entry:
+            raise ImportError
+        return __import__("pkgutil").get_importer(mapped)
+
+
+class Redirect(Replacement):
+    """Equals the function that it replaces, which sets such as os.supports_fd contain."""
+
+    def __init__(self, inputs: Inputs, module: Any, name: str, paths: int = 1) -> None:
+        super().__init__(module, name)
+        self.map, self.paths = inputs.map, paths
+
+    def __call__(self, *args: Any, **options: Any) -> Any:
+        if not any(key.endswith("dir_fd") and value is not None for key, value in options.items()):
+            args = (*map(self.map, args[:self.paths]), *args[self.paths:])
+            for key in options.keys() & {"file", "path"}:
+                options[key] = self.map(options[key])
+        return self.__wrapped__(*args, **options)
+
+    def __eq__(self, other: object) -> bool:
+        return other is self or other is self.__wrapped__
+
+    def __hash__(self) -> int:
+        return hash(self.__wrapped__)
+
+
+def redirect_inputs(copy: str) -> None:
+    try:
+        with real_open(os.path.join(copy, ".dstrain-paths"), "rb") as file:
+            records = os.fsdecode(file.read()).split("\0")
+    except FileNotFoundError:
+        return
+    if not any(path.startswith("=") for path in records[::2]):
+        return  # the run has no inputs
+    inputs = Inputs(copy, records)
+    vars(builtins)["open"] = vars(io)["open"] = Redirect(inputs, io, "open")
+    for name in ("open", "stat", "lstat", "access", "listdir", "scandir", "readlink", "chdir",
+                 "mkdir", "rmdir", "remove", "unlink", "chmod", "utime", "listxattr"):
+        setattr(os, name, Redirect(inputs, os, name))
+    for name in "rename", "replace":
+        setattr(os, name, Redirect(inputs, os, name, paths=2))
+    sys.path_hooks.insert(0, inputs.path_hook)
+
+
 class Adopter:
     """An import hook that provides this run's dstrain package, and starts it after PyTorch."""
 
@@ -307,6 +387,7 @@ def start() -> None:
     copy = None if "DSTRAIN_SNAPSHOT" in os.environ else find_work_copy()
     if copy:
         sys.addaudithook(Outside(copy))
+        redirect_inputs(copy)
     if "DSTRAIN_WORKER" in os.environ:
         finders: list[Any] = sys.meta_path
         finders.insert(0, Adopter())
