@@ -1,7 +1,7 @@
 /*
  * The stream between the orchestrator and a host's service `outputs`, in the blocks of block.h.
  * It has two exchanges, and the host answers each once it has received END:
- *   SETUP END               ->  ENTRY... END
+ *   SETUP ENTRY... END      ->  ENTRY... END
  *   (WANT | ASIDE | file)... END  ->  file... END
  * A file is FILE DATA... FINISH. The host may answer with ERROR at any time.
  */
@@ -17,7 +17,7 @@ enum output_message {
 	   of the host; u8: the program runs; u64: time before which formats need no check; then the
 	   patterns */
 	OUTPUT_SETUP = 1,
-	OUTPUT_ENTRY,  /* a listed output_file */
+	OUTPUT_ENTRY,  /* a listed output_file; after SETUP, one that has a copy */
 	OUTPUT_WANT,   /* an output_file to send */
 	OUTPUT_ASIDE,  /* an output_file to move out of the program's way */
 	OUTPUT_FILE,   /* an output_file that follows */

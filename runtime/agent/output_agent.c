@@ -22,13 +22,14 @@ struct output_agent {
 	bool is_copy, program_runs;
 	uint64_t since_ns;
 	struct opt_texts patterns;
-	struct output_files wanted;
+	struct output_files copies, wanted;
 };
 
 static int take_setup(struct output_agent *agent, struct error *err)
 {
 	struct wire *wire = &agent->stream.payload;
 	struct opt_texts *patterns = &agent->patterns;
+	int type;
 
 	if (output_receive(&agent->stream, err) != OUTPUT_SETUP)
 		return error_set(err, "expected the list of outputs (protocol error)");
@@ -42,7 +43,38 @@ static int take_setup(struct output_agent *agent, struct error *err)
 		patterns->values = xgrow(patterns->values, patterns->count, sizeof(char *));
 		patterns->values[patterns->count++] = wire_get_text(wire);
 	}
-	return output_receive(&agent->stream, err) < 0 ? -1 : 0;
+	while ((type = output_receive(&agent->stream, err)) == OUTPUT_ENTRY) {
+		struct output_file file = output_file_get(wire);
+
+		output_files_add(&agent->copies, &file);
+		free(file.name);
+	}
+	return type < 0 ? -1 : 0;
+}
+
+/* An output stays listed even if the user has since uploaded the same file, or it would seem
+ * removed. */
+static void omit_uploads(const struct output_agent *agent, struct output_files *files)
+{
+	struct output_files outputs = { 0 };
+	size_t kept = 0;
+
+	for (size_t i = 0; i < files->count; i++) {
+		struct output_file *file = &files->entries[i];
+
+		if (output_file_same(file, output_files_find(&agent->copies, file->name))) {
+			output_files_add(&outputs, file);
+			free(file->name);
+		} else {
+			files->entries[kept++] = *file;
+		}
+	}
+	files->count = kept;
+	work_copy_omit_installed(files, agent->root);
+	for (size_t i = 0; i < outputs.count; i++)
+		output_files_add(files, &outputs.entries[i]);
+	output_files_sort(files);
+	output_files_release(&outputs);
 }
 
 /* A dangling link stands for another host's file until a rank reads it, and may outlive the ranks.
@@ -76,7 +108,7 @@ static int send_listing(struct output_agent *agent, struct error *err)
 	int status = output_files_list(&files, agent->root, &agent->patterns, err);
 
 	if (agent->is_copy)
-		work_copy_omit_installed(&files, agent->root);
+		omit_uploads(agent, &files);
 	clear_placeholders(agent, &files);
 	output_state_find(&files, agent->root, agent->since_ns);
 	for (size_t i = 0; i < files.count && status == 0; i++)
@@ -167,6 +199,7 @@ int output_agent_main(void)
 	for (size_t i = 0; i < agent.patterns.count; i++)
 		free(agent.patterns.values[i]);
 	free(agent.patterns.values);
+	output_files_release(&agent.copies);
 	output_files_release(&agent.wanted);
 	output_stream_release(&agent.stream);
 	free(agent.temporary);

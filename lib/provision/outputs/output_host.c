@@ -73,7 +73,7 @@ int output_host_start(struct output_host *host, struct error *err)
 }
 
 int output_host_list(struct output_host *host, const struct opt_texts *patterns, const char *aside,
-		     struct error *err)
+		     const struct output_files *copies, struct error *err)
 {
 	struct buf setup = { 0 };
 	int type;
@@ -88,6 +88,8 @@ int output_host_list(struct output_host *host, const struct opt_texts *patterns,
 		wire_put_text(&setup, patterns->values[i]);
 	type = output_send(&host->stream, OUTPUT_SETUP, &setup, err);
 	buf_release(&setup);
+	for (size_t i = 0; i < copies->count && type == 0; i++)
+		type = output_send_entry(&host->stream, OUTPUT_ENTRY, &copies->entries[i], err);
 	if (type < 0 || output_send(&host->stream, OUTPUT_END, NULL, err) < 0)
 		return -1;
 	while ((type = output_receive(&host->stream, err)) == OUTPUT_ENTRY) {

@@ -45,7 +45,7 @@ struct output_host {
 int output_host_start(struct output_host *host, struct error *err);
 /* Fills in `listed`. The agent will move files out of the way into the subdirectory `aside`. */
 int output_host_list(struct output_host *host, const struct opt_texts *patterns, const char *aside,
-		     struct error *err);
+		     const struct output_files *copies, struct error *err);
 /* Fetches the WANTED files into the run directory, and replaces the copies there only after all
  * have arrived. Files that the host could not send become DEFERRED, and the result is then 1, with
  * the reason in `err`. */

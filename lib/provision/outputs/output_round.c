@@ -98,7 +98,8 @@ static int list_host(const struct pass *pass, struct output_host *host)
 	if (host->session->ssh && output_host_start(host, &host->error) < 0)
 		return -1;
 	return output_host_list(host, pass->round->patterns,
-				host->session->ssh ? ".dstrain-old" : pass->aside, &host->error);
+				host->session->ssh ? ".dstrain-old" : pass->aside, &pass->copies,
+				&host->error);
 }
 
 static void pass_begin(struct pass *pass)
