@@ -17,3 +17,29 @@ setup_file() {
 	assert_success
 	assert_equal "$(grep -h '^final' run/logs/rank-[12].log)" $'final 3\nfinal 3'
 }
+
+@test "on this machine, the user's files stay, and a path outside the directory is explained" {
+	echo '  here: {local: yes}' >>hosts.yaml
+	sed -i '/h2: {/d' hosts.yaml
+	echo mine | tee model.txt >notes.txt
+	cat >train.py <<-'END'
+		import os, pathlib, torch.distributed as dist
+		dist.init_process_group("gloo")
+		outside = "/root/dstrain-files-test"
+		if dist.get_rank() == 0:
+		    pathlib.Path("model.txt").write_text("trained")
+		    pathlib.Path(outside).touch()
+		    os.remove("notes.txt")
+		paths = [os.path.abspath("model.txt")]
+		dist.broadcast_object_list(paths)
+		dist.barrier()
+		print("read", open(paths[0]).read(), pathlib.Path("model.txt").read_text())
+		open(outside)
+	END
+	run user run --hosts hosts.yaml --run-dir run -- /usr/bin/python3 train.py
+	assert_failure 1
+	assert_line --partial "not replacing your file 'model.txt' with the one that rank 0 wrote"
+	assert_line --partial "'/root/dstrain-files-test' is outside the working directory"
+	assert_equal "$(grep ^read run/logs/rank-1.log)" 'read trained trained'
+	assert_equal "$(cat model.txt notes.txt)" $'mine\nmine'
+}

@@ -18,7 +18,7 @@ import socket
 import sys
 from collections.abc import Callable
 from types import ModuleType
-from typing import Any, Optional
+from typing import Any
 
 from ._connection import warn
 
@@ -160,8 +160,7 @@ def _move(path: str) -> str:
     return _inspect(path)
 
 
-# The position and name of a path argument, and its preparation (None: depends on the mode).
-Access = tuple[int, str, Optional[Callable[[str], str]]]
+Access = tuple[int, str, Any]  # a path's position, name and preparation (None: by the mode)
 FUNCTIONS: dict[str, list[Access]] = {
     "builtins.open": [(0, "file", None)],
     "os.open": [(0, "path", None)],

@@ -67,9 +67,10 @@ class Keeper:
         adopt(listener, ticks=False)
         listener.bind("\0" + self._address)
         listener.listen(socket.SOMAXCONN)
-        for target, args in ((self._answer, [listener]),
-                             (transfer.serve, [transfer.Port(mail), self._find])):
-            threading.Thread(target=target, args=args, name="dstrain-files", daemon=True).start()
+        threading.Thread(target=self._answer, args=(listener,), name="dstrain-fetch",
+                         daemon=True).start()
+        threading.Thread(target=transfer.serve, args=(transfer.Port(mail), self._find),
+                         name="dstrain-serve", daemon=True).start()
 
     def _path(self, name: str) -> str:
         return os.path.join(self._root, self._aside.get(name, name))
