@@ -91,6 +91,11 @@ class Watcher:
             self._forget(name)
             self._changes[name] = Change(None, True)
 
+    def _is_recent(self, status: os.stat_result) -> bool:
+        """Another run changes the ctime of a cached input by making a hard link to it."""
+        time = status.st_mtime if status.st_nlink > 1 else status.st_ctime
+        return not self._since or time >= self._since
+
     def _examine(self, directory: str, base: str, written: bool = False) -> None:
         """`written` reveals a change within the resolution of the modification time."""
         entries, name = self._tree.get(directory), os.path.join(directory, base)
@@ -100,7 +105,7 @@ class Watcher:
         old, new = entries.pop(base, None), stamp(status)
         if new is not None:
             entries[base] = new
-        if (old != new or (written and new)) and (not status or status.st_ctime >= self._since):
+        if (old != new or (written and new)) and (not status or self._is_recent(status)):
             self._changes[name] = Change(status, old is not None)
         if new == 0:
             self._scan(name)
