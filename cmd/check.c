@@ -374,6 +374,7 @@ static int check_main(const struct flags *common)
 static const struct flag check_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_ENV(TO(job.env)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },
 	{ { "print", OPT_BOOL, TO(print), "no", "print the recipe with every default filled in" } },

@@ -151,9 +151,10 @@ static int run_job_process(const struct queue_flags *flags)
 static bool has_flags_of_add(const struct queue_flags *flags)
 {
 	return flags->train.job.hosts || flags->train.job.ranks || flags->train.run_dir ||
-	       flags->train.job.set.count || flags->train.job.adapts || flags->train.job.emulate ||
-	       flags->train.job.links || flags->train.notify || flags->train.patience_s > 0 ||
-	       flags->train.orphans_s > 0 || flags->after || flags->retries || flags->trains;
+	       flags->train.job.set.count || flags->train.job.env.count ||
+	       flags->train.job.adapts || flags->train.job.emulate || flags->train.job.links ||
+	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
+	       flags->after || flags->retries || flags->trains;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -265,6 +266,7 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_PATIENCE(TO(train.patience_s)) },
 	{ FLAG_ORPHANS(TO(train.orphans_s)) },
 	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_ENV(TO(train.job.env)) },
 	{ FLAG_AUTO(TO(train.job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(train.allow_changes)) },
 	{ FLAG_EMULATE(TO(train.job.emulate)) },
@@ -272,7 +274,8 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_LINKS(TO(train.job.links)) },
 	{ FLAG_NOTIFY(TO(train.notify)) },
 	{ { "train", OPT_BOOL, TO(trains), "no",
-	    "run the command after -- as `dstrain run` does; implied by a recipe or --set" } },
+	    "run the command after -- as `dstrain run` does; implied by a recipe, --set or "
+	    "--env" } },
 	{ { "after", OPT_TEXT, TO(after), "",
 	    "start after these jobs succeed, such as 3 or 3,5-7; can be repeated" },
 	  "JOBS",

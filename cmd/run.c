@@ -91,6 +91,7 @@ static const struct flag run_flag_table[] = {
 	    "only start the command after --, as torchrun does; dstrain does not synchronise it" },
 	  .takes_command = true },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_ENV(TO(job.env)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },
 	{ FLAG_RUN_DIR(TO(run_dir)) },

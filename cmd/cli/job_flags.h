@@ -9,6 +9,7 @@ struct job_flags {
 	char *hosts, *ranks, *emulate, *links, *data;
 	char *recipe;	      /* replaces the recipe of a run directory */
 	struct opt_texts set; /* KEY=VALUE */
+	struct opt_texts env; /* NAME or NAME=VALUE */
 	bool launch;
 	bool adapts; /* --auto */
 };
@@ -39,6 +40,12 @@ static inline struct opt_texts job_flags_set_with(const struct job_flags *flags,
 #define FLAG_SET(at)                                                                  \
 	.opt = { "set", OPT_TEXT, at, "", "override a recipe key; can be repeated" }, \
 	.metavar = "KEY=VALUE", .repeat = FLAG_LIST, .completion = OPERAND_KEY
+#define FLAG_ENV(at)                                                                           \
+	.opt = { "env", OPT_TEXT, at, "",                                                      \
+		 "pass a variable to all ranks; without VALUE, its current value is sent and " \
+		 "kept "                                                                       \
+		 "secret; can be repeated" },                                                  \
+	.metavar = "NAME[=VALUE]", .repeat = FLAG_LIST
 #define FLAG_AUTO(at)                        \
 	.opt = { "auto", OPT_BOOL, at, "no", \
 		 "choose the strategy and compression to suit the network" }

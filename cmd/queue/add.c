@@ -13,6 +13,7 @@
 #include "cmd/queue/server_lock.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_load_model.h"
+#include "cmd/recipe/variables.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_setup.h"
@@ -21,6 +22,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/variable.h"
 #include "lib/elastic/members.h"
 #include "lib/hosts/hosts.h"
 #include "lib/queue/job_ids.h"
@@ -40,20 +42,24 @@ struct adding {
 	const struct queue_flags *flags;
 	const char *name; /* NULL: the recipe's; otherwise the run directory may exist */
 	struct json *facts;
-	struct members range; /* of ranks */
+	struct members range;	    /* of ranks */
+	struct opt_texts variables; /* of the run, as "NAME=value" */
 	struct queue_file files[FILES];
 };
 
 /* Returns the GPUs from which the queue may assign some to the job on a host; NULL: all. */
-static const char *allowed_gpus(const struct host *host)
+static const char *allowed_gpus(const struct host *host, const struct opt_texts *variables)
 {
 	static const char variable[] = "CUDA_VISIBLE_DEVICES=";
+	size_t in_run = variable_find(variables->values, variables->count, variable);
+	size_t in_host = variable_find(host->env, host->env_count, variable);
 
 	if (host->gpus)
 		return host->gpus;
-	for (size_t i = 0; i < host->env_count; i++)
-		if (strncmp(host->env[i], variable, strlen(variable)) == 0)
-			return host->env[i] + strlen(variable);
+	if (in_run < variables->count)
+		return variables->values[in_run] + strlen(variable);
+	if (in_host < host->env_count)
+		return host->env[in_host] + strlen(variable);
 	return host->local ? getenv("CUDA_VISIBLE_DEVICES") : NULL;
 }
 
@@ -63,6 +69,7 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 
 	for (size_t i = 0; i < hosts->count; i++) {
 		const struct host *host = &hosts->entries[i];
+		const char *gpus = allowed_gpus(host, &adding->variables);
 		struct json *json = json_object_new();
 		char *machine = host->local ? xstrdup("local")
 					    : xasprintf("%s:%u", host->address, host->port);
@@ -70,8 +77,8 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 		json_add_text(json, "name", host->name);
 		json_add_text(json, "machine", machine);
 		json_add_count(json, "slots", host->slots);
-		if (allowed_gpus(host))
-			json_add_text(json, "gpus", allowed_gpus(host));
+		if (gpus)
+			json_add_text(json, "gpus", gpus);
 		json_add(list, NULL, json);
 		free(machine);
 	}
@@ -281,7 +288,8 @@ static int take_recipe(struct adding *adding)
 	line.operand_count--;
 	line.plain_count -= line.plain_count > 0;
 	if (job_load_operands(&load, &line, &adding->flags->train.job) == 0) {
-		if (read_hosts(adding, &train.hosts, load.job.params.hosts, &err) < 0 ||
+		if (variables_resolve(&adding->variables, &load, &err) < 0 ||
+		    read_hosts(adding, &train.hosts, load.job.params.hosts, &err) < 0 ||
 		    check_hosts(&train, &adding->range, &err) < 0)
 			output_failure(EXIT_USAGE, &err);
 		else if (has_deferred_data(&load) || job_load_has_model(&load, adding->range.most))
@@ -303,8 +311,8 @@ static bool adds_run(const struct queue_flags *flags)
 	const struct train_flags *train = &flags->train;
 
 	return train->common.plain_count > 1 || flags->trains || train->job.set.count ||
-	       train->job.adapts || train->run_dir || train->job.emulate || train->job.links ||
-	       train->patience_s > 0 || train->orphans_s > 0;
+	       train->job.env.count || train->job.adapts || train->run_dir || train->job.emulate ||
+	       train->job.links || train->patience_s > 0 || train->orphans_s > 0;
 }
 
 /* Refuses a program that would fail when its job starts. */
@@ -325,11 +333,9 @@ static int check_program(const char *program, struct error *err)
 }
 
 /* "eval.sh", or "python3 train.py". Caller frees. */
-static char *name_command(const struct queue_flags *flags)
+static char *name_command(const char *program, const char *next)
 {
-	const char *program = flags->train.common.operands[1], *slash = strrchr(program, '/');
-	const char *next =
-		flags->train.common.operand_count > 2 ? flags->train.common.operands[2] : "";
+	const char *slash = strrchr(program, '/');
 
 	program = slash && slash[1] ? slash + 1 : program;
 	return *next && *next != '-' && strlen(next) < NAME && !strpbrk(next, "\n\t")
@@ -339,20 +345,26 @@ static char *name_command(const struct queue_flags *flags)
 
 static int take_command(struct adding *adding)
 {
-	const struct queue_flags *flags = adding->flags;
+	const struct flags *line = &adding->flags->train.common;
+	size_t program = 1; /* after "add" and leading assignments */
 	struct json *words = json_array_new();
 	struct hosts hosts = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
 	char *name;
 
-	for (size_t i = 1; i < flags->train.common.operand_count; i++)
-		json_add_text(words, NULL, flags->train.common.operands[i]);
-	name = name_command(flags);
+	while (program + 1 < line->operand_count && variable_is_assignment(line->operands[program]))
+		program++;
+	if (program > 1)
+		json_add_text(words, NULL, "env");
+	for (size_t i = 1; i < line->operand_count; i++)
+		json_add_text(words, NULL, line->operands[i]);
+	name = name_command(line->operands[program],
+			    program + 1 < line->operand_count ? line->operands[program + 1] : "");
 	json_add_text(adding->facts, "name", name);
 	free(name);
 	json_add(adding->facts, "command", words);
-	if (check_program(flags->train.common.operands[1], &err) < 0 ||
+	if (check_program(line->operands[program], &err) < 0 ||
 	    read_hosts(adding, &hosts, "local:1", &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else if (hosts_slots(&hosts) > 1)
@@ -443,6 +455,7 @@ int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, cons
 	}
 	for (size_t i = 0; i < FILES; i++)
 		buf_release(&adding.files[i].content);
+	opt_texts_release(&adding.variables);
 	json_free(adding.facts);
 	return status;
 }

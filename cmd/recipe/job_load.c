@@ -16,6 +16,7 @@
 #include "cmd/recipe/job_pretrained.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/recipe/recipe_file.h"
+#include "cmd/recipe/variables.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
@@ -278,7 +279,9 @@ static void apply_sets(struct job_load *load, const struct opt_texts *set)
 	job_expand(&load->given);
 	before = settings_clone(&load->given);
 	for (size_t i = 0; i < set->count; i++) {
-		if (recipe_set(&load->given, set->values[i], &err) < 0)
+		if (strncmp(set->values[i], "env.", strlen("env.")) == 0)
+			variables_set(&load->given, set->values[i] + strlen("env."), place);
+		else if (recipe_set(&load->given, set->values[i], &err) < 0)
 			problems_add(&load->problems, place, "%s", err.text);
 		job_expand(&load->given);
 	}
@@ -291,7 +294,9 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 {
 	if (flags->adapts)
 		set_auto(load, flags);
+	variables_read(&load->given, &load->problems);
 	apply_sets(load, &flags->set);
+	variables_complete(&load->given, &flags->env, &load->problems);
 	if (flags->emulate)
 		emulate(&load->given, flags->emulate);
 	if (flags->hosts && !is_part(flags->hosts))

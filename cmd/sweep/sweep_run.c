@@ -292,6 +292,8 @@ static struct opt_texts command_line(const struct sweep_run *run, const struct t
 		add_flag(&words, "--links", flags->job.links);
 		for (size_t i = 0; i < run->set.count; i++)
 			add_flag(&words, "--set", run->set.values[i]);
+		for (size_t i = 0; i < flags->job.env.count; i++)
+			add_flag(&words, "--env", flags->job.env.values[i]);
 		add_flag(&words, "--run-dir", run->dir);
 	}
 	if (!resumes && flags->job.adapts)

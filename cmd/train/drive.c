@@ -8,6 +8,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/variables.h"
 #include "cmd/train/attempt.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/command.h"
@@ -229,6 +230,8 @@ static int train_finish(struct train *train, struct summary *summary, struct col
 	summary_log(result);
 	if (summary->end == SUPERVISE_DONE)
 		train_advice_end(&train->advice, &summary->totals);
+	if (summary->end == SUPERVISE_FAILED)
+		variables_advise(train->load, &train->hosts);
 	train_inputs_warn(train,
 			  summary->end == SUPERVISE_FAILED || summary->end == SUPERVISE_LOST);
 	train_close(train, result);

@@ -54,6 +54,7 @@ struct train {
 	struct hosts hosts; /* those that train */
 	struct train_subset subset;
 	struct program_inputs program_inputs;
+	struct opt_texts variables; /* as "NAME=value"; set by train_hosts */
 	struct provision_files files;
 	struct inputs inputs;	      /* set by train_files */
 	struct input_history history; /* inputs of earlier steps; includes `inputs` once recorded */

@@ -63,6 +63,7 @@ int train_files(struct train *train, struct error *err)
 	train->files.links = &train->plan.rank_plan.links;
 	if (train->rundir.path && !train->files.store) /* the run is being resumed */
 		train->files.store = rundir_file(&train->rundir, RUNDIR_TOKENS);
+	train->files.variables = train->variables;
 	train->files.ports = job->params.port;
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;

@@ -9,6 +9,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/recipe/variables.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
@@ -62,8 +63,10 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	train->subset = (struct train_subset){ .load = train->load,
 					       .hosts = &train->hosts,
 					       .elastic = train->flags->job.ranks };
-	if (network_flags_hosts(&train->hosts, spec, err) < 0)
+	if (variables_resolve(&train->variables, train->load, err) < 0 ||
+	    network_flags_hosts(&train->hosts, spec, err) < 0)
 		return -1;
+	variables_warn(train->load, &train->hosts);
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
@@ -83,6 +86,7 @@ void train_release(struct train *train)
 	train_subset_release(&train->subset);
 	hosts_release(&train->hosts);
 	train_files_release(train);
+	opt_texts_release(&train->variables);
 	train_snapshot_release(train);
 	rundir_release(&train->rundir);
 	train_plan_release(train);

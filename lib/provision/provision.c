@@ -341,8 +341,10 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 	out->count = hosts->count;
 	upload.stop = out->stop = out->stop ? out->stop : stop_flag();
 	upload.sessions = out->entries;
-	for (size_t i = 0; i < hosts->count; i++)
+	for (size_t i = 0; i < hosts->count; i++) {
 		out->entries[i].host = &hosts->entries[i];
+		out->entries[i].variables = files ? files->variables : (struct opt_texts){ 0 };
+	}
 	if (!files) /* all hosts are local */
 		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
 	if (!out->joins)

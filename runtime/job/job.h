@@ -36,6 +36,7 @@ struct job_params {
 	size_t version; /* version of the defaults */
 	size_t seed;
 	char *hosts;
+	struct opt_texts env;	    /* the program's variables; see cmd/recipe/variables.h */
 	char *environment;	    /* auto, none or a file; NULL for a built-in model */
 	struct opt_texts metrics;   /* formats in addition to metrics.jsonl */
 	size_t epochs, steps;	    /* steps, if > 0, overrides epochs */

@@ -46,6 +46,12 @@ static const struct opt output_options[] = {
 	{ 0 }
 };
 
+static const struct opt variable_options[] = {
+	{ "env", OPT_TEXTS, ROW(env), "",
+	  "variables for the program: NAME=VALUE, or NAME to pass a value without storing it" },
+	{ 0 }
+};
+
 static const struct opt stall_options[] = {
 	{ "stall_timeout", OPT_SECONDS, ROW(stall_s), "0s",
 	  "fail if no rank of a script completes a step or communicates for this long; 0: never",
@@ -241,6 +247,7 @@ const struct job_section job_sections[] = {
 	{ JOB_ANY, "", top_options, IN_JOB(params) },
 	{ JOB_SYNCS, "", trained_options, IN_JOB(params) },
 	{ JOB_SCRIPT | JOB_COMMAND | JOB_LAUNCH, "", output_options, IN_JOB(params) },
+	{ JOB_SCRIPT | JOB_COMMAND | JOB_LAUNCH, "", variable_options, IN_JOB(params) },
 	{ JOB_SCRIPT | JOB_LAUNCH, "", environment_options, IN_JOB(params) },
 	{ JOB_COMMAND, "", command_environment_options, IN_JOB(params) },
 	{ JOB_LAUNCH, "launch", launch_options, IN_JOB(launch) },

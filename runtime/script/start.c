@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/variable.h"
 #include "lib/system/file.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/device.h"
@@ -39,11 +40,28 @@ static char *pick_gpu(size_t index, size_t ranks_here)
 	return xstrndup(given, strcspn(given, ","));
 }
 
+/* Workers start with the run's variables, but commands such as `eval` do not. Their PATH must keep
+ * the run's Python environment. */
+static void add_given(char **all, const struct job *job)
+{
+	size_t count = 0;
+
+	while (all[count])
+		count++;
+	for (size_t i = 0; i < job->params.env.count; i++) {
+		const char *entry = job->params.env.values[i];
+
+		if (variable_is_assignment(entry) && variable_find(all, count, entry) == count &&
+		    !(job_has_environment(job) && strncmp(entry, "PATH=", strlen("PATH=")) == 0))
+			all[count++] = xstrdup(entry);
+	}
+}
+
 /* "NAME=value" texts; caller frees each, and the array. */
 static char **variables(const struct backend_env *env, const char *modules)
 {
 	const struct job_params *params = &env->job->params;
-	char **all = xcalloc(VARIABLES + 1, sizeof(*all));
+	char **all = xcalloc(VARIABLES + params->env.count + 1, sizeof(*all));
 	SCOPED_FREE char *gpu = pick_gpu(env->index_here, env->ranks_here);
 	size_t count = 0;
 
@@ -62,6 +80,8 @@ static char **variables(const struct backend_env *env, const char *modules)
 			xstrdup(env->forks->once ? "DSTRAIN_FORKS=once" : "DSTRAIN_FORKS=often");
 	if (modules && env->job->snapshot)
 		modules_variables(all + count, modules, env->job);
+	if (!getenv("DSTRAIN_RUN"))
+		add_given(all, env->job);
 	return all;
 }
 

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
+#include "lib/config/opt.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/provision/environment/environment.h"
 #include "lib/provision/upload/pack.h"
@@ -56,6 +57,7 @@ struct provision_files {
 	char *schema;			     /* control_plan.schema, or a census; may be NULL */
 	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
 	char *store;	      /* control_plan.store, for local workers; may be NULL */
+	struct opt_texts variables; /* of the run, as "NAME=value"; may be secret; borrowed */
 	struct workdir workdir;
 	struct environment environment;
 	struct secret_files secrets;
