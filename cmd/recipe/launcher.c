@@ -2,9 +2,18 @@
 #include "cmd/recipe/launcher.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
+#include "lib/config/opt.h"
+#include "lib/system/file.h"
+
+enum { CONFIG_BYTES = 16 << 10 };
 
 /* True if `word`, up to any '=', is in the list. Launchers accept both '-' and '_' in options. */
 static bool is_one_of(const char *word, const char *const *list)
@@ -75,4 +84,21 @@ struct launcher launcher_find(char *const *words, size_t count)
 		}
 	}
 	return (struct launcher){ 0 };
+}
+
+void launcher_add_defaults(struct opt_texts *variables)
+{
+	const char *home = getenv("HF_HOME"), *cache = getenv("XDG_CACHE_HOME");
+	SCOPED_FREE char *base = path_expand(home ? home : cache ? cache : "~/.cache");
+	SCOPED_FREE char *path =
+		xasprintf("%s%s/accelerate/default_config.yaml", base, home ? "" : "/huggingface");
+	SCOPED_BUF struct buf text = { 0 };
+	struct error ignored;
+
+	if (file_read(&text, path, CONFIG_BYTES, &ignored) == 0) {
+		SCOPED_FREE char *entry =
+			xasprintf("DSTRAIN_ACCELERATE_CONFIG=%s", buf_text(&text));
+
+		opt_texts_add(variables, entry);
+	}
 }

@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct opt_texts;
+
 /* Zeroed: the command has no launcher. */
 struct launcher {
 	const char *name; /* borrowed from the command */
@@ -17,5 +19,7 @@ struct launcher {
 struct launcher launcher_find(char *const *words, size_t count);
 /* True if the word names a Python or shell script. */
 bool launcher_is_script(const char *word);
+/* Adds a variable that holds this machine's default configuration for Accelerate, if it has one. */
+void launcher_add_defaults(struct opt_texts *variables);
 
 #endif

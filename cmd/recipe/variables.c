@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/recipe/launcher.h"
 #include "cmd/recipe/loaded_job.h"
 #include "lib/base/error.h"
 #include "lib/base/mask.h"
@@ -182,6 +183,8 @@ int variables_resolve(struct opt_texts *out, const struct job_load *load, struct
 		}
 		opt_texts_add(out, whole ? whole : entry);
 	}
+	if (job_adopts(&load->job))
+		launcher_add_defaults(out);
 	return 0;
 }
 

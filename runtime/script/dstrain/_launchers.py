@@ -119,6 +119,17 @@ def _accelerate_distributed(launcher: Callable[[Namespace], None], args: Namespa
     launcher(args)
 
 
+def _provide_defaults(module: Any) -> None:
+    """Uses the starting machine's default configuration, unless this host has its own."""
+    text = os.environ.get("DSTRAIN_ACCELERATE_CONFIG")
+    if text and not os.path.isfile(module.default_config_file):
+        file = os.memfd_create("default_config.yaml")
+        os.write(file, os.fsencode(text))
+        reader = sys.modules[module.load_config_from_file.__module__]
+        for owner in module, reader:
+            owner.default_config_file = f"/proc/self/fd/{file}"
+
+
 def _refuse(*_: Any) -> NoReturn:
     sys.exit("dstrain: cannot run `accelerate launch` for TPUs or SageMaker; "
              "use another Accelerate configuration")
@@ -130,6 +141,7 @@ def adapt(module: Any) -> None:
         os.environ.pop("PET_MONITOR_INTERVAL", None)  # see runtime/worker/launch.c
         module.run = functools.partial(_torchrun, module)
         return
+    _provide_defaults(module)
     module.simple_launcher = functools.partial(_accelerate_simple, module)
     for name in "multi_gpu_launcher", "deepspeed_launcher":
         setattr(module, name, functools.partial(_accelerate_distributed, getattr(module, name)))

@@ -76,20 +76,24 @@ main(["--no_python", "false"])'
 	assert_equal "$(cat seen)" $'0 1 first\nsecond'
 }
 
-@test "accelerate launch keeps its variables, and does not start ranks of its own" {
+@test "accelerate launch keeps its variables and this machine's defaults, and starts no further ranks" {
 	write_show
-	mkdir -p packages/accelerate/commands
+	mkdir -p packages/accelerate/commands hf/accelerate
+	printf '# default\nbf16\n' >hf/accelerate/default_config.yaml
 	cat >packages/accelerate/commands/launch.py <<-'END'
 		import argparse, os, sys
+		default_config_file = "missing on this host"
+		def load_config_from_file():
+		    return open(default_config_file).read().split()[-1]
 		def prepare_simple_launcher_cmd_env(args):
 		    assert args.num_machines == 1 and not args.mpirun_hostfile
 		    return [sys.executable, *sys.argv[1:]], dict(os.environ, ACCELERATE_USE_CPU="False",
-		        ACCELERATE_MIXED_PRECISION="bf16", MASTER_ADDR="elsewhere")
+		        ACCELERATE_MIXED_PRECISION=load_config_from_file(), MASTER_ADDR="elsewhere")
 		simple_launcher = multi_gpu_launcher = deepspeed_launcher = None
 		def main():
 		    simple_launcher(argparse.Namespace(num_processes=2, num_machines=2, mpirun_hostfile="f"))
 	END
-	PYTHONPATH=$PWD/packages ACCELERATE_USE_CPU=true run -0 ./dstrain run -H local:2 -- \
+	HF_HOME=$PWD/hf PYTHONPATH=$PWD/packages ACCELERATE_USE_CPU=true run -0 ./dstrain run -H local:2 -- \
 		python -m accelerate.commands.launch show.py ACCELERATE_{MIXED_PRECISION,USE_CPU} MASTER_ADDR
 	assert_equal "$(sort seen)" $'0 2 bf16 true 127.0.0.1\n1 2 bf16 true 127.0.0.1'
 	assert_line --partial "ignoring the launcher's option --mpirun_hostfile"
