@@ -18,6 +18,7 @@
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
+#include "lib/system/local.h"
 #include "runtime/script/ddp.h"
 #include "runtime/script/door.h"
 #include "runtime/script/finish.h"
@@ -129,6 +130,7 @@ static int accept_script(struct adopted *adopted, struct error *err)
 	int socket, status = door_accept(&adopted->door, &socket, err);
 
 	if (status > 0) {
+		adopted->launch.script = local_peer_pid(socket);
 		pthread_mutex_lock(&adopted->lock);
 		adopted->ddp.link.socket = socket;
 		if (adopted->ended)

@@ -7,6 +7,7 @@ import functools
 import json
 import math
 import os
+import re
 import sys
 import time
 import weakref
@@ -25,6 +26,7 @@ from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
 from ._tensors import digests, first_difference, untraced
 
+INTERRUPTED = r"(^|: )(KeyboardInterrupt|Stopped): "
 FIRST_CHECK = 10  # step of the first comparison between ranks
 CHECK_EVERY = 200  # minimum steps between later ones
 WAIT_SHARE = 0.1  # of the training time, above which a collective of the script is reported
@@ -66,6 +68,9 @@ def patch(owner: Any, name: str, around: Callable[..., Iterator[None]]) -> None:
     @untraced
     def leave(context: Any, error: BaseException | None) -> None:
         context.__exit__(error and type(error), error, error and error.__traceback__)
+        # PyTorch's C++ code converts an exception that passes through it, as from a hook.
+        if isinstance(error, RuntimeError) and re.search(INTERRUPTED, str(error)):
+            raise KeyboardInterrupt from None
 
     def patched(*args: Any, **options: Any) -> Any:
         context = enter(*args)
