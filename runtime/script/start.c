@@ -78,7 +78,7 @@ static char **variables(const struct backend_env *env, const char *modules)
 	if (env->forks)
 		all[count++] =
 			xstrdup(env->forks->once ? "DSTRAIN_FORKS=once" : "DSTRAIN_FORKS=often");
-	if (modules && env->job->snapshot)
+	if (modules && (env->job->snapshot || job_has_outputs(env->job)))
 		modules_variables(all + count, modules, env->job);
 	if (!getenv("DSTRAIN_RUN"))
 		add_given(all, env->job);

@@ -278,7 +278,7 @@ static int start(struct launched *launched, struct error *err)
 	launched->kills_file = limit_kills_file();
 	launched->kills = file_number(launched->kills_file, LIMIT_KILLS_KEY);
 	status = rank->env->job->snapshot || rank->env->job->params.inputs.count ||
-				 launched->adoption
+				 job_has_outputs(rank->env->job) || launched->adoption
 			 ? add_modules(&environment, rank, err)
 			 : 0;
 	if (status == 0)

@@ -41,6 +41,25 @@ struct output_host {
 	struct error error; /* valid if `failed` */
 };
 
+/* Without patterns, tells the program's files on this machine from the user's. */
+struct output_local {
+	uint64_t since_ns, until_ns; /* when the program ran here, by the file system's clock */
+	bool (*is_users)(const void *arg, const char *name); /* whatever its time */
+	const void *arg;
+};
+
+/* The hosts of one start of the program. */
+struct output_round {
+	const char *run_dir;
+	const struct opt_texts *patterns;
+	uint64_t limit; /* bytes; nonzero if and only if there are no patterns */
+	struct output_local local;
+	size_t width;		   /* hosts served in parallel */
+	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */
+	size_t count;
+	bool complete; /* the program has ended, and all its files have been collected */
+};
+
 /* Starts the agent. On a local host, the calling thread must outlive it. */
 int output_host_start(struct output_host *host, struct error *err);
 /* Fills in `listed`. The agent will move files out of the way into the subdirectory `aside`. */

@@ -11,7 +11,6 @@
 #include "lib/base/units.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/output_host.h"
-#include "lib/provision/outputs/output_round.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
