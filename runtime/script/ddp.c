@@ -212,6 +212,12 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 	return 0;
 }
 
+void ddp_note_stop(struct ddp *ddp)
+{
+	if (ddp->status)
+		ddp->status->stopping = true;
+}
+
 void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct backend_step *out)
 {
 	double loss = message->ddp_updated.mean_loss;

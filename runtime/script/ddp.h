@@ -68,6 +68,8 @@ int ddp_await_model(struct ddp *ddp, struct error *err);
 int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err);
 /* Takes the script's steps until it ends, then reports to ddp->finish. */
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err);
+/* From any thread. Limits the time that the script spends on averages from now on. */
+void ddp_note_stop(struct ddp *ddp);
 /* Saves the average of the ranks' weights, if the script has left one. */
 int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err);
 /* Returns true if the job does more than sum uncompressed gradients. */

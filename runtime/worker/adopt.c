@@ -237,6 +237,7 @@ static int prepare(struct adopted *adopted, struct error *err)
 
 	if (door_open(&adopted->door, err) < 0)
 		return -1;
+	adopted->launch.ddp = &adopted->ddp;
 	adopted->launch.socket = adopted->door.name;
 	adopted->launch.master_port = adopted->door.master_port;
 	activity_waits(&rank->activity);

@@ -29,6 +29,7 @@
 #include "runtime/agent/address.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/job/job.h"
+#include "runtime/script/ddp.h"
 #include "runtime/script/group.h"
 #include "runtime/script/modules.h"
 #include "runtime/worker/capture.h"
@@ -308,6 +309,8 @@ static void request_exit(struct launched *launched, struct gate *gate)
 	while (!gate_closes(gate) && clock_now() < deadline)
 		clock_sleep(AGREE_S / 100);
 	launched->stopping = true;
+	if (launched->adoption)
+		ddp_note_stop(launched->adoption->ddp);
 	interrupt_begin(&launched->interrupt, process_pid(&launched->process),
 			launched->adoption ? launched->adoption->script : 0);
 }

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct ddp;
 struct error;
 struct group_service;
 struct rank;
@@ -19,6 +20,7 @@ struct launch_adoption {
 	const char *socket; /* see struct door */
 	uint16_t master_port;
 	struct group_service *_Atomic service; /* borrowed; NULL until it has started */
+	struct ddp *ddp;		       /* is told of a stop */
 	atomic_int script;  /* input: pid of the process that has connected; 0: none */
 	atomic_bool failed; /* input: kill the program */
 	bool stopped;	    /* output: the program was asked to stop */

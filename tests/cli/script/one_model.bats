@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What an unchanged script sees of its model when the ranks' weights differ, and scripts that the
 # strategies of --auto cannot follow. PYTHON selects an interpreter with another PyTorch.
+# shellcheck disable=SC2154 # names of unchanged.bash
 # bats file_tags=long
 
 load ../../support/dstrain
@@ -32,6 +33,16 @@ agree() { # DIR WORD RANKS
 	adopt plain "$flags"
 	agree plain weights 3
 	assert_equal "$(printed uses weights)" "$(printed plain weights)"
+}
+
+@test "a script that is interrupted between two averages saves the average, and so does the run" {
+	./dstrain run --hosts local:2 --run-dir run --grace 120 --set sync=diloco --set sync.period=7 \
+		-- "$python" "$script" endless slow >out 2>said 3>&- &
+	wait_for 120 grep -qx "step 10" out
+	kill -INT $!
+	wait $! || assert_equal $? 130
+	refute grep "could not average" said
+	same_weights final.pt run/checkpoints/step-*/model.safetensors
 }
 
 @test "a parameter server's model includes the last steps of a slow rank" {
