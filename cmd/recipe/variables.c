@@ -74,7 +74,7 @@ static void add_checked(struct settings *recipe, const char *entry, struct locat
 		variables_set(recipe, entry, place);
 }
 
-/* Rebuilds `env` as a list of valid and distinct names. In a mapping, a key may lack its value. */
+/* Rebuilds `env` as a list of valid and distinct names. */
 static void make_list(struct settings *recipe, struct problems *problems)
 {
 	struct settings given = settings_clone(recipe);
@@ -83,13 +83,11 @@ static void make_list(struct settings *recipe, struct problems *problems)
 	for (const struct setting *s = given.entries; s < given.entries + given.count; s++) {
 		bool is_member = strncmp(s->key, KEY ".", strlen(KEY ".")) == 0;
 
-		if (is_member && s->kind == SETTING_LIST) {
-			problems_add(problems, s->place, "%s: needs a single value, not a list",
-				     s->key);
+		if (is_member && s->kind != SETTING_SCALAR) {
+			problems_add(problems, s->place, "%s: needs a single value", s->key);
 		} else if (is_member) {
 			SCOPED_FREE char *entry =
-				xasprintf("%s%s%s", s->key + strlen(KEY "."), s->count ? "=" : "",
-					  s->count ? s->values[0] : "");
+				xasprintf("%s=%s", s->key + strlen(KEY "."), s->values[0]);
 
 			add_checked(recipe, entry, s->place, problems);
 		}

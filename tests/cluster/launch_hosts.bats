@@ -134,3 +134,25 @@ both_idle() {
 	assert_equal "$(stat -c %a run/outputs/saved-{0,1} | xargs)" "640 640"
 	both_idle
 }
+
+@test "variables reach the hosts unchanged, and are in no argument list or file" {
+	export SECRET=$'hidden-value \'"$(false)\\ !%s \xff\nsecond hidden-value\n\n'
+	echo 'env: {TOKEN: token-of-hosts, LR: 1}' >>hosts.yaml
+	sed -i 's/, slots: 1//; s/h1: {/&slots: 2, ssh: {client: openssh}, /; s/h2: {/&slots: 2, /' hosts.yaml
+	cat >show <<-'END'
+		printf %s "$SECRET" | cksum
+		echo "$LR $TOKEN $SECRET" | head -n 1
+		cat /proc/[0-9]*/cmdline 2>/dev/null | grep -ac -e 'hidden-[v]alue' -e 'token-of-[h]osts'
+		exit 0
+	END
+	run -0 launch -v --env SECRET -- LR=0.5 sh show
+	refute_output --partial hidden-value
+	assert_equal "$(sort -u run/logs/rank-*.log)" \
+		"$({ printf %s "$SECRET" | cksum; echo '0.5 token-of-hosts ***'; echo 0; } | sort)"
+	run -1 lab exec h1 grep -r hidden-value /root/.cache/dstrain
+}
+
+@test "a failed run names well-known variables that the hosts lacked" {
+	HF_TOKEN=a WANDB_API_KEY=b run -1 launch --env WANDB_API_KEY -- false
+	assert_line --regexp "if the program needs them, add --env HF_TOKEN( --env HF_[A-Z_]*)*$"
+}
