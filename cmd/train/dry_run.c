@@ -16,6 +16,7 @@
 #include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/base/units.h"
 
 /* Path of a file as the recipe names it. */
@@ -47,6 +48,14 @@ static void print_files(const struct provision_files *files)
 			printf("  %.12s  %s\n", files->entries[i].digest, shown_path(files, i));
 	printf("each host runs: <cache directory>/bin/%.12s.../dstrain worker\n",
 	       files->entries[0].digest);
+}
+
+static void print_variables(const struct opt_texts *env)
+{
+	for (size_t i = 0; i < env->count; i++)
+		printf("%s %s%s",
+		       i ? "" : "variables for each rank:", shell_quote(env->values[i]).text,
+		       i + 1 == env->count ? "\n" : "");
 }
 
 /* True if the links have to be measured before a plan can be made. */
@@ -81,6 +90,7 @@ static void dry_run_print_text(const struct train *train)
 		print_files(&train->files);
 	train_directory_print(train);
 	train_environment_print(train);
+	print_variables(&train->load->job.params.env);
 	if (train->load->command)
 		printf("each rank runs (in directory %s): %s\n", train->load->job.launch.directory,
 		       train->load->command);

@@ -62,6 +62,7 @@ printed() { # [RUN]: the last line of the last rank
 	refused "applies only to a script or command" run "$REPO/recipes/bsp.yaml" --env A=1
 	[ ! -e runs ]
 	run -0 ./dstrain run --dry-run -- HF_TOKEN=abc true
+	assert_line "variables for each rank: HF_TOKEN=abc"
 	assert_output --partial "pass only its name: --env HF_TOKEN"
 }
 
