@@ -106,7 +106,7 @@ both_idle() {
 
 @test "resume warns when ranks move to other hosts, and ends the previous start's processes" {
 	echo '[ -e started ] || { touch started; setsid sleep 4321 & echo ready; wait; }' >once.sh
-	begin_launched -- sh once.sh
+	begin_launched --set outputs_limit=0 -- sh once.sh
 	kill -9 "$pid"
 	wait "$pid" || assert_equal $? 137
 	DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config run user resume run --hosts h2,h1

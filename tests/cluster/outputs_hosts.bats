@@ -43,9 +43,112 @@ begin_command() { # [FLAGS] -- COMMAND...
 	assert_equal "$(stat -c %i run/outputs/out/large)" "$inode"
 }
 
-@test "without outputs, the user learns where the files are and how to get them" {
-	run user run --launch --hosts hosts.yaml --run-dir run -- touch model.pt
-	assert_success
+copies() {
+	for host in h1 h2; do
+		lab exec $host sh -c 'ls -d /root/.cache/dstrain/work/* 2>/dev/null; true'
+	done
+}
+
+@test "by default all new files come home, leave the hosts, and return for a resume" {
+	lab exec h1 rm -rf /root/.cache/dstrain/work
+	lab exec h2 rm -rf /root/.cache/dstrain/work
+	echo mine >model.pt
+	cat >work.sh <<-'END'
+		[ ! -e out ] || { echo found $(cat model.pt out/last.ckpt latest/hard.ckpt both passed); exit; }
+		seq 0 $RANK >both
+		echo 1 >passed # as if rank 1 had written this, and rank 0 had received it
+		[ $RANK = 0 ] || { echo 2 >>passed; exit; }
+		echo "$(stat -c %.9Y passed | tr -d .) passed" >.dstrain-received
+		mkdir -p out/1 __pycache__ env
+		touch __pycache__/a env/pyvenv.cfg
+		echo new | tee model.pt >out/1/a.ckpt
+		ln out/1/a.ckpt out/1/hard.ckpt
+		ln -s "$PWD/out/1/a.ckpt" out/last.ckpt
+		ln -s out/1 latest
+		ln -s ../.. out/up
+		exec 3>train.log
+		echo open >&3
+		until [ -e /tmp/seen ]; do sleep 0.05; done
+	END
+	(exec lab run -- "$DSTRAIN" run --launch -H hosts.yaml --run-dir run --set outputs_every=0.1s -- sh work.sh >said 2>&1 3>&-) &
+	until_true test -s run/outputs/train.log
+	lab exec h1 touch /tmp/seen
+	wait $!
+	grep -q '^saved model .*run/outputs/' said
+	assert_equal "$(cd run && find outputs* ! -type d | LC_ALL=C sort | xargs)" \
+		"$(echo outputs.hosts/h2/both outputs/{both,latest,model.pt,out/{1/{a,hard}.ckpt,last.ckpt},passed,train.log})"
+	assert_equal "$(cat model.pt run/outputs/{model.pt,out/last.ckpt} | xargs)" 'mine new new'
+	assert_equal "$(copies)" ''
+	cp run/outputs/passed .
+	run -0 user resume run
+	refute_output --partial warning
+	cmp passed run/outputs/passed
+	assert_equal "$(grep -h found run/logs/rank-*.log)" $'found new new new 0 1 2\nfound new new new 0 1 2'
+}
+
+@test "the limit prefers models and new files, and refuses a restart without the newest" {
+	cat >work.sh <<-'END'
+		[ ! -e step-2.pt ] || echo found $(ls *.pt)
+		[ $RANK = 0 ] && [ ! -e step-2.pt ] || exit 0
+		for name in step-1.pt data step-2.pt; do
+			head -c 1000 /dev/zero >$name
+			touch -d "@$((time += 10))" $name
+		done
+	END
+	run -0 user run --launch -H hosts.yaml --run-dir run --set outputs_limit=999 -- sh work.sh
+	assert_line --regexp "warning: h1: 3 files .* did not fit within outputs_limit .* remain in '/root/.cache/"
+	run -1 user resume run
+	assert_output --regexp "cannot give all hosts the same files: '[^']*' on h1 did not fit"
+	run -0 user resume run --set outputs_limit=1000
+	assert_line --partial 'warning: h1: the other hosts start without its older files'
+	assert_equal "$(ls run/outputs)" step-2.pt
+	assert_equal "$(sed 's|:.*/| |' run/outputs.left)" $'h1 data\nh1 step-1.pt'
+	run -0 user resume run --set outputs_limit=2000
+	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found step-1.pt step-2.pt'
+}
+
+@test "files written on this machine reach other hosts at a restart, and the user's stay" {
+	printf '%s\n' '*.pt' '*.txt' /run >.gitignore
+	sed 's/h1: {.*}/here: {local: yes}/' hosts.yaml >mixed.yaml
+	echo old >older.txt
+	touch -d 2020-01-01 older.txt
+	cat >work.sh <<-'END'
+		echo found $(cat *.pt *.txt 2>/dev/null)
+		[ $RANK = 0 ] || exit 0
+		echo epoch >>state.pt
+		[ -e notes.txt ] || echo first | tee notes.txt >edited.py
+	END
+	user run --launch -H local:2 --run-dir run --quiet -- sh work.sh
+	[ ! -e run/outputs ]
+	user resume run -H mixed.yaml --quiet
+	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found epoch first'
+	echo second >notes.txt
+	user resume run --quiet
+	assert_equal "$(tail -qn 1 run/logs/rank-[01].log)" $'found epoch epoch second old\nfound epoch epoch second'
+	assert_equal "$(ls run/outputs)" $'notes.txt\nstate.pt'
+	[ ! -e .dstrain-old ]
+}
+
+@test "a warning names the places outside its directory where a program has written" {
+	cat >work.py <<-'END'
+		import os, subprocess, sys, tempfile
+		if os.environ["RANK"] == "1":
+		    os.makedirs("../beside/a")
+		    os.makedirs(os.path.expanduser("~/.cache/tool"))
+		    for name in "../beside/a/b", "/root/.cache/tool/b", tempfile.mkstemp()[1]:
+		        open(name, "w").close()
+		    subprocess.run(["touch", sys.argv[1].partition("=")[2]])
+	END
+	run -0 user run --launch -H hosts.yaml --run-dir run -- /usr/bin/python3 work.py "--out=/tmp/it's here"
+	assert_equal "$(sed -n "s/.*warning: \(.*\) is outside the program's directory.*/\1/p" <<<"$output")" \
+		"h2: '/root/.cache/dstrain/work/beside'"$'\n'"h2: '/tmp/it's here'"
+}
+
+@test "a run of an earlier release copies nothing, and the user learns where the files are" {
+	user run --launch --hosts hosts.yaml --run-dir run --set outputs_limit=0 -- touch model.pt
+	sed -i /outputs_limit/d run/recipe.yaml
+	run -0 user resume run
+	[ ! -e run/outputs ]
 	assert_line --partial "h2: the program left 1 new file in '/root/.cache/dstrain/work/"
 	assert_line --partial 'name them in the recipe key outputs, as in --set outputs=out/'
 }
