@@ -26,6 +26,7 @@
 
 enum {
 	PACK_BYTES = 16 << 20, /* on average; a file of this size travels by itself */
+	NAMED_BYTES = 1 << 20, /* so does one of this size that the user names */
 	KEY_BYTES = 16 << 10,  /* a larger file is not searched for a private key */
 };
 
@@ -261,12 +262,14 @@ static bool ends_pack(const struct pack_file *file)
 	return drawn % PACK_BYTES < file->stamp.bytes + PACK_FILE_BYTES;
 }
 
-static int add_file(struct sending *sending, struct program_input *input,
+static int add_file(struct sending *sending, const struct member *member,
 		    const struct pack_file *file, struct error *err)
 {
+	struct program_input *input = member->input;
+
 	input->files++;
 	input->bytes += file->stamp.bytes;
-	if (file->stamp.bytes >= PACK_BYTES)
+	if (file->stamp.bytes >= (member->named ? NAMED_BYTES : PACK_BYTES))
 		return provision_add_large(sending->files, file->path, file->name, err);
 	if (input != sending->packed && end_pack(sending, err) < 0)
 		return -1;
@@ -297,7 +300,7 @@ static int send_member(struct sending *sending, const struct member *member, str
 			       path_below(sending->inputs->directory, file.path) ? file.name
 										 : file.path,
 			       secrecy);
-	return secrecy_withholds(secrecy) ? 0 : add_file(sending, member->input, &file, err);
+	return secrecy_withholds(secrecy) ? 0 : add_file(sending, member, &file, err);
 }
 
 int program_inputs_add(struct program_inputs *inputs, struct provision_files *files,

@@ -114,7 +114,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	assert_equal "$(copies_on h2)" ''
 	launch --run-dir two --quiet -- test ! -e out.txt
 	run -0 user clean --hosts ../hosts.yaml --dry-run
-	assert_line --regexp '^h1: would remove 1 program, [0-9]+ data files?, 1 work dir, '
+	assert_line --regexp '^h1: would remove 1 program, 1 work dir, '
 	user clean --hosts ../hosts.yaml
 	lab exec h1 test ! -e /root/.cache/dstrain
 }

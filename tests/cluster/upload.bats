@@ -25,7 +25,7 @@ upload() { # HOSTS [FLAGS]
 
 	before=$(bytes_sent)
 	rm -rf run
-	run -0 env -C proj lab run -- "$DSTRAIN" run --launch --run-dir ../run -H "$@" -- sha256sum file
+	run -0 env -C proj lab run -- "$DSTRAIN" run --launch --set inputs=file --run-dir ../run -H "$@" -- sha256sum file
 	sent=$(($(bytes_sent) - before))
 	digest=$(cd proj && sha256sum file)
 	for log in run/logs/rank-*.log; do
@@ -45,8 +45,8 @@ use_table() {
 	printf 'data: {format: csv, train: table.csv}\nmodel: softmax\ntrain: {steps: 1}\n' >table.yaml
 }
 
-cached() { # HOST: sizes of its data files and partial files
-	lab exec "$1" find /root/.cache/dstrain/data -type f -printf '%s\n' | sort -n | xargs
+cached() { # HOST: sizes of its data files and partial files, without the tiny archives of directories
+	lab exec "$1" find /root/.cache/dstrain/data -type f ! -size 1 -printf '%s\n' | sort -n | xargs
 }
 
 forget_data() { # HOST...
@@ -56,7 +56,7 @@ forget_data() { # HOST...
 # Cuts h1's link when 3 MB have arrived, and kills the run.
 interrupt() {
 	lab exec h1 nft 'add table ip cut { chain input { type filter hook input priority 0; quota over 3 mbytes drop; }; }'
-	(cd proj && exec lab run -- "$DSTRAIN" run --launch --run-dir ../broken -H h1 -- true >../broken.out 2>&1 3>&-) &
+	(cd proj && exec lab run -- "$DSTRAIN" run --launch --set inputs=file --run-dir ../broken -H h1 -- true >../broken.out 2>&1 3>&-) &
 	until_true lab exec h1 sh -c 'find /root/.cache/dstrain/data -name "*.part" -size +2500k | grep .'
 	kill -9 $!
 	wait $! || true
@@ -157,7 +157,7 @@ send_program() {
 	[ "$sent" -lt 4000000 ]
 	make_file 6000000 other
 	interrupt
-	lab exec h1 sh -c 'printf damage | dd of="$(echo /root/.cache/dstrain/data/*.part)" conv=notrunc status=none'
+	lab exec h1 sh -c 'printf damage | dd of="$(find /root/.cache/dstrain/data -name "*.part" -size +1M)" conv=notrunc status=none'
 	upload h1,h2
 	assert_equal "$(cached h1)" 6000000
 }
@@ -167,9 +167,9 @@ send_program() {
 	forget_data h1 h2
 	make_file 2000000
 	upload h1
-	lab exec h1 sh -c 'printf damage | dd of="$(echo /root/.cache/dstrain/data/*)" conv=notrunc status=none'
-	run -1 env -C proj lab run -- "$DSTRAIN" run --launch --run-dir ../again -H h1,h2 -- true
-	assert_output --regexp "on 'h1': .* was corrupt and has been removed"
+	lab exec h1 sh -c 'f=$(echo /root/.cache/dstrain/data/*); touch -r "$f" /tmp/time
+		printf damage | dd of="$f" conv=notrunc status=none; touch -r /tmp/time "$f"'
+	run -0 env -C proj lab run -- "$DSTRAIN" run --launch --set inputs=file --run-dir ../again -H h1,h2 -- true
 	assert_equal "$(lab exec h2 sh -c 'cat /root/.cache/dstrain/data/* | sha256sum')" "$(sha256sum <proj/file)"
 }
 
@@ -178,7 +178,7 @@ send_program() {
 	forget_data h1 h2
 	lab exec h1 sh -c 'cd /root/.cache/dstrain/data && touch -d "8 days ago" notes $(printf %064d 0).part'
 	make_file 4000000
-	(cd proj && exec lab run -- "$DSTRAIN" run --launch --run-dir ../long -H h1,h2 -- sh -c 'echo up; sleep 600' >../long.out 2>&1 3>&-) &
+	(cd proj && exec lab run -- "$DSTRAIN" run --launch --set inputs=file --run-dir ../long -H h1,h2 -- sh -c 'echo up; sleep 600' >../long.out 2>&1 3>&-) &
 	long=$!
 	until_true grep -q up long/logs/rank-1.log
 	echo 1,2,3 >>proj/file

@@ -40,11 +40,32 @@ static void an_extension_ignores_case_and_needs_a_stem(void **state)
 	assert_false(path_has_suffix("v", ".csv"));
 }
 
+static void a_path_is_resolved_by_its_text(void **state)
+{
+	static const char *const cases[][2] = { { "", "/a/b" },
+						{ "./c//d/", "/a/b/c/d" },
+						{ "../..c", "/a/..c" },
+						{ "../../..", "/" },
+						{ "/x/./y/../.z", "/x/.z" } };
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		char *path = path_resolve("/a/b", cases[i][0]);
+
+		assert_string_equal(path, cases[i][1]);
+		free(path);
+	}
+	assert_string_equal(path_below("/", "/a/b"), "a/b");
+	assert_string_equal(path_below("/a", "/a"), "");
+	assert_null(path_below("/a", "/ab"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_path_splits_at_its_last_slash),
 		cmocka_unit_test(an_extension_ignores_case_and_needs_a_stem),
+		cmocka_unit_test(a_path_is_resolved_by_its_text),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
