@@ -217,7 +217,7 @@ static uint32_t overrule(const struct pass *pass, const struct output_host *host
 			 const struct output_file *file, const struct output_file *winner)
 {
 	if (!pass->round->limit || !host->session->ssh || output_file_same(file, winner) ||
-	    (file->size == winner->size && file->size >= SMALL_BYTES))
+	    file->size == 0 || (file->size == winner->size && file->size >= SMALL_BYTES))
 		return OUTPUT_OVERRULED;
 	return OUTPUT_OVERRULED |
 	       (pass->moment == OUTPUT_RUNNING ? OUTPUT_DEFERRED : OUTPUT_WANTED);

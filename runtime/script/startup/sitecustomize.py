@@ -186,7 +186,7 @@ class Outside:
     def _follow_torch(self) -> None:
         """torch.save opens its file in C++."""
         names = getattr(sys.modules.get("torch.serialization"), "__dict__", {})
-        real = names.get("_open_zipfile_writer")
+        real: Any = names.get("_open_zipfile_writer")
         if real and not self.follows_torch:
             self.follows_torch = True
 
