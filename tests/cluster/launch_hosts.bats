@@ -138,7 +138,7 @@ both_idle() {
 @test "variables reach the hosts unchanged, and are in no argument list or file" {
 	export SECRET=$'hidden-value \'"$(false)\\ !%s \xff\nsecond hidden-value\n\n'
 	echo 'env: {TOKEN: token-of-hosts, LR: 1}' >>hosts.yaml
-	sed -i 's/, slots: 1//; s/h1: {/&slots: 2, ssh: {client: openssh}, /; s/h2: {/&slots: 2, /' hosts.yaml
+	sed -i 's/h1: {/&slots: 2, ssh: {client: openssh}, /; s/h2: {/&slots: 2, /' hosts.yaml
 	cat >show <<-'END'
 		printf %s "$SECRET" | cksum
 		echo "$LR $TOKEN $SECRET" | head -n 1
