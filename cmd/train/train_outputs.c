@@ -1,18 +1,23 @@
 /* Sets up the collection of the files that a run's program writes. */
 #include "cmd/train/train_outputs.h"
 
+#include <dirent.h>
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/output_files.h"
 #include "lib/protocol/snapshot.h"
+#include "lib/provision/directory.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/system/file.h"
 
 enum { SECRET_BYTES = 1 << 16 }; /* larger files are not searched for keys */
+enum { CHECKPOINT_FILES = 100 };
 
 static bool is_overwritten(const struct code_snapshot *code, const char *name)
 {
@@ -24,6 +29,21 @@ static bool is_overwritten(const struct code_snapshot *code, const char *name)
 	buf_addf(&written, "\n");
 	file_read(&written, path, SIZE_MAX / 2, &ignored);
 	return strstr(buf_text(&written), line) != NULL;
+}
+
+/* Users exclude their output directories from uploads, but a restart needs the checkpoints. */
+static bool is_of_checkpoint(const char *path, const char *name)
+{
+	SCOPED_FREE char *parent = path_parent(path);
+	DIR *dir = strchr(name, '/') ? opendir(parent) : NULL;
+	const struct dirent *entry;
+	bool is = output_is_model(name);
+
+	for (int i = 0; dir && !is && i < CHECKPOINT_FILES && (entry = readdir(dir)); i++)
+		is = output_is_model(entry->d_name);
+	if (dir)
+		closedir(dir);
+	return is;
 }
 
 /* Code, settings and secrets that the user edits during a run must not reach the hosts. */
@@ -39,6 +59,8 @@ static bool is_users(const void *arg, const char *name)
 
 	if (code_snapshot_find(&snapshot->code, name))
 		return !is_overwritten(&snapshot->code, name);
+	if (directory_excludes(snapshot->source.directory, name) && !is_of_checkpoint(path, name))
+		return true;
 	is_read = file_size(&bytes, path, &ignored) == 0 && bytes > 0 && bytes <= SECRET_BYTES &&
 		  file_read(&content, path, SECRET_BYTES, &ignored) == 0;
 	return snapshot_is_source(name) ||

@@ -79,6 +79,8 @@ void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 	struct host_sessions *own = &survivors->sessions;
 	struct error err;
 
+	for (size_t i = 0; i < own->count; i++) /* they took no part in the last collection */
+		own->entries[i].is_collected = false;
 	own->entries = xrealloc(own->entries, own->count + sessions->count, sizeof(*own->entries));
 	for (size_t i = 0; i < sessions->count; i++) {
 		struct host_session *session = &sessions->entries[i];

@@ -80,15 +80,14 @@ static bool is_named(const char *name, const char *const *patterns)
 	return *patterns != NULL;
 }
 
+const char *const output_models[] = { "*.pt",	  "*.pth",	   "*.pt.tar",	  "*.pth.tar",
+				      "*.ckpt",	  "*.safetensors", "*model*.bin", "optimizer*.bin",
+				      "*.distcp", "*.onnx",	   "*.gguf",	  "*.h5",
+				      "*.keras",  "*.msgpack",	   NULL };
+
 bool output_is_model(const char *name)
 {
-	static const char *const models[] = { "*.pt",	     "*.pth",	       "*.pt.tar",
-					      "*.pth.tar",   "*.ckpt",	       "*.safetensors",
-					      "*model*.bin", "optimizer*.bin", "*.distcp",
-					      "*.onnx",	     "*.gguf",	       "*.h5",
-					      "*.keras",     "*.msgpack",      NULL };
-
-	return is_named(name, models);
+	return is_named(name, output_models);
 }
 
 bool output_is_log(const char *name)

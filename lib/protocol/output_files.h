@@ -42,6 +42,8 @@ struct output_files {
 	size_t count;
 };
 
+extern const char *const output_models[]; /* shell patterns of model files, and NULL */
+
 /* Normalises a value of `outputs` in place. Fails unless it is a path inside the directory. */
 int output_pattern_settle(char *pattern, struct error *err);
 /* True if `name` is a relative path without "." or "..", and is or lies in a match of `pattern`. */

@@ -379,6 +379,22 @@ static int list(struct directory *out, struct search *search, const char *needed
 	return status;
 }
 
+bool directory_excludes(const char *path, const char *name)
+{
+	SCOPED_FREE char *absolute = path_absolute(path), *root = path_resolve("/", absolute);
+	SCOPED_FREE char *base = xasprintf("%s/", root[1] ? root : ""), *home = path_expand("~");
+	struct search search = { .root = path, .base = base, .is_home = path_below(root, home) };
+	bool excludes;
+
+	ignore_read_parents(&search.own, root, IGNORE_OWN);
+	ignore_admit(&search.own, base);
+	read_rules(&search, "", false);
+	excludes = (name[0] == '.' && strchr(name, '/')) || omitted_part(&search, name, "") ||
+		   is_ignored(&search, name, false, false) || is_private(&search, name, false);
+	ignore_keep(&search.own, 0);
+	return excludes;
+}
+
 int directory_list(struct directory *out, const char *path, const char *needed,
 		   const struct directory_filter *filter, struct error *err)
 {

@@ -37,6 +37,7 @@
 
 enum {
 	DATED_BYTES = 1 << 20,	/* larger files, like all inputs, are compared by snapshot_time */
+	HASHED_BYTES = 1 << 30, /* earlier releases installed smaller files without that time */
 	COPIED_BYTES = 1 << 30, /* of large inputs; the others become hard links into the cache */
 };
 
@@ -114,10 +115,12 @@ static int fill(int fd, const struct sent *sent)
 static int make_file(const char *temporary, const char *path, const struct sent *sent,
 		     struct error *err)
 {
-	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
-		      sent->entry.kind == SNAPSHOT_PROGRAM ? 0700 : 0600);
+	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	unsigned mode = sent->entry.kind == SNAPSHOT_PROGRAM ? 0777 : 0666;
 	int status = 0;
 
+	if (fd >= 0)
+		fchmod(fd, file_user_mode(mode) | (mode & 0700));
 	if (fd < 0 || fill(fd, sent) < 0)
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	else if (sent->is_input || sent->entry.length >= DATED_BYTES)
@@ -168,7 +171,7 @@ static bool is_unchanged(const char *path, const char *digest)
 		return false;
 	if (S_ISREG(about.st_mode) && about.st_mtime == snapshot_time(digest))
 		return true;
-	if (S_ISREG(about.st_mode) && about.st_size < DATED_BYTES)
+	if (S_ISREG(about.st_mode) && about.st_size < HASHED_BYTES)
 		digest_file(found, path, &ignored);
 	else if ((length = readlink(path, target, sizeof(target))) >= 0)
 		digest_bytes(found, target, (size_t)length);

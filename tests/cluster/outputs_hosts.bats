@@ -102,20 +102,50 @@ copies() {
 	run -0 user resume run --set outputs_limit=1000
 	assert_line --partial 'warning: h1: the other hosts start without its older files'
 	assert_equal "$(ls run/outputs)" step-2.pt
+	lab exec h2 sh -c 'ls /root/.cache/dstrain/work/*/step-2.pt' # h1 has left files
 	assert_equal "$(sed 's|:.*/| |' run/outputs.left)" $'h1 data\nh1 step-1.pt'
 	run -0 user resume run --set outputs_limit=2000
 	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found step-1.pt step-2.pt'
 }
 
+@test "a file that outgrows the limit is not replaced by its old copy" {
+	cat >work.sh <<-'END'
+		[ $RANK = 0 ] || exit 0
+		echo found $(cat log | wc -c)
+		[ ! -e log ] || { head -c 2000 /dev/zero >>log; touch -d 2020-01-01 log; }
+		echo | tee -a log >model.pt
+		touch -d tomorrow model.pt
+	END
+	user run --launch -H hosts.yaml --run-dir run --set outputs_limit=999 --quiet -- sh work.sh
+	user resume run --quiet
+	user resume run --quiet
+	assert_equal "$(tail -n 1 run/logs/rank-0.log)" 'found 2002'
+}
+
+@test "a host keeps its directory if it has results that were not copied" {
+	cat >work.sh <<-'END'
+		yes $RANK | head -c 1048576 >shard
+		[ $RANK = 1 ] || { mkdir .cache; touch .cache/own.pt .cache/other; cp -p work.sh copied; }
+	END
+	umask 022
+	run -0 user run --launch -H hosts.yaml --run-dir run -- sh work.sh
+	assert_line --partial 'h1: the program left 1 new file'
+	assert_line --partial 'h2: the program left 1 new file'
+	assert_equal "$(stat -c %a run/outputs/copied)" 644
+}
+
 @test "files written on this machine reach other hosts at a restart, and the user's stay" {
 	printf '%s\n' '*.pt' '*.txt' /run >.gitignore
 	sed 's/h1: {.*}/here: {local: yes}/' hosts.yaml >mixed.yaml
+	echo private/ >.dstrainignore
 	echo old >older.txt
 	touch -d 2020-01-01 older.txt
 	cat >work.sh <<-'END'
 		echo found $(cat *.pt *.txt 2>/dev/null)
 		[ $RANK = 0 ] || exit 0
 		echo epoch >>state.pt
+		mkdir -p private
+		echo mine | tee .bash_history >private/diary
 		[ -e notes.txt ] || echo first | tee notes.txt >edited.py
 	END
 	user run --launch -H local:2 --run-dir run --quiet -- sh work.sh
@@ -125,7 +155,7 @@ copies() {
 	echo second >notes.txt
 	user resume run --quiet
 	assert_equal "$(tail -qn 1 run/logs/rank-[01].log)" $'found epoch epoch second old\nfound epoch epoch second'
-	assert_equal "$(ls run/outputs)" $'notes.txt\nstate.pt'
+	assert_equal "$(ls -A run/outputs)" $'notes.txt\nstate.pt'
 	[ ! -e .dstrain-old ]
 }
 

@@ -16,6 +16,7 @@
 #include "lib/base/scoped.h"
 #include "lib/config/variable.h"
 #include "lib/hosts/hosts.h"
+#include "lib/protocol/output_files.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
@@ -321,6 +322,18 @@ struct tidying {
 	struct buf *kept; /* [count]: number of new files, or empty */
 };
 
+/* Defines the shell function `skipped`, which prints what a collection misses although it may be a
+ * result. Hugging Face's cache has no regular files with the names of models. */
+static void add_skipped(struct buf *script)
+{
+	buf_addf(script, "skipped() { cd \"$d\" && find . -type d ! -perm -500 -o -type f \\( "
+			 "-path './.dstrain-old/*' -o ! -path '*/torch/hub/*' "
+			 "\\( -path '*/.*cache/*' -o -path '*/models--*' \\) \\(");
+	for (size_t i = 0; output_models[i]; i++)
+		buf_addf(script, "%s -name '%s'", i ? " -o" : "", output_models[i]);
+	buf_addf(script, " \\) \\); }\n");
+}
+
 /* Compiled modules of Python are no results. Hosts with a common home directory may do this at the
  * same time: the lock goes last, and without it nothing is removed. -cnewer also finds
  * files that were moved or unpacked there with old times; BusyBox lacks it. */
@@ -335,10 +348,11 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 	if (!session->ssh || !ssh_is_reachable(session->ssh))
 		return 0;
 	path = workdir_path(session->cache_dir, tidying->workdir->id);
+	add_skipped(&script);
 	buf_addf(&script,
 		 "echo dstrain-tidy\n%s"
 		 "d=\"%s\"\n"
-		 "n=0\n"
+		 "n=$(($(skipped 2>/dev/null | wc -l)))\n"
 		 "if %s && [ -d \"$d\" ]; then\n"
 		 "[ -e \"$d.lock\" ] || exit 0\n"
 		 "new() { find \"$d\" ! -type d $1 \"$d.lock\" ! -name \"*.pyc\" ! -name "

@@ -230,6 +230,14 @@ void output_host_warn_outside(const struct output_host *host, const struct opt_t
 	}
 }
 
+bool output_host_has(const struct output_host *host, uint32_t flag)
+{
+	for (size_t i = 0; i < host->known.count; i++)
+		if (host->known.entries[i].flags & flag)
+			return true;
+	return false;
+}
+
 void output_host_end_round(struct output_host *host)
 {
 	output_stream_release(&host->stream);

@@ -18,6 +18,7 @@ enum {
 	OUTPUT_DOUBTFUL = 1 << 11, /* it may be half-written */
 	OUTPUT_DEFERRED = 1 << 12, /* it has changed, but is left for a later round */
 	OUTPUT_LEFT = 1 << 13,	   /* it stays on the host, because it exceeds the limit */
+	OUTPUT_TWIN = 1 << 14,	   /* it is overruled, and stays because it may be a duplicate */
 };
 
 struct output_host {
@@ -75,6 +76,7 @@ int output_host_restore(struct output_host *host, const struct output_files *asi
 /* Warns about files that the program has written outside its directory on a remote host. The words
  * of its command may name such places. */
 void output_host_warn_outside(const struct output_host *host, const struct opt_texts *command);
+bool output_host_has(const struct output_host *host, uint32_t flag); /* on a `known` file */
 void output_host_end_round(struct output_host *host);
 void output_host_release(struct output_host *host);
 

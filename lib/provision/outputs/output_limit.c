@@ -103,14 +103,6 @@ void output_limit_apply(const struct output_round *round, const struct output_fi
 	}
 }
 
-bool output_limit_leaves(const struct output_host *host)
-{
-	for (size_t i = 0; i < host->known.count; i++)
-		if (host->known.entries[i].flags & OUTPUT_LEFT)
-			return true;
-	return false;
-}
-
 static void report_host(const struct output_round *round, const struct output_host *host,
 			struct buf *list)
 {
@@ -228,7 +220,7 @@ int output_limit_check(const struct output_round *before, const struct output_ro
 	for (size_t i = 0; i < before->count; i++) {
 		const struct output_host *host = &before->hosts[i];
 		const char *minor = NULL;
-		const char *name = output_limit_leaves(host)
+		const char *name = output_host_has(host, OUTPUT_LEFT)
 					   ? find_obstacle(before, next, host, &minor)
 					   : NULL;
 

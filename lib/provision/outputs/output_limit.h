@@ -2,17 +2,13 @@
 #ifndef DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_LIMIT_H
 #define DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_LIMIT_H
 
-#include <stdbool.h>
-
 struct error;
 struct output_files;
-struct output_host;
 struct output_round;
 
 /* Marks the listed files that do not fit as LEFT instead of WANTED. Those that have `copies`
  * compete with the new ones. Models come first, and among equals the newest. */
 void output_limit_apply(const struct output_round *round, const struct output_files *copies);
-bool output_limit_leaves(const struct output_host *host); /* true if a known file is LEFT */
 /* Warns about the files that are left, and lists them in the run directory. Needs the sessions. */
 void output_limit_report(const struct output_round *round);
 /* Fails if the hosts of `next` would lack files that `before` has left, or differ in them. Only

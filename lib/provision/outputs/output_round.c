@@ -211,16 +211,28 @@ static bool is_shared(const struct pass *pass, const struct output_host *host)
 	return pass->moment == OUTPUT_ABANDONED && host->session && !host->session->ssh;
 }
 
-/* Returns what to do with another version than the winner's. The host's copy of the directory will
- * be removed, so it is saved at the end, unless it looks like a duplicate. */
+/* Returns what to do with another version than the winner's. It is saved at the end, unless it is
+ * large and may be a duplicate. */
 static uint32_t overrule(const struct pass *pass, const struct output_host *host,
 			 const struct output_file *file, const struct output_file *winner)
 {
 	if (!pass->round->limit || !host->session->ssh || output_file_same(file, winner) ||
-	    file->size == 0 || (file->size == winner->size && file->size >= SMALL_BYTES))
+	    file->size == 0)
 		return OUTPUT_OVERRULED;
+	if (file->size == winner->size && file->size >= SMALL_BYTES)
+		return OUTPUT_OVERRULED | OUTPUT_TWIN;
 	return OUTPUT_OVERRULED |
 	       (pass->moment == OUTPUT_RUNNING ? OUTPUT_DEFERRED : OUTPUT_WANTED);
+}
+
+/* True if this version won an earlier round, and another host's has replaced it since. */
+static bool is_overtaken(const struct pass *pass, const struct output_host *host,
+			 const struct output_file *file)
+{
+	const struct output_file *own = written_on(host, file->name);
+
+	return pass->round->limit && output_file_same(own, file) &&
+	       !(own->flags & OUTPUT_OVERRULED) && winner_of(pass->round, file->name) != own;
 }
 
 static void choose_files(const struct pass *pass, struct output_host *host)
@@ -229,7 +241,7 @@ static void choose_files(const struct pass *pass, struct output_host *host)
 		struct output_file *file = &host->listed.entries[i];
 		const struct output_file *winner;
 
-		if (!has_changed(host, file))
+		if (!has_changed(host, file) && !is_overtaken(pass, host, file))
 			continue;
 		if (is_shared(pass, host) && !is_mixed(pass, host) &&
 		    output_files_find(&pass->copies, file->name)) {
@@ -420,8 +432,9 @@ static void choose_aside(const struct pass *pass, struct output_host *host,
 			before ? output_files_find(before, file->name) : NULL;
 		bool unchanged = output_file_same(was, file);
 		bool overruled = unchanged && was->flags & OUTPUT_OVERRULED;
+		bool left = unchanged && was->flags & OUTPUT_LEFT;
 
-		if (!copy && unchanged && was->flags & OUTPUT_LEFT) {
+		if (left && (!copy || !(was->flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL)))) {
 			output_files_add(&host->known, was);
 			continue;
 		}
@@ -436,7 +449,7 @@ static void choose_aside(const struct pass *pass, struct output_host *host,
 		if (copy ? output_file_same(file, copy) && !(overruled && file->size < SMALL_BYTES)
 			 : !host->session->ssh && (unchanged || !before))
 			output_files_add(&host->known, file);
-		else if (!copy || !unchanged || overruled)
+		else if (!copy || !unchanged || overruled || left)
 			output_files_add(aside, file);
 	}
 }

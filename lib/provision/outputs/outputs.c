@@ -408,9 +408,19 @@ static void await_thread(struct outputs *outputs, struct control_server *server)
 	pthread_join(outputs->thread, NULL);
 }
 
+/* Hosts may share a directory, or hold the last copy of a file that another host wrote. */
+static bool is_collected(const struct output_round *round)
+{
+	for (size_t i = 0; i < round->count; i++)
+		if (round->hosts[i].failed || output_host_has(&round->hosts[i], OUTPUT_LEFT))
+			return false;
+	return round->limit != 0;
+}
+
 void outputs_end(struct outputs *outputs, bool finished, struct control_server *server)
 {
 	SCOPED_FREE char *received = path_join(outputs->env.directory, OUTPUT_RECEIVED_LIST);
+	bool collected;
 
 	if (outputs->in_place) {
 		outputs->in_place = false;
@@ -423,11 +433,11 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 	await_thread(outputs, server);
 	outputs->runs = false;
 	outputs->missed.text[0] = '\0';
+	collected = is_collected(&outputs->round);
 	for (size_t i = 0; i < outputs->round.count; i++) {
 		const struct output_host *host = &outputs->round.hosts[i];
 
-		host->session->is_collected =
-			outputs->env.limit && !host->failed && !output_limit_leaves(host);
+		host->session->is_collected = collected && !output_host_has(host, OUTPUT_TWIN);
 		if (!host->failed && !host->session->ssh)
 			unlink(received);
 		if (!host->failed)

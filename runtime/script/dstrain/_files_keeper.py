@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import fnmatch
 import os
+import pathlib
 import posix  # os has the hooks of _files_hooks
 import socket
 import stat
@@ -27,6 +29,8 @@ from ._group_messages import Mail
 SMALL = 64 << 10  # bytes of a file that is always copied at the barrier
 LARGE = 32 << 20  # bytes of a transfer that is logged
 CHECKPOINTS = (b"PK\3\4", b"\x80")  # the first bytes that torch.save and pickle write
+PRIVATE = (".*", "*.yaml", "*.yml", "*.env", "*.key", "*.pem", "*credential*", "*secret*",
+           "kaggle.json")
 GONE, DIRECTORY, LINK, FILE, DEFERRED = range(5)
 
 
@@ -47,6 +51,16 @@ def _open_for_writing() -> set[str]:
             if posix.lstat(link).st_mode & stat.S_IWUSR:
                 paths.add(posix.readlink(link))
     return paths
+
+
+def _is_private(root: str, name: str) -> bool:
+    """Errs on the side of privacy: it ignores the anchors and negations of .dstrainignore."""
+    patterns = list(PRIVATE)
+    for directory in pathlib.PurePath(root, name).parents:
+        with contextlib.suppress(OSError), open(posix.open(directory / ".dstrainignore", 0),
+                                                errors="replace") as file:
+            patterns += [line.strip().replace("**/", "").strip("/") for line in file]
+    return any(fnmatch.fnmatch(f"/{name}/", f"*/{pattern}/*") for pattern in patterns)
 
 
 class Keeper:
@@ -84,8 +98,8 @@ class Keeper:
         start = b""
         with contextlib.suppress(OSError), open(posix.open(self._path(name), 0), "rb") as file:
             start = file.read(16)
-        if not self._is_copy and (rewritten or "/." in "/" + name or start.startswith(b"-----BEGIN")
-                                  or name.endswith((".yaml", ".yml"))):
+        if not self._is_copy and (rewritten or start.startswith(b"-----BEGIN")
+                                  or _is_private(self._root, name)):
             return True
         return size > SMALL and (rewritten or name.endswith(".safetensors")
                                  or start.startswith(CHECKPOINTS))
