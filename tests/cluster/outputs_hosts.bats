@@ -102,7 +102,6 @@ copies() {
 	run -0 user resume run --set outputs_limit=1000
 	assert_line --partial 'warning: h1: the other hosts start without its older files'
 	assert_equal "$(ls run/outputs)" step-2.pt
-	lab exec h2 sh -c 'ls /root/.cache/dstrain/work/*/step-2.pt' # h1 has left files
 	assert_equal "$(sed 's|:.*/| |' run/outputs.left)" $'h1 data\nh1 step-1.pt'
 	run -0 user resume run --set outputs_limit=2000
 	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found step-1.pt step-2.pt'
@@ -110,14 +109,15 @@ copies() {
 
 @test "a file that outgrows the limit is not replaced by its old copy" {
 	cat >work.sh <<-'END'
-		[ $RANK = 0 ] || exit 0
+		[ $RANK = 0 ] || exec touch other
 		echo found $(cat log | wc -c)
 		[ ! -e log ] || { head -c 2000 /dev/zero >>log; touch -d 2020-01-01 log; }
 		echo | tee -a log >model.pt
 		touch -d tomorrow model.pt
 	END
 	user run --launch -H hosts.yaml --run-dir run --set outputs_limit=999 --quiet -- sh work.sh
-	user resume run --quiet
+	run -0 user resume run
+	assert_line --regexp 'h2: the program left [0-9]+ new file' # it may share h1's directory
 	user resume run --quiet
 	assert_equal "$(tail -n 1 run/logs/rank-0.log)" 'found 2002'
 }
