@@ -47,8 +47,8 @@ def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
         return tensor
 
     waits = usage.waits.copy()
-    share_state(optimizers, gather, add_up)
-    if weights:
+    if len(set(gather((len(optimizers), len(weights))))) == 1:  # or some rank has freed them
+        share_state(optimizers, gather, add_up)
         dense = gather([w.grad is not None and not w.grad.is_sparse for w in weights])
         equalise([real(w.grad) for w, *present in zip(weights, *dense) if all(present)])
     usage.waits = waits
@@ -160,18 +160,26 @@ class Training:
         self.without_ddp: Updates | None = None  # detects ranks that never synchronise
         self.meter = Meter()
         self.forwards = self.passes = 0  # running calls of forward() in training, and backward()
+        self.forwarded = False  # a training pass awaits its backward()
         self.steps, self.next_check, self.lr = 0, FIRST_CHECK, math.nan
         self.began = time.monotonic()
 
     def install(self) -> None:
         import torch
 
+        patch(torch.nn.parallel.DistributedDataParallel, "__init__", self._wrap)
         patch(torch.nn.parallel.DistributedDataParallel, "forward", self._forward)
         patch(torch.optim.Optimizer, "__init__", self._optimizer_init)
         patch(torch.autograd, "backward", self._backward)
         _scaler.watch(self._scaler_stepped)
 
     # The wrappers.
+
+    def _wrap(self, ddp: Any, *_: Any) -> Iterator[None]:
+        if self.view:
+            self.view.show()  # DDP broadcasts the weights of rank 0
+        yield
+        Tensors.weights_of(ddp)
 
     def _forward(self, ddp: Any, *_: Any) -> Iterator[None]:
         import torch
@@ -211,6 +219,9 @@ class Training:
 
     def _backward(self, loss: Any = None, gradient: Any = None, *_: Any) -> Iterator[None]:
         hook = None if self.passes or gradient is not None else self.meter.before_backward(loss)
+        if self.view and self.forwarded:
+            self.view.restore()
+        self.forwarded = False
         self.passes += 1  # activation checkpointing calls backward recursively
         try:
             yield
@@ -225,12 +236,15 @@ class Training:
         """Joins at the first training pass, when the script has loaded its own checkpoint."""
         if self.exchange and self.exchange.open and not self.passes:
             self._end_step()  # the script is accumulating, or has skipped the update
-        if self.view and ddp.module.training:
-            self.view.begin_step()
         if self.exchange and ddp._join_config.enable:
             self._fall_back(JOINS)
-        if ddp in self.wrappers or not self.connect():
-            return
+        if ddp not in self.wrappers and self.connect():
+            self._add_wrapper(ddp)
+        self.forwarded = ddp.module.training
+        if self.view and self.forwarded:
+            self.view.begin_step()
+
+    def _add_wrapper(self, ddp: Any) -> None:
         self.wrappers.add(ddp)
         tensors = Tensors(ddp)
         if self.exchange and not self.exchange.fits(tensors):
@@ -270,10 +284,9 @@ class Training:
         self.link.send(DdpFallBack(reason.encode()))
         reply = self.link.expect(DdpFellBack)
         if self.view and reply.differ:
-            self.view.restore()
-            weights = self.exchange.weights()
-            equalise([real(weight.data) for weight in weights])
-            share_states(list(filter(self.exchange.is_updated_by, self.optimizers)), weights)
+            self.view.show(anywhere=True)
+            share_states(list(filter(self.exchange.is_updated_by, self.optimizers)),
+                         self.exchange.weights())
         if self.view:
             self.view.close()
         for ddp in self.silenced:
@@ -374,6 +387,8 @@ class Training:
         self.stepped = {id(optimizer)}
         self._read_lr(optimizer)
         self._end_step()
+        if self.view:
+            self.view.updates += 1
 
     def _end_step(self) -> None:
         assert self.link

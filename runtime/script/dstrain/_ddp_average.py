@@ -9,34 +9,30 @@ same step get the same average.
 from __future__ import annotations
 
 import contextlib
-import enum
 import itertools
+import math
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from collections.abc import Callable, Iterator
 
 from . import _process_group
 from ._ddp_broadcast import fingerprint
+from ._ddp_exchange import Exchange, Mode
 
 END = 1 << 62  # a step that follows all others
 POLL_S = 0.25
-SILENT_S = 10.0  # without a step, after which an asynchronous rank answers any request
-
-
-class Pace(enum.Enum):
-    SYNCHRONOUS = enum.auto()
-    ASYNCHRONOUS = enum.auto()  # the ranks may take different numbers of steps
-    SERVED = enum.auto()  # likewise, and each step fetches the weights from a parameter server
+SILENT_S = 10.0  # after which a rank that may never reach the requested step answers anyway
+STOP_S = 15.0  # longest wait once the run is stopping; half of the default grace period
 
 
 class Averages:
-    """Computes averages in `mean`, a float32 vector of tensors with these sizes. `read` copies this
-    rank's weights there, and returns False if they should not count."""
+    """Computes averages in exchange.mean. `read` copies this rank's weights there, and returns
+    False if they should not count."""
 
-    def __init__(self, mean: Any, sizes: Sequence[int], read: Callable[[], bool],
-                 pace: Pace) -> None:
-        self._mean, self._sizes, self._read, self._pace = mean, sizes, read, pace
+    def __init__(self, exchange: Exchange, mode: Mode, read: Callable[[], bool]) -> None:
+        self._exchange, self._mode, self._read = exchange, mode, read
+        self._mean, self._sizes = exchange.mean, [part.numel() for part in exchange.means]
+        self._stop_by = math.inf
         self._group, self._mail = _process_group.private_group(), _process_group.mail()
         self._changed = threading.Condition()  # guards the members below
         self.steps = 0
@@ -79,15 +75,20 @@ class Averages:
     def _has(self, step: int) -> bool:
         return bool(self.averaged) and (self._step == step or self._final)
 
+    def _gives_up(self) -> bool:
+        if self._exchange.is_stopping():
+            self._stop_by = min(self._stop_by, time.monotonic() + STOP_S)
+        return time.monotonic() > self._stop_by
+
     @contextlib.contextmanager
-    def current(self, gives_up: Callable[[], bool], step: int | None = None) -> Iterator[bool]:
+    def current(self, step: int | None = None) -> Iterator[bool]:
         """Waits for the average after this rank's latest step, and keeps it valid. Yields False if
         there is none."""
         with self._changed:
             self.used |= step is None
             step = self.steps if step is None else step
             try:
-                while not self._has(step) and not self._closed and not gives_up():
+                while not self._has(step) and not self._closed and not self._gives_up():
                     if self._wanted is None:
                         self._wanted = step
                         self._wake()
@@ -96,14 +97,14 @@ class Averages:
                 self._wanted = None
             yield self._has(step)
 
-    def leave(self, gives_up: Callable[[], bool]) -> bool:
+    def leave(self) -> bool:
         """Takes part in the last average, which other ranks may still need. Returns True if `mean`
         holds it."""
         last = self.steps
-        if self._pace is not Pace.SYNCHRONOUS:
+        if self._mode & Mode.ASYNCHRONOUS:
             _process_group.close_groups()  # or a rank could wait in one until this one has left
             last = END
-        with self.current(gives_up, last) as known:
+        with self.current(last) as known:
             self._final |= known
             self._mail.exiting |= not known  # ends a round that is under way
         for peer in self._peers() if known else ():
@@ -134,15 +135,19 @@ class Averages:
 
     def _await_round(self) -> int | None:
         """Returns the step that this rank wants or else END, or None if nobody wants any."""
+        steps, since = self.steps, time.monotonic()
         with self._changed:
             while not self._closed and not self._mail.exiting:
                 if self._wanted is not None and not self._has(self._wanted):
                     return self._wanted
                 if self._rounds not in self._asked:
                     break
-                if self.steps >= self._asked[self._rounds] or (
-                        self._pace is not Pace.SYNCHRONOUS
-                        and time.monotonic() > self._stepped + SILENT_S):
+                # A step stays open if the script skips its update.
+                if self.steps != steps or not (self._mode & Mode.ASYNCHRONOUS
+                                               or self._exchange.open):
+                    steps, since = self.steps, time.monotonic()
+                if (self.steps >= self._asked[self._rounds] or self._exchange.is_stopping()
+                        or time.monotonic() > since + SILENT_S):
                     return END
                 self._changed.wait(POLL_S)
             self._running = False
@@ -179,7 +184,7 @@ class Averages:
         hashes = [fingerprint(part, 0)[0] for part in self._mean.split(self._sizes)]
         all_idle_us, all_count, *columns = self._gather(idle_us, counts, *hashes)
         ranks = [rank for rank in self._group.ranks if all_count[rank] or not any(all_count)]
-        if self._pace is Pace.SERVED:  # the last rank to fetch the weights has all updates
+        if self._mode & Mode.SERVED:  # the last rank to fetch the weights has all updates
             ranks = [min(ranks, key=all_idle_us.__getitem__)]
         self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
         if self.differing:

@@ -6,7 +6,7 @@ import contextlib
 import enum
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, ClassVar
 
 from . import _scaler
 from ._connection import BLOCKS, GRADIENT, WEIGHT, Link, warn
@@ -40,6 +40,8 @@ def real(tensor: Any) -> Any:
 class Tensors:
     """The tensors of a module that ranks exchange: running statistics, then trained parameters."""
 
+    _trained: ClassVar[weakref.WeakKeyDictionary[Any, set[str]]] = weakref.WeakKeyDictionary()
+
     def __init__(self, ddp: Any) -> None:
         self.module = ddp.module
         self.weights = self.weights_of(ddp)
@@ -54,10 +56,14 @@ class Tensors:
     def on_gpu(self) -> bool:
         return bool(self.device.type == "cuda")
 
-    @staticmethod
-    def weights_of(ddp: Any) -> list[tuple[str, Any]]:
-        return [(name, weight) for name, weight in ddp.module.named_parameters()
-                if weight.requires_grad and name not in ddp.parameters_to_ignore]
+    @classmethod
+    def weights_of(cls, ddp: Any) -> list[tuple[str, Any]]:
+        """DDP keeps to the parameters that were trainable at first, so call this then."""
+        named = dict(ddp.module.named_parameters())
+        if ddp not in cls._trained:
+            cls._trained[ddp] = {name for name, weight in named.items()
+                                 if weight.requires_grad and name not in ddp.parameters_to_ignore}
+        return [item for item in named.items() if item[0] in cls._trained[ddp]]
 
     def other_buffers(self) -> set[str]:
         """Returns the names of the saved floating-point buffers that are not exchanged."""

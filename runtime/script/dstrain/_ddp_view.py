@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import math
 import os
 import threading
 import time
@@ -16,14 +15,13 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ._connection import GRADIENT, WEIGHT, warn
-from ._ddp_average import Averages, Pace
+from ._ddp_average import Averages
 from ._ddp_exchange import Exchange, Mode, Tensors, real
 from ._group_usage import usage
 from ._tensors import digests
 
 HABIT = 3  # successive steps after which a use of the weights counts as a part of every step
-SAMPLE = 64  # elements that reveal whether the script has replaced the weights
-STOP_S = 15.0  # longest wait once the run is stopping; half of the default grace period
+SAMPLED, SAMPLE = 32, 16  # tensors, and elements of each, that reveal edits by the script
 MERGES = "merge_and_unload", "merge_adapter"  # methods of peft that read the weights directly
 
 
@@ -60,17 +58,14 @@ class View:
         self._own: dict[int, Any] | None = None  # while the average is in place
         self._shown: dict[str, Any] = {}  # digests of the average
         self._sample: Any = None  # taken after a step, and dropped when the next one begins
-        self._edits: Any = 0  # steps after which the script changed the weights
-        self._runs: dict[str, range] = {}  # by kind of use, the last successive steps with one
+        self._edits: Any = 0  # for each sampled tensor, the steps after which it was edited
+        self._runs: dict[str, range] = {}  # by kind of use, the last successive updates
         self._warned: set[str] = set()
         self._frozen = self._closed = False
-        self._stop_by = math.inf
+        self.updates = 0  # of the optimizers
         self.needs_equal = False  # the script relies on equal weights between evaluations too
         self.waited_s, self.line = 0.0, ""
-        pace = (Pace.SERVED if mode & Mode.SERVED
-                else Pace.ASYNCHRONOUS if mode & Mode.ASYNCHRONOUS else Pace.SYNCHRONOUS)
-        self._averages = Averages(exchange.mean, [view.numel() for view in exchange.means],
-                                  self._read, pace)
+        self._averages = Averages(exchange, mode, self._read)
         self._install(tensors)
 
     def _install(self, tensors: Tensors) -> None:
@@ -86,21 +81,27 @@ class View:
             return call(layer, *args, **options)
 
         def saved(_: Any) -> None:
-            if self._averages.steps in self._runs.get("copies", ()):
+            if self.updates in self._runs.get("copies", ()):
                 self.show()
 
         def copied(weight: Any) -> None:
             if id(weight) in ids:
                 self._use("copies")
 
+        def listed(layer: Any) -> None:
+            if not is_grad_enabled() and not is_compiling():
+                self._before_reading(layer)
+
         module.__call__ = called
+        precede(module, "named_parameters", listed)
         precede(module, "state_dict", lambda m: self._use("copies") if m in self._modules else None)
         precede(torch.nn.Parameter, "__reduce_ex__", copied)
         precede(torch.nn.Parameter, "__deepcopy__", copied)
         precede(torch, "save", saved)
         precede(module, "load_state_dict", self._show_within)
         precede(module, "eval", self._before_eval)
-        precede(torch.nn.parallel.DistributedDataParallel, "__init__", lambda _: self.show())
+        precede(torch.optim.swa_utils.AveragedModel, "update_parameters",
+                lambda _: self._use("copies"))
         for kind in {type(layer) for layer in self._modules}:
             for name in MERGES:
                 if hasattr(kind, name):
@@ -112,6 +113,12 @@ class View:
         if self._own is None and not self._in_step() and any(
                 part in self._modules for part in (layer, *layer.children())):
             self._use("runs")
+
+    def _before_reading(self, layer: Any) -> None:
+        """Too common to justify an average, but moving averages are updated in this way."""
+        if (self._sample is not None and self._own is None and layer is self._root()
+                and not self._in_step()):
+            self._is_habit("reads")
 
     def _before_eval(self, layer: Any) -> None:
         """Models may keep some of their layers in evaluation mode while they train."""
@@ -125,24 +132,26 @@ class View:
             self.show()
 
     def _count(self, kind: str) -> int:
-        """Returns the number of successive steps after which the script did this."""
-        step, run = self._averages.steps, self._runs.get(kind, range(0))
+        """Returns the number of successive updates after which the script did this."""
+        step, run = self.updates, self._runs.get(kind, range(0))
         if step > 0 and step not in run:
             first = run.start if run and run.stop == step else step
             run = self._runs[kind] = range(first, step + 1)
         self.needs_equal |= len(run) >= min(HABIT, step) > 1  # --auto first decides at step 3
         return len(run)
 
-    def _use(self, kind: str) -> None:
+    def _is_habit(self, kind: str) -> bool:
         """A use in every step, as for a moving average, is no evaluation."""
-        if self._own is not None or self._closed:
-            return
-        if self._count(kind) < HABIT:
-            self.show()
-        elif not self._mode & Mode.ADAPTS:
+        habit = self._count(kind) >= HABIT
+        if habit and not self._mode & Mode.ADAPTS and kind not in self._warned:
             self._warn(kind, f"the script {kind} its model in every step, at {usage.caller()}, "
                        "where each rank sees its own weights; they are averaged only after "
                        "eval() and for torch.save()")
+        return habit
+
+    def _use(self, kind: str) -> None:
+        if self._own is None and not self._closed and not self._is_habit(kind):
+            self.show()
 
     def _warn(self, topic: str, text: str) -> None:
         if topic not in self._warned:
@@ -159,36 +168,35 @@ class View:
                 yield i, real(tensor.data)
 
     def _take_sample(self) -> Any:
-        weight = self._weights[-1]()
-        return None if weight is None else real(weight.data).reshape(-1)[:SAMPLE].nan_to_num()
+        weights = [weight() for weight in self._weights[:: -(1 + len(self._weights) // SAMPLED)]]
+        rows = [real(w.data).as_strided((SAMPLE,), (w.numel() // SAMPLE,))
+                for w in weights if w is not None and w.numel()]
+        return self._torch.stack(rows).nan_to_num_() if rows else None
 
-    def _is_edited(self) -> Any:
-        """Returns a tensor or False, so that it does not wait for a GPU."""
-        before, now = self._sample, self._take_sample()
-        if before is None or now is None or self._own is not None or before.shape != now.shape:
-            return False
-        return (before.to(now) != now).any()
+    def _edited(self) -> Any:
+        """Returns a flag for each sampled tensor, or False, without waiting for a GPU."""
+        before = self._sample
+        now = None if before is None or self._own is not None else self._take_sample()
+        return now is not None and before.shape == now.shape and (before.to(now) != now).any(1)
 
     def _is_replaced(self) -> bool:
         """Changes after every step, such as clipping, belong to the training."""
-        return bool(self._is_edited()) and self._sample is not None and int(self._edits) < HABIT - 1
+        edited, edits = (self._torch.as_tensor(x).cpu() for x in (self._edited(), self._edits))
+        return bool((edited & (edits < HABIT - 1)).any()) and self._sample is not None
 
-    def _gives_up(self) -> bool:
-        if self._exchange.is_stopping():
-            self._stop_by = min(self._stop_by, time.monotonic() + STOP_S)
-        return time.monotonic() > self._stop_by
-
-    def show(self) -> None:
+    def show(self, anywhere: bool = False) -> None:
+        """Does nothing outside the thread that trains, unless `anywhere` is set."""
         if (self._own is not None or self._closed or not self._averages.steps
-                or self._trainer != (os.getpid(), threading.get_ident())):
+                or not (anywhere or self._trainer == (os.getpid(), threading.get_ident()))):
             return
         if self._is_replaced():
             self.needs_equal = True
-            self._warn("replaced", f"the script has replaced its weights before {usage.caller()}, "
-                       "perhaps with a moving average, so they are not averaged over the ranks")
+            self._warn("replaced", f"the script has changed its weights before {usage.caller()}, "
+                       "so they stay as they are on each rank; to start from the average of all "
+                       "ranks, call eval() first")
             return
         began = time.monotonic()
-        with self._averages.current(self._gives_up) as known:
+        with self._averages.current() as known:
             differing = set(self._averages.differing if known else ())
             tensors = [(i, tensor) for i, tensor in self._tensors() if i in differing]
             self._own = {i: tensor.to("cpu", copy=True) for i, tensor in tensors}
@@ -212,7 +220,7 @@ class View:
 
     def begin_step(self) -> None:
         if self._sample is not None:
-            self._edits, self._sample = self._edits + self._is_edited(), None
+            self._edits, self._sample = self._edits + self._edited(), None
         self._frozen = False
         self.restore()
 
@@ -246,7 +254,7 @@ class View:
     def leave(self) -> None:
         """Gives the final average to the worker."""
         averages = self._averages
-        if not averages.leave(self._gives_up):
+        if not averages.leave():
             return
         self._exchange.publish_mean(max(averages.averaged))
         differ = max(averages.differing, default=-1) >= len(self._statistics)

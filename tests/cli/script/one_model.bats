@@ -46,7 +46,7 @@ agree() { # DIR WORD RANKS
 }
 
 @test "a parameter server's model includes the last steps of a slow rank" {
-	adopt run "--set sync=asp" slow
+	adopt run "--set sync=asp" slow clips
 	agree run weights 2
 	same_weights final.pt run/checkpoints/step-30/model.safetensors
 	assert_true "$(printed run loss) < 1.2"
@@ -55,12 +55,12 @@ agree() { # DIR WORD RANKS
 @test "a moving average is no evaluation, and weights that the script puts in place stay" {
 	run -0 adopt run "--set sync=local_sgd --set sync.period=8" smooths swaps
 	assert_output --regexp "the script copies its model in every step, at [^ ]*unchanged_uses.py:"
-	assert_output --partial "the script has replaced its weights"
+	assert_output --partial "the script has changed its weights"
 	assert_equal "$(printed run ones 0) $(printed run ones 1)" "True False"
 }
 
 @test "--auto keeps the weights equal for a script that uses them in every step" {
-	run -0 adopt run "--emulate slow.yaml --auto" smooths
+	run -0 adopt run "--emulate slow.yaml --auto" reads
 	refute_output --partial warning
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 }
