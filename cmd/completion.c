@@ -223,7 +223,7 @@ static void zsh_command(const struct command *command)
 	SCOPED_BUF struct buf words = words_operand(command);
 
 	printf("\t%s)\n\t\t_arguments%s", command->name,
-	       command->takes_command ? " -S '*:command:_files'" : "");
+	       command->command_usage ? " -S '*:command:_files'" : "");
 	for (const struct flag *f = NULL; (f = flags_next(command, f));)
 		zsh_flag(f);
 	if (command->operand_kind != OPERAND_NONE) {

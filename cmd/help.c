@@ -158,9 +158,8 @@ void help_command(const struct command *command)
 {
 	printf("Usage: dstrain %s%s%s [FLAGS]\n", command->name, command->operands[0] ? " " : "",
 	       command->operands);
-	if (command->takes_command)
-		printf("       dstrain %s [%s] [FLAGS] -- COMMAND...\n", command->name,
-		       command->operands);
+	if (command->command_usage)
+		printf("       dstrain %s %s\n", command->name, command->command_usage);
 	printf("\n");
 	output_paragraph("%s.", command->summary);
 	help_details(command->details);

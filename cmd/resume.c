@@ -495,7 +495,7 @@ static int resume(const struct flags *common)
 	} else {
 		take_terms(&own, &terms, dir);
 		recipe = rundir_file(&train.rundir, RUNDIR_RECIPE);
-		if (job_load(&load, recipe, &own.job) == 0)
+		if (job_load_resumed(&load, recipe, common, &own.job) == 0)
 			status = resume_start(&train);
 		job_load_report(&load);
 	}
@@ -529,6 +529,7 @@ static const struct help_item resume_examples[] = {
 	{ "resume runs/iris", "Continue a stopped run" },
 	{ "resume runs/iris --set train.epochs=40 -H node3:4",
 	  "Train for longer, on different hosts" },
+	{ "resume runs/train -- --resume last.pt", "Tell a script to load its checkpoint" },
 	{ 0 },
 };
 
@@ -537,17 +538,20 @@ const struct command resume_command = {
 	.operands = "RUN",
 	.least = 1,
 	.most = 1,
+	.command_usage = "RUN [FLAGS] -- ARGUMENT...",
 	.operand_kind = OPERAND_DIRECTORY,
 	.flags = resume_flag_table,
 	.flags_size = sizeof(struct train_flags),
 	.summary = "Continue a run from its latest valid checkpoint",
-	.details = "RUN is a run directory or a run name from `dstrain ps`. The run keeps its "
-		   "hosts and recipe unless flags override them. With the same number of ranks, "
-		   "the losses of most synchronous strategies are identical to those of an "
-		   "uninterrupted run. A command, with or without --launch, starts again with its "
-		   "outputs restored.\n"
-		   "Changed input files are an error unless you pass --allow-changes or select "
-		   "them with --set.",
+	.details =
+		"RUN is a run directory or a run name from `dstrain ps`. The run keeps its "
+		"hosts and recipe unless flags override them. With the same number of ranks, "
+		"the losses of most synchronous strategies are identical to those of an "
+		"uninterrupted run. A command, with or without --launch, starts again with its "
+		"outputs restored. Options after -- are added to the command, and a whole command "
+		"replaces it.\n"
+		"Changed input files are an error unless you pass --allow-changes or select "
+		"them with --set.",
 	.examples = resume_examples,
 	.manual = "dstrain-run",
 	.run = resume,

@@ -27,9 +27,9 @@ struct command {
 	const struct help_item *subcommands; /* may be NULL */
 	const struct help_item *examples;    /* required unless hidden */
 	const char *manual;		     /* man page in section 1; required unless hidden */
-	bool takes_command; /* a command after "--" may follow or replace the recipe */
-	bool hidden;	    /* internal: not in the overview or completion */
-	bool publishes;	    /* keeps the user's umask for its output files */
+	const char *command_usage; /* its form with a command after "--"; NULL: it has none */
+	bool hidden;		   /* internal: not in the overview or completion */
+	bool publishes;		   /* keeps the user's umask for its output files */
 	int (*run)(const struct flags *flags); /* returns the exit status */
 };
 

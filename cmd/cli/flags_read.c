@@ -218,17 +218,19 @@ static void check_operands(struct reading *r)
 			return;
 		}
 	}
-	if (r->command->takes_command && lacks_separator(r)) {
+	if (r->command->command_usage && lacks_separator(r)) {
 		suggest_separator(r);
 		return;
 	}
-	if (r->command->takes_command && flags->plain_count <= 1 &&
+	if (r->command->command_usage && flags->plain_count <= 1 &&
 	    flags->operand_count > flags->plain_count)
 		return;
 	if (flags->operand_count < r->command->least)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s%s", r->command->name,
 			     r->command->operands,
-			     r->command->takes_command ? ", or a command after '--'" : "");
+			     r->command->command_usage && r->command->command_usage[0] == '['
+				     ? ", or a command after '--'"
+				     : "");
 	if (flags->operand_count > r->command->most)
 		problems_add(&r->problems, place, "unexpected argument '%s'%s",
 			     flags->operands[r->command->most],

@@ -67,6 +67,27 @@ void command_set(struct settings *recipe, const char *key, const char *const *wo
 		setting_add_value(command, words[i], strlen(words[i]));
 }
 
+void command_change(struct job_load *load, const char *const *words, size_t count)
+{
+	struct location place = { .file = "dstrain: error" };
+	const char *key =
+		settings_has(&load->given, "launch.command") ? "launch.command" : "model.command";
+	struct setting *command = settings_find(&load->given, key);
+	size_t assignments = 0;
+
+	while (assignments < count && strchr(words[assignments], '=') &&
+	       words[assignments][0] != '-')
+		assignments++;
+	if (!command)
+		problems_add(&load->problems, place,
+			     "unexpected argument '%s': the run has no command", words[0]);
+	else if (assignments < count && words[assignments][0] != '-')
+		command_set(&load->given, key, words, count, place);
+	else
+		for (size_t i = 0; i < count; i++)
+			setting_add_value(command, words[i], strlen(words[i]));
+}
+
 static void add_words(struct buf *out, const struct opt_texts *command, size_t first)
 {
 	for (size_t i = first; i < command->count; i++) {

@@ -16,6 +16,9 @@ size_t command_start(const struct flags *line);
 /* Replaces the list `key`. */
 void command_set(struct settings *recipe, const char *key, const char *const *words, size_t count,
 		 struct location place);
+/* Appends options, or assignments as Hydra takes them, to a stored command. Other words replace it.
+ */
+void command_change(struct job_load *load, const char *const *words, size_t count);
 /* Sets load->command and makes the directory absolute, if the job has a command. */
 void command_resolve(struct job_load *load);
 /* Names a run of model.command after its script, unless the recipe has a name. */

@@ -491,6 +491,16 @@ int job_load_operands(struct job_load *load, const struct flags *line,
 	return check_recipe(load, first > 0 ? load->path : place.file, flags);
 }
 
+int job_load_resumed(struct job_load *load, const char *path, const struct flags *line,
+		     const struct job_flags *flags)
+{
+	if (read_recipe(load, path) < 0)
+		return -1;
+	if (line->operand_count > 1)
+		command_change(load, line->operands + 1, line->operand_count - 1);
+	return check_recipe(load, load->path, flags);
+}
+
 int job_load_text(struct job_load *load, const char *text, const char *name,
 		  const struct job_flags *flags)
 {

@@ -21,6 +21,9 @@ int job_load(struct job_load *load, const char *name, const struct job_flags *fl
 /* Like job_load, for the operands of a command line: a recipe, a command after "--", or both. */
 int job_load_operands(struct job_load *load, const struct flags *line,
 		      const struct job_flags *flags);
+/* Like job_load, for a run's recipe. The operands after the first extend or replace its command. */
+int job_load_resumed(struct job_load *load, const char *path, const struct flags *line,
+		     const struct job_flags *flags);
 /* Like job_load, for a recipe in memory. `name` is used in messages, and is borrowed. */
 int job_load_text(struct job_load *load, const char *text, const char *name,
 		  const struct job_flags *flags);

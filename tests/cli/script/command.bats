@@ -179,3 +179,13 @@ print(eval(sys.argv[2]))' "$@"
 	assert_line --regexp '^model file .*/step-12/model.safetensors$'
 	assert_equal "$(grep -c '"kind":"step"' runs/train/metrics.jsonl)" 12
 }
+
+@test "resume adds options to a command, or replaces it" {
+	echo 'echo "$LR $*" >>seen' >train.sh
+	./dstrain run --quiet --run-dir run -- sh train.sh first
+	./dstrain resume --quiet run -- --resume "a b"
+	./dstrain resume --quiet run -- ckpt=last
+	./dstrain resume --quiet run -- LR=2 sh train.sh second
+	./dstrain resume --quiet -- run
+	assert_equal "$(cat seen)" $' first\n first --resume a b\n first --resume a b ckpt=last\n2 second\n2 second'
+}
