@@ -53,8 +53,8 @@ class Entry:
         if not self.connect() or not self.group:
             raise RuntimeError(
                 "only one process per rank can use torch.distributed under `dstrain run`, and "
-                "another one already has; give each distributed script its own `dstrain run` and "
-                "let dstrain create the processes, or run the command with --launch")
+                "another one already has; give each distributed script its own `dstrain run`, "
+                "start it directly or through torchrun, or run the command with --launch")
         return self.group
 
     def failed(self, kind: type[BaseException], error: BaseException,

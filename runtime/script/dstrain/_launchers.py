@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import runpy
 import signal
 import subprocess
 import sys
@@ -16,6 +17,7 @@ from argparse import Namespace
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
+from . import _connection
 from ._connection import notify
 
 PROGRAMS = {"torchrun", "accelerate", "accelerate-launch", "torch.distributed.run",
@@ -66,9 +68,25 @@ def _report(least: int, most: int, ignored: list[str]) -> None:
         _say("any commands before and after the launcher run once per rank, not once per host")
 
 
+def _run_here(words: list[str]) -> None:
+    """Runs what follows `python` in a command, in this process."""
+    words = words[words[0] == "-u" :]
+    sys.argv[:] = words[words[0] == "-m" :]
+    if words[0] == "-m":
+        runpy.run_module(words[1], run_name="__main__", alter_sys=True)
+    else:
+        sys.path.insert(0, os.path.dirname(os.path.realpath(words[0])))
+        runpy.run_path(words[0], run_name="__main__")
+
+
 def _start(command: list[str], variables: Mapping[str, str]) -> None:
     """Replaces this process, unless it is a program of its own that may have more to do."""
     environment = {**variables, **_rendezvous()}
+    # Reading a Trainer's arguments creates the process group, which no other process could use.
+    if _connection.current and command[0] == sys.executable:
+        os.environ.update(environment)
+        _run_here(command[1:])
+        return
     spec = getattr(sys.modules["__main__"], "__spec__", None)
     sys.stdout.flush()
     sys.stderr.flush()

@@ -76,6 +76,14 @@ main(["--no_python", "false"])'
 	assert_equal "$(cat seen)" $'0 1 first\nsecond'
 }
 
+@test "a program that has created the process group passes it on to torchrun's script" {
+	printf 'import sys, torch.distributed as dist\ndist.barrier()\nprint(dist.get_rank(), *sys.argv, file=open("seen", "a"))\n' >train.py
+	./dstrain run -- python -c 'import torch.distributed.run
+torch.distributed.init_process_group("gloo")
+torch.distributed.run.main(["train.py", "--lr", "1"])'
+	assert_equal "$(cat seen)" "0 train.py --lr 1"
+}
+
 @test "accelerate launch keeps its variables and this machine's defaults, and starts no further ranks" {
 	write_show
 	mkdir -p packages/accelerate/commands hf/accelerate
