@@ -36,7 +36,7 @@ static const struct command demo = { .name = "demo",
 				     .most = 1,
 				     .flags = table,
 				     .flags_size = sizeof(struct demo_flags),
-				     .takes_command = true };
+				     .command_usage = "[FILE] -- COMMAND..." };
 
 /* The result borrows from a buffer that the next call overwrites. Errors go to the file "errors".
  */
