@@ -463,6 +463,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_IN_USE: take_in_use(channel, frame); return 0;
 	case CONTROL_OWNER: return take_owner(w, channel, frame);
 	case CONTROL_STATE: /* measurements have no steps to wait for */
+		w->straggler.steps_before = w->s->steps_before;
 		return w->s->measured || (!w->started && clock_now() < w->converting)
 			       ? 0
 			       : straggler_take(&w->straggler, frame, channel->host->name, err);

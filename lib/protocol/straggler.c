@@ -42,7 +42,8 @@ static void log_straggler(struct straggler *straggler, const char *host)
 			 slow->rank, host, slow->state.gpu - 1, slow->state.seconds);
 	else if (slow->state.step)
 		log_info("waiting for rank %u (%s), which has been in step %llu for %.0f s",
-			 slow->rank, host, (unsigned long long)slow->state.step,
+			 slow->rank, host,
+			 (unsigned long long)(straggler->steps_before + slow->state.step),
 			 slow->state.seconds);
 	else
 		log_info("waiting for rank %u (%s), which has been initialising for %.0f s",

@@ -27,8 +27,9 @@ struct straggler {
 		unsigned rank;
 		double seen; /* clock_now */
 	} slow, waits;
-	double said;   /* duration shown in the last log message */
-	bool said_gpu; /* some message has named a GPU */
+	uint64_t steps_before; /* input: added to the steps in messages */
+	double said;	       /* duration shown in the last log message */
+	bool said_gpu;	       /* some message has named a GPU */
 };
 
 void straggler_put(struct buf *out, unsigned rank, const struct straggler_state *state);

@@ -54,7 +54,8 @@ class Entry:
             raise RuntimeError(
                 "only one process per rank can use torch.distributed under `dstrain run`, and "
                 "another one already has; give each distributed script its own `dstrain run`, "
-                "start it directly or through torchrun, or run the command with --launch")
+                "let dstrain create the processes (with Lightning, use the strategy 'ddp' instead "
+                "of 'ddp_spawn'), or run the command with --launch")
         return self.group
 
     def failed(self, kind: type[BaseException], error: BaseException,

@@ -168,7 +168,8 @@ class Outside:
     """
 
     EVENTS = frozenset(("open", "os.mkdir", "os.rename", "import"))
-    SCRATCH = (".", "tmp", "pymp-", "torchinductor_", "torchelastic_", "wandb-")
+    SCRATCH = (".", "tmp", "pymp-", "pytorch-errorfile-", "torchinductor_", "torchelastic_",
+               "wandb-")
 
     def __init__(self, root: str) -> None:
         self.root = root
