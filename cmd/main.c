@@ -1,6 +1,5 @@
 /* dstrain: the table of commands, and their dispatch. */
 #include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -122,14 +121,6 @@ static void hold_streams(void)
 	close(fd);
 }
 
-/* A reader that has seen enough, such as head, is no error. */
-static bool has_lost_reader(void)
-{
-	struct pollfd output = { .fd = STDOUT_FILENO };
-
-	return poll(&output, 1, 0) > 0 && output.revents & POLLERR;
-}
-
 int main(int argc, char **argv)
 {
 	int status;
@@ -140,7 +131,7 @@ int main(int argc, char **argv)
 	json_start();
 	status = dispatch(argc, argv);
 
-	if ((fflush(stdout) != 0 || ferror(stdout)) && !has_lost_reader()) {
+	if (fflush(stdout) != 0 || ferror(stdout)) {
 		log_error("cannot write to standard output");
 		return status == EXIT_DONE ? EXIT_FAILED : status;
 	}

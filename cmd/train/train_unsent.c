@@ -88,8 +88,7 @@ void train_unsent_log(const struct train *train)
 	const struct opt_texts *command = &train->load->job.launch.command;
 
 	for (size_t i = 0; i < command->count; i++) {
-		/* Instead of the program, look for the file that dotenv reads without being told.
-		 */
+		/* In place of the program, the file that dotenv reads by default. */
 		const char *word = i ? command->values[i] : ".env", *equals = strrchr(word, '=');
 		const char *value = equals ? equals + 1 : word;
 		SCOPED_FREE char *advice = advise(train, value, strlen(value), false);

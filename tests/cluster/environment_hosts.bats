@@ -49,7 +49,7 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	done
 }
 
-@test "hosts without an index get wheels and uv from this machine, and a second run sends nothing" {
+@test "hosts without an index get wheels and uv from this machine, and a second run sends no packages" {
 	printf 'alpha\nslow; sys_platform == "win32"\n' >program/requirements.txt
 	printf 'launch: {command: [alpha], directory: program}\nenvironment: auto\n' >check.yaml
 	run -0 user hosts check --hosts hosts.yaml --recipe check.yaml
@@ -60,7 +60,7 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	assert_equal "$(last_lines)" $'alpha 2.0 beta 1.0 data\nalpha 2.0 beta 1.0 data'
 	run launch -- alpha
 	assert_success
-	refute_output --regexp 'sent|received|fetched|building'
+	refute_output --regexp 'iB (sent|received)|fetched|building' # only the program's few bytes
 	run -0 user hosts check --hosts hosts.yaml --recipe check.yaml
 	assert_line --regexp '^ok +h2: the environment is ready'
 }

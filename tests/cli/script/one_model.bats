@@ -72,7 +72,7 @@ agree() { # DIR WORD RANKS
 	agree run second 3
 	assert_true "$(printed run second-loss | sort -u) < 1.2"
 	assert_equal "$(json 'it["step"] > 60, it["decisions"][-1]["step"]' <run/result.json)" "(True, 30)"
-	assert_true "$(payload run 31) < 0.3 * 35 * 4 * 4 * 24074"
+	assert_true "$(payload run 41) < 0.3 * 25 * 4 * 4 * 24074" # a ring sends four models
 }
 
 @test "several backward passes make --auto fall back, and are refused by a named strategy" {

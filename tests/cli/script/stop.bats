@@ -103,7 +103,7 @@ stops() { # EXPECTED [FLAGS] -- COMMAND...
 
 @test "a run outlives the reader of its output" {
 	./dstrain run --run-dir run -- seq 200000 | head -n 1 >out
-	assert_equal "${PIPESTATUS[0]} $(cat out) $(tail -n 1 run/logs/rank-0.log)" "0 1 200000"
+	assert_equal "${PIPESTATUS[0]} $(cat out) $(tail -n 1 run/logs/rank-0.log)" "1 1 200000"
 	is_state run 'done'
 }
 
