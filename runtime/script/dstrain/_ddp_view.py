@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import importlib
 import os
 import threading
 import time
@@ -18,23 +19,32 @@ from ._connection import GRADIENT, WEIGHT, warn
 from ._ddp_average import Averages
 from ._ddp_exchange import Exchange, Mode, Tensors, real
 from ._group_usage import usage
-from ._tensors import digests
+from ._tensors import digests, untraced
 
 HABIT = 3  # successive steps after which a use of the weights counts as a part of every step
 SAMPLED, SAMPLE = 32, 16  # tensors, and elements of each, that reveal edits by the script
 MERGES = "merge_and_unload", "merge_adapter"  # methods of peft that read the weights directly
 
 
-def precede(owner: Any, name: str, action: Callable[[Any], None]) -> None:
-    """Makes a function first call `action` with its first argument."""
-    original = getattr(owner, name)
+def precede(owner: Any, name: str, action: Callable[[Any], None], infers: bool = False) -> None:
+    """Makes a function first call `action` with its first argument; if `infers`, only while
+    gradients are disabled. torch.compile can trace through the latter kind without a break."""
+    import torch
 
-    @functools.wraps(original)
+    original = getattr(owner, name)
+    hidden = untraced(lambda first: action(first))  # PyTorch cannot mark a bound method
+    is_compiling: Callable[[], bool] = bool  # PyTorch 1.13 compiles nothing
+    for module in torch._utils, getattr(torch, "compiler", None):
+        is_compiling = getattr(module, "is_compiling", is_compiling)
+
     def patched(*args: Any, **options: Any) -> Any:
-        action(args[0] if args else None)
+        if not infers or not (torch.is_grad_enabled() or is_compiling()):
+            hidden(args[0] if args else None)
         return original(*args, **options)
 
-    setattr(owner, name, patched)
+    if hasattr(torch, "compile"):  # all layers would share one limit on recompilations
+        importlib.import_module("torch._dynamo.eval_frame").skip_code(patched.__code__)
+    setattr(owner, name, functools.wraps(original)(patched))
 
 
 class View:
@@ -70,15 +80,6 @@ class View:
 
     def _install(self, tensors: Tensors) -> None:
         torch, module, ids = self._torch, self._torch.nn.Module, tensors.ids
-        call, is_grad_enabled = module.__call__, torch.is_grad_enabled
-        is_compiling: Callable[[], bool] = bool  # PyTorch 1.13 compiles nothing
-        for owner in torch._utils, getattr(torch, "compiler", None):
-            is_compiling = getattr(owner, "is_compiling", is_compiling)
-
-        def called(layer: Any, /, *args: Any, **options: Any) -> Any:
-            if not is_grad_enabled() and not is_compiling():
-                self.before_inference(layer)
-            return call(layer, *args, **options)
 
         def saved(_: Any) -> None:
             if self.updates in self._runs.get("copies", ()):
@@ -88,12 +89,8 @@ class View:
             if id(weight) in ids:
                 self._use("copies")
 
-        def listed(layer: Any) -> None:
-            if not is_grad_enabled() and not is_compiling():
-                self._before_reading(layer)
-
-        module.__call__ = called
-        precede(module, "named_parameters", listed)
+        precede(module, "__call__", self.before_inference, infers=True)
+        precede(module, "named_parameters", self._before_reading, infers=True)
         precede(module, "state_dict", lambda m: self._use("copies") if m in self._modules else None)
         precede(torch.nn.Parameter, "__reduce_ex__", copied)
         precede(torch.nn.Parameter, "__deepcopy__", copied)
