@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/stream/decode.h"
 #include "lib/system/file.h"
 
 enum { IGNORE_BYTES = 1 << 20 };
@@ -50,13 +51,14 @@ static void add_rule(struct ignore *ignore, const char *below, const char *line,
 void ignore_read(struct ignore *ignore, const char *below, const char *file)
 {
 	SCOPED_FREE char *path = xasprintf("%s%s", below, file);
-	SCOPED_BUF struct buf content = { 0 };
+	SCOPED_BUF struct buf content = { 0 }, decoded = { 0 };
 	struct error ignored;
 	const char *text;
 
 	if (!file_exists(path) || file_read(&content, path, IGNORE_BYTES, &ignored) < 0)
 		return;
-	text = buf_text(&content);
+	buf_add(&decoded, buf_text(&content), content.length);
+	text = buf_text(decode_text(&decoded, path, &ignored) == 0 ? &decoded : &content);
 	while (*text) {
 		size_t line = strcspn(text, "\n"), length = line;
 

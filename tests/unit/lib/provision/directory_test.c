@@ -110,6 +110,8 @@ static void dstrainignore_also_leaves_out_tracked_files(void **state)
 	shell("git init -q own && git -C own add .");
 	expect("own", NULL, "sub/b.md sub/d train.py");
 	expect("own/sub", NULL, "b.md d");
+	shell("printf '\\357\\273\\277d\\r\\nc\\r\\n!b.md' >own/sub/.dstrainignore"); /* Notepad */
+	expect("own/sub", NULL, "b.md");
 }
 
 int main(void)
