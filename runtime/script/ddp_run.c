@@ -26,7 +26,8 @@ enum {
 	HOST_SUMS = 16,
 	ASYNCHRONOUS = 32,
 	SERVED = 64,
-	ADAPTS = 128
+	ADAPTS = 128,
+	COMPRESSES = 256
 };
 
 #define FINISH_POLL_S 0.02
@@ -41,7 +42,8 @@ static int mode_of(const struct ddp *ddp)
 	       (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 	       (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) |
 	       (strategy->async ? ASYNCHRONOUS : 0) | (served ? SERVED : 0) |
-	       (ddp->controller ? ADAPTS : 0);
+	       (ddp->controller ? ADAPTS : 0) |
+	       (ddp->controller || job_compresses(ddp->job) ? COMPRESSES : 0);
 }
 
 static int share_memory(struct ddp *ddp, struct error *err)

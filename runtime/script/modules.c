@@ -33,7 +33,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_ddp_average.py")
 	EMBED("dstrain/_ddp_broadcast.py")
 	EMBED("dstrain/_ddp_exchange.py")
-	EMBED("dstrain/_ddp_fallback.py")
+	EMBED("dstrain/_ddp_sums.py")
 	EMBED("dstrain/_ddp_view.py")
 	EMBED("dstrain/_entry.py")
 	EMBED("dstrain/_files.py")

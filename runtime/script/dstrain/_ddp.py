@@ -17,7 +17,7 @@ from typing import Any
 from . import _process_group, _scaler
 from ._connection import Link, warn
 from ._ddp_exchange import JOINS, Exchange, Mode, Tensors, real
-from ._ddp_fallback import Sums, equalise
+from ._ddp_sums import Sums, equalise
 from ._ddp_view import View
 from ._group_script import Updates
 from ._group_usage import usage

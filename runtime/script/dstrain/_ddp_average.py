@@ -9,39 +9,45 @@ same step get the same average.
 from __future__ import annotations
 
 import contextlib
-import itertools
 import math
 import threading
 import time
 from collections.abc import Callable, Iterator
+from typing import Any
 
 from . import _process_group
 from ._ddp_broadcast import fingerprint
 from ._ddp_exchange import Exchange, Mode
+from ._ddp_sums import Sums
 
 END = 1 << 62  # a step that follows all others
+SMALL = 4096  # elements of a tensor that is always averaged exactly
+BATCH = 1 << 23  # elements that are averaged at a time, unless one tensor has more
+# A quantised pass errs by about 1.5 % of the distance that it covers. Another follows if that is
+# more than a tenth of a rank's remaining distance from the average.
+FARTHEST, PASSES = 6, 3
 POLL_S = 0.25
 SILENT_S = 10.0  # after which a rank that may never reach the requested step answers anyway
 STOP_S = 15.0  # longest wait once the run is stopping; half of the default grace period
 
 
 class Averages:
-    """Computes averages in exchange.mean. `read` copies this rank's weights there, and returns
-    False if they should not count."""
+    """Computes averages in exchange.means. `read` copies this rank's weights into tensors like
+    those, and returns False if they should not count."""
 
-    def __init__(self, exchange: Exchange, mode: Mode, read: Callable[[], bool]) -> None:
+    def __init__(self, exchange: Exchange, mode: Mode, read: Callable[[list[Any]], bool]) -> None:
         self._exchange, self._mode, self._read = exchange, mode, read
-        self._mean, self._sizes = exchange.mean, [part.numel() for part in exchange.means]
+        self._means, self._exact, self._quantised = exchange.means, Sums(False), Sums(True)
         self._stop_by = math.inf
         self._group, self._mail = _process_group.private_group(), _process_group.mail()
         self._changed = threading.Condition()  # guards the members below
         self.steps = 0
         self.differing: list[int] = []  # tensors that the ranks did not all have alike
-        self.averaged: list[int] = []  # each rank's steps in `mean`; empty while it is invalid
+        self.averaged: list[int] = []  # each rank's steps in the average; empty while it is invalid
         self.used = False  # the script has asked for an average on some rank
         self.problem = ""
         self._stepped = time.monotonic()
-        self._step: int | None = None  # after which the ranks asked for `mean`
+        self._step: int | None = None  # after which the ranks asked for it
         self._wanted: int | None = None
         self._asked: dict[int, int] = {}  # the earliest step that others want, by round
         self._rounds = 0
@@ -98,8 +104,8 @@ class Averages:
             yield self._has(step)
 
     def leave(self) -> bool:
-        """Takes part in the last average, which other ranks may still need. Returns True if `mean`
-        holds it."""
+        """Takes part in the last average, which other ranks may still need. Returns True if
+        there is one."""
         last = self.steps
         if self._mode & Mode.ASYNCHRONOUS:
             _process_group.close_groups()  # or a rank could wait in one until this one has left
@@ -180,17 +186,43 @@ class Averages:
             self._changed.notify_all()
 
     def _average(self) -> None:
-        idle_us, counts = int(1e6 * (time.monotonic() - self._stepped)), self._read()
-        hashes = [fingerprint(part, 0)[0] for part in self._mean.split(self._sizes)]
-        all_idle_us, all_count, *columns = self._gather(idle_us, counts, *hashes)
+        own = [mean.new_empty(mean.shape) for mean in self._means]
+        idle_us, counts = int(1e6 * (time.monotonic() - self._stepped)), self._read(own)
+        all_idle_us, all_count, *columns = self._gather(
+            idle_us, counts, *(fingerprint(tensor, 0)[0] for tensor in own))
         ranks = [rank for rank in self._group.ranks if all_count[rank] or not any(all_count)]
         if self._mode & Mode.SERVED:  # the last rank to fetch the weights has all updates
             ranks = [min(ranks, key=all_idle_us.__getitem__)]
         self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
-        if self.differing:
-            starts = [0, *itertools.accumulate(self._sizes)]
-            span = self._mean[starts[self.differing[0]] : starts[self.differing[-1] + 1]]
-            if self._mail.rank not in ranks:
-                span.zero_()
-            self._group.allreduce([span]).wait()
-            span /= len(ranks)
+        batches: dict[tuple[bool, int], list[tuple[Any, Any]]] = {}
+        start = 0
+        for mean, tensor, column in zip(self._means, own, columns):
+            if len(set(column)) == 1:
+                mean.copy_(tensor)
+                continue
+            quantises = bool(self._mode & Mode.COMPRESSES) and mean.numel() > SMALL
+            batches.setdefault((quantises, start // BATCH), []).append((mean, tensor))
+            if not quantises or not mean.isfinite().all():
+                mean.zero_()
+            start += mean.numel()
+        for (quantises, _), pairs in batches.items():
+            for _attempt in range(PASSES):
+                again = self._approach(pairs, ranks, self._quantised if quantises else self._exact)
+                if not quantises or not any(self._gather(again)[0]):
+                    break
+
+    def _approach(self, pairs: list[tuple[Any, Any]], ranks: list[int], sums: Sums) -> bool:
+        """Moves tensors that all ranks share, such as the previous average, by the mean of their
+        differences from the weights of `ranks`. Returns True if another pass is needed."""
+        import torch
+
+        def differences() -> Any:
+            flat = torch.cat([(tensor - mean).view(-1) for mean, tensor in pairs])
+            return flat if self._mail.rank in ranks else flat.zero_()
+
+        total = differences()
+        distance = float(total.norm())
+        sums.start(self._group, total).wait()
+        for (mean, _), part in zip(pairs, total.split([mean.numel() for mean, _ in pairs])):
+            mean += part.view(mean.shape) / len(ranks)
+        return sums.quantises and distance > FARTHEST * float(differences().norm())

@@ -29,6 +29,7 @@ class Mode(enum.IntFlag):
     ASYNCHRONOUS = 32
     SERVED = 64  # each step fetches the weights from a parameter server
     ADAPTS = 128  # --auto
+    COMPRESSES = 256
 
 
 def real(tensor: Any) -> Any:
@@ -144,7 +145,6 @@ class Exchange:
             return [part.view(shape) for part, shape in zip(parts, shapes)]
 
         self.views = {which: split(which * block) for which in (WEIGHT, GRADIENT)}
-        self.mean = floats[BLOCKS * block + STATUS_FLOATS :]  # of all ranks; see _ddp_view.py
         self.means = [] if mode & Mode.REPLICATED else split(BLOCKS * block + STATUS_FLOATS)
         self._status = memoryview(memory)[4 * BLOCKS * block :][: 4 * STATUS_FLOATS].cast("Q")
         trained = floats[GRADIENT * block :][sum(sizes[: self._first]) : sum(sizes)]

@@ -233,20 +233,20 @@ class View:
             self._exchange.views[GRADIENT][i].copy_(tensor)
         self._frozen = True
 
-    def _read(self) -> bool:
+    def _read(self, copies: list[Any]) -> bool:
         """Runs on another thread, and may see parts of two steps if this rank is training on."""
-        means, asynchronous = self._exchange.means, self._mode & Mode.ASYNCHRONOUS
+        asynchronous = self._mode & Mode.ASYNCHRONOUS
         if asynchronous or self._frozen:  # an asynchronous worker goes on averaging its copy
             block = WEIGHT if asynchronous else GRADIENT
-            for mean, view in zip(means, self._exchange.views[block]):
-                mean.copy_(view)
+            for copy, view in zip(copies, self._exchange.views[block]):
+                copy.copy_(view)
             return True
         # The script's stream may hold a collective that waits for the rank that asked.
         with self._torch.cuda.stream(self._stream) if self._stream else contextlib.nullcontext():
             if self._stepped:
                 self._stepped.synchronize()
-            copied = [means[i].copy_(tensor) for i, tensor in self._tensors()]
-            return len(copied) == len(means) and not self._is_replaced()
+            copied = [copies[i].copy_(tensor) for i, tensor in self._tensors()]
+            return len(copied) == len(copies) and not self._is_replaced()
 
     def leave(self) -> None:
         """Gives the final average to the worker."""

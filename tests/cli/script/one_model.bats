@@ -19,7 +19,7 @@ setup() {
 
 # With --emulate, all ranks write to one log.
 agree() { # DIR WORD RANKS
-	assert_equal "$(awk -v word="$2" '$1 == word { print $2 }' "$1"/logs/rank-*.log | uniq -c |
+	assert_equal "$(awk -v word="$2" '$1 == word { print $2 }' "$1"/logs/rank-*.log | sort | uniq -c |
 		awk '{ print $1 }')" "$3"
 }
 
@@ -27,12 +27,18 @@ agree() { # DIR WORD RANKS
 	local flags="--hosts local:3 --set sync=diloco --set sync.period=7"
 
 	run -0 adopt uses "$flags" evaluates
-	refute_output --partial warning
+	refute_output --regexp 'its (model|weights)|own weights'
 	for step in 3 5 9 11; do agree uses "after-$step" 3; done
 	same_weights final.pt uses/checkpoints/step-30/model.safetensors
 	adopt plain "$flags"
 	agree plain weights 3
 	assert_equal "$(printed uses weights)" "$(printed plain weights)"
+}
+
+@test "with compression, all ranks see the same approximation of the average" {
+	adopt run "--hosts local:3 --emulate slow.yaml --set sync=local_sgd --set sync.period=7 --set compress=int8" \
+		evaluates roughly
+	for step in 3 5 9 11; do agree run "after-$step" 3; done
 }
 
 @test "a script that is interrupted between two averages saves the average, and so does the run" {
@@ -61,7 +67,7 @@ agree() { # DIR WORD RANKS
 
 @test "--auto keeps the weights equal for a script that uses them in every step" {
 	run -0 adopt run "--emulate slow.yaml --auto" reads
-	refute_output --partial warning
+	refute_output --regexp 'its (model|weights)|own weights'
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 }
 

@@ -1,4 +1,5 @@
-"""Sums gradients in every step, for scripts that the strategies of --auto cannot follow."""
+"""Sums that bypass the sync strategy: of weights that a script evaluates, and of the gradients of
+a script that --auto cannot follow."""
 
 from __future__ import annotations
 
@@ -7,7 +8,7 @@ from typing import Any
 
 from . import _process_group
 
-BLOCK = 128  # gradients with a common scale
+BLOCK = 128  # values with a common scale
 LEVELS = 127
 
 
@@ -25,22 +26,24 @@ def equalise(tensors: Sequence[Any]) -> None:
 
 
 class Sums:
-    """DDP's communication hook. Between hosts, it can send 8 bits per gradient."""
+    """Gives all ranks the same sum. Between hosts, it can send 8 bits per value."""
 
     def __init__(self, quantises: bool) -> None:
         mail = _process_group.mail()
         self.quantises, self._rank, self._hosts = quantises, mail.rank, mail.hosts
         self._generators: dict[Any, Any] = {}  # by device; the script's own stay untouched
 
+    def start(self, group: Any, buffer: Any) -> Any:
+        """Begins to sum a vector in place. Returns its Work."""
+        if not self.quantises or buffer.is_sparse or not buffer.is_floating_point():
+            return group.allreduce([buffer])
+        return group._submit(f"all_reduce({buffer.numel()} quantised values)",
+                             lambda collective: self._sum(collective, buffer), None, [buffer])
+
     def reduce(self, group: Any, buffer: Any) -> Any:
-        """Returns a future of the mean."""
+        """DDP's communication hook. Returns a future of the mean."""
         buffer /= group.size()
-        if self.quantises and not buffer.is_sparse and buffer.is_floating_point():
-            job = group._submit(f"all_reduce({buffer.numel()} gradients)",
-                                lambda collective: self._sum(collective, buffer), None, [buffer])
-        else:
-            job = group.allreduce([buffer])
-        return job.get_future().then(lambda done: done.value()[0])
+        return self.start(group, buffer).get_future().then(lambda done: done.value()[0])
 
     def _sum(self, collective: Any, buffer: Any) -> None:
         """The ranks of a host sum exactly, and its first rank takes part between hosts."""
