@@ -415,6 +415,16 @@ static void take_status(struct watch *w, const struct channel *channel,
 			 frame->length);
 }
 
+/* Measurements have no steps to wait for. */
+static int take_state(struct watch *w, const struct channel *channel,
+		      const struct control_frame *frame, struct error *err)
+{
+	if (w->s->measured || (!w->started && clock_now() < w->converting))
+		return 0;
+	w->straggler.steps_before = w->s->steps_before;
+	return straggler_take(&w->straggler, frame, channel->host->name, err);
+}
+
 int watch_take(struct watch *w, struct channel *channel, const struct control_frame *frame,
 	       struct error *err)
 {
@@ -462,11 +472,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_FINISH: w->halt.ends = clock_now(); return 0;
 	case CONTROL_IN_USE: take_in_use(channel, frame); return 0;
 	case CONTROL_OWNER: return take_owner(w, channel, frame);
-	case CONTROL_STATE: /* measurements have no steps to wait for */
-		w->straggler.steps_before = w->s->steps_before;
-		return w->s->measured || (!w->started && clock_now() < w->converting)
-			       ? 0
-			       : straggler_take(&w->straggler, frame, channel->host->name, err);
+	case CONTROL_STATE: return take_state(w, channel, frame, err);
 	case CONTROL_DONE:
 		w->done += !state->done;
 		state->done = true;

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Unchanged DistributedDataParallel scripts: dstrain run -- python train.py.
 # PYTHON selects an interpreter with another PyTorch, and also makes some tests more thorough.
-# shellcheck disable=SC2030,SC2031 # each test is a subshell
+# shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; names of unchanged.bash
 # bats file_tags=long
 # Slow: about 60 processes import PyTorch.
 
