@@ -39,7 +39,7 @@ int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_messag
 	int status = link_receive(&ddp->link, message, err);
 
 	ddp->left = status == 0 ? message->type == MESSAGE_LEAVE : ddp->link.closed;
-	ddp->falls_back = status == 0 && message->type == MESSAGE_FALL_BACK && ddp->controller;
+	ddp->falls_back = status == 0 && message->type == MESSAGE_FALL_BACK && ddp->may_fall_back;
 	if (status == 0 && message->type == MESSAGE_LEAVE)
 		return error_set(err, "the script ended in the middle of a step");
 	if (status == 0 && message->type != type)

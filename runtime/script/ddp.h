@@ -17,7 +17,6 @@
 #include "runtime/job/backend.h"
 #include "runtime/script/link.h"
 
-struct controller;
 struct finish;
 struct group_service;
 struct loop;
@@ -36,7 +35,6 @@ struct ddp {
 	struct link link;
 	struct finish *finish;
 	struct group_service *service;
-	struct controller *controller; /* NULL without --auto */
 
 	struct ddp_status *_Atomic status; /* NULL until training starts */
 	bool left;			   /* the script has ended, or closed its connection */
@@ -45,17 +43,18 @@ struct ddp {
 
 	const struct job *job;
 	struct sync *sync;
-	bool leaves;	 /* the exchange applies momentum instead of the script's optimizer */
-	bool nccl;	 /* NCCL can sum the gradients within this host */
-	bool follows;	 /* NCCL passes them to another rank of this host, which exchanges them */
-	bool observes;	 /* this rank exchanges nothing, and only records the script's steps */
-	bool reads;	 /* the strategy reads the weights after the current step */
-	bool changed;	 /* the strategy may have changed the weights */
-	bool idled;	 /* it averaged the weights while the script was waiting in a collective */
-	bool stepping;	 /* the script has started a step that it has not finished */
-	bool falls_back; /* link.text has the reason */
-	size_t step;	 /* the current step, as the strategy counts */
-	char *obstacle;	 /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
+	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
+	bool nccl;     /* NCCL can sum the gradients within this host */
+	bool follows;  /* NCCL passes them to another rank of this host, which exchanges them */
+	bool observes; /* this rank exchanges nothing, and only records the script's steps */
+	bool reads;    /* the strategy reads the weights after the current step */
+	bool changed;  /* the strategy may have changed the weights */
+	bool idled;    /* it averaged the weights while the script was waiting in a collective */
+	bool stepping; /* the script has started a step that it has not finished */
+	bool may_fall_back; /* the strategy may end before the script does */
+	bool falls_back;    /* link.text has the reason */
+	size_t step;	    /* the current step, as the strategy counts */
+	char *obstacle;	    /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
 	double lr;
 	unsigned world;
 	struct group leaders; /* the ranks that do not follow; owns its array */

@@ -13,7 +13,6 @@
 #include "runtime/script/group.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
-#include "runtime/train/controller.h"
 #include "runtime/train/loop.h"
 #include "runtime/train/sketcher.h"
 
@@ -42,8 +41,8 @@ static int mode_of(const struct ddp *ddp)
 	       (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 	       (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) |
 	       (strategy->async ? ASYNCHRONOUS : 0) | (served ? SERVED : 0) |
-	       (ddp->controller ? ADAPTS : 0) |
-	       (ddp->controller || job_compresses(ddp->job) ? COMPRESSES : 0);
+	       (ddp->may_fall_back ? ADAPTS : 0) |
+	       (ddp->may_fall_back || job_compresses(ddp->job) ? COMPRESSES : 0);
 }
 
 static int share_memory(struct ddp *ddp, struct error *err)
@@ -115,7 +114,7 @@ static int fall_back(struct ddp *ddp, struct loop *loop, struct error *err)
 	bool quantises;
 
 	if (abandon_step(ddp, err) < 0 ||
-	    controller_end(ddp->controller, ddp->steps, why, &quantises, err) < 0)
+	    loop->hooks.end(loop->hooks.arg, ddp->steps, why, &quantises, err) < 0)
 		return -1;
 	if (loop->metrics.rank == 0) {
 		SCOPED_FREE char *text =
@@ -166,6 +165,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	struct finish_report report = { .trained = true };
 
 	ddp->sync = loop->sync;
+	ddp->may_fall_back = loop->hooks.end != NULL;
 	if (share_memory(ddp, err) < 0 || (!ddp->observes && !job_strategy(ddp->job)->replicated &&
 					   equalise_weights(ddp, loop, err) < 0))
 		return -1;

@@ -476,10 +476,12 @@ static bool has_slow_link(const struct links *links)
 	return false;
 }
 
-int controller_end(struct controller *controller, size_t completed, const char *why,
-		   bool *quantises, struct error *err)
+/* Records a last decision, which no settings correspond to. */
+static int controller_end(void *arg, size_t completed, const char *why, bool *quantises,
+			  struct error *err)
 {
 	static char no_settings[] = "", exact[] = "exact sums", quantised[] = "sums, 8 bits";
+	struct controller *controller = arg;
 	const struct controller_env *env = &controller->env;
 	SCOPED_FREE char *reason = xstrdup(why);
 
@@ -511,6 +513,7 @@ struct controller *controller_new(const struct controller_env *env)
 	controller->group = env->loop->world;
 	controller->group.id = CONTROLLER;
 	controller->sends = coll_lane_new((size_t)controller->group.count);
-	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller };
+	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller_end,
+						controller };
 	return controller;
 }

@@ -8,7 +8,6 @@
 #ifndef DSTRAIN_RUNTIME_TRAIN_CONTROLLER_H
 #define DSTRAIN_RUNTIME_TRAIN_CONTROLLER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct choice;
@@ -40,10 +39,6 @@ int controller_links(struct links *links, const struct rank_plan *plan, const st
 
 /* Sets the hooks of env->loop. */
 struct controller *controller_new(const struct controller_env *env);
-/* Collective. Records the last decision of a script that sums its gradients by itself from now on,
- * and tells whether it should quantise them to 8 bits. */
-int controller_end(struct controller *controller, size_t completed, const char *why,
-		   bool *quantises, struct error *err);
 void controller_free(struct controller *controller); /* may be NULL; before net_close */
 
 #endif

@@ -25,6 +25,9 @@ struct backend;
 struct loop_hooks {
 	int (*start)(void *arg, struct error *err); /* collective, once the weights are set */
 	int (*step)(void *arg, size_t completed, struct error *err); /* after each step's metrics */
+	/* Collective. A script sums its gradients by itself from now on; should it use 8 bits? */
+	int (*end)(void *arg, size_t completed, const char *why, bool *quantises,
+		   struct error *err);
 	void *arg;
 };
 

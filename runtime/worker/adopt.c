@@ -101,7 +101,6 @@ static int train(struct adopted *adopted, struct error *err)
 	if (rank_announce(adopted->rank, ddp->backend.outline, &env.job, &env.rank_plan, err) < 0 ||
 	    build_strategy(adopted, &planned, err) < 0)
 		return -1;
-	ddp->controller = adopted->parts.controller;
 	return ddp_train(ddp, &adopted->parts.loop, err);
 }
 
