@@ -185,6 +185,7 @@ struct backend {
 	size_t steps, steps_per_epoch;
 	const size_t
 		*own_tests; /* test samples that only this rank evaluates; NULL: a slice of all */
+	double paused_s;    /* of the last step, in which a script waited to evaluate or save */
 	bool plain_sgd;	    /* a script's optimizer is SGD, with or without momentum */
 	bool hides_state;   /* a script cannot average its optimizer state over the ranks */
 	bool needs_equal;   /* a script uses its weights in every step, as for a moving average */

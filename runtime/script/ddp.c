@@ -244,6 +244,7 @@ static int ddp_update(struct backend *backend, size_t done, struct backend_step 
 		cpu_axpy(backend->weight, -1, link_block(&ddp->link, SCRIPT_OTHER),
 			 model_count(backend->model));
 	ddp->stepping = false;
+	backend->paused_s = job_strategy(ddp->job)->replicated ? 0 : message.ddp_updated.waited_s;
 	ddp_take_update(ddp, &message, out);
 	return 0;
 }

@@ -140,7 +140,8 @@ struct link_message {
 			uint64_t duration_us; /* the script does not wait for the rank's clock */
 			double mean_loss;     /* NaN: unknown */
 			double lr;
-			double waited_s; /* for the gradients */
+			double waited_s; /* for gradients; if weights may differ, for their average
+					  */
 		} ddp_updated;
 		struct {
 			uint64_t differ;    /* the ranks' weights and optimizer states */

@@ -431,13 +431,14 @@ static int controller_start(void *arg, struct error *err)
 	return 0;
 }
 
-/* Skips the first step after a pause, in which ranks wait for each other. */
-static void add_step(struct choice_report *report, const struct control_step *step)
+/* Skips the first step after a pause, in which ranks wait for each other. A script's pauses would
+ * count against the setting as if every step had them. */
+static void add_step(struct choice_report *report, const struct control_step *step, double paused_s)
 {
 	if (++report->steps == 0)
 		return;
-	report->step_s += step->step_s;
-	report->compute_s += step->data_s + step->compute_s;
+	report->step_s += fmax(step->step_s - paused_s, 0);
+	report->compute_s += fmax(step->data_s + step->compute_s - paused_s, 0);
 	report->comm_s += step->comm_s;
 	report->loss += step->loss_sum;
 	report->samples += (double)step->count;
@@ -459,7 +460,7 @@ static int controller_step(void *arg, size_t completed, struct error *err)
 		return 0;
 	if (controller->env.plan->replays)
 		return replay(controller, completed, err);
-	add_step(&controller->now.report, &loop->metrics.last);
+	add_step(&controller->now.report, &loop->metrics.last, loop->backend->paused_s);
 	add_sketch(&controller->now, &loop->metrics.last.sketch);
 	controller->now.needs_equal = loop->backend->needs_equal;
 	return completed == controller->review_at ? review(controller, completed, err) : 0;

@@ -148,6 +148,7 @@ class Training:
         self.mode = Mode(0)
         self.exchange: Exchange | None = None
         self.view: View | None = None  # with an exchange that lets the ranks' weights differ
+        self.averaged_s = 0.0  # time that the script has waited for it
         self.sums: Sums | None = None  # replaces both if --auto cannot follow the script
         self.silenced: weakref.WeakSet[Any] = weakref.WeakSet()  # no longer broadcast buffers
         self.wrappers: weakref.WeakSet[Any] = weakref.WeakSet()  # DDP modules that have trained
@@ -395,7 +396,8 @@ class Training:
         updated = self.meter.take(self.lr)
         if self.view:
             self.view.begin_step()  # if the script has skipped the update
-            updated.needs_equal = self.view.needs_equal
+            updated.needs_equal, updated.waited_s = self.view.needs_equal, self.view.waited_s
+            self.averaged_s, self.view.waited_s = self.averaged_s + self.view.waited_s, 0.0
         if not self.exchange:
             self.link.send(updated)
         elif self.exchange.end_step(updated):
@@ -448,8 +450,8 @@ class Training:
     def _check_averages(self) -> None:
         view = self.view
         if view and self.steps > FIRST_CHECK and (
-                view.waited_s > VIEW_SHARE * (time.monotonic() - self.began)):
-            view.waited_s = -math.inf  # report it once
+                self.averaged_s > VIEW_SHARE * (time.monotonic() - self.began)):
+            self.averaged_s = -math.inf  # report it once
             warn(f"averaging the weights for {view.line} takes more than {VIEW_SHARE * 100:.0f} % "
                  "of the training time; evaluate and save less often")
 

@@ -74,7 +74,7 @@ class View:
         self._frozen = self._closed = False
         self.updates = 0  # of the optimizers
         self.needs_equal = False  # the script relies on equal weights between evaluations too
-        self.waited_s, self.line = 0.0, ""
+        self.waited_s, self.line = 0.0, ""  # for averages since the last step, and where
         self._averages = Averages(exchange, mode, self._read)
         self._install(tensors)
 
