@@ -153,7 +153,7 @@ static unsigned char follow(const struct search *search, const char *name)
 	for (const struct ancestor *a = search->ancestor; a; a = a->parent)
 		if (a->about.st_dev == about.st_dev && a->about.st_ino == about.st_ino)
 			return DT_UNKNOWN;
-	return IFTODT(about.st_mode);
+	return (unsigned char)IFTODT(about.st_mode);
 }
 
 static bool is_wanted(const struct search *search, const char *name)
