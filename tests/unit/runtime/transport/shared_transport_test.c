@@ -175,6 +175,7 @@ static void a_killed_peer_is_missed_at_once_and_what_it_said_before_is_kept(void
 		/* The peer reads nothing, so that the pipe is full in the end. */
 		net_post_recv(net, doomed, 2, got, 4, &requests[0]);
 		kill(pid, SIGSTOP);
+		assert_int_equal(waitpid(pid, NULL, WUNTRACED), pid);
 		net_post_send(net, doomed, 3, much, LONG, &requests[1]);
 		start = clock_now();
 		kill(pid, SIGKILL);
