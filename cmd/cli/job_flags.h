@@ -43,8 +43,7 @@ static inline struct opt_texts job_flags_set_with(const struct job_flags *flags,
 #define FLAG_ENV(at)                                                                           \
 	.opt = { "env", OPT_TEXT, at, "",                                                      \
 		 "pass a variable to all ranks; without VALUE, its current value is sent and " \
-		 "kept "                                                                       \
-		 "secret; can be repeated" },                                                  \
+		 "kept secret; can be repeated" },                                             \
 	.metavar = "NAME[=VALUE]", .repeat = FLAG_LIST
 #define FLAG_AUTO(at)                        \
 	.opt = { "auto", OPT_BOOL, at, "no", \

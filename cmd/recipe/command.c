@@ -70,9 +70,8 @@ void command_set(struct settings *recipe, const char *key, const char *const *wo
 void command_change(struct job_load *load, const char *const *words, size_t count)
 {
 	struct location place = { .file = "dstrain: error" };
-	const char *key =
-		settings_has(&load->given, "launch.command") ? "launch.command" : "model.command";
-	struct setting *command = settings_find(&load->given, key);
+	const char *key = job_kinds[job_kind_of(&load->given)].command_key;
+	struct setting *command = key ? settings_find(&load->given, key) : NULL;
 	size_t assignments = 0;
 
 	while (assignments < count && strchr(words[assignments], '=') &&

@@ -83,18 +83,24 @@ static char *advise(const struct train *train, const char *text, size_t length, 
 		train->program_inputs.count ? "" : shell_quote(setting).text);
 }
 
+static void log_advice(const struct train *train, const char *path)
+{
+	SCOPED_FREE char *advice = advise(train, path, strlen(path), false);
+
+	if (advice)
+		log_info("%s", advice);
+}
+
 void train_unsent_log(const struct train *train)
 {
 	const struct opt_texts *command = &train->load->job.launch.command;
 
-	for (size_t i = 0; i < command->count; i++) {
-		/* In place of the program, the file that dotenv reads by default. */
-		const char *word = i ? command->values[i] : ".env", *equals = strrchr(word, '=');
-		const char *value = equals ? equals + 1 : word;
-		SCOPED_FREE char *advice = advise(train, value, strlen(value), false);
+	if (command->count)
+		log_advice(train, ".env"); /* dotenv reads it by default */
+	for (size_t i = 1; i < command->count; i++) {
+		const char *word = command->values[i], *equals = strrchr(word, '=');
 
-		if (advice)
-			log_info("%s", advice);
+		log_advice(train, equals ? equals + 1 : word);
 	}
 }
 

@@ -332,12 +332,13 @@ char *output_link_target(const char *root, const char *name)
 	SCOPED_BUF struct buf target = { 0 };
 	char text[PATH_MAX] = "";
 	ssize_t length = readlink(path, text, sizeof(text) - 1);
-	const char *rest = strncmp(text, "./", 2) == 0 ? text + 2 : text;
+	const char *rest = strncmp(text, "./", 2) == 0 ? text + 2 : text, *inside;
 
 	if (length > 1 && text[length - 1] == '/')
 		text[length - 1] = '\0';
-	if (real && strncmp(text, real, strlen(real)) == 0 && text[strlen(real)] == '/') {
-		rest = text + strlen(real) + 1;
+	inside = real ? path_below(real, text) : NULL;
+	if (inside && *inside) {
+		rest = inside;
 		for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
 			buf_addf(&target, "../");
 	}
