@@ -250,8 +250,8 @@ static int end_pack(struct sending *sending, struct error *err)
 	return origin ? provision_add_pack(sending->files, origin, &sending->pack, err) : 0;
 }
 
-/* Whether a pack ends after a file depends on that file alone, so that adding, removing or changing
- * a file leaves the other packs as they are. */
+/* Pack boundaries are content-defined: each depends on one file's name and size, so adding,
+ * removing or changing a file does not affect the other packs. */
 static bool ends_pack(const struct pack_file *file)
 {
 	char digest[DIGEST_HEX];

@@ -280,7 +280,7 @@ def resolve(request: dict[str, Any]) -> dict[str, Any]:
         return {}
     record = record or {**current, "active": None, "lock": None, "wheels": [], "roots": []}
     sources.adopt_pip_settings([*map(Path, record["files"])])
-    if os.path.exists(record["source"]):  # also on resume, as this machine's uv reads them anew
+    if os.path.exists(record["source"]):  # also on resume, as this machine's uv rereads them
         add_build_settings(record)
     if source and not record["lock"]:
         record["active"] = find_active({**record, **current}) if request["local"] else None

@@ -45,7 +45,7 @@ struct outputs {
 	struct outputs_env env;
 	struct output_round round; /* the hosts of the latest start */
 	char *record, *home;
-	struct host_session local; /* for LOCAL, whose files are at hand even if it has no ranks */
+	struct host_session local; /* for LOCAL, whose files are available even without ranks */
 	bool begun;		   /* some start has succeeded */
 	bool in_place;		   /* the program runs, and needs no thread */
 	bool runs;		   /* the thread exists */

@@ -236,7 +236,7 @@ class View:
     def _read(self, copies: list[Any]) -> bool:
         """Runs on another thread, and may see parts of two steps if this rank is training on."""
         asynchronous = self._mode & Mode.ASYNCHRONOUS
-        if asynchronous or self._frozen:  # an asynchronous worker goes on averaging its copy
+        if asynchronous or self._frozen:  # an asynchronous worker keeps averaging its copy
             block = WEIGHT if asynchronous else GRADIENT
             for copy, view in zip(copies, self._exchange.views[block]):
                 copy.copy_(view)

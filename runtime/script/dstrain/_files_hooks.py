@@ -26,7 +26,7 @@ PLACEHOLDER = "/proc/dstrain-remote/"  # followed by the name of an abstract soc
 VARIABLE = "DSTRAIN_DIRECTORIES"  # passes `roots` to child processes
 
 roots: list[str] = []  # the working directory of this host, then those of the others
-aliases: dict[str, str] = {}  # copies that are kept beside a user's file of the same name
+aliases: dict[str, str] = {}  # paths of received files whose names the user's files have
 outdated: set[str] = set()  # own files, of which another host has written a later version
 
 
@@ -177,7 +177,7 @@ FUNCTIONS: dict[str, list[Access]] = {
 
 
 class Hook:
-    """Stands in for a function: it can be pickled, and does not bind as a method."""
+    """A wrapper of a function that can be pickled, and does not bind as a method."""
 
     def __init__(self, module: str, name: str, accesses: list[Access]) -> None:
         self.function = getattr(importlib.import_module(module), name)

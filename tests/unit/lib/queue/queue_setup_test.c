@@ -1,4 +1,4 @@
-/* What a queue does about limits and files that it cannot have. */
+/* Queue setup with invalid limits and inaccessible files. */
 #include "tests/support/unit.h"
 
 #include <sys/resource.h>

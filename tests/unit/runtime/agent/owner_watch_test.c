@@ -1,4 +1,4 @@
-/* How a host notices that its owner is at work. */
+/* Detection of the activity of a host's owner. */
 #define _GNU_SOURCE /* posix_openpt */
 #include "tests/support/unit.h"
 
