@@ -154,8 +154,8 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 static void revive(struct run *run)
 {
 	char program[] = "/proc/self/exe", command[] = "resume", detach[] = "--detach",
-	     notify[] = "--notify";
-	char *argv[] = { program, command, detach, run->dir, NULL, NULL, NULL };
+	     notify[] = "--notify", alert[] = "--alert", after[64];
+	char *argv[10] = { program, command, detach, run->dir, after }, **next = &argv[5];
 	const struct process_joining resume = { .argv = argv, .passed = -1 };
 	struct process process = { .in = -1, .out = -1, .err = -1 };
 	struct process_status ignored;
@@ -170,8 +170,13 @@ static void revive(struct run *run)
 	log_info("the orchestrator of '%s' was killed, but the workers are still running; starting "
 		 "a new orchestrator",
 		 run->dir);
-	argv[4] = terms.notify ? notify : NULL;
-	argv[5] = terms.notify;
+	snprintf(after, sizeof(after), "--alert-after=%gs", terms.alert_s);
+	if (terms.notify) {
+		*next++ = notify;
+		*next++ = terms.notify;
+	}
+	next[0] = terms.alert ? alert : NULL;
+	next[1] = terms.alert;
 	if (process_start_joining(&process, &resume, &err) < 0)
 		log_error("%s", err.text);
 	else

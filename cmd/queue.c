@@ -154,7 +154,8 @@ static bool has_flags_of_add(const struct queue_flags *flags)
 	       flags->train.job.set.count || flags->train.job.env.count ||
 	       flags->train.job.adapts || flags->train.job.emulate || flags->train.job.links ||
 	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
-	       flags->after || flags->retries || flags->trains;
+	       flags->train.alert || flags->train.alert_s > 0 || flags->after || flags->retries ||
+	       flags->trains;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -273,6 +274,8 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_RUN_DIR(TO(train.run_dir)) },
 	{ FLAG_LINKS(TO(train.job.links)) },
 	{ FLAG_NOTIFY(TO(train.notify)) },
+	{ FLAG_ALERT(TO(train.alert)) },
+	{ FLAG_ALERT_AFTER(TO(train.alert_s)) },
 	{ { "train", OPT_BOOL, TO(trains), "no",
 	    "run the command after -- as `dstrain run` does; implied by a recipe, --set or "
 	    "--env" } },

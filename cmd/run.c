@@ -101,6 +101,8 @@ static const struct flag run_flag_table[] = {
 	{ FLAG_GRACE(TO(grace_s)) },
 	{ FLAG_DETACH(TO(detach)) },
 	{ FLAG_NOTIFY(TO(notify)) },
+	{ FLAG_ALERT(TO(alert)) },
+	{ FLAG_ALERT_AFTER(TO(alert_s)) },
 	{ FLAG_JSON },
 	{ { 0 } },
 };

@@ -8,11 +8,12 @@
 struct train_flags {
 	struct flags common;
 	struct job_flags job;
-	char *run_dir, *notify;
+	char *run_dir, *notify, *alert;
 	size_t fanout;
 	double grace_s;
 	double patience_s; /* 0: not given */
 	double orphans_s;  /* 0: workers exit with the orchestrator */
+	double alert_s;	   /* 0: not given */
 	bool dry_run, detach, allow_changes;
 };
 
@@ -62,5 +63,13 @@ struct train_flags {
 	.opt = { "notify", OPT_TEXT, at, "",                                   \
 		 "shell command to run when the run ends, even if it fails" }, \
 	.metavar = "COMMAND"
+#define FLAG_ALERT(at)                                                            \
+	.opt = { "alert", OPT_TEXT, at, "",                                       \
+		 "shell command to run on a lost host, a long wait or a stall" }, \
+	.metavar = "COMMAND"
+#define FLAG_ALERT_AFTER(at)                                                       \
+	.opt = { "alert-after", OPT_SECONDS, at, "0s",                             \
+		 "length of a wait or stall that raises an alert (default: 5m)" }, \
+	.metavar = "TIME"
 
 #endif

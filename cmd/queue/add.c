@@ -240,6 +240,8 @@ static void add_run(struct adding *adding, const struct train *train)
 	add_links(adding->facts, load->job.plan.links);
 	add_time(adding->facts, "patience", adding->flags->train.patience_s);
 	add_time(adding->facts, "orphans", adding->flags->train.orphans_s);
+	add_time(adding->facts, "alert_after", adding->flags->train.alert_s);
+	json_add_text(adding->facts, "alert", adding->flags->train.alert);
 	if (adding->flags->train.allow_changes) /* of a sweep */
 		json_add_bool(adding->facts, "allow_changes", true);
 	settings_print(&load->resolved, &adding->files[RECIPE].content);
@@ -312,7 +314,7 @@ static bool adds_run(const struct queue_flags *flags)
 
 	return train->common.plain_count > 1 || flags->trains || train->job.set.count ||
 	       train->job.env.count || train->job.adapts || train->run_dir || train->job.emulate ||
-	       train->job.links || train->patience_s > 0 || train->orphans_s > 0;
+	       train->job.links || train->patience_s > 0 || train->orphans_s > 0 || train->alert;
 }
 
 /* Refuses a program that would fail when its job starts. */

@@ -369,6 +369,7 @@ int attempt_run(struct attempt *attempt)
 		supervise->outlined_arg = attempt;
 	}
 	supervise->server = train->server;
+	supervise->alerts = &train->alerts;
 	command_log_restart(train);
 	log_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);

@@ -41,7 +41,7 @@ struct drive {
 	struct driver_facts facts;
 	struct attempt attempt; /* the latest */
 	struct error shortage;	/* why too few ranks can train */
-	bool waits;		/* logged, for this wait */
+	double waiting;		/* start of the current wait; 0: none */
 	int status; /* of a failure before an attempt, which is logged; else EXIT_DONE */
 };
 
@@ -50,7 +50,7 @@ static void drive_status(void *arg, struct json *status)
 	const struct drive *drive = arg;
 	const struct train *train = drive->train;
 
-	json_add_text(status, "state", drive->waits ? "waiting" : "starting");
+	json_add_text(status, "state", drive->waiting > 0 ? "waiting" : "starting");
 	status_add_totals(status, &train->totals);
 	json_add_count(status, "checkpoint_step", train->saved_step);
 	if (train->elastic)
@@ -85,16 +85,20 @@ static void drive_wait(struct drive *drive)
 	const struct driver *driver = &drive->driver;
 	char time[32];
 
-	if (!drive->waits && drive->facts.ranks > 0)
+	if (drive->waiting == 0 && drive->facts.ranks > 0)
 		log_warn("the hosts with the newest weights are unreachable; waiting up to %s for "
 			 "them",
 			 units_show_seconds(time, sizeof(time), driver->link_s));
-	else if (!drive->waits && drive->facts.owned)
+	else if (drive->waiting == 0 && drive->facts.owned)
 		log_warn("%s; waiting until the host is free", drive->shortage.text);
-	else if (!drive->waits)
+	else if (drive->waiting == 0)
 		log_warn("%s; waiting up to %s for more hosts", drive->shortage.text,
 			 units_show_seconds(time, sizeof(time), driver->patience_s));
-	drive->waits = true;
+	if (drive->waiting == 0)
+		drive->waiting = drive->facts.now;
+	alert_pause(&drive->train->alerts, ALERT_WAIT, drive->facts.now - drive->waiting,
+		    drive->facts.ranks ? "the hosts with the newest weights are unreachable"
+				       : drive->shortage.text);
 	train_serve(drive->train);
 }
 
@@ -136,6 +140,8 @@ static void drive_report(struct drive *drive)
 	const struct planner *planner = train->plan.planner;
 	const char *why;
 
+	if (attempt->end == SUPERVISE_LOST && !train->elastic) /* else each host is reported */
+		alert_raise(&train->alerts, ALERT_LOST, attempt->err.text);
 	train->saved_step = report.saved;
 	if (totals.command && report.began) /* `totals` includes the earlier starts */
 		train->totals.traffic = (struct traffic){ 0 };
@@ -159,7 +165,7 @@ static void drive_train(struct drive *drive)
 	struct attempt *attempt = &drive->attempt;
 	int status = drive_prepare(drive);
 
-	drive->waits = false;
+	drive->waiting = 0;
 	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
 		error_set(&attempt->err,
 			  "cannot measure the network: a host was lost during every attempt");

@@ -192,8 +192,10 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 static void elastic_lose(void *arg, const struct host *host, bool answers, const char *why)
 {
 	struct elastic *elastic = arg;
+	SCOPED_FREE char *message = xasprintf("lost '%s': %s", host->name, why);
 
-	members_lose(&elastic->pool.members, host->name, answers, why);
+	if (members_lose(&elastic->pool.members, host->name, answers, why))
+		alert_raise(&elastic->train->alerts, ALERT_LOST, message);
 }
 
 static bool elastic_reject(void *arg, const struct host *host, const char *why)
@@ -487,8 +489,7 @@ void elastic_adopt(struct elastic *elastic)
 	for (size_t i = 0; i < asked.count; i++)
 		if (!reached[i]) {
 			rest->entries[rest->count++] = asked.entries[i];
-			members_lose(&elastic->pool.members, asked.entries[i].name, false,
-				     "host unreachable");
+			elastic_lose(elastic, &asked.entries[i], false, "host unreachable");
 		} else if (found) {
 			members_regain(&elastic->pool.members, asked.entries[i].name);
 		}

@@ -22,8 +22,9 @@ void terms_record(const struct rundir *rundir, const struct train_flags *flags, 
 	json_add_text(json, "ranks", ranks);
 	json_add_real(json, "patience_s", flags->patience_s);
 	json_add_real(json, "orphans_s", flags->orphans_s);
-	if (flags->notify)
-		json_add_text(json, "notify", flags->notify);
+	json_add_text(json, "notify", flags->notify);
+	json_add_text(json, "alert", flags->alert);
+	json_add_real(json, "alert_after_s", flags->alert_s);
 	if (run_file_write_json(rundir->path, RUNDIR_ELASTIC, json, &err) < 0)
 		log_warn("%s", err.text);
 }
@@ -42,9 +43,12 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 	*out = (struct terms){ 0 };
 	if (json && json_get_text(json, "ranks")) {
 		const char *notify = json_get_text(json, "notify");
+		const char *alert = json_get_text(json, "alert");
 
 		out->ranks = xstrdup(json_get_text(json, "ranks"));
 		out->notify = notify ? xstrdup(notify) : NULL;
+		out->alert = alert ? xstrdup(alert) : NULL;
+		out->alert_s = json_get_real(json, "alert_after_s", 0);
 		out->patience_s = json_get_real(json, "patience_s", 0);
 		out->orphans_s = json_get_real(json, "orphans_s", 0);
 	}
@@ -62,5 +66,6 @@ void terms_release(struct terms *terms)
 {
 	free(terms->ranks);
 	free(terms->notify);
+	free(terms->alert);
 	*terms = (struct terms){ 0 };
 }

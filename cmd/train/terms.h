@@ -8,8 +8,8 @@ struct train_flags;
 struct rundir;
 
 struct terms {
-	char *ranks, *notify; /* owned; notify may be NULL */
-	double patience_s, orphans_s;
+	char *ranks, *notify, *alert; /* owned; the commands may be NULL */
+	double patience_s, orphans_s, alert_s;
 };
 
 /* `ranks` is the current range, which a resize may have changed. Logs failures. */

@@ -107,6 +107,11 @@ void train_open(struct train *train)
 	if (!train->server)
 		log_warn("`dstrain attach` and `dstrain stop` will not work for this run: %s",
 			 err.text);
+	train->alerts = (struct alerts){ .command = train->flags->alert,
+					 .after_s = train->flags->alert_s,
+					 .name = train->load->job.params.name,
+					 .run_dir = train->rundir.path,
+					 .server = train->server };
 	log_info("run directory %s", train->rundir.path);
 }
 

@@ -17,6 +17,7 @@
 #include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
 #include "lib/rundir/inputs.h"
+#include "lib/rundir/notify.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/rundir.h"
 
@@ -68,7 +69,8 @@ struct train {
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
 	bool unprotected;	       /* an epsilon would not cover the earlier steps */
-	struct control_server *server; /* set by train_open, like `started` */
+	struct control_server *server; /* set by train_open, like `alerts` and `started` */
+	struct alerts alerts;
 	struct metrics *metrics;
 	double started;		       /* start of the run in Unix time; 0: not open yet */
 	struct json *result;	       /* set by train_close, for --notify */

@@ -321,14 +321,14 @@ void members_record(const struct members *members, const struct rundir *rundir)
 	free(all.entries);
 }
 
-void members_lose(struct members *members, const char *name, bool answers, const char *why)
+bool members_lose(struct members *members, const char *name, bool answers, const char *why)
 {
 	struct elastic_member *member = members_find(members, name);
 	double now = clock_now(), wait_s = 0;
 	bool returns;
 
 	if (!member || member->noted)
-		return;
+		return false;
 	member->noted = true;
 	reconnect_free(member->lost);
 	member->lost = NULL;
@@ -338,10 +338,11 @@ void members_lose(struct members *members, const char *name, bool answers, const
 	free(member->why);
 	member->why = xstrdup(why);
 	if (answers && member->losses == 1)
-		return;
+		return true;
 	if (member->losses > 1 || returns)
 		wait_s = fmin(ldexp(WAIT_S, (int)member->losses - 2 + returns), WAIT_MOST_S);
 	ask_again(members, member, wait_s);
+	return true;
 }
 
 bool members_reject(struct members *members, const char *name, const char *why)

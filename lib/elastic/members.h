@@ -75,8 +75,8 @@ struct hosts members_hosts(const struct members *members); /* all hosts; free li
 /* Writes all hosts to the run directory, for a later resume. */
 void members_record(const struct members *members, const struct rundir *rundir);
 /* Excludes a host and reconnects to it in the background. A host that is still reachable is retried
- * once before it is excluded. */
-void members_lose(struct members *members, const char *name, bool answers, const char *why);
+ * once before it is excluded. Returns false if the loss is already known. */
+bool members_lose(struct members *members, const char *name, bool answers, const char *why);
 /* Excludes a host that cannot join, for several minutes or until the next resize. Returns false if
  * too few other hosts remain. */
 bool members_reject(struct members *members, const char *name, const char *why);

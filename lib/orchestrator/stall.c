@@ -1,4 +1,4 @@
-/* Reports Python scripts and GPUs that a run waits for, and enforces train.stall_timeout. */
+/* Reports stalls, and the scripts and GPUs that cause them. Enforces train.stall_timeout. */
 #include "lib/orchestrator/stall.h"
 
 #include <math.h>
@@ -10,6 +10,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/orchestrator/watch.h"
+#include "lib/rundir/notify.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -182,11 +183,27 @@ static void abandon_hung_gpu(struct watch *w)
 	watch_fail(w);
 }
 
+/* Workers report idle times only for scripts, and nothing about launched programs. */
+static void alert_if_stalled(struct watch *w)
+{
+	double idle_s = w->polled - fmax(w->s->stepped, w->stall.started);
+
+	if (!w->started)
+		w->stall.started = w->polled;
+	else if (w->s->alerts && w->cut > 0)
+		alert_pause(w->s->alerts, ALERT_WAIT, w->polled - w->cut, "a host is unreachable");
+	else if (w->s->alerts && w->s->progress)
+		alert_pause(w->s->alerts, ALERT_STALL,
+			    w->s->script.has_stacks ? idle_seconds(w) : idle_s,
+			    "no rank has completed a step");
+}
+
 void stall_check(struct watch *w)
 {
 	struct stall *stall = &w->stall;
 
 	abandon_hung_gpu(w);
+	alert_if_stalled(w);
 	if (!w->s->script.has_stacks || w->failed != 0)
 		return;
 	if (stall->cause != STALL_NONE && stall->cause != STALL_GRACE && is_answered(w)) {

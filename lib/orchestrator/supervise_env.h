@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 
+struct alerts;
 struct channel;
 struct control_address;
 struct collect;
@@ -89,6 +90,7 @@ struct supervise {
 	double save_s;	/* checkpoint interval; 0: the ranks schedule checkpoints */
 	double grace_s; /* grace period for saving a checkpoint and exiting after a stop request */
 	struct control_server *server; /* NULL: no control clients */
+	struct alerts *alerts;	       /* may be NULL */
 	void (*begun)(void *arg);      /* called once, when training begins; may be NULL */
 	void *begun_arg;
 	/* Called once, when a command has built its model. Appends the frames to send to all

@@ -42,6 +42,7 @@ struct stall {
 	uint64_t step;		/* and its step plus 1 */
 	double idle_s;		/* duration of the last stall, when it was reported */
 	bool reported;		/* the current stall has been */
+	double started;		/* time of the last poll before training began */
 };
 
 struct watch {

@@ -95,6 +95,8 @@ static void make_run(struct words *words, const struct job_queue *queue,
 	add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
 	add_flag(words, "--patience", json_get_text(job->facts, "patience"));
 	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
+	add_flag(words, "--alert", json_get_text(job->facts, "alert"));
+	add_flag(words, "--alert-after", json_get_text(job->facts, "alert_after"));
 }
 
 char **job_run_prepare(const struct job_queue *queue, const struct queue_job *job)

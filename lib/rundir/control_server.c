@@ -332,16 +332,21 @@ void control_server_progress(struct control_server *server, const char *full, co
 			buf_add(&server->clients[i].out, server->picture, strlen(server->picture));
 }
 
+void control_server_send(struct control_server *server, const struct json *message)
+{
+	if (!server)
+		return;
+	pthread_mutex_lock(&server->lock);
+	add_line(&server->unsent, message);
+	pthread_mutex_unlock(&server->lock);
+}
+
 void control_server_output(struct control_server *server, const char *stream, const char *lines)
 {
 	SCOPED_JSON struct json *json = new_message(stream);
 
-	if (!server)
-		return;
 	json_add_text(json, "lines", lines);
-	pthread_mutex_lock(&server->lock);
-	add_line(&server->unsent, json);
-	pthread_mutex_unlock(&server->lock);
+	control_server_send(server, json);
 }
 
 static void send_result(struct control_server *server, const struct json *result)

@@ -3,7 +3,7 @@
  * of JSON with the member "ask"; every reply is a line of JSON with the member "kind":
  *   {"ask": "status"}                            status, then the connection is closed
  *   {"ask": "stop", "grace_s": 30, "now": false} status, then the result when the run has ended
- *   {"ask": "attach"}                            status, messages, output, progress, the result
+ *   {"ask": "attach"}                            status, messages, events, output, progress, result
  *   {"ask": "resize", "hosts": "a:2,b", "ranks": "2..4"}  status, or an error
  * Slow, silent and invalid clients are dropped. All functions do nothing if `server` is NULL.
  */
@@ -48,7 +48,9 @@ bool control_server_wants_progress(
 	const struct control_server
 		*server); /* a client is attached, and the last progress line is old */
 void control_server_progress(struct control_server *server, const char *full, const char *narrow);
-/* Sends lines of a command's "stdout" or "stderr" to attached clients. Any thread may call it. */
+/* Sends a message to attached clients, and keeps it for later ones. Any thread may call it. */
+void control_server_send(struct control_server *server, const struct json *message);
+/* Likewise, for lines of a command's "stdout" or "stderr". */
 void control_server_output(struct control_server *server, const char *stream, const char *lines);
 /* Sends the result to all waiting clients, within a short time limit, and stops following the
  * log. */

@@ -1,4 +1,4 @@
-/* The command of --notify, which runs once a run has ended. */
+/* Notifications: the --notify command when a run has ended, and alerts while it runs. */
 #define _GNU_SOURCE /* memfd_create */
 #include "lib/rundir/notify.h"
 
@@ -14,6 +14,9 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
+#include "lib/rundir/control_server.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -22,6 +25,10 @@
 
 #define LIMIT_S 60.0
 #define LOOK_S	0.1 /* interval between checks for Ctrl-C */
+
+#define AFTER_S	 300.0 /* default of --alert-after */
+#define BURST	 3
+#define PERIOD_S 600.0 /* after a burst, each type of event is raised once in this time */
 
 static char *text_fact(const char *name, const struct json *result, const char *key)
 {
@@ -79,6 +86,19 @@ static void notify_await(struct process *process)
 		log_warn("the --notify command failed: exit status %d", status.code);
 }
 
+/* Takes ownership of the strings in `facts`. */
+static int start_command(struct process *process, const char *command, char *facts[],
+			 const struct json *message, struct error *err)
+{
+	int input = result_file(message);
+	int status = process_start_shell(process, command, facts, input, err);
+
+	file_close(&input);
+	for (size_t i = 0; facts[i]; i++)
+		free(facts[i]);
+	return status;
+}
+
 void notify(const char *command, const struct json *result)
 {
 	char *facts[] = { text_fact("DSTRAIN_NAME", result, "name"),
@@ -91,17 +111,71 @@ void notify(const char *command, const struct json *result)
 			  number_fact("DSTRAIN_SECONDS", result, "elapsed_s"),
 			  NULL };
 	struct process process = { 0 };
-	int input = result_file(result);
 	struct error err;
 
 	while (stop_take()) /* what ended the run is not meant for the command */
 		;
-	if (process_start_shell(&process, command, facts, input, &err) < 0)
+	if (start_command(&process, command, facts, result, &err) < 0)
 		log_warn("cannot run the --notify command: %s", err.text);
 	else
 		notify_await(&process);
 	process_release(&process);
-	file_close(&input);
-	for (size_t i = 0; facts[i]; i++)
-		free(facts[i]);
+}
+
+void alert_run(const char *command, const struct json *event)
+{
+	/* The shell exits at once. Its background job would otherwise read /dev/null. */
+	static const char background[] =
+		"exec 3<&0; { timeout -s KILL 60 /bin/sh -c \"$DSTRAIN_ALERT\" <&3 3<&- || echo "
+		"\"warning: the --alert command failed or timed out: exit status $?\" >&2; } &";
+	char *facts[] = { xasprintf("DSTRAIN_ALERT=%s", command),
+			  text_fact("DSTRAIN_NAME", event, "name"),
+			  text_fact("DSTRAIN_EVENT", event, "event"),
+			  text_fact("DSTRAIN_MESSAGE", event, "message"),
+			  directory_fact(event),
+			  xstrdup(RUNDIR_CREATOR "="), /* else a retry of a queued job kills it */
+			  NULL };
+	struct process process = { 0 };
+	struct process_status ignored;
+	struct error err;
+
+	if (start_command(&process, background, facts, event, &err) < 0)
+		log_warn("cannot run the --alert command: %s", err.text);
+	else
+		process_wait(&process, INFINITY, &ignored);
+	process_release(&process);
+}
+
+void alert_raise(struct alerts *alerts, enum alert_event event, const char *message)
+{
+	static const char *const names[ALERT_EVENTS] = { "lost", "wait", "stall" };
+	SCOPED_JSON struct json *json = json_object_new();
+	double now = clock_now();
+
+	if (alerts->due[event] > now + (BURST - 1) * PERIOD_S)
+		return;
+	alerts->due[event] = fmax(alerts->due[event], now) + PERIOD_S;
+	json_add_text(json, "kind", "event");
+	json_add_text(json, "event", names[event]);
+	json_add_text(json, "message", message);
+	json_add_text(json, "name", alerts->name);
+	json_add_text(json, "run_dir", alerts->run_dir);
+	json_add_real(json, "time", clock_wall());
+	control_server_send(alerts->server, json);
+	if (alerts->command)
+		alert_run(alerts->command, json);
+}
+
+void alert_pause(struct alerts *alerts, enum alert_event event, double seconds, const char *why)
+{
+	bool is_long = seconds >= (alerts->after_s > 0 ? alerts->after_s : AFTER_S);
+	struct error message;
+	char time[32];
+
+	if (is_long && !alerts->pause_raised) {
+		error_set(&message, "no progress for %s: %s",
+			  units_show_seconds(time, sizeof(time), round(seconds)), why);
+		alert_raise(alerts, event, message.text);
+	}
+	alerts->pause_raised = is_long;
 }

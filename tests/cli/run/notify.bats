@@ -45,3 +45,50 @@ load ../../support/dstrain
 	wait_for 60 grep -q later word
 	[ "$(tr '\n' ' ' <word)" = "stopped again later " ]
 }
+
+has_alert() { # REGEX
+	grep -qs "$1" alerts
+}
+
+@test "alerts report a stall and a lost worker without delaying the run, and --notify only the end" {
+	cat >tell <<-'END'
+		cat >"$DSTRAIN_EVENT.json"
+		echo "$DSTRAIN_EVENT|$DSTRAIN_NAME|$DSTRAIN_DIRECTORY|$DSTRAIN_MESSAGE" >>alerts
+		flock --shared gate true
+	END
+	exec 8>gate
+	flock 8
+	# shellcheck disable=SC2016 # a name that must not run
+	begin_stuck --set 'name=$(touch here)' --ranks 1..2 --alert '. ./tell' --alert-after 0.5s \
+		--notify 'echo "$DSTRAIN_STATE" >>word' 8>&-
+	wait_for 60 has_alert "^stall|\$(touch here)|$PWD/run|no progress for .*: no rank has completed a step"
+	rm stuck
+	kill -9 "$(worker_of 1)"
+	wait_for 60 has_alert "^lost|.*|lost 'local': rank 1 .*killed"
+	wait_for 60 has_views run 2
+	run -0 python3 - <<-'END'
+		import json, socket
+		client = socket.socket(socket.AF_UNIX)
+		client.connect("run/socket")
+		client.sendall(b'{"ask": "attach"}\n')
+		assert json.load(open("lost.json")) in map(json.loads, client.makefile())
+	END
+	./dstrain stop run
+	wait "$orchestrator" || [ $? = 143 ]
+	exec 8>&-
+	assert_equal "$(cat word)" stopped
+	assert_equal "$(grep -c ^lost alerts)" 1
+	refute [ -e here ]
+}
+
+@test "a queued script alerts on a stall, and on a lost worker that ends the run" {
+	echo 'import time; time.sleep(600)' >hang.py
+	# shellcheck disable=SC2016 # for the command
+	./dstrain queue add -H local:1 --run-dir run --alert 'echo "$DSTRAIN_EVENT" >>alerts; exit 7' \
+		--alert-after 0.5s -- python3 hang.py 3>&-
+	wait_for 60 has_alert stall
+	wait_for 60 grep -rq "the --alert command failed or timed out: exit status 7" state
+	kill -9 "$(worker_of 0)"
+	wait_for 60 has_alert lost
+	./dstrain queue rm 1
+}
