@@ -120,6 +120,38 @@ void json_add_bool(struct json *to, const char *key, bool value)
 	json_add(to, key, outside(json_boolean(value)));
 }
 
+struct json *json_add_object(struct json *to, const char *key)
+{
+	struct json *object = json_object_new();
+
+	json_add(to, key, object);
+	return object;
+}
+
+struct json *json_add_array(struct json *to, const char *key)
+{
+	struct json *array = json_array_new();
+
+	json_add(to, key, array);
+	return array;
+}
+
+void json_add_texts(struct json *to, const char *key, char *const *texts, size_t count)
+{
+	struct json *array = json_add_array(to, key);
+
+	for (size_t i = 0; i < count; i++)
+		json_add_text(array, NULL, texts[i]);
+}
+
+void json_add_counts(struct json *to, const char *key, const size_t *values, size_t count)
+{
+	struct json *array = json_add_array(to, key);
+
+	for (size_t i = 0; i < count; i++)
+		json_add_count(array, NULL, values[i]);
+}
+
 void json_copy_member(struct json *to, const struct json *from, const char *key)
 {
 	if (json_get(from, key))
@@ -209,6 +241,20 @@ bool json_unset(const struct json *json)
 const char *json_get_text(const struct json *json, const char *key)
 {
 	return json_text(json_get(json, key));
+}
+
+const char *json_get_text_or(const struct json *json, const char *key, const char *fallback)
+{
+	const char *text = json_get_text(json, key);
+
+	return text ? text : fallback;
+}
+
+bool json_has_text(const struct json *json, const char *key, const char *text)
+{
+	const char *value = json_get_text(json, key);
+
+	return value && strcmp(value, text) == 0;
 }
 
 double json_get_real(const struct json *json, const char *key, double fallback)

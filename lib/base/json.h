@@ -28,6 +28,12 @@ void json_add_text(struct json *to, const char *key, const char *text); /* NULL 
 void json_add_count(struct json *to, const char *key, uint64_t value);
 void json_add_real(struct json *to, const char *key, double value); /* not finite: null */
 void json_add_bool(struct json *to, const char *key, bool value);
+/* These add an array of `count` elements. */
+void json_add_texts(struct json *to, const char *key, char *const *texts, size_t count);
+void json_add_counts(struct json *to, const char *key, const size_t *values, size_t count);
+/* These add an empty object or array, and return it for filling. It belongs to `to`. */
+struct json *json_add_object(struct json *to, const char *key);
+struct json *json_add_array(struct json *to, const char *key);
 /* Adds a copy of a member of `from` (may be NULL), if it has that member. */
 void json_copy_member(struct json *to, const struct json *from, const char *key);
 void json_remove(struct json *from, const char *key); /* the member may be absent */
@@ -41,6 +47,9 @@ size_t json_size(const struct json *json);		       /* number of elements or memb
 const char *json_next_key(const struct json *json, const char *key);
 bool json_list(const struct json *json); /* true for an array */
 const char *json_get_text(const struct json *json, const char *key);
+const char *json_get_text_or(const struct json *json, const char *key, const char *fallback);
+/* True if the member is a string equal to `text`. */
+bool json_has_text(const struct json *json, const char *key, const char *text);
 /* Returns unsigned long long, for use with %llu. */
 unsigned long long json_get_count(const struct json *json, const char *key, uint64_t fallback);
 double json_get_real(const struct json *json, const char *key, double fallback);

@@ -17,6 +17,8 @@
 #define SCOPED_FREE __attribute__((cleanup(scoped_free))) /* a pointer from malloc, or NULL */
 #define SCOPED_BUF  __attribute__((cleanup(buf_release))) /* a struct buf */
 #define SCOPED_JSON __attribute__((cleanup(scoped_json))) /* a struct json *, or NULL */
+/* A struct that holds only memory: `SCOPED(settings_release) struct settings keys = { 0 };`. */
+#define SCOPED(release) __attribute__((cleanup(release)))
 
 /* Returns the value of a pointer variable and sets the variable to NULL. */
 #define TAKE(variable) ((__typeof__(variable))scoped_take(&(variable)))
