@@ -107,6 +107,8 @@ static struct json *hosts_host_json(const struct host *host)
 	json_add_count(json, "slots", host->slots);
 	json_add_text(json, "network", host->network);
 	json_add_text(json, "data_addr", host->data_addr);
+	if (host->ports)
+		json_add(json, "public_ports", json_clone(host->public_ports));
 	json_add_text(json, "group", host->group);
 	add_list(json, "env", host->env, host->env_count);
 	json_add_text(json, "python", host->python);

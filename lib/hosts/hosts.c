@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
@@ -19,6 +20,20 @@ size_t hosts_slots(const struct hosts *hosts)
 	for (size_t i = 0; i < hosts->count; i++)
 		slots += hosts->entries[i].slots;
 	return slots;
+}
+
+const char *host_ports(const struct host *host, const char *usual)
+{
+	return host->ports ? host->ports : usual ? usual : "0";
+}
+
+struct host_endpoint host_public(const struct host *host, const char *dialled, uint16_t port)
+{
+	SCOPED_FREE char *key = xasprintf("%u", port);
+
+	if (host->public_ports)
+		port = (uint16_t)json_get_count(host->public_ports, key, 0);
+	return (struct host_endpoint){ host->data_addr ? host->data_addr : dialled, port };
 }
 
 static void hosts_print_text(struct buf *out, const char *key, const char *text)
@@ -113,6 +128,10 @@ void hosts_print(const struct hosts *hosts, struct buf *out)
 		buf_addf(out, "    slots: %zu\n", host->slots);
 		hosts_print_text(out, "network", host->network);
 		hosts_print_text(out, "data_addr", host->data_addr);
+		for (size_t j = 0; j < json_size(host->public_ports); j++)
+			buf_addf(out, "%s      %s: %u\n", j ? "" : "    public_ports:\n",
+				 json_key_at(host->public_ports, j),
+				 (unsigned)json_count(json_at(host->public_ports, j), 0));
 		hosts_print_text(out, "group", host->group);
 		hosts_print_text(out, "python", host->python);
 		hosts_print_text(out, "data_dir", host->data_dir);
@@ -167,6 +186,8 @@ void host_release(struct host *host)
 	free(host->control_path);
 	free(host->network);
 	free(host->data_addr);
+	json_free(host->public_ports);
+	free(host->ports);
 	free(host->group);
 	free(host->python);
 	free(host->data_dir);

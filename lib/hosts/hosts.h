@@ -9,6 +9,7 @@
 #include "lib/config/owner.h"
 
 struct buf;
+struct json;
 struct ssh_resolver;
 
 /* The client that connects to a host. AUTO tries libssh2, then the user's OpenSSH client, and then,
@@ -23,6 +24,11 @@ enum host_client {
 extern const char *const host_client_words[]; /* indexed by enum host_client; NULL-terminated */
 
 enum host_key_check { HOST_KEY_STRICT, HOST_KEY_ACCEPT_NEW, HOST_KEY_NO_CHECK };
+
+struct host_endpoint {
+	const char *address;
+	uint16_t port;
+};
 
 /*
  * A host, with the user's SSH configuration already applied. Strings are owned; NULL or an empty
@@ -68,11 +74,13 @@ struct host {
 	double connect_timeout_s;
 	double patience_s; /* longest outage that a run tolerates; 0: none. Set by commands */
 
-	size_t slots;	 /* workers to start; at least 1 */
-	bool one_slot;	 /* slots was not configured and defaults to one worker */
-	char *network;	 /* CIDR subnet in which the worker binds an address */
-	char *data_addr; /* exact address to bind instead */
-	char **env;	 /* "NAME=value" */
+	size_t slots;		   /* workers to start; at least 1 */
+	bool one_slot;		   /* slots was not configured and defaults to one worker */
+	char *network;		   /* CIDR subnet in which the worker binds an address */
+	char *data_addr;	   /* exact address to bind instead */
+	struct json *public_ports; /* object from each local port to its public number */
+	char *ports;		   /* those local ports, as a list for sock_ports */
+	char **env;		   /* "NAME=value" */
 	size_t env_count;
 	char *group;	/* site, rack or NULL */
 	char *python;	/* interpreter for scripts; may begin with "~/" */
@@ -96,6 +104,13 @@ size_t hosts_slots(const struct hosts *hosts); /* the world size */
 bool hosts_remote(const struct hosts *hosts);  /* true if any host is remote */
 /* Prints native YAML for the run directory, which loads back to the same hosts. */
 void hosts_print(const struct hosts *hosts, struct buf *out);
+/* The local ports at which other hosts can reach this one, as a list for sock_ports: those of
+ * public_ports, or else `usual` (transport.port; may be NULL), or else "0" for any. */
+const char *host_ports(const struct host *host, const char *usual);
+/* Returns where other hosts dial a local port through NAT. `dialled` is the address that SSH
+ * connected to. The result borrows that or `data_addr`. Its port is 0 if public_ports omits this
+ * one. */
+struct host_endpoint host_public(const struct host *host, const char *dialled, uint16_t port);
 const char *host_family_word(const struct host *host); /* "inet", "inet6" or "any" */
 void host_release(struct host *host);
 void hosts_release(struct hosts *hosts);

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
@@ -104,9 +105,10 @@ static const struct opt host_table[] = {
 };
 
 /* Keys without a row: a text or a list of texts, and names that the user chooses. */
-static const char *const other_keys[] = {
-	"identity", "certificate", "known_hosts", "global_known_hosts", "env", "ssh", "owner"
-};
+static const char *const other_keys[] = { "identity",	 "certificate",
+					  "known_hosts", "global_known_hosts",
+					  "env",	 "ssh",
+					  "owner",	 "public_ports" };
 
 bool hosts_options_has(const char *key)
 {
@@ -161,6 +163,42 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 			hosts_options_add_text(&host->env, &host->env_count,
 					       xasprintf("%s=%s", name, entry->values[0]));
 	}
+}
+
+static unsigned long port_number(const char *text) /* 0: invalid */
+{
+	unsigned long port = strtoul(text, NULL, 10);
+
+	return text[0] != '0' && !text[strspn(text, "0123456789")] && port <= UINT16_MAX ? port : 0;
+}
+
+static void take_ports(struct settings *given, struct host *host, struct problems *problems)
+{
+	const struct setting *first = settings_first(given, "public_ports");
+	struct buf ports = { 0 };
+
+	for (size_t i = 0; i < given->count; i++) {
+		struct setting *entry = &given->entries[i];
+		const char *local = entry->key + strlen("public_ports.");
+		unsigned long public;
+
+		if (strncmp(entry->key, "public_ports.", strlen("public_ports.")) != 0)
+			continue;
+		entry->used = true;
+		public = entry->kind == SETTING_SCALAR ? port_number(entry->values[0]) : 0;
+		if (!public || !port_number(local))
+			problems_add(problems, entry->place,
+				     "public_ports: invalid entry '%s'; expected LOCAL: PUBLIC, "
+				     "such as 29500: 41022",
+				     local);
+		host->public_ports = host->public_ports ? host->public_ports : json_object_new();
+		json_add_count(host->public_ports, local, public);
+		buf_addf(&ports, "%s%s", ports.length ? "," : "", local);
+	}
+	host->ports = ports.data;
+	if (host->ports && json_size(host->public_ports) < host->slots)
+		problems_add(problems, first->place,
+			     "public_ports: each of the %zu slots needs a port", host->slots);
 }
 
 static bool is_address(const char *text)
@@ -245,7 +283,8 @@ static void take_other(struct setting *entry, struct problems *problems)
 
 	for (size_t i = 0; i < ARRAY_SIZE(other_keys) && !known; i++)
 		known = strcmp(entry->key, other_keys[i]) == 0 && strcmp(entry->key, "env") != 0 &&
-			strcmp(entry->key, "ssh") != 0 && strcmp(entry->key, "owner") != 0;
+			strcmp(entry->key, "ssh") != 0 && strcmp(entry->key, "owner") != 0 &&
+			strcmp(entry->key, "public_ports") != 0;
 	if (!known)
 		return;
 	entry->used = true;
@@ -263,6 +302,8 @@ static void read_options(struct host_options *options, struct host *host, struct
 	struct location nowhere = { .file = "hosts" };
 
 	opt_read(host_table, given, "", options, &known, problems);
+	host->slots = options->slots;
+	take_ports(given, host, problems);
 	for (size_t i = 0; i < ARRAY_SIZE(other_keys); i++)
 		settings_add(&known, other_keys[i], SETTING_SECTION, nowhere);
 	for (size_t i = 0; i < given->count; i++)
@@ -365,7 +406,6 @@ void hosts_options_read(struct host *host, struct settings *given, struct proble
 		hosts_options_report(problems, given, "data_addr", "is not an IP address",
 				     options.data_addr);
 	host->local = options.local;
-	host->slots = options.slots;
 	host->one_slot = !settings_find(given, "slots");
 	host->network = take_text(&options.network);
 	host->data_addr = take_text(&options.data_addr);

@@ -339,9 +339,10 @@ static void read_nat(struct reading *r, const struct setting *entry)
 	const char *text = entry->kind == SETTING_SCALAR ? entry->values[0] : "";
 
 	r->out->has_extra[TOPOLOGY_NAT] = true;
-	if (strcmp(text, "forward") != 0 && strcmp(text, "outbound") != 0)
+	if (strcmp(text, "forward") != 0 && strcmp(text, "outbound") != 0 &&
+	    strcmp(text, "mapped") != 0)
 		problems_add(&r->problems, entry->value_location,
-			     "invalid nat '%s'; use 'forward' or 'outbound'", text);
+			     "invalid nat '%s'; use 'forward', 'outbound' or 'mapped'", text);
 }
 
 /* Checks and notes the keys that only the lab applies, at the top level and in overrides. */

@@ -42,6 +42,7 @@ int watch_take_hello(struct watch *w, struct channel *channel, const struct cont
 		return -1;
 	w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
 	plan.patience_s = channel->host->patience_s;
+	plan.ports = channel->host->ports;
 	if (channel_check_program(channel, plan.cache_dir, err) < 0) {
 		memory_wipe(plan.key, sizeof(plan.key));
 		return -1;
@@ -99,6 +100,7 @@ int watch_take_listening(struct watch *w, struct channel *channel, struct watch_
 		return -1;
 	free(state->address.host);
 	state->address.host = xstrdup(channel->host->name);
+	state->address.public_port = host_public(channel->host, "", state->address.port).port;
 	state->listening = true;
 	log_debug("rank %u on '%s', pid %u, listens on %s port %u", frame->rank,
 		  state->address.host, channel->hello.pid, state->address.address,

@@ -38,6 +38,7 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, host_ranks),
 	FIELD(control_plan, network),
 	FIELD(control_plan, data_addr),
+	FIELD(control_plan, ports),
 	FIELD(control_plan, dialled),
 	FIELD(control_plan, towards),
 	FIELD(control_plan, relayed),
@@ -70,11 +71,9 @@ static const struct field plan_fields[] = {
 };
 
 static const struct field address_fields[] = {
-	FIELD(control_address, host),
-	FIELD(control_address, address),
-	FIELD(control_address, port),
-	FIELD(control_address, public_address),
-	{ 0 },
+	FIELD(control_address, host),	     FIELD(control_address, address),
+	FIELD(control_address, port),	     FIELD(control_address, public_address),
+	FIELD(control_address, public_port), { 0 },
 };
 
 static const struct field ready_fields[] = {

@@ -138,7 +138,8 @@ struct control_plan {
 	uint32_t host_first, host_ranks;	 /* ranks on this host, across all workers */
 	unsigned char key[CONTROL_KEY_BYTES];
 	char *network, *data_addr; /* "" if not given */
-	char *dialled, *towards;   /* as in struct address_hints */
+	char *ports; /* host.ports, to listen on instead of transport.port; "" if not given */
+	char *dialled, *towards; /* as in struct address_hints */
 	char *relayed;	 /* per rank: '1' if its host needed a relay to this host, else '0' */
 	char *cache_dir; /* data files are CACHE/data/DIGEST; "" on this machine */
 	char *work;  /* ID of the working directory, CACHE/work/ID; on this machine, job.snapshot */
@@ -166,6 +167,7 @@ struct control_address {
 	char *host, *address; /* owned, like public_address */
 	uint16_t port;
 	char *public_address; /* as in struct net_peer; "": none */
+	uint16_t public_port; /* set by the orchestrator, like `host` */
 };
 
 struct control_ready {

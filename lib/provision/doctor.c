@@ -176,6 +176,7 @@ static void report_host(const struct checks *checks, size_t i)
 
 	json_add_text(line, "network", checked->host->network ? checked->host->network : "");
 	json_add_text(line, "data_addr", checked->host->data_addr ? checked->host->data_addr : "");
+	json_add_text(line, "ports", host_ports(checked->host, "0"));
 	json_add_text(line, "dialled", addresses_dialled(checks->sessions, i));
 	json_add_text(line, "towards", addresses_towards(checks->sessions, i));
 	json_add_bool(line, "loopback_allowed", checks->count == 1);
@@ -198,13 +199,15 @@ static void ask_paths(const struct checks *checks, size_t i, size_t first, size_
 
 	for (size_t step = first; step < end; step++) {
 		const struct checked *to = &checks->hosts[(i + step) % checks->count];
+		uint16_t port = (uint16_t)json_get_count(to->facts, "port", 0);
 		const char *addresses[2];
 
 		for (size_t k = 0; k < addresses_of(to, addresses); k++) {
 			struct json *target = json_object_new();
 
 			json_add_text(target, "address", addresses[k]);
-			json_add_count(target, "port", json_get_count(to->facts, "port", 0));
+			json_add_count(target, "port",
+				       k ? host_public(to->host, "", port).port : port);
 			json_add_text(target, "token", json_get_text(to->facts, "token"));
 			json_add(targets, NULL, target);
 		}
@@ -311,7 +314,8 @@ static bool is_other_machine(const struct checked *a, const struct checked *b)
 static void judge_address(struct checks *checks, size_t i)
 {
 	const struct checked *checked = &checks->hosts[i];
-	const char *address = outer_address(checked);
+	/* Containers on one machine share its address, and differ in their ports. */
+	const char *address = checked->host->ports ? NULL : outer_address(checked);
 
 	for (size_t k = 0; address && k < i; k++) {
 		const char *other = outer_address(&checks->hosts[k]);

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/system/clock.h"
 
 #ifndef TCP_RTO_MAX_MS /* since Linux 6.15 */
@@ -99,6 +100,31 @@ int sock_listen(int *out, const char *address, uint16_t *port, struct error *err
 	*port = port_of(&end.at);
 	*out = fd;
 	return 0;
+}
+
+const char *sock_ports(const char *ports, unsigned *low, unsigned *high)
+{
+	const char *comma = strchr(ports, ',');
+
+	*low = 0;
+	if (sscanf(ports, "%5u-%5u", low, high) < 2)
+		*high = *low;
+	return comma ? comma + 1 : "";
+}
+
+int sock_listen_among(int *out, const char *address, const char *ports, uint16_t *port,
+		      struct error *err)
+{
+	unsigned at, high;
+
+	do {
+		for (ports = sock_ports(ports, &at, &high); at <= high; at++) {
+			*port = (uint16_t)at;
+			if (sock_listen(out, address, port, err) == 0)
+				return 0;
+		}
+	} while (*ports);
+	return -1;
 }
 
 int sock_accept(int listener)
@@ -234,6 +260,16 @@ bool sock_is_loopback(const char *address)
 	if (inet_pton(AF_INET6, address, &raw) != 1)
 		return strncmp(address, "127.", 4) == 0;
 	return IN6_IS_ADDR_LOOPBACK(&raw) || (IN6_IS_ADDR_V4MAPPED(&raw) && raw.s6_addr[12] == 127);
+}
+
+char *sock_describe(const char *address, uint16_t port, const char *public_address,
+		    uint16_t public_port)
+{
+	if (!public_address || !public_address[0])
+		return xasprintf("%s, port %u", address, port);
+	if (public_port == port)
+		return xasprintf("%s or %s, port %u", address, public_address, port);
+	return xasprintf("%s or %s, port %u or %u", address, public_address, port, public_port);
 }
 
 char *sock_peer_name(char out[SOCK_NAME], int fd)

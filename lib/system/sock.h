@@ -15,8 +15,8 @@ enum { SOCK_NAME = 64 }; /* "192.168.1.2:4000", "[fe80::1%eth0]:4000" */
 /* Remedy for an unreachable port of a worker. */
 #define SOCK_CLOSED_ADVICE                                                                      \
 	"open the port in the firewall (set a fixed port with transport: {port: ...}), or set " \
-	"`network:` to "                                                                        \
-	"a network that both hosts share"
+	"`network:` to a network that both hosts share; if NAT changes the port numbers, list " \
+	"them in `public_ports:`"
 
 /* An MTU black hole, with the size of the packets, and its remedy. */
 #define SOCK_MTU_PROBLEM \
@@ -27,6 +27,12 @@ enum { SOCK_NAME = 64 }; /* "192.168.1.2:4000", "[fe80::1%eth0]:4000" */
 
 /* *port 0 means any; it becomes the actual port. */
 int sock_listen(int *out, const char *address, uint16_t *port, struct error *err);
+/* Reads the first range of a valid list of ports, such as "40000-40100,40200". A single port is a
+ * range of one, and "0" means any. Returns the rest of the list, or "" after the last range. */
+const char *sock_ports(const char *ports, unsigned *low, unsigned *high);
+/* Listens on the first free port of such a list, and stores it in *port. */
+int sock_listen_among(int *out, const char *address, const char *ports, uint16_t *port,
+		      struct error *err);
 int sock_accept(int listener); /* a descriptor, or -1 with errno: EAGAIN if none waits */
 
 /* Starts to connect. Once the socket is writable, sock_connected returns the result. */
@@ -50,6 +56,10 @@ void sock_end(int fd);	    /* ends writing; the peer reads end of file after the
 
 bool sock_is_loopback(const char *address);
 
+/* Names both ways to a listener behind NAT, as "10.0.0.2 or 192.0.2.7, port 4000 or 41022". The
+ * public address may be NULL or "". Caller frees. */
+char *sock_describe(const char *address, uint16_t port, const char *public_address,
+		    uint16_t public_port);
 /* "ADDRESS:PORT", or "?" where there is none. Returns `out`. */
 char *sock_peer_name(char out[SOCK_NAME], int fd);
 

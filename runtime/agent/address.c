@@ -283,10 +283,3 @@ char *address_interface(const char *address)
 	freeifaddrs(all);
 	return name;
 }
-
-void address_ports(const char *range, unsigned *low, unsigned *high)
-{
-	*low = 0;
-	if (sscanf(range, "%5u-%5u", low, high) < 2)
-		*high = *low;
-}

@@ -31,7 +31,5 @@ char *address_reached_by(void);
 
 /* Returns the name of the interface that has this address, or NULL; caller frees. */
 char *address_interface(const char *address);
-/* Parses a valid transport.port, such as "40000-40100". A single port is a range of one. */
-void address_ports(const char *range, unsigned *low, unsigned *high);
 
 #endif

@@ -258,15 +258,18 @@ static void dial(struct cache_peers *peers, const struct json *peer, bool serves
 {
 	const struct json *addresses = json_get(peer, "addresses");
 
-	for (size_t i = 0; i < json_size(addresses); i++)
+	for (size_t i = 0; i < json_size(addresses); i++) {
+		const struct json *at = json_at(addresses, i);
+
 		connection_start(
 			(struct connection){ .peers = peers,
 					     .fd = -1,
-					     .address = xstrdup(json_text(json_at(addresses, i))),
-					     .port = (uint16_t)json_get_count(peer, "port", 0),
+					     .address = xstrdup(json_get_text(at, "address")),
+					     .port = (uint16_t)json_get_count(at, "port", 0),
 					     .to = json_get_count(peer, "id", 0),
 					     .round = peers->begun,
 					     .serves = serves });
+	}
 }
 
 static void *accept_main(void *arg)
@@ -296,14 +299,11 @@ static void try_to_listen(struct cache_peers *peers, const struct json *request,
 				       .reached_by = reached };
 	struct error ignored;
 	char *address = address_pick(&hints, &ignored);
-	unsigned low, high;
 	uint16_t port = 0;
 
-	address_ports(json_get_text(request, "ports"), &low, &high);
-	for (unsigned at = low; address && at <= high && peers->listener < 0; at++) {
-		port = (uint16_t)at;
-		sock_listen(&peers->listener, address, &port, &ignored);
-	}
+	if (address)
+		sock_listen_among(&peers->listener, address, json_get_text(request, "ports"), &port,
+				  &ignored);
 	if (peers->listener >= 0 && pthread_create(&peers->acceptor, NULL, accept_main, peers) != 0)
 		file_close(&peers->listener);
 	if (peers->listener >= 0) {

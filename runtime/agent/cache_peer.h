@@ -24,7 +24,8 @@ struct cache_peers *cache_peers_new(const struct cache_store *store, const struc
 				    struct json *reply, struct error *err);
 void cache_peers_close_port(struct cache_peers *peers);
 
-/* Begins a round, and dials the `children`, a list of {id, addresses, port}, in the background. */
+/* Begins a round, and dials the `children` in the background. Each has an `id` and `addresses`, a
+ * list of {address, port}. */
 void cache_peers_begin(struct cache_peers *peers, uint64_t round, const struct json *children);
 /* Ends the round: this host stops receiving, and disconnects children that are still waiting. */
 void cache_peers_end(struct cache_peers *peers);

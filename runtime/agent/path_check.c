@@ -64,7 +64,7 @@ static void *path_serve(void *arg)
 	return NULL;
 }
 
-int path_check_listen(const char *address, struct json *facts, struct error *err)
+int path_check_listen(const char *address, const char *ports, struct json *facts, struct error *err)
 {
 	struct path_server *server;
 	uint16_t port = 0;
@@ -73,7 +73,7 @@ int path_check_listen(const char *address, struct json *facts, struct error *err
 	int listener;
 
 	if (random_bytes(&token, sizeof(token), err) < 0 ||
-	    sock_listen(&listener, address, &port, err) < 0)
+	    sock_listen_among(&listener, address, ports, &port, err) < 0)
 		return -1;
 	server = xcalloc(1, sizeof(*server));
 	server->listener = listener;

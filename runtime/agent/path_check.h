@@ -6,8 +6,10 @@
 struct error;
 struct json;
 
-/* Listens on `address` until the process ends. Adds `address`, `port` and `token` to `facts`. */
-int path_check_listen(const char *address, struct json *facts, struct error *err);
+/* Listens on one of the `ports` of `address` until the process ends. Adds `address`, `port` and
+ * `token` to `facts`. */
+int path_check_listen(const char *address, const char *ports, struct json *facts,
+		      struct error *err);
 
 /*
  * Dials all `targets` at once, objects with the three members above; blocks for up to 10 s. Returns

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "runtime/transport/engine.h"
@@ -224,7 +225,7 @@ static struct handshake *start_attempt(struct route *route, int index, double no
 	const struct net_peer *peer = route->peer;
 	uint16_t port = route->relayed ? *relay_port(route, index) : peer->port;
 	double silence_s = route->env->net->silence_s;
-	const char *address;
+	const char *address = route->relayed ? "127.0.0.1" : peer->address;
 	struct hello mine;
 
 	c->next_dial = now + redial_s;
@@ -233,7 +234,10 @@ static struct handshake *start_attempt(struct route *route, int index, double no
 	if (!c->established && !is_searching(route) && silence_s > 0)
 		c->give_up = fmin(c->give_up, now + fmax(silence_s, 2 * relay_retry_s));
 	mine = hello_for(route, index);
-	address = route->relayed ? "127.0.0.1" : mine.public ? peer->public_address : peer->address;
+	if (mine.public && !route->relayed) {
+		address = peer->public_address;
+		port = peer->public_port;
+	}
 	c->dialling = handshake_dial(address, port, route->rank, route->env->setup, &mine,
 				     &route->problem);
 	if (c->dialling)
@@ -267,13 +271,14 @@ static int describe_mtu(const struct route *route, struct error *err)
 static int describe_unreachable(const struct route *route, struct error *err)
 {
 	const struct net_peer *peer = route->peer;
+	SCOPED_FREE char *where =
+		sock_describe(peer->address, peer->port, peer->public_address, peer->public_port);
 
 	if (route->lost_mtu)
 		return describe_mtu(route, err);
-	return error_set(err, "cannot reach '%s' at %s%s%s, port %u%s: %s; %s" SOCK_CLOSED_ADVICE,
-			 peer->host, peer->address, peer->public_address ? " or " : "",
-			 peer->public_address ? peer->public_address : "", peer->port,
-			 route->relayed ? " (directly or over SSH)" : "", route->problem.text,
+	return error_set(err, "cannot reach '%s' at %s%s: %s; %s" SOCK_CLOSED_ADVICE, peer->host,
+			 where, route->relayed ? " (directly or over SSH)" : "",
+			 route->problem.text,
 			 route->two_way && !route->connections[0].established
 				 ? "the reverse direction also fails; "
 				 : "");

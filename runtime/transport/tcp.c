@@ -148,11 +148,11 @@ static int start_progress(struct tcp *self, struct error *err)
 	return 0;
 }
 
-static int tcp_listen(const void *params, const char *address, uint16_t *port, int *listener,
-		      struct error *err)
+static int tcp_listen(const void *params, const char *address, const char *ports, uint16_t *port,
+		      int *listener, struct error *err)
 {
 	(void)params;
-	return sock_listen(listener, address, port, err);
+	return sock_listen_among(listener, address, ports, port, err);
 }
 
 static void tcp_post_send(void *state, struct net_request *request)

@@ -35,7 +35,7 @@ struct net_peer {
 	const char *host;	    /* name for messages: "node3" */
 	const char *address;	    /* listening IP address; "" if the transport has none */
 	const char *public_address; /* address that NAT may forward to `address`; NULL: none */
-	uint16_t port;
+	uint16_t port, public_port; /* at `address`, and at `public_address` */
 	bool was_relayed; /* its host needed the relay before: direct attempts end sooner */
 };
 
@@ -127,9 +127,9 @@ struct transport {
 	bool threads;	   /* ranks are threads of one process, and share a hub */
 
 	/* Optional: opens the listening socket of a rank before its peers are known. `address` is
-	 * numeric; *port is 0 or the wanted port, and becomes the actual one. Does not block. */
-	int (*listen)(const void *params, const char *address, uint16_t *port, int *listener,
-		      struct error *err);
+	 * numeric; `ports` and *port are as for sock_listen_among. Does not block. */
+	int (*listen)(const void *params, const char *address, const char *ports, uint16_t *port,
+		      int *listener, struct error *err);
 	/* Connects to all peers, authenticates; blocks up to env->timeout_s. */
 	int (*open)(void *state, const void *params, const struct net_env *env,
 		    net_handler *deliver, void *arg, struct error *err);

@@ -75,7 +75,7 @@ int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct 
 
 	if (rank->rank != 0)
 		return 0;
-	address_ports(range, &low, &high);
+	sock_ports(range, &low, &high);
 	if (low == 0) {
 		low = FIRST_PORT;
 		high = LAST_PORT;

@@ -18,26 +18,21 @@
 #include "runtime/worker/launch.h"
 #include "runtime/worker/rank.h"
 
-/* Listens on the first free port of the recipe's range. */
-static int listen_in_range(const struct job *job, const char *address, uint16_t *port,
-			   int *listener, struct error *err)
+/* Listens on the first free port of the host's list, or else of the recipe's range. */
+static int listen_in_range(const struct control_plan *plan, const struct job *job,
+			   struct control_address *at, int *listener, struct error *err)
 {
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
-	unsigned low, high;
+	const char *ports = plan->ports[0] ? plan->ports : job->params.port;
 	struct error why;
 
-	address_ports(job->params.port, &low, &high);
-	for (unsigned at = low; at <= high; at++) {
-		*port = (uint16_t)at;
-		if (transport->listen(job->transport.params, address, port, listener, err) == 0)
-			return 0;
-	}
-	why = *err;
-	return high ? error_set(
-			      err,
-			      "%s; the transport.port range must include a free port for each rank",
-			      why.text)
-		    : -1;
+	if (transport->listen(job->transport.params, at->address, ports, &at->port, listener,
+			      &why) == 0)
+		return 0;
+	if (strcmp(ports, "0") == 0)
+		return error_set(err, "%s", why.text);
+	return error_set(err, "%s; %s must include a free port for each rank", why.text,
+			 plan->ports[0] ? "`public_ports:`" : "the transport.port range");
 }
 
 /* Launched programs listen on all addresses, and connect to the one reported without any relay. */
@@ -85,7 +80,7 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 		if (job_launches(job))
 			status = launch_reserve(&ranks[i], job->params.port, &at.port, err);
 		else if (transport->listen)
-			status = listen_in_range(job, address, &at.port, &ranks[i].listener, err);
+			status = listen_in_range(plan, job, &at, &ranks[i].listener, err);
 		if (status < 0)
 			return -1;
 		control_put_address(&frame, ranks[i].rank, &at);
@@ -109,6 +104,7 @@ struct net_peer *listen_peers(const struct control_plan *plan,
 									? at->public_address
 									: NULL,
 					      .port = at->port,
+					      .public_port = at->public_port,
 					      .was_relayed = i < flags && plan->relayed[i] == '1' };
 	}
 	return peers;

@@ -72,6 +72,20 @@ teardown() {
 	done
 }
 
+@test "containers whose ports have other public numbers train, probe and share uploads directly" {
+	sed -n '/^hosts:/p; /^  h7:/,$p' hosts.yaml >rented.yaml
+	head -c 3000000 /dev/urandom >input
+	run -0 user run --hosts rented.yaml --run-dir upload --set inputs=input --set transport.relay=no -- true
+	assert_output --regexp '2.9 MiB received from h[78]'
+	train rented.yaml --set transport.streams=2
+	assert_direct '10\.77\.0\.[78]'
+	run -0 user probe --hosts rented.yaml
+	refute_output --partial relay
+	run -0 user hosts check --hosts rented.yaml
+	assert_line --regexp "^ok +h7: reaches 'h8' at 10\.77\.0\.8 "
+	assert_line --regexp "^ok +h8: reaches 'h7' at 10\.77\.0\.7 "
+}
+
 @test "with a fixed port, a dial that reaches the wrong rank or oneself does no harm" {
 	echo 'hosts: {h3: {}, h1: {slots: 2}, h2: {}}' >fixed.yaml
 	train fixed.yaml --set transport.port=29500-29501 --set transport.encrypt=no --set transport.streams=3

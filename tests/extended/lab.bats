@@ -359,7 +359,7 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	expect 'hosts: 2\ndelay: soon' "'soon' is not a time such as 0.2ms or 2s"
 	expect 'hosts: 2\nloss: 0.1' "'0.1' is not a percentage below 100, such as 0.1%"
 	expect 'hosts: 2\ndelay: 1ms\njitter: 2ms' "the jitter of 'h1' exceeds its delay"
-	expect 'hosts: 2\noverrides: {h1: {nat: maybe}}' "overrides: h1: nat is 'forward' or 'outbound', not 'maybe'"
+	expect 'hosts: 2\noverrides: {h1: {nat: maybe}}' "overrides: h1: nat is 'forward', 'outbound' or 'mapped', not 'maybe'"
 	expect 'hosts: 2\nchanges: [{at: 1s, link: h1}]' 'changes: a change is {at: TIME, link: NAME, rate: RATE}'
 	expect 'hosts: 1\nchanges: [{at: 1s, link: h2, rate: none}]' "no link 'h2'; links are ctl, h1, with .up or .down for one direction"
 	expect 'hosts: [Big_Box]' "'Big_Box' is not a name (a-z, 0-9 and -, at most 10 characters)"

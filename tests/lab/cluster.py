@@ -71,9 +71,10 @@ SSHD_USER = "sshd:*:65533:65534::/run/sshd:/usr/sbin/nologin\n"  # for privilege
 # NAT within the host: its public address is on no interface, and all such hosts have the same private one.
 PRIVATE = "192.168.1.10"
 NAT_RULES = """table ip lab {{
-chain inbound {{ type nat hook prerouting priority -100; ip daddr {public} {ports} dnat to {private}; }}
+chain inbound {{ type nat hook prerouting priority -100; {inbound} }}
 chain outbound {{ type nat hook postrouting priority 100; oif eth0 snat to {public}; }}
 }}"""
+MAPPED_PORTS = range(29500, 29504)  # the ports that `nat: mapped` forwards under other numbers
 
 
 def call(*argv, text=None):
@@ -217,6 +218,19 @@ class Cluster:
         call("ip", "netns", "exec", self.netns(host), "sh", "-c",
              f"ip link set eth0 {limit} && {{ echo 31 >/proc/sys/net/ipv4/tcp_tso_rtt_log || true; }}")
 
+    def public_ports(self, host: str) -> dict[int, int]:
+        """As a provider of containers assigns them: in no useful order, and different on each host."""
+        if self.topology.nat.get(host) != "mapped":
+            return {}
+        return {port: 40000 + 10 * self.number(host) - 2 * i for i, port in enumerate(MAPPED_PORTS)}
+
+    def inbound_rules(self, host: str) -> str:
+        to_host = f"ip daddr {self.address(host)}"
+        if self.topology.nat[host] == "forward":
+            return f"{to_host} dnat to {PRIVATE};"
+        return " ".join(f"{to_host} tcp dport {public} dnat to {PRIVATE}:{port};"
+                        for port, public in {22: 22, **self.public_ports(host)}.items())
+
     def make_nic(self, host):
         network, nat = self.topology.network, self.topology.nat
         address = f"{PRIVATE}/24" if host in nat else f"{self.address(host)}/{network.prefixlen}"
@@ -227,7 +241,7 @@ class Cluster:
         if host in nat:
             commands += [f"route add {network} dev eth0"]
             call("ip", "netns", "exec", self.netns(host), "nft", "-f", "-", text=NAT_RULES.format(
-                public=self.address(host), private=PRIVATE, ports="tcp dport 22" if nat[host] == "outbound" else ""))
+                public=self.address(host), inbound=self.inbound_rules(host)))
         if os.environ.get("LAB_CONGESTION"):
             commands += [f"route replace {network} dev eth0 congctl lock {os.environ['LAB_CONGESTION']}"]
         call("ip", "-n", self.netns(host), "-batch", "-", text="\n".join(commands))
@@ -315,6 +329,8 @@ class Cluster:
                "hosts": {host: {"address": str(self.address(host)), **slots[host]} for host in topology.hosts}}
         if topology.nat:
             del doc["network"]
+        for host in filter(self.public_ports, topology.hosts):
+            doc["hosts"][host]["public_ports"] = self.public_ports(host)
         (self.dir / "ctl").write_text(self.netns("ctl") + "\n")
         # Written last: it says that the lab is ready.
         (self.dir / "hosts.yaml").write_text(yaml.safe_dump(doc, sort_keys=False, default_flow_style=None))

@@ -72,7 +72,7 @@ class Topology:
         self.changes = []  # (seconds, host or rack, directions, rate), in order of time
         self.repeat = None  # seconds after which the changes begin again
         self.impairments = {}  # host, ctl or rack: that of its link
-        self.nat = {}  # host: "forward" or "outbound"
+        self.nat = {}  # host: "forward", "outbound" or "mapped"
         try:
             self.read(yaml.safe_load(path.read_text()))
         except OSError as error:
@@ -183,8 +183,8 @@ class Topology:
         check_mapping(changes, [*(["uplink"] if name in self.racks else host_keys), *IMPAIRMENTS])
         self.impair(name, changes)
         if "nat" in changes:
-            if changes["nat"] not in ("forward", "outbound"):
-                raise LabError(f"nat is 'forward' or 'outbound', not '{changes['nat']}'")
+            if changes["nat"] not in ("forward", "outbound", "mapped"):
+                raise LabError(f"nat is 'forward', 'outbound' or 'mapped', not '{changes['nat']}'")
             self.nat[name] = changes["nat"]
         for key in changes.keys() & {"nic", "uplink"}:
             self.set_rate(name, changes[key])

@@ -144,7 +144,7 @@ static inline void cluster_prepare(struct cluster *c)
 		c->peers[r] = (struct net_peer){ .host = c->hosts[r],
 						 .address = transport->listen ? address : "" };
 		if (transport->listen)
-			cluster_must(transport->listen(c->part.params, c->peers[r].address,
+			cluster_must(transport->listen(c->part.params, c->peers[r].address, "0",
 						       &c->peers[r].port, &listener, &err),
 				     &err);
 		c->env[r] = (struct net_env){ .rank = r,

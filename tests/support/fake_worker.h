@@ -147,7 +147,7 @@ static inline void worker_message(struct buf *frames, enum control_type type, un
 				  uint64_t step, uint32_t pid)
 {
 	static char empty[] = "", here[] = "127.0.0.1", why[] = "failed on purpose";
-	const struct control_address address = { empty, here, 1, empty };
+	const struct control_address address = { empty, here, 1, empty, 1 };
 	const struct control_step done = {
 		.step = step, .loss_sum = 1, .count = 1, .step_s = 1, .drift = drift_none()
 	};

@@ -172,14 +172,15 @@ static struct error relay_reason(const struct relay_request *request)
 {
 	const char *from = request->from->host->name, *to = request->to->host->name;
 	const struct control_address *at = request->address;
+	SCOPED_FREE char *where =
+		sock_describe(at->address, at->port, at->public_address, at->public_port);
 	struct error why;
 
 	if (request->lost_mtu)
 		error_set(&why, "between '%s' and '%s', " SOCK_MTU_PROBLEM, from, to,
 			  request->lost_mtu);
 	else
-		error_set(&why, "'%s' cannot reach '%s' at %s%s%s, port %u", from, to, at->address,
-			  at->public_address[0] ? " or " : "", at->public_address, at->port);
+		error_set(&why, "'%s' cannot reach '%s' at %s", from, to, where);
 	return why;
 }
 

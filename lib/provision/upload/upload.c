@@ -56,7 +56,7 @@ const struct links *upload_links(const struct upload *upload)
 
 const char *upload_ports(const struct upload *upload, size_t host)
 {
-	const char *ports = upload->files->ports ? upload->files->ports : "0";
+	const char *ports = host_ports(upload->sessions[host].host, upload->files->ports);
 
 	/* Workers of the run may need a fixed port at any time. */
 	return upload->joins && host > 0 && strcmp(ports, "0") != 0 ? "" : ports;
@@ -175,7 +175,7 @@ static int close_agent(void *arg, size_t host, struct error *err)
 	struct rounds *rounds = arg;
 
 	(void)err;
-	upload_agent_free_port(&rounds->targets[host].agent, upload_ports(rounds->upload, host));
+	upload_agent_free_port(&rounds->targets[host].agent);
 	upload_agent_release(&rounds->targets[host].agent);
 	return 0;
 }

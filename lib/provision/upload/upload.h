@@ -31,7 +31,7 @@ void upload_data(struct upload *upload);
 
 /* The measured links between the hosts, or NULL. */
 const struct links *upload_links(const struct upload *upload);
-/* The ports on which a host's agent may listen: "0" for any, a range, or "" for none. */
+/* The ports on which a host's agent may listen: a list for sock_ports, or "" for none. */
 const char *upload_ports(const struct upload *upload, size_t host);
 /* Logs progress, once a second and at the end. `from` is a host, or NULL for this machine. */
 void upload_show(struct upload *upload, size_t host, const char *from, uint64_t done,

@@ -127,32 +127,33 @@ int upload_agent_await(struct upload_agent *agent, upload_beat *beat, void *arg,
 }
 
 /* Addresses end up in scripts for other hosts, so only numeric ones pass. */
-static void add_address(struct json *addresses, const char *address)
+static void add_address(struct json *addresses, struct host_endpoint at)
 {
-	for (size_t i = 0; address && i < json_size(addresses); i++)
-		if (strcmp(json_text(json_at(addresses, i)), address) == 0)
-			return;
-	if (address && address[0] && !address[strspn(address, "0123456789abcdefABCDEF.:")] &&
-	    !sock_is_loopback(address))
-		json_add_text(addresses, NULL, address);
+	const char *address = at.address;
+	struct json *entry;
+
+	if (!at.port || !address[0] || address[strspn(address, "0123456789abcdefABCDEF.:")] ||
+	    sock_is_loopback(address))
+		return;
+	entry = json_object_new();
+	json_add_text(entry, "address", address);
+	json_add_count(entry, "port", at.port);
+	json_add(addresses, NULL, entry);
 }
 
-/* Behind NAT, `data_addr` or the address that SSH dialled differs from the one that the host
- * listens on. */
 static struct json *peer_new(const struct upload_agent *agent, uint64_t id)
 {
 	struct json *peer = json_object_new(), *addresses = json_array_new();
-	uint64_t port = json_get_count(agent->reply, "port", 0);
-	const char *data_addr = agent->session->host->data_addr;
 	SCOPED_FREE char *dialled = ssh_server_address(agent->session->ssh);
+	struct host_endpoint own = { json_get_text(agent->reply, "address"),
+				     (uint16_t)json_get_count(agent->reply, "port", 0) };
+	struct host_endpoint public = host_public(agent->session->host, dialled, own.port);
 
-	if (port) {
-		add_address(addresses, json_get_text(agent->reply, "address"));
-		add_address(addresses, data_addr ? data_addr : dialled);
-	}
+	add_address(addresses, own);
+	if (own.address && strcmp(own.address, public.address) != 0)
+		add_address(addresses, public);
 	json_add_count(peer, "id", id);
 	json_add(peer, "addresses", addresses);
-	json_add_count(peer, "port", port);
 	return peer;
 }
 
@@ -160,6 +161,7 @@ int upload_agent_open(struct upload_agent *agent, struct json *request, struct e
 {
 	const struct host *host = agent->session->host;
 	uint64_t id = json_get_count(request, "id", 0);
+	bool is_fixed = strcmp(json_get_text(request, "ports"), "0") != 0;
 
 	agent->link.child.stop = agent->stop;
 	if (agent_start(&agent->link, agent->session, "cache", err) < 0) {
@@ -174,15 +176,16 @@ int upload_agent_open(struct upload_agent *agent, struct json *request, struct e
 	if (upload_agent_await(agent, NULL, NULL, err) < 0)
 		return error_prefix(err, "%s", host->name);
 	agent->peer = peer_new(agent, id);
+	agent->holds_port = is_fixed && json_get(agent->reply, "port");
 	return 0;
 }
 
-void upload_agent_free_port(struct upload_agent *agent, const char *ports)
+void upload_agent_free_port(struct upload_agent *agent)
 {
 	struct json *request;
 	struct error ignored;
 
-	if (strcmp(ports, "0") == 0 || !json_get_count(agent->peer, "port", 0))
+	if (!agent->holds_port)
 		return;
 	request = json_object_new();
 	json_add_text(request, "do", "close");

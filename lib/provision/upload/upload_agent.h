@@ -3,6 +3,7 @@
 #ifndef DSTRAIN_LIB_PROVISION_UPLOAD_UPLOAD_AGENT_H
 #define DSTRAIN_LIB_PROVISION_UPLOAD_UPLOAD_AGENT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/protocol/block.h"
@@ -20,7 +21,8 @@ struct upload_agent {
 	struct agent link;
 	struct block_reader reader;
 	struct json *reply; /* most recent reply */
-	struct json *peer;  /* {id, addresses, port}, for other hosts to connect to */
+	struct json *peer;  /* {id, addresses}, for other hosts to connect to */
+	bool holds_port;    /* it listens on a port that workers will need */
 };
 
 /* Called for each heartbeat; -1 ends the wait for a reply. */
@@ -36,8 +38,8 @@ void upload_agent_send(struct upload_agent *agent, struct json *request);
 /* Waits for the reply. Fails only if the agent has become unusable, not for other errors in the
  * reply. `beat` may be NULL. */
 int upload_agent_await(struct upload_agent *agent, upload_beat *beat, void *arg, struct error *err);
-/* If the agent listens on one of the `ports` that workers will need, waits until that is free. */
-void upload_agent_free_port(struct upload_agent *agent, const char *ports);
+/* If the agent listens on a port that workers will need, waits until that is free. */
+void upload_agent_free_port(struct upload_agent *agent);
 void upload_agent_release(struct upload_agent *agent); /* stops the agent */
 
 /* Writes to the input of a remote process. Fails if that stalls, or once *stop is not 0. */

@@ -108,11 +108,11 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 	buf_addf(&script, "p='%s' b=%llu d=%s k=%s n=%zu peers='", session->binary,
 		 (unsigned long long)sharing->program->bytes, sharing->digest, sharing->key, host);
 	for (size_t i = 0; i < json_size(addresses); i++) {
-		const char *address = json_text(json_at(addresses, i));
+		const char *address = json_get_text(json_at(addresses, i), "address");
 		bool six = strchr(address, ':');
 
 		buf_addf(&script, "%s%s%s:%llu ", six ? "[" : "", address, six ? "]" : "",
-			 json_get_count(sharing->seed.peer, "port", 0));
+			 json_get_count(json_at(addresses, i), "port", 0));
 	}
 	buf_addf(&script, "'\n%s", fetch_script);
 	command.input = script.data;
@@ -232,7 +232,7 @@ void upload_program(struct upload *upload)
 			continue;
 		open_seed(&sharing);
 		fanout_all(upload->count, upload->width, provide, &sharing, NULL, &ignored);
-		upload_agent_free_port(&sharing.seed, upload_ports(upload, 0));
+		upload_agent_free_port(&sharing.seed);
 		upload_agent_release(&sharing.seed);
 	}
 }

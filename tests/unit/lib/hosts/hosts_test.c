@@ -479,6 +479,35 @@ static void expect_ssh_settings(const struct host *host)
 	assert_string_equal(host->public_key_algorithms, "c");
 }
 
+static void public_ports_map_the_ports_that_a_host_listens_on(void **state)
+{
+	struct buf printed = { 0 };
+	const struct host *host;
+	struct outcome o;
+
+	(void)state;
+	load_text(&o, "ports.txt", "a slots=2 public_ports.4000=81 public_ports.5000=80\nb\n");
+	hosts_print(&o.hosts, &printed);
+	outcome_release(&o);
+	load_text(&o, "ports.yaml", buf_text(&printed));
+	host = must(&o, 2);
+	assert_string_equal(host_ports(&host[0], "1-2"), "4000,5000");
+	assert_string_equal(host_ports(&host[1], "1-2"), "1-2");
+	assert_int_equal(host_public(&host[0], "", 5000).port, 80);
+	assert_int_equal(host_public(&host[0], "", 5001).port, 0);
+	assert_int_equal(host_public(&host[1], "", 5001).port, 5001);
+	outcome_release(&o);
+	buf_release(&printed);
+	expect("hosts: {a: {public_ports: {1: 65536, x: 2}, slots: 3}}",
+	       "bad.yaml:1:28: public_ports: invalid entry '1'; expected LOCAL: PUBLIC, such as "
+	       "29500: 41022\n"
+	       "bad.yaml:1:38: public_ports: invalid entry 'x'; expected LOCAL: PUBLIC, such as "
+	       "29500: 41022\n"
+	       "bad.yaml:1:13: public_ports: each of the 3 slots needs a port\n");
+	expect("hosts: {a: {public_ports: 80}}",
+	       "bad.yaml:1:27: 'public_ports' must be a mapping of keys, not a value\n");
+}
+
 static void printing_loads_back_to_the_same(void **state)
 {
 	struct outcome first, second;
@@ -585,6 +614,7 @@ int main(void)
 		cmocka_unit_test(control_characters_are_refused),
 		cmocka_unit_test(ssh_config_is_below_the_file_and_above_the_defaults),
 		cmocka_unit_test(a_jump_target_is_a_single_host),
+		cmocka_unit_test(public_ports_map_the_ports_that_a_host_listens_on),
 		cmocka_unit_test(printing_loads_back_to_the_same),
 		IN_SECONDS(as_many_hosts_as_can_be_numbered_are_read_in_seconds_and_no_more)
 	};

@@ -194,7 +194,7 @@ static void every_mistake_of_a_topology_has_its_place(void **state)
 	expect("hosts: 2\noverrides: {h1: {loss: 100%}}\n",
 	       "links:2:24: invalid loss '100%'; use a percentage below 100, such as 0.1%\n");
 	expect("hosts: 2\noverrides: {h1: {nat: yes}}\n",
-	       "links:2:23: invalid nat 'yes'; use 'forward' or 'outbound'\n");
+	       "links:2:23: invalid nat 'yes'; use 'forward', 'outbound' or 'mapped'\n");
 	expect("hosts: 2\ndelay: soon\n", "links:2:8: 'soon' is not a duration such as 2s or 5m\n");
 	expect("hosts: 5000\n", "links:1:8: more than 4096 hosts\n");
 	expect("hosts: h[1-99999999999]\n", "links:1:8: more than 4096 hosts\n");

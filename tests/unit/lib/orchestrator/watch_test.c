@@ -72,7 +72,7 @@ static void kernels_are_compared_in_whatever_order_hosts_report(void **state)
 
 static void listen_as(struct watch *w, struct channel *channel, unsigned rank)
 {
-	const struct control_address address = { empty, empty, 1, empty };
+	const struct control_address address = { empty, empty, 1, empty, 1 };
 	struct control_frame frame;
 	struct error err;
 

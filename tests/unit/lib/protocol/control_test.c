@@ -111,7 +111,7 @@ static int get_plan(const struct control_frame *frame, struct error *err)
 
 static void put_address(struct buf *out)
 {
-	control_put_address(out, 3, &(struct control_address){ host, address, 65535, address });
+	control_put_address(out, 3, &(struct control_address){ host, address, 65535, address, 2 });
 }
 
 static int get_address(const struct control_frame *frame, struct error *err)
@@ -128,7 +128,8 @@ static int get_address(const struct control_frame *frame, struct error *err)
 
 static void put_peers(struct buf *out)
 {
-	struct control_address peers[] = { { host, address, 1, host }, { empty, empty, 0, NULL } };
+	struct control_address peers[] = { { host, address, 1, host, 2 },
+					   { empty, empty, 0, NULL, 0 } };
 
 	control_put_peers(out, peers, 2);
 }

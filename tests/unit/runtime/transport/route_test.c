@@ -58,6 +58,7 @@ static void race(const char *spec)
 	cluster_prepare(&c);
 	for (int rank = 0; rank < WORLD; rank++) {
 		c.peers[rank].public_address = c.peers[rank].address;
+		c.peers[rank].public_port = c.peers[rank].port;
 		c.env[rank].relay_service = &relay_service;
 		c.env[rank].silence_s = 60;
 	}

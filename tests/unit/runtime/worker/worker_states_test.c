@@ -154,7 +154,7 @@ static void put_plan(struct buf *frames)
 static void cause(struct worker *worker, enum event event)
 {
 	static char host[] = "h", address[] = "127.0.0.1";
-	const struct control_address nobody = { host, address, 1, NULL };
+	const struct control_address nobody = { host, address, 1, NULL, 0 };
 	struct buf frames = { 0 };
 
 	switch (event) {
