@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/protocol/control.h"
 #include "lib/system/log.h"
@@ -185,13 +186,13 @@ static int check_world(struct bench *bench, struct error *err)
 static int bench_measure(struct bench *bench, struct error *err)
 {
 	const struct bench_flags *flags = bench->flags;
-	char *collective = xstrdup(bench->kind->name);
+	SCOPED_FREE char *collective = xstrdup(bench->kind->name);
 	struct control_bench sizes = { .collective = collective,
 				       .first_bytes = flags->begin_bytes,
 				       .last_bytes = flags->end_bytes,
 				       .factor = flags->factor,
 				       .iterations = flags->iters };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct launch launched = {
 		.hosts = &bench->train.hosts,
 		.files = &bench->train.files,
@@ -210,8 +211,6 @@ static int bench_measure(struct bench *bench, struct error *err)
 		fputs(buf_text(&launched.supervise.report), stderr);
 	}
 	buf_release(&launched.supervise.report);
-	buf_release(&text);
-	free(collective);
 	return train_exit_status(end);
 }
 

@@ -67,11 +67,10 @@ static void check_add_value(struct json *to, const char *key, const char *text)
 static void add_setting(struct json *to, const char *key, const struct setting *setting)
 {
 	if (setting->kind == SETTING_LIST) {
-		struct json *list = json_array_new();
+		struct json *list = json_add_array(to, key);
 
 		for (size_t i = 0; i < setting->count; i++)
 			check_add_value(list, NULL, setting->values[i]);
-		json_add(to, key, list);
 	} else if (setting->boolean) {
 		json_add_bool(to, key, setting->truth);
 	} else if (setting->kind == SETTING_SCALAR) {
@@ -95,7 +94,7 @@ static struct json *nested(const struct settings *settings, const char *prefix)
 
 	for (size_t i = 0; i < settings->count; i++) {
 		const char *key = settings->entries[i].key;
-		char *name, *inner;
+		SCOPED_FREE char *name = NULL, *inner = NULL;
 		bool numbered;
 
 		if (strncmp(key, prefix, skip) != 0)
@@ -109,8 +108,6 @@ static struct json *nested(const struct settings *settings, const char *prefix)
 			add_setting(json, numbered ? NULL : name, &settings->entries[i]);
 		else if (numbered ? is_next(json, name) : !json_get(json, name))
 			json_add(json, numbered ? NULL : name, nested(settings, inner));
-		free(name);
-		free(inner);
 	}
 	return json;
 }
@@ -307,7 +304,7 @@ static size_t check_memory(struct train *train, const struct model *model,
 static int check_own_table(const struct check_flags *flags)
 {
 	struct job_flags changed = flags->job;
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	struct error err;
 	int status;
 
@@ -321,7 +318,6 @@ static int check_own_table(const struct check_flags *flags)
 		check_print_json(&load, NULL, 0, &(struct chats){ 0 });
 	else if (status == EXIT_DONE && !flags->common.quiet)
 		printf("%s: ok\n", flags->common.operands[0]);
-	job_load_release(&load);
 	opt_texts_release(&changed.set);
 	return status;
 }
@@ -329,19 +325,18 @@ static int check_own_table(const struct check_flags *flags)
 static int check_main(const struct flags *common)
 {
 	const struct check_flags *flags = FLAGS_AS(common, struct check_flags);
-	struct job_load load = { .allocated = true };
+	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	struct train_flags train_flags = { .common = *common, .job = flags->job, .dry_run = true };
 	struct train train = { .flags = &train_flags, .load = &load };
 	struct model *model = NULL;
 	struct chats chats = { 0 };
-	struct hosts hosts = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	size_t ranks;
 	int status;
 
 	job_load_operands(&load, common, &flags->job);
 	if (opt_texts_contain(&flags->job.set, "data.where=here") &&
 	    job_method(&load.job)->joins_tables) {
-		job_load_release(&load);
 		return check_own_table(flags);
 	}
 	ranks = check_hosts(&load, &hosts);
@@ -361,11 +356,9 @@ static int check_main(const struct flags *common)
 	else if (status == EXIT_DONE)
 		check_print_text(&train, model, ranks, hosts.count, &chats, flags);
 	train_release(&train);
-	hosts_release(&hosts);
 	json_free(chats.report);
 	buf_release(&chats.text);
 	model_free(model);
-	job_load_release(&load);
 	return status;
 }
 

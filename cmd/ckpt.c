@@ -80,7 +80,7 @@ static size_t find_single(const char *path, struct collect_found **found)
 {
 	const char *name = path_base(path);
 	unsigned long long step;
-	struct manifest about = { 0 };
+	SCOPED(manifest_release) struct manifest about = { 0 };
 	struct error ignored;
 	size_t count = 0;
 
@@ -96,18 +96,16 @@ static size_t find_single(const char *path, struct collect_found **found)
 						  .path = xstrdup(path),
 						  .unfinished = name[0] == '.' };
 	}
-	manifest_release(&about);
 	return count;
 }
 
 static int ckpt_find(struct listing *listing, const char *path, struct error *err)
 {
-	char *dir = path_join(path, RUNDIR_CHECKPOINTS);
+	SCOPED_FREE char *dir = path_join(path, RUNDIR_CHECKPOINTS);
 
 	listing->found_count = find_single(path, &listing->found);
 	if (!listing->found_count)
 		listing->found = collect_list(dir, &listing->found_count);
-	free(dir);
 	return listing->found_count
 		       ? 0
 		       : error_set(err, "no checkpoints found in '%s/checkpoints'", path);
@@ -245,11 +243,10 @@ static struct json *checkpoint_json(const struct checkpoint *entry)
 static void ckpt_print_json(const struct listing *listing)
 {
 	const struct checkpoint *newest = newest_valid(listing), *best = best_valid(listing);
-	struct json *json = json_object_new(), *list = json_array_new();
+	struct json *json = json_object_new(), *list = json_add_array(json, "checkpoints");
 
 	for (size_t i = 0; i < listing->count; i++)
 		json_add(list, NULL, checkpoint_json(&listing->entries[i]));
-	json_add(json, "checkpoints", list);
 	json_add_text(json, "newest_valid", newest ? newest->found.path : NULL);
 	if (best)
 		json_add_text(json, "best", best->found.path);

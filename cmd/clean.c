@@ -277,7 +277,7 @@ static int act(struct cleaning *cleaning, const struct clean_flags *flags)
 static int clean(const struct flags *common)
 {
 	const struct clean_flags *flags = FLAGS_AS(common, struct clean_flags);
-	struct hosts hosts = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct cleaning cleaning = { .hosts = &hosts, .order = { .force = flags->force } };
 	SCOPED_FREE char *allocated = flags->hosts ? NULL : allocation_hosts(NULL, false);
 	const char *spec = flags->hosts ? flags->hosts : allocated;
@@ -300,7 +300,6 @@ static int clean(const struct flags *common)
 		free(cleaning.status);
 		free(cleaning.errors);
 	}
-	hosts_release(&hosts);
 	return status;
 }
 

@@ -54,7 +54,7 @@ static void add_key(struct settings *keys, const char *prefix, const char *key, 
 /* Adds every recipe key in the form that --set takes: "train.epochs=". */
 static void add_recipe_keys(struct buf *out)
 {
-	struct settings keys = { 0 };
+	SCOPED(settings_release) struct settings keys = { 0 };
 
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
 		for (const struct opt *row = s->options; row && row->key; row++)
@@ -69,7 +69,6 @@ static void add_recipe_keys(struct buf *out)
 	}
 	for (size_t i = 0; i < keys.count; i++)
 		buf_addf(out, "%s%s", out->length ? " " : "", keys.entries[i].key);
-	settings_release(&keys);
 }
 
 /* Words for OFFER_WORDS, separated by blanks; caller releases. */
@@ -286,7 +285,7 @@ static void fish_command(const struct command *command)
 		printf("\n");
 	}
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
-		struct buf values = words_for(f);
+		SCOPED_BUF struct buf values = words_for(f);
 
 		printf("complete -c dstrain -n '__fish_seen_subcommand_from %s' -l %s",
 		       command->name, f->opt.key);
@@ -297,7 +296,6 @@ static void fish_command(const struct command *command)
 		printf(" -d '");
 		fish_quoted(f->opt.summary);
 		printf("'\n");
-		buf_release(&values);
 	}
 }
 

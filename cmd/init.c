@@ -200,7 +200,7 @@ static char *describe_samples(const struct draft *draft, const struct dataset *t
 static int check_text(struct init *init, struct error *err)
 {
 	struct job_flags none = { 0 };
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	struct model *model = NULL;
 
 	if (job_load_text(&load, init->text, init->recipe, &none) == 0) {
@@ -212,7 +212,6 @@ static int check_text(struct init *init, struct error *err)
 	}
 	if (!model)
 		draft_problem(&load, err);
-	job_load_release(&load);
 	model_free(model);
 	return model ? 0 : -1;
 }
@@ -222,10 +221,9 @@ static void print_choices(const struct draft *draft, FILE *out)
 	if (draft->classes.length)
 		fprintf(out, "classes: %s\n", draft->classes.data);
 	for (size_t i = 0; i < json_size(draft->omitted); i++) {
-		char *text = draft_show_omitted(draft, i);
+		SCOPED_FREE char *text = draft_show_omitted(draft, i);
 
 		fprintf(out, "left out: %s\n", text);
-		free(text);
 	}
 	if (draft->test)
 		fprintf(out, "evaluation data: %s (%s)\n", draft->test,

@@ -172,7 +172,7 @@ static void print_category(const struct registry *registry, const struct style *
 
 static void print_markdown(const struct registry *registry)
 {
-	struct table table = { .align = "lll" };
+	SCOPED(table_release) struct table table = { .align = "lll" };
 	SCOPED_BUF struct buf out = { 0 };
 
 	table_add(&table, "Name");
@@ -180,18 +180,16 @@ static void print_markdown(const struct registry *registry)
 	table_add(&table, "Options");
 	for (size_t i = 0; listed(registry, i); i++) {
 		const struct entry *entry = listed(registry, i);
-		struct buf options = { 0 };
+		SCOPED_BUF struct buf options = { 0 };
 
 		for (const struct opt *row = entry->options; row && row->key; row++)
 			buf_addf(&options, "%s`%s`", options.length ? ", " : "", row->key);
 		table_add(&table, "`%s`", entry->name);
 		table_add(&table, "%s", entry->summary);
 		table_add(&table, "%s", buf_text(&options));
-		buf_release(&options);
 	}
 	table_print_markdown(&table, &out);
 	fputs(buf_text(&out), stdout);
-	table_release(&table);
 }
 
 static struct json *options_json(const struct opt *options)
@@ -199,16 +197,14 @@ static struct json *options_json(const struct opt *options)
 	struct json *list = json_array_new();
 
 	for (const struct opt *row = options; row && row->key; row++) {
-		struct json *item = json_object_new();
-		struct buf type = { 0 };
+		struct json *item = json_add_object(list, NULL);
+		SCOPED_BUF struct buf type = { 0 };
 
 		opt_describe(row, &type);
 		json_add_text(item, "key", row->key);
 		json_add_text(item, "type", buf_text(&type));
 		json_add_text(item, "default", row->fallback);
 		json_add_text(item, "summary", row->summary);
-		json_add(list, NULL, item);
-		buf_release(&type);
 	}
 	return list;
 }
@@ -218,13 +214,12 @@ static struct json *registry_json(const struct registry *registry)
 	struct json *list = json_array_new();
 
 	for (size_t i = 0; registry->entries[i]; i++) {
-		struct json *item = json_object_new();
+		struct json *item = json_add_object(list, NULL);
 
 		json_add_text(item, "name", registry->entries[i]->name);
 		json_add_text(item, "summary", registry->entries[i]->summary);
 		json_add_bool(item, "recommended", is_recommended(registry, registry->entries[i]));
 		json_add(item, "options", options_json(registry->entries[i]->options));
-		json_add(list, NULL, item);
 	}
 	return list;
 }

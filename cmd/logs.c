@@ -62,13 +62,12 @@ static void add_ranks(struct sources *sources, const char *dir, const struct hos
 
 	for (size_t i = 0; i < hosts->count; i++) {
 		for (size_t slot = 0; slot < hosts->entries[i].slots; slot++, rank++) {
-			char *number = xasprintf("%u", rank);
+			SCOPED_FREE char *number = xasprintf("%u", rank);
 
 			if (!only || strcmp(number, only) == 0)
 				add_source(
 					sources, xasprintf("%s/" RUNDIR_RANK_LOG, dir, rank),
 					xasprintf("rank %u (%s): ", rank, hosts->entries[i].name));
-			free(number);
 		}
 	}
 }
@@ -76,7 +75,7 @@ static void add_ranks(struct sources *sources, const char *dir, const struct hos
 /* Ranks are numbered over the hosts in plan.hosts, unless those are emulated ones. */
 static void skip_unused_hosts(struct hosts *hosts, const char *dir)
 {
-	struct settings recipe = { 0 };
+	SCOPED(settings_release) struct settings recipe = { 0 };
 	struct opt_texts names = { 0 };
 	const struct setting *setting;
 	bool found = false;
@@ -90,13 +89,12 @@ static void skip_unused_hosts(struct hosts *hosts, const char *dir)
 	for (size_t i = 0; found && i < hosts->count; i++)
 		if (!opt_texts_contain(&names, hosts->entries[i].name))
 			hosts->entries[i].slots = 0;
-	settings_release(&recipe);
 }
 
 static int find_sources(struct sources *sources, const char *dir, const char *only,
 			struct error *err)
 {
-	struct hosts hosts = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	int status = run_file_hosts(&hosts, dir, RUNDIR_HOSTS, err);
 
 	if (status == 0) {
@@ -108,7 +106,6 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 			status = error_set(err, "invalid rank '%s'; this run has ranks 0 to %zu",
 					   only, hosts_slots(&hosts) - 1);
 	}
-	hosts_release(&hosts);
 	return status;
 }
 

@@ -155,7 +155,7 @@ static const struct query_report *report_of(const struct query *query)
 static void plan_print_table(const struct query *query)
 {
 	struct style style = terminal_style(STDOUT_FILENO, query->common->color);
-	struct table table = { 0 };
+	SCOPED(table_release) struct table table = { 0 };
 	SCOPED_BUF struct buf out = { 0 };
 	char *choice, *rest;
 
@@ -167,7 +167,6 @@ static void plan_print_table(const struct query *query)
 	printf("%.*s", (int)(choice - out.data), out.data);
 	terminal_print_styled(style.bold, choice);
 	printf("\n%s", rest);
-	table_release(&table);
 }
 
 static void plan_print_text(const struct query *query)

@@ -314,7 +314,7 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 
 static int probe_measure(struct probe *probe)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 	enum supervise_end end;
 
@@ -323,7 +323,6 @@ static int probe_measure(struct probe *probe)
 	settings_print(&probe->load.resolved, &text);
 	probe->launched.recipe = buf_text(&text);
 	end = probe_launch(&probe->launched, &err);
-	buf_release(&text);
 	return report_result(probe, end, &err);
 }
 

@@ -47,13 +47,12 @@ static void ps_print_table(const struct run *runs, size_t count)
 /* Takes ownership of the facts. */
 static void ps_print_json(struct run *runs, size_t count)
 {
-	struct json *object = json_object_new(), *list = json_array_new();
+	struct json *object = json_object_new(), *list = json_add_array(object, "runs");
 
 	for (size_t i = 0; i < count; i++) {
 		json_add(list, NULL, runs[i].facts);
 		runs[i].facts = NULL;
 	}
-	json_add(object, "runs", list);
 	output_json(object);
 	json_free(object);
 }

@@ -103,12 +103,11 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 static int report(const struct flags *common)
 {
 	const struct report_flags *flags = FLAGS_AS(common, struct report_flags);
+	SCOPED(opt_texts_release)
 	struct opt_texts runs =
 		subjects_expand(flags->common.operands, flags->common.operand_count);
-	int status = report_runs(flags, (const char *const *)runs.values, runs.count);
 
-	opt_texts_release(&runs);
-	return status;
+	return report_runs(flags, (const char *const *)runs.values, runs.count);
 }
 
 #define TO(field) offsetof(struct report_flags, field)

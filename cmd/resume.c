@@ -174,7 +174,7 @@ static void log_replicas(const struct train *train)
 static void log_changes(const struct train *train)
 {
 	const struct manifest *manifest = &train->restore;
-	struct job_load before = { .trained = true, .recorded = true };
+	SCOPED(job_load_release) struct job_load before = { .trained = true, .recorded = true };
 	SCOPED_FREE char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
 	struct job_flags none = { 0 };
 
@@ -185,7 +185,6 @@ static void log_changes(const struct train *train)
 		log_schedule(&before.job, &train->load->job, manifest);
 	}
 	log_replicas(train);
-	job_load_release(&before);
 }
 
 /* True if early stopping ended the training, and would do so at once. */
@@ -337,7 +336,7 @@ static size_t first_rank_on(const struct hosts *hosts, const char *name)
 /* A program finds the files that it wrote for a rank only on that rank's former host. */
 static void warn_moved_ranks(const struct train *train)
 {
-	struct hosts before = { 0 };
+	SCOPED(hosts_release) struct hosts before = { 0 };
 	struct error ignored;
 
 	run_file_hosts(&before, train->rundir.path, RUNDIR_HOSTS, &ignored);
@@ -352,7 +351,6 @@ static void warn_moved_ranks(const struct train *train)
 			 name, is, was);
 		break;
 	}
-	hosts_release(&before);
 }
 
 /* Commands have their own checkpoints, if any. */
@@ -480,7 +478,7 @@ static int resume(const struct flags *common)
 	struct job_load load = { .trained = true, .recorded = true };
 	struct train_flags own = *flags;
 	struct train train = { .flags = &own, .load = &load };
-	struct terms terms = { 0 };
+	SCOPED(terms_release) struct terms terms = { 0 };
 	SCOPED_FREE char *recipe = NULL, *dir = NULL;
 	struct error err;
 	int status;
@@ -501,7 +499,6 @@ static int resume(const struct flags *common)
 	}
 	train_release(&train);
 	job_load_release(&load);
-	terms_release(&terms);
 	return status;
 }
 

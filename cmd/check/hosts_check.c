@@ -159,13 +159,12 @@ static void hosts_check_print_json(const struct findings *findings)
 	SCOPED_JSON struct json *list = json_array_new();
 
 	for (size_t i = 0; i < findings->count; i++) {
-		struct json *entry = json_object_new();
+		struct json *entry = json_add_object(list, NULL);
 
 		json_add_text(entry, "level", level_names[findings->entries[i].level]);
 		json_add_text(entry, "host", findings->entries[i].host);
 		json_add_text(entry, "finding", findings->entries[i].text);
 		json_add_text(entry, "fix", findings->entries[i].fix);
-		json_add(list, NULL, entry);
 	}
 	output_json(list);
 }

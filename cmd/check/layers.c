@@ -233,13 +233,12 @@ static struct json *memory_json(const struct job_memory *memory)
 struct json *layers_json(const struct job_load *load, const struct model *model, size_t ranks)
 {
 	const struct job *job = &load->job;
-	struct json *json = json_object_new(), *rows = json_array_new();
+	struct json *json = json_object_new(), *rows = json_add_array(json, "layers");
 	struct job_memory memory = largest_rank(load, model, ranks);
 	struct model_row row;
 
 	for (size_t i = 0; model_row(model, i, &row); i++)
 		json_add(rows, NULL, row_json(&row));
-	json_add(json, "layers", rows);
 	json_add_text(json, "loss", model_loss_name(model));
 	json_add_count(json, "parameters", model_count(model));
 	json_add_count(json, "step_flops",

@@ -250,12 +250,11 @@ struct flags *flags_read(const struct command *command, int argc, char **argv)
 	read_words(&r);
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
 		struct opt rows[] = { f->opt, { 0 } };
-		char *key = flags_name_of(f);
+		SCOPED_FREE char *key = flags_name_of(f);
 
 		rows[0].key = key;
 		if (f->repeat != FLAG_LIST)
 			opt_read(rows, &r.given, "", flags, &resolved, &r.problems);
-		free(key);
 	}
 	check_operands(&r);
 	count = r.problems.count;

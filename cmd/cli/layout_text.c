@@ -127,7 +127,7 @@ void layout_candidates(const struct json *layout, struct table *table)
 	table_head(table, head);
 	for (size_t i = 0; i < json_size(candidates); i++) {
 		const struct json *candidate = json_at(candidates, i);
-		struct buf cuts = { 0 };
+		SCOPED_BUF struct buf cuts = { 0 };
 
 		table_add(table, "%llu", json_get_count(candidate, "stages", 0));
 		table_add(table, "%llu", json_get_count(candidate, "replicas", 0));
@@ -138,6 +138,5 @@ void layout_candidates(const struct json *layout, struct table *table)
 			 "missing_bytes");
 		add_cuts(candidate, &cuts);
 		table_add(table, "%s", buf_text(&cuts));
-		buf_release(&cuts);
 	}
 }

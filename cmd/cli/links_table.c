@@ -154,11 +154,10 @@ static bool is_unsure(double rate, double spread)
 
 static void add_pair_json(struct json *list, const struct links *links, size_t at)
 {
-	struct json *entry = json_object_new();
+	struct json *entry = json_add_object(list, NULL);
 
 	json_add_text(entry, "from", links->names[at / links->hosts]);
 	json_add_text(entry, "to", links->names[at % links->hosts]);
-	json_add(list, NULL, entry);
 }
 
 struct json *links_unmeasured_json(const struct links *links, const int *streams)
@@ -250,7 +249,7 @@ void links_table_unsure(const struct links *links, const int *streams)
 
 void links_table_changes(const struct links *before, const struct links *links)
 {
-	struct table table = { .align = "lrrr" };
+	SCOPED(table_release) struct table table = { .align = "lrrr" };
 	size_t count;
 	SCOPED_FREE struct links_change *changes =
 		links_compare(before, links, LEAST_CHANGE, &count);
@@ -273,7 +272,6 @@ void links_table_changes(const struct links *before, const struct links *links)
 		output_table(&table);
 	else
 		printf("nothing has changed by more than %.0f %%\n", LEAST_CHANGE * 100);
-	table_release(&table);
 }
 
 struct json *links_changes_json(const struct links *before, const struct links *links)
@@ -284,7 +282,7 @@ struct json *links_changes_json(const struct links *before, const struct links *
 		links_compare(before, links, LEAST_CHANGE, &count);
 
 	for (size_t i = 0; i < count; i++) {
-		struct json *entry = json_object_new();
+		struct json *entry = json_add_object(list, NULL);
 
 		if (changes[i].segment) {
 			json_add_text(entry, "segment", changes[i].segment);
@@ -294,7 +292,6 @@ struct json *links_changes_json(const struct links *before, const struct links *
 		}
 		json_add_real(entry, "before", changes[i].before);
 		json_add_real(entry, "after", changes[i].after);
-		json_add(list, NULL, entry);
 	}
 	return list;
 }

@@ -93,10 +93,9 @@ static bool plan_label_occurs(const struct plan_list *list, const char *needle)
 	bool found = false;
 
 	for (size_t i = 0; i < list->count && !found; i++) {
-		char *label = plan_label(list->plans[i].name);
+		SCOPED_FREE char *label = plan_label(list->plans[i].name);
 
 		found = strstr(label, needle);
-		free(label);
 	}
 	return found;
 }

@@ -43,11 +43,10 @@ void draft_add(struct buf *out, const char *comment, const char *format, ...)
 
 char *draft_path(const struct draft *draft, const char *path)
 {
-	char *absolute = path_absolute(path);
+	SCOPED_FREE char *absolute = path_absolute(path);
 	struct buf value = { 0 };
 
 	setting_print_value(&value, draft->absolute ? absolute : path);
-	free(absolute);
 	return buf_take(&value);
 }
 

@@ -124,7 +124,7 @@ static int compare_class_names(const void *a, const void *b)
 static bool has_known_classes(struct draft *draft, const char *path,
 			      const struct image_folder *train)
 {
-	struct image_folder test;
+	SCOPED(image_folder_release) struct image_folder test = { 0 };
 	struct error err;
 	int status = image_folder_list(&test, path, &err);
 
@@ -137,7 +137,6 @@ static bool has_known_classes(struct draft *draft, const char *path,
 					   test.classes[i]);
 	if (status < 0)
 		buf_addf(&draft->notes, "not using '%s' for evaluation: %s\n", path, err.text);
-	image_folder_release(&test);
 	return status == 0;
 }
 
@@ -152,7 +151,7 @@ static void choose_test_folder(struct draft *draft, const struct split_folders *
 		for (size_t i = 0; i < found->folders.count; i++) {
 			bool held = order[k] > SPLIT_TRAIN;
 			const char *why = "the recipe takes one folder for each split";
-			char *path;
+			SCOPED_FREE char *path = NULL;
 
 			if (found->splits[i] != order[k] || i == found->train ||
 			    (!held && !found->inside))
@@ -170,19 +169,17 @@ static void choose_test_folder(struct draft *draft, const struct split_folders *
 				draft->test_reason =
 					order[k] == SPLIT_TEST ? DRAFT_TEST : DRAFT_VALIDATION;
 			}
-			free(path);
 		}
 }
 
 static void list_classes(struct buf *out, const struct image_folder *folder)
 {
 	for (size_t i = 0; i < folder->class_count && i < SHOWN_CLASSES; i++) {
-		char *name = xstrdup(folder->classes[i]);
+		SCOPED_FREE char *name = xstrdup(folder->classes[i]);
 		const char *quote = strchr(name, ',') ? "'" : "";
 
 		utf8_mask_controls(name);
 		buf_addf(out, "%s%s%s%s", i ? ", " : "", quote, name, quote);
-		free(name);
 	}
 	if (folder->class_count > SHOWN_CLASSES)
 		buf_addf(out, " and %zu more", folder->class_count - SHOWN_CLASSES);
@@ -270,7 +267,7 @@ int draft_images(struct draft *draft, struct error *err)
 	struct split_folders splits = { 0 };
 	const char *wanted = draft_given(draft, "data.format");
 	struct image_sample sample = { 0 };
-	struct image_folder folder;
+	SCOPED(image_folder_release) struct image_folder folder = { 0 };
 	size_t length = strlen(draft->path);
 	SCOPED_FREE char *given = NULL, *root = NULL;
 	int status;
@@ -291,7 +288,6 @@ int draft_images(struct draft *draft, struct error *err)
 		list_classes(&draft->classes, &folder);
 		write_images(draft, root, &folder, &sample);
 	}
-	image_folder_release(&folder);
 	split_folders_release(&splits);
 	tally_release(&sample.left_out);
 	free(sample.invalid);

@@ -62,7 +62,7 @@ static void count_fields(struct field_census *census, const struct json *object,
 	for (const char *key = NULL; (key = json_next_key(object, key));) {
 		const struct json *value = json_get(object, key);
 		const char *text = json_line_cell(object, key);
-		char *name = xasprintf("%s%s%s", prefix, prefix[0] ? "." : "", key);
+		SCOPED_FREE char *name = xasprintf("%s%s%s", prefix, prefix[0] ? "." : "", key);
 
 		if (text && text[0])
 			count_value(census, name, text, json_line_is_number(value));
@@ -70,7 +70,6 @@ static void count_fields(struct field_census *census, const struct json *object,
 			count_value(census, name, "", json_line_is_number(json_at(value, 0)));
 		else
 			count_fields(census, value, name);
-		free(name);
 	}
 }
 

@@ -1,5 +1,4 @@
 /* Reports the columns of a table that init leaves out, and values that may be misread. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/init/draft.h"
@@ -71,10 +70,9 @@ int draft_refuse_omitted(const struct draft *draft, const struct profile *profil
 	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < count && i < LISTED; i++) {
-		char *text = draft_show_omitted(draft, i);
+		SCOPED_FREE char *text = draft_show_omitted(draft, i);
 
 		buf_addf(&list, "%s%s", i ? ", " : "", text);
-		free(text);
 	}
 	if (count > LISTED)
 		buf_addf(&list, " and %zu more", count - LISTED);

@@ -66,7 +66,7 @@ struct integers {
 /* Returns false if a label is not an integer. */
 static bool read_integers(const struct npy_file *y, struct integers *out)
 {
-	struct vocabulary seen = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary seen = { 0 };
 	size_t i;
 
 	*out = (struct integers){ .least = INFINITY };
@@ -82,7 +82,6 @@ static bool read_integers(const struct npy_file *y, struct integers *out)
 			mapped_forget(&y->file);
 	}
 	out->distinct = seen.count;
-	vocabulary_release(&seen);
 	return i == y->count || out->distinct > MANY_CLASSES;
 }
 

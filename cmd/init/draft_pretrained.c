@@ -1,5 +1,4 @@
 /* Writes a recipe that fine-tunes a pretrained language model with LoRA. */
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -131,7 +130,7 @@ static int load_draft(const struct draft *draft, struct job_load *load, struct e
 
 static int add_context(struct draft *draft, struct error *err)
 {
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	int status = load_draft(draft, &load, err);
 	bool chat = strcmp(draft->format, "chat") == 0;
 	struct error ignored;
@@ -145,7 +144,6 @@ static int add_context(struct draft *draft, struct error *err)
 			context /= 2;
 	draft_add(&draft->data, chat ? "tokens; longer chats are truncated" : "tokens per sequence",
 		  "  context: %zu", chat ? (size_t)context : numbers_min(context, TEXT_CONTEXT));
-	job_load_release(&load);
 	return status;
 }
 
@@ -185,7 +183,7 @@ static void add_training(struct draft *draft, size_t samples)
 int draft_pretrained(struct draft *draft, const char *model, struct dataset *train,
 		     struct error *err)
 {
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	int status;
 
 	if (!draft->path || draft->label)
@@ -199,6 +197,5 @@ int draft_pretrained(struct draft *draft, const char *model, struct dataset *tra
 		status = dataset_describe(&load.job.data, load.job.params.seed, train, err);
 	if (status == 0)
 		add_training(draft, train->count);
-	job_load_release(&load);
 	return status;
 }

@@ -83,7 +83,7 @@ static int read_lines(struct input *input, struct buf *out, double *scale, struc
 	}
 	trim_piece(out);
 	for (size_t i = 1; i < PIECES && got >= 0; i++) {
-		struct buf piece = { 0 };
+		SCOPED_BUF struct buf piece = { 0 };
 		const char *first;
 
 		input_seek(input, (size_t)((total - PIECE_BYTES) * (double)i / (PIECES - 1)));
@@ -93,7 +93,6 @@ static int read_lines(struct input *input, struct buf *out, double *scale, struc
 			trim_piece(&piece);
 			buf_add(out, first + 1, piece.length - (size_t)(first + 1 - piece.data));
 		}
-		buf_release(&piece);
 	}
 	*scale = total / (double)out->length;
 	return got < 0 ? -1 : 0;
@@ -112,14 +111,13 @@ static int read_rows(const char *path, struct buf *out, double *scale, struct er
 		return -1;
 	for (; (got = table_reader_record(reader, &record, err)) > 0; rows++) {
 		const struct table_layout *layout = table_reader_layout(reader);
-		struct json *object = json_object_new();
+		SCOPED_JSON struct json *object = json_object_new();
 
 		for (size_t i = 0; i < layout->width; i++)
 			if (typed_table_is_string(layout, i))
 				json_add_text(object, layout->names[i], record.fields[i]);
 		json_print(object, 0, out);
 		buf_addf(out, "\n");
-		json_free(object);
 	}
 	*scale = rows > 0 ? table_reader_progress(reader).rows / rows : 1;
 	table_reader_close(reader);
@@ -244,7 +242,7 @@ static int preview(const struct job *job, enum data_part part, struct dataset *o
 static int read_splits(struct draft *draft, const struct job *job, struct dataset *train,
 		       struct buf *notes, struct error *err)
 {
-	struct dataset test = { 0 };
+	SCOPED(dataset_release) struct dataset test = { 0 };
 	int status = preview(job, DATA_TRAIN, train, err);
 
 	if (status == 0 && draft->test) {
@@ -252,22 +250,20 @@ static int read_splits(struct draft *draft, const struct job *job, struct datase
 		draft->alone = status < 0;
 	} else if (status == 0 &&
 		   (train->count < FEW_SAMPLES || draft_given(draft, "data.test_share"))) {
-		struct dataset held = { 0 };
+		SCOPED(dataset_release) struct dataset held = { 0 };
 		struct error ignored; /* `run` reports it */
 
 		draft->untested = preview(job, DATA_TEST, &held, &ignored) == 0 && held.count == 0;
-		dataset_release(&held);
 	}
 	if (status == 0)
 		notes_add(notes, train, &test, &job->data);
-	dataset_release(&test);
 	return status;
 }
 
 int draft_read_samples(struct draft *draft, struct dataset *train, struct error *err)
 {
 	struct excerpts excerpts = { 0 };
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	SCOPED_BUF struct buf notes = { 0 };
 	int status = draft_load(draft, &load, err);
 	const struct part *format = &load.job.data;
@@ -295,6 +291,5 @@ int draft_read_samples(struct draft *draft, struct dataset *train, struct error 
 		free(excerpts.entries[i].path);
 	}
 	free(excerpts.entries);
-	job_load_release(&load);
 	return status;
 }

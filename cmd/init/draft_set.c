@@ -119,8 +119,8 @@ static char *choose_comment(const struct settings *printed, int line,
 /* Prints the settings with the comments that they had in the text `old`. */
 static void print_commented(struct buf *out, const struct settings *changed, const char *old)
 {
-	struct problems problems = { 0 };
-	struct settings printed = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
+	SCOPED(settings_release) struct settings printed = { 0 };
 	SCOPED_BUF struct buf plain = { 0 };
 	struct error ignored; /* the caller checks the recipe */
 	int line = 1;
@@ -129,19 +129,16 @@ static void print_commented(struct buf *out, const struct settings *changed, con
 	yaml_read(&printed, plain.data, plain.length, "", &problems, &ignored);
 	buf_add(out, old, (size_t)(strstr(old, "\nname: ") + 1 - old));
 	for (const char *at = buf_text(&plain); *at; at = find_line(at, 2), line++) {
-		char *comment = choose_comment(&printed, line, changed, old);
+		SCOPED_FREE char *comment = choose_comment(&printed, line, changed, old);
 
 		draft_add(out, comment, "%.*s", (int)strcspn(at, "\n"), at);
-		free(comment);
 	}
-	settings_release(&printed);
-	problems_release(&problems);
 }
 
 int draft_override(const struct draft *draft, char **text, struct error *err)
 {
 	struct job_flags flags = { 0 };
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	struct buf out = { 0 };
 	int status = 0;
 
@@ -156,7 +153,6 @@ int draft_override(const struct draft *draft, char **text, struct error *err)
 		free(*text);
 		*text = buf_take(&out);
 	}
-	job_load_release(&load);
 	opt_texts_release(&flags.set);
 	return status;
 }

@@ -51,7 +51,7 @@ static char *common_pattern(const struct opt_texts *files)
 /* True if `name` stands for exactly these files. The working directory will also contain runs. */
 static bool selects(const char *name, const struct opt_texts *files)
 {
-	struct opt_texts found = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts found = { 0 };
 	struct error ignored;
 	bool equal;
 
@@ -60,7 +60,6 @@ static bool selects(const char *name, const struct opt_texts *files)
 		found.count == files->count;
 	for (size_t i = 0; equal && i < found.count; i++)
 		equal = strcmp(found.values[i], files->values[i]) == 0;
-	opt_texts_release(&found);
 	return equal;
 }
 
@@ -110,7 +109,7 @@ static char *shards_name(const struct draft *draft, const struct opt_texts *file
 /* Unlike a recipe's folder, that of an operand may have several splits. */
 static int add_operand(struct opt_texts *files, const char *operand, struct error *err)
 {
-	struct opt_texts found = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts found = { 0 };
 	struct folder folder = { 0 };
 	int status = 0;
 
@@ -130,7 +129,6 @@ static int add_operand(struct opt_texts *files, const char *operand, struct erro
 			opt_texts_add(files, folder.paths[k]);
 		folder_release(&folder);
 	}
-	opt_texts_release(&found);
 	return status;
 }
 
@@ -153,12 +151,11 @@ static void find_test_nearby(struct draft *draft)
 	for (const char *at = name; at && (at = strstr(at, "train")); at++)
 		train = at;
 	for (size_t i = 0; train && i < ARRAY_SIZE(words) && !draft->test_shards.count; i++) {
-		char *other = xasprintf("%.*s%s%s", (int)(train - name), name, words[i],
-					train + strlen("train"));
+		SCOPED_FREE char *other = xasprintf("%.*s%s%s", (int)(train - name), name, words[i],
+						    train + strlen("train"));
 
 		if (add_operand(&draft->test_shards, other, &ignored) < 0)
 			opt_texts_release(&draft->test_shards);
-		free(other);
 	}
 }
 
@@ -269,14 +266,11 @@ char *draft_shards_test(const struct draft *draft)
 
 char *draft_shards_first(const char *name)
 {
-	struct opt_texts files = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts files = { 0 };
 	struct error ignored;
-	char *first;
 
 	add_operand(&files, name, &ignored);
-	first = xstrdup(files.count ? files.values[0] : name);
-	opt_texts_release(&files);
-	return first;
+	return xstrdup(files.count ? files.values[0] : name);
 }
 
 /* Moves the label files out of `files`. Each other file must have one. */
@@ -287,13 +281,12 @@ static int find_pairs(struct opt_texts *files, struct opt_texts *labels, const s
 	int status = 0;
 
 	for (size_t i = 0; i < files->count; i++) {
-		char *found = draft_find_sibling(files->values[i], swaps, count);
+		SCOPED_FREE char *found = draft_find_sibling(files->values[i], swaps, count);
 
 		if (found) {
 			opt_texts_add(&samples, files->values[i]);
 			opt_texts_add(labels, found);
 		}
-		free(found);
 	}
 	for (size_t i = 0; i < files->count && status == 0; i++)
 		if (!opt_texts_contain(&samples, files->values[i]) &&

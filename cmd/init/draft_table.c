@@ -202,7 +202,7 @@ static void omit_split_column(const struct draft *draft, struct profile *profile
 {
 	for (size_t i = 0; draft->test_shards.count && i < profile->width; i++) {
 		struct column_profile *column = &profile->columns[i];
-		char *folder;
+		SCOPED_FREE char *folder = NULL;
 
 		if (!column->name || column->distinct != 1)
 			continue;
@@ -211,7 +211,6 @@ static void omit_split_column(const struct draft *draft, struct profile *profile
 			column->kind = CELL_OMITTED;
 			column->reason = "name of the split";
 		}
-		free(folder);
 	}
 }
 
@@ -275,7 +274,7 @@ static void add_keys(struct draft *draft, const struct profile *profile, bool pa
 int draft_table(struct draft *draft, struct error *err)
 {
 	struct profile profile = { 0 };
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	int status = draft_load(draft, &load, err);
 
 	if (status == 0 && draft->shards.count)
@@ -298,6 +297,5 @@ int draft_table(struct draft *draft, struct error *err)
 		draft_note_columns(draft, &profile);
 	}
 	profile_release(&profile);
-	job_load_release(&load);
 	return status;
 }

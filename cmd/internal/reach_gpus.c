@@ -19,7 +19,7 @@ static void __attribute__((format(printf, 4, 5)))
 add_finding(struct json *findings, enum finding_level level, const char *fix, const char *format,
 	    ...)
 {
-	struct json *finding = json_object_new();
+	struct json *finding = json_add_object(findings, NULL);
 	char text[1024];
 	va_list args;
 
@@ -29,7 +29,6 @@ add_finding(struct json *findings, enum finding_level level, const char *fix, co
 	json_add_count(finding, "level", level);
 	json_add_text(finding, "text", text);
 	json_add_text(finding, "fix", fix);
-	json_add(findings, NULL, finding);
 }
 
 static void report_ignored(struct json *findings, enum gpu_library library)

@@ -29,12 +29,11 @@ static bool has_speeds(const struct links *links)
 static void add_table(const struct json *layout, void (*fill)(const struct json *, struct table *),
 		      struct buf *out)
 {
-	struct table table = { 0 };
+	SCOPED(table_release) struct table table = { 0 };
 
 	fill(layout, &table);
 	table_print(&table, out);
 	buf_addf(out, "\n");
-	table_release(&table);
 }
 
 static void print_layout(const struct json *layout, const struct plan_env *env)

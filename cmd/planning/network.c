@@ -52,7 +52,7 @@ struct opt_texts network_rank_hosts(const struct network_env *env)
 	size_t world = hosts_slots(env->hosts);
 	struct opt_texts ranks = { .values = xcalloc(world, sizeof(char *)), .count = world };
 	SCOPED_FREE int *host_of = NULL;
-	struct links links = { 0 };
+	SCOPED(links_release) struct links links = { 0 };
 	struct error ignored; /* the file can no longer be read */
 	bool emulated =
 		env->job->params.emulate && network_emulated(&links, &host_of, env, &ignored) == 0;
@@ -62,7 +62,6 @@ struct opt_texts network_rank_hosts(const struct network_env *env)
 	for (size_t i = 0; i < world; i++)
 		ranks.values[i] = xstrdup(emulated ? links.names[host_of[i]]
 						   : env->hosts->entries[host_of[i]].name);
-	links_release(&links);
 	return ranks;
 }
 
@@ -138,7 +137,7 @@ int network_select(struct rank_plan *out, const struct network_env *env, const s
 int network_read(struct rank_plan *out, const struct network_env *env, struct error *err)
 {
 	const char *path = env->job->plan.links;
-	struct links all = { 0 };
+	SCOPED(links_release) struct links all = { 0 };
 	int status;
 
 	if (!network_is_file(path))
@@ -146,7 +145,6 @@ int network_read(struct rank_plan *out, const struct network_env *env, struct er
 	status = network_given(&all, env, err);
 	if (status == 0 && network_select(out, env, &all, err) < 0)
 		status = error_prefix(err, "%s", path);
-	links_release(&all);
 	return status;
 }
 
@@ -198,22 +196,20 @@ int network_measured(struct rank_plan *out, const struct network_env *env,
 
 void network_outline(struct rank_plan *out, const struct network_env *env)
 {
-	struct opt_texts ranks = network_rank_hosts(env), hosts;
+	SCOPED(opt_texts_release) struct opt_texts ranks = network_rank_hosts(env), hosts = { 0 };
 
 	out->host_of = network_group(&hosts, &ranks);
 	if (hosts.count >= 2) {
 		out->world = (int)ranks.count;
 		links_init(&out->links, (const char *const *)hosts.values, hosts.count);
 	}
-	opt_texts_release(&hosts);
-	opt_texts_release(&ranks);
 }
 
 /* Selects the hosts of --hosts, in their order, from the links file. */
 static int select_hosts(struct links *links, size_t **slots, const struct job_flags *flags,
 			struct error *err)
 {
-	struct hosts hosts = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct links all = *links;
 	int status = network_flags_hosts(&hosts, flags->hosts, err);
 
@@ -225,7 +221,6 @@ static int select_hosts(struct links *links, size_t **slots, const struct job_fl
 		for (size_t i = 0; i < hosts.count; i++)
 			(*slots)[i] = hosts.entries[i].slots;
 	}
-	hosts_release(&hosts);
 	return status;
 }
 
@@ -279,7 +274,7 @@ int network_find_rates(struct links *links, const struct network_env *env, doubl
 		       struct error *err)
 {
 	const struct job *job = env->job;
-	struct links all = { 0 };
+	SCOPED(links_release) struct links all = { 0 };
 	int status = network_given(&all, env, err);
 
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
@@ -287,6 +282,5 @@ int network_find_rates(struct links *links, const struct network_env *env, doubl
 	if (status == 0 && all.hosts && network_take_rates(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	network_drop_times(links, job);
-	links_release(&all);
 	return status;
 }

@@ -74,12 +74,11 @@ static struct json *record_of(const struct plan_list *list, const struct plan *c
 
 	for (size_t i = 0; i < list->count && i < CANDIDATES_KEPT; i++) {
 		const struct plan *plan = &list->plans[i];
-		struct json *json = json_object_new();
+		struct json *json = json_add_object(others, NULL);
 
 		json_add_text(json, "name", plan->name);
 		json_add_real(json, "step_s", plan->step_s);
 		json_add_text(json, "bottleneck", plan->bottleneck);
-		json_add(others, NULL, json);
 	}
 	json_add_text(record, "why", why);
 	json_add(record, "candidates", others);
@@ -312,12 +311,11 @@ void planning_release(struct planning *planning)
 /* Reads the recipe with qsgd. Release `job` even after an error. */
 static int parse_quantised(struct job *job, const struct settings *resolved, struct error *err)
 {
-	struct settings recipe = settings_clone(resolved);
+	SCOPED(settings_release) struct settings recipe = settings_clone(resolved);
 	SCOPED_BUF struct buf text = { 0 };
 
 	setting_replace(settings_find(&recipe, "compress.scheme"), "qsgd");
 	settings_print(&recipe, &text);
-	settings_release(&recipe);
 	return job_parse(job, buf_text(&text), err);
 }
 

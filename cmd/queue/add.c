@@ -70,17 +70,16 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 	for (size_t i = 0; i < hosts->count; i++) {
 		const struct host *host = &hosts->entries[i];
 		const char *gpus = allowed_gpus(host, &adding->variables);
-		struct json *json = json_object_new();
-		char *machine = host->local ? xstrdup("local")
-					    : xasprintf("%s:%u", host->address, host->port);
+		struct json *json = json_add_object(list, NULL);
+		SCOPED_FREE char *machine = host->local
+						    ? xstrdup("local")
+						    : xasprintf("%s:%u", host->address, host->port);
 
 		json_add_text(json, "name", host->name);
 		json_add_text(json, "machine", machine);
 		json_add_count(json, "slots", host->slots);
 		if (gpus)
 			json_add_text(json, "gpus", gpus);
-		json_add(list, NULL, json);
-		free(machine);
 	}
 	json_add(adding->facts, "hosts", list);
 	json_add_count(adding->facts, "least", adding->range.least);
@@ -350,7 +349,7 @@ static int take_command(struct adding *adding)
 	const struct flags *line = &adding->flags->train.common;
 	size_t program = 1; /* after "add" and leading assignments */
 	struct json *words = json_array_new();
-	struct hosts hosts = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
 	char *name;
@@ -373,7 +372,6 @@ static int take_command(struct adding *adding)
 		log_info("the command will run once, on this machine; to run a PyTorch script in "
 			 "every "
 			 "slot, add --train");
-	hosts_release(&hosts);
 	return status;
 }
 
@@ -408,21 +406,19 @@ static void log_reboot_advice(const struct job_queue *queue)
 static void print_added(struct job_queue *queue, const struct queue_flags *flags, unsigned id)
 {
 	if (flags->train.common.json) {
-		struct json *json = json_object_new();
+		SCOPED_JSON struct json *json = json_object_new();
 
 		json_add_count(json, "job", id);
 		output_json(json);
-		json_free(json);
 	} else {
 		printf("%u\n", id);
 	}
 	log_info("job %u is queued and keeps running if you log out; check it with: dstrain queue",
 		 id);
 	if (!adds_run(flags)) {
-		char *path = job_queue_file(queue, id, "log");
+		SCOPED_FREE char *path = job_queue_file(queue, id, "log");
 
 		log_info("output will be written to %s", path);
-		free(path);
 	}
 }
 

@@ -204,12 +204,11 @@ static void add_step_times(struct json *to, const struct queue_job *job, const s
 	live_take(&live, view);
 	step_s = step_times_fill(&live.times, job->most);
 	for (size_t i = job->least; live.times.measured && i <= job->most; i++) {
-		struct json *json = json_object_new();
+		struct json *json = json_add_object(list, NULL);
 
 		json_add_count(json, "ranks", i);
 		json_add_real(json, "step_s", step_s[i]);
 		json_add_text(json, "source", step_times_source(&live.times, i));
-		json_add(list, NULL, json);
 	}
 	if (json_size(list))
 		json_add(to, "step_times", list);
@@ -256,13 +255,12 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 
 static void print_json(const struct job_queue *queue, const struct json *views)
 {
-	struct json *json = json_object_new(), *jobs = json_array_new();
+	struct json *json = json_object_new(), *jobs = json_add_array(json, "jobs");
 
 	for (size_t i = 0; i < queue->count; i++)
 		if (is_listed(&queue->jobs[i]))
 			json_add(jobs, NULL,
 				 job_json(queue, &queue->jobs[i], view_of(views, &queue->jobs[i])));
-	json_add(json, "jobs", jobs);
 	output_json(json);
 	json_free(json);
 }

@@ -173,11 +173,10 @@ static double usual_s(const struct queue_decision *decision)
 		const struct decision_job *job = &decision->jobs[i];
 
 		if (job->times.measured && job->steps_left > 0) {
-			double *step_s = step_times_fill(&job->times, 1);
+			SCOPED_FREE double *step_s = step_times_fill(&job->times, 1);
 
 			sum_s += job->steps_left * step_s[1];
 			count++;
-			free(step_s);
 		}
 	}
 	return count ? sum_s / (double)count : USUAL_S;

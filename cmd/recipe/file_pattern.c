@@ -2,12 +2,12 @@
 #include "cmd/recipe/file_pattern.h"
 
 #include <glob.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/recipe/shard_files.h"
 #include "lib/base/error.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/system/file.h"
@@ -40,7 +40,7 @@ struct file_pattern_rules file_pattern_rules(const struct job *job)
 static int add_path(struct opt_texts *out, const char *path, const struct file_pattern_rules *rules,
 		    struct error *err)
 {
-	struct folder shards = { 0 };
+	SCOPED(folder_release) struct folder shards = { 0 };
 	int status;
 
 	if (!rules->folders || !folder_is(path)) {
@@ -52,7 +52,6 @@ static int add_path(struct opt_texts *out, const char *path, const struct file_p
 		status = shard_files_check_split(&shards, err);
 	for (size_t i = 0; status == 0 && i < shards.count; i++)
 		opt_texts_add(out, shards.paths[i]);
-	folder_release(&shards);
 	return status;
 }
 
@@ -96,10 +95,9 @@ static int add_files(struct opt_texts *out, const char *name,
 	int status = add_name(out, name, rules, err);
 
 	if (status == 0 && out->count == before && rules->recipe && name[0] != '/') {
-		char *nearby = path_sibling(rules->recipe, name);
+		SCOPED_FREE char *nearby = path_sibling(rules->recipe, name);
 
 		status = add_name(out, nearby, rules, err);
-		free(nearby);
 	}
 	if (out->count == before)
 		opt_texts_add(out, name);

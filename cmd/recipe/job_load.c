@@ -94,10 +94,9 @@ static void choose_transport(struct settings *given, const struct entry *chosen)
 	for (size_t i = 0; transports.entries[i]; i++)
 		for (const struct opt *row = transports.entries[i]->options;
 		     row && row->key && transports.entries[i] != chosen; row++) {
-			char *key = xasprintf("transport.%s", row->key);
+			SCOPED_FREE char *key = xasprintf("transport.%s", row->key);
 
 			settings_remove(given, key);
-			free(key);
 		}
 	settings_set(given, "transport.name", chosen->name,
 		     (struct location){ .file = "--emulate" });
@@ -107,7 +106,7 @@ static void choose_transport(struct settings *given, const struct entry *chosen)
 static void emulate(struct settings *given, const char *path)
 {
 	static const struct location place = { .file = "--emulate" };
-	struct problems ignored = { 0 }; /* reported later */
+	SCOPED(problems_release) struct problems ignored = { 0 }; /* reported later */
 	struct error err;
 	size_t ranks;
 
@@ -119,12 +118,10 @@ static void emulate(struct settings *given, const char *path)
 	}
 	settings_set(given, "transport.emulate", path, place);
 	if (emulator_slots(&ranks, path, NULL, &ignored, &err) == 0) {
-		char *hosts = xasprintf("local:%zu", ranks);
+		SCOPED_FREE char *hosts = xasprintf("local:%zu", ranks);
 
 		settings_set(given, "hosts", hosts, place);
-		free(hosts);
 	}
-	problems_release(&ignored);
 }
 
 /* Sets a scalar, because "[2001:db8::5]" is not a list. */
@@ -271,7 +268,7 @@ static void find_reset(struct job_load *load, const struct settings *before, con
 static void apply_sets(struct job_load *load, const struct opt_texts *set)
 {
 	static const struct location place = { .file = "--set" };
-	struct settings before;
+	SCOPED(settings_release) struct settings before = { 0 };
 	struct error err;
 
 	if (set->count == 0)
@@ -287,7 +284,6 @@ static void apply_sets(struct job_load *load, const struct opt_texts *set)
 	}
 	for (size_t i = 0; i < set->count && !load->recorded; i++) /* resume lists all changes */
 		find_reset(load, &before, set->values[i]);
-	settings_release(&before);
 }
 
 static void read_flags(struct job_load *load, const struct job_flags *flags)

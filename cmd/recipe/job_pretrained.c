@@ -93,12 +93,10 @@ static int read_config(struct settings *out, size_t *context, const char *folder
 
 static int check_config(const char *folder, struct error *err)
 {
-	struct settings unused = { 0 };
+	SCOPED(settings_release) struct settings unused = { 0 };
 	size_t context;
-	int status = read_config(&unused, &context, folder, err);
 
-	settings_release(&unused);
-	return status;
+	return read_config(&unused, &context, folder, err);
 }
 
 static bool same_value(const char *a, const char *b)
@@ -177,7 +175,7 @@ static int set_files(struct settings *given, const struct hub_model *model, stru
 
 static int describe_model(struct settings *given, const struct hub_model *model, struct error *err)
 {
-	struct settings config = { 0 };
+	SCOPED(settings_release) struct settings config = { 0 };
 	size_t context;
 	int status = 0;
 
@@ -187,7 +185,6 @@ static int describe_model(struct settings *given, const struct hub_model *model,
 		status = -1;
 	else if (!settings_has(given, "data.context"))
 		set_count(given, "data.context", context);
-	settings_release(&config);
 	return status;
 }
 
@@ -288,12 +285,11 @@ int job_pretrained_expand(struct job_load *load)
 void job_pretrained_collapse(struct settings *given)
 {
 	for (size_t i = given->count; i-- > 0;) {
-		char *key = given->entries[i].place.file == derived.file
-				    ? xstrdup(given->entries[i].key)
-				    : NULL;
+		SCOPED_FREE char *key = given->entries[i].place.file == derived.file
+						? xstrdup(given->entries[i].key)
+						: NULL;
 
 		if (key)
 			settings_remove(given, key);
-		free(key);
 	}
 }

@@ -1,7 +1,6 @@
 /* Relates a loaded recipe to a run's record of its inputs. */
 #include "cmd/recipe/job_record.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/recipe/loaded_job.h"
@@ -9,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/inputs.h"
 #include "lib/system/file.h"
@@ -60,7 +60,7 @@ static void name_array(struct input_file *file, const struct part *format)
 int job_record_collect(struct inputs *out, struct job_load *load, struct error *err)
 {
 	size_t count;
-	struct job_input *files = job_inputs_list(&load->job, &count);
+	SCOPED_FREE struct job_input *files = job_inputs_list(&load->job, &count);
 
 	for (size_t i = 0; i < count; i++)
 		if (is_here(load, files[i].key) && (!load->alone || file_exists(files[i].path)))
@@ -68,13 +68,12 @@ int job_record_collect(struct inputs *out, struct job_load *load, struct error *
 	for (size_t i = 0; i < out->count; i++)
 		name_array(&out->files[i], &load->job.data);
 	out->holdout = describe_holdout(&load->resolved);
-	free(files);
 	return inputs_hash(out, err);
 }
 
 int job_record_metadata(struct inputs *out, const struct job_load *load, struct error *err)
 {
-	struct opt_texts paths = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts paths = { 0 };
 	struct inputs files = { 0 };
 	int status;
 
@@ -85,7 +84,6 @@ int job_record_metadata(struct inputs *out, const struct job_load *load, struct 
 	for (size_t i = 0; i < files.count && status == 0; i++)
 		inputs_append(out, &files.files[i]);
 	inputs_release(&files);
-	opt_texts_release(&paths);
 	return status;
 }
 

@@ -1,11 +1,11 @@
 /* Finds the recipe that an operand names. */
 #include "cmd/recipe/recipe_file.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/setting.h"
 #include "lib/system/file.h"
@@ -19,11 +19,10 @@ char *recipe_file_find(const char *name)
 	char *path = NULL;
 
 	for (size_t i = 0; !path && i < ARRAY_SIZE(places); i++) {
-		char *place = xasprintf("%s/%s%s", places[i], name, ending);
+		SCOPED_FREE char *place = xasprintf("%s/%s%s", places[i], name, ending);
 
 		if (!strchr(name, '/') && !file_exists(name))
 			path = program_relative(place);
-		free(place);
 	}
 	return path ? path : xstrdup(name);
 }

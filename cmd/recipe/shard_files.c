@@ -125,13 +125,12 @@ static const char *table_format(const char *folder)
 	const char *name = NULL;
 
 	for (size_t i = 0; i < ARRAY_SIZE(formats) && !name; i++) {
-		char *pattern = xasprintf("%s%s", folder, formats[i].pattern);
+		SCOPED_FREE char *pattern = xasprintf("%s%s", folder, formats[i].pattern);
 		glob_t found = { 0 };
 
 		if (file_exists(pattern) || glob(pattern, GLOB_NOSORT, NULL, &found) == 0)
 			name = formats[i].name;
 		globfree(&found);
-		free(pattern);
 	}
 	return name;
 }
@@ -244,11 +243,9 @@ static bool is_class(const struct json *classes, const char *name)
 
 size_t shard_files_subfolders(const char *path)
 {
-	struct folder inner = folder_subfolders(path);
-	size_t count = inner.count;
+	SCOPED(folder_release) struct folder inner = folder_subfolders(path);
 
-	folder_release(&inner);
-	return count;
+	return inner.count;
 }
 
 char *shard_files_unwrap(const char *path, const struct json *classes)
@@ -257,7 +254,7 @@ char *shard_files_unwrap(const char *path, const struct json *classes)
 	bool wraps = true;
 
 	for (size_t i = 0; wraps && i < MOST_WRAPPERS; i++) {
-		struct folder inner = folder_subfolders(found);
+		SCOPED(folder_release) struct folder inner = folder_subfolders(found);
 
 		wraps = inner.count == 1 && shard_files_subfolders(inner.paths[0]) > 0 &&
 			!is_class(classes, path_base(inner.paths[0]));
@@ -265,7 +262,6 @@ char *shard_files_unwrap(const char *path, const struct json *classes)
 			free(found);
 			found = xstrdup(inner.paths[0]);
 		}
-		folder_release(&inner);
 	}
 	return found;
 }

@@ -77,7 +77,7 @@ static void add_checked(struct settings *recipe, const char *entry, struct locat
 /* Rebuilds `env` as a list of valid and distinct names. */
 static void make_list(struct settings *recipe, struct problems *problems)
 {
-	struct settings given = settings_clone(recipe);
+	SCOPED(settings_release) struct settings given = settings_clone(recipe);
 
 	settings_remove(recipe, KEY);
 	for (const struct setting *s = given.entries; s < given.entries + given.count; s++) {
@@ -95,7 +95,6 @@ static void make_list(struct settings *recipe, struct problems *problems)
 			if (s->values[i][0])
 				add_checked(recipe, s->values[i], s->value_location, problems);
 	}
-	settings_release(&given);
 }
 
 /* "LR=0.5 python train.py", as in a shell. */

@@ -40,14 +40,13 @@ static void add_host_files(struct inputs *inputs, const char *host, const struct
 		const char *key = json_get_text(json_at(files, i), "key");
 		const char *path = json_get_text(json_at(files, i), "path");
 		const char *digest = json_get_text(json_at(files, i), "sha256");
-		char *name;
+		SCOPED_FREE char *name = NULL;
 
 		if (!key || !path || !digest)
 			continue;
 		name = xasprintf("%s:%s", host, path);
 		inputs_add(inputs, key, name);
 		snprintf(inputs->files[inputs->count - 1].digest, DIGEST_HEX, "%s", digest);
-		free(name);
 	}
 }
 

@@ -43,13 +43,10 @@ static bool same_steps(const struct json *one, const struct json *two)
 /* A run that was resumed with a named strategy may still have the plan.json of `--auto`. */
 static bool still_adapts(const char *dir)
 {
-	struct settings recipe = { 0 };
-	bool adapts;
+	SCOPED(settings_release) struct settings recipe = { 0 };
 
 	run_file_recipe(&recipe, dir);
-	adapts = recipe_is(&recipe, "sync.strategy", "auto");
-	settings_release(&recipe);
-	return adapts;
+	return recipe_is(&recipe, "sync.strategy", "auto");
 }
 
 bool decision_log_read(struct decision_log *log, const char *dir)
@@ -108,7 +105,7 @@ struct json *decision_log_json(const struct decision_log *log)
 
 	for (size_t i = count > IN_REPORT ? count - IN_REPORT : 0; i < count; i++) {
 		const struct json *decision = json_at(log->list, i);
-		struct json *json = json_object_new();
+		struct json *json = json_add_object(list, NULL);
 
 		json_add_count(json, "step", json_get_count(decision, "step", 0));
 		json_add_text(json, "summary", text_of(decision, "summary"));
@@ -117,7 +114,6 @@ struct json *decision_log_json(const struct decision_log *log)
 		json_add_real(json, "step_s", json_get_real(decision, "step_s", NAN));
 		json_add_real(json, "measured_s", measured_s(&log->steps[i]));
 		json_add_real(json, "step_factor", json_get_real(decision, "step_factor", 1));
-		json_add(list, NULL, json);
 	}
 	return list;
 }

@@ -1,8 +1,6 @@
 /* Recipes of the reported runs. */
 #include "cmd/report/differences.h"
 
-#include <stdlib.h>
-
 #include "cmd/report/html.h"
 #include "cmd/report/subject.h"
 #include "lib/base/buf.h"
@@ -22,7 +20,7 @@ static void print_key(const struct setting *values, struct buf *out)
 static void print_differences(const struct subject *subjects, size_t count, struct buf *out)
 {
 	SCOPED_FREE const struct settings **recipes = xcalloc(count, sizeof(*recipes));
-	struct settings keys = { 0 };
+	SCOPED(settings_release) struct settings keys = { 0 };
 
 	buf_addf(out, "<section><h2>Recipe differences</h2><div class=\"wide\">"
 		      "<table><thead><tr><th>Key</th>");
@@ -36,7 +34,6 @@ static void print_differences(const struct subject *subjects, size_t count, stru
 		print_key(&keys.entries[k], out);
 	buf_addf(out, "</tbody></table></div>%s</section>\n",
 		 keys.count ? "" : "<p class=\"note\">The recipes are identical.</p>");
-	settings_release(&keys);
 }
 
 void differences_print(const struct subject *subjects, size_t count, struct buf *out)

@@ -4,7 +4,6 @@
 #include <math.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <stdlib.h>
 
 #include "cmd/cli/plan_label.h"
 #include "cmd/report/racks.h"
@@ -45,12 +44,11 @@ static struct json *bandwidth_json(const struct links *links)
 	names = json_array_new();
 	rows = json_array_new();
 	for (size_t from = 0; from < links->hosts; from += width) {
-		struct json *row = json_array_new();
+		struct json *row = json_add_array(rows, NULL);
 
 		json_add_text(names, NULL, links->names[from]);
 		for (size_t to = 0; to < links->hosts; to += width)
 			series_add_number(row, slowest_between(links, rates, from, to, width));
-		json_add(rows, NULL, row);
 	}
 	json = json_object_new();
 	json_add(json, "hosts", names);
@@ -94,12 +92,11 @@ struct json *network_plan_json(const struct json *plan)
 	candidates = json_get(plan, "candidates");
 	shown = json_array_new();
 	for (size_t i = 0; i < json_size(candidates) && i < CANDIDATES_SHOWN; i++) {
-		struct json *candidate = json_object_new();
+		struct json *candidate = json_add_object(shown, NULL);
 
 		add_label(candidate, json_at(candidates, i));
 		json_add_real(candidate, "step_s",
 			      json_get_real(json_at(candidates, i), "step_s", NAN));
-		json_add(shown, NULL, candidate);
 	}
 	json_add(json, "candidates", shown);
 	return json;

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
@@ -25,11 +26,10 @@ static struct json *groups_json(const struct partition *partition)
 	const int *at = partition->ranks;
 
 	PARTITION_GROUPS (partition, g, at) {
-		struct json *group = json_array_new();
+		struct json *group = json_add_array(groups, NULL);
 
 		for (int i = 0; i < partition->sizes[g]; i++)
 			json_add_count(group, NULL, (uint64_t)at[i]);
-		json_add(groups, NULL, group);
 	}
 	return groups;
 }
@@ -78,14 +78,14 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 		  .max = RANKS_SHOWN },
 		{ 0 }
 	};
-	struct partition all = partition_flat(world, NULL);
+	SCOPED(partition_release) struct partition all = partition_flat(world, NULL);
 	const struct group group = { .ranks = all.ranks, .count = world };
 	const struct sync_env env = { .world = &group, .plan = plan };
 	struct ds_schedule_params params = { 0 };
 	struct ds_schedule schedule = { 0 };
 	/* opt_read marks the keys that it uses. */
-	struct settings given = settings_clone(recipe), resolved = { 0 };
-	struct problems problems = { 0 };
+	SCOPED(settings_release) struct settings given = settings_clone(recipe), resolved = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
 
@@ -97,16 +97,12 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 				  schedule.planned && !recipe_is(recipe, "sync.replan", "0"));
 	ds_schedule_release(&schedule);
 	free(params.radix.values);
-	settings_release(&given);
-	settings_release(&resolved);
-	problems_release(&problems);
-	partition_release(&all);
 	return json;
 }
 
 struct json *phases_json(const struct settings *recipe, const struct json *stored, int world)
 {
-	struct plan plan = { 0 };
+	SCOPED(plan_release) struct plan plan = { 0 };
 	struct json *json = NULL;
 	struct error ignored;
 	bool planned;
@@ -118,6 +114,5 @@ struct json *phases_json(const struct settings *recipe, const struct json *store
 		json = ds_sync_json(recipe, planned ? &plan : NULL, world);
 	else if (planned && plan.kind == PLAN_HIERARCHICAL)
 		json = cycle_json(&plan.schedule, true, false);
-	plan_release(&plan);
 	return json;
 }

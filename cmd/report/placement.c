@@ -15,7 +15,7 @@
 
 static void print_ranks(const struct json *layout, struct buf *out)
 {
-	struct table table = { 0 };
+	SCOPED(table_release) struct table table = { 0 };
 	size_t columns;
 
 	layout_table(layout, &table);
@@ -28,7 +28,6 @@ static void print_ranks(const struct json *layout, struct buf *out)
 		buf_addf(out, "</tr>%s\n", i ? "" : "</thead><tbody>");
 	}
 	buf_addf(out, "</tbody></table></div>");
-	table_release(&table);
 }
 
 /* `label` is NULL in the report of a single run. */
@@ -49,11 +48,10 @@ static void print_placement(const struct json *layout, const char *label, struct
 void placement_print(const struct subject *subjects, size_t count, struct buf *out)
 {
 	for (size_t i = 0; i < count; i++) {
-		struct json *plan = run_file_json(subjects[i].run.dir, RUNDIR_PLAN);
+		SCOPED_JSON struct json *plan = run_file_json(subjects[i].run.dir, RUNDIR_PLAN);
 
 		if (json_get(plan, "layout"))
 			print_placement(json_get(plan, "layout"),
 					count > 1 ? subjects[i].label : NULL, out);
-		json_free(plan);
 	}
 }

@@ -100,22 +100,19 @@ static double mean(const struct rank_lines *r, const char *key, size_t rank, siz
 static void add_own(const struct rank_lines *r, struct json *to)
 {
 	size_t most = OWN_VALUES / r->world, width;
-	struct json *periods = json_array_new(), *until = json_array_new();
+	struct json *periods = json_add_array(to, "own_s"), *until = json_add_array(to, "until_s");
 
 	most = most < 1 ? 1 : most > OWN_PERIODS ? OWN_PERIODS : most;
 	width = (r->count + most - 1) / most;
 	for (size_t i = 0; i < r->count; i += width) {
 		size_t end = i + width < r->count ? i + width : r->count;
-		struct json *period = json_array_new();
+		struct json *period = json_add_array(periods, NULL);
 
 		for (size_t rank = 0; rank < r->world; rank++)
 			series_add_number(period, mean(r, "data_s", rank, i, end) +
 							  mean(r, "compute_s", rank, i, end));
-		json_add(periods, NULL, period);
 		series_add_number(until, json_get_real(r->lines[end - 1], "elapsed_s", NAN));
 	}
-	json_add(to, "own_s", periods);
-	json_add(to, "until_s", until);
 }
 
 static struct json *lines_json(struct rank_lines *r)

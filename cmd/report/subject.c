@@ -83,11 +83,10 @@ static void add_within(struct opt_texts *runs, const char *dir)
 		run_file_exists(dir, RUNDIR_RECIPE) ? 0 : scandir(dir, &entries, NULL, alphasort);
 
 	for (int i = 0; i < count; i++) {
-		char *path = path_join(dir, entries[i]->d_name);
+		SCOPED_FREE char *path = path_join(dir, entries[i]->d_name);
 
 		if (entries[i]->d_name[0] != '.' && run_file_exists(path, RUNDIR_RECIPE))
 			opt_texts_add(runs, path);
-		free(path);
 		free(entries[i]);
 	}
 	if (count > 0)
@@ -157,11 +156,10 @@ static struct json *figures_json(const struct subject *subject)
 
 	subject_figures(subject, figures);
 	for (size_t i = 0; i < FIGURES && figures[i].label; i++) {
-		struct json *pair = json_array_new();
+		struct json *pair = json_add_array(json, NULL);
 
 		json_add_text(pair, NULL, figures[i].label);
 		json_add_text(pair, NULL, figures[i].text);
-		json_add(json, NULL, pair);
 	}
 	return json;
 }

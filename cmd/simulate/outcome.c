@@ -76,7 +76,7 @@ struct json *outcome_json(const struct simulation_outcome *outcomes, size_t coun
 
 	for (size_t i = 0; i < count; i++) {
 		const struct simulation_outcome *outcome = &outcomes[i];
-		struct json *json = json_object_new();
+		struct json *json = json_add_object(list, NULL);
 
 		json_add_text(json, "policy", outcome->policy);
 		json_add(json, "queued_s", spread_json(&outcome->waited));
@@ -85,7 +85,6 @@ struct json *outcome_json(const struct simulation_outcome *outcomes, size_t coun
 		json_add_count(json, "pauses", outcome->replay.pauses);
 		json_add_count(json, "resizes", outcome->replay.resizes);
 		json_add_count(json, "hosts_returned", outcome->replay.returned);
-		json_add(list, NULL, json);
 	}
 	return list;
 }
@@ -105,7 +104,7 @@ struct json *outcome_curves(const struct simulation_outcome *outcomes, size_t co
 
 	for (size_t i = 0; i < count; i++) {
 		const struct replay *replay = &outcomes[i].replay;
-		struct json *json = json_object_new();
+		struct json *json = json_add_object(list, NULL);
 
 		json_add_text(json, "name", outcomes[i].policy);
 		json_add_real(json, "queued_s", outcomes[i].waited.mean);
@@ -115,7 +114,6 @@ struct json *outcome_curves(const struct simulation_outcome *outcomes, size_t co
 			 curve_json(replay->waiting, REPLAY_POINTS, REPLAY_POINTS));
 		json_add(json, "busy", curve_json(replay->busy, REPLAY_POINTS, REPLAY_POINTS));
 		json_add(json, "completion", curve_json(replay->took_s, jobs, PERCENTS));
-		json_add(list, NULL, json);
 	}
 	return list;
 }

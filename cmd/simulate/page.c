@@ -46,7 +46,7 @@ static void print_trace(const void *arg, struct buf *out)
 static void print_results(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	struct table table = { 0 };
+	SCOPED(table_release) struct table table = { 0 };
 	size_t columns;
 
 	outcome_table(&table, page->outcomes, page->count);
@@ -60,7 +60,6 @@ static void print_results(const void *arg, struct buf *out)
 			buf_addf(out, "</tr>\n");
 	}
 	buf_addf(out, "</table></div>\n");
-	table_release(&table);
 }
 
 static void print_notes(const void *arg, struct buf *out)
@@ -69,10 +68,9 @@ static void print_notes(const void *arg, struct buf *out)
 
 	buf_addf(out, "<h2>Assumptions</h2>\n<ul>\n");
 	for (const char *line = page->notes; *line; line += strcspn(line, "\n") + 1) {
-		char *note = xstrndup(line, strcspn(line, "\n"));
+		SCOPED_FREE char *note = xstrndup(line, strcspn(line, "\n"));
 
 		html_element(out, "li", note);
-		free(note);
 	}
 	buf_addf(out, "</ul>\n");
 }

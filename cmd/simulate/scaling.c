@@ -2,7 +2,6 @@
 #include "cmd/simulate/scaling.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #include "cmd/cli/network_flags.h"
 #include "lib/base/error.h"
@@ -37,7 +36,7 @@ double *scaling_usual(size_t most)
 double *scaling_planned(size_t most, const struct hosts *hosts, const struct scaling_job *job,
 			struct error *err)
 {
-	struct links all = { 0 }, links = { 0 };
+	SCOPED(links_release) struct links all = { 0 }, links = { 0 };
 	SCOPED_FREE int *host_of = rank_plan_host_of(hosts);
 	const struct plan_scaling scaling = { .links = &links,
 					      .host_of = host_of,
@@ -45,12 +44,8 @@ double *scaling_planned(size_t most, const struct hosts *hosts, const struct sca
 					      .bytes = job->bytes,
 					      .compute_s = job->compute_s };
 	int status = network_flags_links(&all, NULL, job->links, job->rtt, err);
-	double *step_s;
 
 	if (status == 0 && network_flags_select(&links, &all, hosts, err) < 0)
 		status = error_prefix(err, "%s", job->links);
-	step_s = status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
-	links_release(&links);
-	links_release(&all);
-	return step_s;
+	return status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
 }

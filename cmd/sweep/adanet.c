@@ -124,7 +124,7 @@ static int load_combination(struct job_load *load, const struct search *search, 
 
 static int check_combination(struct search *search, size_t i)
 {
-	struct job_load load = { 0 };
+	SCOPED(job_load_release) struct job_load load = { 0 };
 	struct model *model = NULL;
 	struct error err;
 	int status = load_combination(&load, search, i);
@@ -136,7 +136,6 @@ static int check_combination(struct search *search, size_t i)
 	if (model && check_model(search, model, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	model_free(model);
-	job_load_release(&load);
 	return status;
 }
 

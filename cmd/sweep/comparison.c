@@ -349,7 +349,7 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 static void print_table(const struct comparison *c, bool markdown)
 {
 	SCOPED_FREE char *align = xcalloc(c->column_count + 1, 1);
-	struct table table = { .align = align };
+	SCOPED(table_release) struct table table = { .align = align };
 	SCOPED_BUF struct buf out = { 0 };
 
 	for (size_t i = 0; i < c->column_count; i++) {
@@ -367,7 +367,6 @@ static void print_table(const struct comparison *c, bool markdown)
 	else
 		table_print(&table, &out);
 	fputs(buf_text(&out), stdout);
-	table_release(&table);
 }
 
 static struct json *run_json(const struct comparison *c, size_t i)

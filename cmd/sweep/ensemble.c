@@ -149,8 +149,8 @@ void member_release(struct member *member)
 static int add_member(struct settings *to, const char *dir, size_t i, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(dir, RUNDIR_RECIPE);
-	struct problems ignored = { 0 };
-	struct settings own = { 0 };
+	SCOPED(problems_release) struct problems ignored = { 0 };
+	SCOPED(settings_release) struct settings own = { 0 };
 	int status = recipe_load(&own, path, &ignored, err);
 
 	for (const struct job_section *s = job_sections; s->prefix; s++)
@@ -171,21 +171,18 @@ static int add_member(struct settings *to, const char *dir, size_t i, struct err
 			settings_copy(to, key, entry);
 		free(key);
 	}
-	settings_release(&own);
-	problems_release(&ignored);
 	return status;
 }
 
 static int print_recipe(struct buf *out, const struct member *members, size_t count,
 			struct error *err)
 {
-	struct settings recipe = { 0 };
+	SCOPED(settings_release) struct settings recipe = { 0 };
 	int status = 0;
 
 	for (size_t i = 0; i < count && status == 0; i++)
 		status = add_member(&recipe, members[i].dir, i, err);
 	settings_print(&recipe, out);
-	settings_release(&recipe);
 	return status;
 }
 
@@ -211,7 +208,7 @@ static float *join_weights(const struct model *model, const struct member *membe
 /* Builds the model of `job`, without activations. */
 static struct model *plan_model(const struct job *job, struct error *err)
 {
-	struct dataset data = { 0 };
+	SCOPED(dataset_release) struct dataset data = { 0 };
 	struct model *model = NULL;
 
 	if (dataset_describe(&job->data, job->params.seed, &data, err) == 0) {
@@ -221,7 +218,6 @@ static struct model *plan_model(const struct job *job, struct error *err)
 		env.plan_only = true;
 		job_model_new(&model, job, &env, err);
 	}
-	dataset_release(&data);
 	return model;
 }
 
@@ -315,10 +311,9 @@ int ensemble_write(const char *dir, const struct member *members, const double *
 	    job_parse(&job, buf_text(&recipe), err) == 0)
 		model = plan_model(&job, err);
 	if (model) {
-		float *weight = join_weights(model, members, weights, count);
+		SCOPED_FREE float *weight = join_weights(model, members, weights, count);
 
 		status = write_checkpoint(dir, model, weight, &first, &recipe, err);
-		free(weight);
 	}
 	if (status == 0)
 		status = write_records(dir, members[0].dir, &recipe, err);

@@ -33,12 +33,10 @@ struct parallel {
  * hosts may have their own data. */
 static bool needs_all_slots(const char *recipe, const struct job_flags *flags)
 {
-	struct job_load load = { .alone = true };
-	bool needs = job_load(&load, recipe, flags) == 0 &&
-		     (!job_kind(&load.job)->divides_batch || job_data_on_hosts(&load.job));
+	SCOPED(job_load_release) struct job_load load = { .alone = true };
 
-	job_load_release(&load);
-	return needs;
+	return job_load(&load, recipe, flags) == 0 &&
+	       (!job_kind(&load.job)->divides_batch || job_data_on_hosts(&load.job));
 }
 
 /* Adds a run to the queue. Without --ranks, it may use any number of slots. */

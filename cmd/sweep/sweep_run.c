@@ -53,9 +53,9 @@ static int check_fit(struct job_load *load, const struct train_flags *flags)
 static int check_record(const struct sweep_run *run, const struct settings *wanted,
 			struct error *err)
 {
-	struct settings before = { 0 }, differences = { 0 };
+	SCOPED(settings_release) struct settings before = { 0 }, differences = { 0 };
 	const struct settings *both[] = { &before, wanted };
-	struct problems ignored = { 0 };
+	SCOPED(problems_release) struct problems ignored = { 0 };
 	int status = recipe_load(&before, run->record, &ignored, err);
 
 	settings_remove(&before, "hosts");
@@ -70,9 +70,6 @@ static int check_record(const struct sweep_run *run, const struct settings *want
 				"not '%s'; choose another --run-dir",
 				run->dir, entry->key, entry->values[0], entry->values[1]);
 	}
-	settings_release(&before);
-	settings_release(&differences);
-	problems_release(&ignored);
 	return status;
 }
 
@@ -143,7 +140,7 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 			    struct error *err)
 {
 	struct train_flags own = sweep_run_flags(run, flags);
-	struct job_load load = { .allocated = true };
+	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	struct inputs now = { 0 };
 	struct error ignored;
 	int status = 0;
@@ -153,7 +150,6 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 	    job_record_collect(&now, &load, &ignored) == 0)
 		status = check_same(&run->inputs, &now, NULL, err);
 	inputs_release(&now);
-	job_load_release(&load);
 	return status;
 }
 
@@ -211,7 +207,7 @@ bool sweep_run_is_done(const struct sweep_run *run)
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 		   const struct train_flags *flags)
 {
-	struct job_load load = { .allocated = true };
+	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	struct train_flags own;
 	struct error err;
 	int status = EXIT_USAGE;
@@ -223,7 +219,6 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 	job_load_report(&load);
 	if (status == EXIT_DONE && settle(run, &load, flags, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
-	job_load_release(&load);
 	return status;
 }
 
@@ -231,14 +226,13 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
  * damaged: then the new run refuses their directory. */
 static int clear_failed(const struct sweep_run *run, struct error *err)
 {
-	char *checkpoints = path_join(run->dir, RUNDIR_CHECKPOINTS);
+	SCOPED_FREE char *checkpoints = path_join(run->dir, RUNDIR_CHECKPOINTS);
 	size_t count = 0;
 	struct collect_found *found = collect_list(checkpoints, &count);
 	bool failed = run->state == SWEEP_NEW && count == 0 &&
 		      run_file_exists(run->dir, RUNDIR_RECIPE) && file_exists(run->record);
 
 	collect_found_free(found, count);
-	free(checkpoints);
 	return failed ? rundir_reset(run->dir, err) : 0;
 }
 
@@ -310,7 +304,7 @@ static struct opt_texts command_line(const struct sweep_run *run, const struct t
 
 int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags)
 {
-	struct opt_texts words = command_line(run, flags);
+	SCOPED(opt_texts_release) struct opt_texts words = command_line(run, flags);
 	struct process_joining program = { .argv = words.values, .passed = -1 };
 	struct process process = { 0 };
 	struct error err;
@@ -323,7 +317,6 @@ int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags
 		status = await_end(&process);
 		process_release(&process);
 	}
-	opt_texts_release(&words);
 	return status;
 }
 

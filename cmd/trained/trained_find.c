@@ -47,7 +47,7 @@ static void log_best(const struct manifest *manifest)
 static int find_in_run(struct trained *out, const char *word, struct error *err)
 {
 	char *run = run_path(word, err), *chosen;
-	struct manifest manifest = { 0 };
+	SCOPED(manifest_release) struct manifest manifest = { 0 };
 
 	if (!run && (run_file_exists(word, "config.json") ||
 		     run_file_exists(word, "adapter_config.json"))) {
@@ -70,7 +70,6 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 		out->samples = manifest.samples;
 		log_best(&manifest);
 	}
-	manifest_release(&manifest);
 	free(chosen);
 	free(run);
 	return out->model ? EXIT_DONE : EXIT_FAILED;
@@ -78,7 +77,7 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 
 static int find_in_checkpoint(struct trained *out, const char *dir, struct error *err)
 {
-	struct manifest manifest = { 0 };
+	SCOPED(manifest_release) struct manifest manifest = { 0 };
 	int status = EXIT_DONE;
 
 	if (manifest_read(&manifest, dir, err) < 0) {
@@ -90,13 +89,12 @@ static int find_in_checkpoint(struct trained *out, const char *dir, struct error
 		out->step = manifest.step;
 		out->samples = manifest.samples;
 	}
-	manifest_release(&manifest);
 	return status;
 }
 
 static int refuse_recipe(const char *path, struct error *err)
 {
-	struct job_load load = { .trained = true, .alone = true };
+	SCOPED(job_load_release) struct job_load load = { .trained = true, .alone = true };
 	const struct job_flags none = { 0 };
 	const char *name = job_load(&load, path, &none) == 0 ? load.job.params.name : NULL;
 
@@ -104,7 +102,6 @@ static int refuse_recipe(const char *path, struct error *err)
 		  "'%s' is a recipe, not a trained model; pass the name of its run%s%s%s (see "
 		  "`dstrain ps`)",
 		  path, name ? ", such as '" : "", name ? name : "", name ? "'" : "");
-	job_load_release(&load);
 	return EXIT_USAGE;
 }
 
@@ -145,7 +142,7 @@ int trained_find(struct trained *out, const char *word, const char *recipe, stru
 int trained_find_private(struct trained *out, const char *host, struct error *err)
 {
 	SCOPED_FREE char *dir = path_parent(out->model);
-	struct manifest manifest = { 0 };
+	SCOPED(manifest_release) struct manifest manifest = { 0 };
 	struct error ignored;
 	const char *name;
 	int status = EXIT_USAGE;
@@ -161,7 +158,6 @@ int trained_find_private(struct trained *out, const char *host, struct error *er
 	} else {
 		status = EXIT_DONE;
 	}
-	manifest_release(&manifest);
 	return status;
 }
 

@@ -54,10 +54,9 @@ static size_t slots_of(const struct manifest *manifest, const char *owner)
 	size_t count = 0, length = strcspn(owner, "/") + 1;
 
 	for (size_t i = 0; i < manifest->file_count; i++) {
-		char *other = owner_of(manifest->files[i].name);
+		SCOPED_FREE char *other = owner_of(manifest->files[i].name);
 
 		count += other && strncmp(other, owner, length) == 0;
-		free(other);
 	}
 	return count;
 }

@@ -105,7 +105,7 @@ static struct json *safetensors_describe(const struct safetensor *tensor, const 
 
 static void add_metadata(struct json *header, const struct json *schema)
 {
-	struct json *metadata = json_object_new();
+	struct json *metadata = json_add_object(header, "__metadata__");
 	struct buf text = { 0 };
 
 	json_add_text(metadata, "format", "pt"); /* Transformers refuses files without it */
@@ -114,7 +114,6 @@ static void add_metadata(struct json *header, const struct json *schema)
 		json_add_text(metadata, "schema", buf_text(&text));
 		buf_release(&text);
 	}
-	json_add(header, "__metadata__", metadata);
 }
 
 static size_t add_header(struct buf *out, const struct safetensor *tensors, size_t count,

@@ -70,7 +70,7 @@ struct json *selection_to_json(const struct selection *selection)
 	struct json *json = json_array_new();
 
 	for (size_t i = 0; i < selection->count; i++) {
-		struct json *list = json_array_new();
+		struct json *list = json_add_array(json, NULL);
 		size_t value;
 
 		json_add_text(list, NULL, selection->items[i].name);
@@ -79,7 +79,6 @@ struct json *selection_to_json(const struct selection *selection)
 			       sizeof(value));
 			json_add_count(list, NULL, value);
 		}
-		json_add(json, NULL, list);
 	}
 	return json;
 }

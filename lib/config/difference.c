@@ -31,7 +31,7 @@ static void add_text(struct setting *to, const struct setting *setting)
 static void compare_key(const struct settings *const *recipes, size_t count, const char *key,
 			struct settings *out)
 {
-	struct settings all = { 0 };
+	SCOPED(settings_release) struct settings all = { 0 };
 	struct setting *texts = settings_add(&all, key, SETTING_LIST, (struct location){ 0 });
 	bool differs = false;
 
@@ -41,12 +41,11 @@ static void compare_key(const struct settings *const *recipes, size_t count, con
 	}
 	if (differs)
 		settings_copy(out, key, texts);
-	settings_release(&all);
 }
 
 void settings_differences(const struct settings *const *recipes, size_t count, struct settings *out)
 {
-	struct settings seen = { 0 };
+	SCOPED(settings_release) struct settings seen = { 0 };
 
 	for (size_t i = 0; i < count; i++)
 		for (size_t k = 0; k < recipes[i]->count; k++) {
@@ -57,7 +56,6 @@ void settings_differences(const struct settings *const *recipes, size_t count, s
 			settings_add(&seen, key, SETTING_SECTION, (struct location){ 0 });
 			compare_key(recipes, count, key, out);
 		}
-	settings_release(&seen);
 }
 
 static bool ends_with(const char *key, const char *end)

@@ -2,7 +2,6 @@
 #include "lib/config/grid.h"
 
 #include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -126,7 +125,7 @@ static void add_plain(struct buf *name, const char *text)
 
 char *grid_name(const struct settings *grid, size_t i)
 {
-	struct settings several = { 0 };
+	SCOPED(settings_release) struct settings several = { 0 };
 	struct buf name = { 0 };
 
 	for (size_t k = 0; k < grid->count; k++)
@@ -139,6 +138,5 @@ char *grid_name(const struct settings *grid, size_t i)
 				 settings_short_key(&several, grid->entries[k].key));
 			add_plain(&name, grid_value(grid, k, i));
 		}
-	settings_release(&several);
 	return buf_take(&name);
 }

@@ -212,10 +212,9 @@ static const struct setting *effective(const struct opt *row, struct settings *g
 	}
 	if (fallback) {
 		if (row->type == OPT_COUNTS) {
-			char *list = xasprintf("[%s]", fallback);
+			SCOPED_FREE char *list = xasprintf("[%s]", fallback);
 
 			settings_set(resolved, key, list, nowhere);
-			free(list);
 		} else {
 			struct setting *added =
 				settings_add(resolved, key, SETTING_SCALAR, nowhere);
@@ -243,7 +242,7 @@ void opt_read(const struct opt *table, struct settings *given, const char *prefi
 	      struct settings *resolved, struct problems *problems)
 {
 	for (const struct opt *row = table; row && row->key; row++) {
-		char *key = xasprintf("%s%s%s", prefix, prefix[0] ? "." : "", row->key);
+		SCOPED_FREE char *key = xasprintf("%s%s%s", prefix, prefix[0] ? "." : "", row->key);
 		const struct setting *setting = effective(row, given, key, resolved, problems);
 		struct error err;
 
@@ -251,7 +250,6 @@ void opt_read(const struct opt *table, struct settings *given, const char *prefi
 			problems_add(problems, setting->value_location, "%s: %s", key, err.text);
 		else if (setting && (row->type == OPT_BOOL || extends_boolean(row)))
 			mark_boolean(settings_find(resolved, key));
-		free(key);
 	}
 }
 
@@ -280,11 +278,10 @@ void opt_texts_release(struct opt_texts *texts)
 void opt_defaults(const struct opt *table, void *params)
 {
 	struct settings none = { 0 }, resolved = { 0 };
-	struct problems ignored = { 0 };
+	SCOPED(problems_release) struct problems ignored = { 0 };
 
 	opt_read(table, &none, "", params, &resolved, &ignored);
 	settings_release(&resolved);
-	problems_release(&ignored);
 }
 
 void opt_release(const struct opt *table, void *params)

@@ -46,10 +46,9 @@ void registry_expand(struct settings *given, const char *prefix, const char *key
 	struct setting *whole = settings_find(given, prefix);
 
 	if (whole && whole->kind == SETTING_SCALAR) {
-		char *full = xasprintf("%s.%s", prefix, key);
+		SCOPED_FREE char *full = xasprintf("%s.%s", prefix, key);
 
 		setting_rename(given, whole, full);
-		free(full);
 	}
 }
 

@@ -411,17 +411,16 @@ static void print_level(const struct settings *settings, const char *prefix, siz
 	size_t skip = strlen(prefix), i = 0, left = settings->count;
 
 	if (skip) {
-		char *key = xstrndup(prefix, skip - 1);
+		SCOPED_FREE char *key = xstrndup(prefix, skip - 1);
 		const struct setting_extent *all =
 			setting_index_find(&settings->index, settings->entries, key);
 
 		i = all->first;
 		left = all->count - (all->own != 0);
-		free(key);
 	}
 	for (; left > 0 && i < settings->count; i++) {
 		const struct setting *entry = &settings->entries[i];
-		char *name, *key, *inner;
+		SCOPED_FREE char *name = NULL, *key = NULL, *inner = NULL;
 
 		if (strncmp(entry->key, prefix, skip) != 0)
 			continue;
@@ -434,9 +433,6 @@ static void print_level(const struct settings *settings, const char *prefix, siz
 				entry = &section;
 			print_child(settings, entry, inner, name, depth, out);
 		}
-		free(name);
-		free(key);
-		free(inner);
 	}
 }
 
@@ -483,7 +479,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 
 	for (size_t i = 0; i < settings->count; i++) {
 		const struct setting *entry = &settings->entries[i];
-		char *near = NULL;
+		SCOPED_FREE char *near = NULL;
 
 		if (entry->used || (reported && setting_below(entry->key, reported)))
 			continue;
@@ -499,7 +495,6 @@ void settings_report_unused(const struct settings *settings, const struct settin
 				     entry->key, near);
 		else
 			problems_add(problems, entry->place, "unknown key '%s'", entry->key);
-		free(near);
 	}
 }
 

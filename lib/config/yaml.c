@@ -1,13 +1,13 @@
 /* Reads YAML text into settings, with libyaml. */
 #include "lib/config/yaml.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include <yaml.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 
 struct reading {
@@ -119,7 +119,7 @@ static void add_pairs(struct reading *r, const char *key, const yaml_node_t *map
 	for (size_t i = 0; i < count && !r->full; i++) {
 		const char *name = pair_name(r, mapping, i);
 		size_t above = strlen(key) + (key[0] != '\0');
-		char *full;
+		SCOPED_FREE char *full = NULL;
 
 		if (!name)
 			continue;
@@ -129,7 +129,6 @@ static void add_pairs(struct reading *r, const char *key, const yaml_node_t *map
 		yaml_add_value(r, full,
 			       yaml_document_get_node(&r->document, pairs[i].key)->start_mark,
 			       yaml_document_get_node(&r->document, pairs[i].value), depth);
-		free(full);
 	}
 }
 
@@ -149,10 +148,9 @@ static void add_items(struct reading *r, const char *key, const yaml_node_t *lis
 
 	for (size_t i = 0; i < count; i++) {
 		const yaml_node_t *item = yaml_document_get_node(&r->document, items[i]);
-		char *full = xasprintf("%s.%zu", key, i);
+		SCOPED_FREE char *full = xasprintf("%s.%zu", key, i);
 
 		yaml_add_value(r, full, item->start_mark, item, depth);
-		free(full);
 	}
 }
 

@@ -140,14 +140,12 @@ static int read_token(char **token, struct error *err)
 /* Hugging Face's libraries fetch only the files that a program has used. */
 static bool is_complete(const char *folder, bool needs_tokenizer)
 {
-	struct opt_texts weights = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts weights = { 0 };
 	struct error ignored;
-	bool complete = model_folder_has(folder, MODEL_FOLDER_CONFIG) &&
-			(!needs_tokenizer || model_folder_has(folder, MODEL_FOLDER_TOKENIZER)) &&
-			model_folder_weights(&weights, folder, &ignored) == 0;
 
-	opt_texts_release(&weights);
-	return complete;
+	return model_folder_has(folder, MODEL_FOLDER_CONFIG) &&
+	       (!needs_tokenizer || model_folder_has(folder, MODEL_FOLDER_TOKENIZER)) &&
+	       model_folder_weights(&weights, folder, &ignored) == 0;
 }
 
 static bool find_snapshot(struct hub_model *out, const char *repository, const char *commit,

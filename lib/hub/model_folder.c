@@ -93,7 +93,7 @@ int model_folder_shards(struct opt_texts *names, const char *folder, struct erro
 
 int model_folder_weights(struct opt_texts *paths, const char *folder, struct error *err)
 {
-	struct opt_texts names = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts names = { 0 };
 	int status = 0;
 
 	*paths = (struct opt_texts){ 0 };
@@ -105,15 +105,13 @@ int model_folder_weights(struct opt_texts *paths, const char *folder, struct err
 		status = error_set(err, "'%s' has neither %s nor %s; %s", folder,
 				   MODEL_FOLDER_WEIGHTS, MODEL_FOLDER_INDEX, MODEL_FOLDER_CONVERT);
 	for (size_t i = 0; i < names.count && status == 0; i++) {
-		char *path = path_join(folder, names.values[i]);
+		SCOPED_FREE char *path = path_join(folder, names.values[i]);
 		uint64_t bytes;
 
 		status = file_size(&bytes, path, err);
 		opt_texts_add(paths, path);
-		free(path);
 	}
 	if (status < 0)
 		opt_texts_release(paths);
-	opt_texts_release(&names);
 	return status;
 }

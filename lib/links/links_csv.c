@@ -5,7 +5,6 @@
 #include <float.h>
 #include <math.h>
 #include <stdbool.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -396,7 +395,7 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 	size_t column[PAIR_COLUMNS];
 	struct problems found = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	struct sheet sheet;
+	SCOPED(sheet_release) struct sheet sheet = { 0 };
 	int status = decode_file(&text, path, LINKS_FILE_BYTES, err);
 
 	if (status < 0)
@@ -407,7 +406,6 @@ static int read_rtts(struct links *links, const char *path, struct problems *pro
 			     "not a matrix of round-trip times");
 	else
 		read_matrix(&sheet, links, LINK_TIME);
-	sheet_release(&sheet);
 	return problems_move(problems, &found, path, err);
 }
 

@@ -71,12 +71,11 @@ static void print_matrix(const struct links *links, const struct column *column,
 		return;
 	rows = json_array_new();
 	for (size_t i = 0; i < hosts; i++) {
-		struct json *row = json_array_new();
+		struct json *row = json_add_array(rows, NULL);
 
 		for (size_t j = 0; j < hosts; j++)
 			json_add_real(row, NULL,
 				      *pair_number(links_pair(links, i, j), column->offset));
-		json_add(rows, NULL, row);
 	}
 	json_add(to, column->key, rows);
 }
@@ -115,7 +114,7 @@ struct json *links_json(const struct links *links)
 		print_matrix(links, &columns[i], json);
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
-		struct json *entry = json_object_new();
+		struct json *entry = json_add_object(segments, NULL);
 
 		json_add_text(entry, "name", segment->name);
 		json_add_real(entry, "bytes_per_s", segment->bytes_per_s);
@@ -123,7 +122,6 @@ struct json *links_json(const struct links *links)
 			json_add_real(entry, "spread", segment->spread);
 		print_side(links, "from", segment->from, segment->to, entry);
 		print_side(links, "to", segment->to, segment->from, entry);
-		json_add(segments, NULL, entry);
 	}
 	json_add(json, "segments", segments);
 	if (links->compute_s) {

@@ -328,7 +328,7 @@ static void add_link(const struct timings *t, const int *host_of, struct links *
 		     const char *name, const bool *inside)
 {
 	for (int up = 1; up >= 0; up--) {
-		char *full = xasprintf("%s.%s", name, up ? "up" : "down");
+		SCOPED_FREE char *full = xasprintf("%s.%s", name, up ? "up" : "down");
 		struct link_segment *segment = links_add_segment(links, full, NAN);
 
 		for (size_t h = 0; h < links->hosts; h++) {
@@ -336,7 +336,6 @@ static void add_link(const struct timings *t, const int *host_of, struct links *
 			segment->to[h] = inside[h] != up;
 		}
 		segment->bytes_per_s = capacity(t, host_of, segment);
-		free(full);
 	}
 }
 

@@ -181,12 +181,11 @@ static double predict_allreduce(const struct search *search)
 				 .world = env->world,
 				 .bytes = env->bytes,
 				 .brief = true };
-	struct partition all = partition_flat(env->world, NULL);
+	SCOPED(partition_release) struct partition all = partition_flat(env->world, NULL);
 	double seconds;
 
 	cost.measured = cost_measure(&cost, &all);
 	seconds = cost_auto(&cost, &all).seconds;
-	partition_release(&all);
 	return env->plan && env->plan->schedule.phases ? fmin(seconds, env->plan->comm_s) : seconds;
 }
 

@@ -175,10 +175,9 @@ void choice_brief(const struct choice *choice, size_t width, struct buf *out)
 	if (text.length + (size_t)reason + strlen(" ()") + cost.length <= width)
 		buf_addf(&text, " (%.*s)", reason, choice->why);
 	while (text.length + cost.length > width && strrchr(buf_text(&text), ',')) {
-		char *whole = buf_take(&text);
+		SCOPED_FREE char *whole = buf_take(&text);
 
 		buf_addf(&text, "%.*s", (int)(strrchr(whole, ',') - whole), whole);
-		free(whole);
 	}
 	buf_addf(out, "%s%s", buf_text(&text), buf_text(&cost));
 }

@@ -263,7 +263,7 @@ static void offer_gradients(struct pricing *pricing)
 static void offer_overlap(struct pricing *pricing)
 {
 	struct plan_draft draft = pricing->draft;
-	struct plan_list list = { 0 };
+	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	double slowdown = pricing->env->slowdown;
 
 	draft.cost = pricing_quantised(pricing, PRICING_BITS);
@@ -285,7 +285,6 @@ static void offer_overlap(struct pricing *pricing)
 		buf_addf(&offer.summary, "overlapped ds_sync");
 		pricing_consider(pricing, &offer);
 	}
-	plan_list_release(&list);
 }
 
 /* Periodic averages in the background: their periods, fragments and delays. */
@@ -314,7 +313,7 @@ struct stream {
 static void price_stream(struct stream *stream, const struct pricing *pricing)
 {
 	struct cost_env env = pricing_quantised(pricing, PRICING_BITS);
-	struct partition leaders;
+	SCOPED(partition_release) struct partition leaders = { 0 };
 
 	if (stream->level == CHOICE_SPARSE)
 		env.codec = (struct cost_codec){ .ratio = SPARSE_BITS / 32,
@@ -330,7 +329,6 @@ static void price_stream(struct stream *stream, const struct pricing *pricing)
 	stream->fragment = cost_opaque(&env, &leaders, stream->way);
 	stream->fragment.seconds += cost_auto(&env, pricing->islands).seconds;
 	stream->within_s = cost_auto(&pricing->draft.cost, pricing->islands).seconds;
-	partition_release(&leaders);
 }
 
 /* In short periods, DiLoCo's outer momentum gains little, and sometimes stalls training. */

@@ -256,7 +256,7 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 		       double to_beat_s)
 {
 	size_t hosts = 0, priced, *order, dropped = 0;
-	bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
+	SCOPED_FREE bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
 	double total = 0;
 
 	for (size_t host = 0; host < env->links->hosts; host++) {
@@ -281,7 +281,6 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 			choice_release(&choice);
 	}
 	free(order);
-	free(kept);
 }
 
 /* Prices the hosts that are much nearer to `centre` than the farthest is, such as its rack. The

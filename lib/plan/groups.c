@@ -463,11 +463,10 @@ static struct json *partition_json(const struct partition *partition)
 	const int *group = partition->ranks;
 
 	PARTITION_GROUPS (partition, g, group) {
-		struct json *ranks = json_array_new();
+		struct json *ranks = json_add_array(groups, NULL);
 
 		for (int i = 0; i < partition->sizes[g]; i++)
 			json_add_count(ranks, NULL, (uint64_t)group[i]);
-		json_add(groups, NULL, ranks);
 	}
 	return groups;
 }

@@ -142,12 +142,11 @@ char *plan_advice(const struct plan_env *env, const struct plan *chosen)
 	if (sample.count > 1)
 		advice = slow_computer(&sample, env->links, chosen);
 	if (sample.count > 2 && !advice) {
-		double *rates = links_rates(env->links);
+		SCOPED_FREE double *rates = links_rates(env->links);
 
 		advice = slow_port(&sample, env->links, rates, true, chosen);
 		if (!advice)
 			advice = slow_port(&sample, env->links, rates, false, chosen);
-		free(rates);
 	}
 	sample_release(&sample);
 	return advice;

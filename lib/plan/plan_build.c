@@ -31,13 +31,12 @@ static const double RING_PART = 0.3;
 static double ring_seconds(void *arg, const int *order)
 {
 	const struct plan_draft *draft = arg;
-	struct partition ring = partition_flat(draft->env->world, order);
+	SCOPED(partition_release) struct partition ring = partition_flat(draft->env->world, order);
 	struct cost_env env = draft->cost;
 	double seconds;
 
 	env.brief = true;
 	seconds = cost_ring(&env, &ring).seconds;
-	partition_release(&ring);
 	return seconds;
 }
 
@@ -72,10 +71,9 @@ static void search_ring(struct plan_draft *draft)
 
 static void measure(struct plan_draft *draft, const int *order)
 {
-	struct partition all = partition_flat(draft->env->world, order);
+	SCOPED(partition_release) struct partition all = partition_flat(draft->env->world, order);
 
 	draft->cost.measured = cost_measure(&draft->cost, &all);
-	partition_release(&all);
 }
 
 static void find_orders(struct plan_draft *draft)

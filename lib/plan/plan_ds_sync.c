@@ -190,11 +190,10 @@ static void factorise(struct choice *choice, struct plan_shape *shape, struct ph
 static void base_costs(const struct choice *choice, const struct plan_shape *shape,
 		       const int *order, struct phase_cost *costs)
 {
-	struct schedule bases = base_phases(choice, shape, order);
+	SCOPED(schedule_release) struct schedule bases = base_phases(choice, shape, order);
 
 	for (int p = 0; p < bases.phases; p++)
 		costs[p] = phase_cost(choice, &bases.phase[p]);
-	schedule_release(&bases);
 }
 
 static void consider_bases(struct choice *choice, const struct plan_shape *shape)

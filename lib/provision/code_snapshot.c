@@ -121,7 +121,7 @@ int code_snapshot_take(struct code_snapshot *out, const struct code_source *sour
 	const struct directory_filter filter = { .accepts = is_code, .arg = source };
 	const char *script = source->is_script ? source->program : NULL;
 	struct code_snapshot snapshot = { 0 };
-	struct directory found = { 0 };
+	SCOPED(directory_release) struct directory found = { 0 };
 	int status = directory_list(&found, source->directory, script, &filter, err);
 
 	if (status == 0 && script && !read_file(&snapshot, source->directory, script, err))
@@ -131,7 +131,6 @@ int code_snapshot_take(struct code_snapshot *out, const struct code_source *sour
 	for (size_t i = 0; i < found.count && status == 0; i++)
 		if (!script || !is_program(source, found.names[i]))
 			take_file(&snapshot, source, found.names[i]);
-	directory_release(&found);
 	return code_snapshot_finish(out, &snapshot, status);
 }
 
@@ -220,7 +219,7 @@ int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, stru
 	unsigned number = newest_number(run_dir) + 1;
 	SCOPED_FREE char *path = stored_path(run_dir, number, "");
 	SCOPED_FREE char *list_path = stored_path(run_dir, number, ".sha256");
-	struct checksums list = { 0 };
+	SCOPED(checksums_release) struct checksums list = { 0 };
 	int status = dir_make(path, err);
 
 	for (size_t i = 0; i < snapshot->count && status == 0; i++) {
@@ -231,7 +230,6 @@ int code_snapshot_save(struct code_snapshot *snapshot, const char *run_dir, stru
 		status = checksums_write(&list, list_path, err);
 	if (status == 0)
 		snapshot->path = xstrdup(path);
-	checksums_release(&list);
 	return status;
 }
 
@@ -264,17 +262,15 @@ static int load_files(struct code_snapshot *snapshot, const struct checksums *li
 int code_snapshot_load(struct code_snapshot *out, const char *run_dir, struct error *err)
 {
 	unsigned number = newest_number(run_dir);
-	char *list_path = stored_path(run_dir, number, ".sha256");
+	SCOPED_FREE char *list_path = stored_path(run_dir, number, ".sha256");
 	struct code_snapshot snapshot = { 0 };
-	struct checksums list = { 0 };
+	SCOPED(checksums_release) struct checksums list = { 0 };
 	int status = number ? checksums_read(&list, list_path, err) : 0;
 
 	if (status == 0 && number) {
 		snapshot.path = stored_path(run_dir, number, "");
 		status = load_files(&snapshot, &list, err);
 	}
-	checksums_release(&list);
-	free(list_path);
 	return code_snapshot_finish(out, &snapshot, status);
 }
 
@@ -299,7 +295,7 @@ int code_snapshot_unpack(struct code_snapshot *out, const char *path, struct err
 {
 	struct code_snapshot snapshot = { 0 };
 	struct snapshot_entry entry;
-	struct buf packed = { 0 };
+	SCOPED_BUF struct buf packed = { 0 };
 	int status = file_read(&packed, path, SIZE_MAX / 2, err);
 	struct wire wire = wire_reader(buf_text(&packed), packed.length);
 
@@ -311,7 +307,6 @@ int code_snapshot_unpack(struct code_snapshot *out, const char *path, struct err
 		free(entry.name);
 		status = 0;
 	}
-	buf_release(&packed);
 	return code_snapshot_finish(out, &snapshot, status);
 }
 

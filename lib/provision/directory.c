@@ -211,13 +211,12 @@ static int walk(struct search *search, const char *below, struct error *err)
 	search->ancestor = &ancestor;
 	read_rules(search, below, !search->is_input);
 	while (dir && status == 0 && !is_exhausted(search, below) && (entry = readdir(dir))) {
-		char *name = xasprintf("%s%s", below, entry->d_name);
+		SCOPED_FREE char *name = xasprintf("%s%s", below, entry->d_name);
 
 		search->subtree_entries = below[0] ? search->subtree_entries + 1 : 0;
 		search->entries += below[0] != '\0';
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
 			status = visit(search, name, entry->d_type, err);
-		free(name);
 	}
 	ignore_keep(&search->git, git_rules);
 	ignore_keep(&search->own, own_rules);

@@ -150,7 +150,7 @@ void links_cache_store(const struct links *links, const struct hosts *hosts)
 {
 	struct error ignored;
 	SCOPED_FREE char *dir = cache_path("links", "", &ignored);
-	struct links copy;
+	SCOPED(links_release) struct links copy = { 0 };
 	size_t renamed = 0;
 
 	links_copy(&copy, links);
@@ -160,17 +160,15 @@ void links_cache_store(const struct links *links, const struct hosts *hosts)
 		copy.machines[i] = link_host_unknown;
 	for (size_t i = 0; i < hosts->count; i++) {
 		size_t host = links_find(links, hosts->entries[i].name);
-		char *identity = host_identity(&hosts->entries[i]);
+		SCOPED_FREE char *identity = host_identity(&hosts->entries[i]);
 
 		if (host < links->hosts) {
 			rename_host(&copy, host, identity);
 			renamed++;
 		}
-		free(identity);
 	}
 	if (dir && renamed == links->hosts && is_usable(&copy))
 		write_entry(&copy, dir);
-	links_release(&copy);
 }
 
 static bool read_entry(struct links *out, const char *path, char **identities, size_t count)

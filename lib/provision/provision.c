@@ -98,10 +98,9 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "have bin/$dstrain_p/dstrain $dstrain_b || { echo lacks program; dstrain_p=; }\n");
 	buf_addf(script, "%s", memory_script);
 	if (files->workdir.id[0]) {
-		char *path = workdir_path("$dstrain_c", files->workdir.id);
+		SCOPED_FREE char *path = workdir_path("$dstrain_c", files->workdir.id);
 
 		buf_addf(script, "[ -d \"%s\" ] && echo workdir\n", path);
-		free(path);
 	}
 	ask_inputs(files, script);
 	for (size_t i = 1; i < files->count; i++)

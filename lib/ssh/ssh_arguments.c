@@ -81,11 +81,10 @@ static void set_files(struct ssh_arguments *arguments, const char *keyword, char
 		      size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
-		struct buf word = { 0 };
+		SCOPED_BUF struct buf word = { 0 };
 
 		add_word(&word, paths[i], true);
 		set(arguments, keyword, word.data);
-		buf_release(&word);
 	}
 }
 

@@ -141,7 +141,7 @@ static int try_agent_keys(struct login *login, LIBSSH2_AGENT *agent, bool named,
 	const struct host *host = login->ssh->host;
 	unsigned refused = 0;
 	int rc = LIBSSH2_ERROR_AUTHENTICATION_FAILED;
-	char *outcome;
+	SCOPED_FREE char *outcome = NULL;
 
 	while (rc != 0 && libssh2_agent_get_identity(agent, &key, previous) == 0) {
 		previous = key;
@@ -163,7 +163,6 @@ static int try_agent_keys(struct login *login, LIBSSH2_AGENT *agent, bool named,
 	outcome = xasprintf("%u %s%skey%s refused", refused, named ? "configured " : "",
 			    login->rsa ? "RSA " : "", refused == 1 ? "" : "s");
 	note_tried(login, "agent", outcome);
-	free(outcome);
 	return login->ssh->lost[0] ? ssh_auth_lost(login, NULL, err) : 0;
 }
 

@@ -60,7 +60,7 @@ static const char *next_part(const char **at, const char *end, size_t *length)
 static void read_private(struct ssh_key *key, const char *text)
 {
 	static const char magic[] = "openssh-key-v1";
-	struct buf bytes = { .secret = true };
+	SCOPED_BUF struct buf bytes = { .secret = true };
 	const char *at, *end, *cipher, *public = NULL;
 	size_t length = 0, ignored;
 
@@ -79,7 +79,6 @@ static void read_private(struct ssh_key *key, const char *text)
 	}
 	if (public)
 		key->public = ssh_base64(public, length);
-	buf_release(&bytes);
 }
 
 /* "ssh-ed25519 AAAA... comment" */
@@ -106,7 +105,7 @@ static void read_public_file(struct ssh_key *key)
 void ssh_key_read(struct ssh_key *out, const char *path)
 {
 	static const char own[] = "-----BEGIN OPENSSH PRIVATE KEY-----\n";
-	struct buf text = { .secret = true };
+	SCOPED_BUF struct buf text = { .secret = true };
 	struct error ignored;
 	const char *found;
 
@@ -125,7 +124,6 @@ void ssh_key_read(struct ssh_key *out, const char *path)
 		read_public_file(out);
 	out->rsa = strstr(buf_text(&text), "BEGIN RSA") ||
 		   (out->public && strncmp(out->public, rsa_start, strlen(rsa_start)) == 0);
-	buf_release(&text);
 }
 
 void ssh_key_release(struct ssh_key *key)

@@ -18,6 +18,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/ssh_client.h"
 #include "lib/ssh/ssh_arguments.h"
@@ -73,8 +74,7 @@ struct remote {
 static int start_ssh(struct ssh_master *master, const char *const *options, const char *command,
 		     const int streams[3], struct process *out, struct error *err)
 {
-	struct ssh_arguments all = { 0 };
-	int status;
+	SCOPED(ssh_arguments_release) struct ssh_arguments all = { 0 };
 
 	ssh_arguments_add(&all, "%s", master->arguments.texts[0]);
 	for (; *options; options++)
@@ -86,9 +86,7 @@ static int start_ssh(struct ssh_master *master, const char *const *options, cons
 	ssh_arguments_add(&all, "%s", master->name);
 	if (command)
 		ssh_arguments_add(&all, "%s", command);
-	status = ssh_launcher_start(master->launcher, all.texts, streams, out, err);
-	ssh_arguments_release(&all);
-	return status;
+	return ssh_launcher_start(master->launcher, all.texts, streams, out, err);
 }
 
 static bool ssh_master_lives(const struct ssh_master *master)

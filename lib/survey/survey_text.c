@@ -95,11 +95,10 @@ struct json *survey_streams_json(const int *streams, size_t hosts)
 	struct json *rows = json_array_new();
 
 	for (size_t from = 0; from < hosts; from++) {
-		struct json *row = json_array_new();
+		struct json *row = json_add_array(rows, NULL);
 
 		for (size_t to = 0; to < hosts; to++)
 			json_add_count(row, NULL, (uint64_t)streams[from * hosts + to]);
-		json_add(rows, NULL, row);
 	}
 	return rows;
 }

@@ -195,12 +195,11 @@ static int open_temporary(const char *dir)
 		     : memfd_create("dstrain-data", MFD_CLOEXEC);
 
 	if (fd < 0 && dir) {
-		char *path = path_join(dir, "dstrain-XXXXXX");
+		SCOPED_FREE char *path = path_join(dir, "dstrain-XXXXXX");
 
 		fd = mkostemp(path, O_CLOEXEC);
 		if (fd >= 0)
 			unlink(path);
-		free(path);
 	}
 	return fd;
 }

@@ -74,10 +74,9 @@ void cache_space_remove(const char *path)
 	static const char *const suffixes[] = { "", CACHE_PART, CACHE_SEAL };
 
 	for (size_t i = 0; i < ARRAY_SIZE(suffixes); i++) {
-		char *name = xasprintf("%s%s", path, suffixes[i]);
+		SCOPED_FREE char *name = xasprintf("%s%s", path, suffixes[i]);
 
 		unlink(name);
-		free(name);
 	}
 }
 

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -143,7 +142,7 @@ void digest_cache_write(const char hex[DIGEST_HEX], const struct file_stamp *sta
 static int digest_folder(char hex[DIGEST_HEX], const char *path, struct error *err)
 {
 	struct digest *digest = digest_begin();
-	struct folder folder = { 0 };
+	SCOPED(folder_release) struct folder folder = { 0 };
 	int status = folder_list(&folder, path, err);
 
 	for (size_t i = 0; i < folder.count && status == 0; i++) {
@@ -155,7 +154,6 @@ static int digest_folder(char hex[DIGEST_HEX], const char *path, struct error *e
 		digest_add(digest, file, sizeof(file));
 	}
 	digest_end(digest, hex);
-	folder_release(&folder);
 	return status;
 }
 

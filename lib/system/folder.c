@@ -10,6 +10,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 static const char digits[] = "0123456789";
 
@@ -44,7 +45,7 @@ static int add_entries(struct folder *folder, const char *path, const struct anc
 	if (!dir)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
 	for (errno = 0; status == 0 && (entry = readdir(dir)); errno = 0) {
-		char *inner;
+		SCOPED_FREE char *inner = NULL;
 
 		if (is_hidden(entry->d_name))
 			continue;
@@ -53,7 +54,6 @@ static int add_entries(struct folder *folder, const char *path, const struct anc
 			add_file(folder, inner);
 		else
 			status = add_entry(folder, inner, self, err);
-		free(inner);
 	}
 	if (status == 0 && errno)
 		status = error_set(err, "cannot read '%s': %s", path, strerror(errno));
@@ -124,14 +124,13 @@ struct folder folder_subfolders(const char *root)
 	DIR *dir = opendir(root[0] ? root : ".");
 
 	for (const struct dirent *entry; dir && (entry = readdir(dir));) {
-		char *path;
+		SCOPED_FREE char *path = NULL;
 
 		if (entry->d_type == DT_REG || is_hidden(entry->d_name))
 			continue;
 		path = xasprintf("%s%s%s", root, slash, entry->d_name);
 		if (folder_is(path))
 			add_file(&folder, path);
-		free(path);
 	}
 	if (dir)
 		closedir(dir);

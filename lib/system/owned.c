@@ -27,14 +27,13 @@ struct removal {
 /* A trailing slash would make open(2) follow a symbolic link despite O_NOFOLLOW. */
 static DIR *open_directory(int parent, const char *path)
 {
-	char *name = xstrdup(path);
+	SCOPED_FREE char *name = xstrdup(path);
 	size_t length = strlen(name);
 	int fd;
 
 	while (length > 1 && name[length - 1] == '/')
 		name[--length] = '\0';
 	fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	free(name);
 	return fd < 0 ? NULL : fdopendir(fd);
 }
 
@@ -108,7 +107,7 @@ static void remove_entries(struct removal *removal, DIR *dir, const char *prefix
 {
 	for (const char *entry; (entry = next_entry(dir));) {
 		struct stat about;
-		char *name;
+		SCOPED_FREE char *name = NULL;
 
 		if (!prefix && removal->mark && strcmp(entry, removal->mark) == 0)
 			continue;
@@ -120,7 +119,6 @@ static void remove_entries(struct removal *removal, DIR *dir, const char *prefix
 			remove_directory(removal, dirfd(dir), entry, name);
 		else if (unlinkat(dirfd(dir), entry, 0) < 0 && errno != ENOENT)
 			note_failure(removal, name);
-		free(name);
 	}
 }
 

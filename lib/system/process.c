@@ -160,7 +160,7 @@ out:
  * script runs. A shell in a session of its own waits for our death to do that. */
 static void guard_start(struct spawned *child)
 {
-	char *script = xasprintf("read -r _; kill -s KILL -- -%d", (int)child->pid);
+	SCOPED_FREE char *script = xasprintf("read -r _; kill -s KILL -- -%d", (int)child->pid);
 	char shell[] = "/bin/sh", flag[] = "-c";
 	char *argv[] = { shell, flag, script, NULL }, *environment[] = { NULL };
 	int life[2];
@@ -178,7 +178,6 @@ static void guard_start(struct spawned *child)
 		close(life[0]);
 		child->life = life[1];
 	}
-	free(script);
 }
 
 static void guard_end(struct spawned *child)
@@ -242,8 +241,8 @@ static void spawned_kill(void *state, int signal)
 static bool spawned_is_stopped(const void *state)
 {
 	const struct spawned *child = state;
-	char *path = xasprintf("/proc/%d/stat", (int)child->pid);
-	struct buf text = { 0 };
+	SCOPED_FREE char *path = xasprintf("/proc/%d/stat", (int)child->pid);
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 	bool stopped = false;
 
@@ -252,8 +251,6 @@ static bool spawned_is_stopped(const void *state)
 
 		stopped = name_end && strlen(name_end) > 2 && strchr("Tt", name_end[2]);
 	}
-	buf_release(&text);
-	free(path);
 	return stopped;
 }
 

@@ -47,7 +47,7 @@ int cache_check(const char *path, const char *digest, struct error *err)
 
 char *cache_name_sources(const struct control_plan *plan, const char *text)
 {
-	char *prefix = xasprintf("%s/data/", plan->cache_dir);
+	SCOPED_FREE char *prefix = xasprintf("%s/data/", plan->cache_dir);
 	struct buf named = { 0 };
 
 	for (const char *at; plan->cache_dir[0] && (at = strstr(text, prefix));) {
@@ -61,7 +61,6 @@ char *cache_name_sources(const struct control_plan *plan, const char *text)
 		text = k < plan->files ? digest + strlen(plan->digests[k]) : digest;
 	}
 	buf_addf(&named, "%s", text);
-	free(prefix);
 	return buf_take(&named);
 }
 

@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/block.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -55,14 +56,13 @@ static _Noreturn void agent_exit(struct cache_agent *agent, int status)
 
 static void send_message(struct cache_agent *agent, struct json *message)
 {
-	struct buf bytes = { 0 };
+	SCOPED_BUF struct buf bytes = { 0 };
 
 	block_put_message(&bytes, message);
 	pthread_mutex_lock(&agent->output);
 	if (file_write_all(STDOUT_FILENO, bytes.data, bytes.length) < 0)
 		_exit(1);
 	pthread_mutex_unlock(&agent->output);
-	buf_release(&bytes);
 }
 
 static struct json *beat_new(const struct cache_agent *agent)
@@ -95,13 +95,12 @@ static struct json *open_pipes(struct cache_agent *agent)
 	int ends[2];
 
 	while (agent->input_count < BLOCK_CHANNELS && pipe2(ends, O_CLOEXEC) == 0) {
-		struct json *entry = json_object_new();
+		struct json *entry = json_add_object(pipes, NULL);
 
 		agent->inputs[agent->input_count++] = (struct input){ ends[0], ends[1] };
 		json_add_count(entry, "pid", (uint64_t)getpid());
 		json_add_count(entry, "fd", (uint64_t)ends[1]);
 		json_add_count(entry, "inode", fstat(ends[1], &about) == 0 ? about.st_ino : 0);
-		json_add(pipes, NULL, entry);
 	}
 	return pipes;
 }

@@ -116,13 +116,12 @@ bool cache_lease_covers(const char *cache, const char *digest)
 	bool covered = false;
 
 	for (char *path; (path = next_lease(dir, leases, "")); free(path)) {
-		struct buf digests = { 0 };
+		SCOPED_BUF struct buf digests = { 0 };
 		struct error ignored;
 
 		covered =
 			covered || (file_read(&digests, path, SIZE_MAX, &ignored) == 0 &&
 				    strstr(buf_text(&digests), digest) && lock_is_held(path, NULL));
-		buf_release(&digests);
 	}
 	return covered;
 }

@@ -92,16 +92,14 @@ static void remove_abandoned(const struct cache_store *store)
 	DIR *folder = open_folder(store, "data");
 
 	for (const char *name; (name = next_name(folder));) {
-		char *path = xasprintf("%s/data/%s", store->directory, name);
-		char *digest = xstrndup(name, DIGITS);
+		SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, name);
+		SCOPED_FREE char *digest = xstrndup(name, DIGITS);
 		struct stat about;
 
 		if (is_partial(name) && stat(path, &about) == 0 &&
 		    clock_wall() > (double)about.st_mtime + abandoned_s &&
 		    !cache_lease_covers(store->directory, digest))
 			remove_unused(path);
-		free(digest);
-		free(path);
 	}
 }
 
@@ -335,12 +333,11 @@ void cache_store_remove(const struct cache_store *store, const struct store_file
 static int fail_to_write(struct store_file *file, struct error *err)
 {
 	int reason = errno;
-	char *folder = xstrndup(file->path, strlen(file->path) - DIGITS);
+	SCOPED_FREE char *folder = xstrndup(file->path, strlen(file->path) - DIGITS);
 	struct statvfs disk = { 0 };
 
 	discard(file);
 	statvfs(folder, &disk);
-	free(folder);
 	return error_set(err,
 			 "cannot write '%s': %s; it needs %llu bytes, but only %llu are free; free "
 			 "up space on the host, or " CACHE_ADVICE,

@@ -119,7 +119,7 @@ static int send_listing(struct output_agent *agent, struct error *err)
 
 static int restore(struct output_agent *agent, const struct output_file *file, struct error *err)
 {
-	char *path = path_join(agent->root, agent->temporary);
+	SCOPED_FREE char *path = path_join(agent->root, agent->temporary);
 	int status = agent->is_copy ? work_copy_create(agent->root, err) : 0;
 
 	if (status == 0)
@@ -127,7 +127,6 @@ static int restore(struct output_agent *agent, const struct output_file *file, s
 	if (status == 0)
 		status = output_move(agent->root, agent->temporary, file->name, err);
 	unlink(path);
-	free(path);
 	return status == 0 ? 0 : error_prefix(err, "%s", file->name);
 }
 

@@ -361,23 +361,21 @@ int work_copy_create(const char *copy, struct error *err)
 void work_copy_omit_installed(struct output_files *files, const char *copy)
 {
 	SCOPED_FREE char *list_path = path_join(copy, INSTALLED);
-	struct checksums installed = { 0 };
+	SCOPED(checksums_release) struct checksums installed = { 0 };
 	struct error ignored;
 	size_t kept = 0;
 
 	checksums_read(&installed, list_path, &ignored);
 	for (size_t i = 0; i < files->count; i++) {
 		const char *sent = checksums_find(&installed, files->entries[i].name);
-		char *path = path_join(copy, files->entries[i].name);
+		SCOPED_FREE char *path = path_join(copy, files->entries[i].name);
 
 		if (is_unchanged(path, sent))
 			free(files->entries[i].name);
 		else
 			files->entries[kept++] = files->entries[i];
-		free(path);
 	}
 	files->count = kept;
-	checksums_release(&installed);
 }
 
 /* A path may follow an option, a key or a separator, as in data.dirs=[/a,/b]. Caller frees. */

@@ -119,7 +119,7 @@ static bool has_payload(const struct coder *coder, size_t count, enum payload pa
 static double factors_seconds(size_t rank, size_t rows, size_t columns, uint64_t seed)
 {
 	size_t count = rows * columns;
-	float *x = xaligned((2 * count + rank * (rows + columns)) * sizeof(float));
+	SCOPED_FREE float *x = xaligned((2 * count + rank * (rows + columns)) * sizeof(float));
 	float *due = x + count, *left = due + count, *right = left + rank * rows;
 	double least = INFINITY;
 
@@ -135,7 +135,6 @@ static double factors_seconds(size_t rank, size_t rows, size_t columns, uint64_t
 		low_rank_expand(x, left, right, rank, rows, columns);
 		least = fmin(least, clock_now() - begun);
 	}
-	free(x);
 	return least / (double)count;
 }
 

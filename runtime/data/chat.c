@@ -402,7 +402,7 @@ const char *chat_template_path(const struct part *format)
 struct json *chat_report(const struct part *format, uint64_t seed, struct error *err)
 {
 	struct statistics statistics = { 0 };
-	struct dataset train = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 };
 	struct json *report = NULL;
 
 	if (load_split(format->params, DATA_TRAIN, seed, &train, &statistics, err) == 0) {
@@ -414,7 +414,6 @@ struct json *chat_report(const struct part *format, uint64_t seed, struct error 
 			       statistics.unanswered.count + statistics.beyond_context.count);
 		json_add(report, "example", report_example(&train, &statistics.kept));
 	}
-	dataset_release(&train);
 	return report;
 }
 

@@ -1,9 +1,9 @@
 /* The binary files of CIFAR-10 and CIFAR-100: records of one or two label bytes and the red, the
  * green and the blue plane of 32 rows of 32 pixels. Several files are concatenated. */
-#include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/channel.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
@@ -131,7 +131,7 @@ static int add_files(const struct opt_texts *paths, const struct layout *layout,
 static int scale(const struct cifar_params *params, enum data_part part, uint64_t seed,
 		 const struct layout *layout, struct dataset *out, struct error *err)
 {
-	struct dataset train = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 };
 	int status = 0;
 
 	if (part == DATA_TRAIN || !params->channels.standardise) {
@@ -143,7 +143,6 @@ static int scale(const struct cifar_params *params, enum data_part part, uint64_
 		holdout_take(&train, params->test_share, seed, DATA_TRAIN);
 		channels_set(&params->channels, &train, out);
 	}
-	dataset_release(&train);
 	return status;
 }
 

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
@@ -165,13 +166,12 @@ static void add_notes(struct buf *notes, const struct buf *more, const char *pat
 
 	for (const char *line = buf_text(more), *end; *line; line = end) {
 		size_t named = strncmp(line + 1, path, length) == 0 ? length + 1 : 0;
-		char *rest;
+		SCOPED_FREE char *rest = NULL;
 
 		end = strchr(line, '\n') + 1;
 		rest = xstrndup(line + named, (size_t)(end - line) - named);
 		if (!strstr(buf_text(notes), rest))
 			buf_add(notes, line, (size_t)(end - line));
-		free(rest);
 	}
 }
 
@@ -207,11 +207,10 @@ static int read_files(struct tables *tables, enum data_part part, struct frame *
 	paths = sample->bytes ? &sample->files : paths;
 	for (size_t i = 0; i < paths->count && status == 0; i++) {
 		const char *path = paths->values[i];
-		struct buf notes = { 0 };
+		SCOPED_BUF struct buf notes = { 0 };
 
 		status = frame_read(out, path, &source, &notes, err);
 		add_notes(&tables->notes[part], &notes, path);
-		buf_release(&notes);
 	}
 	if (status == 0 && paths->count && !out->columns)
 		status = error_set(err, "'%s' and the other files have no data rows",

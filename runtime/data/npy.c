@@ -286,7 +286,7 @@ static int match_splits(const struct npy_params *params, const struct dataset *t
 static int fit_samples(const struct npy_params *params, enum data_part part, uint64_t seed,
 		       struct dataset *out, struct error *err)
 {
-	struct dataset train = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 };
 	bool bytes = !out->floats, scaled = bytes || params->channels.standardise;
 	int status;
 
@@ -308,7 +308,6 @@ static int fit_samples(const struct npy_params *params, enum data_part part, uin
 		if (scales_targets(params, bytes))
 			scale_targets(&train, out);
 	}
-	dataset_release(&train);
 	return status;
 }
 
@@ -416,13 +415,12 @@ static int npy_summarise(const void *params_of_format, uint64_t seed, size_t lea
 	const struct npy_params *params = params_of_format;
 	struct npy_params local = *params;
 	struct npy_labels labels = { 0 };
-	struct dataset train = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 };
 	struct json *shape;
 
 	local.classes = 0; /* a host need not have every class */
 	if (load_files(&local, DATA_TRAIN, true, &labels, &train, err) < 0) {
 		npy_labels_release(&labels);
-		dataset_release(&train);
 		return -1;
 	}
 	holdout_take(&train, params->test_share, seed, DATA_TRAIN);
@@ -440,7 +438,6 @@ static int npy_summarise(const void *params_of_format, uint64_t seed, size_t lea
 	if (scales_targets(params, !train.floats))
 		json_add(*out, "targets", statistics_of_targets(&train, least));
 	npy_labels_release(&labels);
-	dataset_release(&train);
 	return 0;
 }
 

@@ -71,11 +71,10 @@ static void search(struct gpu_libraries *found, enum gpu_library library, const 
 	buf_addf(&whole, "%s", pattern);
 	glob(buf_text(&whole), GLOB_BRACE, NULL, &matches);
 	for (size_t i = 0; i < matches.gl_pathc; i++) {
-		char *directory = realpath(matches.gl_pathv[i], NULL);
+		SCOPED_FREE char *directory = realpath(matches.gl_pathv[i], NULL);
 
 		for (size_t k = 0; directory && sonames[library][k]; k++)
 			add_if_safe(found, directory, sonames[library][k]);
-		free(directory);
 	}
 	globfree(&matches);
 }
@@ -124,11 +123,10 @@ void gpu_libraries_release(struct gpu_libraries *libraries)
 
 void *gpu_library_open(const char *file)
 {
-	char *dependency = dependency_of(file);
+	SCOPED_FREE char *dependency = dependency_of(file);
 
 	/* Otherwise the loader may pair it with another release from LD_LIBRARY_PATH. */
 	library_open((const char *const[]){ dependency, NULL });
-	free(dependency);
 	return library_open((const char *const[]){ file, NULL });
 }
 

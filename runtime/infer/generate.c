@@ -172,11 +172,10 @@ static int encode_prompt(struct writer *w, const char *prompt, struct error *err
 
 static void add_message(struct json *messages, const char *role, const char *content)
 {
-	struct json *message = json_object_new();
+	struct json *message = json_add_object(messages, NULL);
 
 	json_add_text(message, "role", role);
 	json_add_text(message, "content", content);
-	json_add(messages, NULL, message);
 }
 
 static int encode_chat(struct writer *w, const struct generate *g, const struct job *job,

@@ -336,7 +336,7 @@ void tuned_targets(const struct tuned *tuned, struct opt_texts *out)
 	for (size_t i = 0; i < tuned->checkpoint.tensors.count; i++) {
 		const char *name = tuned->checkpoint.tensors.entries[i].name;
 		size_t parts = tuned->gpt2 ? 2 : 1, end, start;
-		char *module;
+		SCOPED_FREE char *module = NULL;
 
 		if (!ends_with(name, LORA_A))
 			continue;
@@ -346,7 +346,6 @@ void tuned_targets(const struct tuned *tuned, struct opt_texts *out)
 		module = xstrndup(name + start, end - start);
 		if (!opt_texts_contain(out, module))
 			opt_texts_add(out, module);
-		free(module);
 	}
 }
 

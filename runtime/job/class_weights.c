@@ -32,7 +32,7 @@ void class_weights_expand(struct settings *given)
 {
 	const struct setting *first = settings_first(given, KEY);
 	struct setting *list;
-	struct settings items = { 0 };
+	SCOPED(settings_release) struct settings items = { 0 };
 	struct location place;
 
 	if (!first || (strcmp(first->key, KEY) == 0 && first->kind != SETTING_SECTION))
@@ -41,18 +41,16 @@ void class_weights_expand(struct settings *given)
 	list = settings_add(&items, KEY, SETTING_LIST, place);
 	for (size_t i = 0; i < given->count; i++) {
 		const struct setting *entry = &given->entries[i];
-		char *item;
+		SCOPED_FREE char *item = NULL;
 
 		if (strncmp(entry->key, KEY ".", strlen(KEY ".")) != 0)
 			continue;
 		item = xasprintf("%s=%s", entry->key + strlen(KEY "."),
 				 entry->kind == SETTING_SCALAR ? entry->values[0] : "");
 		setting_add_value(list, item, strlen(item));
-		free(item);
 	}
 	settings_remove(given, KEY);
 	settings_copy(given, KEY, list);
-	settings_release(&items);
 }
 
 /* "yes=20": *name is the length of the class's name. */
@@ -103,10 +101,9 @@ static int refuse_class(const struct dataset *train, const struct json *names, c
 	char text[CLASS_TEXT], other[CLASS_TEXT];
 
 	for (size_t i = 0; i < train->classes && i < LISTED; i++) {
-		char *class = class_name(names, i);
+		SCOPED_FREE char *class = class_name(names, i);
 
 		buf_addf(&list, "%s'%s'", i ? ", " : "", class_show(other, class));
-		free(class);
 	}
 	error_set(err, KEY ": unknown class '%s'; the classes are %s%s", class_show(text, name),
 		  buf_text(&list), train->classes > LISTED ? ", ..." : "");

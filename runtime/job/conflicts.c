@@ -9,6 +9,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/best.h"
 #include "lib/config/setting.h"
 #include "runtime/compress/core/compress.h"
@@ -624,16 +625,13 @@ void conflicts_report(const struct job *job, const struct settings *resolved,
 
 int conflicts_check(const struct job *job, uint64_t added, struct error *err)
 {
-	struct problems problems = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	const char *text;
-	int status;
 
 	search_all(&(struct conflict_search){ job, job_features(job) | added, added, NULL,
 					      &problems });
 	text = buf_text(&problems.text);
-	status = problems.count ? error_set(err, "%.*s", (int)strcspn(text, "\n"), text) : 0;
-	problems_release(&problems);
-	return status;
+	return problems.count ? error_set(err, "%.*s", (int)strcspn(text, "\n"), text) : 0;
 }
 
 bool job_allows(const struct job *job, uint64_t added)

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/plan/choice_search.h"
 #include "runtime/compress/core/compress.h"
@@ -82,8 +83,8 @@ static void parse_settings(struct settings *out, const char *settings)
 
 int job_chosen(struct job *out, const struct job *job, const char *settings, struct error *err)
 {
-	struct settings given = { 0 }, resolved = { 0 };
-	struct problems problems = { 0 };
+	SCOPED(settings_release) struct settings given = { 0 }, resolved = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	const struct sync_strategy *strategy;
 	int status = 0;
 
@@ -108,9 +109,6 @@ int job_chosen(struct job *out, const struct job *job, const char *settings, str
 	else if (strategy->async || strategy->evaluates || strategy->chosen_by_plan)
 		status = error_set(err, "decision: sync.strategy '%s' cannot start during a run",
 				   strategy->entry.name);
-	settings_release(&given);
-	settings_release(&resolved);
-	problems_release(&problems);
 	return status;
 }
 

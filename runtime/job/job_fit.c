@@ -252,8 +252,8 @@ static void list_remedies(struct buf *out, const struct trial *given)
 
 static void advise(struct buf *out, const struct trial *given)
 {
-	struct part bsp = part_default(&sync_strategies, "bsp");
-	struct part uncompressed = part_default(&compressors, "none");
+	SCOPED(part_release) struct part bsp = part_default(&sync_strategies, "bsp");
+	SCOPED(part_release) struct part uncompressed = part_default(&compressors, "none");
 	struct trial trial = *given;
 	SCOPED_BUF struct buf list = { 0 };
 
@@ -264,8 +264,6 @@ static void advise(struct buf *out, const struct trial *given)
 		buf_addf(out, "; it would fit with %s", buf_text(&list));
 	else
 		buf_addf(out, "; use a smaller model, or a host with more memory");
-	part_release(&bsp);
-	part_release(&uncompressed);
 }
 
 int job_fit(const struct job *job, const struct model_env *whole, const struct fit_host *host,

@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/protocol/output_files.h"
@@ -186,8 +187,8 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 
 int job_parse(struct job *job, const char *recipe, struct error *err)
 {
-	struct settings given = { 0 }, resolved = { 0 };
-	struct problems problems = { 0 };
+	SCOPED(settings_release) struct settings given = { 0 }, resolved = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	int status = recipe_parse(&given, recipe, strlen(recipe), "recipe.yaml", &problems, err);
 
 	if (status == 0) {
@@ -195,9 +196,6 @@ int job_parse(struct job *job, const char *recipe, struct error *err)
 		if (problems.count)
 			status = error_set(err, "%s", buf_text(&problems.text));
 	}
-	settings_release(&given);
-	settings_release(&resolved);
-	problems_release(&problems);
 	return status;
 }
 

@@ -186,7 +186,7 @@ static int attach_base(struct model *on_cpu, struct model *on_gpu,
 		       unsigned char values[2 * BASE_VALUES], struct error *err)
 {
 	SCOPED_FREE float *x = draw_floats(BASE_VALUES, 31, -15, 1 / 64.0f);
-	struct safetensors file = { 0 };
+	SCOPED(safetensors_release) struct safetensors file = { 0 };
 	size_t count;
 	const struct tensor *tensors = base_tensors(on_cpu, &count);
 	int status = -1;
@@ -202,7 +202,6 @@ static int attach_base(struct model *on_cpu, struct model *on_gpu,
 				"BF16");
 	if (base_attach(on_cpu, &file, err) == 0 && base_attach(on_gpu, &file, err) == 0)
 		status = gpu_base_upload(on_gpu, GPU_PANEL_BYTES, err);
-	safetensors_release(&file);
 	return status;
 }
 
@@ -291,7 +290,7 @@ static int test_passes(struct gpu *gpu, const struct test_model *test, double to
 	    (!has_base || attach_base(on_cpu, on_gpu, base, err) == 0)) {
 		float *weight = has_base ? draw_floats(model_count(on_cpu), 33, -16, 1 / 64.0f)
 					 : exact_weights(on_cpu);
-		float *wanted = run_passes(on_cpu, test->data, weight, 1);
+		SCOPED_FREE float *wanted = run_passes(on_cpu, test->data, weight, 1);
 		float *got = run_passes(on_gpu, test->data, weight, replays ? GRAPH_PASSES : 1);
 
 		for (int i = 0; i < GPU_STREAMS; i++)
@@ -299,7 +298,6 @@ static int test_passes(struct gpu *gpu, const struct test_model *test, double to
 		if (gpu_check(gpu, err) == 0)
 			status = compare_gradients(on_cpu, got, wanted, tolerance, test->type, err);
 		free(got);
-		free(wanted);
 		free(weight);
 	}
 	model_free(on_gpu);
@@ -334,8 +332,8 @@ static int test_optimizer(struct gpu *gpu, const char *name, double tolerance, s
 	static const struct tensor matrix = { .shape = { { ROWS, WIDTH }, 2 },
 					      .count = COUNT,
 					      .hidden = true };
-	struct part optimizer = part_default(&optimizers, name);
-	struct part schedule = part_default(&schedules, "constant");
+	SCOPED(part_release) struct part optimizer = part_default(&optimizers, name);
+	SCOPED(part_release) struct part schedule = part_default(&schedules, "constant");
 	struct optim_env env = { .optimizer = &optimizer,
 				 .schedule = &schedule,
 				 .params = &(struct optim_params){ 0 },
@@ -361,8 +359,6 @@ static int test_optimizer(struct gpu *gpu, const char *name, double tolerance, s
 		status = judge_error(distance(got, wanted, COUNT) / distance(before, wanted, COUNT),
 				     tolerance, "update", name, err);
 	optim_free(optim);
-	part_release(&schedule);
-	part_release(&optimizer);
 	return status;
 }
 

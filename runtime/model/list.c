@@ -49,13 +49,12 @@ static void split_words(struct settings *given, const char *key)
 	found->values = NULL;
 	found->count = 0;
 	for (size_t i = 0; i < words.count; i++) {
-		char *item = xasprintf("%s.%zu", key, i);
+		SCOPED_FREE char *item = xasprintf("%s.%zu", key, i);
 		struct setting *word =
 			settings_add(given, item, SETTING_SCALAR, words.value_location);
 
 		setting_add_value(word, words.values[i], strlen(words.values[i]));
 		free(words.values[i]);
-		free(item);
 	}
 	free(words.values);
 }

@@ -136,10 +136,9 @@ int weights_copy(float *weight, const struct model *model, const struct safetens
 		return -1;
 	for (size_t i = 0; i < model->tensor_count; i++) {
 		struct safetensor slice;
-		void *copy = weights_slice(&slice, &model->tensors[i], file);
+		SCOPED_FREE void *copy = weights_slice(&slice, &model->tensors[i], file);
 
 		safetensor_floats(&slice, weight + model->tensors[i].offset);
-		free(copy);
 	}
 	return 0;
 }
@@ -277,7 +276,7 @@ static void merge_files(struct buf *out, const struct model *model,
 int weights_read_personal(float *weight, const struct model *model, const char *path,
 			  const char *private_path, struct error *err)
 {
-	struct safetensors shared = { 0 }, own = { 0 };
+	SCOPED(safetensors_release) struct safetensors shared = { 0 }, own = { 0 };
 	SCOPED_BUF struct buf bytes = { 0 };
 	SCOPED_BUF struct buf own_bytes = { 0 };
 	SCOPED_BUF struct buf merged = { 0 };
@@ -289,8 +288,6 @@ int weights_read_personal(float *weight, const struct model *model, const char *
 		merge_files(&merged, model, &shared, &own);
 	if (status == 0 && weights_read_any(weight, model, merged.data, merged.length, err) < 0)
 		status = error_prefix(err, "'%s' with '%s'", path, private_path);
-	safetensors_release(&shared);
-	safetensors_release(&own);
 	return status;
 }
 

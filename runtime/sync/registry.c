@@ -1,12 +1,12 @@
 /* The synchronisation strategies: one line each. */
 #include "runtime/sync/registry.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "runtime/sync/core/strategy.h"
@@ -63,7 +63,7 @@ void sync_report_misplaced(struct settings *given, struct problems *problems)
 		const char *key = setting->used || strncmp(setting->key, "sync.", 5) != 0
 					  ? NULL
 					  : setting->key + 5;
-		struct buf names = { 0 };
+		SCOPED_BUF struct buf names = { 0 };
 
 		for (const struct entry *const *at = sync_strategies.entries; key && *at; at++)
 			for (const struct opt *row = (*at)->options; row && row->key; row++)
@@ -75,7 +75,6 @@ void sync_report_misplaced(struct settings *given, struct problems *problems)
 				     "unknown key '%s'; it needs one of these strategies: %s",
 				     setting->key, buf_text(&names));
 		setting->used |= names.length > 0;
-		buf_release(&names);
 	}
 }
 
@@ -110,10 +109,9 @@ void sync_default_scheme(struct settings *given)
 	if (scheme && (scheme->count != 1 || strcmp(scheme->values[0], pair[1]) != 0))
 		return;
 	for (; *pair; pair += 2) {
-		char *key = xasprintf("compress.%s", pair[0]);
+		SCOPED_FREE char *key = xasprintf("compress.%s", pair[0]);
 
 		if (!settings_find(given, key))
 			settings_set(given, key, pair[1], place);
-		free(key);
 	}
 }

@@ -228,7 +228,7 @@ static void announce(const struct controller *controller, const struct choice *c
 		controller->watch ? choice_watch_compute(controller->watch) : NULL;
 	SCOPED_JSON struct json *json = json_object_new();
 	SCOPED_BUF struct buf text = { 0 };
-	struct links links;
+	SCOPED(links_release) struct links links = { 0 };
 
 	links_copy(&links, controller->env.links);
 	if (compute_s) {
@@ -241,7 +241,6 @@ static void announce(const struct controller *controller, const struct choice *c
 	json_add(json, "links", links_json(&links));
 	json_print(json, 0, &text);
 	outbox_send_text(metrics->outbox, CONTROL_DECISION, metrics->rank, buf_text(&text));
-	links_release(&links);
 }
 
 /* Ranks that sum gradients need the same optimizer state, or their weights differ for good. */

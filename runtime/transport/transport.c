@@ -397,10 +397,9 @@ void net_serve_script(struct net *net, net_handler *handler, void *arg)
 	net->script_handler = handler;
 	net->script_arg = arg;
 	while (handler && net->script_backlog.first) {
-		struct net_request *message = queue_take(&net->script_backlog);
+		SCOPED_FREE struct net_request *message = queue_take(&net->script_backlog);
 
 		handler(arg, message->peer, message->tag, message->bytes, message->length);
-		free(message);
 	}
 	pthread_mutex_unlock(&net->serve_lock);
 }

@@ -29,11 +29,10 @@ static struct json *find_candidates(const struct environment_query *query)
 	if (query->file && file_exists(query->file))
 		json_add_text(candidates, NULL, query->file);
 	for (size_t i = 0; i < ARRAY_SIZE(names) && !query->file; i++) {
-		char *path = path_join(query->directory, names[i]);
+		SCOPED_FREE char *path = path_join(query->directory, names[i]);
 
 		if (file_exists(path))
 			json_add_text(candidates, NULL, path);
-		free(path);
 	}
 	return candidates;
 }

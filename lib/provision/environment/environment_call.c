@@ -67,7 +67,7 @@ static void add_variables(const struct json *request, struct buf *script)
 /* The shell reads the braces as a whole, which leaves its stdin to Python. */
 static void write_script(struct json *request, size_t count, struct buf *script)
 {
-	struct json *call = json_object_new(), *modules = json_object_new();
+	struct json *call = json_object_new(), *modules = json_add_object(call, "modules");
 	const char *text = environment_files;
 
 	buf_addf(script, "{\necho\n");
@@ -76,7 +76,6 @@ static void write_script(struct json *request, size_t count, struct buf *script)
 		text += strlen(text) + 1;
 		json_add_text(modules, names[i], text);
 	}
-	json_add(call, "modules", modules);
 	json_add(call, "request", request);
 	buf_addf(script, "%sexec \"$python\" -ISc '%s' \"$cache\" 3<<'END'\n", environment_files,
 		 loader);

@@ -156,7 +156,7 @@ void secret_files_release(struct secret_files *files)
 enum secrecy secrecy_of(const struct secret_files *named, const char *directory, const char *name,
 			const struct buf *content)
 {
-	char *path = path_join(directory, name);
+	SCOPED_FREE char *path = path_join(directory, name);
 	struct stat about;
 	const struct secret_file *file = stat(path, &about) == 0 ? find_file(named, &about) : NULL;
 	enum secrecy secrecy = file ? file->secrecy : SECRECY_NONE;
@@ -165,7 +165,6 @@ enum secrecy secrecy_of(const struct secret_files *named, const char *directory,
 		secrecy = secrecy_of_content(name, content);
 	if (!secrecy_withholds(secrecy) && is_ssh_file(path, name))
 		secrecy = SECRECY_SSH;
-	free(path);
 	return secrecy == SECRECY_NONE && is_suspect(name) ? SECRECY_SUSPECT : secrecy;
 }
 

@@ -193,14 +193,13 @@ static int add_lines(struct conversion *c, const struct buf *text, struct error 
 	c->lines.end = c->lines.next + text->length;
 	while (status == 0 && c->lines.next < c->lines.end) {
 		const char *start = c->lines.next;
-		struct json *record;
+		SCOPED_JSON struct json *record = NULL;
 
 		status = json_lines_next(&c->lines, &record, err);
 		if (status > 0)
 			status = add_record(c, record, start, err);
 		else if (status < 0)
 			explain_syntax(c->lines, start, err);
-		json_free(record);
 	}
 	return status < 0 ? error_prefix(err, "%s:%zu", c->path, c->lines.line) : 0;
 }

@@ -33,13 +33,12 @@ static void keep_path(struct image_rows *r, const char *path)
 	struct rows *rows = &r->rows;
 
 	if (r->env.keep == ROWS_KEEP_JSON) {
-		char *valid = xstrdup(path);
+		SCOPED_FREE char *valid = xstrdup(path);
 
 		utf8_mask_controls(valid);
 		buf_addf(&rows->kept, "\"file\": ");
 		json_print_text(valid, &rows->kept);
 		buf_addf(&rows->kept, ", ");
-		free(valid);
 	} else {
 		csv_writer_cell(r->env.writer, path, &rows->kept);
 		buf_addf(&rows->kept, ",");

@@ -68,13 +68,11 @@ bool label_is_code(const char *label)
 
 bool label_is_json_number(const char *label)
 {
-	char *list = xasprintf("[%s]", label);
+	SCOPED_FREE char *list = xasprintf("[%s]", label);
 	struct error ignored;
-	struct json *json = json_parse(list, strlen(list), &ignored);
+	SCOPED_JSON struct json *json = json_parse(list, strlen(list), &ignored);
 	double value = json_size(json) == 1 ? json_number(json_at(json, 0), NAN) : NAN;
 
-	json_free(json);
-	free(list);
 	return value == floor(value) && !label_is_code(label) && !strpbrk(label, " \t\r\n");
 }
 
@@ -195,7 +193,7 @@ static bool are_numbers(char *const *labels, size_t count)
  * error in a numeric column. */
 static bool are_mixed(char *const *labels, size_t count, size_t samples)
 {
-	struct vocabulary distinct = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary distinct = { 0 };
 	bool word = false, fraction = false, many;
 	struct error ignored;
 
@@ -210,7 +208,6 @@ static bool are_mixed(char *const *labels, size_t count, size_t samples)
 	for (size_t i = 0; word && fraction && i < count; i++)
 		vocabulary_add(&distinct, labels[i], strlen(labels[i]));
 	many = label_classes_many(distinct.count, samples);
-	vocabulary_release(&distinct);
 	return word && !many;
 }
 

@@ -2,7 +2,6 @@
 #include "runtime/data/schema/schema.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -60,11 +59,10 @@ struct json *schema_of_samples(const struct dataset *dataset, const struct label
 		json_add_count(shape, NULL, dataset->shape.dim[i]);
 	json_add(json, "shape", shape);
 	for (size_t i = 0; dataset->scale && i < dataset->shape.dim[0]; i++) {
-		struct json *channel = json_object_new();
+		struct json *channel = json_add_object(channels, NULL);
 
 		json_add_real(channel, "factor", dataset->scale[i]);
 		json_add_real(channel, "offset", dataset->shift[i]);
-		json_add(channels, NULL, channel);
 	}
 	if (dataset->scale)
 		json_add(json, "channels", channels);

@@ -125,7 +125,7 @@ static void write_number(struct json *inputs, const struct schema_table *schema,
 			 const struct column *column)
 {
 	const struct scaling *scaling = &schema->scaling[column->slot];
-	struct json *input = json_object_new();
+	struct json *input = json_add_object(inputs, NULL);
 
 	write_column(input, "column", schema, column);
 	if (strcmp(column->unit.text, "%") == 0)
@@ -138,7 +138,6 @@ static void write_number(struct json *inputs, const struct schema_table *schema,
 		json_add_real(input, "shift", scaling->shift);
 		json_add_real(input, "scale", scaling->scale);
 	}
-	json_add(inputs, NULL, input);
 }
 
 /* `column` is NULL for the words of the texts, which share their inputs. */
@@ -149,12 +148,11 @@ static void write_words(struct json *inputs, const struct schema_table *schema,
 		column ? &schema->categories[column->slot] : &schema->texts;
 
 	for (size_t i = 0; i < words->count; i++) {
-		struct json *input = json_object_new();
+		struct json *input = json_add_object(inputs, NULL);
 
 		if (column)
 			write_column(input, "column", schema, column);
 		json_add_text(input, "word", words->words[i].text);
-		json_add(inputs, NULL, input);
 	}
 }
 
@@ -213,11 +211,10 @@ struct json *schema_table_json(const struct schema_table *schema)
 	json_add(json, "columns", write_columns(schema, CELL_OMITTED));
 	write_separators(json, schema->dialect);
 	if (schema->na_values.count) {
-		struct json *list = json_array_new();
+		struct json *list = json_add_array(json, "na_values");
 
 		for (size_t i = 0; i < schema->na_values.count; i++)
 			json_add_text(list, NULL, schema->na_values.values[i]);
-		json_add(json, "na_values", list);
 	}
 	return json;
 }

@@ -133,7 +133,7 @@ void stored_labels_release(struct stored_labels *labels)
 int stored_scale(const struct json *schema, const char *path, struct dataset *samples,
 		 struct error *err)
 {
-	struct dataset model;
+	SCOPED(dataset_release) struct dataset model = { 0 };
 	int status = schema_describe(schema, &model, err);
 
 	if (status == 0 && (memcmp(&model.shape, &samples->shape, sizeof(model.shape)) != 0 ||
@@ -151,6 +151,5 @@ int stored_scale(const struct json *schema, const char *path, struct dataset *sa
 			samples->targets[i] = (float)((samples->targets[i] - model.target_shift) /
 						      model.target_scale);
 	}
-	dataset_release(&model);
 	return status;
 }

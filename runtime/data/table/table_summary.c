@@ -2,7 +2,6 @@
 #include "runtime/data/table/table_summary.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -49,7 +48,7 @@ static int summarise_values(struct json *to, const struct frame *train, size_t f
 /* The words are sorted, because the order of their first occurrence would reveal the first rows. */
 static void summarise_words(struct json *to, const struct vocabulary *counted, size_t least)
 {
-	struct vocabulary words = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary words = { 0 };
 	size_t rare = 0;
 
 	vocabulary_copy_ranked(&words, counted, SIZE_MAX);
@@ -57,7 +56,6 @@ static void summarise_words(struct json *to, const struct vocabulary *counted, s
 		rare += words.words[i].times < least ? words.words[i].times : 0;
 	json_add(to, "counts", statistics_of_words(&words, least));
 	json_add_count(to, "withheld", rare);
-	vocabulary_release(&words);
 }
 
 static int summarise_column(struct json *to, const struct frame *train, const struct column *column,
@@ -65,12 +63,11 @@ static int summarise_column(struct json *to, const struct frame *train, const st
 			    struct error *err)
 {
 	const struct vocabulary *strings = train->rows->strings;
-	struct json *json = json_object_new();
+	struct json *json = json_add_object(to, NULL);
 
 	json_add_text(json, "name", column->name);
 	json_add_count(json, "kind", column->kind);
 	json_add_text(json, "unit", column->unit.text);
-	json_add(to, NULL, json);
 	if (column->kind == CELL_CATEGORY)
 		summarise_words(json, &strings[FIELD_CATEGORY + column->slot], least);
 	else if (column->kind == CELL_LABEL && !rules->regress)
@@ -200,7 +197,7 @@ static void compare_values(const struct json *own, const struct json *usual, con
 static void compare_words(const struct json *own, const struct json *usual, const char *where,
 			  const char *other)
 {
-	struct vocabulary a = { 0 }, b = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary a = { 0 }, b = { 0 };
 	const char *word = NULL, *twin = NULL;
 	bool shared = false;
 
@@ -223,8 +220,6 @@ static void compare_words(const struct json *own, const struct json *usual, cons
 		log_warn("%s has no value in common with host '%s' (for example '%s' and '%s'); "
 			 "check that the hosts use the same codes",
 			 where, other, a.words[0].text, b.words[0].text);
-	vocabulary_release(&a);
-	vocabulary_release(&b);
 }
 
 /* Warns about hosts that seem to record a column differently from the largest host. */
@@ -242,12 +237,12 @@ static void compare_hosts(const struct json *summaries, size_t index)
 		const struct json *own =
 			counterpart(columns_of_host(summaries, host), first, index);
 		const char *other = json_key_at(summaries, largest);
-		char *where = xasprintf("host '%s': %s", json_key_at(summaries, host),
-					column_show(json_get_text(first, "name"), index).text);
+		SCOPED_FREE char *where =
+			xasprintf("host '%s': %s", json_key_at(summaries, host),
+				  column_show(json_get_text(first, "name"), index).text);
 
 		compare_values(json_get(own, "values"), json_get(usual, "values"), where, other);
 		compare_words(json_get(own, "counts"), json_get(usual, "counts"), where, other);
-		free(where);
 	}
 }
 
@@ -312,7 +307,7 @@ static int agree_classes(struct agreement *agreed, struct error *err)
 {
 	size_t count = agreed->labels.count, at;
 	SCOPED_FREE char **texts = xcalloc(count, sizeof(*texts));
-	struct label_classes classes = { 0 };
+	SCOPED(label_classes_release) struct label_classes classes = { 0 };
 	int status;
 
 	if (count == 0)
@@ -322,7 +317,6 @@ static int agree_classes(struct agreement *agreed, struct error *err)
 	status = label_classes_find(&classes, texts, count, agreed->rules->labels, &at, err);
 	if (status == 0)
 		agreed->schema.classes = schema_classes(&classes, agreed->rules->labels.classes);
-	label_classes_release(&classes);
 	return status;
 }
 

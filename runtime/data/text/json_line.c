@@ -5,7 +5,6 @@
 #include "runtime/data/text/json_line.h"
 
 #include <ctype.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -194,10 +193,9 @@ const struct json *json_line_field(const struct json *record, const char *name)
 	const struct json *found = json_get(record, name);
 
 	for (const char *dot = name; record && !found && (dot = strchr(dot, '.')); dot++) {
-		char *key = xstrndup(name, (size_t)(dot - name));
+		SCOPED_FREE char *key = xstrndup(name, (size_t)(dot - name));
 
 		found = json_line_field(json_get(record, key), dot + 1);
-		free(key);
 	}
 	return found;
 }

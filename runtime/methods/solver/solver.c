@@ -94,8 +94,8 @@ static bool is_unused(const char *key)
 /* Lists the keys that differ from their defaults, but have no effect on a solver. */
 static void list_unused(const struct settings *resolved, struct buf *out)
 {
-	struct settings given = { 0 }, defaults = { 0 };
-	struct problems ignored = { 0 };
+	SCOPED(settings_release) struct settings given = { 0 }, defaults = { 0 };
+	SCOPED(problems_release) struct problems ignored = { 0 };
 	struct job empty = { 0 };
 
 	job_read(&empty, &given, &defaults, &ignored);
@@ -108,9 +108,6 @@ static void list_unused(const struct settings *resolved, struct buf *out)
 			buf_addf(out, "%s%s", out->length ? ", " : "", own->key);
 	}
 	job_release(&empty);
-	settings_release(&given);
-	settings_release(&defaults);
-	problems_release(&ignored);
 }
 
 static void solver_advise(const struct job *job, const struct settings *resolved, struct buf *out)

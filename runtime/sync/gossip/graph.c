@@ -195,9 +195,9 @@ static bool joins_parts(int *part, int count, const struct edge *edge)
 static struct graph add_fastest(int count, const double *rates, const int limit[2])
 {
 	struct drawing drawing = drawing_new(count);
-	int *part = xcalloc((size_t)count, sizeof(*part)), *degrees;
+	SCOPED_FREE int *part = xcalloc((size_t)count, sizeof(*part)), *degrees = NULL;
 	size_t edges;
-	struct edge *sorted = sort_edges(count, rates, &edges);
+	SCOPED_FREE struct edge *sorted = sort_edges(count, rates, &edges);
 
 	degrees = xcalloc((size_t)count, sizeof(*degrees));
 	for (int v = 0; v < count; v++)
@@ -216,9 +216,6 @@ static struct graph add_fastest(int count, const double *rates, const int limit[
 			degrees[edge->j]++;
 		}
 	}
-	free(sorted);
-	free(part);
-	free(degrees);
 	return graph_of(&drawing);
 }
 
@@ -265,7 +262,7 @@ struct graph graph_directed_random(int count, double probability, uint64_t seed)
 {
 	struct drawing drawing = drawing_new(count);
 	struct rng ring = rng_make(seed, RNG_GRAPH, 0, 1), edges = rng_make(seed, RNG_GRAPH, 0, 2);
-	uint32_t *order = xcalloc((size_t)count, sizeof(*order));
+	SCOPED_FREE uint32_t *order = xcalloc((size_t)count, sizeof(*order));
 	uint64_t edge = 0;
 
 	for (int i = 0; i < count; i++)
@@ -277,7 +274,6 @@ struct graph graph_directed_random(int count, double probability, uint64_t seed)
 		for (int j = 0; j < count; j++)
 			if (rng_uniform(&edges, edge++) < probability)
 				graph_add(&drawing, i, j);
-	free(order);
 	return graph_of(&drawing);
 }
 
@@ -355,15 +351,12 @@ static bool reaches_all(const struct graph *graph)
 
 bool graph_is_connected(const struct graph *graph)
 {
-	struct graph reverse;
-	bool connected;
+	SCOPED(graph_release) struct graph reverse = { 0 };
 
 	if (!reaches_all(graph))
 		return false;
 	reverse = graph_reverse(graph);
-	connected = reaches_all(&reverse);
-	graph_release(&reverse);
-	return connected;
+	return reaches_all(&reverse);
 }
 
 struct graph graph_reverse(const struct graph *graph)

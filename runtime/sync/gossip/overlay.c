@@ -194,7 +194,7 @@ static bool shorten_tour(const struct network *net, int *order)
 static void try_tours(const struct network *net, struct candidate *best)
 {
 	int count = net->env->world, *order = xcalloc(net->count, sizeof(*order));
-	struct graph path = tree_of(net, 2);
+	SCOPED(graph_release) struct graph path = tree_of(net, 2);
 	struct graph ring = net->env->directed ? graph_directed_ring(count) : graph_ring(count);
 
 	follow_path(&path, order);
@@ -203,7 +203,6 @@ static void try_tours(const struct network *net, struct candidate *best)
 	keep_faster(net, best, graph_relabel(&ring, order));
 	keep_faster(net, best, graph_reverse(&best->graph));
 	keep_faster(net, best, ring);
-	graph_release(&path);
 	free(order);
 }
 

@@ -73,7 +73,7 @@ static void add_vertex(const struct sync_env *env, int rank, struct buf *out)
 static void add_overlay(const struct topology_params *params, const struct sync_env *env,
 			bool directed, struct buf *out)
 {
-	struct graph graph = overlay_of(params, env, directed, out);
+	SCOPED(graph_release) struct graph graph = overlay_of(params, env, directed, out);
 	const char *separator = "; edges: ";
 
 	for (int v = 0; v < graph.count && env->links; v++) {
@@ -89,7 +89,6 @@ static void add_overlay(const struct topology_params *params, const struct sync_
 			separator = ", ";
 		}
 	}
-	graph_release(&graph);
 }
 
 void topology_undirected_describe(const void *params, const struct sync_env *env, struct buf *out)

@@ -305,7 +305,7 @@ static const struct plan *ds_watch_choose(const struct plan_list *list, int most
 static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 		       struct schedule *better, struct buf *reason)
 {
-	struct links now;
+	SCOPED(links_release) struct links now = { 0 };
 	struct plan_env env = { .links = &now,
 				.host_of = watch->env.host_of,
 				.world = watch->env.world,
@@ -317,7 +317,7 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 	struct cost_env cost = {
 		.links = &now, .host_of = env.host_of, .world = env.world, .bytes = env.bytes
 	};
-	struct plan_list list = { 0 };
+	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	const struct plan *plan = NULL;
 	struct error ignored;
 	double before, after = INFINITY;
@@ -338,9 +338,7 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 	} else {
 		buf_addf(reason, "; keeping the current groups, which are still the fastest");
 	}
-	plan_list_release(&list);
 	flow_net_free(cost.net);
-	links_release(&now);
 	return after < WORTH * before;
 }
 

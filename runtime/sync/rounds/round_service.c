@@ -90,10 +90,9 @@ static int plan_rounds(struct aggregation *plan, const struct round *round, stru
 	if (aggregation_choose(plan, &wish, err) < 0)
 		return -1;
 	if (net_rank(env->net) == 0) {
-		char *why = aggregation_explain(plan, &wish);
+		SCOPED_FREE char *why = aggregation_explain(plan, &wish);
 
 		log_info("aggregation: %s", why);
-		free(why);
 	}
 	return 0;
 }

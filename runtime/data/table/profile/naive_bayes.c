@@ -23,7 +23,7 @@ static struct feature read_feature(const struct profile *profile, size_t column,
 {
 	size_t step = profile_sampled(profile) / samples;
 	struct feature feature = { .x = xcalloc(samples, sizeof(*feature.x)) };
-	struct vocabulary known = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary known = { 0 };
 
 	for (size_t i = 0; i < samples; i++) {
 		const char *cell = profile_cell(profile, i * step, column);
@@ -32,7 +32,6 @@ static struct feature read_feature(const struct profile *profile, size_t column,
 				     : profile_number(profile, cell);
 	}
 	feature.levels = known.count;
-	vocabulary_release(&known);
 	return feature;
 }
 

@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/table/syntax/table_reader.h"
@@ -190,7 +191,7 @@ static double count_words(const char *cell)
 
 static size_t count_units(const struct profile *profile, size_t at)
 {
-	struct vocabulary units = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary units = { 0 };
 	size_t count;
 
 	for (size_t i = 0; i < profile_sampled(profile); i++) {
@@ -201,7 +202,6 @@ static size_t count_units(const struct profile *profile, size_t at)
 		vocabulary_add(&units, cell, strlen(cell));
 	}
 	count = units.count;
-	vocabulary_release(&units);
 	return count;
 }
 
@@ -226,7 +226,7 @@ static struct spread find_spread(struct profile *profile, size_t at)
 {
 	struct column_profile *column = &profile->columns[at];
 	struct spread spread = { .counts = counts_rows(profile, at) };
-	struct vocabulary values = { 0 }, numbers = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary values = { 0 }, numbers = { 0 };
 
 	for (size_t i = 0; i < profile_sampled(profile); i++) {
 		const char *cell = profile_cell(profile, i, at);
@@ -246,8 +246,6 @@ static struct spread find_spread(struct profile *profile, size_t at)
 	column->merges = column->strings && numbers.count < values.count;
 	spread.words /= (double)(spread.present ? spread.present : 1);
 	spread.units = column->other_units ? count_units(profile, at) : 1;
-	vocabulary_release(&values);
-	vocabulary_release(&numbers);
 	return spread;
 }
 

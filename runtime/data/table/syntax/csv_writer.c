@@ -103,7 +103,7 @@ void csv_writer_unique(struct csv_writer *writer, char **names, size_t count,
 		       const struct vocabulary *reserved)
 {
 	SCOPED_FREE bool *kept = xcalloc(count, sizeof(*kept));
-	struct vocabulary used = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary used = { 0 };
 
 	/* Unique names are claimed first, so that no variant displaces them. */
 	for (size_t i = 0; i < count; i++) {
@@ -124,5 +124,4 @@ void csv_writer_unique(struct csv_writer *writer, char **names, size_t count,
 		free(names[i]);
 		names[i] = variant;
 	}
-	vocabulary_release(&used);
 }

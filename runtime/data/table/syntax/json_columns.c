@@ -261,7 +261,7 @@ static void add_features(struct survey *s, const struct vocabulary *features)
 static void choose_for_model(struct survey *s)
 {
 	const struct schema_table *model = s->layout->model;
-	struct vocabulary features = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary features = { 0 };
 
 	for (uint32_t id = s->fields[0].next; id; id = s->fields[id].next) {
 		const struct field *field = &s->fields[id];
@@ -275,7 +275,6 @@ static void choose_for_model(struct survey *s)
 		if (column_has_name(model->features[i]))
 			add_name(&features, model->features[i]->name);
 	add_features(s, &features);
-	vocabulary_release(&features);
 }
 
 static bool has_within(const struct vocabulary *names, const char *outer)
@@ -289,7 +288,7 @@ static bool has_within(const struct vocabulary *names, const char *outer)
 /* Any other field is then reported like one that first appears late in a file. */
 static void choose_as_trained(struct survey *s, const struct schema_table *train)
 {
-	struct vocabulary features = { 0 };
+	SCOPED(vocabulary_release) struct vocabulary features = { 0 };
 
 	for (size_t i = 0; i < train->width; i++) {
 		const struct column *column = &train->columns[i];
@@ -305,7 +304,6 @@ static void choose_as_trained(struct survey *s, const struct schema_table *train
 		if (s->fields[id].irregular && !has_within(&features, s->names.words[id].text))
 			add_name(&s->out->ignored, s->names.words[id].text);
 	add_features(s, &features);
-	vocabulary_release(&features);
 }
 
 /* True for a whole table in one object, as DataFrame.to_json() writes by default. */
