@@ -83,8 +83,12 @@ for line in map(json.loads, sys.stdin):
 	run timeout 100 ./dstrain run recipe.yaml --run-dir run --hosts hosts.yaml --ranks 2..3
 	assert_success
 	assert_output --partial "continuing with 2 ranks from step 0"
-	run timeout 100 ./dstrain run recipe.yaml --run-dir few --hosts hosts.yaml --ranks 3..3 --patience 1s
+	# shellcheck disable=SC2016 # for the command
+	run timeout 100 ./dstrain run recipe.yaml --run-dir few --hosts hosts.yaml --ranks 3..3 --patience 1s \
+		--alert 'echo "alert $DSTRAIN_EVENT: $DSTRAIN_MESSAGE"' --alert-after 1ms
 	assert_failure 3
+	assert_line --regexp "^alert lost: lost 'gone': "
+	assert_line --regexp "^alert wait: no progress for .*: only 2 ranks can train"
 	assert_output --partial "waiting up to 1.0s for more hosts"
 	assert_output --partial "only 2 ranks can train, but --ranks requires at least 3"
 }
