@@ -1,6 +1,7 @@
 /* The census of a run whose data stays on its hosts. */
 #include "runtime/job/census.h"
 
+#include <errno.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,11 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/system/cache_file.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
+#include "lib/system/file_watch.h"
+#include "lib/system/spool.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/data/core/statistics.h"
@@ -25,7 +31,7 @@ void census_read_job(struct job *job)
 
 static void census_use_row(void *arg, const char *prefix, const struct opt *row, void *params)
 {
-	const struct json *files = *(const struct json **)arg;
+	const struct json *files = arg;
 	struct opt_texts *paths = (struct opt_texts *)(void *)((char *)params + row->offset);
 
 	if (strcmp(prefix, "data") != 0 || row->type != OPT_PATHS)
@@ -40,9 +46,83 @@ static void census_use_row(void *arg, const char *prefix, const struct opt *row,
 				xstrdup(json_get_text(json_at(files, i), "path"));
 }
 
-void census_use_files(struct job *job, const struct json *files)
+bool census_has_grown(const struct json *file)
 {
-	job_rows(job, census_use_row, &files);
+	struct error ignored;
+	uint64_t bytes;
+
+	return file_size(&bytes, json_get_text(file, "path"), &ignored) == 0 &&
+	       bytes > json_get_count(file, "bytes", UINT64_MAX);
+}
+
+/* Copies the bytes of a file that the census has covered. */
+static int census_copy_file(void *file, struct cache_writer *writer, struct error *err)
+{
+	const char *path = json_get_text(file, "path");
+	uint64_t left = json_get_count(file, "bytes", 0);
+	FILE *from = fopen(path, "rbe");
+	char piece[1 << 16], hex[DIGEST_HEX];
+	struct digest *digest;
+	size_t got;
+	int status = 0;
+
+	if (!from)
+		return error_set(err, "cannot read '%s': %s", path, strerror(errno));
+	digest = digest_begin();
+	while (status == 0 && (got = fread(piece, 1, numbers_min(left, sizeof(piece)), from)) > 0) {
+		digest_add(digest, piece, got);
+		status = spool_append(cache_output(writer), piece, got, err);
+		left -= got;
+	}
+	fclose(from);
+	digest_end(digest, hex);
+	if (status == 0 && strcmp(hex, json_get_text(file, "sha256")) != 0)
+		return error_set(err, FILE_CHANGED, path);
+	return status;
+}
+
+/* Tables that are joined by their IDs never enter the cache. */
+static int census_use_copy(struct census_inputs *inputs, const struct job *job, struct json *file,
+			   struct error *err)
+{
+	uint64_t bytes = json_get_count(file, "bytes", 0);
+	const char *key = job_method(job)->joins_tables ? NULL : json_get_text(file, "sha256");
+	struct cache_request request = { .key = key,
+					 .name = json_get_text(file, "path"),
+					 .estimate = bytes,
+					 .keep = bytes >= CACHE_SMALL_BYTES,
+					 .write = census_copy_file,
+					 .arg = file };
+
+	inputs->copies = xgrow(inputs->copies, inputs->count, sizeof(*inputs->copies));
+	if (cache_file_open(&inputs->copies[inputs->count], &request, err) < 0)
+		return -1;
+	json_add_text(file, "path", inputs->copies[inputs->count++]->path);
+	return 0;
+}
+
+int census_use_files(struct census_inputs *inputs, struct job *job, const struct json *files,
+		     struct error *err)
+{
+	inputs->files = json_array_new();
+	for (size_t i = 0; i < json_size(files); i++) {
+		struct json *file = json_clone(json_at(files, i));
+
+		json_add(inputs->files, NULL, file);
+		if (census_has_grown(file) && census_use_copy(inputs, job, file, err) < 0)
+			return -1;
+	}
+	job_rows(job, census_use_row, inputs->files);
+	return 0;
+}
+
+void census_inputs_release(struct census_inputs *inputs)
+{
+	for (size_t i = 0; i < inputs->count; i++)
+		cache_file_close(inputs->copies[i]);
+	free(inputs->copies);
+	json_free(inputs->files);
+	*inputs = (struct census_inputs){ 0 };
 }
 
 /* Returns a fixed description of the kind of error in a row. */

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct cache_file;
 struct dataset;
 struct error;
 struct job;
@@ -21,8 +22,21 @@ struct pooled;
 /* For job_read. Selects the sharding of data.where: hosts. */
 void census_read_job(struct job *job);
 
-/* Replaces the job's data files with `files`, a list of objects with "key" and "path". */
-void census_use_files(struct job *job, const struct json *files);
+/* A host's files as they were at its census. A zeroed struct is valid. */
+struct census_inputs {
+	struct json *files; /* with the path of a copy in place of each file that has grown */
+	struct cache_file **copies;
+	size_t count;
+};
+
+/* Returns true if the file of this entry is longer than it was. */
+bool census_has_grown(const struct json *file);
+/* Replaces the job's data files with `files`, a list of objects with "key", "path", "bytes" and
+ * "sha256". Appended bytes are left out. Release *inputs after loading, and also after a failure.
+ */
+int census_use_files(struct census_inputs *inputs, struct job *job, const struct json *files,
+		     struct error *err);
+void census_inputs_release(struct census_inputs *inputs);
 /* Replaces an error of a data format, which may quote a row, with its file and line. Column names
  * are kept only if they occur in `known`, a text that came from the orchestrator. */
 int census_redact(const struct json *files, const char *known, struct error *err);

@@ -23,7 +23,6 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/schema/stored.h"
-#include "runtime/job/census.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_inputs.h"
 #include "runtime/methods/vertical/vertical_census.h"
@@ -261,12 +260,13 @@ static int load_own(struct host_data *data, const struct control_plan *plan, str
 	files = json_get(entry, "files");
 	if (!entry)
 		return error_set(err, "data.where: hosts can be used only by `dstrain run`");
-	census_use_files(job, files);
+	if (census_use_files(&data->own, job, files, err) < 0)
+		return -1;
 	stored_of(&job->data)->schema = json_get(census, "schema");
 	stored_of(&job->data)->agreed = true; /* as in the census, whose conversion is reused */
 	data->inputs = file_watch_new();
 	if (watch_inputs(data->inputs, plan, job, err) < 0 ||
-	    watch_own_files(data->inputs, files, err) < 0)
+	    watch_own_files(data->inputs, data->own.files, err) < 0)
 		return -1;
 	status = job_method(job)->joins_tables ? load_columns(data, job, host, err)
 					       : load_shared(plan, &job->data, job->params.seed,
@@ -297,6 +297,7 @@ void host_data_release(struct host_data *data)
 	table_join_release(&data->join);
 	dataset_release(&data->train);
 	dataset_release(&data->test);
+	census_inputs_release(&data->own);
 	json_free(data->schema);
 	file_watch_free(data->inputs);
 	*data = (struct host_data){ 0 };

@@ -5,6 +5,7 @@
 
 #include "runtime/data/core/data.h"
 #include "runtime/data/table/table_join.h"
+#include "runtime/job/census.h"
 
 struct control_plan;
 struct error;
@@ -14,7 +15,8 @@ struct job;
 /* Zeroed is valid and empty. */
 struct host_data {
 	struct dataset train, test;
-	struct json *schema; /* from the plan; the job borrows it */
+	struct json *schema;	  /* from the plan; the job borrows it */
+	struct census_inputs own; /* only with data.where: hosts */
 	struct pooled *pooled;
 	struct table_join join;
 	struct file_watch *inputs; /* watches original files; cached copies cannot change */
