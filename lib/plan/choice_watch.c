@@ -29,7 +29,7 @@ static const double COLLAPSED = 0.7, COLLAPSED_S = 1; /* such a wait needs no co
 static const double QUICK = 0.4; /* communication this short shows that links have improved */
 static const double MEASURE_EVERY_S = 4; /* doubles whenever a measurement changes nothing */
 /* Rates from elsewhere that justify a lossy choice are measured after this much training, unless
- * the run has less than CHECK_LEFT_S left. */
+ * the run has less than CHECK_LEFT_S left, and at once if communication is QUICK. */
 static const double CHECK_S = 2, CHECK_LEFT_S = 5;
 static const double NEW_FACTOR = 1.05; /* ratio of step factors that matters */
 static const double ENDING = 0.8;      /* fraction of a run's steps after which its end begins */
@@ -55,6 +55,7 @@ struct choice_watch {
 	double slowest_s; /* longest compute time of a rank per step, likewise */
 	double comm_s;	  /* shortest communication of a rank per step, likewise */
 	int slow, very_slow, quick; /* successive samples that were so */
+	bool refuted;		    /* some communication was far quicker than predicted */
 	bool measured;		    /* the links are newer than the last search */
 	bool links_changed;	    /* that measurement differs from the former ones */
 	bool timed;		/* the time of the current choice is newer than the last search */
@@ -173,6 +174,7 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 {
 	const struct choice *current = &watch->current;
 	double steps = reports[0].steps, compute_s = 0, most_comm_s = 0, excess_s;
+	bool quick;
 
 	watch->step_s = watch->comm_s = INFINITY;
 	for (int rank = 0; rank < watch->env.world; rank++) {
@@ -196,7 +198,9 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 	tally(&watch->very_slow, excess_s > VERY_SLOW * watch->step_s);
 	if (excess_s > COLLAPSED * watch->step_s && excess_s * steps > COLLAPSED_S)
 		watch->very_slow = CONFIRMED;
-	tally(&watch->quick, current->factor >= HARMLESS && most_comm_s < QUICK * current->comm_s);
+	quick = most_comm_s < QUICK * current->comm_s;
+	tally(&watch->quick, quick && current->factor >= HARMLESS);
+	watch->refuted |= quick;
 	watch->block.steps += steps;
 	add_loss(watch);
 }
@@ -267,9 +271,11 @@ static double steps_left(const struct choice_watch *watch, uint64_t step)
 
 static bool must_measure(const struct choice_watch *watch, uint64_t step)
 {
-	if (!watch->env.measured && watch->current.level > CHOICE_EXACT &&
-	    watch->elapsed_s >= CHECK_S && watch->samples > 1 &&
-	    (!watch->env.steps || steps_left(watch, step) * watch->step_s > CHECK_LEFT_S))
+	bool due = watch->elapsed_s >= CHECK_S &&
+		   (!watch->env.steps || steps_left(watch, step) * watch->step_s > CHECK_LEFT_S);
+
+	if (!watch->env.measured && watch->current.level > CHOICE_EXACT && watch->samples > 1 &&
+	    (due || watch->refuted))
 		return true;
 	return (watch->very_slow >= CONFIRMED || watch->quick >= HISTORY) &&
 	       watch->elapsed_s >= watch->measure_at_s;

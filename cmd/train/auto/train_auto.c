@@ -306,12 +306,17 @@ static void fill_plan(struct train *train, uint64_t step)
 	opt_texts_release(&hosts);
 }
 
-/* Discards the link rates if a host joins, because they may be the reason why it was left out. */
+/* Discards the link rates if a host joins, because they may be the reason why it was left out.
+ * Those of a resumed run may have any age, so they only serve to continue its last decision. */
 static void note_hosts(struct train *train)
 {
 	struct train_auto *state = train_auto_of(train);
+	const struct decision *last = decisions_last(&state->decisions);
 	struct opt_texts hosts = train_rank_hosts(train);
 
+	if (!state->hosts.count && !state->replay.count &&
+	    !(last && decision_is_for(last, hosts.values, hosts.count)))
+		links_release(&state->known);
 	for (size_t i = 0; state->hosts.count && !state->replay.count && i < hosts.count; i++)
 		if (!opt_texts_contain(&state->hosts, hosts.values[i])) {
 			state->measures = true;

@@ -206,6 +206,26 @@ static void rates_from_elsewhere_are_measured_if_the_choice_is_lossy(void **stat
 	end(&fast);
 }
 
+static void rates_that_the_steps_refute_are_measured_at_once(void **state)
+{
+	struct run run = { .compute_s = 0.002, .rate = 10000 * MBIT, .believed = 400 * MBIT };
+	struct choice_report reports[WORLD];
+
+	(void)state;
+	begin(&run, false);
+	assert_true(run.current.level > CHOICE_EXACT);
+	for (int rank = 0; rank < WORLD; rank++) /* a quarter of a second, without any wait */
+		reports[rank] =
+			(struct choice_report){ .steps = 125, .step_s = 0.25, .compute_s = 0.25 };
+	for (int i = 0; i < 2; i++) {
+		run.step += 125;
+		choice_watch_add(run.watch, reports);
+		judge(&run);
+	}
+	assert_int_equal(run.measurements, 1);
+	end(&run);
+}
+
 static void a_measured_factor_replaces_the_table(void **state)
 {
 	struct run run = { .compute_s = 0.1, .rate = 5 * MBIT };
@@ -310,6 +330,7 @@ int main(void)
 		cmocka_unit_test(load_that_comes_and_goes_causes_few_decisions),
 		cmocka_unit_test(times_are_forgotten_when_the_links_change),
 		cmocka_unit_test(rates_from_elsewhere_are_measured_if_the_choice_is_lossy),
+		cmocka_unit_test(rates_that_the_steps_refute_are_measured_at_once),
 		cmocka_unit_test(a_measured_factor_replaces_the_table),
 		cmocka_unit_test(a_factor_of_the_former_setting_is_ignored),
 		cmocka_unit_test(a_resumed_run_keeps_the_prior_factor),
