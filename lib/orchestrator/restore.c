@@ -14,6 +14,7 @@
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/excerpt.h"
 #include "lib/checkpoint/manifest.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
@@ -28,7 +29,7 @@ enum {
 };
 
 /* Files for a rank, in this order. */
-enum kind { MODEL, OPTIMIZER, SCRIPT, OWN, OWN_SCRIPT, PRIVATE, SUMS, KINDS };
+enum kind { MODEL, OPTIMIZER, SCRIPT, SHARED, OWN, OWN_SCRIPT, PRIVATE, SUMS, KINDS };
 
 /* Position in the files for the ranks of one channel. */
 struct course {
@@ -55,7 +56,8 @@ static struct restore_rank rank_of(const struct restore *restore, uint32_t rank)
 static const struct json *selection_of(const struct restore *restore, uint32_t rank, enum kind kind)
 {
 	static const char *const keys[KINDS] = {
-		[MODEL] = "model", [OPTIMIZER] = "optimizer", [OWN] = "own", [SUMS] = "own"
+		[MODEL] = "model", [OPTIMIZER] = "optimizer", [SHARED] = "shared", [OWN] = "own",
+		[SUMS] = "own",
 	};
 
 	return keys[kind] ? json_get(rank_of(restore, rank).selection, keys[kind]) : NULL;
@@ -77,6 +79,14 @@ static const struct manifest_file *find_private(const struct restore *restore,
 	return file;
 }
 
+/* The file of any rank has the strategy's shared arrays. */
+static const struct manifest_file *find_shared(const struct manifest *manifest)
+{
+	const struct manifest_file *file = manifest_find(manifest, "rank-0.safetensors");
+
+	return file ? file : manifest_find(manifest, CHECKPOINT_SHARED);
+}
+
 /* Returns the rank's file of that kind; NULL: there is none. */
 static const struct manifest_file *find_file(const struct restore *restore, uint32_t rank,
 					     enum kind kind)
@@ -94,6 +104,8 @@ static const struct manifest_file *find_file(const struct restore *restore, uint
 		return replica == 0 || selection_of(restore, rank, kind)
 			       ? manifest_find(manifest, common[kind])
 			       : NULL;
+	if (kind == SHARED)
+		return selection_of(restore, rank, kind) ? find_shared(manifest) : NULL;
 	snprintf(name, sizeof(name), "rank-%u.%s", replica, kind == OWN ? "safetensors" : "pt");
 	return manifest->world == restore->env.world ? manifest_find(manifest, name) : NULL;
 }
@@ -168,12 +180,14 @@ static int read_piece(const struct restore *restore, const struct manifest_file 
 static int send_piece(const struct restore *restore, struct channel *channel, struct course *course,
 		      const struct manifest_file *file, struct error *err)
 {
-	char sums[] = "residuals.safetensors";
+	char sums[] = CHECKPOINT_RESIDUAL_FILE, shared[] = CHECKPOINT_SHARED;
 	struct control_chunk chunk = { .step = restore->env.manifest->step,
 				       .name = file ? file->name : sums };
 	SCOPED_BUF struct buf piece = { 0 };
 	int status = 0;
 
+	if (course->kind == SHARED)
+		chunk.name = shared;
 	if (!file || selection_of(restore, course->rank, course->kind))
 		status = read_excerpt(restore, course, file, &piece, err);
 	else if (course->offset < file->bytes)

@@ -75,6 +75,16 @@ struct checkpoint_local checkpoint_arrays_local(struct backend *backend, bool re
 	return local;
 }
 
+void checkpoint_arrays_shared(struct checkpoint_arrays *arrays,
+			      const struct checkpoint_parts *parts)
+{
+	struct state_array state[STATE_ARRAYS];
+	size_t states = sync_shared_state(parts->sync, state);
+
+	for (size_t i = 0; i < states; i++)
+		checkpoint_arrays_flat(arrays, "sync.", state[i].name, state[i].x, state[i].count);
+}
+
 void checkpoint_arrays_flats(struct checkpoint_arrays *arrays, const struct checkpoint_parts *parts)
 {
 	struct state_array state[STATE_ARRAYS];

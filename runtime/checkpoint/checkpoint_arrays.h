@@ -36,6 +36,9 @@ void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct back
 			     const struct model *model);
 /* Calls backend_ops.list_local, if there is one. The caller releases the arrays. */
 struct checkpoint_local checkpoint_arrays_local(struct backend *backend, bool restoring);
+/* Adds the arrays of the strategy that survive a change of ranks. */
+void checkpoint_arrays_shared(struct checkpoint_arrays *arrays,
+			      const struct checkpoint_parts *parts);
 /* Adds the arrays of the strategy and the compressor, and the shares of the batch. */
 void checkpoint_arrays_flats(struct checkpoint_arrays *arrays,
 			     const struct checkpoint_parts *parts);

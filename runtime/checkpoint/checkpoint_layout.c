@@ -16,6 +16,7 @@
 #include "runtime/checkpoint/checkpoint_parts.h"
 #include "runtime/checkpoint/checkpoint_sender.h"
 #include "runtime/coll/coll.h"
+#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/state_array.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job_parallel.h"
@@ -27,6 +28,7 @@ enum { COMPARED_FLOATS = 4096 }; /* larger arrays count as different on each ran
 struct summary {
 	size_t replica, parameters;
 	bool leads;	   /* it sends the headers of its replica's files */
+	bool deviates;	   /* its state for unsplit tensors differs from the first member's */
 	size_t model_head; /* bytes; the schema may differ between hosts */
 	char part[PART_NAME];
 	size_t count;
@@ -178,6 +180,21 @@ static void list_intact(struct listing *listing, const char *name, const char *p
 		add_item(listing, name, stored, x, &item);
 }
 
+/* Lists the optimizer state of one member as SLOT@PART. Strategies that correct gradients make it
+ * deviate like their own arrays. */
+static void list_member_slots(struct listing *listing, const char *part, size_t count, bool own)
+{
+	const struct backend *backend = listing->parts->backend;
+
+	for (size_t i = 0; i < backend_slots(backend) && !listing->parts->replicated; i++) {
+		const char *name;
+		const float *slot = backend->ops->slot(backend, i, &name);
+		SCOPED_FREE char *stored = xasprintf("%s@%s", name, part);
+
+		list_intact(listing, stored, NULL, own ? slot : NULL, count);
+	}
+}
+
 /* Returns true if the array refers to the rank's tensors, buckets or fragments, even if it happens
  * to be equal on all ranks. "pending" has a flag for each fragment, and one more. */
 static bool is_positional(const struct checkpoint_parts *parts, const struct safetensor *array)
@@ -210,6 +227,7 @@ static void summarise(struct summary *summary, const struct checkpoint_parts *pa
 
 	summary->replica = index[AXIS_REPLICA];
 	summary->leads = index[AXIS_STAGE] == 0 && index[AXIS_TENSOR] == 0;
+	summary->deviates = parts->backend->layout.member && exchange_is_lossy(parts->exchange);
 	summary->parameters = model_count(parts->backend->model);
 	name_part(summary->part, parts);
 	summary->count = flats->count;
@@ -312,7 +330,7 @@ static void list_flats(struct listing *listing, const struct summary *all,
 
 			if (blocks && first)
 				list_blocks(listing, flat->name, x, blocks);
-			else if (!blocks && !is_common(all, world, flat->name))
+			else if (blocks ? rank->deviates : !is_common(all, world, flat->name))
 				list_intact(listing, flat->name, rank->part, rank == own ? x : NULL,
 					    flat->count);
 			else if (first)
@@ -401,6 +419,10 @@ int checkpoint_layout_save(const struct checkpoint_parts *parts, const float *me
 		list_flats(&listing, all, &flats);
 		list_replica(&listing);
 	}
+	for (size_t i = 0; i < world && status == 0; i++)
+		if (all[i].deviates && all[i].replica == own->replica)
+			list_member_slots(&listing, all[i].part, all[i].parameters,
+					  i == (size_t)parts->everyone->index);
 	snprintf(name, sizeof(name), "rank-%zu.safetensors", own->replica);
 	if (listing.whole.count)
 		add_file(sender, name, &listing, NULL, 0, own->leads);
@@ -431,29 +453,49 @@ void checkpoint_layout_slots(struct checkpoint_arrays *out, const struct checkpo
 	take_listing(out, &listing);
 }
 
-void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
+static void list_forms(struct listing *listing,
+		       void list(struct checkpoint_arrays *, const struct checkpoint_parts *))
 {
-	size_t parameters = model_count(parts->backend->model);
+	const struct checkpoint_parts *parts = listing->parts;
+	size_t parameters = checkpoint_is_divided(parts) ? model_count(parts->backend->model) : 0;
 	bool has_all = parameters == model_count(backend_undivided(parts->backend));
-	struct listing listing = listing_of(parts, false, false);
 	struct checkpoint_arrays flats = { 0 };
 	char part[PART_NAME];
 
 	name_part(part, parts);
-	checkpoint_arrays_flats(&flats, parts);
+	list(&flats, parts);
 	for (const struct safetensor *flat = flats.entries;
 	     flat && flat < flats.entries + flats.count; flat++) {
 		size_t blocks =
 			parameters && flat->count % parameters == 0 ? flat->count / parameters : 0;
 
 		if (blocks)
-			list_blocks(&listing, flat->name, flat->x, blocks);
+			list_blocks(listing, flat->name, flat->x, blocks);
 		if (!(blocks && has_all) && !is_positional(parts, flat))
-			list_intact(&listing, flat->name, NULL, flat->x, flat->count);
-		list_intact(&listing, flat->name, part, flat->x, flat->count);
+			list_intact(listing, flat->name, NULL, flat->x, flat->count);
+		list_intact(listing, flat->name, part, flat->x, flat->count);
 	}
-	list_replica(&listing);
 	checkpoint_arrays_release(&flats);
+}
+
+void checkpoint_layout_shared(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
+{
+	struct listing listing = listing_of(parts, false, false);
+
+	list_forms(&listing, checkpoint_arrays_shared);
+	take_listing(out, &listing);
+}
+
+void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
+{
+	struct listing listing = listing_of(parts, false, false);
+	char part[PART_NAME];
+
+	name_part(part, parts);
+	list_forms(&listing, checkpoint_arrays_flats);
+	list_replica(&listing);
+	if (parts->backend->layout.member)
+		list_member_slots(&listing, part, model_count(parts->backend->model), true);
 	take_listing(out, &listing);
 }
 

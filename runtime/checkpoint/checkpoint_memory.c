@@ -34,11 +34,11 @@
 
 #define NAME "dstrain-rank-state"
 
-enum { MODEL, OPTIMIZER, RESIDUALS, SCRIPT, PRIVATE, FILES };
+enum { MODEL, OPTIMIZER, SHARED, RESIDUALS, SCRIPT, PRIVATE, FILES };
 
-static const char *const names[FILES] = { CHECKPOINT_MODEL, CHECKPOINT_OPTIMIZER,
-					  CHECKPOINT_RESIDUAL_FILE, CHECKPOINT_SCRIPT,
-					  PRIVATE_KEPT };
+static const char *const names[FILES] = { CHECKPOINT_MODEL,  CHECKPOINT_OPTIMIZER,
+					  CHECKPOINT_SHARED, CHECKPOINT_RESIDUAL_FILE,
+					  CHECKPOINT_SCRIPT, PRIVATE_KEPT };
 
 static int collect_parts(struct checkpoint_file *files, const struct checkpoint_parts *parts,
 			 bool common, const float *weight, struct error *err)
@@ -47,10 +47,11 @@ static int collect_parts(struct checkpoint_file *files, const struct checkpoint_
 
 	checkpoint_arrays_add(&files[MODEL].arrays, "", backend->model, weight);
 	checkpoint_arrays_slots(&files[OPTIMIZER].arrays, backend, backend->model);
+	checkpoint_arrays_shared(&files[SHARED].arrays, parts);
 	if (common)
 		checkpoint_arrays_residuals(&files[RESIDUALS].arrays, parts);
 	for (size_t i = 0; i < SCRIPT; i++)
-		if (files[i].arrays.count || i != RESIDUALS)
+		if (files[i].arrays.count || i <= OPTIMIZER)
 			safetensors_header(&files[i].head, files[i].arrays.entries,
 					   files[i].arrays.count,
 					   i == MODEL ? backend->report.schema : NULL);

@@ -25,9 +25,10 @@
 #include "runtime/job/backend.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
+#include "runtime/sync/core/sync.h"
 #include "runtime/transport/transport.h"
 
-enum kind { MODEL, OPTIMIZER, OWN, RESIDUALS, PRIVATE, ARRAY_FILES };
+enum kind { MODEL, OPTIMIZER, SHARED, OWN, RESIDUALS, PRIVATE, ARRAY_FILES };
 
 /* A file of arrays. */
 struct file {
@@ -62,6 +63,7 @@ static const double DIGEST_S = 4e-9; /* per byte, on a slow CPU */
 static const char *const names[ARRAY_FILES] = {
 	[MODEL] = CHECKPOINT_MODEL,
 	[OPTIMIZER] = CHECKPOINT_OPTIMIZER,
+	[SHARED] = CHECKPOINT_SHARED,
 	[OWN] = "rank-N.safetensors",
 	[RESIDUALS] = CHECKPOINT_RESIDUAL_FILE,
 	[PRIVATE] = "private-HOST-SLOT.safetensors",
@@ -125,7 +127,7 @@ static void check_own(struct file *file, const struct checkpoint_arrays *wanted,
 		const char *name = wanted->entries[i].name;
 		bool relaid;
 
-		if (has_array(wanted, name, read))
+		if (has_array(wanted, name, read) || strchr(name, '@')) /* only a duplicate */
 			continue;
 		relaid = checkpoint_layout_differs(file->parts, read, name);
 		file->relaid |= relaid;
@@ -160,14 +162,16 @@ static int check_model(const struct backend *backend, const struct safetensors *
 static int place_wanted(struct file *file, const struct checkpoint_arrays *wanted,
 			const struct safetensors *read, float **to, struct error *err)
 {
-	if (file->kind == OWN)
+	bool optional = file->kind == SHARED || file->kind == OWN;
+
+	if (optional)
 		check_own(file, wanted, read);
 	if ((file->kind == MODEL && check_model(file->parts->backend, read, err) < 0) ||
 	    (file->kind == RESIDUALS && check_residuals(wanted, read, err) < 0))
 		return -1;
 	if (file->skipped)
 		return 0;
-	return find_places(wanted, file->kind != OWN && file->kind != RESIDUALS, read, to, err);
+	return find_places(wanted, !optional && file->kind != RESIDUALS, read, to, err);
 }
 
 static int reader_place(void *arg, const struct safetensors *read, float **to, struct error *err)
@@ -183,6 +187,8 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 		return weights_place(parts->backend->weight, parts->backend->model, read, to, err);
 	if (file->kind == OPTIMIZER)
 		checkpoint_arrays_slots(&wanted, parts->backend, parts->backend->model);
+	else if (file->kind == SHARED)
+		checkpoint_arrays_shared(&wanted, parts);
 	else if (file->kind == PRIVATE)
 		wanted = checkpoint_arrays_local(parts->backend, true).arrays;
 	else
@@ -215,23 +221,30 @@ static void select_file(struct file *file, struct json *json, const char *key,
 		json_add(json, key, selection_to_json(file->stream.selection));
 }
 
-char *checkpoint_reader_select(struct checkpoint_reader *reader)
+static void select_divided(struct checkpoint_reader *reader, struct json *json, bool first)
 {
-	bool first = net_rank(reader->net) == 0;
-	struct buf text = { 0 };
-	struct json *json;
-
-	if (!checkpoint_is_divided(reader->parts))
-		return NULL;
-	json = json_object_new();
 	if (first)
 		select_file(&reader->files[MODEL], json, "model", checkpoint_layout_model);
 	if (first || reader->parts->backend->layout.sharded)
 		select_file(&reader->files[OPTIMIZER], json, "optimizer", checkpoint_layout_slots);
 	select_file(&reader->files[OWN], json, "own", checkpoint_layout_own);
 	select_file(&reader->files[RESIDUALS], json, NULL, checkpoint_layout_own);
+}
+
+char *checkpoint_reader_select(struct checkpoint_reader *reader)
+{
+	bool first = net_rank(reader->net) == 0;
+	SCOPED_JSON struct json *json = json_object_new();
+	struct state_array shared[STATE_ARRAYS];
+	struct buf text = { 0 };
+
+	if (first && sync_shared_state(reader->parts->sync, shared))
+		select_file(&reader->files[SHARED], json, "shared", checkpoint_layout_shared);
+	if (checkpoint_is_divided(reader->parts))
+		select_divided(reader, json, first);
+	if (!json_size(json))
+		return NULL;
 	json_print(json, 0, &text);
-	json_free(json);
 	return buf_take(&text);
 }
 
@@ -381,15 +394,22 @@ static int share_array(const struct checkpoint_reader *reader, int root, float *
 	return equal ? 0 : coll_broadcast(reader->net, reader->world, root, x, bytes, err);
 }
 
-/* All ranks get the optimizer state of rank `from`, and if they want them, its weights. */
+/* All ranks get the optimizer state and the strategy's shared arrays of rank `from`, and if they
+ * want them, its weights. */
 static int share_arrays(const struct checkpoint_reader *reader, int from, bool weights,
 			struct error *err)
 {
 	const struct backend *backend = reader->parts->backend;
 	size_t bytes = model_count(backend->model) * sizeof(float);
 	size_t slots = backend->layout.sharded ? 0 : backend_slots(backend);
+	struct state_array shared[STATE_ARRAYS];
+	size_t count = sync_shared_state(reader->parts->sync, shared);
 	int root = group_index(reader->world, from);
 
+	for (size_t i = 0; i < count; i++)
+		if (share_array(reader, root, shared[i].x, shared[i].count * sizeof(float), err) <
+		    0)
+			return -1;
 	if (weights && share_array(reader, root, backend->weight, bytes, err) < 0)
 		return -1;
 	for (size_t i = 0; i < slots; i++)
@@ -431,16 +451,17 @@ static int reader_check(struct checkpoint_reader *reader, struct error *err)
 
 const char *checkpoint_reader_warning(const struct checkpoint_reader *reader)
 {
-	const struct file *own = &reader->files[OWN];
+	const struct file *own = &reader->files[OWN], *shared = &reader->files[SHARED];
 
+	if (shared->skipped || (shared->stream.selection && !shared->stream.begun))
+		return "the checkpoint has no state for this sync strategy, so that state is reset";
 	if (!own->relaid || net_rank(reader->net) != 0)
 		return NULL;
 	if (own->skipped)
-		return "the strategy's state was saved for another layout, so the replicas start "
-		       "from the averaged weights";
+		return "the strategy's per-replica state was saved for another layout, so the "
+		       "replicas start from the averaged weights";
 	return "the compressor's state was saved for another layout, so it is reset, apart from "
-	       "the "
-	       "residuals";
+	       "the residuals";
 }
 
 int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)

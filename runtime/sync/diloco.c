@@ -43,7 +43,7 @@ struct state {
 
 static const struct sync_array arrays[] = {
 	{ SYNC_STRUCT(struct state, round, round_arrays) },
-	{ "velocity", SYNC_VECTOR(struct state, velocity) },
+	{ "velocity", SYNC_VECTOR(struct state, velocity), .shared = true },
 	{ SYNC_VECTOR(struct state, before) },
 	{ 0 },
 };

@@ -51,8 +51,8 @@ struct state {
 
 static const struct sync_array arrays[] = {
 	{ SYNC_STRUCT(struct state, round, round_arrays) },
-	{ "first", SYNC_VECTOR(struct state, first) },
-	{ "switched", SYNC_FLOATS(struct state, switched) },
+	{ "first", SYNC_VECTOR(struct state, first), .shared = true },
+	{ "switched", SYNC_FLOATS(struct state, switched), .shared = true },
 	{ 0 },
 };
 

@@ -66,7 +66,7 @@ static size_t list_generator(void *memory, struct state_array *out)
 
 static const struct sync_array arrays[] = {
 	{ SYNC_STRUCT(struct state, round, round_arrays) },
-	{ .list = list_generator },
+	{ .list = list_generator, .shared = true },
 	{ 0 },
 };
 

@@ -66,10 +66,11 @@ static bool has_velocity(const void *params, const struct sync_sizes *sizes)
 
 static const struct sync_array arrays[] = {
 	{ SYNC_LIST(struct state, references, references_list) },
-	{ "pace", SYNC_FLOATS(struct state, pace), .is_needed = adapts_period },
+	{ "pace", SYNC_FLOATS(struct state, pace), .is_needed = adapts_period, .shared = true },
 	{ SYNC_VECTOR(struct state, before), .is_needed = adapts_period },
-	{ "origin", SYNC_VECTOR(struct state, origin), .is_needed = has_velocity },
-	{ "met_before", SYNC_FLOATS(struct state, has_origin), .is_needed = has_velocity },
+	{ "origin", SYNC_VECTOR(struct state, origin), .is_needed = has_velocity, .shared = true },
+	{ "met_before", SYNC_FLOATS(struct state, has_origin), .is_needed = has_velocity,
+	  .shared = true },
 	{ 0 },
 };
 

@@ -29,6 +29,7 @@ struct state {
 	float *sent;	  /* [count] mean as sent; NULL: uncompressed */
 };
 
+/* c is not shared, because it must remain the mean of the c_i. */
 static const struct sync_array arrays[] = {
 	{ SYNC_STRUCT(struct state, round, round_arrays) },
 	{ "own", SYNC_VECTOR(struct state, own) },

@@ -59,8 +59,8 @@ struct state {
 };
 
 static const struct sync_array arrays[] = {
-	{ "drs.iterates", SYNC_VECTORS(struct state, origin, 3) },
-	{ "drs.sizes", SYNC_FLOATS(struct state, sizes) },
+	{ "drs.iterates", SYNC_VECTORS(struct state, origin, 3), .shared = true },
+	{ "drs.sizes", SYNC_FLOATS(struct state, sizes), .shared = true },
 	{ SYNC_VECTORS(struct state, point, 3) },
 	{ 0 },
 };
@@ -84,7 +84,7 @@ static float next_alpha(double alpha)
 	return (float)(2 / (1 + sqrt(1 + 4 / (alpha * alpha))));
 }
 
-/* After a change of ranks, `a` continues from `step`, so that the model keeps its progress. */
+/* After a change of solver, `a` continues from `step`, so that the model keeps its progress. */
 static int drs_begin(struct state *state, size_t step, const float *weight, struct error *err)
 {
 	size_t count = state->env.count;

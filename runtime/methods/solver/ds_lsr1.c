@@ -54,7 +54,7 @@ struct state {
 };
 
 static const struct sync_array arrays[] = {
-	{ "ds_lsr1.radius", SYNC_FLOATS(struct state, radius) },
+	{ "ds_lsr1.radius", SYNC_FLOATS(struct state, radius), .shared = true },
 	{ SYNC_VECTORS(struct state, step, 4) },
 	{ 0 },
 };

@@ -63,7 +63,7 @@ void *sync_arrays_own(struct sync_arrays *arrays, void *block)
 	return arrays->blocks[arrays->block_count++] = block;
 }
 
-size_t sync_arrays_list(const struct sync_arrays *arrays, struct state_array *out)
+size_t sync_arrays_list(const struct sync_arrays *arrays, bool only_shared, struct state_array *out)
 {
 	size_t count = 0;
 
@@ -71,6 +71,8 @@ size_t sync_arrays_list(const struct sync_arrays *arrays, struct state_array *ou
 		const struct sync_array *row = &arrays->rows[i];
 		void *member = arrays->state + row->offset;
 
+		if (only_shared && !row->shared)
+			continue;
 		if (row->list)
 			count += row->list(member, out + count);
 		else if (row->name && row->floats)

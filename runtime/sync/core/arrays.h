@@ -24,6 +24,9 @@ struct sync_array {
 	const char *name; /* in checkpoints; NULL: not saved */
 	size_t offset;	  /* of the member in the state */
 	size_t copies, floats;
+	/* It is equal on all ranks and suits any number of them, so it survives a change of ranks.
+	 * The strategy's other arrays are then reset, and must not depend on it. */
+	bool shared;
 	const struct sync_array *table;
 	size_t (*list)(void *member, struct state_array *arrays);
 	bool (*is_needed)(const void *params, const struct sync_sizes *sizes); /* NULL: always */
@@ -61,8 +64,9 @@ struct sync_arrays sync_arrays_new(void *state, const struct sync_array *table, 
 				   const struct sync_sizes *sizes);
 /* Takes ownership of a block from malloc, and returns it. */
 void *sync_arrays_own(struct sync_arrays *arrays, void *block);
-/* Fills in the arrays to checkpoint, and returns their number. */
-size_t sync_arrays_list(const struct sync_arrays *arrays, struct state_array *out);
+/* Fills in the arrays to checkpoint, or only the shared ones, and returns their number. */
+size_t sync_arrays_list(const struct sync_arrays *arrays, bool only_shared,
+			struct state_array *out);
 void sync_arrays_release(struct sync_arrays *arrays);
 
 #endif

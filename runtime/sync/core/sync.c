@@ -574,12 +574,17 @@ struct sync_times sync_times(const struct sync *sync)
 
 size_t sync_state(struct sync *sync, struct state_array *arrays)
 {
-	size_t count = sync_arrays_list(&sync->arrays, arrays);
+	size_t count = sync_arrays_list(&sync->arrays, false, arrays);
 
 	assert(count + 1 < STATE_ARRAYS);
 	if (sync->pace)
 		arrays[count++] = (struct state_array){ "clock", sync->clock, 2 };
 	return count;
+}
+
+size_t sync_shared_state(struct sync *sync, struct state_array *arrays)
+{
+	return sync_arrays_list(&sync->arrays, true, arrays);
 }
 
 void sync_free(struct sync *sync)

@@ -92,6 +92,8 @@ struct sync_times sync_times(const struct sync *sync);
 struct drift sync_drift(struct sync *sync); /* drift of the last step */
 /* Fills in the arrays to checkpoint, at most STATE_ARRAYS, and returns their number. */
 size_t sync_state(struct sync *sync, struct state_array *arrays);
+/* Likewise for those that survive a change of ranks. Does not wait for averages in progress. */
+size_t sync_shared_state(struct sync *sync, struct state_array *arrays);
 void sync_free(struct sync *sync); /* may be NULL; call net_abort first if a step may be running */
 
 #endif

@@ -15,8 +15,8 @@ enum { CLIENTS = 2, AUDIENCE };			 /* group ids */
 enum { PERIOD_SHARED = 16, PERIOD_SHARDED = 4 }; /* defaults */
 
 const struct sync_array round_arrays[] = {
-	{ "begun", SYNC_FLOATS(struct round, begun) },
-	{ "model", SYNC_VECTOR(struct round, model) },
+	{ "begun", SYNC_FLOATS(struct round, begun), .shared = true },
+	{ "model", SYNC_VECTOR(struct round, model), .shared = true },
 	{ "debt", SYNC_VECTOR(struct round, residual), .is_needed = sync_is_lossy },
 	{ 0 },
 };
@@ -115,8 +115,8 @@ int round_begin(void *state, size_t step, const float *weight, struct error *err
 	round->weight = weight;
 	if (round->begun != 0)
 		return 0;
-	round->begun = 1;
 	memcpy(round->model, weight, round->env.count * sizeof(*weight));
+	round->begun = 1; /* last, because the recovery from a failure may read both meanwhile */
 	return 0;
 }
 

@@ -289,6 +289,7 @@ static size_t list_unmerged(void *state, struct state_array *arrays)
 	return stream->env.velocity ? 2 : 1;
 }
 
+/* `model` is not shared, because it is ahead of the weights until a fragment is merged. */
 static const struct sync_array streaming_arrays[] = {
 	{ .list = list_pending },
 	{ "model", SYNC_VECTOR(struct stream, model) },
@@ -301,7 +302,7 @@ static const struct sync_array streaming_arrays[] = {
 
 const struct sync_array streaming_momentum_arrays[] = {
 	{ .table = streaming_arrays },
-	{ "velocity", SYNC_VECTOR(struct stream, velocity) },
+	{ "velocity", SYNC_VECTOR(struct stream, velocity), .shared = true },
 	{ 0 },
 };
 

@@ -52,7 +52,7 @@ static void checkpoints_list_named_rows_in_table_order(void **state)
 	struct state_array listed[STATE_ARRAYS];
 
 	(void)state;
-	assert_int_equal(sync_arrays_list(&arrays, listed), ARRAY_SIZE(expected));
+	assert_int_equal(sync_arrays_list(&arrays, false, listed), ARRAY_SIZE(expected));
 	for (size_t i = 0; i < ARRAY_SIZE(expected); i++) {
 		assert_string_equal(listed[i].name, expected[i].name);
 		assert_ptr_equal(listed[i].x, expected[i].x);
@@ -72,7 +72,7 @@ static void unneeded_rows_are_not_allocated_saved_or_counted(void **state)
 
 	(void)state;
 	assert_null(outer.inner.error);
-	assert_int_equal(sync_arrays_list(&arrays, listed), 4);
+	assert_int_equal(sync_arrays_list(&arrays, false, listed), 4);
 	assert_string_equal(listed[0].name, "flag");
 	assert_int_equal(sync_arrays_copies(outer_arrays, NULL, &sizes), 4);
 	sizes.lossy = true;
@@ -94,7 +94,7 @@ static void vectors_may_be_swapped_and_other_blocks_owned(void **state)
 	(void)state;
 	outer.scratch = outer.inner.error;
 	outer.inner.error = scratch;
-	sync_arrays_list(&arrays, listed);
+	sync_arrays_list(&arrays, false, listed);
 	assert_ptr_equal(listed[0].x, scratch);
 	assert_ptr_equal(sync_arrays_own(&arrays, block), block);
 	sync_arrays_release(&arrays);
