@@ -14,7 +14,8 @@
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
 
-enum { MANY_RANKS = 8 }; /* from which compressed updates trail bsp noticeably */
+enum { MANY_RANKS = 8 };      /* from which compressed updates trail bsp noticeably */
+enum { ENOUGH_PERCENT = 20 }; /* of the coordinates, if they are chosen at random */
 
 static bool votes(const struct part *part)
 {
@@ -232,6 +233,15 @@ static void advise_on_adaptive(const struct job *job, double ranks, struct buf *
 			 strategy->entry.name);
 }
 
+/* True if the scheme sends few coordinates, and not the largest ones. */
+static bool starves(const struct part *part)
+{
+	const struct compressor *scheme = PART_AS(part, struct compressor);
+
+	return scheme->feedback.delays &&
+	       scheme->sparse->chosen(part->params, 100) < ENOUGH_PERCENT;
+}
+
 void feedback_advise(const struct job *job, const struct compress_conditions *conditions,
 		     struct buf *out)
 {
@@ -242,6 +252,11 @@ void feedback_advise(const struct job *job, const struct compress_conditions *co
 		scheme->planning.advise(job->compressor.params, conditions, out);
 	if (!out->length && conditions->adaptive && conditions->ranks > 1)
 		advise_on_adaptive(job, conditions->ranks, out);
+	if (!out->length && conditions->ranks > 1 && starves(&job->compressor))
+		buf_addf(out,
+			 "with sync.strategy '%s', most weights are rarely exchanged, which slows "
+			 "training; set compress.scheme=qsgd",
+			 strategy->entry.name);
 }
 
 /* Momentum both before and after the exchange would be applied twice. */
