@@ -162,9 +162,8 @@ static void log_replicas(const struct train *train)
 	size_t replicas = job_stages(job) ? job_replicas(job, hosts_slots(&train->hosts)) : 0;
 
 	if (replicas && replicas != train->restore.world)
-		log_info("resuming with %zu %s%s instead of %u, so losses will differ in the last "
-			 "digits; compression residuals are redistributed, and other per-rank "
-			 "state is reset",
+		log_info("resuming with %zu %s%s instead of %u, so losses will differ; per-rank "
+			 "state is reset, apart from the compression residuals of gradient sums",
 			 replicas, job_divides_model(job) ? "replica" : "rank",
 			 replicas == 1 ? "" : "s", train->restore.world);
 }
