@@ -127,9 +127,20 @@ static void control_server_refuse(struct client *client, const char *why)
 	add_line(&client->out, json);
 }
 
+/* The queue that started a run owns its slots, and passes them in one file. */
 static int control_server_resize(struct control_server *server, const struct json *question,
 				 struct error *err)
 {
+	const char *job = getenv("DSTRAIN_QUEUE_JOB"), *granted = getenv("DSTRAIN_QUEUE_HOSTS");
+	const char *hosts = json_get_text(question, "hosts");
+
+	if (job && granted &&
+	    (!hosts || strcmp(hosts, granted) != 0 || json_get(question, "ranks")))
+		return error_set(err,
+				 "it is job %s of a queue, which assigns its slots; to choose them "
+				 "yourself, run `dstrain queue rm %s`, then `dstrain resume` with "
+				 "--hosts or --ranks",
+				 job, job);
 	if (server->resize)
 		return server->resize(server->resize_arg, question, err);
 	return error_set(err, "only a run started with --ranks can be resized; stop this run, then "

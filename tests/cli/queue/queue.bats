@@ -52,6 +52,9 @@ add_once() { # NAME
 	wait_for 60 are training
 	queue add recipe.yaml --hosts local:2 --ranks 1..2 --quiet "${endless[@]}"
 	wait_for 60 are training training
+	run -1 ./dstrain resize runs/small --hosts local:2
+	assert_output --partial "it is job 1 of a queue, which assigns its slots"
+	run -1 ./dstrain resize runs/small-2 --ranks 2..2
 	queue pause 1
 	wait_for 60 are paused training
 	queue resume 1
