@@ -34,22 +34,6 @@ void watch_take_warning(struct watch *w, const struct control_frame *frame)
 	}
 }
 
-/* Each tensor is [name, whether it is a running statistic, shape]. */
-static uint64_t count_parameters(const struct json *tensors)
-{
-	uint64_t sum = 0;
-
-	for (size_t i = 0; i < json_size(tensors); i++) {
-		const struct json *tensor = json_at(tensors, i), *shape = json_at(tensor, 2);
-		uint64_t count = json_count(json_at(tensor, 1), 0) ? 0 : 1;
-
-		for (size_t k = 0; k < json_size(shape); k++)
-			count *= json_count(json_at(shape, k), 0);
-		sum += count;
-	}
-	return sum;
-}
-
 static void answer_outline(struct watch *w, const struct control_frame *frame)
 {
 	/* A copy, as further input may move the frame. */
@@ -72,7 +56,8 @@ int watch_take_outline(struct watch *w, const struct control_frame *frame, struc
 	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);
 	const char *device = json_get_text(json, "device");
 	const char *software = json_get_text(json, "software");
-	struct progress_model model = { .parameters = count_parameters(json_get(json, "tensors")),
+	struct progress_model model = { .parameters = json_get_count(json, "parameters", 0),
+					.several = json_get_count(json, "models", 1) > 1,
 					.device = device ? device : "",
 					.software = software ? software : "" };
 

@@ -111,9 +111,11 @@ void progress_rank(struct progress *progress, uint32_t rank, const struct contro
 void progress_model(struct progress *progress, uint32_t rank, const struct progress_model *model)
 {
 	note_platform(progress, rank, model->device, model->software);
-	if (model->parameters && !progress->totals.parameters)
-		log_info("the model has %llu parameters%s%s", (unsigned long long)model->parameters,
-			 model->device[0] ? " and computes on " : "", model->device);
+	if (model->parameters <= progress->totals.parameters)
+		return;
+	log_info("the %s %llu parameters%s%s", model->several ? "models have" : "model has",
+		 (unsigned long long)model->parameters, model->device[0] ? " and computes on " : "",
+		 model->device);
 	progress->totals.parameters = model->parameters;
 }
 

@@ -49,6 +49,7 @@ struct progress_env {
 /* The model that a command has built on one rank. */
 struct progress_model {
 	uint64_t parameters;
+	bool several;		       /* the parameters are those of all its models so far */
 	const char *device, *software; /* as in struct control_ready */
 };
 

@@ -9,13 +9,16 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/control.h"
 #include "lib/system/clock.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/job.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/script/outline.h"
 #include "runtime/sync/core/sync.h"
+#include "runtime/train/metrics.h"
 
 enum { LEADERS = 254 }; /* group id */
 enum { IDLE_MS = 20, SILENT_S = 10 };
@@ -36,8 +39,12 @@ bool ddp_needs_exchange(const struct job *job)
 int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_message *message,
 		struct error *err)
 {
-	int status = link_receive(&ddp->link, message, err);
+	int status;
 
+	while ((status = link_receive(&ddp->link, message, err)) == 0 &&
+	       message->type == MESSAGE_ATTACH && ddp->metrics) /* a further model */
+		outbox_send_text(ddp->metrics->outbox, CONTROL_OUTLINE, ddp->metrics->rank,
+				 buf_text(&ddp->link.text));
 	ddp->left = status == 0 ? message->type == MESSAGE_LEAVE : ddp->link.closed;
 	ddp->falls_back = status == 0 && message->type == MESSAGE_FALL_BACK && ddp->may_fall_back;
 	if (status == 0 && message->type == MESSAGE_LEAVE)

@@ -20,6 +20,7 @@
 struct finish;
 struct group_service;
 struct loop;
+struct metrics;
 
 /* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp_exchange.py. */
 struct ddp_status {
@@ -43,6 +44,7 @@ struct ddp {
 
 	const struct job *job;
 	struct sync *sync;
+	const struct metrics *metrics; /* NULL until training starts */
 	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
 	bool nccl;     /* NCCL can sum the gradients within this host */
 	bool follows;  /* NCCL passes them to another rank of this host, which exchanges them */

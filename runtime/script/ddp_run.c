@@ -165,6 +165,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	struct finish_report report = { .trained = true };
 
 	ddp->sync = loop->sync;
+	ddp->metrics = &loop->metrics;
 	ddp->may_fall_back = loop->hooks.end != NULL;
 	if (share_memory(ddp, err) < 0 || (!ddp->observes && !job_strategy(ddp->job)->replicated &&
 					   equalise_weights(ddp, loop, err) < 0))

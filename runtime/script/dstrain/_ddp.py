@@ -17,11 +17,11 @@ from typing import Any
 from . import _process_group, _scaler
 from ._connection import Link, warn
 from ._ddp_exchange import JOINS, Exchange, Mode, Tensors, real
-from ._ddp_sums import Sums, equalise
+from ._ddp_sums import Sums
 from ._ddp_view import View
 from ._group_script import Updates
 from ._group_usage import usage
-from ._messages import DdpFallBack, DdpFellBack, DdpMemory, DdpUpdated, Initial, Leave
+from ._messages import Attach, DdpFallBack, DdpFellBack, DdpMemory, DdpUpdated, Initial, Leave
 from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
 from ._tensors import digests, first_difference, untraced
@@ -34,23 +34,24 @@ VIEW_SHARE = 0.25  # likewise, for the averages that evaluating and saving need
 
 
 def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
-    """Also averages the gradients of `weights`. These collectives are not the script's own."""
-    import torch.distributed as dist
+    """Also averages the gradients of `weights`. The script's groups may be busy, or destroyed."""
 
-    def gather(value: Any) -> list[Any]:
-        values = [None] * dist.get_world_size()
-        dist.all_gather_object(values, value)
-        return values
+    def share(collective: Any) -> None:
+        def add_up(tensor: Any) -> Any:
+            collective.allreduce(tensor, "SUM")
+            return tensor
 
-    def add_up(tensor: Any) -> Any:
-        dist.all_reduce(tensor)
-        return tensor
+        counts = collective.gather_values([len(optimizers), len(weights)])
+        if all(count == counts[0] for count in counts):  # or some rank has freed them
+            share_state(optimizers, collective.gather_values, add_up)
+            dense = collective.gather_values(
+                [w.grad is not None and not w.grad.is_sparse for w in weights])
+            for grad in (real(w.grad) for w, *present in zip(weights, *dense) if all(present)):
+                grad.copy_(add_up(grad.float().cpu()) / len(counts))
 
-    waits = usage.waits.copy()
-    if len(set(gather((len(optimizers), len(weights))))) == 1:  # or some rank has freed them
-        share_state(optimizers, gather, add_up)
-        dense = gather([w.grad is not None and not w.grad.is_sparse for w in weights])
-        equalise([real(w.grad) for w, *present in zip(weights, *dense) if all(present)])
+    waits, group = usage.waits.copy(), _process_group.private_group()
+    group._submit("averaging the optimizer states", share, None, inline=True).wait()
+    group.shutdown()
     usage.waits = waits
 
 
@@ -246,15 +247,27 @@ class Training:
             self.view.begin_step()
 
     def _add_wrapper(self, ddp: Any) -> None:
+        # If a rank has evaluated alone, DDP pairs its broadcast of buffers with this pass's. That
+        # must happen before the ranks wait for each other, and before broadcasts are disabled.
+        if ddp._check_sync_bufs_pre_fwd() and not ddp._join_config.enable:
+            ddp._sync_buffers()
+            ddp.require_forward_param_sync = False
         self.wrappers.add(ddp)
         tensors = Tensors(ddp)
         if self.exchange and not self.exchange.fits(tensors):
             self._fall_back("the script trains more than one DistributedDataParallel model")
         if not self.link:
             self._adopt(ddp, tensors)
-        elif self.exchange or (self.sums and self.sums.quantises
-                               and "any" not in tensors.obstacles(ddp, [])):
+            return
+        if not self.exchange:
+            self.link.send(Attach(json.dumps(self._count()).encode()))
+        if self.exchange or (self.sums and self.sums.quantises
+                             and "any" not in tensors.obstacles(ddp, [])):
             self._take_over(ddp, tensors)
+
+    def _count(self) -> dict[str, int]:
+        weights = {weight for ddp in self.wrappers for _, weight in Tensors.weights_of(ddp)}
+        return {"models": len(self.wrappers), "parameters": sum(real(w).numel() for w in weights)}
 
     def _take_over(self, ddp: Any, tensors: Tensors) -> None:
         group = ddp.process_group
@@ -267,6 +280,8 @@ class Training:
                 self.silenced.add(ddp)
 
     def _reduce(self, group: Any, bucket: Any) -> Any:
+        if group.problem:  # in older versions, DDP ignores the failure of its own broadcasts
+            raise RuntimeError(f"cannot exchange gradients: {group.problem}")
         if self.exchange and self.exchange.open:
             self._fall_back("the script runs several backward passes after one forward pass")
         if self.exchange:
@@ -290,8 +305,8 @@ class Training:
                          self.exchange.weights())
         if self.view:
             self.view.close()
-        for ddp in self.silenced:
-            ddp.broadcast_buffers = True
+        for ddp in self.silenced:  # a rank that has just evaluated would skip the next broadcast
+            ddp.broadcast_buffers, ddp.require_forward_param_sync = True, False
         self.exchange.detach()
         self.exchange = self.view = None
         self.mode, self.sums = Mode.REPLICATED, Sums(reply.quantises)
@@ -328,7 +343,7 @@ class Training:
             self._read_lr(optimizers[0])
             about.update(momentum=momentum_of(optimizers[0]), lr=self.lr if self.lr >= 0 else 0)
         about["software"] = f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"
-        memory, layout = self.link.join(about, DdpMemory)
+        memory, layout = self.link.join({**about, **self._count()}, DdpMemory)
         self.mode = Mode(layout.flags)
         self.began = self.meter.start = time.monotonic()
         return memory, layout

@@ -3,26 +3,12 @@ a script that --auto cannot follow."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
 from . import _process_group
 
 BLOCK = 128  # values with a common scale
 LEVELS = 127
-
-
-def equalise(tensors: Sequence[Any]) -> None:
-    """Replaces tensors with their mean over the ranks."""
-    import torch
-    import torch.distributed as dist
-
-    if tensors:
-        flat = torch.cat([tensor.to("cpu", torch.float32).reshape(-1) for tensor in tensors])
-        dist.all_reduce(flat)
-        flat /= dist.get_world_size()
-        for tensor, part in zip(tensors, flat.split([tensor.numel() for tensor in tensors])):
-            tensor.copy_(part.view(tensor.shape))
 
 
 class Sums:

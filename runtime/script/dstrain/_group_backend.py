@@ -139,7 +139,7 @@ class Group(dist.ProcessGroup):
         self._messages = Messages(mail, key, ranks)
         self._channel: Channel | None = None
         self._neighbours: Neighbours | None = None
-        self._problem = ""
+        self.problem = ""  # why the group is closed
 
     def _collective(self, number: int) -> Collective:
         arguments = self.ranks, self._mail.rank, number, self._sequencer.tick
@@ -153,14 +153,15 @@ class Group(dist.ProcessGroup):
         return Collective(self._channel, *arguments)
 
     def _submit(self, call: str, action: Callable[[Collective], None], options: Any,
-                results: Sequence[Any] = (), inputs: Sequence[Any] = ()) -> Job:
+                results: Sequence[Any] = (), inputs: Sequence[Any] = (),
+                inline: bool = False) -> Job:
         """Queues a collective. `call` describes it, and must be the same on all members."""
         limit = getattr(options, "timeout", None)
         timeout = limit.total_seconds() if limit and limit > timedelta(0) else self._timeout
         line = usage.caller()
 
         def run() -> None:
-            require(not self._problem, f"{call} failed: {self._problem}")
+            require(not self.problem, f"{call} failed: {self.problem}")
             self._sequencer.begin(call, timeout)
             start = time.monotonic()
             number = self._key + self._sequencer.count + (zlib.crc32(call.encode()) << 6)
@@ -182,13 +183,13 @@ class Group(dist.ProcessGroup):
                 usage.charge(line, time.monotonic() - start)
 
         job = Job(run, results, inputs)
-        job.blocks = blocks(options)
+        job.blocks = inline or blocks(options)
         self._lane.submit(job, inline=job.blocks)
         return job
 
     def _close(self, problem: str) -> None:
-        if not self._problem:
-            self._problem, self._channel, self._neighbours = problem, None, None
+        if not self.problem:
+            self.problem, self._channel, self._neighbours = problem, None, None
             self._messages.close()
             with contextlib.suppress(OSError, RuntimeError):  # the worker may have closed it first
                 self._mail.count(0, 0, flush=True)

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2154 # names of unchanged.bash
 # bats file_tags=long
 
+load ../../support/auto
 load ../../support/dstrain
 load ../../support/lean
 load ../../support/unchanged
@@ -71,8 +72,21 @@ agree() { # DIR WORD RANKS
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 }
 
+@test "switches between levels leave the collectives of the script and of DDP in order" {
+	local stream=stream\ sync=local_sgd,sync.period=1,sync.fragments=1,sync.delay=1,compress=qsgd
+
+	decide '0 123 quantised sync=bsp,compress=qsgd' "3 123 $stream" '5 123 quantised sync=bsp,compress=qsgd' \
+		'9 123 overlap sync=ds_sync,sync.variant=overlap,compress=none' '11 123 exact sync=bsp,compress=none' \
+		'15 123 sparse sync=diloco,sync.period=3,compress=topk' "20 123 $stream" '24 123 exact sync=bsp,compress=none'
+	adopt run "--hosts local:3 --emulate slow.yaml --auto --set plan.replay=replay.json" alone logs evaluates roughly
+	assert_equal "$(decisions run/plan.json)" "$(decisions replay.json)"
+	for step in 3 5 9 11; do agree run "after-$step" 3; done
+	assert_true "$(printed run loss) < 1.2"
+}
+
 @test "--auto sums 8-bit gradients once a script trains a second model" {
-	run -0 adopt run "--hosts local:3 --emulate slow.yaml --auto" second
+	run -0 adopt run "--hosts local:3 --emulate slow.yaml --auto" second alone
+	assert_equal "$(json 'it["parameters"]' <run/result.json)" $((2 * 23050))
 	assert_output --partial "--auto sums 8-bit gradients in every step from now on, because the script trains more than one"
 	agree run weights 3
 	agree run second 3
