@@ -1,7 +1,9 @@
 /* Points out files that a program refers to and that exist here, but that hosts do not receive. */
-#define _GNU_SOURCE /* strcasestr */
+#define _GNU_SOURCE /* strcasestr, GLOB_BRACE */
 #include "cmd/train/train_unsent.h"
 
+#include <glob.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -138,6 +140,32 @@ static char *search_line(const struct train *train, const char *line)
 	return advice;
 }
 
+/* Looks for a Python module that could not be imported, up to two levels down. Caller frees. */
+static char *search_module(const struct train *train, const char *line)
+{
+	const char *at = strstr(line, "No module named ");
+	SCOPED_FREE char *files = NULL, *pattern = NULL;
+	char name[128], *advice = NULL;
+	glob_t found = { 0 };
+
+	at = at ? at : strstr(line, "cannot import name ");
+	if (!at || sscanf(at, "%*s %*s %*s%*[ ']%127[A-Za-z0-9_.]", name) != 1)
+		return NULL;
+	for (char *dot; (dot = strchr(name, '.'));)
+		*dot = '/';
+	files = xasprintf("{,*/,*/*/}%s{.py,.*so,/__init__.py}", name);
+	pattern = program_inputs_pattern(&train->program_inputs, files);
+	glob(pattern, GLOB_BRACE, NULL, &found);
+	for (char **path = found.gl_pathv; !advice && path && *path; path++) {
+		size_t omitted =
+			path_has_suffix(*path, "/__init__.py") ? strlen("/__init__.py") : 0;
+
+		advice = advise(train, *path, strlen(*path) - omitted, false);
+	}
+	globfree(&found);
+	return advice;
+}
+
 void train_unsent_explain(const struct train *train, struct summary *summary, struct error *room)
 {
 	SCOPED_FREE char *text = NULL, *advice = NULL;
@@ -150,7 +178,8 @@ void train_unsent_explain(const struct train *train, struct summary *summary, st
 	rest = text =
 		xasprintf("%s\n%s", summary->why->text, summary->report ? summary->report : "");
 	for (const char *line; !advice && (line = strsep(&rest, "\n"));)
-		advice = reports_missing(line) ? search_line(train, line) : NULL;
+		if (!(advice = search_module(train, line)) && reports_missing(line))
+			advice = search_line(train, line);
 	if (!advice)
 		return;
 	error_set(room, "%.600s; %s", summary->why->text, advice);

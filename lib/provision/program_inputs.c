@@ -54,8 +54,7 @@ static char *resolve(const struct program_inputs *inputs, const char *pattern)
 	return path_resolve(inputs->directory, expanded);
 }
 
-/* The directory's own name may contain wildcards. Caller frees. */
-static char *glob_pattern(const struct program_inputs *inputs, const char *pattern)
+char *program_inputs_pattern(const struct program_inputs *inputs, const char *pattern)
 {
 	SCOPED_FREE char *expanded = path_expand(pattern);
 	SCOPED_BUF struct buf escaped = { 0 };
@@ -92,7 +91,7 @@ static void add_matches(struct directory *out, const char *pattern)
 static int expand(struct program_inputs *inputs, struct program_input *input, struct error *err)
 {
 	SCOPED_FREE char *path = resolve(inputs, input->pattern);
-	SCOPED_FREE char *pattern = glob_pattern(inputs, input->pattern);
+	SCOPED_FREE char *pattern = program_inputs_pattern(inputs, input->pattern);
 
 	if (file_exists(path))
 		directory_add(&input->matches, xstrdup(path));

@@ -37,6 +37,8 @@ int program_inputs_add(struct program_inputs *inputs, struct provision_files *fi
 		       const struct code_snapshot *code, struct error *err);
 /* Returns the name that an absolute path would have in the working directory. Caller frees. */
 char *program_inputs_name(const struct program_inputs *inputs, const char *path);
+/* Makes a glob pattern absolute, and escapes wildcards in the directory's name. Caller frees. */
+char *program_inputs_pattern(const struct program_inputs *inputs, const char *pattern);
 void program_inputs_release(struct program_inputs *inputs);
 
 #endif

@@ -31,6 +31,17 @@ launch() { # [FLAGS] -- COMMAND...
 	run -1 lab exec h2 grep -rl made-up /root/.cache/dstrain --exclude-dir=bin
 }
 
+@test "the error names an ignored Python module that the program imports" {
+	mkdir -p 'project[1]'/src/pkg/made
+	cd 'project[1]'
+	printf 'version.py\nmade\n' >.gitignore
+	touch src/pkg/{__init__,version,made/__init__}.py
+	for case in 'import pkg.version:version.py' 'from pkg import version:version.py' 'import pkg.made:made'; do
+		run -1 launch --run-dir "../${case%:*}" --env PYTHONPATH=src -- python3 -c "${case%:*}"
+		assert_output --regexp "error: .*pass --set inputs=src/pkg/${case#*:}"$'\n'
+	done
+}
+
 @test "a program finds inputs outside its directory by their usual paths" {
 	mkdir -p project sets/a lib
 	echo found >sets/a/x
