@@ -67,6 +67,20 @@ void command_set(struct settings *recipe, const char *key, const char *const *wo
 		setting_add_value(command, words[i], strlen(words[i]));
 }
 
+/* Returns how many of the first words the command already ends with. */
+static size_t repeated(const struct setting *command, const char *const *words, size_t count)
+{
+	for (size_t length = count < command->count ? count : command->count;; length--) {
+		char *const *end = command->values + command->count - length;
+		size_t same = 0;
+
+		while (same < length && strcmp(end[same], words[same]) == 0)
+			same++;
+		if (same == length)
+			return length;
+	}
+}
+
 void command_change(struct job_load *load, const char *const *words, size_t count)
 {
 	struct location place = { .file = "dstrain: error" };
@@ -83,7 +97,7 @@ void command_change(struct job_load *load, const char *const *words, size_t coun
 	else if (assignments < count && words[assignments][0] != '-')
 		command_set(&load->given, key, words, count, place);
 	else
-		for (size_t i = 0; i < count; i++)
+		for (size_t i = repeated(command, words, count); i < count; i++)
 			setting_add_value(command, words[i], strlen(words[i]));
 }
 

@@ -207,6 +207,8 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	train_inputs_add_result(train, json);
 	if (train->outputs)
 		outputs_add_result(train->outputs, json);
+	if (train->amended)
+		json_add_bool(json, "amended", true);
 	if (decisions)
 		json_add(json, "decisions", decisions);
 	if (train->elastic)
@@ -344,6 +346,8 @@ int train_launch(struct train *train)
 	} while (action != DRIVER_END);
 	if (train->elastic)
 		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
+	if (drive.attempt.programs.began > 0 && train->load->recorded)
+		train->amended |= train->flags->common.operand_count > 1;
 	status = drive_finish(&drive);
 	if (drive.attempt.programs.began > 0)
 		train->saved_step = 1;

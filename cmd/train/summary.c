@@ -541,10 +541,12 @@ static void log_launched(const struct json *result, bool failed)
 	if (ran == 0 && !failed)
 		log_info("stopped before the processes started");
 	else if (ran > 0)
-		log_info("%s after %s; to start the command again: dstrain resume %s "
-			 "[-- OPTIONS that make it load its checkpoint]",
+		log_info("%s after %s; to start the command again: dstrain resume %s %s",
 			 failed ? "ended" : "stopped", time,
-			 shell_path(json_get_text(result, "run_dir")).text);
+			 shell_path(json_get_text(result, "run_dir")).text,
+			 json_get_bool(result, "amended", false)
+				 ? "(keeps your changes to it)"
+				 : "[-- OPTIONS that make it load its checkpoint]");
 }
 
 void summary_log(const struct json *result)

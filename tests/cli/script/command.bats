@@ -184,8 +184,20 @@ print(eval(sys.argv[2]))' "$@"
 	echo 'echo "$LR $*" >>seen' >train.sh
 	./dstrain run --quiet --run-dir run -- sh train.sh first
 	./dstrain resume --quiet run -- --resume "a b"
-	./dstrain resume --quiet run -- ckpt=last
+	./dstrain resume --quiet run -- --resume "a b" ckpt=last
 	./dstrain resume --quiet run -- LR=2 sh train.sh second
 	./dstrain resume --quiet -- run
 	assert_equal "$(cat seen)" $' first\n first --resume a b\n first --resume a b ckpt=last\n2 second\n2 second'
+}
+
+@test "the hint to resume asks for options only until some have been given" {
+	run -1 ./dstrain run --launch --run-dir run -- false
+	run -1 ./dstrain resume run
+	assert_output --partial "dstrain resume run [-- OPTIONS"
+	run -1 ./dstrain resume run -- --resume last
+	assert_output --partial "dstrain resume run (keeps your changes"
+	run -1 ./dstrain resume run -- --resume last
+	run -1 ./dstrain resume run
+	assert_output --partial "dstrain resume run (keeps your changes"
+	assert_equal "$(json 'it["command"]' <run/result.json)" "false --resume last"
 }
