@@ -11,6 +11,7 @@
 #include "cmd/train/terms.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/orphans.h"
 #include "lib/rundir/control_client.h"
@@ -90,11 +91,9 @@ static void watch(struct watching *w, struct control_client *client)
 
 static int show_result(const struct json *result, const struct flags *flags)
 {
-	const char *state = json_get_text(result, "state");
-
 	if (flags->json)
 		output_json(result);
-	else if (state && strcmp(state, "done") == 0 && !flags->quiet)
+	else if (json_has_text(result, "state", "done") && !flags->quiet)
 		summary_print(result);
 	return (int)json_get_count(result, "exit_status", EXIT_FAILED);
 }
@@ -103,10 +102,9 @@ static int show_result(const struct json *result, const struct flags *flags)
 static int show_end(const struct run *run, const struct flags *flags)
 {
 	if (strcmp(run_state(run), "killed") == 0) {
-		char *remedy = run_remedy(run);
+		SCOPED_FREE char *remedy = run_remedy(run);
 
 		log_error("the orchestrator of '%s' was killed; %s", run->dir, remedy);
-		free(remedy);
 		return EXIT_FAILED;
 	}
 	summary_log(run->facts);
@@ -117,11 +115,10 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 {
 	struct watching w = { .flags = flags,
 			      .live = !flags->quiet && terminal_rewrites(STDERR_FILENO) };
-	struct json *question = control_client_request("attach");
+	SCOPED_JSON struct json *question = control_client_request("attach");
 	struct control_client client;
 	int status = run->live ? run_request(run, question, &client, err) : -1;
 
-	json_free(question);
 	if (status < 0 && stop_signal())
 		return 128 + stop_signal();
 	if (status < 0) {
@@ -159,14 +156,12 @@ static void revive(struct run *run)
 	const struct process_joining resume = { .argv = argv, .passed = -1 };
 	struct process process = { .in = -1, .out = -1, .err = -1 };
 	struct process_status ignored;
-	struct terms terms = { 0 };
+	SCOPED(terms_release) struct terms terms = { 0 };
 	struct error err;
 
 	if (run->live || strcmp(run_state(run), "killed") != 0 || !orphans_may_wait(run->dir) ||
-	    !terms_read(&terms, run->dir) || terms.orphans_s == 0) {
-		terms_release(&terms);
+	    !terms_read(&terms, run->dir) || terms.orphans_s == 0)
 		return;
-	}
 	log_info("the orchestrator of '%s' was killed, but the workers are still running; starting "
 		 "a new orchestrator",
 		 run->dir);
@@ -182,7 +177,6 @@ static void revive(struct run *run)
 	else
 		process_wait(&process, INFINITY, &ignored);
 	process_release(&process);
-	terms_release(&terms);
 	run_refresh(run);
 }
 

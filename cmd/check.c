@@ -163,12 +163,11 @@ static void check_print_text(const struct train *train, const struct model *mode
 			     const struct check_flags *flags)
 {
 	const struct job_load *load = train->load;
-	struct buf out = { 0 };
+	SCOPED_BUF struct buf out = { 0 };
 
 	if (flags->print) {
 		settings_print(&load->resolved, &out);
 		fputs(buf_text(&out), stdout);
-		buf_release(&out);
 	} else if (!flags->common.quiet) {
 		if (model)
 			layers_print(load, model, ranks);
@@ -245,7 +244,7 @@ static struct model *check_model(struct job_load *load, size_t ranks, struct cha
 {
 	const struct job *job = &load->job;
 	struct model *model;
-	struct buf notes = { 0 };
+	SCOPED_BUF struct buf notes = { 0 };
 	struct dataset data = { 0 }, test = { 0 };
 	struct error err;
 
@@ -261,7 +260,6 @@ static struct model *check_model(struct job_load *load, size_t ranks, struct cha
 	notes_add(&notes, &data, &test, &job->data);
 	dataset_release(&test);
 	log_warn_lines(notes.data);
-	buf_release(&notes);
 	check_classes(load, &data);
 	model = job_load_model(load, &data, ranks);
 	dataset_release(&data);

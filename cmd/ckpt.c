@@ -54,13 +54,12 @@ static void examine(struct checkpoint *checkpoint, bool quick)
 {
 	const struct manifest *manifest = &checkpoint->manifest;
 	const char *dir = checkpoint->found.path;
-	char *path = path_join(dir, "manifest.json");
+	SCOPED_FREE char *path = path_join(dir, "manifest.json");
 	struct error err;
 	struct stat about;
 
 	if (stat(path, &about) == 0 || stat(dir, &about) == 0)
 		checkpoint->written = about.st_mtime;
-	free(path);
 	if (checkpoint->found.unfinished) {
 		add_problem(checkpoint, "unfinished: still being written, or left by a killed run; "
 					"it is removed when the next checkpoint is saved");

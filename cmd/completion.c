@@ -102,16 +102,18 @@ static const struct command *next_command(size_t *i)
 	return commands[*i] ? commands[(*i)++] : NULL;
 }
 
-static void bash_offer(enum offer offer, const char *words)
-{
-	static const char *const actions[] = {
-		[OFFER_NOTHING] = "", [OFFER_FILES] = "-f", [OFFER_DIRECTORIES] = "-d"
-	};
+/* Each shell's syntax for an offer. A list of words goes between the last two strings. */
+static const char *const bash_offers[] = { "", "-f", "-d", "-W '", "'" };
+static const char *const zsh_offers[] = { " ", "_files", "_files -/", "(", ")" };
+static const char *const fish_offers[] = { " -x", " -r -F",
+					   " -x -a '(__fish_complete_directories)'", " -x -a '",
+					   "'" };
 
+static void print_offer(const char *const *syntax, enum offer offer, const char *words)
+{
+	fputs(syntax[offer], stdout);
 	if (offer == OFFER_WORDS)
-		printf("-W '%s'", words);
-	else
-		printf("%s", actions[offer]);
+		printf("%s%s", words, syntax[OFFER_WORDS + 1]);
 }
 
 static void bash_command(const struct command *command)
@@ -120,7 +122,7 @@ static void bash_command(const struct command *command)
 
 	printf("\t%s)\n\t\tcase $before in\n", command->name);
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
-		struct buf values = words_for(f);
+		SCOPED_BUF struct buf values = words_for(f);
 
 		if (f->opt.type == OPT_BOOL)
 			continue;
@@ -128,12 +130,11 @@ static void bash_command(const struct command *command)
 		if (f->letter)
 			printf(" | -%c", f->letter);
 		printf(") offer=(");
-		bash_offer(offer_for(f), buf_text(&values));
+		print_offer(bash_offers, offer_for(f), buf_text(&values));
 		printf(") ;;\n");
-		buf_release(&values);
 	}
 	printf("\t\t*) offer=(");
-	bash_offer(offer_operand(command), buf_text(&words));
+	print_offer(bash_offers, offer_operand(command), buf_text(&words));
 	printf(") flags='");
 	for (const struct flag *f = NULL; (f = flags_next(command, f));)
 		printf("--%s ", f->opt.key);
@@ -185,18 +186,6 @@ static void zsh_quoted(const char *text)
 	print_quoted(text, ":[]\\", "'\\''");
 }
 
-static void zsh_offer(enum offer offer, const char *words)
-{
-	static const char *const actions[] = {
-		[OFFER_NOTHING] = " ", [OFFER_FILES] = "_files", [OFFER_DIRECTORIES] = "_files -/"
-	};
-
-	if (offer == OFFER_WORDS)
-		printf("(%s)", words);
-	else
-		printf("%s", actions[offer]);
-}
-
 static void zsh_flag(const struct flag *flag)
 {
 	SCOPED_BUF struct buf words = words_for(flag);
@@ -212,7 +201,7 @@ static void zsh_flag(const struct flag *flag)
 	printf("]");
 	if (flag->opt.type != OPT_BOOL) {
 		printf(":%s:", flag->metavar);
-		zsh_offer(offer_for(flag), buf_text(&words));
+		print_offer(zsh_offers, offer_for(flag), buf_text(&words));
 	}
 	printf("'");
 }
@@ -227,7 +216,7 @@ static void zsh_command(const struct command *command)
 		zsh_flag(f);
 	if (command->operand_kind != OPERAND_NONE) {
 		printf(" \\\n\t\t\t'1:operand:");
-		zsh_offer(offer_operand(command), buf_text(&words));
+		print_offer(zsh_offers, offer_operand(command), buf_text(&words));
 		printf("'");
 	}
 	printf("\n\t\t;;\n");
@@ -259,19 +248,6 @@ static void fish_quoted(const char *text)
 	print_quoted(text, "\\", "\\'");
 }
 
-static void fish_offer(enum offer offer, const char *words)
-{
-	static const char *const actions[] = { [OFFER_NOTHING] = " -x",
-					       [OFFER_FILES] = " -r -F",
-					       [OFFER_DIRECTORIES] =
-						       " -x -a '(__fish_complete_directories)'" };
-
-	if (offer == OFFER_WORDS)
-		printf(" -x -a '%s'", words);
-	else
-		printf("%s", actions[offer]);
-}
-
 static void fish_command(const struct command *command)
 {
 	SCOPED_BUF struct buf words = words_operand(command);
@@ -281,7 +257,7 @@ static void fish_command(const struct command *command)
 	printf("'\n");
 	if (command->operand_kind != OPERAND_NONE) {
 		printf("complete -c dstrain -n '__fish_seen_subcommand_from %s'", command->name);
-		fish_offer(offer_operand(command), buf_text(&words));
+		print_offer(fish_offers, offer_operand(command), buf_text(&words));
 		printf("\n");
 	}
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
@@ -292,7 +268,7 @@ static void fish_command(const struct command *command)
 		if (f->letter)
 			printf(" -s %c", f->letter);
 		if (f->opt.type != OPT_BOOL)
-			fish_offer(offer_for(f), buf_text(&values));
+			print_offer(fish_offers, offer_for(f), buf_text(&values));
 		printf(" -d '");
 		fish_quoted(f->opt.summary);
 		printf("'\n");

@@ -2,7 +2,6 @@
 #include "cmd/help.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -73,10 +72,8 @@ static void help_subcommands(const struct help_item *items)
 	struct table table = { .align = "ll", .indent = 2, .width = terminal_width(STDOUT_FILENO) };
 
 	printf("\nSubcommands:\n");
-	for (; items->usage; items++) {
-		table_add(&table, "%s", items->usage);
-		table_add(&table, "%s", items->text);
-	}
+	for (; items->usage; items++)
+		table_add_pair(&table, items->usage, "%s", items->text);
 	output_table(&table);
 }
 

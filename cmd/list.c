@@ -125,8 +125,7 @@ static void print_options(const struct opt *options)
 	struct table table = { .align = "ll", .indent = 4, .width = terminal_width(STDOUT_FILENO) };
 
 	for (const struct opt *row = options; row && row->key; row++) {
-		table_add(&table, "%s", row->key);
-		table_add(&table, "%s", row->summary);
+		table_add_pair(&table, row->key, "%s", row->summary);
 		table_add(&table, "%s", "");
 		add_values(&table, row);
 	}
@@ -137,6 +136,7 @@ static void print_options(const struct opt *options)
 static void print_heading(const struct registry *registry, const struct entry *entry,
 			  const struct style *style)
 {
+	SCOPED(table_release)
 	struct table table = { .align = "ll", .width = terminal_width(STDOUT_FILENO) };
 	SCOPED_BUF struct buf out = { 0 };
 
@@ -144,7 +144,6 @@ static void print_heading(const struct registry *registry, const struct entry *e
 	table_print(&table, &out);
 	terminal_print_styled(style->bold, entry->name);
 	fputs(buf_text(&out) + strlen(entry->name), stdout);
-	table_release(&table);
 }
 
 static void print_category(const struct registry *registry, const struct style *style)
@@ -175,9 +174,7 @@ static void print_markdown(const struct registry *registry)
 	SCOPED(table_release) struct table table = { .align = "lll" };
 	SCOPED_BUF struct buf out = { 0 };
 
-	table_add(&table, "Name");
-	table_add(&table, "What it does");
-	table_add(&table, "Options");
+	table_head(&table, (const char *const[]){ "Name", "What it does", "Options", NULL });
 	for (size_t i = 0; listed(registry, i); i++) {
 		const struct entry *entry = listed(registry, i);
 		SCOPED_BUF struct buf options = { 0 };

@@ -15,7 +15,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
 #include "lib/base/scoped.h"
-#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/hosts.h"
@@ -95,18 +94,17 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 			struct error *err)
 {
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
-	int status = run_file_hosts(&hosts, dir, RUNDIR_HOSTS, err);
 
-	if (status == 0) {
-		if (!only)
-			add_source(sources, path_join(dir, RUNDIR_LOG), xstrdup("orchestrator: "));
-		skip_unused_hosts(&hosts, dir);
-		add_ranks(sources, dir, &hosts, only);
-		if (!sources->count)
-			status = error_set(err, "invalid rank '%s'; this run has ranks 0 to %zu",
-					   only, hosts_slots(&hosts) - 1);
-	}
-	return status;
+	if (run_file_hosts(&hosts, dir, RUNDIR_HOSTS, err) < 0)
+		return -1;
+	if (!only)
+		add_source(sources, path_join(dir, RUNDIR_LOG), xstrdup("orchestrator: "));
+	skip_unused_hosts(&hosts, dir);
+	add_ranks(sources, dir, &hosts, only);
+	if (!sources->count)
+		return error_set(err, "invalid rank '%s'; this run has ranks 0 to %zu", only,
+				 hosts_slots(&hosts) - 1);
+	return 0;
 }
 
 static void print_for_terminal(const char *line, size_t length)

@@ -18,7 +18,6 @@
 #include "cmd/train/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
@@ -183,10 +182,10 @@ static void plan_print_text(const struct query *query)
 	       units_show_bytes(bytes, sizeof(bytes), query->workload.plan.bytes),
 	       units_show_step(compute, sizeof(compute), compute_s), source);
 	if (query->survey.aggregation.world) {
-		char *why = aggregation_explain(&query->survey.aggregation, &query->survey.rounds);
+		SCOPED_FREE char *why =
+			aggregation_explain(&query->survey.aggregation, &query->survey.rounds);
 
 		printf("aggregation: %s\n", why);
-		free(why);
 		return;
 	}
 	plan_print_table(query);

@@ -1,6 +1,7 @@
 /* dstrain predict: prints a trained model's predictions for new samples, on this machine. */
 #include "runtime/infer/predict.h"
 #include "cmd/cli/job_flags.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 
 #include <errno.h>
@@ -84,22 +85,17 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 			     const struct trained_flags *shared, struct error *err)
 {
 	struct file_pattern_rules rules = file_pattern_rules(job);
-	struct opt_texts paths = { 0 };
-	int status;
+	SCOPED(opt_texts_release) struct opt_texts paths = { 0 };
 
 	rules.natural = true;
 	for (size_t i = 1; i < shared->common.operand_count; i++)
 		opt_texts_add(&paths, shared->common.operands[i]);
 	if (paths.count == 0)
 		opt_texts_add(&paths, "-");
-	status = file_pattern_expand(&paths, &rules, err);
-	if (status == 0)
-		status = arrow_file_convert(&paths, ARROW_TABLE, err);
-	if (status == 0)
-		status = predict_paths(trained, job, FLAGS_AS(shared, struct predict_flags), &paths,
-				       err);
-	opt_texts_release(&paths);
-	return status;
+	if (file_pattern_expand(&paths, &rules, err) < 0 ||
+	    arrow_file_convert(&paths, ARROW_TABLE, err) < 0)
+		return -1;
+	return predict_paths(trained, job, FLAGS_AS(shared, struct predict_flags), &paths, err);
 }
 
 static int predict(const struct flags *common)

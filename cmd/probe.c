@@ -1,5 +1,4 @@
 /* dstrain probe: measures the links between hosts, and the segments that flows share. */
-#include <math.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -121,17 +120,16 @@ static int count_ranks(struct probe *probe, struct error *err)
 
 static int load_before(struct probe *probe, struct error *err)
 {
-	struct links all;
-	int status;
+	SCOPED(links_release) struct links all = { 0 };
 
 	if (!probe->flags->against)
 		return 0;
-	if (network_flags_links(&all, NULL, probe->flags->against, NULL, err) < 0)
+	if (network_flags_links(&all, probe->flags->against, NULL, err) < 0)
 		return -1;
-	status = links_select(&probe->before, &all, (const char *const *)probe->names.values,
-			      probe->names.count, err);
-	links_release(&all);
-	return status < 0 ? error_prefix(err, "%s", probe->flags->against) : 0;
+	if (links_select(&probe->before, &all, (const char *const *)probe->names.values,
+			 probe->names.count, err) < 0)
+		return error_prefix(err, "%s", probe->flags->against);
+	return 0;
 }
 
 static int probe_prepare(struct probe *probe, struct error *err)

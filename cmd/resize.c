@@ -1,6 +1,5 @@
 /* dstrain resize: changes the hosts of an active run. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
@@ -34,7 +33,6 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 {
 	struct json *question = control_client_request("resize"), *answer = NULL;
 	struct control_client client;
-	const char *kind;
 
 	if (flags->hosts) {
 		char *hosts = hosts_there(flags->hosts);
@@ -50,8 +48,7 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 		control_client_close(&client);
 	}
 	json_free(question);
-	kind = answer ? json_get_text(answer, "kind") : NULL;
-	if (kind && strcmp(kind, "error") == 0) {
+	if (json_has_text(answer, "kind", "error")) {
 		error_set(err, "%s", json_get_text(answer, "text"));
 		json_free(answer);
 		answer = NULL;

@@ -8,6 +8,7 @@
 #include "cmd/train/summary.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/runs.h"
@@ -57,12 +58,11 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 	if (flags->common.json)
 		output_json(run->facts);
 	if (is_state(run, "killed")) {
-		char *remedy = run_remedy(run);
+		SCOPED_FREE char *remedy = run_remedy(run);
 
 		log_error("'%s' %s: its orchestrator was killed; %s", run->dir,
 			  run_is_orphaned(run) ? "cannot be stopped yet" : "is not running",
 			  remedy);
-		free(remedy);
 		return EXIT_FAILED;
 	}
 	if (json_get(run->facts, "command"))
@@ -89,33 +89,23 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 /* Returns 0 once the orchestrator has sent the result or closed the connection. */
 static int await_result(struct control_client *client, struct error *err)
 {
-	double deadline = clock_now() + ANSWER_S;
-	struct json *answer = NULL;
-	const char *kind;
-	bool ended = false;
-	int got;
+	/* Once it has answered, it limits its own grace time. */
+	for (double deadline = clock_now() + ANSWER_S;; deadline = INFINITY) {
+		SCOPED_JSON struct json *answer = NULL;
+		int got = control_client_next(client, deadline, &answer, err);
 
-	while (!ended) {
-		got = control_client_next(client, deadline, &answer, err);
-		if (got < 0)
+		if (got < 0 || json_has_text(answer, "kind", "result"))
 			return 0;
 		if (got == 0)
 			return error_set(err, "its orchestrator is not responding");
-		kind = json_get_text(answer, "kind");
-		ended = kind && strcmp(kind, "result") == 0;
-		if (kind && strcmp(kind, "error") == 0)
-			got = error_set(err, "%s", json_get_text(answer, "text"));
-		json_free(answer);
-		if (got < 0)
-			return -1;
-		deadline = INFINITY; /* it has answered, and limits its own grace time */
+		if (json_has_text(answer, "kind", "error"))
+			return error_set(err, "%s", json_get_text(answer, "text"));
 	}
-	return 0;
 }
 
 static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct error *err)
 {
-	struct json *question = control_client_request("stop");
+	SCOPED_JSON struct json *question = control_client_request("stop");
 	struct control_client client;
 	int status;
 
@@ -127,7 +117,6 @@ static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct e
 		status = await_result(&client, err);
 		control_client_close(&client);
 	}
-	json_free(question);
 	if (!run_await_end(run, status == 0 ? LEAVE_S : 0) && status == 0)
 		status = error_set(err, "the run received the request but has not stopped yet");
 	return run->live ? status : 0;

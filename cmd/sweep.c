@@ -74,11 +74,10 @@ static bool is_separable(const char *key)
 static int read_grid(struct sweep *sweep, const struct sweep_flags *flags, struct error *err)
 {
 	for (size_t i = 0; i < flags->train.job.set.count; i++) {
-		char *key = xstrndup(flags->train.job.set.values[i],
-				     strcspn(flags->train.job.set.values[i], "="));
+		SCOPED_FREE char *key = xstrndup(flags->train.job.set.values[i],
+						 strcspn(flags->train.job.set.values[i], "="));
 		bool separable = is_separable(key);
 
-		free(key);
 		if (grid_add(&sweep->grid, flags->train.job.set.values[i], separable, err) < 0)
 			return -1;
 	}

@@ -244,7 +244,7 @@ struct flags *flags_read(const struct command *command, int argc, char **argv)
 	struct flags *flags =
 		xcalloc(1, command->flags_size ? command->flags_size : sizeof(*flags));
 	struct reading r = { .command = command, .flags = flags, .argv = argv, .argc = argc };
-	struct settings resolved = { 0 };
+	SCOPED(settings_release) struct settings resolved = { 0 };
 	size_t count;
 
 	read_words(&r);
@@ -262,7 +262,6 @@ struct flags *flags_read(const struct command *command, int argc, char **argv)
 		fprintf(stderr, "%sdstrain: see `dstrain %s --help`\n", buf_text(&r.problems.text),
 			command->name);
 	settings_release(&r.given);
-	settings_release(&resolved);
 	problems_release(&r.problems);
 	if (count == 0)
 		return flags;

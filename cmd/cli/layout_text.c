@@ -101,9 +101,8 @@ void layout_table(const struct json *layout, struct table *table)
 	table_head(table, (const char *const[]){ "compute ms", "transfer ms", NULL });
 	for (size_t i = 0; i < json_size(ranks); i++) {
 		const struct json *rank = json_at(ranks, i);
-		const char *host = json_get_text(rank, "host");
 
-		table_add(table, "%s", host ? host : "");
+		table_add(table, "%s", json_get_text_or(rank, "host", ""));
 		table_add(table, "%llu", json_get_count(rank, "rank", 0));
 		table_add(table, "%llu", json_get_count(rank, "replica", 0));
 		table_add(table, "%llu", json_get_count(rank, "stage", 0));

@@ -123,15 +123,14 @@ static void print_segments(const struct links *links)
 		   (const char *const[]){ "shared segment", "Mbit/s", "+-%", "from", "to", NULL });
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
-		char *from = name_side(links, segment->from), *to = name_side(links, segment->to);
+		SCOPED_FREE char *from = name_side(links, segment->from);
+		SCOPED_FREE char *to = name_side(links, segment->to);
 
 		table_add(&table, "%s", segment->name);
 		add_number(&table, mbit(segment->bytes_per_s), 1);
 		add_number(&table, segment->spread * 100, 1);
 		table_add(&table, "%s", from);
 		table_add(&table, "%s", to);
-		free(from);
-		free(to);
 	}
 	output_table(&table);
 }
@@ -180,13 +179,9 @@ struct json *links_unsure_json(const struct links *links)
 			add_pair_json(list, links, i);
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
-		struct json *entry;
 
-		if (!is_unsure(segment->bytes_per_s, segment->spread))
-			continue;
-		entry = json_object_new();
-		json_add_text(entry, "segment", segment->name);
-		json_add(list, NULL, entry);
+		if (is_unsure(segment->bytes_per_s, segment->spread))
+			json_add_text(json_add_object(list, NULL), "segment", segment->name);
 	}
 	return list;
 }

@@ -2,7 +2,6 @@
 #include "cmd/cli/network_flags.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
@@ -27,11 +26,10 @@ int network_flags_hosts(struct hosts *out, const char *spec, struct error *err)
 	return status;
 }
 
-int network_flags_links(struct links *out, struct links_script *script, const char *path,
-			const char *rtt, struct error *err)
+int network_flags_links(struct links *out, const char *path, const char *rtt, struct error *err)
 {
 	struct problems problems = { 0 };
-	int status = links_load(out, script, path, rtt, &problems, err);
+	int status = links_load(out, NULL, path, rtt, &problems, err);
 
 	print_problems(&problems);
 	return status;

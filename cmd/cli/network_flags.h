@@ -9,8 +9,7 @@ struct links_script;
 
 /* Like hosts_load, links_load and links_load_classes. */
 int network_flags_hosts(struct hosts *out, const char *spec, struct error *err);
-int network_flags_links(struct links *out, struct links_script *script, const char *path,
-			const char *rtt, struct error *err);
+int network_flags_links(struct links *out, const char *path, const char *rtt, struct error *err);
 int network_flags_classes(struct links *out, struct links_script *script, const char *path,
 			  const char *rtt, struct error *err);
 /* Copies the links between `hosts`, in their order. */

@@ -3,7 +3,6 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -64,10 +63,9 @@ struct json *output_lines_json(const char *text)
 
 	while (*text) {
 		size_t length = strcspn(text, "\n");
-		char *line = xstrndup(text, length);
+		SCOPED_FREE char *line = xstrndup(text, length);
 
 		json_add_text(list, NULL, line);
-		free(line);
 		text += length + (text[length] != '\0');
 	}
 	return list;

@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "lib/base/json.h"
 #include "lib/base/table.h"
@@ -15,9 +14,7 @@
 
 static bool is_test(const struct json *scores)
 {
-	const char *split = json_get_text(scores, "split");
-
-	return !split || strcmp(split, eval_split(false)) == 0;
+	return !json_get_text(scores, "split") || json_has_text(scores, "split", eval_split(false));
 }
 
 /* Adds the label of a score that is known, and returns whether it is. */

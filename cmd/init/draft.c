@@ -25,13 +25,12 @@ void draft_add(struct buf *out, const char *comment, const char *format, ...)
 {
 	size_t start = out->length;
 	va_list args;
-	char *line;
+	SCOPED_FREE char *line = NULL;
 
 	va_start(args, format);
 	line = xvasprintf(format, args);
 	va_end(args);
 	buf_addf(out, "%s", line);
-	free(line);
 	if (comment) {
 		buf_addf(out, " ");
 		while (out->length - start < COMMENT)

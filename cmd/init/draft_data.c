@@ -1,7 +1,5 @@
 /* Detection of the data format, from a file's first bytes, and its section of the recipe. */
 #include <ctype.h>
-#include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/init/draft.h"
@@ -63,24 +61,19 @@ static void add_batches(struct draft *draft)
 {
 	static const char *const parts[] = { "data_batch_2", "data_batch_3", "data_batch_4",
 					     "data_batch_5" };
-	char *path = draft_path(draft, draft->path);
-	struct buf files = { 0 };
+	SCOPED_FREE char *first = draft_path(draft, draft->path);
+	SCOPED_BUF struct buf files = { 0 };
 
-	buf_addf(&files, "%s", path);
-	free(path);
+	buf_addf(&files, "%s", first);
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
 		const struct swap swap = { "data_batch_1", parts[i] };
-		char *found = draft_find_sibling(draft->path, &swap, 1);
+		SCOPED_FREE char *found = draft_find_sibling(draft->path, &swap, 1);
+		SCOPED_FREE char *path = found ? draft_path(draft, found) : NULL;
 
-		if (!found)
-			continue;
-		path = draft_path(draft, found);
-		buf_addf(&files, ", %s", path);
-		free(path);
-		free(found);
+		if (path)
+			buf_addf(&files, ", %s", path);
 	}
 	draft_add(&draft->data, NULL, "  train: [%s]", buf_text(&files));
-	buf_release(&files);
 	draft_add_test(draft, "0.1");
 }
 

@@ -58,6 +58,7 @@ char *draft_find_test(const struct draft *draft, const char *path)
 					     { ".data", ".test" },
 					     { ".trn", ".tst" },
 					     { "data_batch_1", "test_batch" } };
+	SCOPED_FREE char *appended = xasprintf("%s.t", path);
 	char *found;
 
 	if (draft->shards.count)
@@ -65,13 +66,7 @@ char *draft_find_test(const struct draft *draft, const char *path)
 	if (draft->alone)
 		return NULL;
 	found = draft_find_sibling(path, swaps, ARRAY_SIZE(swaps));
-	if (found)
-		return found;
-	found = xasprintf("%s.t", path); /* as LIBSVM's collection names them */
-	if (file_exists(found))
-		return found;
-	free(found);
-	return NULL;
+	return !found && file_exists(appended) ? TAKE(appended) : found;
 }
 
 void draft_add_test_share(struct draft *draft, const char *share)

@@ -39,7 +39,7 @@ void draft_list_omitted(struct draft *draft, const struct profile *profile, size
 
 		if (column->kind != CELL_OMITTED || i == profile->label)
 			continue;
-		entry = json_object_new();
+		entry = json_add_object(draft->omitted, NULL);
 		json_add_text(entry, "name", column->name);
 		json_add_count(entry, "number", i + 1);
 		json_add_text(entry, "reason",
@@ -47,7 +47,6 @@ void draft_list_omitted(struct draft *draft, const struct profile *profile, size
 					 : column->reason);
 		json_add_text(entry, "example",
 			      column->example ? show_value(column->example).text : NULL);
-		json_add(draft->omitted, NULL, entry);
 	}
 }
 

@@ -184,7 +184,6 @@ int draft_pretrained(struct draft *draft, const char *model, struct dataset *tra
 		     struct error *err)
 {
 	SCOPED(job_load_release) struct job_load load = { 0 };
-	int status;
 
 	if (!draft->path || draft->label)
 		return error_set(err, "--model needs a file of chats or text, and cannot be "
@@ -192,10 +191,9 @@ int draft_pretrained(struct draft *draft, const char *model, struct dataset *tra
 	if (draft_shards(draft, err) < 0 || add_data(draft, err) < 0)
 		return -1;
 	add_model(draft, model);
-	status = add_context(draft, err) < 0 ? -1 : load_draft(draft, &load, err);
-	if (status == 0)
-		status = dataset_describe(&load.job.data, load.job.params.seed, train, err);
-	if (status == 0)
-		add_training(draft, train->count);
-	return status;
+	if (add_context(draft, err) < 0 || load_draft(draft, &load, err) < 0 ||
+	    dataset_describe(&load.job.data, load.job.params.seed, train, err) < 0)
+		return -1;
+	add_training(draft, train->count);
+	return 0;
 }

@@ -11,12 +11,12 @@
 #include "lib/config/recipe.h"
 #include "lib/stream/input.h"
 #include "lib/system/cache_file.h"
-#include "lib/system/file.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/notes.h"
 #include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/table/syntax/table_reader.h"
+#include "runtime/data/table/syntax/table_sample.h"
 #include "runtime/data/table/syntax/typed_table.h"
 #include "runtime/data/text/arrow_file.h"
 
@@ -155,23 +155,12 @@ static int take_excerpt(struct excerpts *excerpts, char **path, double *scale, s
 	return status;
 }
 
-static double total_bytes(const struct opt_texts *paths)
-{
-	struct error ignored;
-	double total = 0;
-	uint64_t bytes;
-
-	for (size_t i = 0; i < paths->count; i++)
-		total += file_size(&bytes, paths->values[i], &ignored) == 0 ? (double)bytes : 0;
-	return total;
-}
-
 /* Keeps the first, the last and evenly spaced files of a large list. */
 static void keep_few_files(struct opt_texts *paths)
 {
 	struct opt_texts few = { 0 };
 
-	if (paths->count <= MAX_FILES || total_bytes(paths) <= LARGE_BYTES)
+	if (paths->count <= MAX_FILES || table_sample_total_bytes(paths) <= LARGE_BYTES)
 		return;
 	for (size_t i = 0; i < MAX_FILES; i++)
 		opt_texts_add(&few, paths->values[i * (paths->count - 1) / (MAX_FILES - 1)]);
@@ -191,11 +180,13 @@ static struct opt_texts *find_paths(const struct part *format, const char *key)
 static int reduce_files(struct opt_texts *paths, struct excerpts *excerpts, double *scale,
 			struct error *err)
 {
-	double whole = total_bytes(paths), kept = 0;
+	double whole = table_sample_total_bytes(paths), kept = 0;
 
 	keep_few_files(paths);
 	for (size_t i = 0; i < paths->count; i++) {
-		double bytes = total_bytes(&(struct opt_texts){ &paths->values[i], 1 }), ratio = 1;
+		double bytes = table_sample_total_bytes(
+			       &(struct opt_texts){ &paths->values[i], 1 }),
+		       ratio = 1;
 
 		if (take_excerpt(excerpts, &paths->values[i], &ratio, err) < 0)
 			return -1;

@@ -55,8 +55,7 @@ int draft_problem(const struct job_load *load, struct error *err)
 int draft_load(const struct draft *draft, struct job_load *load, struct error *err)
 {
 	SCOPED_FREE char *text = xasprintf("data:\n%smodel: mlp\n", buf_text(&draft->data));
-	struct job_flags flags = { 0 };
-	int status;
+	SCOPED(opt_texts_release) struct opt_texts set = { 0 };
 
 	for (size_t i = 0; i < draft->set->count; i++) {
 		const char *assignment = draft->set->values[i];
@@ -64,12 +63,11 @@ int draft_load(const struct draft *draft, struct job_load *load, struct error *e
 		if ((strncmp(assignment, "data.", 5) == 0 ||
 		     strncmp(assignment, "seed=", 5) == 0) &&
 		    !is_taken(draft, assignment))
-			opt_texts_add(&flags.set, assignment);
+			opt_texts_add(&set, assignment);
 	}
-	status =
-		job_load_text(load, text, draft->recipe, &flags) < 0 ? draft_problem(load, err) : 0;
-	opt_texts_release(&flags.set);
-	return status;
+	if (job_load_text(load, text, draft->recipe, &(struct job_flags){ .set = set }) < 0)
+		return draft_problem(load, err);
+	return 0;
 }
 
 static const char *find_line(const char *text, int line)

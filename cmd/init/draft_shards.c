@@ -82,18 +82,15 @@ static char *single_name(const struct draft *draft, const struct opt_texts *file
 
 static char *shards_value(const struct draft *draft, const struct opt_texts *files)
 {
-	char *name = single_name(draft, files), *value;
+	SCOPED_FREE char *name = single_name(draft, files);
 	struct buf list = { 0 };
 
-	if (name) {
-		value = draft_path(draft, name);
-		free(name);
-		return value;
-	}
+	if (name)
+		return draft_path(draft, name);
 	for (size_t i = 0; i < files->count; i++) {
-		value = draft_path(draft, files->values[i]);
+		SCOPED_FREE char *value = draft_path(draft, files->values[i]);
+
 		buf_addf(&list, "%s%s", i ? ", " : "[", value);
-		free(value);
 	}
 	buf_addf(&list, "]");
 	return buf_take(&list);
@@ -110,26 +107,24 @@ static char *shards_name(const struct draft *draft, const struct opt_texts *file
 static int add_operand(struct opt_texts *files, const char *operand, struct error *err)
 {
 	SCOPED(opt_texts_release) struct opt_texts found = { 0 };
-	struct folder folder = { 0 };
-	int status = 0;
 
 	opt_texts_add(&found, operand);
 	if (!file_exists(operand))
 		file_pattern_expand(&found, &(struct file_pattern_rules){ .natural = true }, err);
-	for (size_t i = 0; i < found.count && status == 0; i++) {
+	for (size_t i = 0; i < found.count; i++) {
 		const char *path = found.values[i];
+		SCOPED(folder_release) struct folder folder = { 0 };
 
-		if (folder_is(path))
-			status = shard_files_list(&folder, path, err);
-		else if (!file_exists(path))
-			status = error_set(err, "no file matches '%s'", path);
-		else if (file_pattern_is(operand) || !shard_files_skips(path))
+		if (!file_exists(path))
+			return error_set(err, "no file matches '%s'", path);
+		if (folder_is(path) && shard_files_list(&folder, path, err) < 0)
+			return -1;
+		if (!folder_is(path) && (file_pattern_is(operand) || !shard_files_skips(path)))
 			opt_texts_add(files, path);
 		for (size_t k = 0; k < folder.count; k++)
 			opt_texts_add(files, folder.paths[k]);
-		folder_release(&folder);
 	}
-	return status;
+	return 0;
 }
 
 static void note_unused(struct draft *draft, const struct opt_texts *files, const char *why)
@@ -164,12 +159,12 @@ static void find_test_nearby(struct draft *draft)
 static void choose_splits(struct draft *draft)
 {
 	struct opt_texts splits[SPLIT_COUNT] = { 0 }, *all = &draft->shards;
-	enum shard_split *found = split_names_find(all->values, all->count, common_folder(all));
+	SCOPED_FREE enum shard_split *found =
+		split_names_find(all->values, all->count, common_folder(all));
 	enum shard_split tested;
 
 	for (size_t i = 0; i < all->count; i++)
 		opt_texts_add(&splits[found[i]], all->values[i]);
-	free(found);
 	tested = splits[SPLIT_VALIDATION].count ? SPLIT_VALIDATION : SPLIT_TEST;
 	if (splits[SPLIT_TRAIN].count == 0) { /* as in "data_batch_1" and "test_batch" */
 		splits[SPLIT_TRAIN] = splits[SPLIT_NONE];
@@ -242,12 +237,11 @@ int draft_refuse_text_classes(const struct draft *draft, struct error *err)
 			 root ? (int)root : 1, root ? files->values[0] : ".");
 }
 
-static void add_key(struct draft *draft, const char *key, const struct opt_texts *files,
-		    const char *comment)
+static void add_key(struct draft *draft, const char *key, const struct opt_texts *files)
 {
 	SCOPED_FREE char *value = shards_value(draft, files);
 
-	draft_add(&draft->data, comment, "  %s: %s", key, value);
+	draft_add(&draft->data, NULL, "  %s: %s", key, value);
 }
 
 char *draft_shards_value(const struct draft *draft, const char *path)
@@ -304,31 +298,30 @@ static int find_pairs(struct opt_texts *files, struct opt_texts *labels, const s
 int draft_shards_add_pairs(struct draft *draft, const struct swap *swaps, size_t count,
 			   const char *const key[2], struct error *err)
 {
-	struct opt_texts labels = { 0 }, test_labels = { 0 }, *test = &draft->test_shards;
+	SCOPED(opt_texts_release) struct opt_texts labels = { 0 }, test_labels = { 0 };
+	struct opt_texts *test = &draft->test_shards;
 	int status = draft->label ? add_operand(&labels, draft->label, err)
 				  : find_pairs(&draft->shards, &labels, swaps, count, err);
 
 	draft->path = draft->shards.values[0];
-	if (status == 0 && labels.count != draft->shards.count)
-		status = error_set(err, "found %zu files of samples, but %zu of labels in '%s'",
-				   draft->shards.count, labels.count, draft->label);
-	if (status == 0) {
-		draft_add(&draft->data, NULL, "  train:");
-		add_key(draft, key[0], &draft->shards, NULL);
-		add_key(draft, key[1], &labels, NULL);
-	}
-	if (status == 0 && test->count && find_pairs(test, &test_labels, swaps, count, err) == 0) {
+	if (status < 0)
+		return -1;
+	if (labels.count != draft->shards.count)
+		return error_set(err, "found %zu files of samples, but %zu of labels in '%s'",
+				 draft->shards.count, labels.count, draft->label);
+	draft_add(&draft->data, NULL, "  train:");
+	add_key(draft, key[0], &draft->shards);
+	add_key(draft, key[1], &labels);
+	if (test->count && find_pairs(test, &test_labels, swaps, count, err) == 0) {
 		draft->test = shards_name(draft, test);
 		draft_add(&draft->data, "evaluation data", "  test:");
-		add_key(draft, key[0], test, NULL);
-		add_key(draft, key[1], &test_labels, NULL);
-	} else if (status == 0) {
+		add_key(draft, key[0], test);
+		add_key(draft, key[1], &test_labels);
+	} else {
 		note_unused(draft, test, "its label files were not found");
 		draft_add_test_share(draft, "0.2");
 	}
-	opt_texts_release(&labels);
-	opt_texts_release(&test_labels);
-	return status;
+	return 0;
 }
 
 char *draft_shards_stem(const char *const *operands, size_t count)

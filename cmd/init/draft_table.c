@@ -1,5 +1,4 @@
 /* The section `data` for a table, from the profile of its columns. */
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -104,7 +103,7 @@ static void add_columns(struct draft *draft, const struct profile *profile, enum
 
 static void add_na_values(struct draft *draft, const struct profile *profile)
 {
-	struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < profile->rules.na_count; i++) {
 		buf_addf(&list, "%s", i ? ", " : "");
@@ -113,7 +112,6 @@ static void add_na_values(struct draft *draft, const struct profile *profile)
 	if (list.length)
 		draft_add(&draft->data, "markers of missing values", "  na_values: [%s]",
 			  buf_text(&list));
-	buf_release(&list);
 	draft_take(draft, "data.na_values");
 }
 

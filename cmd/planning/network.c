@@ -84,7 +84,7 @@ int network_given(struct links *out, const struct network_env *env, struct error
 	SCOPED_FREE int *host_of = NULL;
 
 	if (network_is_file(path))
-		return network_flags_links(out, NULL, path, NULL, err);
+		return network_flags_links(out, path, NULL, err);
 	if (env->job->params.emulate && strcmp(path, "auto") == 0)
 		return network_emulated(out, &host_of, env, err);
 	return 0;
@@ -211,17 +211,16 @@ static int select_hosts(struct links *links, size_t **slots, const struct job_fl
 {
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct links all = *links;
-	int status = network_flags_hosts(&hosts, flags->hosts, err);
 
-	if (status == 0 && network_flags_select(links, &all, &hosts, err) < 0)
-		status = error_prefix(err, "%s", flags->links);
-	if (status == 0) {
-		links_release(&all);
-		*slots = xrealloc(*slots, hosts.count, sizeof(size_t));
-		for (size_t i = 0; i < hosts.count; i++)
-			(*slots)[i] = hosts.entries[i].slots;
-	}
-	return status;
+	if (network_flags_hosts(&hosts, flags->hosts, err) < 0)
+		return -1;
+	if (network_flags_select(links, &all, &hosts, err) < 0)
+		return error_prefix(err, "%s", flags->links);
+	links_release(&all);
+	*slots = xrealloc(*slots, hosts.count, sizeof(size_t));
+	for (size_t i = 0; i < hosts.count; i++)
+		(*slots)[i] = hosts.entries[i].slots;
+	return 0;
 }
 
 int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_flags *flags,

@@ -127,9 +127,8 @@ static int add_run_dir(struct adding *adding, struct job_queue *queue, struct er
 		return -1;
 	for (size_t i = 0; !adding->name && i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
-		const char *other = json_get_text(job->facts, "run_dir");
 
-		if (other && strcmp(other, path) == 0 && !queue_job_is_over(job))
+		if (json_has_text(job->facts, "run_dir", path) && !queue_job_is_over(job))
 			return error_set(err,
 					 "'%s' is the run directory of job %u; choose another "
 					 "directory",

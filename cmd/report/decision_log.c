@@ -81,9 +81,7 @@ void decision_log_step(struct decision_log *log, const struct json *row)
 
 static const char *text_of(const struct json *decision, const char *key)
 {
-	const char *text = json_get_text(decision, key);
-
-	return text ? text : "";
+	return json_get_text_or(decision, key, "");
 }
 
 static double measured_s(const struct decision_steps *steps)

@@ -2,15 +2,12 @@
 #include "cmd/report/network.h"
 
 #include <math.h>
-#include <stdbool.h>
-#include <stdint.h>
 
 #include "cmd/cli/plan_label.h"
 #include "cmd/report/racks.h"
 #include "cmd/report/series.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
@@ -35,14 +32,12 @@ static double slowest_between(const struct links *links, const double *rates, si
 
 static struct json *bandwidth_json(const struct links *links)
 {
-	struct json *json, *names, *rows;
-	SCOPED_FREE double *rates = NULL;
-	size_t width;
+	struct json *json = json_object_new(), *names = json_add_array(json, "hosts"), *rows;
+	SCOPED_FREE double *rates = links_rates(links);
+	size_t width = (links->hosts + HOSTS_SHOWN - 1) / HOSTS_SHOWN;
 
-	rates = links_rates(links);
-	width = (links->hosts + HOSTS_SHOWN - 1) / HOSTS_SHOWN;
-	names = json_array_new();
-	rows = json_array_new();
+	json_add_count(json, "together", width);
+	rows = json_add_array(json, "bytes_per_s");
 	for (size_t from = 0; from < links->hosts; from += width) {
 		struct json *row = json_add_array(rows, NULL);
 
@@ -50,10 +45,6 @@ static struct json *bandwidth_json(const struct links *links)
 		for (size_t to = 0; to < links->hosts; to += width)
 			series_add_number(row, slowest_between(links, rates, from, to, width));
 	}
-	json = json_object_new();
-	json_add(json, "hosts", names);
-	json_add_count(json, "together", width);
-	json_add(json, "bytes_per_s", rows);
 	return json;
 }
 
@@ -73,8 +64,7 @@ void network_add_links(struct json *to, const char *dir)
 /* Adds the name of a plan as `dstrain plan` shows it. */
 static void add_label(struct json *to, const struct json *plan)
 {
-	const char *name = json_get_text(plan, "name");
-	SCOPED_FREE char *label = plan_label(name ? name : "unknown");
+	SCOPED_FREE char *label = plan_label(json_get_text_or(plan, "name", "unknown"));
 
 	json_add_text(to, "name", label);
 }
@@ -82,15 +72,14 @@ static void add_label(struct json *to, const struct json *plan)
 struct json *network_plan_json(const struct json *plan)
 {
 	struct json *json, *shown;
-	const struct json *candidates;
+	const struct json *candidates = json_get(plan, "candidates");
 
 	if (!json_get_text(plan, "name"))
 		return NULL;
 	json = json_object_new();
 	add_label(json, plan);
 	json_add_text(json, "bottleneck", json_get_text(plan, "bottleneck"));
-	candidates = json_get(plan, "candidates");
-	shown = json_array_new();
+	shown = json_add_array(json, "candidates");
 	for (size_t i = 0; i < json_size(candidates) && i < CANDIDATES_SHOWN; i++) {
 		struct json *candidate = json_add_object(shown, NULL);
 
@@ -98,6 +87,5 @@ struct json *network_plan_json(const struct json *plan)
 		json_add_real(candidate, "step_s",
 			      json_get_real(json_at(candidates, i), "step_s", NAN));
 	}
-	json_add(json, "candidates", shown);
 	return json;
 }

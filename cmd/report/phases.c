@@ -7,7 +7,6 @@
 #include "cmd/cli/plan_label.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
@@ -19,20 +18,6 @@
 #include "runtime/sync/regroup/ds_schedule.h"
 
 enum { PHASES_SHOWN = 8, RANKS_SHOWN = 256 };
-
-static struct json *groups_json(const struct partition *partition)
-{
-	struct json *groups = json_array_new();
-	const int *at = partition->ranks;
-
-	PARTITION_GROUPS (partition, g, at) {
-		struct json *group = json_add_array(groups, NULL);
-
-		for (int i = 0; i < partition->sizes[g]; i++)
-			json_add_count(group, NULL, (uint64_t)at[i]);
-	}
-	return groups;
-}
 
 /* Adds a phase with all the steps that repeat it, unless an earlier step has added it. */
 static void add_phase(struct json *phases, const struct schedule *schedule, int phase)
@@ -46,10 +31,9 @@ static void add_phase(struct json *phases, const struct schedule *schedule, int 
 		json_free(steps);
 		return;
 	}
-	json = json_object_new();
-	json_add(json, "groups", groups_json(&schedule->phase[phase]));
+	json = json_add_object(phases, NULL);
+	json_add(json, "groups", partition_json(&schedule->phase[phase]));
 	json_add(json, "steps", steps);
-	json_add(phases, NULL, json);
 }
 
 static struct json *cycle_json(const struct schedule *schedule, bool hierarchical, bool adapts)

@@ -83,17 +83,17 @@ static struct json *node_json(const struct node *node, size_t hosts)
 	json_add_real(json, "down", round(node->bytes_per_s[TOPOLOGY_DOWN]));
 	if (!node->members)
 		return json;
-	members = json_array_new();
+	members = json_add_array(json, "members");
 	for (size_t i = 0; i < hosts; i++)
 		if (node->members[i])
 			json_add_count(members, NULL, i);
-	json_add(json, "members", members);
 	return json;
 }
 
 struct json *racks_json(const struct links *links)
 {
-	struct json *json = json_object_new(), *hosts = json_array_new(), *racks = json_array_new();
+	struct json *json = json_object_new();
+	struct json *hosts = json_add_array(json, "hosts"), *racks = json_add_array(json, "racks");
 	struct nodes nodes = { .hosts = links->hosts };
 
 	for (size_t i = 0; i < links->hosts; i++)
@@ -110,7 +110,5 @@ struct json *racks_json(const struct links *links)
 		free(node->name);
 	}
 	free(nodes.all);
-	json_add(json, "hosts", hosts);
-	json_add(json, "racks", racks);
 	return json;
 }

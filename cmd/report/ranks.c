@@ -2,7 +2,6 @@
 #include "cmd/report/ranks.h"
 
 #include <math.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,7 +50,7 @@ static size_t count_hosts(const struct json *hosts)
 
 static void lines_start(struct rank_lines *r, struct json *line)
 {
-	struct json *start = json_object_new();
+	struct json *start = json_add_object(r->starts, NULL);
 
 	lines_clear(r);
 	r->ranks = line;
@@ -59,18 +58,16 @@ static void lines_start(struct rank_lines *r, struct json *line)
 	json_add_count(start, "step", json_get_count(line, "step", 0));
 	json_add_count(start, "ranks", r->world);
 	json_add_count(start, "hosts", count_hosts(json_get(line, "hosts")));
-	json_add(r->starts, NULL, start);
 }
 
 static void lines_take(struct rank_lines *r, const char *text, size_t length)
 {
 	struct error ignored;
 	struct json *line = json_parse(text, length, &ignored);
-	const char *kind = line ? json_get_text(line, "kind") : NULL;
 
-	if (kind && strcmp(kind, "ranks") == 0) {
+	if (json_has_text(line, "kind", "ranks")) {
 		lines_start(r, line);
-	} else if (kind && strcmp(kind, "times") == 0 && r->world &&
+	} else if (json_has_text(line, "kind", "times") && r->world &&
 		   json_size(json_get(line, "steps")) == r->world) {
 		r->lines = xgrow(r->lines, r->count, sizeof(struct json *));
 		r->lines[r->count++] = line;
@@ -124,11 +121,10 @@ static struct json *lines_json(struct rank_lines *r)
 		json_add_text(hosts, NULL, json_text(json_at(names, i)));
 	json_add(json, "hosts", hosts);
 	for (size_t c = 0; c < ARRAY_SIZE(sums); c++) {
-		struct json *values = json_array_new();
+		struct json *values = json_add_array(json, sums[c]);
 
 		for (size_t rank = 0; rank < r->world; rank++)
 			series_add_number(values, mean(r, sums[c], rank, 0, r->count));
-		json_add(json, sums[c], values);
 	}
 	for (size_t rank = 0; rank < r->world; rank++)
 		json_add_count(bytes, NULL, (uint64_t)total(r, "bytes_sent", rank, 0, r->count));

@@ -200,8 +200,6 @@ static void add_cluster(struct json *to, const struct subject *subject)
 struct json *subject_json(const struct subject *subject)
 {
 	struct json *json = json_object_new();
-	const char *checkpoint = json_get_text(subject_model(subject), "checkpoint");
-	const struct json *classes = json_get(subject->run.facts, "classes");
 
 	json_add_text(json, "name", subject->label);
 	json_add_bool(json, "live", subject->run.live);
@@ -212,15 +210,14 @@ struct json *subject_json(const struct subject *subject)
 	json_add(json, "figures", figures_json(subject));
 	json_add(json, "steps", steps_json(&subject->metrics));
 	json_add(json, "evals", series_json(&subject->metrics.evals));
-	if (classes)
-		json_add(json, "classes", json_clone(classes));
+	json_copy_member(json, subject->run.facts, "classes");
 	json_copy_member(json, subject_model(subject), "per_host");
 	if (subject->metrics.members)
 		json_add(json, "members", json_clone(subject->metrics.members));
 	add_if(json, "decisions", decision_log_json(&subject->metrics.decisions));
 	json_add_bool(json, "command", settings_has(&subject->recipe, "model.command"));
 	json_add_count(json, "steps_per_epoch", subject->metrics.steps_per_epoch);
-	if (checkpoint && strcmp(checkpoint, "best") == 0)
+	if (json_has_text(subject_model(subject), "checkpoint", "best"))
 		json_add_count(json, "best_step",
 			       json_get_count(subject_model(subject), "step", 0));
 	add_cluster(json, subject);

@@ -43,7 +43,7 @@ double *scaling_planned(size_t most, const struct hosts *hosts, const struct sca
 					      .ranks = numbers_min(hosts_slots(hosts), most),
 					      .bytes = job->bytes,
 					      .compute_s = job->compute_s };
-	int status = network_flags_links(&all, NULL, job->links, job->rtt, err);
+	int status = network_flags_links(&all, job->links, job->rtt, err);
 
 	if (status == 0 && network_flags_select(&links, &all, hosts, err) < 0)
 		status = error_prefix(err, "%s", job->links);

@@ -359,12 +359,11 @@ static int iterate(struct search *search)
 static void add_row(struct table *table, const struct json *iteration, const struct json *candidate)
 {
 	const char *name = json_get_text(candidate, "name");
-	const char *chosen = json_get_text(iteration, "chosen");
 	const struct json *weights = json_get(candidate, "weights");
 	SCOPED_BUF struct buf text = { 0 };
 
 	table_add(table, "%llu", json_get_count(iteration, "iteration", 0));
-	table_add(table, "%s", chosen && strcmp(chosen, name) == 0 ? "*" : "");
+	table_add(table, "%s", json_has_text(iteration, "chosen", name) ? "*" : "");
 	table_add(table, "%s", name);
 	for (size_t j = 0; weights && j < json_size(weights); j++)
 		buf_addf(&text, "%s%.3f", j ? " " : "", json_number(json_at(weights, j), NAN));

@@ -186,11 +186,9 @@ static void add_outcome(struct comparison *c, const struct outcome *outcome)
 /* 0: the run's model is its last one. */
 static unsigned long long best_step(const struct subject *run)
 {
-	const char *checkpoint = json_get_text(subject_model(run), "checkpoint");
+	const struct json *model = subject_model(run);
 
-	return checkpoint && strcmp(checkpoint, "best") == 0
-		       ? json_get_count(subject_model(run), "step", 0)
-		       : 0;
+	return json_has_text(model, "checkpoint", "best") ? json_get_count(model, "step", 0) : 0;
 }
 
 /* Adds a column for runs whose scores are those of their best checkpoint, not of the last step. */
@@ -215,10 +213,9 @@ static void add_splits(struct comparison *c)
 	struct column *column = add_column(c, "split", NULL);
 
 	for (size_t i = 0; i < c->count; i++) {
-		const char *split = json_get_text(subject_model(&c->runs[i]), "split");
-
 		column->values[i] = NAN;
-		column->texts[i] = xstrdup(split ? split : "-");
+		column->texts[i] =
+			xstrdup(json_get_text_or(subject_model(&c->runs[i]), "split", "-"));
 	}
 }
 

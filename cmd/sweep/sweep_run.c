@@ -17,7 +17,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/checkpoint/manifest.h"
 #include "lib/config/difference.h"
 #include "lib/config/grid.h"
 #include "lib/config/opt.h"
@@ -250,17 +249,13 @@ static int await_end(struct process *process)
 
 int sweep_run_prepare(const struct sweep_run *run, struct error *err)
 {
-	char *records = path_parent(run->record);
-	int status = clear_failed(run, err);
+	SCOPED_FREE char *records = path_parent(run->record);
 
-	if (status == 0)
-		status = dir_make(records, err);
-	free(records);
+	if (clear_failed(run, err) < 0 || dir_make(records, err) < 0)
+		return -1;
 	if (run->snapshot)
 		setenv(RUNDIR_SNAPSHOT, run->snapshot, 1);
-	if (status == 0)
-		status = file_write(run->record, run->recipe.data, run->recipe.length, err);
-	return status;
+	return file_write(run->record, run->recipe.data, run->recipe.length, err);
 }
 
 /* Adds a flag with a value, unless that is NULL. */

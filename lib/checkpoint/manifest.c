@@ -144,9 +144,8 @@ static int read_files(struct manifest *out, const struct json *files, struct err
 
 static int read_json(struct manifest *out, const struct json *json, struct error *err)
 {
-	const char *kind = json_get_text(json, "format");
 
-	if (!kind || strcmp(kind, format) != 0)
+	if (!json_has_text(json, "format", format))
 		return error_set(err, "%s is not a checkpoint manifest", name);
 	if (json_get_count(json, "version", 0) != VERSION)
 		return error_set(err,

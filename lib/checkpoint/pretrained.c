@@ -12,6 +12,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 int pretrained_map(struct pretrained_file *out, const char *path, struct error *err)
 {
@@ -40,23 +41,19 @@ void pretrained_unmap(const struct pretrained_file *file)
 static int add_tensors(struct safetensors *all, const struct pretrained_file *file,
 		       struct error *err)
 {
-	struct safetensors shard;
-	int status = 0;
+	SCOPED(safetensors_release) struct safetensors shard = { 0 };
 
 	if (safetensors_read(&shard, file->bytes, file->length, err) < 0)
 		return -1;
-	for (size_t i = 0; i < shard.count && status == 0; i++) {
-		if (safetensors_find(all, shard.entries[i].name)) {
-			status = error_set(err, "tensor '%s' is also in an earlier file",
-					   shard.entries[i].name);
-			continue;
-		}
+	for (size_t i = 0; i < shard.count; i++) {
+		if (safetensors_find(all, shard.entries[i].name))
+			return error_set(err, "tensor '%s' is also in an earlier file",
+					 shard.entries[i].name);
 		all->entries = xgrow(all->entries, all->count, sizeof(*all->entries));
 		all->entries[all->count++] = shard.entries[i];
 		shard.entries[i].name = NULL;
 	}
-	safetensors_release(&shard);
-	return status;
+	return 0;
 }
 
 int pretrained_open(struct pretrained *out, char *const *paths, size_t count, struct error *err)

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
 
@@ -163,20 +162,11 @@ static void cost_gather(struct cost_total *total, int group, const int *ranks, i
 		cost_add_message(total, group, ranks[i], ranks[i - bit], total->env->bytes);
 }
 
-static int ones(int number)
-{
-	int count = 0;
-
-	for (; number > 0; number &= number - 1)
-		count++;
-	return count;
-}
-
 /* Broadcast: ranks at `depth` in the tree send the sum to all their children at once. */
 static void cost_scatter(struct cost_total *total, int group, const int *ranks, int size, int depth)
 {
 	for (int i = 1; i < size; i++)
-		if (ones(i) == depth + 1)
+		if (__builtin_popcount(i) == depth + 1)
 			cost_add_message(total, group, ranks[i & (i - 1)], ranks[i],
 					 total->env->bytes);
 }

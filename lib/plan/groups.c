@@ -457,7 +457,7 @@ int schedule_check(const struct schedule *schedule, struct error *err)
 	return 0;
 }
 
-static struct json *partition_json(const struct partition *partition)
+struct json *partition_json(const struct partition *partition)
 {
 	struct json *groups = json_array_new();
 	const int *group = partition->ranks;

@@ -73,7 +73,8 @@ double schedule_distance(const struct schedule *schedule);
 
 /* Validates an untrusted schedule: every rank once in each phase, and no empty group. */
 int schedule_check(const struct schedule *schedule, struct error *err);
-struct json *schedule_json(const struct schedule *schedule); /* [[[0,1],[2,3]],[[0,2],[1,3]]] */
+struct json *schedule_json(const struct schedule *schedule);	/* [[[0,1],[2,3]],[[0,2],[1,3]]] */
+struct json *partition_json(const struct partition *partition); /* a list of ranks per group */
 int schedule_from_json(struct schedule *out, const struct json *json, struct error *err);
 
 #endif

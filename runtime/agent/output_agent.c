@@ -195,9 +195,7 @@ int output_agent_main(void)
 	status = serve(&agent, &err);
 	if (status < 0)
 		report(&agent.stream, &err);
-	for (size_t i = 0; i < agent.patterns.count; i++)
-		free(agent.patterns.values[i]);
-	free(agent.patterns.values);
+	opt_texts_release(&agent.patterns);
 	output_files_release(&agent.copies);
 	output_files_release(&agent.wanted);
 	output_stream_release(&agent.stream);

@@ -136,14 +136,14 @@ static int path_dial_one(void *arg, size_t i, struct error *err)
 {
 	const struct path_dials *dials = arg;
 	const struct json *target = json_at(dials->targets, i);
-	const char *address = json_get_text(target, "address");
 	const char *token = json_get_text(target, "token");
 	uint16_t port = (uint16_t)json_get_count(target, "port", 0);
 	struct json *result = dials->results[i] = json_object_new();
 	double began = clock_now();
 	int fd = -1, status;
 
-	status = sock_connect(&fd, address ? address : "", port, began + dial_s, err);
+	status = sock_connect(&fd, json_get_text_or(target, "address", ""), port, began + dial_s,
+			      err);
 	json_add_real(result, "seconds", clock_now() - began);
 	if (status < 0 || path_exchange(fd, token ? token : "", result, err) < 0)
 		json_add_text(result, "problem", err->text);

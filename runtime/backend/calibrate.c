@@ -75,19 +75,17 @@ int calibrate_job(const struct job *job, size_t world, size_t ranks_here, double
 		  struct error *err)
 {
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
-	struct dataset train = { 0 }, none = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 }, none = { 0 };
 	struct backend_env env = { .job = job,
 				   .train = &train,
 				   .test = &none,
 				   .world = (unsigned)world,
 				   .ranks_here = ranks_here,
 				   .quiet = true };
-	int status = format ? dataset_load(&job->data, job->params.seed, &train, NULL, err) : 0;
 
-	if (status == 0)
-		status = calibrate(&env, step_s, NULL, err);
-	dataset_release(&train);
-	return status;
+	if (format && dataset_load(&job->data, job->params.seed, &train, NULL, err) < 0)
+		return -1;
+	return calibrate(&env, step_s, NULL, err);
 }
 
 bool calibrate_blocks_gpu(const struct job *job)

@@ -403,17 +403,17 @@ struct json *chat_report(const struct part *format, uint64_t seed, struct error 
 {
 	struct statistics statistics = { 0 };
 	SCOPED(dataset_release) struct dataset train = { 0 };
-	struct json *report = NULL;
+	struct json *report;
 
-	if (load_split(format->params, DATA_TRAIN, seed, &train, &statistics, err) == 0) {
-		report = json_object_new();
-		json_add_count(report, "samples", train.count);
-		json_add_count(report, "targets", statistics.targets);
-		json_add_count(report, "truncated", statistics.truncated.count);
-		json_add_count(report, "without_targets",
-			       statistics.unanswered.count + statistics.beyond_context.count);
-		json_add(report, "example", report_example(&train, &statistics.kept));
-	}
+	if (load_split(format->params, DATA_TRAIN, seed, &train, &statistics, err) < 0)
+		return NULL;
+	report = json_object_new();
+	json_add_count(report, "samples", train.count);
+	json_add_count(report, "targets", statistics.targets);
+	json_add_count(report, "truncated", statistics.truncated.count);
+	json_add_count(report, "without_targets",
+		       statistics.unanswered.count + statistics.beyond_context.count);
+	json_add(report, "example", report_example(&train, &statistics.kept));
 	return report;
 }
 

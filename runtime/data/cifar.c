@@ -132,18 +132,16 @@ static int scale(const struct cifar_params *params, enum data_part part, uint64_
 		 const struct layout *layout, struct dataset *out, struct error *err)
 {
 	SCOPED(dataset_release) struct dataset train = { 0 };
-	int status = 0;
 
 	if (part == DATA_TRAIN || !params->channels.standardise) {
 		channels_set(&params->channels, out, out);
 		return 0;
 	}
-	status = add_files(&params->paths[DATA_TRAIN], layout, &train, err);
-	if (status == 0) {
-		holdout_take(&train, params->test_share, seed, DATA_TRAIN);
-		channels_set(&params->channels, &train, out);
-	}
-	return status;
+	if (add_files(&params->paths[DATA_TRAIN], layout, &train, err) < 0)
+		return -1;
+	holdout_take(&train, params->test_share, seed, DATA_TRAIN);
+	channels_set(&params->channels, &train, out);
+	return 0;
 }
 
 static int cifar_load(const struct cifar_params *params, enum data_part part, uint64_t seed,

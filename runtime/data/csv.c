@@ -10,7 +10,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
-#include "lib/system/file.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/holdout.h"
@@ -150,13 +149,7 @@ static void tables_release(struct tables *tables)
 /* Counts the files of a split towards the estimate of the disk space. */
 static void expect_files(struct tables *tables, enum data_part part)
 {
-	const struct opt_texts *paths = &tables->params->paths[part];
-	struct error ignored;
-	uint64_t bytes;
-
-	for (size_t i = 0; i < paths->count; i++)
-		if (file_size(&bytes, paths->values[i], &ignored) == 0)
-			tables->conversion.total += (double)bytes;
+	tables->conversion.total += table_sample_total_bytes(&tables->params->paths[part]);
 }
 
 /* Adds the notes on the file at `path`, except those that another file has already. */

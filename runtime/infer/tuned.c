@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
@@ -44,13 +45,6 @@ struct adapter {
 	bool transposed;
 };
 
-static bool ends_with(const char *name, const char *end)
-{
-	size_t length = strlen(name), tail = strlen(end);
-
-	return length >= tail && strcmp(name + length - tail, end) == 0;
-}
-
 static const char *after(const char *name, const char *prefix)
 {
 	return strncmp(name, prefix, strlen(prefix)) == 0 ? name + strlen(prefix) : name;
@@ -68,7 +62,7 @@ static const struct safetensor *find(const struct pretrained *file, const char *
 	size_t stem;
 
 	name = bare(name);
-	if (!ends_with(name, from))
+	if (!path_has_suffix(name, from))
 		return NULL;
 	stem = strlen(name) - strlen(from);
 	for (size_t i = 0; i < file->tensors.count; i++) {
@@ -83,8 +77,8 @@ static const struct safetensor *find(const struct pretrained *file, const char *
 /* Old files store constants that Transformers now computes. */
 static bool is_buffer(const char *name)
 {
-	return ends_with(name, ".attn.bias") || ends_with(name, ".attn.masked_bias") ||
-	       ends_with(name, ".inv_freq");
+	return path_has_suffix(name, ".attn.bias") || path_has_suffix(name, ".attn.masked_bias") ||
+	       path_has_suffix(name, ".inv_freq");
 }
 
 static bool is_transposed(const struct tuned *tuned, const struct safetensor *tensor)
@@ -121,7 +115,7 @@ static bool is_matrix(const struct safetensor *tensor, size_t rows, size_t colum
 
 static bool adapter_fits(const struct tuned *tuned, const struct safetensor *tensor)
 {
-	const char *name = tensor->name, *suffix = ends_with(name, LORA_A) ? LORA_A : LORA_B;
+	const char *name = tensor->name, *suffix = path_has_suffix(name, LORA_A) ? LORA_A : LORA_B;
 	const struct safetensor *base = find(&tuned->base, name, suffix, ".weight");
 	size_t out;
 
@@ -338,7 +332,7 @@ void tuned_targets(const struct tuned *tuned, struct opt_texts *out)
 		size_t parts = tuned->gpt2 ? 2 : 1, end, start;
 		SCOPED_FREE char *module = NULL;
 
-		if (!ends_with(name, LORA_A))
+		if (!path_has_suffix(name, LORA_A))
 			continue;
 		start = end = strlen(name) - strlen(LORA_A);
 		while (start > 0 && (name[start - 1] != '.' || --parts > 0))

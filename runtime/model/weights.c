@@ -280,15 +280,14 @@ int weights_read_personal(float *weight, const struct model *model, const char *
 	SCOPED_BUF struct buf bytes = { 0 };
 	SCOPED_BUF struct buf own_bytes = { 0 };
 	SCOPED_BUF struct buf merged = { 0 };
-	int status = read_arrays(&shared, &bytes, path, err);
 
-	if (status == 0)
-		status = read_arrays(&own, &own_bytes, private_path, err);
-	if (status == 0)
-		merge_files(&merged, model, &shared, &own);
-	if (status == 0 && weights_read_any(weight, model, merged.data, merged.length, err) < 0)
-		status = error_prefix(err, "'%s' with '%s'", path, private_path);
-	return status;
+	if (read_arrays(&shared, &bytes, path, err) < 0 ||
+	    read_arrays(&own, &own_bytes, private_path, err) < 0)
+		return -1;
+	merge_files(&merged, model, &shared, &own);
+	if (weights_read_any(weight, model, merged.data, merged.length, err) < 0)
+		return error_prefix(err, "'%s' with '%s'", path, private_path);
+	return 0;
 }
 
 /* Appends a matrix by its columns. */

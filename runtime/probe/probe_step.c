@@ -6,7 +6,6 @@
 #include "runtime/probe/probe_step.h"
 
 #include <math.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "lib/base/buf.h"
@@ -259,15 +258,13 @@ static int take_part(struct probe_team *team, struct survey_step *step, struct e
 {
 	SCOPED_FREE struct survey_result *results = NULL;
 	double bytes = 0;
-	int status;
 
 	if (receive_flows(team, step, err) < 0)
 		return -1;
 	results = xcalloc(step->count, sizeof(*results));
-	status = run_step(team, step, results, &bytes, err);
-	if (status == 0)
-		status = report_results(team, step, results, bytes, err);
-	return status;
+	if (run_step(team, step, results, &bytes, err) < 0)
+		return -1;
+	return report_results(team, step, results, bytes, err);
 }
 
 int probe_team_follow(struct probe_team *team, struct error *err)

@@ -2,7 +2,6 @@
 #include "runtime/script/outline.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -55,9 +54,7 @@ int outline_model(struct model **out, const struct json *json, struct error *err
 
 static char *take_text(const struct json *json, const char *key)
 {
-	const char *text = json_get_text(json, key);
-
-	return xstrdup(text ? text : "");
+	return xstrdup(json_get_text_or(json, key, ""));
 }
 
 /* Adds the warning that an adaptive optimizer causes. The orchestrator has given the others. */

@@ -134,22 +134,21 @@ int stored_scale(const struct json *schema, const char *path, struct dataset *sa
 		 struct error *err)
 {
 	SCOPED(dataset_release) struct dataset model = { 0 };
-	int status = schema_describe(schema, &model, err);
 
-	if (status == 0 && (memcmp(&model.shape, &samples->shape, sizeof(model.shape)) != 0 ||
-			    (model.stride != 0) != !samples->floats))
-		status = error_set(
+	if (schema_describe(schema, &model, err) < 0)
+		return -1;
+	if (memcmp(&model.shape, &samples->shape, sizeof(model.shape)) != 0 ||
+	    (model.stride != 0) != !samples->floats)
+		return error_set(
 			err, "'%s' has a different sample shape or dtype than the model expects",
 			path);
-	if (status == 0) {
-		samples->scale = model.scale;
-		samples->shift = model.shift;
-		model.scale = model.shift = NULL;
-		samples->target_shift = model.target_shift;
-		samples->target_scale = model.target_scale;
-		for (size_t i = 0; model.target_scale > 0 && i < samples->count; i++)
-			samples->targets[i] = (float)((samples->targets[i] - model.target_shift) /
-						      model.target_scale);
-	}
-	return status;
+	samples->scale = model.scale;
+	samples->shift = model.shift;
+	model.scale = model.shift = NULL;
+	samples->target_shift = model.target_shift;
+	samples->target_scale = model.target_scale;
+	for (size_t i = 0; model.target_scale > 0 && i < samples->count; i++)
+		samples->targets[i] =
+			(float)((samples->targets[i] - model.target_shift) / model.target_scale);
+	return 0;
 }

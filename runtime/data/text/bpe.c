@@ -286,7 +286,7 @@ int bpe_check(const struct json *model, struct error *err)
 	if (json_get_real(model, "dropout", 0) != 0)
 		return component_refuse(err, "the BPE option 'dropout'");
 	for (size_t i = 0; i < ARRAY_SIZE(affixes); i++)
-		if (json_get_text(model, affixes[i]) && !component_has(model, affixes[i], ""))
+		if (json_get_text(model, affixes[i]) && !json_has_text(model, affixes[i], ""))
 			return component_refuse(err, "the BPE option '%s'", affixes[i]);
 	return 0;
 }

@@ -1,9 +1,6 @@
 /* Walks the components of a tokenizer.json, and refuses those that are not implemented. */
 #include "runtime/data/text/component.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -17,7 +14,7 @@ int component_each(const struct json *component, const char *list, component_vis
 
 	if (!component || json_unset(component))
 		return 0;
-	if (!component_has(component, "type", "Sequence"))
+	if (!json_has_text(component, "type", "Sequence"))
 		return visit(arg, component, err);
 	if (!json_list(items))
 		return error_set(err, "a Sequence has no list '%s'", list);
@@ -29,16 +26,7 @@ int component_each(const struct json *component, const char *list, component_vis
 
 const char *component_type(const struct json *component)
 {
-	const char *type = json_get_text(component, "type");
-
-	return type ? type : "";
-}
-
-bool component_has(const struct json *object, const char *key, const char *text)
-{
-	const char *value = json_get_text(object, key);
-
-	return value && strcmp(value, text) == 0;
+	return json_get_text_or(component, "type", "");
 }
 
 int component_refuse(struct error *err, const char *format, ...)

@@ -14,8 +14,6 @@ typedef int component_visit(void *arg, const struct json *component, struct erro
 int component_each(const struct json *component, const char *list, component_visit *visit,
 		   void *arg, struct error *err);
 const char *component_type(const struct json *component); /* "" if it has none */
-/* Returns true if the member `key` of `object`, which may be NULL, is the string `text`. */
-bool component_has(const struct json *object, const char *key, const char *text);
 /* Reports that the formatted subject is not supported, and returns -1. */
 int component_refuse(struct error *err, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));

@@ -21,14 +21,14 @@ static int read_step(void *normalizer, const struct json *step, struct error *er
 {
 	struct normalizer *n = normalizer;
 
-	if (component_has(step, "type", "NFC"))
+	if (json_has_text(step, "type", "NFC"))
 		n->nfc = true;
-	else if (component_has(step, "type", "Prepend") && !n->prepend &&
-		 component_has(step, "prepend", BPE_SPACE))
+	else if (json_has_text(step, "type", "Prepend") && !n->prepend &&
+		 json_has_text(step, "prepend", BPE_SPACE))
 		n->prepend = true;
-	else if (component_has(step, "type", "Replace") &&
-		 component_has(json_get(step, "pattern"), "String", " ") &&
-		 component_has(step, "content", BPE_SPACE))
+	else if (json_has_text(step, "type", "Replace") &&
+		 json_has_text(json_get(step, "pattern"), "String", " ") &&
+		 json_has_text(step, "content", BPE_SPACE))
 		n->replace = true;
 	else
 		return component_refuse(err, "the normalizer '%s'", component_type(step));

@@ -87,14 +87,14 @@ static int add_split(struct pre_tokenizer *pre, const char *pattern, struct erro
 static int read_split(struct pre_tokenizer *pre, const struct json *step, struct error *err)
 {
 	const char *pattern = json_get_text(json_get(step, "pattern"), "Regex");
-	const char *behavior = json_get_text(step, "behavior");
 	SCOPED_BUF struct buf translated = { 0 };
 
 	if (!pattern)
 		return component_refuse(err, "the pre-tokenizer 'Split' without a Regex pattern");
 	/* Isolated keeps both the matches and the text between them, so `invert` has no effect. */
-	if (!component_has(step, "behavior", "Isolated"))
-		return component_refuse(err, "the Split behavior '%s'", behavior ? behavior : "");
+	if (!json_has_text(step, "behavior", "Isolated"))
+		return component_refuse(err, "the Split behavior '%s'",
+					json_get_text_or(step, "behavior", ""));
 	if (translate(pattern, &translated, err) < 0)
 		return -1;
 	return add_split(pre, buf_text(&translated), err);
@@ -104,11 +104,11 @@ static int read_metaspace(struct pre_tokenizer *pre, const struct json *step, st
 {
 	if (pre->count || json_get_bool(step, "split", true))
 		return component_refuse(err, "the pre-tokenizer 'Metaspace' with splitting");
-	if (!component_has(step, "replacement", BPE_SPACE))
+	if (!json_has_text(step, "replacement", BPE_SPACE))
 		return component_refuse(err, "a Metaspace replacement other than U+2581");
 	pre->metaspace = true;
-	pre->prefix = component_has(step, "prepend_scheme", "never")   ? PRE_TOKENIZER_NEVER
-		      : component_has(step, "prepend_scheme", "first") ? PRE_TOKENIZER_FIRST
+	pre->prefix = json_has_text(step, "prepend_scheme", "never")   ? PRE_TOKENIZER_NEVER
+		      : json_has_text(step, "prepend_scheme", "first") ? PRE_TOKENIZER_FIRST
 								       : PRE_TOKENIZER_ALWAYS;
 	return 0;
 }

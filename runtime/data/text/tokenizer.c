@@ -127,13 +127,13 @@ static int check_decoder(void *tokenizer, const struct json *step, struct error 
 {
 	static const char *const types[] = { "Metaspace", "ByteFallback", "Fuse", "Strip" };
 	const struct tokenizer *t = tokenizer;
-	bool known = component_has(step, "type", "Replace") &&
-		     component_has(json_get(step, "pattern"), "String", BPE_SPACE) &&
-		     component_has(step, "content", " ");
+	bool known = json_has_text(step, "type", "Replace") &&
+		     json_has_text(json_get(step, "pattern"), "String", BPE_SPACE) &&
+		     json_has_text(step, "content", " ");
 
 	for (size_t i = 0; i < ARRAY_SIZE(types); i++)
-		known |= component_has(step, "type", types[i]);
-	if (t->pre.byte_level ? component_has(step, "type", "ByteLevel") : known)
+		known |= json_has_text(step, "type", types[i]);
+	if (t->pre.byte_level ? json_has_text(step, "type", "ByteLevel") : known)
 		return 0;
 	return component_refuse(err, "the decoder '%s'", component_type(step));
 }

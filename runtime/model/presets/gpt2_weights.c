@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/llmc.h"
 #include "lib/checkpoint/safetensors.h"
@@ -20,13 +21,6 @@
 #include "runtime/model/node.h"
 
 enum { HEAD_WIDTH = 64, SMALLEST_WIDTH = 768 }; /* of GPT-2 */
-
-static bool ends_with(const char *name, const char *end)
-{
-	size_t length = strlen(name), tail = strlen(end);
-
-	return length >= tail && strcmp(name + length - tail, end) == 0;
-}
 
 /* torch.compile adds the first prefix. */
 static void strip_prefixes(struct safetensors *file)
@@ -66,8 +60,8 @@ static void drop(struct safetensors *file, size_t i)
 static void drop_masks(struct safetensors *file)
 {
 	for (size_t i = file->count; i-- > 0;)
-		if (ends_with(file->entries[i].name, ".attn.bias") ||
-		    ends_with(file->entries[i].name, ".attn.masked_bias"))
+		if (path_has_suffix(file->entries[i].name, ".attn.bias") ||
+		    path_has_suffix(file->entries[i].name, ".attn.masked_bias"))
 			drop(file, i);
 }
 
@@ -161,7 +155,7 @@ static struct gpt2_size size_of_model(const struct model *model)
 				  .tanh = gelu->approximate };
 
 	for (size_t i = 0; i < model->node_count; i++)
-		size.blocks += ends_with(model->nodes[i].name, ".attn");
+		size.blocks += path_has_suffix(model->nodes[i].name, ".attn");
 	return size;
 }
 
@@ -214,8 +208,8 @@ static void cut_positions(const struct model *model, struct safetensors *file)
 
 bool gpt2_weights_transposes(const char *tensor)
 {
-	return ends_with(tensor, ".c_attn.weight") || ends_with(tensor, ".c_proj.weight") ||
-	       ends_with(tensor, ".c_fc.weight");
+	return path_has_suffix(tensor, ".c_attn.weight") ||
+	       path_has_suffix(tensor, ".c_proj.weight") || path_has_suffix(tensor, ".c_fc.weight");
 }
 
 static void transpose_matrices(struct safetensors *file)

@@ -12,7 +12,7 @@
 
 enum { FEWEST_FILES = 16, MOST_FILES = 128 };
 
-static double total_bytes(const struct opt_texts *paths)
+double table_sample_total_bytes(const struct opt_texts *paths)
 {
 	struct error ignored; /* reading the file reports it */
 	double total = 0;
@@ -27,7 +27,7 @@ static double total_bytes(const struct opt_texts *paths)
 int table_sample_choose(struct table_sample *out, const struct opt_texts *paths, size_t bytes,
 			struct error *err)
 {
-	double total = total_bytes(paths);
+	double total = table_sample_total_bytes(paths);
 	bool large = total > (double)bytes;
 	double files = (double)paths->count,
 	       fitting = large ? files * (double)bytes / total : files;
@@ -38,8 +38,8 @@ int table_sample_choose(struct table_sample *out, const struct opt_texts *paths,
 	out->files = (struct opt_texts){ xcalloc(count, sizeof(char *)), count };
 	for (size_t i = 0; i < count; i++)
 		out->files.values[i] = paths->values[i * paths->count / count];
-	if (count < paths->count && total_bytes(&out->files) > 0)
-		out->scale = total / total_bytes(&out->files);
+	if (count < paths->count && table_sample_total_bytes(&out->files) > 0)
+		out->scale = total / table_sample_total_bytes(&out->files);
 	return arrow_file_convert(&out->files, arrow_sample_form(out->bytes), err);
 }
 

@@ -20,4 +20,7 @@ int table_sample_choose(struct table_sample *out, const struct opt_texts *paths,
 			struct error *err);
 void table_sample_release(struct table_sample *sample); /* also after failure */
 
+/* Returns the size of the files together. An unreadable file counts as empty. */
+double table_sample_total_bytes(const struct opt_texts *paths);
+
 #endif
