@@ -10,7 +10,6 @@
 #include "cmd/queue/list.h"
 #include "cmd/queue/serve.h"
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/shell.h"

@@ -8,7 +8,6 @@
 #include "cmd/internal/census.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -18,7 +17,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/config/setting.h"
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"

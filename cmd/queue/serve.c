@@ -32,7 +32,6 @@
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
 #include "lib/system/log.h"
-#include "lib/system/owned.h"
 #include "lib/system/stop.h"
 
 #define VIEW	 "view.json"

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/queue/job_queue.h"

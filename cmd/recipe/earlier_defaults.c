@@ -2,9 +2,7 @@
 #include "cmd/recipe/earlier_defaults.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"

@@ -1,7 +1,6 @@
 /* Makes a job from a recipe file and flags. */
 #include "cmd/recipe/job_load.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,6 @@
 #include "cmd/recipe/split_names.h"
 
 #include <stdbool.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 

@@ -2,7 +2,6 @@
 #include "cmd/report/page.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "cmd/cli/moment.h"
 #include "cmd/report/caveats.h"

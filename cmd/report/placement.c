@@ -5,7 +5,6 @@
 
 #include "cmd/cli/layout_text.h"
 #include "cmd/report/html.h"
-#include "cmd/report/network.h"
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"

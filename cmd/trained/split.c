@@ -1,7 +1,6 @@
 /* Distinguishes training, validation and test data. */
 #include "cmd/trained/split.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/job_flags.h"

@@ -2,7 +2,6 @@
 #include "cmd/trained/trained.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
@@ -15,7 +14,6 @@
 #include "cmd/trained/trained_data.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"

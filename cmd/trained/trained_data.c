@@ -1,7 +1,6 @@
 /* Decides how the data for a trained model are read, given that they may have changed. */
 #include "cmd/trained/trained_data.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/recipe/job_load.h"

@@ -14,7 +14,6 @@
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/private.h"
-#include "lib/rundir/collect.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"

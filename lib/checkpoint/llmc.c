@@ -5,7 +5,6 @@
  */
 #include "lib/checkpoint/llmc.h"
 
-#include <stdint.h>
 #include <stdio.h>
 
 #include "lib/base/error.h"

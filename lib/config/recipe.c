@@ -1,7 +1,6 @@
 /* Reads a recipe file into settings, without checking their keys or values. */
 #include "lib/config/recipe.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

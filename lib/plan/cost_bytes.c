@@ -7,7 +7,6 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "lib/base/memory.h"
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
 

@@ -3,7 +3,6 @@
  * that an adaptive optimizer normalises by the gradient of the island, not by the noisier one of a
  * rank. The islands average their weights once per period.
  */
-#include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/memory.h"

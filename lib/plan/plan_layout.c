@@ -1,7 +1,6 @@
 /* Orders of the ranks: by racks, derived from the small sides of segments, and by rates. */
 #include "lib/plan/plan_layout.h"
 
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 

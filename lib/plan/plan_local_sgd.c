@@ -1,5 +1,4 @@
 /* Candidate for comparison: local SGD, with an average of all ranks once per period. */
-#include <math.h>
 
 #include "lib/base/memory.h"
 #include "lib/plan/plan_draft.h"

@@ -2,7 +2,6 @@
  * alone. */
 #include "lib/plan/plan_search.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/draw.h"

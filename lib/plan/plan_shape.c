@@ -2,7 +2,6 @@
 #include "lib/plan/plan_shape.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

@@ -1,6 +1,5 @@
 /* Candidate clusters from the order of the hosts, which are usually listed rack by rack, and from
  * the clusters that are proven. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"

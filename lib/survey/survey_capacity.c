@@ -1,6 +1,5 @@
 /* Estimates the capacities of shared segments from all steps that should have filled them. */
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -2,7 +2,6 @@
  * highest are a cluster; then single flows between clusters reveal clusters of clusters. */
 #include <math.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -1,7 +1,6 @@
 /* Rounds of disjoint pairs: a host either sends or receives, as traffic in one direction would
  * delay the acknowledgements of the other. */
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

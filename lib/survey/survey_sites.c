@@ -5,7 +5,6 @@
  * after which congestion control needs many round trips to return to the full rate.
  */
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -2,7 +2,6 @@
 #include "lib/system/fanout.h"
 
 #include <pthread.h>
-#include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"

@@ -4,7 +4,6 @@
  */
 #define _GNU_SOURCE /* fgetpwent_r, Dl_info */
 #include <dlfcn.h>
-#include <errno.h>
 #include <pwd.h>
 #include <stdio.h>
 

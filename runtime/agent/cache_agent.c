@@ -13,7 +13,6 @@
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/block.h"
 #include "lib/system/clock.h"

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"

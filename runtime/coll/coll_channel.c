@@ -6,7 +6,6 @@
 #define _GNU_SOURCE /* sched_getcpu, syscall */
 #include "runtime/coll/coll_channel.h"
 
-#include <errno.h>
 #include <linux/futex.h>
 #include <sched.h>
 #include <stdalign.h>

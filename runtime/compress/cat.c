@@ -19,7 +19,6 @@
 #include "runtime/compress/core/network.h"
 #include "runtime/compress/core/probabilities.h"
 #include "runtime/compress/core/sparse.h"
-#include "runtime/device/codec.h"
 #include "runtime/device/kernels.h"
 
 enum variant { SPARSIFY, SPARSIFY_QUANTISE, STOCHASTIC };

@@ -6,8 +6,6 @@
 #include "lib/base/scoped.h"
 #include "runtime/compress/core/compress.h"
 
-#include <stdlib.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"

@@ -2,8 +2,6 @@
  * et al., "Stochastic-sign SGD for federated learning with theoretical guarantees". */
 #include "runtime/compress/core/compress.h"
 
-#include <math.h>
-
 #include "lib/config/opt.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/votes.h"

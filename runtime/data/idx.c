@@ -1,7 +1,6 @@
 /* IDX, MNIST's format: big-endian u32 magic 00 00 TYPE RANK, RANK sizes as u32, then the elements.
  * Only bytes (type 8). Compressed files are detected by their content. */
 #include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

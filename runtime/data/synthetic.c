@@ -1,7 +1,6 @@
 /* Synthetic samples, for tests without files. Classes are Gaussian clusters around random centres;
  * regression targets come from a random linear teacher. Determined by the seed alone. */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

@@ -20,7 +20,6 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/sequence.h"
-#include "runtime/data/schema/stored.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/data/text/tokenizer.h"
 

@@ -10,7 +10,6 @@
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/mapped.h"
 #include "runtime/data/core/sequence.h"
-#include "runtime/data/schema/stored.h"
 
 enum { HEADER = 256 * 4, MAGIC_16 = 20240520, MAGIC_32 = 20240801 };
 enum layout { LAYOUT_LLMC, LAYOUT_UINT16, LAYOUT_UINT32 };

@@ -1,7 +1,6 @@
 /* Convolutions: copies of the input, packing of the weights, and work of each thread. */
 #include "runtime/device/conv.h"
 
-#include <assert.h>
 #include <string.h>
 
 #include "lib/base/slice.h"

@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
-
 extern const struct kernels kernels_plain;
 #if defined(__aarch64__)
 extern const struct kernels kernels_neon; /* all of these CPUs have it */

@@ -14,7 +14,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/log.h"
 #include "runtime/device/gemm_part.h"

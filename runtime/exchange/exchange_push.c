@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/slice.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
 

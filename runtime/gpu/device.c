@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
-#include "lib/base/memory.h"
 #include "lib/protocol/slot_lock.h"
 #include "lib/system/file.h"
 #include "runtime/gpu/gpu_probe.h"

@@ -3,7 +3,6 @@
 
 #include <math.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/protocol/eval_metrics.h"
@@ -15,7 +14,6 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
-#include "runtime/model/weights.h"
 
 static size_t largest_of(const float *outputs, size_t count)
 {

@@ -2,7 +2,6 @@
 #include "runtime/infer/prediction.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/config/setting.h"

@@ -11,7 +11,6 @@
 #include "lib/plan/choice_search.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/job.h"
-#include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
 

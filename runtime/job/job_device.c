@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/system/library.h"
 #include "lib/system/stop.h"
 #include "runtime/gpu/device.h"

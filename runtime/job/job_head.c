@@ -1,7 +1,6 @@
 /* The head of a classifier, for the strategies that use it. */
 #include "runtime/job/job_head.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

@@ -1,12 +1,8 @@
 /* The recipe's LoRA settings. */
 #include "runtime/job/job_lora.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"

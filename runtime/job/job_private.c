@@ -2,7 +2,6 @@
 #include "runtime/job/job_private.h"
 
 #include <fnmatch.h>
-#include <stdlib.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"

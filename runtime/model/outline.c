@@ -1,5 +1,4 @@
 /* A model of which only the tensors are known, as that of a user's script. */
-#include <string.h>
 
 #include "lib/base/memory.h"
 #include "runtime/model/model.h"

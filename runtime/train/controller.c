@@ -21,7 +21,6 @@
 #include "runtime/device/cpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/train/activity.h"
 #include "runtime/train/gate.h"
 #include "runtime/train/loop_state.h"
 #include "runtime/transport/transport.h"

@@ -9,7 +9,6 @@
 
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/numbers.h"
 #include "lib/protocol/control.h"

@@ -23,7 +23,6 @@
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
-#include "runtime/job/share_rule.h"
 #include "runtime/model/model.h"
 #include "runtime/model/weights.h"
 #include "runtime/optim/optim.h"

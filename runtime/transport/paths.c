@@ -8,7 +8,6 @@
 #include "lib/base/memory.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
-#include "lib/links/links_file.h"
 
 /* Maximum active paths for exact rates. With more, rates are recomputed only once per call: that is
  * expensive, and events are close together then. */

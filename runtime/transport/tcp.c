@@ -3,7 +3,6 @@
 #include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>

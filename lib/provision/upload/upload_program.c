@@ -8,11 +8,9 @@
 #include "lib/provision/upload/provision_files.h"
 #include "lib/provision/upload/upload.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/upload/provision_program.h"

@@ -5,7 +5,6 @@
  */
 #include "runtime/compress/core/cutoff.h"
 
-#include <assert.h>
 #include <math.h>
 
 #include "runtime/device/kernels.h"

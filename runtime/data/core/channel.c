@@ -2,7 +2,6 @@
 #include "runtime/data/core/channel.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"

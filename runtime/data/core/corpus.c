@@ -1,7 +1,6 @@
 /* Streams a mapped text file in chunks, and drops the pages that have been read. */
 #include "runtime/data/core/corpus.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

@@ -1,8 +1,6 @@
 /* Random train/test split, for data without a test file. */
 #include "runtime/data/core/holdout.h"
 
-#include <stdlib.h>
-
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"

@@ -1,7 +1,6 @@
 /* Writes the rows of frames to the cache file, as the samples of datasets. */
 #include "runtime/data/table/frame_encode.h"
 
-#include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/buf.h"

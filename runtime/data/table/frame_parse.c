@@ -7,7 +7,6 @@
 
 #include <math.h>
 #include <pthread.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -15,7 +14,6 @@
 #include "lib/system/cache_file.h"
 #include "lib/system/limit.h"
 #include "lib/system/pipeline.h"
-#include "lib/system/spool.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_slice.h"
 #include "runtime/data/table/syntax/table_reader.h"

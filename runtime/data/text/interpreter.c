@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/system/clock.h"

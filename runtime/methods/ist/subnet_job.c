@@ -2,7 +2,6 @@
 #include "runtime/methods/ist/subnet_job.h"
 
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "runtime/job/job_memory.h"
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_parallel.h"

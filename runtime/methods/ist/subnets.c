@@ -13,7 +13,6 @@
 #include "runtime/methods/ist/subnets.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"

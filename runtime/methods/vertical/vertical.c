@@ -13,7 +13,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
-#include "lib/protocol/class_scores.h"
 #include "lib/system/clock.h"
 #include "runtime/data/core/order.h"
 #include "runtime/data/core/pooled.h"

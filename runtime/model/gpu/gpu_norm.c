@@ -3,7 +3,6 @@
  * layer_group_norm.c. Numbers that are normalised alike are planes: sums of each one come first,
  * then the scales of each channel, then all numbers are scaled.
  */
-#include <string.h>
 
 #include "runtime/device/thread_pool.h"
 #include "runtime/model/gpu/gpu_image.h"

@@ -6,7 +6,6 @@
  * Without peers, or with `sync: no`, statistics are those of the rank's samples; running statistics
  * are averaged over ranks like gradients.
  */
-#include <assert.h>
 #include <math.h>
 #include <string.h>
 

@@ -1,6 +1,5 @@
 /* Mean (or sum) of the embeddings of a sample's words: sparse input, where a column is a word and
  * its value the number of occurrences. */
-#include <math.h>
 #include <string.h>
 
 #include "lib/base/error.h"

@@ -1,7 +1,5 @@
 /* Mean of each channel. */
-#include "runtime/device/cpu.h"
 #include "runtime/device/kernels.h"
-#include "runtime/device/thread_pool.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layers/image.h"
 

@@ -19,7 +19,6 @@
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
-#include "runtime/device/cpu.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/sync/rounds/aggregator.h"
 #include "runtime/sync/rounds/quorum.h"

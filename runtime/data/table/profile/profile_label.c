@@ -1,7 +1,6 @@
 /* Choice of the label among the columns of a table. */
 #include <math.h>
 #include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 

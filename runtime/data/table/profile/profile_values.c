@@ -1,7 +1,6 @@
 /* Counts the numbers and words of each column, and detects markers of missing values. */
 #include <ctype.h>
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

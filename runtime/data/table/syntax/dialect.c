@@ -4,8 +4,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "lib/base/memory.h"
-
 enum { LINES = 100, DELIMITERS = 5 };
 
 const char *const dialect_names[] = { "auto", "comma", "semicolon", "tab", "pipe", "space", NULL };
