@@ -102,7 +102,7 @@ static const struct command *next_command(size_t *i)
 	return commands[*i] ? commands[(*i)++] : NULL;
 }
 
-/* Each shell's syntax for an offer. A list of words goes between the last two strings. */
+/* Each shell's syntax, in the order of enum offer. Words go between the last two strings. */
 static const char *const bash_offers[] = { "", "-f", "-d", "-W '", "'" };
 static const char *const zsh_offers[] = { " ", "_files", "_files -/", "(", ")" };
 static const char *const fish_offers[] = { " -x", " -r -F",

@@ -58,7 +58,7 @@ char *draft_find_test(const struct draft *draft, const char *path)
 					     { ".data", ".test" },
 					     { ".trn", ".tst" },
 					     { "data_batch_1", "test_batch" } };
-	SCOPED_FREE char *appended = xasprintf("%s.t", path);
+	SCOPED_FREE char *appended = xasprintf("%s.t", path); /* as in LIBSVM's collection */
 	char *found;
 
 	if (draft->shards.count)

@@ -184,9 +184,8 @@ static int reduce_files(struct opt_texts *paths, struct excerpts *excerpts, doub
 
 	keep_few_files(paths);
 	for (size_t i = 0; i < paths->count; i++) {
-		double bytes = table_sample_total_bytes(
-			       &(struct opt_texts){ &paths->values[i], 1 }),
-		       ratio = 1;
+		const struct opt_texts one = { &paths->values[i], 1 };
+		double bytes = table_sample_total_bytes(&one), ratio = 1;
 
 		if (take_excerpt(excerpts, &paths->values[i], &ratio, err) < 0)
 			return -1;
