@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#define ADOPT_S	 2.0 /* interval between adoptions */
+#define ADOPT_S	 2.0 /* pause between adoptions */
 #define OTHERS_S 5.0 /* longest wait for further workers, once some weights are found */
 
 enum {
@@ -59,6 +59,9 @@ enum driver_action driver_next(struct driver *driver, const struct driver_facts 
 	}
 	if (driver->saving && facts->saved >= driver->saving)
 		driver->unsaved = driver->searching = false;
+	if (driver->adopting) /* that takes long if a host is unreachable */
+		driver->adopted = facts->now;
+	driver->adopting = false;
 	driver->saving = 0;
 	driver->searching |= driver->unsaved && facts->kept == 0;
 	if (facts->stop && (driver->elastic || driver->attempts > 0) && !driver->ended)
@@ -67,7 +70,7 @@ enum driver_action driver_next(struct driver *driver, const struct driver_facts 
 		return driver_finish(driver, facts);
 	searches = driver->searching && facts->unasked > 0;
 	if (searches && (driver->adopted == 0 || facts->now >= driver->adopted + ADOPT_S)) {
-		driver->adopted = facts->now;
+		driver->adopting = true;
 		return DRIVER_ADOPT;
 	}
 	if (facts->ranks == 0)

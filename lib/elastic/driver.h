@@ -42,9 +42,10 @@ struct driver {
 	unsigned failures; /* consecutive attempts that failed without a new step */
 	uint64_t furthest; /* highest completed step; more than `step` while steps are repeated */
 	uint64_t saving;   /* step of the last action, if that was DRIVER_SAVE */
+	bool adopting;	   /* the last action was DRIVER_ADOPT */
 	bool searching;	   /* the run is `unsaved`, and no connected worker held any weights */
 	/* Times of the last new step, of the start of the wait for hosts, of its end, and of the
-	 * last adoption; 0: none. */
+	 * end of the last adoption; 0: none. */
 	double progressed, waiting, ready, adopted;
 };
 

@@ -155,6 +155,23 @@ static void a_spare_host_waits_for_the_weights_as_long_as_a_fixed_run_would(void
 	assert_true(facts.now >= 300 + LINK_S && facts.now <= 305 + LINK_S);
 }
 
+static void a_slow_search_for_an_unreachable_host_ends(void **state)
+{
+	(void)state;
+	for (size_t ranks = 0; ranks < 2; ranks++) {
+		struct driver driver = after(true, SUPERVISE_LOST);
+		struct driver_facts facts = { .now = 11, .ranks = ranks, .unasked = 1 };
+		enum driver_action action;
+
+		while ((action = driver_next(&driver, &facts)) == DRIVER_WAIT ||
+		       action == DRIVER_ADOPT) {
+			facts.now += action == DRIVER_ADOPT ? 30 : 0.5;
+			assert_true(facts.now < (ranks ? LINK_S : PATIENCE_S) + 90);
+		}
+		assert_int_equal(action, ranks ? DRIVER_TRAIN : DRIVER_END);
+	}
+}
+
 static void the_wait_for_hosts_has_a_limit_except_for_owners(void **state)
 {
 	struct driver driver = after(true, SUPERVISE_LOST);
@@ -217,6 +234,8 @@ struct world {
 	uint64_t step;	 /* last completed one */
 	uint64_t hidden; /* step that disconnected workers hold */
 	double online;	 /* time from which they can be reached */
+	unsigned dead;	 /* hosts that never answer, so that each adoption waits for a timeout */
+	bool churns;	 /* the members change before a checkpoint is due */
 };
 
 static unsigned draw(struct world *world, unsigned count)
@@ -238,11 +257,12 @@ static void simulate_attempt(struct world *world, struct driver *driver)
 	attempt.began = attempt.end == SUPERVISE_STOPPED || draw(world, 3) > 0;
 	if (attempt.end == SUPERVISE_LOST && draw(world, 20) == 0)
 		attempt.end = SUPERVISE_FAILED;
-	world->step += attempt.began ? draw(world, 50) : 0;
-	if (attempt.began && draw(world, 4) == 0)
+	world->step += attempt.began ? draw(world, world->churns ? 3 : 50) : 0;
+	if (attempt.began && !world->churns && draw(world, 4) == 0)
 		facts->saved = world->step;
 	facts->kept = attempt.began || driver->inherits ? world->step : 0;
-	facts->unasked = 2;
+	world->dead = draw(world, 4) == 0;
+	facts->unasked = 2 + world->dead;
 	world->hidden = 0;
 	world->online = facts->now;
 	if (attempt.end == SUPERVISE_LOST && draw(world, 3) == 0) {
@@ -256,27 +276,57 @@ static void simulate_attempt(struct world *world, struct driver *driver)
 	driver_report(driver, &attempt);
 }
 
+/* The starting machine is lost, perhaps with a host. The user resumes from the last checkpoint. */
+static void simulate_resume(struct world *world, struct driver *driver)
+{
+	struct driver_facts *facts = &world->facts;
+
+	*driver = new_driver(true);
+	driver->step = facts->saved;
+	driver->unsaved = true;
+	world->hidden = world->hidden ? world->hidden : facts->kept;
+	world->dead = draw(world, 2);
+	facts->kept = 0;
+	facts->unasked = 2 + world->dead;
+}
+
+static void simulate_adoption(struct world *world)
+{
+	struct driver_facts *facts = &world->facts;
+	bool reached = facts->now >= world->online;
+
+	facts->now += world->dead ? draw(world, 5) + 2 : 0;
+	if (!reached)
+		return;
+	facts->kept = world->hidden ? world->hidden : facts->kept;
+	facts->unasked = world->dead;
+	world->hidden = 0;
+}
+
 static void simulate_run(uint64_t seed)
 {
-	struct world world = { .random = seed, .facts.now = 1 };
+	struct world world = { .random = seed, .facts.now = 1, .churns = seed % 4 == 0 };
 	struct driver_facts *facts = &world.facts;
 	struct driver driver = new_driver(true);
+	double trained = 0;
 
 	for (enum driver_action action = DRIVER_WAIT; action != DRIVER_END; facts->now += 1) {
-		assert_true(facts->now < 1e6);
+		assert_true(facts->now < 1e6 && facts->now < trained + 2 * PATIENCE_S);
 		/* A spare host may answer some seconds before those that hold the weights. */
 		facts->ranks = facts->now + 10 >= world.online ? draw(&world, 4) : 0;
 		facts->kept_next = draw(&world, 3) > 0;
 		facts->stop |= draw(&world, 2000) == 0;
 		action = driver_next(&driver, facts);
 		if (action == DRIVER_TRAIN) {
+			trained = facts->now;
 			simulate_attempt(&world, &driver);
+			if (draw(&world, 10) == 0)
+				simulate_resume(&world, &driver);
 		} else if (action == DRIVER_SAVE) {
 			facts->saved = facts->kept;
 			facts->kept = 0;
-		} else if (action == DRIVER_ADOPT && facts->now >= world.online) {
-			facts->kept = world.hidden;
-			facts->unasked = world.hidden = 0;
+		} else if (action == DRIVER_ADOPT) {
+			simulate_adoption(&world);
 		}
 	}
 	if (world.hidden > facts->saved) /* the user is told, and can resume from them */
@@ -302,6 +352,7 @@ int main(void)
 		cmocka_unit_test(weights_are_saved_unless_the_next_hosts_hold_them),
 		cmocka_unit_test(a_failed_run_saves_before_it_ends),
 		cmocka_unit_test(a_spare_host_waits_for_the_weights_as_long_as_a_fixed_run_would),
+		cmocka_unit_test(a_slow_search_for_an_unreachable_host_ends),
 		cmocka_unit_test(the_wait_for_hosts_has_a_limit_except_for_owners),
 		cmocka_unit_test(attempts_without_progress_end_after_three_tries_and_the_patience),
 		cmocka_unit_test(a_change_saves_first_unless_the_staying_ranks_have_everything),
