@@ -3,7 +3,7 @@
 import os
 import signal
 
-from stage import CONNECT_S, RACKS, RANKS
+from stage import CONNECT_S, RACKS, RANKS, send
 
 # What the deadlines are made of; man/dstrain-run.1 promises the same.
 SILENT_S = 3  # without a word from a worker it is lost (CONTROL_SILENT_S)
@@ -22,14 +22,6 @@ CONNECTING = CONNECT_S + LEAVE_S + SLACK_S  # of a host that cannot be reached
 PROVISIONING = COPY_S + CONNECT_S + LEAVE_S + SLACK_S  # of one that stalls after it was
 SLOW = TRANSPORT_S + BLAME_S + LEAVE_S + SLACK_S  # of a link too slow for the data, but not for a word
 GONE_S = SLACK_S  # workers whose dstrain ended, where the connection tells them
-
-
-def send(pids, number):
-    for pid in pids:
-        try:
-            os.kill(pid, number)
-        except ProcessLookupError:
-            pass
 
 
 class Fault:

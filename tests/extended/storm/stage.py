@@ -41,14 +41,22 @@ transport: {{timeout: 8s}}
 CONNECT_S = 6  # the hosts file's connect_timeout
 
 
-def wait_until(condition, seconds):
+def wait_until(condition, seconds, poll_s=0.005):
     """Whether it came true within so many seconds."""
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > deadline:
             return False
-        time.sleep(0.005)
+        time.sleep(poll_s)
     return True
+
+
+def send(pids, number):
+    for pid in pids:
+        try:
+            os.kill(pid, number)
+        except ProcessLookupError:
+            pass
 
 
 def is_sshd(pid: int) -> bool:
@@ -78,6 +86,8 @@ def parent_of(pid):
 
 
 class Stage:
+    topology, recipe, lab_type = TOPOLOGY, RECIPE, cluster.Cluster
+
     def __init__(self, program, directory):
         self.dir = directory
         self.dir.mkdir(parents=True, exist_ok=True)
@@ -86,11 +96,11 @@ class Stage:
             raise SystemExit(f"{self.dir} is not empty and was not created by these tests; choose another --dir")
         mark.touch()
         os.environ.setdefault("LAB_DIR", str(self.dir / "labs"))
-        self.lab = cluster.Cluster(f"storm-{os.getpid()}")
+        self.lab = self.lab_type(f"storm-{os.getpid()}")
         self.program = self.dir / "dstrain"
         shutil.copy(program, self.program)
         subprocess.run(["strip", "--strip-debug", self.program], check=False, stderr=subprocess.DEVNULL)
-        (self.dir / "recipe.yaml").write_text(RECIPE)
+        (self.dir / "recipe.yaml").write_text(self.recipe)
         self.run_dir = self.dir / "run"
         self.number = 0
         self.child = None
@@ -100,7 +110,7 @@ class Stage:
 
     def up(self):
         topology = self.dir / "topology.yaml"
-        topology.write_text(TOPOLOGY)
+        topology.write_text(self.topology)
         self.lab.up(topology)
         self.lab.load()
         self.hosts = list(self.lab.topology.hosts)
@@ -175,13 +185,15 @@ class Stage:
 
     # A run.
 
+    def command(self, *words):
+        return ["nsenter", f"--net={cluster.NETNS / self.lab.netns('ctl')}", "--", self.program, *words]
+
     def start(self, *words):
         """Starts dstrain on the user's side, in the background."""
         self.old_sessions = {pid for host in self.hosts for pid in self.sshd(host)[1]}
         with open(self.said, "wb") as said:
-            self.child = subprocess.Popen(
-                ["nsenter", f"--net={cluster.NETNS / self.lab.netns('ctl')}", "--", self.program, *words],
-                cwd=self.dir, stdin=subprocess.DEVNULL, stdout=said, stderr=said, start_new_session=True)
+            self.child = subprocess.Popen(self.command(*words), cwd=self.dir, stdin=subprocess.DEVNULL, stdout=said,
+                                          stderr=said, start_new_session=True)
 
     def ended(self):
         return self.child.poll() is not None
@@ -225,6 +237,31 @@ class Stage:
 
     def collecting(self):
         return list((self.run_dir / "checkpoints").glob(".step-*.tmp"))
+
+    def keep(self, number):
+        """Everything of a failed round, and what still runs in it."""
+        place = self.dir / f"round-{number}"
+        shutil.rmtree(place, ignore_errors=True)
+        place.mkdir()
+        shutil.copy(self.said, place)
+        if self.run_dir.exists():
+            shutil.copytree(self.run_dir, place / "run", ignore=shutil.ignore_patterns("socket", ".step-*"))
+        for host in self.hosts:
+            shutil.copy(self.lab.dir / "hosts" / host / "sshd.log", place / f"{host}-sshd.log")
+        left = [str(pid) for pid in self.ours()]
+        listing = subprocess.run(["ps", "-L", "-o", "pid,lwp,ppid,stat,wchan:30,args", "-p", ",".join(left or ["1"])],
+                                 capture_output=True, text=True, check=False).stdout
+        (place / "processes").write_text(listing)
+        return place
+
+    def clear(self):
+        """Ends all processes, so that the next round starts from nothing."""
+        send([pid for pid in self.ours() if pid != self.child.pid], signal.SIGKILL)
+        if not self.ended():
+            self.child.kill()
+            self.child.wait()
+        shutil.rmtree(self.run_dir, ignore_errors=True)
+        self.read.clear()
 
     def fingerprint(self, run_dir):
         """What has to be the same bit for bit: the losses, the accuracies, and every file of the last checkpoint."""
