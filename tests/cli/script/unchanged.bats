@@ -25,7 +25,7 @@ setup() {
 	assert_success
 	refute_output --partial warning
 	assert_equal "$(printed bsp weights)" "$(printed gloo weights)"
-	assert_equal "$(json 'it["step"], it["parameters"]' <bsp/result.json)" "(12, 799030)"
+	assert_equal "$(json 'it["step"], it["parameters"]' <bsp/result.json)" "(12, 798518)" # without running statistics
 	adopt int8 "--set compress=int8" "${model[@]}"
 	assert_equal "$(printed int8 weights 1)" "$(printed int8 weights 0)"
 	assert_true "($(printed int8 loss) - $(printed bsp loss)) ^ 2 < 0.01 ^ 2"
