@@ -1,4 +1,4 @@
-"""A lab in which every machine has a small disk of its own, and the user's side has a terminal that can block."""
+"""A lab with a small disk for each machine, and a terminal that can block."""
 
 from __future__ import annotations
 
@@ -81,7 +81,8 @@ class SmallStage(Stage):
     recipe = f"""name: storm
 data: {{format: synthetic, samples: 3000, test_samples: 60, features: 128, classes: 10, noise: 8}}
 model: {{preset: softmax}}
-train: {{steps: {STEPS}, batch: 30, threads: 1, eval_every: 0, optimizer: {{name: sgd, lr: 0.001, momentum: 0.9}}}}
+train: {{steps: {STEPS}, batch: 30, threads: 1, eval_every: 0,
+        optimizer: {{name: sgd, lr: 0.001, momentum: 0.9}}}}
 checkpoint: {{every: {INTERVAL_S}s, keep: 2}}
 fault: {{compute: {STEP_S}s}}
 transport: {{timeout: 8s, look: 0s}}
@@ -93,8 +94,11 @@ transport: {{timeout: 8s, look: 0s}}
     def up(self) -> None:
         mount(self.disk("ctl"))
         self.run_dir = self.disk("ctl") / "run"
-        os.environ.update(XDG_STATE_HOME=str(self.disk("ctl") / "state"),
-                          XDG_CACHE_HOME=str(self.disk("ctl") / "cache"), TERM="xterm")
+        os.environ.update(
+            XDG_STATE_HOME=str(self.disk("ctl") / "state"),
+            XDG_CACHE_HOME=str(self.disk("ctl") / "cache"),
+            TERM="xterm",
+        )
         super().up()
 
     def down(self) -> None:
@@ -106,9 +110,16 @@ transport: {{timeout: 8s, look: 0s}}
     @contextlib.contextmanager
     def full(self, machine: str, spare_pages: int) -> Iterator[None]:
         """Shrinks a disk to its contents and a few pages."""
+
         def resize(size: object) -> bool:
-            return subprocess.run(["mount", "-o", f"remount,size={size}", self.disk(machine)], check=False,
-                                  stderr=subprocess.DEVNULL).returncode == 0
+            return (
+                subprocess.run(
+                    ["mount", "-o", f"remount,size={size}", self.disk(machine)],
+                    check=False,
+                    stderr=subprocess.DEVNULL,
+                ).returncode
+                == 0
+            )
 
         def used() -> int:
             space = os.statvfs(self.disk(machine))
@@ -125,11 +136,17 @@ transport: {{timeout: 8s, look: 0s}}
         """Writes a hosts file with these hosts."""
         content = yaml.safe_load((self.dir / "hosts.yaml").read_text())
         content["hosts"] = {name: content["hosts"][name] for name in names}
-        (self.dir / "some.yaml").write_text(yaml.safe_dump(content, sort_keys=False, default_flow_style=None))
+        (self.dir / "some.yaml").write_text(
+            yaml.safe_dump(content, sort_keys=False, default_flow_style=None)
+        )
         return self.dir / "some.yaml"
 
     def start_on(self, terminal: Terminal, *words: object) -> None:
         session = ["setsid"] if terminal.is_pipe else ["setsid", "--ctty"]
-        self.child = subprocess.Popen([*session, *self.command(*words)], cwd=self.dir, stdout=terminal.inner,
-                                      stdin=subprocess.DEVNULL if terminal.is_pipe else terminal.inner,
-                                      stderr=terminal.inner)
+        self.child = subprocess.Popen(
+            [*session, *self.command(*words)],
+            cwd=self.dir,
+            stdout=terminal.inner,
+            stdin=subprocess.DEVNULL if terminal.is_pipe else terminal.inner,
+            stderr=terminal.inner,
+        )
