@@ -81,7 +81,7 @@ static int find_only(char **data, struct error *err)
 static char *name_run(const char *path)
 {
 	const char *file = path_base(path);
-	char *name = xstrndup(file, draft_stem(file));
+	SCOPED_FREE char *name = xstrndup(file, draft_stem(file));
 	size_t length = 0;
 
 	for (const char *c = name; *c; c++) {
@@ -95,10 +95,7 @@ static char *name_run(const char *path)
 	}
 	length -= length && name[length - 1] == '-';
 	name[length] = '\0';
-	if (length)
-		return name;
-	free(name);
-	return xstrdup("data");
+	return xstrdup(length ? name : "data");
 }
 
 static char *name_data(const struct init *init)

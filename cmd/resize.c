@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/runs.h"
@@ -31,14 +32,13 @@ static char *hosts_there(const char *spec)
 static struct json *ask_to_resize(const struct run *run, const struct resize_flags *flags,
 				  struct error *err)
 {
-	struct json *question = control_client_request("resize"), *answer = NULL;
+	SCOPED_JSON struct json *question = control_client_request("resize"), *answer = NULL;
 	struct control_client client;
 
 	if (flags->hosts) {
-		char *hosts = hosts_there(flags->hosts);
+		SCOPED_FREE char *hosts = hosts_there(flags->hosts);
 
 		json_add_text(question, "hosts", hosts);
-		free(hosts);
 	}
 	if (flags->ranks)
 		json_add_text(question, "ranks", flags->ranks);
@@ -47,20 +47,18 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 			error_set(err, "its orchestrator is not responding");
 		control_client_close(&client);
 	}
-	json_free(question);
 	if (json_has_text(answer, "kind", "error")) {
 		error_set(err, "%s", json_get_text(answer, "text"));
-		json_free(answer);
-		answer = NULL;
+		return NULL;
 	}
-	return answer;
+	return TAKE(answer);
 }
 
 static int resize(const struct flags *common)
 {
 	const struct resize_flags *flags = FLAGS_AS(common, struct resize_flags);
 	int status = EXIT_FAILED;
-	struct json *answer;
+	SCOPED_JSON struct json *answer = NULL;
 	struct run run;
 	struct error err;
 
@@ -83,7 +81,6 @@ static int resize(const struct flags *common)
 			 "status "
 			 "%s",
 			 shell_path(run.dir).text);
-		json_free(answer);
 		status = EXIT_DONE;
 	}
 	run_release(&run);

@@ -47,14 +47,13 @@ static void find_paths(struct json *paths, const char *text, const char *separat
 {
 	while (*text) {
 		size_t length = strcspn(text, separators);
-		char *path = xstrndup(text, length);
+		SCOPED_FREE char *path = xstrndup(text, length);
 		bool found = !may_be_data(path) || !file_exists(path);
 
 		for (size_t i = 0; i < json_size(paths); i++)
 			found |= strcmp(json_text(json_at(paths, i)), path) == 0;
 		if (!found && json_size(paths) < MOST_PATHS)
 			json_add_text(paths, NULL, path);
-		free(path);
 		text += length + (text[length] != '\0');
 	}
 }
@@ -77,7 +76,7 @@ static struct json *script_request(const struct job *job)
 {
 	const struct script_params *script = &job->script;
 	struct json *request = json_object_new(), *paths = json_array_new();
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 
 	for (size_t i = 0; i < script->arguments.count; i++)
@@ -86,7 +85,6 @@ static struct json *script_request(const struct job *job)
 		find_paths(paths, job->launch.command.values[i], "=");
 	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, &ignored) == 0)
 		find_paths(paths, buf_text(&text), "'\"\n");
-	buf_release(&text);
 	if (job_kind(job)->runs_python)
 		json_add(request, "python", interpreter_words(job));
 	json_add(request, "paths", paths);

@@ -63,7 +63,7 @@ static char *flags_name_of(const struct flag *flag)
 
 static void report_unknown(struct reading *r, const char *name)
 {
-	const char **names = NULL;
+	SCOPED_FREE const char **names = NULL;
 	const char *near;
 	size_t count = 0;
 
@@ -72,7 +72,6 @@ static void report_unknown(struct reading *r, const char *name)
 		names[count++] = f->opt.key;
 	}
 	near = suggest(name, names, count);
-	free(names);
 	if (near)
 		problems_add(&r->problems, place, "unknown flag '--%s'; did you mean '--%s'?", name,
 			     near);

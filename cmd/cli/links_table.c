@@ -98,7 +98,7 @@ void links_table_pairs(const struct links *links, const int *streams, bool all)
 /* "h1 h2 and 14 more". */
 static char *name_side(const struct links *links, const bool *side)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	size_t members = 0;
 
 	for (size_t i = 0; i < links->hosts; i++) {
@@ -106,10 +106,8 @@ static char *name_side(const struct links *links, const bool *side)
 			buf_addf(&text, "%s%s", members ? " " : "", links->names[i]);
 		members += side[i];
 	}
-	if (members == links->hosts) {
-		buf_release(&text);
+	if (members == links->hosts)
 		return xstrdup("all");
-	}
 	if (members > NAMED)
 		buf_addf(&text, " and %zu more", members - NAMED);
 	return buf_take(&text);

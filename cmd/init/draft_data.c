@@ -129,19 +129,16 @@ static bool is_csv(const struct head *head)
 	static const char *const extensions[] = { ".csv",     ".tsv",	  ".csv.gz", ".tsv.gz",
 						  ".csv.zst", ".tsv.zst", NULL };
 	static const struct table_params params = { .quote = true, .version = TABLE_VERSION };
-	struct profile profile = { 0 };
+	SCOPED(profile_release) struct profile profile = { 0 };
 	struct error ignored;
-	bool fits;
 
 	if (head->signature->kind != FILE_TEXT && head->signature->kind != FILE_BINARY)
 		return arrow_file_is(head->path);
 	if (path_has_extension(head->path, extensions))
 		return true;
-	fits = profile_read(&profile, head->path, &params, 4 * HEAD_BYTES, &ignored) == 0 &&
+	return profile_read(&profile, head->path, &params, 4 * HEAD_BYTES, &ignored) == 0 &&
 	       profile.width > 1 && profile.count > 1 && 10 * profile.uneven <= profile.count &&
 	       !splits_by_chance(head, &profile);
-	profile_release(&profile);
-	return fits;
 }
 
 static bool is_jsonl(const struct head *head)

@@ -98,7 +98,7 @@ static void count_columns(struct field_census *census, const char *path)
 /* Errors are left to the format that is chosen. */
 static void take_census(struct field_census *census, const char *path)
 {
-	struct text_stream stream;
+	SCOPED(text_stream_release) struct text_stream stream = { 0 };
 	struct json_lines lines = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 	struct json *record;
@@ -119,7 +119,6 @@ static void take_census(struct field_census *census, const char *path)
 		count_fields(census, record, "");
 		json_free(record);
 	}
-	text_stream_release(&stream);
 }
 
 static void field_census_release(struct field_census *census)

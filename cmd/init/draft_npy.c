@@ -44,18 +44,15 @@ struct array {
 
 bool draft_is_npy(const struct head *head)
 {
-	struct npz_file archive;
+	SCOPED(npz_file_release) struct npz_file archive = { 0 };
 	struct error ignored;
-	bool arrays;
 
 	if (head->signature->kind != FILE_ZIP)
 		return head->signature->kind == FILE_NPY;
 	/* draft_write_npy reports a damaged archive. */
-	arrays = npz_file_open(&archive, head->path, &ignored) < 0
-			 ? strstr(head->signature->name, ".npz") != NULL
-			 : archive.count > 0;
-	npz_file_release(&archive);
-	return arrays;
+	return npz_file_open(&archive, head->path, &ignored) < 0
+		       ? strstr(head->signature->name, ".npz") != NULL
+		       : archive.count > 0;
 }
 
 struct integers {
@@ -177,7 +174,7 @@ static struct pair choose_test(struct draft *draft, const struct npz_file *archi
 static void add_archive_test(struct draft *draft, const struct array *x, const struct array *y)
 {
 	struct pair test = { 0 };
-	struct npz_file archive;
+	SCOPED(npz_file_release) struct npz_file archive = { 0 };
 	struct error ignored;
 
 	if (npz_file_open(&archive, x->path, &ignored) == 0 && !draft->alone)
@@ -193,7 +190,6 @@ static void add_archive_test(struct draft *draft, const struct array *x, const s
 	} else if (draft->test) {
 		draft_add_path(draft, "  x", draft->test, NULL);
 	}
-	npz_file_release(&archive);
 }
 
 /* In an archive, --label names an array, unless it names a file. */
@@ -219,7 +215,7 @@ static int add_files(struct draft *draft, const struct array *x, const struct ar
 		     const struct npy_file *samples, struct error *err)
 {
 	static const char *const keys[] = { "  x", "  y" };
-	struct npy_file labels;
+	SCOPED(npy_file_release) struct npy_file labels = { 0 };
 
 	if (!y->query.with_samples &&
 	    draft_add_pairs(draft, label_swaps, ARRAY_SIZE(label_swaps), keys, err) < 0)
@@ -234,7 +230,6 @@ static int add_files(struct draft *draft, const struct array *x, const struct ar
 		add_archive_test(draft, x, y);
 	}
 	add_task(draft, &labels);
-	npy_file_release(&labels);
 	return 0;
 }
 
@@ -244,7 +239,7 @@ int draft_write_npy(struct draft *draft, struct error *err)
 			   { .name = draft_given(draft, "data.train.x_array") } };
 	struct array y = { NULL,
 			   { .labels = true, .name = draft_given(draft, "data.train.y_array") } };
-	struct npy_file samples;
+	SCOPED(npy_file_release) struct npy_file samples = { 0 };
 	int status = npy_file_peek(&samples, x.path, &x.query, err);
 
 	if (!draft->label)
@@ -258,7 +253,6 @@ int draft_write_npy(struct draft *draft, struct error *err)
 		draft_add(&draft->data, "normalise features to mean 0, variance 1",
 			  "  standardise: yes");
 	}
-	npy_file_release(&samples);
 	free(x.path);
 	free(y.path);
 	return status;

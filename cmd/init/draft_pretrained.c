@@ -57,7 +57,7 @@ static enum content detect_content(const char *path, size_t *records)
 {
 	enum content content = arrow_file_is(path) ? DOCUMENTS : PLAIN_TEXT;
 	struct json_lines lines = { 0 };
-	struct text_stream stream;
+	SCOPED(text_stream_release) struct text_stream stream = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 	struct error ignored;
 	struct json *record;
@@ -80,7 +80,6 @@ static enum content detect_content(const char *path, size_t *records)
 	}
 	if (content == PLAIN_TEXT)
 		content = detect_structure(path, buf_text(&text));
-	text_stream_release(&stream);
 	return content;
 }
 

@@ -327,7 +327,8 @@ int draft_shards_add_pairs(struct draft *draft, const struct swap *swaps, size_t
 char *draft_shards_stem(const char *const *operands, size_t count)
 {
 	size_t length = common_prefix(operands, count);
-	char *prefix, *resolved;
+	SCOPED_FREE char *prefix = NULL;
+	char *resolved;
 
 	if (count == 1 &&
 	    (file_exists(operands[0]) ? !folder_is(operands[0]) : !file_pattern_is(operands[0])))
@@ -340,8 +341,5 @@ char *draft_shards_stem(const char *const *operands, size_t count)
 		prefix[length] = '\0';
 	}
 	resolved = realpath(length ? prefix : ".", NULL);
-	if (!resolved)
-		return prefix;
-	free(prefix);
-	return resolved;
+	return resolved ? resolved : TAKE(prefix);
 }

@@ -1,5 +1,4 @@
 /* The section `data` for a table, from the profile of its columns. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/init/draft.h"
@@ -236,12 +235,11 @@ static int choose_columns(struct draft *draft, struct profile *profile, struct e
 static void add_label(struct draft *draft, const struct profile *profile)
 {
 	const struct column_profile *column = &profile->columns[profile->label];
-	char *comment = xasprintf("column to predict (%s)", column->reason);
+	SCOPED_FREE char *comment = xasprintf("column to predict (%s)", column->reason);
 	struct buf label = { 0 };
 
 	add_column(&label, profile, profile->label);
 	draft_add(&draft->data, comment, "  label: %s", buf_text(&label));
-	free(comment);
 	draft->target = buf_take(&label);
 	draft->reason = column->reason;
 	if (!profile_classifies(profile))
@@ -271,7 +269,7 @@ static void add_keys(struct draft *draft, const struct profile *profile, bool pa
 
 int draft_table(struct draft *draft, struct error *err)
 {
-	struct profile profile = { 0 };
+	SCOPED(profile_release) struct profile profile = { 0 };
 	SCOPED(job_load_release) struct job_load load = { 0 };
 	int status = draft_load(draft, &load, err);
 
@@ -294,6 +292,5 @@ int draft_table(struct draft *draft, struct error *err)
 				 settings_find(&load.resolved, "data.train")->count > 1);
 		draft_note_columns(draft, &profile);
 	}
-	profile_release(&profile);
 	return status;
 }

@@ -181,7 +181,7 @@ static int census_own_schema(struct json **out, const struct job *job, struct er
 int census_check_table(struct job *job, struct error *err)
 {
 	struct table_join join = { .alone = true };
-	struct dataset train = { 0 }, test = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 }, test = { 0 };
 	struct census_inputs inputs = { 0 };
 	SCOPED_JSON struct json *files = NULL, *schema = NULL;
 	int status = -1;
@@ -198,8 +198,6 @@ int census_check_table(struct job *job, struct error *err)
 		log_warn_lines(test.notes);
 		log_info("checked only this host's table, which has %zu rows and %s label column",
 			 train.count + test.count, join.has_label ? "the" : "no");
-		dataset_release(&train);
-		dataset_release(&test);
 	}
 	table_join_release(&join);
 	census_inputs_release(&inputs);

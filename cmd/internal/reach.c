@@ -33,7 +33,7 @@ static void add_facts(struct json *facts)
 	struct utsname system;
 	struct statvfs disk;
 	struct error why;
-	char *cache = cache_path("data", "", &why);
+	SCOPED_FREE char *cache = cache_path("data", "", &why);
 	const char *home = getenv("HOME");
 	struct limit_memory memory = limit_memory();
 
@@ -46,7 +46,6 @@ static void add_facts(struct json *facts)
 	json_add_count(facts, "available_bytes", memory.available_bytes);
 	if ((cache && statvfs(cache, &disk) == 0) || statvfs(home ? home : "/", &disk) == 0)
 		json_add_count(facts, "disk_bytes", (uint64_t)disk.f_bavail * disk.f_frsize);
-	free(cache);
 	if (statvfs("/dev/shm", &disk) == 0)
 		json_add_count(facts, "shared_bytes", (uint64_t)disk.f_blocks * disk.f_frsize);
 }
@@ -101,7 +100,7 @@ static struct json *ask_python(const struct json *words)
 	size_t count = key ? 1 : json_size(words);
 	char *program = path_expand(key ? key : json_text(json_at(words, 0)));
 	SCOPED_FREE char **argv = xcalloc(count + 4, sizeof(*argv));
-	struct buf output = { 0 };
+	SCOPED_BUF struct buf output = { 0 };
 	struct json *answer = NULL;
 	struct error err;
 
@@ -114,14 +113,12 @@ static struct json *ask_python(const struct json *words)
 		answer = parse_last(&output, &err);
 	if (!answer) {
 		const char *why = strrchr(err.text, ':'); /* env: 'x': No such file or directory */
-		char *problem =
+		SCOPED_FREE char *problem =
 			xasprintf("cannot start '%s': %s", program, why ? why + 2 : err.text);
 
 		answer = json_object_new();
 		json_add_text(answer, "problem", problem);
-		free(problem);
 	}
-	buf_release(&output);
 	for (size_t i = 0; argv[i]; i++)
 		free(argv[i]);
 	return answer;

@@ -89,7 +89,7 @@ int plan_stages(struct job_load *load, const struct plan_env *env, size_t ranks_
 					.world = (size_t)env->world,
 					.faults = &load->job.fault,
 					.search_s = env->search_s };
-	struct json *layout = NULL;
+	SCOPED_JSON struct json *layout = NULL;
 	struct error err;
 
 	if (job_load_fits(load, request.world, &err) == 0)
@@ -102,6 +102,5 @@ int plan_stages(struct job_load *load, const struct plan_env *env, size_t ranks_
 		print_layout_json(layout, env);
 	else
 		print_layout(layout, env);
-	json_free(layout);
 	return EXIT_DONE;
 }

@@ -93,14 +93,12 @@ static void add_place(struct adding *adding)
 {
 	struct buf *environment = &adding->files[ENVIRONMENT].content;
 	char *here = path_absolute("."), *end = strrchr(here, '/');
-	char *program = spawn_own_path();
-	struct json *limits = process_limits_of(0);
+	SCOPED_FREE char *program = spawn_own_path();
+	SCOPED_JSON struct json *limits = process_limits_of(0);
 
 	json_print(limits, 0, &adding->files[LIMITS].content);
-	json_free(limits);
 	if (program)
 		json_add_text(adding->facts, "program", program);
-	free(program);
 	for (char **variable = environ; *variable; variable++)
 		buf_add(environment, *variable, strlen(*variable) + 1);
 	if (end && end > here && strcmp(end, "/.") == 0)
@@ -351,7 +349,7 @@ static int take_command(struct adding *adding)
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
-	char *name;
+	SCOPED_FREE char *name = NULL;
 
 	while (program + 1 < line->operand_count && variable_is_assignment(line->operands[program]))
 		program++;
@@ -362,7 +360,6 @@ static int take_command(struct adding *adding)
 	name = name_command(line->operands[program],
 			    program + 1 < line->operand_count ? line->operands[program + 1] : "");
 	json_add_text(adding->facts, "name", name);
-	free(name);
 	json_add(adding->facts, "command", words);
 	if (check_program(line->operands[program], &err) < 0 ||
 	    read_hosts(adding, &hosts, "local:1", &err) < 0)

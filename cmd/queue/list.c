@@ -222,7 +222,8 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 {
 	static const char *const figures[] = { "step", "steps", "left_s", "ends" };
 	struct json *json = json_object_new(), *after = json_array_new();
-	char *log = job_queue_file(queue, job->id, "log"), *why = why_of(queue, job, view);
+	SCOPED_FREE char *log = job_queue_file(queue, job->id, "log"),
+			 *why = why_of(queue, job, view);
 
 	json_add_count(json, "job", job->id);
 	json_add_text(json, "name", job->name);
@@ -241,9 +242,7 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 		add_step_times(json, job, view);
 	json_add_text(json, "run_dir", job->run_dir);
 	json_add_text(json, "log", log);
-	free(log);
 	json_add_text(json, "why", why);
-	free(why);
 	for (size_t i = 0; i < job->after_count; i++)
 		json_add_count(after, NULL, job->after[i]);
 	json_add(json, "after", after);

@@ -214,13 +214,12 @@ static void add_times(struct json *json, const struct queue_job *job,
 		      const struct decision_job *decided, double now)
 {
 	size_t slots = queue_job_slots(job) ? queue_job_slots(job) : job->most;
-	double *step_s;
+	SCOPED_FREE double *step_s = NULL;
 
 	if (isnan(decided->steps_left) || !decided->times.measured)
 		return;
 	step_s = step_times_fill(&decided->times, slots);
 	json_add_real(json, "left_s", decided->steps_left * step_s[slots]);
-	free(step_s);
 	if (!isnan(decided->ends_s))
 		json_add_real(json, "ends", now + decided->ends_s);
 }
@@ -273,11 +272,10 @@ static void show(struct server *server, const struct queue_decision *decision)
 	json_print(view, 0, &text);
 	if (text.length != server->view.length ||
 	    memcmp(text.data, server->view.data, text.length) != 0) {
-		char *path = path_join(server->queue->journal.dir, VIEW);
+		SCOPED_FREE char *path = path_join(server->queue->journal.dir, VIEW);
 
 		if (file_write_unsynced(path, text.data, text.length, &err) < 0)
 			log_warn("%s", err.text);
-		free(path);
 		buf_release(&server->view);
 		server->view = text;
 		text = (struct buf){ 0 };

@@ -41,10 +41,9 @@ static bool is_program(const char *path)
 
 static bool is_recipe(const char *word)
 {
-	char *path = recipe_file_find(word);
+	SCOPED_FREE char *path = recipe_file_find(word);
 	bool recipe = file_exists(path) && !is_program(path);
 
-	free(path);
 	if (launcher_is_script(word))
 		return false;
 	return recipe || word[0] == '-' || path_has_suffix(word, ".yaml") ||
@@ -164,14 +163,13 @@ void command_name_run(struct settings *recipe)
 	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 				    "._-";
 	const struct setting *command = settings_find(recipe, "model.command");
-	char *name;
+	SCOPED_FREE char *name = NULL;
 
 	if (!command || command->count == 0 || settings_has(recipe, "name"))
 		return;
 	name = name_of(command);
 	if (!strchr(".-", name[0]) && !name[strspn(name, plain)] && strlen(name) < 100)
 		settings_set(recipe, "name", name, command->place);
-	free(name);
 }
 
 void command_default_hosts(struct settings *recipe)

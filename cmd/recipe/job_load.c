@@ -402,13 +402,12 @@ static void keep_share(struct settings *given, const char *recorded)
 static int check_recipe(struct job_load *load, const char *path, const struct job_flags *flags)
 {
 	const char *share = recipe_value(&load->given, "data.test_share", NULL);
-	char *recorded = load->recorded && share ? xstrdup(share) : NULL;
+	SCOPED_FREE char *recorded = load->recorded && share ? xstrdup(share) : NULL;
 
 	read_flags(load, flags);
 	if (load->recorded)
 		job_mesh_drop_stale(&load->given);
 	keep_share(&load->given, recorded);
-	free(recorded);
 	command_name_run(&load->given);
 	if (!load->recorded)
 		command_default_hosts(&load->given);
@@ -550,7 +549,7 @@ int job_load_check_adapters(const struct job_load *load, const char *run, struct
 	struct job_load before = { .trained = true, .recorded = true, .alone = true };
 	const struct job_flags none = { 0 };
 	const char *key = NULL;
-	char *recipe;
+	SCOPED_FREE char *recipe = NULL;
 
 	if (!run || !load->job.model_params.pretrained ||
 	    (load->recorded && !job_record_is_set(load, "model")))
@@ -564,7 +563,6 @@ int job_load_check_adapters(const struct job_load *load, const char *run, struct
 				 "with, so the model's outputs will differ slightly");
 	}
 	job_load_release(&before);
-	free(recipe);
 	if (key)
 		return error_set(err,
 				 "model.lora.%s cannot be changed for an existing run, because its "

@@ -157,7 +157,7 @@ static int set_tokenizer(struct settings *given, const char *folder, struct erro
 
 static int set_files(struct settings *given, const struct hub_model *model, struct error *err)
 {
-	struct opt_texts paths;
+	SCOPED(opt_texts_release) struct opt_texts paths = { 0 };
 	struct setting *weights;
 
 	if (model_folder_weights(&paths, model->folder, err) < 0)
@@ -169,7 +169,6 @@ static int set_files(struct settings *given, const struct hub_model *model, stru
 	weights = settings_add(given, "model.pretrained_weights", SETTING_LIST, derived);
 	for (size_t i = 0; i < paths.count; i++)
 		setting_add_value(weights, paths.values[i], strlen(paths.values[i]));
-	opt_texts_release(&paths);
 	return 0;
 }
 
@@ -194,13 +193,12 @@ static bool find_recorded(struct hub_model *out, const struct job_load *load)
 {
 	const char *folder = value_of(&load->given, "model.pretrained_folder");
 	const char *commit = value_of(&load->given, "model.pretrained_commit");
-	struct opt_texts weights;
+	SCOPED(opt_texts_release) struct opt_texts weights = { 0 };
 	struct error ignored;
 
 	if (!load->recorded || job_record_is_set(load, "model.pretrained") || !folder ||
 	    model_folder_weights(&weights, folder, &ignored) < 0)
 		return false;
-	opt_texts_release(&weights);
 	out->folder = xstrdup(folder);
 	snprintf(out->commit, sizeof(out->commit), "%s", commit ? commit : "");
 	return true;
@@ -214,14 +212,13 @@ static int find_model(struct hub_model *out, struct job_load *load, struct error
 				       .token = hub_take_token(),
 				       .offline = load->alone,
 				       .check = check_config };
-	char *path;
+	SCOPED_FREE char *path = NULL;
 
 	if (find_recorded(out, load))
 		return 0;
 	path = path_expand(request.name);
 	job_paths_try_recipe_directory(&path, setting->value_location.file);
 	out->folder = folder_is(path) ? path_absolute(path) : NULL;
-	free(path);
 	if (out->folder && load->recorded) { /* the folder has moved */
 		free(setting->values[0]);
 		setting->values[0] = xstrdup(out->folder);

@@ -74,22 +74,21 @@ int job_record_collect(struct inputs *out, struct job_load *load, struct error *
 int job_record_metadata(struct inputs *out, const struct job_load *load, struct error *err)
 {
 	SCOPED(opt_texts_release) struct opt_texts paths = { 0 };
-	struct inputs files = { 0 };
-	int status;
+	SCOPED(inputs_release) struct inputs files = { 0 };
 
 	origin_metadata(&load->job, &paths);
 	for (size_t i = 0; i < paths.count; i++)
 		inputs_add(&files, INPUTS_METADATA, paths.values[i]);
-	status = inputs_hash(&files, err);
-	for (size_t i = 0; i < files.count && status == 0; i++)
+	if (inputs_hash(&files, err) < 0)
+		return -1;
+	for (size_t i = 0; i < files.count; i++)
 		inputs_append(out, &files.files[i]);
-	inputs_release(&files);
-	return status;
+	return 0;
 }
 
 void job_record_warn_metadata(const struct inputs *before, const struct job_load *load)
 {
-	struct inputs now = { 0 };
+	SCOPED(inputs_release) struct inputs now = { 0 };
 	struct error change;
 
 	if (!before || !inputs_have(before, INPUTS_METADATA, NULL))
@@ -100,7 +99,6 @@ void job_record_warn_metadata(const struct inputs *before, const struct job_load
 		log_warn("%s since the run started; restore the original, or samples, exports and "
 			 "new data may not match what the model was trained with",
 			 change.text);
-	inputs_release(&now);
 }
 
 bool job_record_is_set(const struct job_load *load, const char *key)

@@ -196,7 +196,7 @@ int shard_files_list(struct folder *out, const char *root, struct error *err)
 int shard_files_check_split(const struct folder *shards, struct error *err)
 {
 	const char *train = NULL, *other = NULL;
-	enum shard_split *splits =
+	SCOPED_FREE enum shard_split *splits =
 		split_names_find(shards->paths, shards->count, shards->root_length);
 
 	for (size_t i = shards->count; i-- > 0;) {
@@ -207,7 +207,6 @@ int shard_files_check_split(const struct folder *shards, struct error *err)
 		else if (splits[i] != SPLIT_NONE)
 			other = path;
 	}
-	free(splits);
 	if (!train || !other)
 		return 0;
 	return error_set(err,

@@ -43,7 +43,7 @@ static void add_owned(struct scenario *scenario, const struct host *host)
 static int read_hosts(struct scenario *scenario, struct error *err)
 {
 	const struct hosts *hosts = &scenario->hosts;
-	double *slots;
+	SCOPED_FREE double *slots = NULL;
 
 	if (!scenario->flags->hosts)
 		return error_set(err, "no hosts given: use --hosts with a hosts file, or --hosts "
@@ -60,7 +60,6 @@ static int read_hosts(struct scenario *scenario, struct error *err)
 			       capacity_least_away(scenario->owned, scenario->env.owned_count,
 						   OWNED_S + scenario->flags->pause_s);
 	scenario->env.loans.each = (size_t)numbers_median(slots, hosts->count);
-	free(slots);
 	return 0;
 }
 

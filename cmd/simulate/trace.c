@@ -301,7 +301,7 @@ static int compare_jobs(const void *left, const void *right)
 /* Jobs with equal submission times keep their order. */
 static void sort_jobs(struct trace *trace)
 {
-	const struct replay_job **order = xcalloc(trace->count, sizeof(*order));
+	SCOPED_FREE const struct replay_job **order = xcalloc(trace->count, sizeof(*order));
 	struct replay_job *sorted = xcalloc(trace->count, sizeof(*sorted));
 
 	for (size_t i = 0; i < trace->count; i++)
@@ -309,7 +309,6 @@ static void sort_jobs(struct trace *trace)
 	qsort(order, trace->count, sizeof(*order), compare_jobs);
 	for (size_t i = 0; i < trace->count; i++)
 		sorted[i] = *order[i];
-	free(order);
 	free(trace->jobs);
 	trace->jobs = sorted;
 }

@@ -65,8 +65,8 @@ static float *compute_outputs(const struct frozen *frozen, size_t most)
 {
 	const struct dataset *train = &frozen->train;
 	struct batch batch = { .targets = xcalloc(most, sizeof(float)) };
-	uint32_t *index = xcalloc(most, sizeof(*index));
-	float *all = NULL;
+	SCOPED_FREE uint32_t *index = xcalloc(most, sizeof(*index));
+	SCOPED_FREE float *all = NULL;
 	bool finite = true;
 
 	if (train->sparse.start)
@@ -95,11 +95,7 @@ static float *compute_outputs(const struct frozen *frozen, size_t most)
 	free(batch.x);
 	free(batch.rows);
 	free(batch.targets);
-	free(index);
-	if (finite)
-		return all;
-	free(all);
-	return NULL;
+	return finite ? TAKE(all) : NULL;
 }
 
 static size_t depth_of(const struct model *model)
@@ -263,7 +259,7 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 				     .seed = first->manifest.seed,
 				     .world = 1 };
 	SCOPED_FREE char *fresh = xasprintf("%s.safetensors", dir);
-	struct json *schema = NULL;
+	SCOPED_JSON struct json *schema = NULL;
 	int status = -1;
 
 	digest_bytes(manifest.recipe_digest, recipe->data, recipe->length);
@@ -273,7 +269,6 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 	    move_file(fresh, path, err) == 0 &&
 	    manifest_add(&manifest, checkpoint, MODEL, err) == 0)
 		status = manifest_write(&manifest, checkpoint, err);
-	json_free(schema);
 	manifest_release(&manifest);
 	remove(fresh);
 	return status;

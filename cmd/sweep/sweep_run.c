@@ -140,7 +140,7 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 {
 	struct train_flags own = sweep_run_flags(run, flags);
 	SCOPED(job_load_release) struct job_load load = { .allocated = true };
-	struct inputs now = { 0 };
+	SCOPED(inputs_release) struct inputs now = { 0 };
 	struct error ignored;
 	int status = 0;
 
@@ -148,7 +148,6 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 	if (job_load(&load, flags->common.operands[0], &own.job) == 0 &&
 	    job_record_collect(&now, &load, &ignored) == 0)
 		status = check_same(&run->inputs, &now, NULL, err);
-	inputs_release(&now);
 	return status;
 }
 

@@ -57,7 +57,7 @@ const char *split_name(const char *recipe, const char *run, uint64_t step,
 		       const struct job_flags *flags)
 {
 	struct input_history history = { 0 };
-	struct inputs named = { 0 }, now = { 0 };
+	SCOPED(inputs_release) struct inputs named = { 0 }, now = { 0 };
 	const struct job_flags none = { 0 };
 	const char *name = "training";
 	struct error ignored;
@@ -74,8 +74,6 @@ const char *split_name(const char *recipe, const char *run, uint64_t step,
 	read_recipe_inputs(&now, &is, recipe, !flags->recipe, flags);
 	if (!input_history_find(&history, "data.train", &now, "data.test"))
 		name = eval_split(selects && is_evaluated(&history, &now, was, is));
-	inputs_release(&now);
-	inputs_release(&named);
 	input_history_release(&history);
 	return name;
 }

@@ -25,7 +25,7 @@
 /* True if the model's file records that its inputs are scaled. */
 static bool has_scale(const char *model)
 {
-	struct json *schema = NULL;
+	SCOPED_JSON struct json *schema = NULL;
 	struct error ignored;
 	const struct json *inputs;
 	bool scaled = false;
@@ -35,7 +35,6 @@ static bool has_scale(const char *model)
 	inputs = json_get(schema, "inputs");
 	for (size_t i = 0; inputs && i < json_size(inputs); i++)
 		scaled = scaled || json_get(json_at(inputs, i), "scale");
-	json_free(schema);
 	return scaled;
 }
 

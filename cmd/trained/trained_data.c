@@ -173,7 +173,7 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 {
 	size_t count;
 	SCOPED_FREE struct job_input *files = job_inputs_list(&load->job, &count);
-	struct inputs now = { 0 };
+	SCOPED(inputs_release) struct inputs now = { 0 };
 	struct error change;
 	int status = 0;
 
@@ -186,7 +186,6 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 				  "the model needs the files that it was trained with: %s; restore "
 				  "them, or select the original with --set %s=PATH",
 				  change.text, setting);
-	inputs_release(&now);
 	return status;
 }
 

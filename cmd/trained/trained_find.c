@@ -45,7 +45,7 @@ static void log_best(const struct manifest *manifest)
 
 static int find_in_run(struct trained *out, const char *word, struct error *err)
 {
-	char *run = run_path(word, err), *chosen;
+	SCOPED_FREE char *run = run_path(word, err), *chosen = NULL;
 	SCOPED(manifest_release) struct manifest manifest = { 0 };
 
 	if (!run && (run_file_exists(word, "config.json") ||
@@ -69,8 +69,6 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 		out->samples = manifest.samples;
 		log_best(&manifest);
 	}
-	free(chosen);
-	free(run);
 	return out->model ? EXIT_DONE : EXIT_FAILED;
 }
 

@@ -1,7 +1,6 @@
 /* Names of the checkpoint files that hold private tensors. */
 #include "lib/checkpoint/private.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -68,7 +67,7 @@ const char *private_select(const struct manifest *manifest, const char *owner, s
 
 	for (size_t i = 0; i < manifest->file_count && !found; i++) {
 		const char *name = manifest->files[i].name;
-		char *own = owner_of(name);
+		SCOPED_FREE char *own = owner_of(name);
 
 		if (!own)
 			continue;
@@ -77,7 +76,6 @@ const char *private_select(const struct manifest *manifest, const char *owner, s
 		if (owner && strcmp(own, owner) == 0)
 			found = name;
 		buf_addf(&owners, "%s%s", owners.length ? ", " : "", own);
-		free(own);
 	}
 	if (!found && owner)
 		error_set(err, "--host: '%s' does not name a personalised model; choose one of: %s",

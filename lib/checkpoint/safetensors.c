@@ -106,13 +106,12 @@ static struct json *safetensors_describe(const struct safetensor *tensor, const 
 static void add_metadata(struct json *header, const struct json *schema)
 {
 	struct json *metadata = json_add_object(header, "__metadata__");
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	json_add_text(metadata, "format", "pt"); /* Transformers refuses files without it */
 	if (schema) {
 		json_print(schema, 0, &text);
 		json_add_text(metadata, "schema", buf_text(&text));
-		buf_release(&text);
 	}
 }
 
@@ -310,7 +309,7 @@ int safetensors_read_header(struct safetensors *out, const void *bytes, size_t l
 {
 	struct wire wire = wire_reader(bytes, length);
 	uint64_t header_length = wire_get_u64(&wire);
-	struct json *header;
+	SCOPED_JSON struct json *header = NULL;
 	int status;
 
 	*out = (struct safetensors){ 0 };
@@ -325,7 +324,6 @@ int safetensors_read_header(struct safetensors *out, const void *bytes, size_t l
 	if (!header)
 		return error_prefix(err, "safetensors header");
 	status = read_entries(out, header, size - sizeof(header_length) - header_length, err);
-	json_free(header);
 	if (status < 0)
 		safetensors_release(out);
 	return status;

@@ -89,10 +89,10 @@ static char *shared_path(const char *override, const char *name)
 	if (variable(override))
 		return path_expand(variable(override));
 	for (size_t i = 0; i < ARRAY_SIZE(roots); i++) {
-		char *root = variable(roots[i][0]) ? path_expand(variable(roots[i][0])) : NULL;
+		SCOPED_FREE char *root =
+			variable(roots[i][0]) ? path_expand(variable(roots[i][0])) : NULL;
 		char *path = root ? xasprintf("%s%s/%s", root, roots[i][1], name) : NULL;
 
-		free(root);
 		if (path)
 			return path;
 	}
@@ -236,7 +236,7 @@ static int fetch_file(const struct snapshot *snapshot, const char *file, struct 
 static int plan_weights(struct snapshot *snapshot, struct error *err)
 {
 	int status = plan_file(snapshot, MODEL_FOLDER_WEIGHTS, false, err);
-	struct opt_texts shards;
+	SCOPED(opt_texts_release) struct opt_texts shards = { 0 };
 
 	if (status != 0)
 		return status < 0 ? -1 : 0;
@@ -249,7 +249,6 @@ static int plan_weights(struct snapshot *snapshot, struct error *err)
 		return -1;
 	for (size_t i = 0; i < shards.count && status > 0; i++)
 		status = plan_file(snapshot, shards.values[i], true, err);
-	opt_texts_release(&shards);
 	return status < 0 ? -1 : 0;
 }
 

@@ -435,7 +435,7 @@ int links_csv_read(struct links *out, const char *text, const char *path, const 
 		   struct problems *problems, struct error *err)
 {
 	struct problems found = { 0 };
-	struct sheet sheet = sheet_read(text, path, &found);
+	SCOPED(sheet_release) struct sheet sheet = sheet_read(text, path, &found);
 	struct links links = { 0 };
 	size_t column[PAIR_COLUMNS];
 	bool pairs = sheet.count && find_pair_columns(&sheet, column);
@@ -453,7 +453,6 @@ int links_csv_read(struct links *out, const char *text, const char *path, const 
 	}
 	if (links.hosts == 0 && found.count == 0)
 		problems_add(&found, (struct location){ .file = path }, "the file lists no hosts");
-	sheet_release(&sheet);
 	status = problems_move(problems, &found, path, err);
 	if (status == 0 && rtt_path && delays)
 		status = error_set(

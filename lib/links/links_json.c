@@ -3,7 +3,6 @@
  * with their two sides: "all", "others" (all but those of the other side), or a list of names.
  */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -251,20 +250,17 @@ static int read_segment(struct links *links, const struct json *json, struct err
 static int links_json_read_hosts(struct links *out, const struct json *json, struct error *err)
 {
 	size_t hosts = json_size(json);
-	const char **names;
+	SCOPED_FREE const char **names = NULL;
 
 	if (hosts == 0 || hosts > LINKS_HOSTS)
 		return error_set(err, "'hosts' must be a list of 1 to %d names", LINKS_HOSTS);
 	names = xcalloc(hosts, sizeof(*names));
 	for (size_t i = 0; i < hosts; i++) {
 		names[i] = json_text(json_at(json, i));
-		if (!names[i] || !names[i][0]) {
-			free(names);
+		if (!names[i] || !names[i][0])
 			return error_set(err, "'hosts': item %zu is not a name", i + 1);
-		}
 	}
 	links_init(out, names, hosts);
-	free(names);
 	for (size_t i = 0; i < hosts; i++)
 		if (links_find(out, out->names[i]) != i)
 			return error_set(err, "'hosts': duplicate '%s'", out->names[i]);

@@ -112,10 +112,10 @@ static void add_numbered(struct reading *r, const char *prefix, size_t length, u
 			 uint64_t last, int rack, struct location place)
 {
 	for (uint64_t i = first; i <= last; i++) {
-		char *name = xasprintf("%.*s%llu", (int)length, prefix, (unsigned long long)i);
+		SCOPED_FREE char *name =
+			xasprintf("%.*s%llu", (int)length, prefix, (unsigned long long)i);
 		int added = add_node(r, name, false, rack, place);
 
-		free(name);
 		if (added < 0)
 			return;
 	}
@@ -172,7 +172,7 @@ static void read_racks(struct reading *r)
 {
 	for (size_t i = 0; i < r->all->count; i++) {
 		const struct setting *entry = &r->all->entries[i];
-		char *name;
+		SCOPED_FREE char *name = NULL;
 		int rack;
 
 		if (strcmp(entry->key, "racks") == 0 && entry->kind != SETTING_SECTION)
@@ -182,7 +182,6 @@ static void read_racks(struct reading *r)
 			continue;
 		name = last_part(entry->key);
 		rack = add_node(r, name, true, rack_above(r, entry->key), entry->place);
-		free(name);
 		if (rack >= 0)
 			add_members(r, entry, rack);
 		if (entry->kind == SETTING_SECTION &&
@@ -256,7 +255,7 @@ static void check_keys(struct reading *r, const char *prefix, const char *const 
 	for (size_t i = 0; i < r->all->count; i++) {
 		const struct setting *entry = &r->all->entries[i];
 		const char *near;
-		char *key;
+		SCOPED_FREE char *key = NULL;
 		size_t k = 0;
 
 		if ((prefix[0] && !is_below(entry->key, prefix)) ||
@@ -270,7 +269,6 @@ static void check_keys(struct reading *r, const char *prefix, const char *const 
 		near = suggest(key, keys, count);
 		problems_add(&r->problems, entry->place, "unknown key '%s'%s%s%s", key,
 			     near ? "; did you mean '" : "", near ? near : "", near ? "'?" : "");
-		free(key);
 	}
 }
 
@@ -562,7 +560,7 @@ int topology_read(struct topology *out, const struct buf *text, const char *name
 		  struct problems *problems, struct error *err)
 {
 	struct topology topology = { 0 };
-	struct settings all = { 0 };
+	SCOPED(settings_release) struct settings all = { 0 };
 	struct reading r = { .all = &all,
 			     .file = name,
 			     .out = &topology,
@@ -575,7 +573,6 @@ int topology_read(struct topology *out, const struct buf *text, const char *name
 	}
 	if (status == 0 && classes && topology_classify(&topology, err) < 0)
 		status = error_prefix(err, "%s", name);
-	settings_release(&all);
 	if (status == 0)
 		*out = topology;
 	else

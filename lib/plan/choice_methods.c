@@ -145,7 +145,7 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 {
 	const struct choice_env *env = pricing->env;
 	double period = (double)offer->method.period, compute_s = pricing->draft.compute_s;
-	char *limit;
+	SCOPED_FREE char *limit = NULL;
 	struct choice *best = &pricing->best[offer->method.level];
 	struct choice choice = {
 		.world = env->world,
@@ -177,7 +177,6 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 	limit = offer->plan ? xstrdup(offer->plan->bottleneck)
 			    : plan_bottleneck(&pricing->draft.cost, &offer->cost);
 	choice.why = xasprintf("bottleneck: %s", limit);
-	free(limit);
 	if (offer->plan)
 		plan_copy(&choice.plan, offer->plan);
 	else if (offer->islands)

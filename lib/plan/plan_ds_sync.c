@@ -83,7 +83,7 @@ static double step_seconds(const struct choice *choice, const struct plan_shape 
 static bool agrees(const struct choice *choice, struct plan_shape *shape)
 {
 	int period = choice->draft->env->consensus_period;
-	struct schedule schedule;
+	SCOPED(schedule_release) struct schedule schedule = { 0 };
 	double contraction;
 
 	if (shape->kind == SHAPE_RADIX || shape->kind == SHAPE_RADIX_AND_ALL) {
@@ -93,7 +93,6 @@ static bool agrees(const struct choice *choice, struct plan_shape *shape)
 	schedule = whole_schedule(choice, shape, choice->order->ranks);
 	shape->exact_after = schedule_exact_after(&schedule);
 	contraction = schedule_contraction(&schedule);
-	schedule_release(&schedule);
 	if (shape->exact_after > 0)
 		return shape->exact_after <= period;
 	return pow(contraction, (double)period / shape->length) <= LEFT;
@@ -146,7 +145,7 @@ static struct phase_cost phase_cost(const struct choice *choice, const struct pa
 static struct phase_cost radix_cost(struct choice *choice, int stride, int radix)
 {
 	int world = choice->env.world, all[3] = { stride, radix, world / stride / radix };
-	struct schedule schedule;
+	SCOPED(schedule_release) struct schedule schedule = { 0 };
 	struct radix_cost found = { .stride = stride, .radix = radix };
 
 	for (size_t i = 0; i < choice->cost_count; i++)
@@ -154,7 +153,6 @@ static struct phase_cost radix_cost(struct choice *choice, int stride, int radix
 			return choice->costs[i].cost;
 	schedule = schedule_radix(world, choice->order->ranks, all, 3);
 	found.cost = phase_cost(choice, &schedule.phase[1]);
-	schedule_release(&schedule);
 	choice->costs = xgrow(choice->costs, choice->cost_count, sizeof(found));
 	choice->costs[choice->cost_count++] = found;
 	return found.cost;

@@ -192,11 +192,9 @@ static char *stored_path(const char *run_dir, unsigned number, const char *suffi
 static unsigned newest_number(const char *run_dir)
 {
 	for (unsigned number = 0;; number++) {
-		char *next = stored_path(run_dir, number + 1, ".sha256");
-		bool exists = file_exists(next);
+		SCOPED_FREE char *next = stored_path(run_dir, number + 1, ".sha256");
 
-		free(next);
-		if (!exists)
+		if (!file_exists(next))
 			return number;
 	}
 }

@@ -50,7 +50,7 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	struct host_session *session = &build->upload->sessions[i];
 	struct json *request, *reply;
 	struct buf text = { 0 };
-	char *directory;
+	SCOPED_FREE char *directory = NULL;
 
 	if (!is_pending(build->upload, i))
 		return 0;
@@ -61,7 +61,6 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	json_add(request, "record",
 		 json_clone(builder->record ? builder->record : build->environment->record));
 	json_add_text(request, "directory", directory);
-	free(directory);
 	json_add_bool(request, "local", session->host->local);
 	json_add_bool(request, "dry", build->environment->dry);
 	reply = environment_call(session, request, build->upload->stop, err);

@@ -37,13 +37,12 @@ static void measure(struct package *package)
 {
 	package->about = xcalloc(package->directory.count, sizeof(*package->about));
 	for (size_t i = 0; i < package->directory.count; i++) {
-		char *path = path_join(package->path, package->directory.names[i]);
+		SCOPED_FREE char *path = path_join(package->path, package->directory.names[i]);
 		struct stat *about = &package->about[i];
 		const struct code_file *code =
 			code_snapshot_find(package->code, package->directory.names[i]);
 		bool found = (!code || code->is_output) && stat(path, about) == 0;
 
-		free(path);
 		if (!found || (!S_ISREG(about->st_mode) && !S_ISDIR(about->st_mode)))
 			*about = (struct stat){ 0 };
 		if (S_ISDIR(about->st_mode))

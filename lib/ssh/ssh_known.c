@@ -425,11 +425,10 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 	find_known(ssh, name, &keys);
 	verdict = match_key(&keys, shown, &which);
 	if (verdict == KEY_UNKNOWN && host->port != 22 && !host->host_key_alias) {
-		char *address = lower(xstrdup(host->address));
+		SCOPED_FREE char *address = lower(xstrdup(host->address));
 
 		/* As in ssh, the same key under the plain name is accepted on another port. */
 		find_known(ssh, address, &plain);
-		free(address);
 		if (match_key(&plain, shown, &which) == KEY_KNOWN)
 			verdict = KEY_KNOWN;
 	}

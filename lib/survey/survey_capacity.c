@@ -10,11 +10,10 @@ static struct survey_sums segment_sums(struct survey *survey, const struct surve
 				       size_t s, double *alone)
 {
 	const struct link_segment *segment = &survey->model.segments[s];
-	SCOPED_FREE double *rates = xcalloc(trial->step.count, sizeof(*rates));
+	SCOPED_FREE double *rates = survey_expect(survey, trial);
 	struct survey_sums sums = { 0 };
 
 	*alone = 0;
-	survey_expect(survey, trial, rates, NULL);
 	for (size_t i = 0; i < trial->step.count; i++) {
 		const struct survey_flow *flow = &trial->step.flows[i];
 

@@ -189,11 +189,9 @@ struct survey_sums {
 	size_t flows;
 };
 struct survey_sums survey_sums(struct survey *survey, const struct survey_trial *trial);
-/* rates[count] by the model; limits[count] as in flow_rates, or NULL. */
-void survey_expect(struct survey *survey, const struct survey_trial *trial, double *rates,
-		   int *limits);
+/* Returns the rate of each flow according to the model. Caller frees. */
+double *survey_expect(struct survey *survey, const struct survey_trial *trial);
 uint64_t survey_draw(struct survey *survey, uint64_t bound);
-void survey_shuffle(struct survey *survey, int *items, size_t count);
 /* Hosts that respond, in random order: hosts[*count], caller frees. */
 int *survey_alive_hosts(struct survey *survey, size_t *count);
 /* Chooses random flows [hosts + 1] that overfill no known segment. Returns their number. */

@@ -17,10 +17,10 @@ enum { BARREN = 6, SLOW_PAIRS = 3 };
 static bool falls_short(struct survey *survey, const struct survey_trial *trial)
 {
 	size_t count = trial->step.count;
-	double *rates = xcalloc(count, sizeof(*rates)), got = 0, expected = 0;
+	SCOPED_FREE double *rates = survey_expect(survey, trial);
+	double got = 0, expected = 0;
 	bool is_short = false;
 
-	survey_expect(survey, trial, rates, NULL);
 	for (size_t i = 0; i < count; i++) {
 		if (isnan(trial->rates[i]))
 			continue;
@@ -28,7 +28,6 @@ static bool falls_short(struct survey *survey, const struct survey_trial *trial)
 		expected += rates[i];
 		is_short = is_short || trial->rates[i] < SURVEY_FULL * rates[i];
 	}
-	free(rates);
 	return (is_short || got < 0.92 * expected) && got < 0.75 * survey->ceiling;
 }
 
@@ -85,9 +84,8 @@ static void rank_flows(struct survey *survey)
 	struct search *search = &survey->search;
 	const struct survey_trial *trial = &survey->trials[survey->trial_count - 1];
 	SCOPED_FREE struct ranked *ranked = xcalloc(trial->step.count, sizeof(*ranked));
-	SCOPED_FREE double *rates = xcalloc(trial->step.count, sizeof(*rates));
+	SCOPED_FREE double *rates = survey_expect(survey, trial);
 
-	survey_expect(survey, trial, rates, NULL);
 	search->count = 0;
 	for (size_t i = 0; i < trial->step.count; i++)
 		if (!isnan(trial->rates[i]))
@@ -362,9 +360,9 @@ static bool some_add_nothing(struct survey *survey)
 {
 	const struct survey_trial *trial = &survey->trials[survey->trial_count - 1];
 	size_t count = trial->step.count;
-	double *rates = xcalloc(count, sizeof(*rates)), got = 0, expected = 0, least = INFINITY;
+	SCOPED_FREE double *rates = survey_expect(survey, trial);
+	double got = 0, expected = 0, least = INFINITY;
 
-	survey_expect(survey, trial, rates, NULL);
 	for (size_t i = 0; i < count; i++) {
 		if (isnan(trial->rates[i]))
 			continue;
@@ -373,7 +371,6 @@ static bool some_add_nothing(struct survey *survey)
 		if (i + survey->search.batch >= count)
 			least = fmin(least, rates[i]);
 	}
-	free(rates);
 	return got < expected - 0.5 * fmin(least, 0.25 * expected);
 }
 
@@ -522,10 +519,10 @@ static bool short_twice(struct survey *survey)
 {
 	const struct survey_trial *last = &survey->trials[survey->trial_count - 1],
 				  *before = last - 1;
-	double *rates = xcalloc(last->step.count, sizeof(*rates)), expected = 0, got = 0;
+	SCOPED_FREE double *rates = survey_expect(survey, last);
+	double expected = 0, got = 0;
 	bool twice = false;
 
-	survey_expect(survey, last, rates, NULL);
 	for (size_t i = 0; i < last->step.count && i < before->step.count; i++) {
 		double best = fmax(last->rates[i], before->rates[i]);
 
@@ -535,7 +532,6 @@ static bool short_twice(struct survey *survey)
 		got += 0.5 * (last->rates[i] + before->rates[i]);
 		expected += rates[i];
 	}
-	free(rates);
 	return twice || got < 0.92 * expected;
 }
 

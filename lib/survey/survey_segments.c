@@ -268,15 +268,14 @@ static double least(struct survey *survey, const struct survey_trial *trial)
 {
 	const struct segment_test *test = &survey->test;
 	size_t count = trial->step.count;
-	double *rates = xcalloc(count, sizeof(*rates)), all = 0, tail = 0;
+	SCOPED_FREE double *rates = survey_expect(survey, trial);
+	double all = 0, tail = 0;
 
-	survey_expect(survey, trial, rates, NULL);
 	for (size_t i = 0; i < count; i++) {
 		all += rates[i];
 		if (i + test->tail >= count)
 			tail += rates[i];
 	}
-	free(rates);
 	if (test->kind == TEST_JOIN)
 		return tail > 0.12 * all ? all - 0.5 * tail : 0;
 	return SURVEY_DEFICIT * all;

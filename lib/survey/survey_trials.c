@@ -103,10 +103,10 @@ size_t survey_add(struct survey *survey, enum survey_kind kind, const struct sur
 	return n;
 }
 
-void survey_expect(struct survey *survey, const struct survey_trial *trial, double *rates,
-		   int *limits)
+double *survey_expect(struct survey *survey, const struct survey_trial *trial)
 {
 	size_t count = trial->step.count;
+	double *rates = xcalloc(count, sizeof(*rates));
 	SCOPED_FREE struct flow_hop *hops = xcalloc(count, sizeof(*hops));
 	SCOPED_FREE struct flow *flows = xcalloc(count, sizeof(*flows));
 
@@ -118,15 +118,15 @@ void survey_expect(struct survey *survey, const struct survey_trial *trial, doub
 	}
 	if (!survey->net)
 		survey->net = flow_net_new(&survey->model);
-	flow_rates(survey->net, flows, count, rates, limits);
+	flow_rates(survey->net, flows, count, rates, NULL);
+	return rates;
 }
 
 struct survey_sums survey_sums(struct survey *survey, const struct survey_trial *trial)
 {
-	SCOPED_FREE double *rates = xcalloc(trial->step.count, sizeof(*rates));
+	SCOPED_FREE double *rates = survey_expect(survey, trial);
 	struct survey_sums sums = { 0 };
 
-	survey_expect(survey, trial, rates, NULL);
 	for (size_t i = 0; i < trial->step.count; i++) {
 		if (isnan(trial->rates[i]))
 			continue;
@@ -147,7 +147,7 @@ uint64_t survey_draw(struct survey *survey, uint64_t bound)
 	return (z ^ z >> 31) % bound;
 }
 
-void survey_shuffle(struct survey *survey, int *items, size_t count)
+static void survey_shuffle(struct survey *survey, int *items, size_t count)
 {
 	for (size_t i = count; i > 1; i--) {
 		size_t j = survey_draw(survey, i);

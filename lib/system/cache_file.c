@@ -67,12 +67,11 @@ static void show_status(struct cache_writer *writer, double fraction, const char
 	const char *slash = strrchr(writer->name, '/');
 	const char *name = slash && slash[1] ? slash + 1 : writer->name;
 	/* The copy of a file on a host is named by its digest. */
-	char *text = strspn(name, "0123456789abcdef") == DIGEST_HEX - 1
-			     ? xasprintf("%s the data%s", verb, figures)
-			     : xasprintf("%s '%s'%s", verb, name, figures);
+	SCOPED_FREE char *text = strspn(name, "0123456789abcdef") == DIGEST_HEX - 1
+					 ? xasprintf("%s the data%s", verb, figures)
+					 : xasprintf("%s '%s'%s", verb, name, figures);
 
 	log_status(fraction, text);
-	free(text);
 	writer->shown = true;
 	writer->next_status = clock_now() + STATUS_S;
 }

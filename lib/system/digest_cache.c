@@ -47,7 +47,7 @@ static int stamp_folder(struct file_stamp *out, const char *path, const struct s
 {
 	struct file_stamp stamp = { .device = about->st_dev, .inode = about->st_ino }, file = { 0 };
 	struct digest *digest = digest_begin();
-	struct folder folder = { 0 };
+	SCOPED(folder_release) struct folder folder = { 0 };
 	int status = folder_list(&folder, path, err);
 
 	for (size_t i = 0; i < folder.count && status == 0; i++) {
@@ -55,7 +55,6 @@ static int stamp_folder(struct file_stamp *out, const char *path, const struct s
 		file_stamp_add(&stamp, digest, folder.paths[i] + folder.root_length, &file);
 	}
 	file_stamp_end(&stamp, digest);
-	folder_release(&folder);
 	if (status == 0)
 		*out = stamp;
 	return status;

@@ -97,7 +97,7 @@ int folder_list(struct folder *out, const char *root, struct error *err)
 {
 	struct folder folder = { 0 };
 	size_t length = strlen(root);
-	char *path;
+	SCOPED_FREE char *path = NULL;
 	int status;
 
 	if (!folder_is(root))
@@ -107,7 +107,6 @@ int folder_list(struct folder *out, const char *root, struct error *err)
 	path = xstrndup(root, length);
 	folder.root_length = length + 1;
 	status = add_entry(&folder, path, NULL, err);
-	free(path);
 	if (status < 0) {
 		folder_release(&folder);
 		return -1;

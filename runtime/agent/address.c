@@ -222,7 +222,7 @@ static int check_picked(const struct address_hints *hints, const char *picked, s
 
 char *address_pick(const struct address_hints *hints, struct error *err)
 {
-	char *picked;
+	SCOPED_FREE char *picked = NULL;
 
 	if (hints->data_addr[0] &&
 	    (sock_is_loopback(hints->data_addr) || can_bind(hints->data_addr)))
@@ -233,11 +233,9 @@ char *address_pick(const struct address_hints *hints, struct error *err)
 		picked = xstrdup("127.0.0.1");
 	else
 		picked = from_routes(hints);
-	if (picked && check_picked(hints, picked, err) < 0) {
-		free(picked);
+	if (picked && check_picked(hints, picked, err) < 0)
 		return NULL;
-	}
-	return picked;
+	return TAKE(picked);
 }
 
 const char *address_public(const struct address_hints *hints, const char *picked)

@@ -100,8 +100,8 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 		      struct block block, struct block_packer *packer)
 {
 	const struct store_file *file = &peers->store->files[block.file];
-	char *bytes = xmalloc(BLOCK_BYTES);
-	struct buf out = { 0 };
+	SCOPED_FREE char *bytes = xmalloc(BLOCK_BYTES);
+	SCOPED_BUF struct buf out = { 0 };
 	struct error ignored;
 	int fd = -1;
 
@@ -122,8 +122,6 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 		block_packer_waited(packer, clock_now() - began);
 	}
 	file_close(&fd);
-	buf_release(&out);
-	free(bytes);
 	return block.offset < file->bytes ? -1 : 0;
 }
 
@@ -194,7 +192,7 @@ static struct cache_link *greet_accepted(struct connection *connection, struct e
 	double deadline = clock_now() + connect_s;
 	struct cache_link *link =
 		cache_link_new(connection->fd, peers->setup, false, deadline, err);
-	struct json *message = NULL;
+	SCOPED_JSON struct json *message = NULL;
 
 	peers->handshakes--;
 	if (link && peers->program.length) {
@@ -210,7 +208,6 @@ static struct cache_link *greet_accepted(struct connection *connection, struct e
 		cache_link_free(link);
 		link = NULL;
 	}
-	json_free(message);
 	return link;
 }
 
@@ -293,12 +290,12 @@ static void *accept_main(void *arg)
 /* A host that cannot listen can still dial. */
 static void try_to_listen(struct cache_peers *peers, const struct json *request, struct json *reply)
 {
-	char *reached = address_reached_by();
+	SCOPED_FREE char *reached = address_reached_by();
 	struct address_hints hints = { .data_addr = json_get_text(request, "data_addr"),
 				       .network = json_get_text(request, "network"),
 				       .reached_by = reached };
 	struct error ignored;
-	char *address = address_pick(&hints, &ignored);
+	SCOPED_FREE char *address = address_pick(&hints, &ignored);
 	uint16_t port = 0;
 
 	if (address)
@@ -310,8 +307,6 @@ static void try_to_listen(struct cache_peers *peers, const struct json *request,
 		json_add_text(reply, "address", address);
 		json_add_count(reply, "port", port);
 	}
-	free(address);
-	free(reached);
 }
 
 static struct tls_setup *setup_new(const char *hex, struct error *err)

@@ -136,10 +136,9 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 int cache_store_open(struct cache_store *store, const char *directory, const struct json *files,
 		     struct error *err)
 {
-	char *origins = path_join(directory, "origins");
+	SCOPED_FREE char *origins = path_join(directory, "origins");
 	int status = json_size(files) ? dir_make(origins, err) : 0;
 
-	free(origins);
 	store->directory = xstrdup(directory);
 	store->files = xcalloc(json_size(files), sizeof(*store->files));
 	remove_abandoned(store);

@@ -19,9 +19,9 @@ struct node {
 };
 
 /* Counted from the root, the parent's position is the child's without its lowest set bit. */
-static struct node binomial_node(const struct group *group, int root)
+static struct node binomial_node(const struct group *group)
 {
-	int position = (group->index - root + group->count) % group->count, bit = 1;
+	int position = group->index, bit = 1;
 	struct node node = { .children = xcalloc((size_t)group->count, sizeof(int)) };
 
 	while (bit < group->count && !(position & bit))
@@ -81,7 +81,7 @@ static int pass_down(const struct coll_call *call, struct node node, unsigned ch
 
 int coll_tree(const struct coll_call *call, float *x, size_t count, struct error *err)
 {
-	struct node node = binomial_node(call->group, 0);
+	struct node node = binomial_node(call->group);
 	int status = 0;
 
 	for (int i = node.count - 1; i >= 0 && status == 0; i--)

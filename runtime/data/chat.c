@@ -8,7 +8,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -309,7 +308,7 @@ static int load_split(const struct chat_params *params, enum data_part part, uin
 {
 	bool own = part == DATA_TEST && params->paths[DATA_TEST].count;
 	const struct opt_texts *paths = &params->paths[own ? DATA_TEST : DATA_TRAIN];
-	bool *held;
+	SCOPED_FREE bool *held = NULL;
 
 	if (part == DATA_TEST && !own && params->test_share == 0)
 		return 0;
@@ -318,7 +317,6 @@ static int load_split(const struct chat_params *params, enum data_part part, uin
 	held = holdout_choose(count_conversations(out), own ? 0 : params->test_share, seed, NULL,
 			      0);
 	keep_samples(out, paths, held, part == DATA_TEST && !own, statistics);
-	free(held);
 	dataset_forget(out);
 	if (part == DATA_TRAIN)
 		out->schema = schema_of(out, statistics);

@@ -195,7 +195,7 @@ static int libsvm_add_lines(struct libsvm *file, struct libsvm_line *line, char 
 static int libsvm_read_file(struct libsvm *file, const char *path, struct error *err)
 {
 	struct libsvm_line line = { .first = file->params->first };
-	struct text_stream stream;
+	SCOPED(text_stream_release) struct text_stream stream = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 	double done, total;
 	int status = text_stream_open(&stream, path, err);
@@ -208,7 +208,6 @@ static int libsvm_read_file(struct libsvm *file, const char *path, struct error 
 		if (status == 0)
 			status = cache_progress(file->writer, file->done + (uint64_t)done, err);
 	}
-	text_stream_release(&stream);
 	libsvm_line_release(&line);
 	return status;
 }

@@ -144,19 +144,15 @@ static int load_file(const struct npy_params *params, const char *path,
 		     const struct npz_query *query, bool whole, struct dataset *out,
 		     struct error *err)
 {
-	struct npy_file x = { 0 };
-	int status = 0;
+	SCOPED(npy_file_release) struct npy_file x = { 0 };
 
 	if ((whole ? npy_file_open : npy_file_peek)(&x, path, query, err) < 0)
 		return -1;
-	if (params->channel_axis == CHANNELS_LAST)
-		status = move_channels(params, &x, err);
+	if (params->channel_axis == CHANNELS_LAST && move_channels(params, &x, err) < 0)
+		return -1;
 	if (query->split == NPZ_TRAIN && !out->notes)
 		note_rounding(&x, false, out);
-	if (status == 0)
-		status = whole ? npy_samples_add(out, &x, err) : npy_samples_count(out, &x, err);
-	npy_file_release(&x);
-	return status;
+	return whole ? npy_samples_add(out, &x, err) : npy_samples_count(out, &x, err);
 }
 
 static int load_samples(const struct npy_params *params, enum data_part part, bool whole,
@@ -185,14 +181,10 @@ static int find_classes(const struct npy_params *params, struct npy_labels *out,
 	if (params->task == TASK_REGRESS)
 		return 0;
 	for (size_t i = 0; i < source.paths->count; i++) {
-		struct npy_file y;
-		int status;
+		SCOPED(npy_file_release) struct npy_file y = { 0 };
 
-		if (npy_file_open(&y, source.paths->values[i], &source.query, err) < 0)
-			return -1;
-		status = npy_labels_scan(out, &y, err);
-		npy_file_release(&y);
-		if (status < 0)
+		if (npy_file_open(&y, source.paths->values[i], &source.query, err) < 0 ||
+		    npy_labels_scan(out, &y, err) < 0)
 			return -1;
 	}
 	return npy_labels_finish(out, params->classes, err);
@@ -210,7 +202,7 @@ static int load_labels(const struct npy_params *params, enum data_part part,
 	out->classes = labels->classes.count;
 	out->labels = 1;
 	for (size_t i = 0; i < paths->count; i++) {
-		struct npy_file y;
+		SCOPED(npy_file_release) struct npy_file y = { 0 };
 		int status;
 
 		if (npy_file_open(&y, paths->values[i], &source.query, err) < 0)
@@ -224,7 +216,6 @@ static int load_labels(const struct npy_params *params, enum data_part part,
 		if (part == DATA_TRAIN && params->task == TASK_REGRESS && i == 0)
 			note_rounding(&y, true, out);
 		count += y.dim[0];
-		npy_file_release(&y);
 		if (status < 0)
 			return -1;
 	}
@@ -288,7 +279,6 @@ static int fit_samples(const struct npy_params *params, enum data_part part, uin
 {
 	SCOPED(dataset_release) struct dataset train = { 0 };
 	bool bytes = !out->floats, scaled = bytes || params->channels.standardise;
-	int status;
 
 	if (part == DATA_TRAIN) {
 		if (scaled)
@@ -297,18 +287,18 @@ static int fit_samples(const struct npy_params *params, enum data_part part, uin
 			scale_targets(out, out);
 		return 0;
 	}
-	status = load_samples(params, DATA_TRAIN, true, &train, err);
-	if (status == 0 && scales_targets(params, bytes))
-		status = load_labels(params, DATA_TRAIN, &(struct npy_labels){ 0 }, &train, err);
-	if (status == 0)
-		status = match_splits(params, &train, out, err);
-	if (status == 0 && scaled) {
+	if (load_samples(params, DATA_TRAIN, true, &train, err) < 0 ||
+	    (scales_targets(params, bytes) &&
+	     load_labels(params, DATA_TRAIN, &(struct npy_labels){ 0 }, &train, err) < 0) ||
+	    match_splits(params, &train, out, err) < 0)
+		return -1;
+	if (scaled) {
 		holdout_take(&train, params->test_share, seed, DATA_TRAIN);
 		channels_set(&params->channels, &train, out);
 		if (scales_targets(params, bytes))
 			scale_targets(&train, out);
 	}
-	return status;
+	return 0;
 }
 
 /* Some programs mark unlabelled samples with -1. */
@@ -327,7 +317,7 @@ static int npy_load(const void *params_of_format, enum data_part part, uint64_t 
 {
 	const struct npy_params *params = params_of_format;
 	enum data_part from = has_test(params) ? part : DATA_TRAIN;
-	struct npy_labels labels = { 0 };
+	SCOPED(npy_labels_release) struct npy_labels labels = { 0 };
 	int status;
 
 	*out = (struct dataset){ 0 };
@@ -355,7 +345,6 @@ static int npy_load(const void *params_of_format, enum data_part part, uint64_t 
 	} else {
 		dataset_release(out);
 	}
-	npy_labels_release(&labels);
 	return status;
 }
 
@@ -363,7 +352,7 @@ static int npy_load(const void *params_of_format, enum data_part part, uint64_t 
 static int peek_files(const struct npy_params *params, enum data_part part, struct dataset *out,
 		      bool *named, struct error *err)
 {
-	struct npy_labels labels = { 0 };
+	SCOPED(npy_labels_release) struct npy_labels labels = { 0 };
 	int status = load_files(params, part, false, &labels, out, err);
 
 	*named = labels.classes.entries;
@@ -373,7 +362,6 @@ static int peek_files(const struct npy_params *params, enum data_part part, stru
 	}
 	if (status < 0)
 		dataset_release(out);
-	npy_labels_release(&labels);
 	return status;
 }
 
@@ -395,7 +383,7 @@ static int npy_describe(const void *params, struct dataset *out, struct error *e
 static int npy_preview(const void *params, enum data_part part, struct dataset *out,
 		       struct error *err)
 {
-	struct dataset train = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 };
 	bool named, valid;
 
 	*out = (struct dataset){ 0 };
@@ -403,7 +391,6 @@ static int npy_preview(const void *params, enum data_part part, struct dataset *
 		return -1;
 	valid = load_samples(params, DATA_TRAIN, false, &train, err) == 0 &&
 		match_splits(params, &train, out, err) == 0;
-	dataset_release(&train);
 	if (!valid)
 		dataset_release(out);
 	return valid ? 0 : -1;
@@ -414,15 +401,13 @@ static int npy_summarise(const void *params_of_format, uint64_t seed, size_t lea
 {
 	const struct npy_params *params = params_of_format;
 	struct npy_params local = *params;
-	struct npy_labels labels = { 0 };
+	SCOPED(npy_labels_release) struct npy_labels labels = { 0 };
 	SCOPED(dataset_release) struct dataset train = { 0 };
 	struct json *shape;
 
 	local.classes = 0; /* a host need not have every class */
-	if (load_files(&local, DATA_TRAIN, true, &labels, &train, err) < 0) {
-		npy_labels_release(&labels);
+	if (load_files(&local, DATA_TRAIN, true, &labels, &train, err) < 0)
 		return -1;
-	}
 	holdout_take(&train, params->test_share, seed, DATA_TRAIN);
 	*out = json_object_new();
 	shape = json_array_new();
@@ -437,7 +422,6 @@ static int npy_summarise(const void *params_of_format, uint64_t seed, size_t lea
 		json_add(*out, "channels", channels_summarise(&train, least));
 	if (scales_targets(params, !train.floats))
 		json_add(*out, "targets", statistics_of_targets(&train, least));
-	npy_labels_release(&labels);
 	return 0;
 }
 
@@ -473,7 +457,7 @@ static int npy_agree(const void *params_of_format, const struct json *summaries,
 	bool bytes = json_get_bool(json_at(summaries, 0), "bytes", false);
 	struct dataset all = { .shape = summary_shape(json_at(summaries, 0)) };
 	struct statistics targets = { 0 };
-	struct npy_labels labels = { 0 };
+	SCOPED(npy_labels_release) struct npy_labels labels = { 0 };
 
 	for (size_t i = 0; i < json_size(summaries); i++) {
 		const struct json *summary = json_at(summaries, i);
@@ -487,10 +471,8 @@ static int npy_agree(const void *params_of_format, const struct json *summaries,
 					 json_key_at(summaries, i), json_key_at(summaries, 0));
 		statistics_add(&targets, json_get(summary, "targets"));
 	}
-	if (agree_classes(params, summaries, &labels, err) < 0) {
-		npy_labels_release(&labels);
+	if (agree_classes(params, summaries, &labels, err) < 0)
 		return -1;
-	}
 	all.classes = labels.classes.count;
 	all.floats = bytes ? NULL : xcalloc(1, sizeof(*all.floats)); /* marks the element type */
 	if (bytes || params->channels.standardise)
@@ -498,7 +480,6 @@ static int npy_agree(const void *params_of_format, const struct json *summaries,
 	all.target_shift = targets.mean;
 	all.target_scale = targets.count > 0 ? statistics_deviation(&targets, targets.count) : 0;
 	*out = schema_of_samples(&all, &labels.classes);
-	npy_labels_release(&labels);
 	dataset_release(&all);
 	return 0;
 }
@@ -533,7 +514,7 @@ const struct data_format format_npy = {
 char *npy_array_name(const struct part *format, enum data_part part, const char *path)
 {
 	const struct npz_array *array = NULL;
-	struct npz_file archive;
+	SCOPED(npz_file_release) struct npz_file archive = { 0 };
 	struct source source;
 	struct error ignored; /* reported when the data is loaded */
 	char *name;
@@ -546,6 +527,5 @@ char *npy_array_name(const struct part *format, enum data_part part, const char 
 	if (npz_file_open(&archive, path ? path : source.paths->values[0], &ignored) == 0)
 		array = npz_file_find(&archive, &source.query, &ignored);
 	name = array ? xstrdup(array->name) : NULL;
-	npz_file_release(&archive);
 	return name;
 }

@@ -109,11 +109,10 @@ static int add_end_tokens(const struct export *export, bool adapters, struct err
 /* Transformers 4.56 renamed torch_dtype to dtype, and still reads both. */
 static int write_model(struct export *export, struct error *err)
 {
-	char *path = path_join(export->staging.path, MODEL_FOLDER_WEIGHTS);
+	SCOPED_FREE char *path = path_join(export->staging.path, MODEL_FOLDER_WEIGHTS);
 	int status = tuned_write_model(&export->tuned, export->dtype, path, err);
 	bool renamed = json_get(export->config, "dtype");
 
-	free(path);
 	if (renamed)
 		json_add_text(export->config, "dtype", tuned_dtypes[export->dtype]);
 	if (!renamed || json_get(export->config, "torch_dtype"))
@@ -125,12 +124,11 @@ static struct json *adapter_config(const struct export *export)
 {
 	const struct model_params *model = &export->job->model_params;
 	struct json *config = json_object_new(), *list = json_array_new();
-	struct opt_texts targets = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts targets = { 0 };
 
 	tuned_targets(&export->tuned, &targets);
 	for (size_t i = 0; i < targets.count; i++)
 		json_add_text(list, NULL, targets.values[i]);
-	opt_texts_release(&targets);
 	json_add_text(config, "peft_type", "LORA");
 	json_add_text(config, "task_type", "CAUSAL_LM");
 	json_add_text(config, "base_model_name_or_path",

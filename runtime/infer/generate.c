@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "runtime/data/chat.h"
@@ -144,12 +145,11 @@ static int add_words(struct writer *w, const char *prompt, struct error *err)
 
 static int add_text(struct writer *w, const char *text, struct error *err)
 {
-	struct token_list tokens = { 0 };
+	SCOPED(token_list_release) struct token_list tokens = { 0 };
 	int status = tokenizer_tokenize(w->data->tokenizer, text, strlen(text), &tokens, err);
 
 	for (size_t i = 0; i < tokens.count; i++)
 		add_token(w, tokens.items[i].id);
-	token_list_release(&tokens);
 	if (status == 0 && w->prompt_count == 0)
 		return error_set(err, "the tokenizer has no tokens for the prompt '%s'", text);
 	return status;
@@ -182,8 +182,8 @@ static int encode_chat(struct writer *w, const struct generate *g, const struct 
 		       struct error *err)
 {
 	struct chat_template *template;
-	struct json *messages;
-	struct buf text = { 0 };
+	SCOPED_JSON struct json *messages = NULL;
+	SCOPED_BUF struct buf text = { 0 };
 	int status;
 
 	if (!w->data->tokenizer)
@@ -203,8 +203,6 @@ static int encode_chat(struct writer *w, const struct generate *g, const struct 
 		status = add_text(w, buf_text(&text), err);
 	w->hidden = w->prompt_count;
 	chat_template_close(template);
-	json_free(messages);
-	buf_release(&text);
 	if (status == 0 && w->prompt_count > w->data->labels)
 		return error_set(err,
 				 "the conversation has %zu tokens, but the model's context is %zu; "

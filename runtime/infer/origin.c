@@ -65,7 +65,7 @@ void origin_metadata(const struct job *job, struct opt_texts *paths)
 int origin_describe(const struct job *job, struct dataset *out, struct error *err)
 {
 	const struct stored_schema *stored = stored_of(&job->data);
-	struct json *config =
+	SCOPED_JSON struct json *config =
 		model_folder_json(job->model_params.pretrained_folder, MODEL_FOLDER_CONFIG, err);
 	struct sequence_params sequence = { 0 };
 	int status;
@@ -75,7 +75,6 @@ int origin_describe(const struct job *job, struct dataset *out, struct error *er
 	out->vocabulary = json_get_count(config, "vocab_size", 0);
 	sequence.length = json_get_count(config, "max_position_embeddings",
 					 json_get_count(config, "n_positions", 1024));
-	json_free(config);
 	status = sequence_name_tokens(origin_tokenizer(job), stored ? stored->schema : NULL, out,
 				      err);
 	sequence_describe(&sequence, out);
@@ -86,7 +85,8 @@ int origin_describe(const struct job *job, struct dataset *out, struct error *er
 static struct json *read_generation(const char *folder, struct error *err)
 {
 	static const char *const keys[] = { "bos_token_id", "eos_token_id", "pad_token_id" };
-	struct json *config, *generation;
+	SCOPED_JSON struct json *config = NULL;
+	struct json *generation;
 
 	if (model_folder_has(folder, ORIGIN_GENERATION))
 		return model_folder_json(folder, ORIGIN_GENERATION, err);
@@ -95,7 +95,6 @@ static struct json *read_generation(const char *folder, struct error *err)
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
 		if (json_get(config, keys[i]))
 			json_add(generation, keys[i], json_clone(json_get(config, keys[i])));
-	json_free(config);
 	return generation;
 }
 

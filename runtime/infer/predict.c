@@ -67,14 +67,13 @@ int predict_schema(struct json **out, const char *model, struct error *err)
  * data. */
 static int learn_schema(struct predictor *p, const struct job *job, struct error *err)
 {
-	struct dataset train;
+	SCOPED(dataset_release) struct dataset train = { 0 };
 
 	if (dataset_load(&job->data, job->params.seed, &train, NULL, err) < 0)
 		return error_prefix(err, "cannot load the training data, which is needed because "
 					 "the model file does not describe its input format");
 	p->schema = train.schema;
 	train.schema = NULL;
-	dataset_release(&train);
 	return 0;
 }
 
@@ -270,7 +269,7 @@ static int predict_batch(struct predictor *p, const struct rows *rows, size_t fi
 static int predict_rows(struct predictor *p, const struct rows *rows, struct error *err)
 {
 	struct writing rest = { .p = p, .rows = rows };
-	struct buf lines = { 0 };
+	SCOPED_BUF struct buf lines = { 0 };
 	size_t bad = 0;
 	int status = 0;
 
@@ -285,7 +284,6 @@ static int predict_rows(struct predictor *p, const struct rows *rows, struct err
 	write_bad(&rest, rows->data.count, &bad, &lines);
 	if (status == 0)
 		status = emit(p, &lines);
-	buf_release(&lines);
 	if (status == 0 && rows->failed) {
 		*err = rows->err;
 		status = -1;

@@ -121,7 +121,7 @@ int staging_begin(struct staging *staging, const char *target, const char *const
 		  struct error *err)
 {
 	size_t length = strlen(target);
-	char *path;
+	SCOPED_FREE char *path = NULL;
 
 	while (length > 1 && target[length - 1] == '/')
 		length--;
@@ -130,11 +130,9 @@ int staging_begin(struct staging *staging, const char *target, const char *const
 		return -1;
 	path = xasprintf("%s" FILE_TEMPORARY, staging->target);
 	staging->fd = open_temporary(staging, path, err);
-	if (staging->fd < 0) {
-		free(path);
+	if (staging->fd < 0)
 		return -1;
-	}
-	staging->path = path;
+	staging->path = TAKE(path);
 	return 0;
 }
 

@@ -245,7 +245,7 @@ static int put_tensor(const struct output *out, const struct safetensor *tensor,
 	for (size_t first = 0; first < rows && status == 0; first += step) {
 		size_t count = rows - first < step ? rows - first : step;
 		struct safetensor block = *tensor;
-		float *x;
+		SCOPED_FREE float *x = NULL;
 
 		block.bytes += first * (safetensor_size(tensor) / rows);
 		block.count = count * width;
@@ -253,7 +253,6 @@ static int put_tensor(const struct output *out, const struct safetensor *tensor,
 		if (adapter.a)
 			merge(x, tensor, &adapter, out->tuned->rank, first, count);
 		status = put_floats(out, tensor->name, x, block.count, err);
-		free(x);
 		pretrained_evict(&out->tuned->base);
 		pretrained_evict(&out->tuned->checkpoint);
 	}

@@ -11,6 +11,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -213,15 +214,13 @@ static struct json *census_split(const struct dataset *data, size_t least, size_
 int census_count(struct json *host, const struct job *job, struct error *err)
 {
 	size_t least = job->loader_params.min_count;
-	struct dataset train = { 0 }, test = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 }, test = { 0 };
 
 	if ((job_method(job)->joins_tables ? dataset_load_uncached : dataset_load)(
 		    &job->data, job->params.seed, &train, &test, err) < 0)
 		return -1;
 	json_add(host, "train", census_split(&train, least, least));
 	json_add(host, "test", census_split(&test, least, 1));
-	dataset_release(&train);
-	dataset_release(&test);
 	return 0;
 }
 

@@ -119,14 +119,13 @@ static size_t weighted_class(const struct json *names, size_t classes, const cha
 	double wanted, value;
 
 	for (size_t i = 0; i < classes; i++) {
-		char *known = class_name(names, i);
+		SCOPED_FREE char *known = class_name(names, i);
 		bool same = strcmp(known, name) == 0;
 
 		if (units_real(&wanted, name, &ignored) == 0 &&
 		    units_real(&value, known, &ignored) == 0 && value == wanted &&
 		    fabs(value) < 1e15)
 			found = equal++ ? classes : i;
-		free(known);
 		if (same)
 			return i;
 	}

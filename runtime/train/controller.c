@@ -138,7 +138,7 @@ static int send_report(struct controller *controller, struct error *err)
 static void add_intervals(struct controller *controller, const struct interval *intervals)
 {
 	size_t ranks = (size_t)controller->group.count;
-	struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
+	SCOPED_FREE struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
 	uint64_t end = intervals->sketched;
 
 	for (size_t rank = 0; rank < ranks; rank++) {
@@ -147,7 +147,6 @@ static void add_intervals(struct controller *controller, const struct interval *
 			choice_watch_keep_equal(controller->watch);
 	}
 	choice_watch_add(controller->watch, reports);
-	free(reports);
 	for (uint64_t i = end > SKETCHES ? end - SKETCHES : 0; i < end; i++)
 		estimate_add(&controller->estimate,
 			     &(struct estimate_step){ &intervals->sketches[i % SKETCHES],

@@ -52,7 +52,8 @@ static void find_static(struct provision_programs *programs, const char *machine
 
 	program_build_id(own);
 	for (size_t i = 0; i < ARRAY_SIZE(places) && !found; i++) {
-		char *name = path_join(places[i], machine), *path = program_relative(name);
+		SCOPED_FREE char *name = path_join(places[i], machine),
+				 *path = program_relative(name);
 		struct stat about;
 
 		if (path)
@@ -65,8 +66,6 @@ static void find_static(struct provision_programs *programs, const char *machine
 			program->bytes = (uint64_t)about.st_size;
 			name_static(program, own, &about);
 		}
-		free(path);
-		free(name);
 	}
 }
 

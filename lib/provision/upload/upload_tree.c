@@ -18,15 +18,13 @@ static const float guessed_between_groups = 0.01f;
 static size_t *find_all(const struct links *links, const struct host_session *sessions,
 			size_t count)
 {
-	size_t *positions = xcalloc(count, sizeof(*positions));
+	SCOPED_FREE size_t *positions = xcalloc(count, sizeof(*positions));
 
 	for (size_t i = 0; i < count; i++)
 		if (!links ||
-		    (positions[i] = links_find(links, sessions[i].host->name)) == links->hosts) {
-			free(positions);
+		    (positions[i] = links_find(links, sessions[i].host->name)) == links->hosts)
 			return NULL;
-		}
-	return positions;
+	return TAKE(positions);
 }
 
 static float guess_rate(const struct host *a, const struct host *b)

@@ -235,8 +235,7 @@ static int write_records(void *arg, struct cache_writer *writer, struct error *e
 {
 	struct conversion *c = arg;
 	struct chat_encoder *encoder = c->encoder;
-	struct text_stream stream = { 0 };
-	int status;
+	SCOPED(text_stream_release) struct text_stream stream = { 0 };
 
 	if (!encoder->tokenizer &&
 	    !(encoder->tokenizer = tokenizer_read(encoder->tokenizer_path, err)))
@@ -244,12 +243,10 @@ static int write_records(void *arg, struct cache_writer *writer, struct error *e
 	chat_template_default_token(encoder->template, "eos_token",
 				    tokenizer_end_of_text(encoder->tokenizer));
 	c->lines.line = c->records.length = 0;
-	status = text_stream_open(&stream, c->path, err);
+	if (text_stream_open(&stream, c->path, err) < 0)
+		return -1;
 	stream.markup = true;
-	if (status == 0)
-		status = convert_stream(c, &stream, writer, err);
-	text_stream_release(&stream);
-	return status;
+	return convert_stream(c, &stream, writer, err);
 }
 
 static int open_encoder(struct chat_encoder *encoder, struct error *err)

@@ -191,14 +191,13 @@ static int open_plain(struct npy_file *out, const struct npz_query *query, struc
 static int open_array(struct npy_file *out, const char *path, const struct npz_query *query,
 		      bool whole, struct error *err)
 {
-	struct npz_file archive;
+	SCOPED(npz_file_release) struct npz_file archive = { 0 };
 	int status = npz_file_open(&archive, path, err);
 
 	*out = (struct npy_file){ .path = path };
 	if (status == 0)
 		status = archive.count ? open_member(out, &archive, query, whole, err)
 				       : open_plain(out, query, err);
-	npz_file_release(&archive);
 	if (status < 0)
 		npy_file_release(out);
 	return status;

@@ -192,7 +192,7 @@ int schema_match_inputs(const struct schema_match *match, bool *labelled, struct
 
 bool schema_match_header(const struct schema_table *schema, char *const *header, size_t count)
 {
-	struct column_names names = { 0 };
+	SCOPED(column_names_release) struct column_names names = { 0 };
 	bool fits = true;
 
 	for (size_t i = 0; i < count; i++)
@@ -200,6 +200,5 @@ bool schema_match_header(const struct schema_table *schema, char *const *header,
 	for (size_t i = 0; fits && i < schema->feature_count; i++)
 		fits = column_has_name(schema->features[i]) &&
 		       column_names_find(&names, schema->features[i]->name) != SIZE_MAX;
-	column_names_release(&names);
 	return fits;
 }

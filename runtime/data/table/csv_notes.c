@@ -133,7 +133,7 @@ void csv_note_categories(const struct frame *train, const struct schema_table *s
 {
 	for (size_t i = 0; i < train->width; i++) {
 		const struct vocabulary *found = &schema->categories[train->columns[i].slot];
-		const char **words;
+		SCOPED_FREE const char **words = NULL;
 
 		if (train->columns[i].kind != CELL_CATEGORY)
 			continue;
@@ -147,7 +147,6 @@ void csv_note_categories(const struct frame *train, const struct schema_table *s
 		for (size_t k = 0; k < found->count; k++)
 			words[k] = found->words[k].text;
 		note_alike(train, words, found->count, i, notes);
-		free(words);
 	}
 }
 

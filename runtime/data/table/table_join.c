@@ -215,7 +215,7 @@ static int compare_ids(const void *a, const void *b)
 /* Keeps the matched rows in the frame and in `ids`, which it sorts. NULL matches all rows. */
 static void keep_matched(struct frame *frame, struct row_id *ids, const char *matched)
 {
-	bool *unmatched = xcalloc(frame->count, sizeof(*unmatched));
+	SCOPED_FREE bool *unmatched = xcalloc(frame->count, sizeof(*unmatched));
 	struct frame rest;
 	uint32_t kept = 0;
 
@@ -228,7 +228,6 @@ static void keep_matched(struct frame *frame, struct row_id *ids, const char *ma
 	}
 	frame_split(frame, unmatched, &rest);
 	frame_release(&rest);
-	free(unmatched);
 	qsort(ids, kept, sizeof(*ids), compare_ids);
 }
 

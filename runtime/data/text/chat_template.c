@@ -162,8 +162,8 @@ static void print_setup(const struct chat_template *template, struct buf *out)
 
 static int start_renderer(struct chat_template *template, struct error *err)
 {
-	struct buf setup = { 0 };
-	struct json *result;
+	SCOPED_BUF struct buf setup = { 0 };
+	SCOPED_JSON struct json *result = NULL;
 
 	if (template->interpreter.python)
 		return 0;
@@ -177,12 +177,10 @@ static int start_renderer(struct chat_template *template, struct error *err)
 		return -1;
 	print_setup(template, &setup);
 	result = request(&template->interpreter, "setup", setup.data, setup.length, err);
-	buf_release(&setup);
 	if (!result) {
 		interpreter_release(&template->interpreter);
 		return error_prefix(err, "%s", template->source);
 	}
-	json_free(result);
 	return 0;
 }
 
@@ -190,7 +188,7 @@ struct chat_template *chat_template_open(const char *tokenizer, const char *over
 					 struct error *err)
 {
 	struct chat_template *template = xcalloc(1, sizeof(*template));
-	char *own;
+	SCOPED_FREE char *own = NULL;
 	int status = 0;
 
 	template->folder = path_parent(tokenizer);
@@ -199,7 +197,6 @@ struct chat_template *chat_template_open(const char *tokenizer, const char *over
 	own = path_join(template->folder, "chat_template.jinja");
 	if (override || file_exists(own))
 		status = read_template(template, override ? override : own, err);
-	free(own);
 	if (status < 0 || read_config(template, "tokenizer_config.json", err) < 0 ||
 	    read_config(template, "special_tokens_map.json", err) < 0) {
 		chat_template_close(template);
@@ -245,7 +242,7 @@ void chat_template_describe(const struct chat_template *template, struct buf *ou
 int chat_template_prompt(struct chat_template *template, const struct json *messages,
 			 struct buf *out, struct error *err)
 {
-	struct buf record = { 0 };
+	SCOPED_BUF struct buf record = { 0 };
 	SCOPED_JSON struct json *result = NULL;
 
 	if (start_renderer(template, err) < 0)
@@ -254,7 +251,6 @@ int chat_template_prompt(struct chat_template *template, const struct json *mess
 	json_print(messages, 0, &record);
 	buf_addf(&record, "}");
 	result = request(&template->interpreter, "prompt", record.data, record.length, err);
-	buf_release(&record);
 	if (!result)
 		return -1;
 	buf_addf(out, "%s", json_text(result));

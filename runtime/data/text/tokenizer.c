@@ -247,7 +247,7 @@ static int encode(const struct tokenizer *t, const char *text, size_t length, bo
  */
 static bool is_safe_cut(const struct tokenizer *t, const char *at, size_t margin)
 {
-	struct token_list whole = { 0 }, parts = { 0 };
+	SCOPED(token_list_release) struct token_list whole = { 0 }, parts = { 0 };
 	struct error ignored; /* encoding the uncut text reports it */
 	bool same = encode(t, at - margin, 2 * margin, true, &whole, &ignored) == 0 &&
 		    encode(t, at - margin, margin, true, &parts, &ignored) == 0 &&
@@ -256,8 +256,6 @@ static bool is_safe_cut(const struct tokenizer *t, const char *at, size_t margin
 
 	for (size_t i = 0; same && i < whole.count; i++)
 		same = whole.items[i].id == parts.items[i].id;
-	token_list_release(&whole);
-	token_list_release(&parts);
 	return same;
 }
 

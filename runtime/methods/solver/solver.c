@@ -202,7 +202,7 @@ const struct method solver_method = {
 
 int solver_unit(const struct sync_env *env, double *unit, struct error *err)
 {
-	float *x = xcalloc(env->count, sizeof(*x));
+	SCOPED_FREE float *x = xcalloc(env->count, sizeof(*x));
 	float sums[2] = { (float)objective_value(solver_objective(env), x, NULL) };
 	double squares = 0;
 
@@ -210,7 +210,6 @@ int solver_unit(const struct sync_env *env, double *unit, struct error *err)
 	for (size_t i = 0; i < env->count; i++)
 		squares += x[i];
 	sums[1] = (float)(squares / (double)solver_objective(env)->traits.outputs);
-	free(x);
 	if (coll_allreduce(env->net, env->world, COLL_AUTO, sums, 2, err) < 0)
 		return -1;
 	*unit = sums[0] > 0 && sums[1] > 0 ? sqrt((double)sums[0] / sums[1]) : 1;

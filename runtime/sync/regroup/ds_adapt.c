@@ -170,7 +170,7 @@ static int ds_adapt_judge(struct ds_adapt *adapt, uint64_t step, const struct sc
 				    .steps = adapt->params.every,
 				    .seconds = adapt->judged.seconds };
 	struct schedule better;
-	struct buf reason = { 0 };
+	SCOPED_BUF struct buf reason = { 0 };
 	bool found;
 
 	if (window.first < adapt->since)
@@ -178,7 +178,6 @@ static int ds_adapt_judge(struct ds_adapt *adapt, uint64_t step, const struct sc
 	found = ds_watch_take(adapt->watch, schedule, &window, &better, &reason);
 	if (reason.length)
 		log_info("%s", buf_text(&reason));
-	buf_release(&reason);
 	if (!found)
 		return 0;
 	schedule_release(&adapt->wanted);

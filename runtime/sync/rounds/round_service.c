@@ -236,7 +236,7 @@ static void finish_round(struct service *service)
 static void announce_round(struct service *service)
 {
 	const struct aggregation *plan = &service->plan;
-	struct buf message = { 0 };
+	SCOPED_BUF struct buf message = { 0 };
 
 	wire_put_u64(&message, service->quorum.version);
 	for (int rank = 0; rank < plan->world; rank++)
@@ -248,7 +248,6 @@ static void announce_round(struct service *service)
 		service->working++;
 		service_send(service, plan->order[i], START, message.data, message.length);
 	}
-	buf_release(&message);
 	start_round(service, service->quorum.version);
 }
 
