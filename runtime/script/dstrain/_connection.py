@@ -103,7 +103,7 @@ def for_attach() -> Link | None:
 
 
 def notify(text: str) -> None:
-    print("dstrain:", text, file=sys.stderr)
+    sys.stderr.write(f"dstrain: {text}\n")  # at once, because emulated ranks share a log
 
 
 def warn(text: str) -> None:

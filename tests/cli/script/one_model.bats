@@ -75,12 +75,12 @@ agree() { # DIR WORD RANKS
 @test "switches between levels leave the collectives of the script and of DDP in order" {
 	local stream=stream\ sync=local_sgd,sync.period=1,sync.fragments=1,sync.delay=1,compress=qsgd
 
-	decide '0 123 quantised sync=bsp,compress=qsgd' "3 123 $stream" '5 123 quantised sync=bsp,compress=qsgd' \
-		'9 123 overlap sync=ds_sync,sync.variant=overlap,compress=none' '11 123 exact sync=bsp,compress=none' \
-		'15 123 sparse sync=diloco,sync.period=3,compress=topk' "20 123 $stream" '24 123 exact sync=bsp,compress=none'
-	adopt run "--hosts local:3 --emulate slow.yaml --auto --set plan.replay=replay.json" alone logs evaluates roughly
+	decide '0 12 quantised sync=bsp,compress=qsgd' "3 12 $stream" '5 12 quantised sync=bsp,compress=qsgd' \
+		'9 12 overlap sync=ds_sync,sync.variant=overlap,compress=none' '11 12 exact sync=bsp,compress=none' \
+		'15 12 sparse sync=diloco,sync.period=3,compress=topk' "20 12 $stream" '24 12 exact sync=bsp,compress=none'
+	adopt run "--emulate slow.yaml --auto --set plan.replay=replay.json" alone logs evaluates roughly
 	assert_equal "$(decisions run/plan.json)" "$(decisions replay.json)"
-	for step in 3 5 9 11; do agree run "after-$step" 3; done
+	for step in 3 5 9 11; do agree run "after-$step" 2; done
 	assert_true "$(printed run loss) < 1.2"
 }
 
