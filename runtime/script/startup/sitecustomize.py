@@ -62,6 +62,21 @@ class Snapshot:
             with real_open(self.copy + ".written", "ab") as written:
                 written.write(os.fsencode(f"{self.name_of(file)}\n"))
 
+    def open(self, real: Any, file: Any, mode: str = "r", *args: Any, **options: Any) -> Any:
+        copy = self.find(file)
+        opener = options.get("opener")  # pathlib passes one before Python 3.10
+        plain = len(args) < 6 and (not opener or getattr(opener, "__module__", "") == "pathlib")
+        if copy and set(mode) & set("wax+"):
+            self.mark_written(file)
+        elif copy and plain:
+            options["opener"] = lambda _, flags: os.open(copy, flags)  # keeps the file's name
+        return real(file, mode, *args, **options)
+
+    def rename(self, real: Any, src: Any, dst: Any, **options: Any) -> None:
+        real(src, dst, **options)
+        if options.get("dst_dir_fd") is None:
+            self.mark_written(dst)
+
     def is_changed(self, file: str) -> bool:
         copy = self.find(file)
         if not copy or not os.path.isfile(file):
@@ -102,40 +117,29 @@ class Snapshot:
 
 
 class Replacement:
-    """Stands in for a built-in function: it can be pickled, and does not bind as a method."""
+    """Passes the calls of a built-in function, and the function itself, to `call`.
 
-    def __init__(self, module: Any, name: str) -> None:
+    Like that function, it can be pickled and does not bind as a method. It also equals that
+    function, which sets such as os.supports_fd contain.
+    """
+
+    def __init__(self, module: Any, name: str, call: Callable[..., Any]) -> None:
         self.__wrapped__: Callable[..., Any] = getattr(module, name)
         self.__name__ = self.__qualname__ = name
         self.__module__, self.__doc__ = module.__name__, self.__wrapped__.__doc__
+        self.call = call
+
+    def __call__(self, *args: Any, **options: Any) -> Any:
+        return self.call(self.__wrapped__, *args, **options)
 
     def __reduce__(self) -> str:
         return self.__name__
 
+    def __eq__(self, other: object) -> bool:
+        return other is self or other is self.__wrapped__
 
-class SnapshotReplacement(Replacement):
-    def __init__(self, snapshot: Snapshot, module: Any, name: str) -> None:
-        super().__init__(module, name)
-        self.snapshot = snapshot
-
-
-class Open(SnapshotReplacement):
-    def __call__(self, file: Any, mode: str = "r", *args: Any, **options: Any) -> Any:
-        copy = self.snapshot.find(file)
-        opener = options.get("opener")  # pathlib passes one before Python 3.10
-        plain = len(args) < 6 and (not opener or getattr(opener, "__module__", "") == "pathlib")
-        if copy and set(mode) & set("wax+"):
-            self.snapshot.mark_written(file)
-        elif copy and plain:
-            options["opener"] = lambda _, flags: os.open(copy, flags)  # keeps the file's name
-        return real_open(file, mode, *args, **options)
-
-
-class Rename(SnapshotReplacement):
-    def __call__(self, src: Any, dst: Any, **options: Any) -> None:
-        self.__wrapped__(src, dst, **options)
-        if options.get("dst_dir_fd") is None:
-            self.snapshot.mark_written(dst)
+    def __hash__(self) -> int:
+        return hash(self.__wrapped__)
 
 
 def install(snapshot: Snapshot) -> None:
@@ -151,12 +155,12 @@ def install(snapshot: Snapshot) -> None:
             return loader.source_to_code(file.read(), path)
 
     setattr(SourceFileLoader, "get_code", get_code)  # noqa: B010
-    vars(builtins)["open"] = vars(io)["open"] = Open(snapshot, io, "open")
+    vars(builtins)["open"] = vars(io)["open"] = Replacement(io, "open", snapshot.open)
     vars(io)["open_code"] = lambda path: real_open_code(snapshot.find(path) or path)
     if "tokenize" in sys.modules:  # reads the lines of tracebacks
         vars(sys.modules["tokenize"])["_builtin_open"] = open
     for name in "rename", "replace":
-        setattr(os, name, Rename(snapshot, os, name))
+        setattr(os, name, Replacement(os, name, snapshot.rename))
     finders: list[Any] = sys.meta_path
     finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), snapshot)
 
@@ -259,32 +263,19 @@ class Inputs:
         path = self.places[start] + path[len(start):]
         return os.fsencode(path) if isinstance(file, bytes) else path
 
+    def redirect(self, real: Any, *args: Any, **options: Any) -> Any:
+        if not any(key.endswith("dir_fd") and value is not None for key, value in options.items()):
+            paths = 2 if real.__name__ in ("rename", "replace") else 1
+            args = (*map(self.map, args[:paths]), *args[paths:])
+            for key in options.keys() & {"file", "path"}:
+                options[key] = self.map(options[key])
+        return real(*args, **options)
+
     def path_hook(self, entry: str) -> Any:
         mapped = self.map(entry)
         if mapped == entry:
             raise ImportError
         return __import__("pkgutil").get_importer(mapped)
-
-
-class Redirect(Replacement):
-    """Equals the function that it replaces, which sets such as os.supports_fd contain."""
-
-    def __init__(self, inputs: Inputs, module: Any, name: str, paths: int = 1) -> None:
-        super().__init__(module, name)
-        self.map, self.paths = inputs.map, paths
-
-    def __call__(self, *args: Any, **options: Any) -> Any:
-        if not any(key.endswith("dir_fd") and value is not None for key, value in options.items()):
-            args = (*map(self.map, args[:self.paths]), *args[self.paths:])
-            for key in options.keys() & {"file", "path"}:
-                options[key] = self.map(options[key])
-        return self.__wrapped__(*args, **options)
-
-    def __eq__(self, other: object) -> bool:
-        return other is self or other is self.__wrapped__
-
-    def __hash__(self) -> int:
-        return hash(self.__wrapped__)
 
 
 def redirect_inputs(copy: str) -> None:
@@ -296,12 +287,11 @@ def redirect_inputs(copy: str) -> None:
     if not any(path.startswith("=") for path in records[::2]):
         return  # the run has no inputs
     inputs = Inputs(copy, records)
-    vars(builtins)["open"] = vars(io)["open"] = Redirect(inputs, io, "open")
+    vars(builtins)["open"] = vars(io)["open"] = Replacement(io, "open", inputs.redirect)
     for name in ("open", "stat", "lstat", "access", "listdir", "scandir", "readlink", "chdir",
-                 "mkdir", "rmdir", "remove", "unlink", "chmod", "utime", "listxattr"):
-        setattr(os, name, Redirect(inputs, os, name))
-    for name in "rename", "replace":
-        setattr(os, name, Redirect(inputs, os, name, paths=2))
+                 "mkdir", "rmdir", "remove", "unlink", "chmod", "utime", "listxattr",
+                 "rename", "replace"):
+        setattr(os, name, Replacement(os, name, inputs.redirect))
     sys.path_hooks.insert(0, inputs.path_hook)
 
 
