@@ -322,10 +322,9 @@ static void drop_omitted(struct search *search)
 /* The program is to run even in a directory that is itself ignored. */
 static int walk_without_git(struct search *search, struct error *err)
 {
-	SCOPED_FREE char *root = path_resolve("/", search->base), *home = path_expand("~");
+	SCOPED_FREE char *root = path_resolve("/", search->base);
 	SCOPED_FREE char *git = path_join(root, ".git");
 
-	search->is_home = path_below(root, home);
 	if (file_exists(git))
 		ignore_read(&search->git, search->base, ".git/info/exclude");
 	else
@@ -358,57 +357,64 @@ static int list_program(struct search *search, const char *needed, struct error 
 	return 0;
 }
 
-static int list(struct directory *out, struct search *search, const char *needed, struct error *err)
+/* Reads the rules of the directories above the root. */
+static void search_begin(struct search *search)
 {
-	SCOPED_FREE char *absolute = path_absolute(search->root),
-			 *root = path_resolve("/", absolute);
-	SCOPED_FREE char *base = xasprintf("%s/", root[1] ? root : "");
-	int status;
+	SCOPED_FREE char *absolute = path_absolute(search->root), *home = path_expand("~");
+	SCOPED_FREE char *root = path_resolve("/", absolute);
 
-	search->base = base;
+	search->base = xasprintf("%s/", root[1] ? root : "");
+	search->is_home = path_below(root, home);
 	ignore_read_parents(&search->own, root, IGNORE_OWN);
-	status = search->is_input ? walk(search, "", err) : list_program(search, needed, err);
-	sort_names(&search->found);
+}
+
+static void search_release(struct search *search)
+{
 	ignore_keep(&search->git, 0);
 	ignore_keep(&search->own, 0);
-	if (status == 0)
-		*out = search->found;
-	else
-		directory_release(&search->found);
-	return status;
+	directory_release(&search->found);
+	free(search->base);
+}
+
+static int list(struct directory *out, struct search given, const char *needed, struct error *err)
+{
+	SCOPED(search_release) struct search search = given;
+
+	search_begin(&search);
+	if ((search.is_input ? walk(&search, "", err) : list_program(&search, needed, err)) < 0)
+		return -1;
+	sort_names(&search.found);
+	*out = search.found;
+	search.found = (struct directory){ 0 };
+	return 0;
 }
 
 bool directory_excludes(const char *path, const char *name)
 {
-	SCOPED_FREE char *absolute = path_absolute(path), *root = path_resolve("/", absolute);
-	SCOPED_FREE char *base = xasprintf("%s/", root[1] ? root : ""), *home = path_expand("~");
-	struct search search = { .root = path, .base = base, .is_home = path_below(root, home) };
-	bool excludes;
+	SCOPED(search_release) struct search search = { .root = path };
 
-	ignore_read_parents(&search.own, root, IGNORE_OWN);
-	ignore_admit(&search.own, base);
+	search_begin(&search);
+	ignore_admit(&search.own, search.base);
 	read_rules(&search, "", false);
-	excludes = (name[0] == '.' && strchr(name, '/')) || omitted_part(&search, name, "") ||
-		   is_ignored(&search, name, false, false) || is_private(&search, name, false);
-	ignore_keep(&search.own, 0);
-	return excludes;
+	return (name[0] == '.' && strchr(name, '/')) || omitted_part(&search, name, "") ||
+	       is_ignored(&search, name, false, false) || is_private(&search, name, false);
 }
 
 int directory_list(struct directory *out, const char *path, const char *needed,
 		   const struct directory_filter *filter, struct error *err)
 {
-	return list(out, &(struct search){ .root = path, .filter = filter }, needed, err);
+	return list(out, (struct search){ .root = path, .filter = filter }, needed, err);
 }
 
 int directory_list_except(struct directory *out, const char *path, const char *needed,
 			  const struct directory *except, struct error *err)
 {
-	return list(out, &(struct search){ .root = path, .except = except }, needed, err);
+	return list(out, (struct search){ .root = path, .except = except }, needed, err);
 }
 
 int directory_list_input(struct directory *out, const char *path, struct error *err)
 {
-	return list(out, &(struct search){ .root = path, .is_input = true }, NULL, err);
+	return list(out, (struct search){ .root = path, .is_input = true }, NULL, err);
 }
 
 void directory_release(struct directory *directory)
