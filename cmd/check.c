@@ -387,6 +387,7 @@ const struct command check_command = {
 	.least = 1,
 	.most = 1,
 	.command_usage = "[RECIPE] [FLAGS] -- COMMAND...",
+	.command_suffices = true,
 	.operand_kind = OPERAND_FILE,
 	.flags = check_flag_table,
 	.flags_size = sizeof(struct check_flags),

@@ -125,6 +125,7 @@ const struct command run_command = {
 	.least = 1,
 	.most = 1,
 	.command_usage = "[RECIPE] [FLAGS] -- COMMAND...",
+	.command_suffices = true,
 	.operand_kind = OPERAND_FILE,
 	.flags = run_flag_table,
 	.flags_size = sizeof(struct train_flags),

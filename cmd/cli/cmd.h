@@ -28,6 +28,7 @@ struct command {
 	const struct help_item *examples;    /* required unless hidden */
 	const char *manual;		     /* man page in section 1; required unless hidden */
 	const char *command_usage; /* its form with a command after "--"; NULL: it has none */
+	bool command_suffices;	   /* that form needs no operand */
 	bool hidden;		   /* internal: not in the overview or completion */
 	bool publishes;		   /* keeps the user's umask for its output files */
 	int (*run)(const struct flags *flags); /* returns the exit status */

@@ -227,9 +227,7 @@ static void check_operands(struct reading *r)
 	if (flags->operand_count < r->command->least)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s%s", r->command->name,
 			     r->command->operands,
-			     r->command->command_usage && r->command->command_usage[0] == '['
-				     ? ", or a command after '--'"
-				     : "");
+			     r->command->command_suffices ? ", or a command after '--'" : "");
 	if (flags->operand_count > r->command->most)
 		problems_add(&r->problems, place, "unexpected argument '%s'%s",
 			     flags->operands[r->command->most],

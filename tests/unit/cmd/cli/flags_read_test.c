@@ -36,7 +36,8 @@ static const struct command demo = { .name = "demo",
 				     .most = 1,
 				     .flags = table,
 				     .flags_size = sizeof(struct demo_flags),
-				     .command_usage = "[FILE] -- COMMAND..." };
+				     .command_usage = "[FILE] -- COMMAND...",
+				     .command_suffices = true };
 
 /* The result borrows from a buffer that the next call overwrites. Errors go to the file "errors".
  */
