@@ -31,7 +31,6 @@ struct state {
 	struct gossip_estimate estimate;
 	float *before; /* [count], the weights after the last mixing */
 	float primed;  /* 1: `before` and all copies are known */
-	double consensus;
 };
 
 static const struct sync_array arrays[] = {
@@ -48,7 +47,6 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 	struct state *state = memory;
 	struct graph graph;
 
-	state->consensus = NAN;
 	if (topology_undirected(&graph, &given->topology, env, err) < 0)
 		return -1;
 	estimate_init(&state->estimate, env, mixing_metropolis(&graph, env->world->index),
@@ -70,18 +68,10 @@ static int choco_weights(void *memory, size_t step, float *weight, struct error 
 	state->primed = 1;
 	mixed = estimate_mix(estimate, weight);
 	memcpy(state->before, weight, count * sizeof(*weight));
-	state->consensus =
+	estimate->consensus =
 		sqrt(mixed / fmax(cpu_sum_squares(estimate->neighbour_sum, count), 1e-30));
 	gamma_step(&estimate->gamma, step, mixed * pow(estimate->gamma.state.value, 2), stepped);
 	return 0;
-}
-
-static void choco_report(void *memory, struct drift *out)
-{
-	struct state *state = memory;
-
-	out->participants = 1 + state->estimate.mixing.sources;
-	out->consensus = state->consensus;
 }
 
 const struct sync_strategy sync_choco = {
@@ -97,6 +87,6 @@ const struct sync_strategy sync_choco = {
 	.planning = { TOPOLOGY_UNDIRECTED_PLANNING },
 	.init = choco_init,
 	.weights = choco_weights,
-	.report = choco_report,
+	.report = estimate_report,
 	.fini = estimate_fini,
 };

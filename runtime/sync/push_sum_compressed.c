@@ -17,7 +17,6 @@
 #include "runtime/sync/core/strategy.h"
 
 #include <assert.h>
-#include <math.h>
 #include <string.h>
 
 #include "runtime/device/cpu.h"
@@ -37,7 +36,6 @@ static const struct opt options[] = { TOPOLOGY_PUSHED(params, topology),
 struct state {
 	struct gossip_estimate estimate; /* gossip of x */
 	struct pushing pushing;
-	double consensus;
 };
 
 static const struct sync_array arrays[] = {
@@ -54,7 +52,6 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 	struct graph graph = topology_directed(&given->topology, env, 0);
 
 	(void)err;
-	state->consensus = NAN;
 	estimate_init(&state->estimate, env, mixing_push(&graph, env->world->index), given->gamma);
 	graph_release(&graph);
 	state->pushing.count = env->count;
@@ -90,21 +87,13 @@ static int push_sum_compressed_weights(void *memory, size_t step, float *weight,
 	if (estimate_exchange(estimate, step, pushing->x, first, &mass, err) < 0)
 		return -1;
 	gamma = estimate->gamma.state.value;
-	state->consensus = push_sum_compressed_distance(state, mass);
+	estimate->consensus = push_sum_compressed_distance(state, mass);
 	mixed = estimate_mix(estimate, pushing->x) * (double)gamma * (double)gamma;
 	pushing->y += gamma * (mass - pushing->y);
 	assert(pushing->y > 0);
 	pushing_unbias(pushing, weight);
 	gamma_step(&estimate->gamma, step, mixed, stepped);
 	return 0;
-}
-
-static void push_sum_compressed_report(void *memory, struct drift *out)
-{
-	struct state *state = memory;
-
-	out->participants = 1 + state->estimate.mixing.sources;
-	out->consensus = state->consensus;
 }
 
 const struct sync_strategy sync_push_sum_compressed = {
@@ -120,6 +109,6 @@ const struct sync_strategy sync_push_sum_compressed = {
 	.planning = { TOPOLOGY_DIRECTED_PLANNING },
 	.init = push_sum_compressed_init,
 	.weights = push_sum_compressed_weights,
-	.report = push_sum_compressed_report,
+	.report = estimate_report,
 	.fini = estimate_fini,
 };

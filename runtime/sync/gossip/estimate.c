@@ -1,6 +1,7 @@
 /* Compressed gossip: sends and receives compressed differences. */
 #include "runtime/sync/gossip/estimate.h"
 
+#include <math.h>
 #include <string.h>
 
 #include "runtime/device/cpu.h"
@@ -20,7 +21,16 @@ void estimate_init(struct gossip_estimate *estimate, const struct sync_env *env,
 {
 	estimate->env = *env;
 	estimate->mixing = mixing;
+	estimate->consensus = NAN;
 	estimate->gamma = gamma_new(gamma, env->world->count);
+}
+
+void estimate_report(void *state, struct drift *out)
+{
+	const struct gossip_estimate *estimate = state;
+
+	out->participants = 1 + estimate->mixing.sources;
+	out->consensus = estimate->consensus;
 }
 
 void estimate_fini(void *state)

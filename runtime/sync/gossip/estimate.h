@@ -25,6 +25,7 @@ struct gossip_estimate {
 	float *own_copy;      /* [env.count], xhat_i */
 	float *neighbour_sum; /* [env.count], s_i */
 	float *change;	      /* [env.count], scratch */
+	double consensus;     /* set by the strategy, for the report */
 };
 
 extern const struct sync_array estimate_arrays[];
@@ -32,7 +33,9 @@ extern const struct sync_array estimate_arrays[];
 /* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */
 void estimate_init(struct gossip_estimate *estimate, const struct sync_env *env,
 		   struct mixing mixing, double gamma);
-void estimate_fini(void *state); /* for a state that begins with a struct gossip_estimate */
+/* These are for a state that begins with a struct gossip_estimate. */
+void estimate_report(void *state, struct drift *out);
+void estimate_fini(void *state);
 /* Exchanges corrections, blocking until all neighbours have sent theirs. Unless `mass` is NULL,
  * sends *mass too and replaces it with the weighted sum. `first`: no estimate exists yet. */
 int estimate_exchange(struct gossip_estimate *estimate, size_t step, const float *x, bool first,
