@@ -200,14 +200,12 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 
 static struct json *row_json(const struct model_row *row)
 {
-	struct json *json = json_object_new(), *shape = json_array_new();
+	struct json *json = json_object_new();
 
 	json_add_text(json, "name", row->name);
 	json_add_text(json, "layer", row->layer);
 	json_add_bool(json, "relu", row->relu);
-	for (size_t i = 0; i < row->output.rank; i++)
-		json_add_count(shape, NULL, row->output.dim[i]);
-	json_add(json, "output", shape);
+	json_add_counts(json, "output", row->output.dim, row->output.rank);
 	json_add_count(json, "parameters", row->parameters);
 	json_add_count(json, "flops", (uint64_t)row->flops);
 	json_add_count(json, "bytes", row->bytes);

@@ -30,11 +30,10 @@ static int list_gpus(struct json *reply, struct error *err)
 
 	if (gpu_list(&list, err) < 0)
 		return -1;
-	ids = json_array_new();
+	json_add_text(reply, "name", list.name);
+	ids = json_add_array(reply, "ids");
 	for (size_t i = 0; i < list.count; i++)
 		json_add_text(ids, NULL, list.ids[i]);
-	json_add_text(reply, "name", list.name);
-	json_add(reply, "ids", ids);
 	json_add_bool(reply, "exclusive", list.exclusive);
 	return 0;
 }

@@ -340,15 +340,13 @@ static void add_ranks(struct json *layout, const struct planner *planner, const 
 
 static struct json *shape_json(const struct planner *planner, const struct mesh *mesh)
 {
-	struct json *json = json_object_new(), *blocks = json_array_new();
+	struct json *json = json_object_new();
 
-	for (size_t i = 0; i < mesh->stages; i++)
-		json_add_count(blocks, NULL, mesh->blocks[i]);
 	json_add_count(json, "stages", mesh->stages);
 	json_add_count(json, "replicas", mesh->replicas);
 	json_add_count(json, "tensor", mesh->members);
 	json_add_count(json, "micro_batches", mesh->micro_batches);
-	json_add(json, "blocks", blocks);
+	json_add_counts(json, "blocks", mesh->blocks, mesh->stages);
 	add_seconds(json, "step_s", planner, mesh->step_s);
 	add_seconds(json, "bubble_s", planner, mesh->bubble_s);
 	add_seconds(json, "exchange_s", planner, mesh->exchange_s);

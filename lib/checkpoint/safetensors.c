@@ -90,16 +90,11 @@ static struct json *safetensors_describe(const struct safetensor *tensor, const 
 					 size_t start)
 {
 	struct json *entry = json_object_new();
-	struct json *shape = json_array_new();
-	struct json *range = json_array_new();
+	size_t range[] = { start, start + tensor->count * type->bytes };
 
 	json_add_text(entry, "dtype", type->name);
-	for (size_t i = 0; i < tensor->rank; i++)
-		json_add_count(shape, NULL, tensor->dim[i]);
-	json_add(entry, "shape", shape);
-	json_add_count(range, NULL, start);
-	json_add_count(range, NULL, start + tensor->count * type->bytes);
-	json_add(entry, "data_offsets", range);
+	json_add_counts(entry, "shape", tensor->dim, tensor->rank);
+	json_add_counts(entry, "data_offsets", range, ARRAY_SIZE(range));
 	return entry;
 }
 

@@ -103,14 +103,12 @@ static void print_side(const struct links *links, const char *key, const bool *s
 
 struct json *links_json(const struct links *links)
 {
-	struct json *json = json_object_new(), *names = json_array_new();
-	struct json *segments = json_array_new(), *compute;
+	struct json *json = json_object_new(), *segments;
 
-	for (size_t i = 0; i < links->hosts; i++)
-		json_add_text(names, NULL, links->names[i]);
-	json_add(json, "hosts", names);
+	json_add_texts(json, "hosts", links->names, links->hosts);
 	for (size_t i = 0; i < ARRAY_SIZE(columns); i++)
 		print_matrix(links, &columns[i], json);
+	segments = json_add_array(json, "segments");
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
 		struct json *entry = json_add_object(segments, NULL);
@@ -122,12 +120,11 @@ struct json *links_json(const struct links *links)
 		print_side(links, "from", segment->from, segment->to, entry);
 		print_side(links, "to", segment->to, segment->from, entry);
 	}
-	json_add(json, "segments", segments);
 	if (links->compute_s) {
-		compute = json_array_new();
+		struct json *compute = json_add_array(json, "compute_s");
+
 		for (size_t i = 0; i < links->hosts; i++)
 			json_add_real(compute, NULL, links->compute_s[i]);
-		json_add(json, "compute_s", compute);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(host_columns); i++)
 		print_host_column(links, &host_columns[i], json);

@@ -161,7 +161,8 @@ struct cost cost_total_end(struct cost_total *total, double bytes_sent)
 	return cost;
 }
 
-void cost_wait_for(struct cost_total *total, int group, double latency)
+/* Sets a lower bound for the latency of the group's stage. */
+static void cost_wait_for(struct cost_total *total, int group, double latency)
 {
 	total->stage_latency[group] = fmax(total->stage_latency[group], latency);
 }

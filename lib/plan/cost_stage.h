@@ -47,8 +47,6 @@ void cost_add_rings(struct cost_total *total, const struct partition *rings, int
 void cost_add_gathers(struct cost_total *total, const struct partition *rings, double bytes);
 /* Adds a single message between two ranks of a group. */
 void cost_add_message(struct cost_total *total, int group, int from, int to, double bytes);
-/* Sets a lower bound for the latency of the group's stage. */
-void cost_wait_for(struct cost_total *total, int group, double latency);
 /* Runs the added flows; the next stage is empty. */
 void cost_run_stage(struct cost_total *total);
 

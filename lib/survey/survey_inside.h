@@ -231,12 +231,10 @@ double survey_room(const struct survey *survey, int from, int to);
 #define SURVEY_NONE SIZE_MAX
 bool survey_crowded(const struct survey *survey, const struct survey_flow *flows, size_t count,
 		    size_t flow, size_t but);
-double survey_nic(const struct survey *survey, int host, enum survey_direction way);
 
 /* Half of the relative 95 % interval of the value of these readings. */
 double survey_interval(const struct survey *survey, const double *readings, size_t count,
 		       double figure);
-void survey_note_noise(struct survey *survey);
 
 /* Median of the values close to the highest; sorts them. NAN if there are none. */
 double survey_plateau(double *values, size_t count);

@@ -48,7 +48,7 @@ double survey_interval(const struct survey *survey, const double *readings, size
 }
 
 /* Estimates the noise from pairs with several readings, for many hosts from some of them. */
-void survey_note_noise(struct survey *survey)
+static void survey_note_noise(struct survey *survey)
 {
 	size_t hosts = survey->hosts < SURVEY_LARGE ? survey->hosts : SURVEY_LARGE;
 	double square = PRIOR * USUAL * USUAL, freedom = PRIOR;
@@ -212,7 +212,7 @@ static double most_alone(const struct survey *survey, int host, enum survey_dire
 	return most;
 }
 
-double survey_nic(const struct survey *survey, int host, enum survey_direction way)
+static double survey_nic(const struct survey *survey, int host, enum survey_direction way)
 {
 	return survey->model.segments[2 * host + way].bytes_per_s;
 }

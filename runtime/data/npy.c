@@ -403,17 +403,13 @@ static int npy_summarise(const void *params_of_format, uint64_t seed, size_t lea
 	struct npy_params local = *params;
 	SCOPED(npy_labels_release) struct npy_labels labels = { 0 };
 	SCOPED(dataset_release) struct dataset train = { 0 };
-	struct json *shape;
 
 	local.classes = 0; /* a host need not have every class */
 	if (load_files(&local, DATA_TRAIN, true, &labels, &train, err) < 0)
 		return -1;
 	holdout_take(&train, params->test_share, seed, DATA_TRAIN);
 	*out = json_object_new();
-	shape = json_array_new();
-	for (size_t i = 0; i < train.shape.rank; i++)
-		json_add_count(shape, NULL, train.shape.dim[i]);
-	json_add(*out, "shape", shape);
+	json_add_counts(*out, "shape", train.shape.dim, train.shape.rank);
 	json_add_count(*out, "samples", train.count);
 	json_add_bool(*out, "bytes", !train.floats);
 	if (train.classes)

@@ -123,12 +123,10 @@ static int write_model(struct export *export, struct error *err)
 static struct json *adapter_config(const struct export *export)
 {
 	const struct model_params *model = &export->job->model_params;
-	struct json *config = json_object_new(), *list = json_array_new();
+	struct json *config = json_object_new();
 	SCOPED(opt_texts_release) struct opt_texts targets = { 0 };
 
 	tuned_targets(&export->tuned, &targets);
-	for (size_t i = 0; i < targets.count; i++)
-		json_add_text(list, NULL, targets.values[i]);
 	json_add_text(config, "peft_type", "LORA");
 	json_add_text(config, "task_type", "CAUSAL_LM");
 	json_add_text(config, "base_model_name_or_path",
@@ -137,7 +135,7 @@ static struct json *adapter_config(const struct export *export)
 	json_add_count(config, "r", export->tuned.rank);
 	json_add_real(config, "lora_alpha", export->tuned.alpha);
 	json_add_real(config, "lora_dropout", 0);
-	json_add(config, "target_modules", list);
+	json_add_texts(config, "target_modules", targets.values, targets.count);
 	json_add_bool(config, "fan_in_fan_out", export->tuned.gpt2);
 	json_add_text(config, "bias", "none");
 	json_add_bool(config, "inference_mode", true);

@@ -48,8 +48,7 @@ static void add_type(struct json *types, const char *type)
 static struct json *test_request(const struct attempt *attempt)
 {
 	const struct job *job = attempt->job;
-	struct json *request = json_object_new(), *types = json_array_new(),
-		    *libraries = json_array_new();
+	struct json *request = json_object_new(), *types = json_array_new();
 	struct model_row row;
 
 	for (size_t i = 0; model_row(attempt->plan, i, &row); i++)
@@ -58,12 +57,11 @@ static struct json *test_request(const struct attempt *attempt)
 		add_type(types, "sparse");
 	if (attempt->env->lora.rank)
 		add_type(types, "lora");
-	for (size_t i = 0; i < job->params.libraries.count; i++)
-		json_add_text(libraries, NULL, job->params.libraries.values[i]);
 	json_add_count(request, "gpu", attempt->number);
 	json_add_count(request, "precision", (uint64_t)job->params.precision);
 	json_add(request, "layers", types);
-	json_add(request, "libraries", libraries);
+	json_add_texts(request, "libraries", job->params.libraries.values,
+		       job->params.libraries.count);
 	json_add_text(request, "optimizer",
 		      attempt->env->forward_only ? "" : job->optimizer.entry->name);
 	return request;

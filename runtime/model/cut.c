@@ -63,7 +63,8 @@ struct stage_flops stage_flops(const struct model *model)
 	return flops;
 }
 
-size_t stage_equal_blocks(size_t blocks, size_t stages, size_t stage)
+/* Returns the default number of blocks of a stage. Stage 0 has the fewest. */
+static size_t stage_equal_blocks(size_t blocks, size_t stages, size_t stage)
 {
 	return blocks / stages + (stage > 0 && stage <= blocks % stages);
 }

@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -75,10 +76,9 @@ static char *make_aliases(const char *python, struct error *err)
 {
 	SCOPED_BUF struct buf text = { 0 };
 
-	buf_addf(&text, "#!/bin/sh\nexec '");
-	for (const char *at = python; *at; at++)
-		buf_addf(&text, *at == '\'' ? "'\\%c'" : "%c", *at);
-	buf_addf(&text, "' \"$@\"\n");
+	buf_addf(&text, "#!/bin/sh\nexec ");
+	shell_add_word(&text, python);
+	buf_addf(&text, " \"$@\"\n");
 	return make_scripts(text.data, "python", "python3", err);
 }
 

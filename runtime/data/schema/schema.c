@@ -43,8 +43,7 @@ struct json *schema_classes(const struct label_classes *classes, size_t outputs)
 
 struct json *schema_of_samples(const struct dataset *dataset, const struct label_classes *classes)
 {
-	struct json *json = json_object_new(), *label = json_object_new();
-	struct json *shape = json_array_new(), *channels = json_array_new();
+	struct json *json = json_object_new(), *label = json_add_object(json, "label"), *channels;
 	struct label_classes indices = { .count = dataset->classes };
 
 	if (dataset->classes)
@@ -54,22 +53,16 @@ struct json *schema_of_samples(const struct dataset *dataset, const struct label
 		json_add_real(label, "shift", dataset->target_shift);
 		json_add_real(label, "scale", dataset->target_scale);
 	}
-	json_add(json, "label", label);
-	for (size_t i = 0; i < dataset->shape.rank; i++)
-		json_add_count(shape, NULL, dataset->shape.dim[i]);
-	json_add(json, "shape", shape);
-	for (size_t i = 0; dataset->scale && i < dataset->shape.dim[0]; i++) {
+	json_add_counts(json, "shape", dataset->shape.dim, dataset->shape.rank);
+	channels = dataset->scale ? json_add_array(json, "channels") : NULL;
+	for (size_t i = 0; channels && i < dataset->shape.dim[0]; i++) {
 		struct json *channel = json_add_object(channels, NULL);
 
 		json_add_real(channel, "factor", dataset->scale[i]);
 		json_add_real(channel, "offset", dataset->shift[i]);
 	}
-	if (dataset->scale)
-		json_add(json, "channels", channels);
 	if (dataset->scale && dataset->floats)
 		json_add_bool(json, "floats", true);
-	if (!dataset->scale)
-		json_free(channels);
 	if (dataset->sparse.start)
 		json_add_bool(json, "sparse", true);
 	return json;

@@ -210,12 +210,9 @@ struct json *schema_table_json(const struct schema_table *schema)
 		json_add(json, "texts", write_columns(schema, CELL_TEXT));
 	json_add(json, "columns", write_columns(schema, CELL_OMITTED));
 	write_separators(json, schema->dialect);
-	if (schema->na_values.count) {
-		struct json *list = json_add_array(json, "na_values");
-
-		for (size_t i = 0; i < schema->na_values.count; i++)
-			json_add_text(list, NULL, schema->na_values.values[i]);
-	}
+	if (schema->na_values.count)
+		json_add_texts(json, "na_values", schema->na_values.values,
+			       schema->na_values.count);
 	return json;
 }
 
