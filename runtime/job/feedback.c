@@ -247,8 +247,10 @@ void feedback_advise(const struct job *job, const struct compress_conditions *co
 {
 	const struct sync_strategy *strategy = job_strategy(job);
 	const struct compressor *scheme = PART_AS(&job->compressor, struct compressor);
+	bool has_votes = has_feedback(job) && strategy->gradients && votes(&job->compressor);
 
-	if (scheme->planning.advise && (sync_adds_up(strategy) || sync_targets_updates(strategy)))
+	if (scheme->planning.advise &&
+	    (sync_adds_up(strategy) || sync_targets_updates(strategy) || has_votes))
 		scheme->planning.advise(job->compressor.params, conditions, out);
 	if (!out->length && conditions->adaptive && conditions->ranks > 1)
 		advise_on_adaptive(job, conditions->ranks, out);

@@ -54,9 +54,11 @@ static int diloco_init(void *memory, const void *params, const struct sync_env *
 	struct state *state = memory;
 	const struct params *given = params;
 
+	(void)err;
 	state->lr = (float)given->outer_lr;
 	state->momentum = (float)given->outer_momentum;
-	return round_init(&state->round, &given->stream.round, env, err);
+	round_init(&state->round, &given->stream.round, env);
+	return 0;
 }
 
 static void outer_step(struct state *state)

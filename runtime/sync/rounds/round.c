@@ -32,7 +32,12 @@ void round_advise(const void *params, const struct sync_conditions *conditions, 
 {
 	const struct round_params *given = params;
 
-	if (conditions->uneven_labels && given->period > PERIOD_SHARDED)
+	if (given->clients > conditions->ranks)
+		buf_addf(out,
+			 "sync.clients=%zu exceeds the number of ranks (%zu), so all of them take "
+			 "part in each round",
+			 given->clients, conditions->ranks);
+	else if (conditions->uneven_labels && given->period > PERIOD_SHARDED)
 		buf_addf(out,
 			 "with sync.period=%zu on non-IID data, ranks diverge and lose accuracy; "
 			 "set sync.period=0 to use the default of %d, which sends %g times as "
@@ -87,23 +92,18 @@ struct sync_memory round_memory(const void *params, const struct sync_sizes *siz
 	return (struct sync_memory){ .arrays = sizes->lossy && sizes->ranks > 1 };
 }
 
-int round_init(struct round *round, const struct round_params *params, const struct sync_env *env,
-	       struct error *err)
+void round_init(struct round *round, const struct round_params *params, const struct sync_env *env)
 {
 	size_t world = (size_t)env->world->count;
 
-	if (params->clients > world)
-		return error_set(err, "sync.clients: %zu exceeds the number of ranks (%zu)",
-				 params->clients, world);
 	round->env = *env;
 	round->params = *params;
 	round->params.period = round_period(params, env);
-	if (params->clients == 0)
+	if (params->clients == 0 || params->clients > world) /* the run may have lost ranks */
 		round->params.clients = world;
 	round->drawn = sync_own(env, xcalloc(world, sizeof(*round->drawn)));
 	round->not_drawn = sync_own(env, xcalloc(world, sizeof(*round->not_drawn)));
 	round->listeners = sync_own(env, xcalloc(world, sizeof(*round->listeners)));
-	return 0;
 }
 
 int round_begin(void *state, size_t step, const float *weight, struct error *err)

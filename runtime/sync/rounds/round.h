@@ -79,8 +79,7 @@ extern const struct sync_array round_arrays[];
 /* Returns the period in steps. The default is shorter for ranks with separate shards, because
  * they diverge during local training and local momentum prolongs that after an average. */
 size_t round_period(const struct round_params *params, const struct sync_env *env);
-int round_init(struct round *round, const struct round_params *params, const struct sync_env *env,
-	       struct error *err);
+void round_init(struct round *round, const struct round_params *params, const struct sync_env *env);
 /* Call once per step. Returns true if the step ends a round; the functions below then apply. */
 bool round_ends(struct round *round, size_t step);
 /*

@@ -174,8 +174,7 @@ static int service_new(struct round *round, struct error *err)
 int service_init(struct round *round, const struct round_params *params, const struct sync_env *env,
 		 struct error *err)
 {
-	if (round_init(round, params, env, err) < 0)
-		return -1;
+	round_init(round, params, env);
 	return round_aggregates(params) ? service_new(round, err) : 0;
 }
 

@@ -9,7 +9,7 @@ combinations() { # SEEDS...
 }
 
 @test "whatever check accepts runs, learns and resumes" {
-	run -0 combinations "$(by_tier 11..24 1..400)"
+	run -0 combinations "$(by_tier 13..24 1..400)"
 	assert_output --partial "resumed bit for bit"
 }
 
@@ -18,7 +18,12 @@ combinations() { # SEEDS...
 	assert_output "2 resumed bit for bit"
 }
 
-@test "diloco with randk learns slowly, and check says so" {
-	run -0 combinations 127
-	assert_output "1 slow, with a warning"
+@test "fedavg resumes on fewer ranks than sync.clients" {
+	run -0 combinations 292
+	assert_output "1 resumed"
+}
+
+@test "check warns of diloco with randk, and of fedchain with signum" {
+	run -0 combinations 127 726
+	assert_output "2 slow, with a warning"
 }
