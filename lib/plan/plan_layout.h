@@ -3,8 +3,6 @@
 #ifndef DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 #define DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 
-#include <stdbool.h>
-
 #include "lib/plan/groups.h"
 
 struct links;

@@ -3,7 +3,6 @@
 #define DSTRAIN_RUNTIME_AGENT_CACHE_LINK_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "lib/protocol/block.h"
 

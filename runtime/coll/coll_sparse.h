@@ -11,8 +11,6 @@
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_SPARSE_H
 #define DSTRAIN_RUNTIME_COLL_COLL_SPARSE_H
 
-#include <stddef.h>
-
 #include "lib/plan/coll_rules.h"
 
 struct coll_sparse;

@@ -6,7 +6,6 @@
 #define DSTRAIN_RUNTIME_GPU_PROBE_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "lib/base/error.h"
 #include "runtime/gpu/gpu.h"

@@ -5,7 +5,6 @@
 #define DSTRAIN_RUNTIME_JOB_CLASS_WEIGHTS_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "runtime/model/batch.h"
 

@@ -4,7 +4,6 @@
 
 #include <stdbool.h>
 #include <stddef.h>
-#include <stdint.h>
 
 #include "runtime/device/stored.h"
 #include "runtime/model/layer.h"

@@ -4,7 +4,6 @@
 
 #include <stdbool.h>
 #include <stddef.h>
-#include <stdint.h>
 
 #include "runtime/coll/coll.h"
 #include "runtime/transport/transport.h"

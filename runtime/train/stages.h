@@ -3,7 +3,6 @@
 #define DSTRAIN_RUNTIME_TRAIN_STAGES_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "runtime/job/backend.h"
 

@@ -2,7 +2,6 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_CHAT_TEMPLATE_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_CHAT_TEMPLATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct buf;

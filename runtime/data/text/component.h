@@ -2,8 +2,6 @@
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_COMPONENT_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_COMPONENT_H
 
-#include <stdbool.h>
-
 struct error;
 struct json;
 

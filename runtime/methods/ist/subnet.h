@@ -5,7 +5,6 @@
 #ifndef DSTRAIN_RUNTIME_METHODS_IST_SUBNET_H
 #define DSTRAIN_RUNTIME_METHODS_IST_SUBNET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "runtime/model/model.h"

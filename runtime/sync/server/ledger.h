@@ -8,7 +8,6 @@
 #ifndef DSTRAIN_RUNTIME_SYNC_SERVER_LEDGER_H
 #define DSTRAIN_RUNTIME_SYNC_SERVER_LEDGER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
