@@ -131,7 +131,7 @@ int main(int argc, char **argv)
 	json_start();
 	status = dispatch(argc, argv);
 
-	if (fflush(stdout) != 0 || ferror(stdout)) {
+	if (terminal_end() < 0) {
 		log_error("cannot write to standard output");
 		return status == EXIT_DONE ? EXIT_FAILED : status;
 	}

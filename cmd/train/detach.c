@@ -15,9 +15,11 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/system/backlog.h"
 #include "lib/system/child.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/terminal.h"
 
 enum { READ_BYTES = 4096 };
 
@@ -25,6 +27,7 @@ enum { READ_BYTES = 4096 };
 
 static volatile pid_t child;
 static int parent_pipe = -1;
+static char *log_file;
 
 /* Forwards the terminal's signals to the child, which has a session of its own. */
 static void forward_signal(int signal)
@@ -167,12 +170,19 @@ int detach_fork(int *status, char **run_dir, struct error *err)
 	return 1;
 }
 
+static void append_to_log(const void *bytes, size_t length)
+{
+	backlog_append(log_file, BACKLOG_LOG, bytes, length);
+}
+
 void detach_begun(const char *run_dir, const char *log_path)
 {
 	int log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 
 	if (log < 0)
 		log = open("/dev/null", O_WRONLY | O_CLOEXEC);
+	log_file = xstrdup(log_path);
+	terminal_redirect(append_to_log);
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);
 	close(log);

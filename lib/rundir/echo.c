@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/progress.h"
+#include "lib/system/terminal.h"
 
 #define CURSOR_UP "\033[A"
 #define WARNING	  "dstrain: warning: " /* these arrive as messages too */
@@ -94,6 +95,8 @@ void echo_print(const char *lines, bool to_stdout)
 {
 	FILE *stream = to_stdout ? stdout : stderr;
 
+	if (!terminal_admits(to_stdout ? STDOUT_FILENO : STDERR_FILENO, TERMINAL_OUTPUT, lines))
+		return;
 	progress_hide();
 	fputs(lines, stream);
 	fflush(stream);

@@ -44,6 +44,8 @@ void progress_show(const char *full, const char *narrow)
 	size_t width = terminal_width(STDERR_FILENO) - 1; /* a wrapped line cannot be rewritten */
 	SCOPED_BUF struct buf line = { 0 };
 
+	if (!terminal_admits(STDERR_FILENO, TERMINAL_PROGRESS, full))
+		return;
 	add_fields(&line, strlen(full) > width ? narrow : full, width);
 	terminal_write_trusted(STDERR_FILENO, "\r\033[K");
 	fputs(buf_text(&line), stderr);

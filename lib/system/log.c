@@ -45,7 +45,7 @@ void log_also(void (*also)(const char *text))
 }
 
 static void __attribute__((format(printf, 4, 0)))
-line(enum log_level level, const char *word, void (*also)(const char *text), const char *format,
+line(enum log_level level, const char *word, enum terminal_kind kind, const char *format,
      va_list args)
 {
 	static const char cut[] = "... (truncated)"; /* a syntax error in a suggested command */
@@ -59,29 +59,31 @@ line(enum log_level level, const char *word, void (*also)(const char *text), con
 	if (used >= (int)sizeof(text))
 		memcpy(text + sizeof(text) - sizeof(cut), cut, sizeof(cut));
 	mask_text(text);
-	if (clear_line)
-		clear_line();
-	erase_bar();
-	fprintf(stderr, "%s\n", text); /* one call, so that lines of threads do not mix */
-	if (also)
-		also(text);
+	if (level == LOG_ERROR || terminal_admits(STDERR_FILENO, kind, text)) {
+		if (clear_line)
+			clear_line();
+		erase_bar();
+		fprintf(stderr, "%s\n", text); /* one call, so that lines of threads do not mix */
+	}
+	if (also_to && kind != TERMINAL_PROGRESS)
+		also_to(text);
 }
 
-#define LOG_FUNCTION(name, level, word, also)          \
+#define LOG_FUNCTION(name, level, word, kind)          \
 	void name(const char *format, ...)             \
 	{                                              \
 		va_list args;                          \
                                                        \
 		va_start(args, format);                \
-		line(level, word, also, format, args); \
+		line(level, word, kind, format, args); \
 		va_end(args);                          \
 	}
 
-LOG_FUNCTION(log_error, LOG_ERROR, "error: ", also_to)
-LOG_FUNCTION(log_warn, LOG_WARN, "warning: ", also_to)
-LOG_FUNCTION(log_info, LOG_INFO, "", also_to)
-LOG_FUNCTION(log_debug, LOG_DEBUG, "debug: ", also_to)
-LOG_FUNCTION(log_progress, LOG_INFO, "", NULL)
+LOG_FUNCTION(log_error, LOG_ERROR, "error: ", TERMINAL_MESSAGE)
+LOG_FUNCTION(log_warn, LOG_WARN, "warning: ", TERMINAL_MESSAGE)
+LOG_FUNCTION(log_info, LOG_INFO, "", TERMINAL_MESSAGE)
+LOG_FUNCTION(log_debug, LOG_DEBUG, "debug: ", TERMINAL_OUTPUT)
+LOG_FUNCTION(log_progress, LOG_INFO, "", TERMINAL_PROGRESS)
 
 void log_warn_lines(const char *lines)
 {
@@ -105,6 +107,8 @@ static void draw_bar(double fraction, const char *text)
 	int head = (int)strlen(text) - tail, width = columns - head - tail;
 	char bar[BAR_MOST + 1] = "";
 
+	if (!terminal_admits(STDERR_FILENO, TERMINAL_PROGRESS, text))
+		return;
 	width = width < BAR_LEAST ? BAR_LEAST : width > BAR_MOST ? BAR_MOST : width;
 	columns = columns > width ? columns - width : 0;
 	tail = tail < columns ? tail : columns;

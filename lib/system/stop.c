@@ -45,6 +45,7 @@ void stop_install(bool alone)
 	if (ignores_hangup)
 		signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
+	signal(SIGXFSZ, SIG_IGN); /* the write fails instead */
 }
 
 int stop_fd(void)
