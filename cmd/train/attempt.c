@@ -26,6 +26,7 @@
 #include "lib/protocol/control.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
+#include "lib/system/backlog.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/job/job_network.h"
@@ -165,6 +166,7 @@ static void begun(void *arg)
 	SCOPED_FREE char *log = rundir_file(&train->rundir, RUNDIR_LOG);
 	struct error err;
 
+	backlog_begin();
 	log_aggregation(train, attempt->launched.supervise.progress);
 	if (rundir_sync(&train->rundir, &err) < 0)
 		log_warn("%s", err.text);

@@ -282,15 +282,13 @@ static void elastic_begun(void *arg, bool alone)
 		.of_command = elastic->restarts,
 	};
 	struct json *line;
-	struct error err;
 
 	if (change.repeated)
 		log_warn("resuming from the last checkpoint, because no worker has newer weights; "
 			 "repeating %llu step%s",
 			 (unsigned long long)change.repeated, change.repeated == 1 ? "" : "s");
 	line = change_json(&change);
-	if (metrics_write(train->metrics, line, &err) < 0)
-		log_warn("%s", err.text);
+	metrics_write(train->metrics, line);
 	json_add(elastic->changes, NULL, line);
 	elastic->began = now;
 	elastic->alone = alone && !elastic->restarts;

@@ -15,12 +15,17 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
+#include "lib/system/backlog.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "lib/system/terminal.h"
 
 #define LINK_S	20.0  /* longest wait for a host whose link is down: longer than TCP's own pauses */
 #define HOSTS_S 600.0 /* the same for enough hosts, with --ranks */
+
+#define BACKLOG_S 600.0 /* longest wait of an ended run for the disk to take its metrics and logs \
+			 */
 
 enum { WAIT_MS = 100 };
 
@@ -98,6 +103,7 @@ void train_open(struct train *train)
 
 	if (train->started > 0)
 		return;
+	terminal_unblock();
 	train->started = clock_wall();
 	log = rundir_file(&train->rundir, RUNDIR_LOG);
 	run_file_remove(train->rundir.path, RUNDIR_RESULT);
@@ -118,7 +124,9 @@ void train_open(struct train *train)
 void train_serve(struct train *train)
 {
 	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
+	struct error ignored;
 
+	backlog_retry(&ignored);
 	control_server_polls(train->server, polls);
 	polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = stop_fd(), .events = POLLIN };
 	if (poll(polls, CONTROL_SERVER_POLLS + 1, WAIT_MS) > 0)
@@ -130,16 +138,38 @@ void train_store_result(const struct train *train, const struct json *result)
 	struct error err;
 
 	if (rundir_check(&train->rundir, &err) == 0 &&
-	    run_file_write_json(train->rundir.path, RUNDIR_RESULT, result, &err) < 0) {
+	    run_file_write_json(train->rundir.path, RUNDIR_RESULT, result, &err) < 0)
 		log_warn("%s", err.text);
-		runs_enter(train->rundir.path, result, &err); /* another disk may have space */
+}
+
+static void await_backlog(struct train *train)
+{
+	double deadline = clock_now() + BACKLOG_S;
+	struct error why;
+
+	for (bool logged = false; backlog_retry(&why); logged = true) {
+		if (stop_signal() || clock_now() > deadline ||
+		    rundir_check(&train->rundir, &why) < 0)
+			break;
+		if (!logged)
+			log_warn("waiting up to %.0f minutes to write the run's last files; free "
+				 "some "
+				 "disk space, or press Ctrl-C to discard them",
+				 BACKLOG_S / 60);
+		train_serve(train);
 	}
+	backlog_end();
 }
 
 /* Sends the result to attached clients, and records it for later ones. */
 void train_close(struct train *train, struct json *result)
 {
+	struct error ignored;
+
 	train_store_result(train, result);
+	await_backlog(train);
+	if (!run_file_exists(train->rundir.path, RUNDIR_RESULT)) /* another disk may have space */
+		runs_enter(train->rundir.path, result, &ignored);
 	metrics_close(train->metrics, result);
 	train->metrics = NULL;
 	control_server_close(train->server, result);

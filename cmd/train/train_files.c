@@ -17,6 +17,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "runtime/data/chat.h"
 #include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
@@ -116,12 +117,16 @@ int train_record(struct train *train, struct error *err)
 
 	settings_print(&train->load->resolved, &recipe);
 	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);
-	if (store_prepared(train, err) < 0 ||
-	    rundir_record(&train->rundir, &recipe, &hosts, err) < 0 ||
-	    train_snapshot_record(train, err) < 0 ||
-	    environment_save(&train->files.environment, train->rundir.path, err) < 0)
+	if (store_prepared(train, err) == 0 &&
+	    rundir_record(&train->rundir, &recipe, &hosts, err) == 0 &&
+	    train_snapshot_record(train, err) == 0 &&
+	    environment_save(&train->files.environment, train->rundir.path, err) == 0 &&
+	    train_inputs_record(train, err) == 0)
+		return 0;
+	if (!train->begun)
 		return -1;
-	return train_inputs_record(train, err);
+	log_warn("%s", err->text); /* the first attempt has recorded the run */
+	return 0;
 }
 
 void train_files_release(struct train *train)

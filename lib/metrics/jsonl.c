@@ -16,11 +16,6 @@
 #include "lib/metrics/metrics.h"
 #include "lib/system/file.h"
 
-struct jsonl {
-	char *path;
-	FILE *file;
-};
-
 /* Lines are objects that dstrain has written, without nested keys of this name: reading a million
  * of them as JSON would take seconds. */
 static bool stays(const char *line, size_t length, uint64_t last)
@@ -81,6 +76,21 @@ static int rewrite(FILE *in, const char *path, uint64_t last)
 	return status ? -1 : 0;
 }
 
+/* Like rewrite, for a full disk. A crash meanwhile may leave some lines twice. */
+static int compact(FILE *in, const char *path, uint64_t last)
+{
+	FILE *out = fopen(path, "r+e");
+	bool failed;
+	off_t end;
+
+	if (!out)
+		return -1;
+	rewind(in);
+	scan(in, out, last, &end);
+	failed = ferror(in) || fflush(out) || ferror(out) || ftruncate(fileno(out), ftello(out));
+	return fclose(out) || failed ? -1 : 0;
+}
+
 /* Removes the lines of steps after `last`, and damaged lines. Keeps only one line in memory. */
 static int jsonl_trim(const char *path, uint64_t last, struct error *err)
 {
@@ -96,64 +106,66 @@ static int jsonl_trim(const char *path, uint64_t last, struct error *err)
 	between = scan(in, NULL, last, &end);
 	if (ferror(in))
 		status = error_set(err, "cannot read '%s': %s", path, strerror(errno));
-	else if (between ? rewrite(in, path, last) : ftruncate(fileno(in), end))
+	else if (between ? rewrite(in, path, last) && compact(in, path, last)
+			 : ftruncate(fileno(in), end))
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	fclose(in);
 	return status;
 }
 
-void jsonl_close(struct jsonl *jsonl)
+int jsonl_open(const char *path, uint64_t last, struct error *err)
 {
-	if (!jsonl)
-		return;
-	if (jsonl->file)
-		fclose(jsonl->file);
-	free(jsonl->path);
-	free(jsonl);
-}
+	SCOPED_BUF struct buf unwritten = { 0 };
 
-struct jsonl *jsonl_open(const char *dir, const char *name, uint64_t last, struct error *err)
-{
-	struct jsonl *jsonl = xcalloc(1, sizeof(*jsonl));
+	backlog_close(path, &unwritten);
+	if (jsonl_trim(path, last, err) < 0 || backlog_open(path, err) < 0)
+		return -1;
+	for (const char *at = buf_text(&unwritten), *end; (end = strchr(at, '\n')); at = end + 1) {
+		size_t length = (size_t)(end - at) + 1;
+		SCOPED_FREE char *line = xstrndup(at, length);
 
-	jsonl->path = path_join(dir, name);
-	if (jsonl_trim(jsonl->path, last, err) == 0) {
-		jsonl->file = fopen(jsonl->path, "ae");
-		if (jsonl->file)
-			return jsonl;
-		error_set(err, "cannot write '%s': %s", jsonl->path, strerror(errno));
+		if (stays(line, length, last))
+			backlog_append(path, BACKLOG_RECORD, line, length);
 	}
-	jsonl_close(jsonl);
-	return NULL;
+	return 0;
 }
 
-int jsonl_write(struct jsonl *jsonl, const struct json *row, struct error *err)
+void jsonl_write(const char *path, const struct json *row)
 {
 	SCOPED_BUF struct buf line = { 0 };
-	int status = 0;
 
 	json_print(row, 0, &line);
 	buf_add(&line, "\n", 1);
-	if (fwrite(line.data, 1, line.length, jsonl->file) != line.length ||
-	    fflush(jsonl->file) != 0)
-		status = error_set(err, "cannot write '%s': %s", jsonl->path, strerror(errno));
-	return status;
+	backlog_append(path, jsonl_kind(row), line.data, line.length);
+}
+
+enum backlog_kind jsonl_kind(const struct json *row)
+{
+	const char *kind = json_get_text(row, "kind");
+
+	return kind && strcmp(kind, "step") == 0 ? BACKLOG_STEP : BACKLOG_RECORD;
 }
 
 static void *sink_open(const struct metrics_env *env, struct error *err)
 {
-	return jsonl_open(env->dir, METRICS_FILE, env->start_step, err);
+	char *path = path_join(env->dir, METRICS_FILE);
+
+	if (jsonl_open(path, env->start_step, err) == 0)
+		return path;
+	free(path);
+	return NULL;
 }
 
-static int sink_write(void *jsonl, const struct json *row, struct error *err)
+static void sink_write(void *path, const struct json *row)
 {
-	return jsonl_write(jsonl, row, err);
+	jsonl_write(path, row);
 }
 
-static void sink_close(void *jsonl, const struct json *result)
+static void sink_close(void *path, const struct json *result)
 {
 	(void)result;
-	jsonl_close(jsonl);
+	backlog_close(path, NULL);
+	free(path);
 }
 
 const struct metrics_sink metrics_jsonl = {

@@ -4,14 +4,14 @@
 
 #include <stdint.h>
 
-struct error;
-struct json;
-struct jsonl;
+#include "lib/system/backlog.h"
 
-/* Opens or creates a file for appending. First removes the rows of steps after `last`, and
- * truncated or corrupt lines. Returns NULL on failure. */
-struct jsonl *jsonl_open(const char *dir, const char *name, uint64_t last, struct error *err);
-int jsonl_write(struct jsonl *jsonl, const struct json *row, struct error *err);
-void jsonl_close(struct jsonl *jsonl); /* may be NULL */
+struct json;
+
+/* Like backlog_open, but first removes the rows of steps after `last`, and truncated or corrupt
+ * lines. Close the file with backlog_close. */
+int jsonl_open(const char *path, uint64_t last, struct error *err);
+void jsonl_write(const char *path, const struct json *row);
+enum backlog_kind jsonl_kind(const struct json *row);
 
 #endif

@@ -50,12 +50,10 @@ struct metrics *metrics_open(const struct opt_texts *names, const struct metrics
 	return metrics;
 }
 
-int metrics_write(struct metrics *metrics, const struct json *row, struct error *err)
+void metrics_write(struct metrics *metrics, const struct json *row)
 {
 	for (size_t i = 0; i < metrics->count; i++)
-		if (metrics->open[i].sink->write(metrics->open[i].state, row, err) < 0)
-			return -1;
-	return 0;
+		metrics->open[i].sink->write(metrics->open[i].state, row);
 }
 
 void metrics_close(struct metrics *metrics, const struct json *result)

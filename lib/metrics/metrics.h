@@ -27,7 +27,7 @@ struct metrics_sink {
 	struct entry entry;
 	void *(*open)(const struct metrics_env *env, struct error *err);
 	/* `row` is an object as in metrics.jsonl, with its "kind". */
-	int (*write)(void *state, const struct json *row, struct error *err);
+	void (*write)(void *state, const struct json *row);
 	/* `result` is the run's result, as in result.json, or NULL if the run was cut short. */
 	void (*close)(void *state, const struct json *result);
 };
@@ -38,7 +38,7 @@ extern const struct metrics_sink metrics_jsonl, metrics_tensorboard, metrics_pro
 /* Opens the first sink and those in `names`, which must be valid. `names` may be NULL. */
 struct metrics *metrics_open(const struct opt_texts *names, const struct metrics_env *env,
 			     struct error *err);
-int metrics_write(struct metrics *metrics, const struct json *row, struct error *err);
+void metrics_write(struct metrics *metrics, const struct json *row);	/* see backlog.h */
 void metrics_close(struct metrics *metrics, const struct json *result); /* both may be NULL */
 
 #endif

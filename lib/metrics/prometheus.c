@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
-#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -17,6 +16,7 @@
 #include "lib/metrics/metrics.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 
 #define EVERY_S 1.0 /* seconds between two files */
 
@@ -24,6 +24,7 @@ struct prometheus {
 	char *path;
 	char *labels; /* of every figure: a name alone may be that of another run, too */
 	double written;
+	bool failing; /* a warning has been logged */
 	struct {
 		bool known;
 		double value;
@@ -79,8 +80,9 @@ static void add_end(const struct prometheus *p, const struct json *result, struc
 		 json_get_real(result, "ended", 0));
 }
 
-/* Replaces the file, so that no reader sees half of it. node_exporter is another user. */
-static int replace(struct prometheus *p, const struct json *result, struct error *err)
+/* Replaces the file, so that no reader sees half of it. node_exporter is another user. After a
+ * failure, the old file stays until the next call. */
+static void replace(struct prometheus *p, const struct json *result)
 {
 	SCOPED_FREE char *temporary = xasprintf("%s" FILE_TEMPORARY, p->path);
 	FILE *file = fopen(temporary, "we");
@@ -94,21 +96,22 @@ static int replace(struct prometheus *p, const struct json *result, struct error
 		status |= fchmod(fileno(file), 0644);
 		status |= fclose(file);
 	}
-	if (status != 0 || rename(temporary, p->path) < 0) {
-		status = error_set(err, "cannot write '%s': %s", p->path, strerror(errno));
+	if (status == 0)
+		status = rename(temporary, p->path);
+	if (status != 0 && !p->failing)
+		log_warn("cannot write '%s': %s", p->path, strerror(errno));
+	if (status != 0)
 		unlink(temporary);
-	}
+	p->failing = status != 0;
 	p->written = clock_now();
-	return status;
 }
 
 static void prometheus_close(void *state, const struct json *result)
 {
 	SCOPED_FREE struct prometheus *p = state;
-	struct error ignored; /* the disk may be full: then the old file is better than none */
 
 	if (result)
-		replace(p, result, &ignored);
+		replace(p, result);
 	free(p->path);
 	free(p->labels);
 	free(p->values);
@@ -121,6 +124,7 @@ static void *prometheus_open(const struct metrics_env *env, struct error *err)
 	struct buf labels = { 0 };
 	size_t count = 0;
 
+	(void)err;
 	while (figures[count].kind)
 		count++;
 	add_label(&labels, "run", env->name);
@@ -128,13 +132,11 @@ static void *prometheus_open(const struct metrics_env *env, struct error *err)
 	p->labels = buf_take(&labels);
 	p->path = path_join(env->dir, "metrics.prom");
 	p->values = xcalloc(count, sizeof(*p->values));
-	if (replace(p, NULL, err) == 0)
-		return p;
-	prometheus_close(p, NULL);
-	return NULL;
+	replace(p, NULL);
+	return p;
 }
 
-static int prometheus_write(void *state, const struct json *row, struct error *err)
+static void prometheus_write(void *state, const struct json *row)
 {
 	struct prometheus *p = state;
 	const char *kind = json_get_text(row, "kind");
@@ -150,7 +152,8 @@ static int prometheus_write(void *state, const struct json *row, struct error *e
 			p->values[i].value += json_number(value, 0);
 		p->values[i].known = !isnan(p->values[i].value) || figures[i].diverges;
 	}
-	return clock_now() < p->written + EVERY_S ? 0 : replace(p, NULL, err);
+	if (clock_now() >= p->written + EVERY_S)
+		replace(p, NULL);
 }
 
 const struct metrics_sink metrics_prometheus = {

@@ -3,7 +3,6 @@
 #include "lib/metrics/tensorboard.pb-c.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +17,7 @@
 #include "lib/base/wire.h"
 #include "lib/config/setting.h"
 #include "lib/metrics/figure.h"
+#include "lib/metrics/jsonl.h"
 #include "lib/metrics/metrics.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -27,11 +27,6 @@
 typedef Tensorboard__Event Event;
 typedef Tensorboard__Hyperparameters__Entry Hyperparameter;
 typedef Tensorboard__Summary__Value Value;
-
-struct tensorboard {
-	char *path;
-	FILE *file;
-};
 
 /* CRC-32C (Castagnoli), reflected; masked, as records contain checksums themselves. */
 static uint32_t masked_crc(const char *bytes, size_t length)
@@ -48,25 +43,21 @@ static uint32_t masked_crc(const char *bytes, size_t length)
 }
 
 /* A record is a length, its checksum, the message, and the checksum of that. */
-static int write_event(struct tensorboard *to, const Event *event, struct error *err)
+static void write_event(const char *path, enum backlog_kind kind, const Event *event)
 {
 	size_t length = tensorboard__event__get_packed_size(event);
 	SCOPED_BUF struct buf record = { 0 };
-	int status = 0;
 
 	wire_put_u64(&record, length);
 	wire_put_u32(&record, masked_crc(record.data, record.length));
 	tensorboard__event__pack(event, (uint8_t *)buf_reserve(&record, length));
 	record.length += length;
 	wire_put_u32(&record, masked_crc(record.data + record.length - length, length));
-	if (fwrite(record.data, 1, record.length, to->file) != record.length ||
-	    fflush(to->file) != 0)
-		status = error_set(err, "cannot write '%s': %s", to->path, strerror(errno));
-	return status;
+	backlog_append(path, kind, record.data, record.length);
 }
 
-static int write_summary(struct tensorboard *to, uint64_t step, Value **values, size_t count,
-			 struct error *err)
+static void write_summary(const char *path, enum backlog_kind kind, uint64_t step, Value **values,
+			  size_t count)
 {
 	Tensorboard__Summary summary;
 	Event event;
@@ -79,12 +70,12 @@ static int write_summary(struct tensorboard *to, uint64_t step, Value **values, 
 	event.step = (int64_t)step;
 	event.what_case = TENSORBOARD__EVENT__WHAT_SUMMARY;
 	event.summary = &summary;
-	return write_event(to, &event, err);
+	write_event(path, kind, &event);
 }
 
 /* Writes the version, then the first step, from which readers discard the events of earlier
  * files. */
-static int write_head(struct tensorboard *to, uint64_t start_step, struct error *err)
+static void write_head(const char *path, uint64_t start_step)
 {
 	Tensorboard__SessionLog start;
 	Event event;
@@ -95,18 +86,17 @@ static int write_head(struct tensorboard *to, uint64_t start_step, struct error 
 	event.wall_time = clock_wall();
 	event.what_case = TENSORBOARD__EVENT__WHAT_FILE_VERSION;
 	event.file_version = version;
-	if (write_event(to, &event, err) < 0)
-		return -1;
+	write_event(path, BACKLOG_RECORD, &event);
 	event.step = (int64_t)start_step + 1;
 	event.what_case = TENSORBOARD__EVENT__WHAT_SESSION_LOG;
 	event.session_log = &start;
 	start.status = TENSORBOARD__SESSION_LOG__STATUS__START;
-	return write_event(to, &event, err);
+	write_event(path, BACKLOG_RECORD, &event);
 }
 
 /* Writes the recipe as text. It is indented, so that TensorBoard shows it as a Markdown code
  * block. */
-static int write_recipe(struct tensorboard *to, const struct metrics_env *env, struct error *err)
+static void write_recipe(const char *path, const struct metrics_env *env)
 {
 	Tensorboard__Metadata__PluginData plugin;
 	Tensorboard__Metadata metadata;
@@ -137,7 +127,7 @@ static int write_recipe(struct tensorboard *to, const struct metrics_env *env, s
 	value.metadata = &metadata;
 	value.value_case = TENSORBOARD__SUMMARY__VALUE__VALUE_TENSOR;
 	value.tensor = &tensor;
-	return write_summary(to, env->start_step, &values, 1, err);
+	write_summary(path, BACKLOG_RECORD, env->start_step, &values, 1);
 }
 
 static void set_hyperparameter(Hyperparameter *to, const struct setting *setting)
@@ -155,15 +145,13 @@ static void set_hyperparameter(Hyperparameter *to, const struct setting *setting
 	}
 }
 
-static int write_session(struct tensorboard *to, Tensorboard__Hyperparameters__Session *session,
-			 struct error *err)
+static void write_session(const char *path, Tensorboard__Hyperparameters__Session *session)
 {
 	Tensorboard__Metadata__PluginData plugin;
 	Tensorboard__Hyperparameters all;
 	Tensorboard__Metadata metadata;
 	Value value, *values = &value;
 	char tag[] = "_hparams_/session_start_info", name[] = "hparams";
-	int status;
 
 	tensorboard__metadata__plugin_data__init(&plugin);
 	tensorboard__hyperparameters__init(&all);
@@ -177,20 +165,17 @@ static int write_session(struct tensorboard *to, Tensorboard__Hyperparameters__S
 	metadata.plugin_data = &plugin;
 	value.tag = tag;
 	value.metadata = &metadata;
-	status = write_summary(to, 0, &values, 1, err);
+	write_summary(path, BACKLOG_RECORD, 0, &values, 1);
 	free(plugin.content.data);
-	return status;
 }
 
 /* Settings with one value are hyperparameters, by which TensorBoard compares runs. */
-static int write_hyperparameters(struct tensorboard *to, const struct settings *recipe,
-				 struct error *err)
+static void write_hyperparameters(const char *path, const struct settings *recipe)
 {
 	Tensorboard__Hyperparameters__Session session;
 	SCOPED_FREE Tensorboard__Hyperparameters__Value *values =
 		xcalloc(recipe->count, sizeof(*values));
 	SCOPED_FREE Hyperparameter *all = xcalloc(recipe->count, sizeof(*all));
-	int status;
 
 	tensorboard__hyperparameters__session__init(&session);
 	session.hparams = xcalloc(recipe->count, sizeof(*session.hparams));
@@ -206,9 +191,8 @@ static int write_hyperparameters(struct tensorboard *to, const struct settings *
 		set_hyperparameter(one, &recipe->entries[i]);
 		session.hparams[session.n_hparams++] = one;
 	}
-	status = write_session(to, &session, err);
+	write_session(path, &session);
 	free(session.hparams);
-	return status;
 }
 
 /*
@@ -235,36 +219,27 @@ static char *next_path(const struct metrics_env *env)
 	return xasprintf("%s/" PREFIX "%010llu.dstrain", env->dir, now > last ? now : last + 1);
 }
 
-static void tensorboard_close(void *state, const struct json *result)
+static void tensorboard_close(void *path, const struct json *result)
 {
-	SCOPED_FREE struct tensorboard *to = state;
-
 	(void)result;
-	if (to->file)
-		fclose(to->file);
-	free(to->path);
+	backlog_close(path, NULL);
+	free(path);
 }
 
 static void *tensorboard_open(const struct metrics_env *env, struct error *err)
 {
-	struct tensorboard *to = xcalloc(1, sizeof(*to));
-	int status;
+	char *path = next_path(env);
 
-	to->path = next_path(env);
-	to->file = fopen(to->path, "we");
-	if (to->file) {
-		status = write_head(to, env->start_step, err);
-		if (status == 0 && env->recipe)
-			status = write_recipe(to, env, err);
-		if (status == 0 && env->recipe)
-			status = write_hyperparameters(to, env->recipe, err);
-	} else {
-		status = error_set(err, "cannot write '%s': %s", to->path, strerror(errno));
+	if (backlog_open(path, err) < 0) {
+		free(path);
+		return NULL;
 	}
-	if (status == 0)
-		return to;
-	tensorboard_close(to, NULL);
-	return NULL;
+	write_head(path, env->start_step);
+	if (env->recipe) {
+		write_recipe(path, env);
+		write_hyperparameters(path, env->recipe);
+	}
+	return path;
 }
 
 /* Sets the figure `i` of the row; false if it is not shown. */
@@ -284,7 +259,7 @@ static bool set_scalar(Value *value, const struct json *row, size_t i)
 	return true;
 }
 
-static int tensorboard_write(void *state, const struct json *row, struct error *err)
+static void tensorboard_write(void *path, const struct json *row)
 {
 	size_t size = json_size(row), count = 0;
 	SCOPED_FREE Value *values = xcalloc(size, sizeof(*values));
@@ -295,7 +270,7 @@ static int tensorboard_write(void *state, const struct json *row, struct error *
 			shown[count] = &values[count];
 			count++;
 		}
-	return write_summary(state, json_get_count(row, "step", 0), shown, count, err);
+	write_summary(path, jsonl_kind(row), json_get_count(row, "step", 0), shown, count);
 }
 
 const struct metrics_sink metrics_tensorboard = {

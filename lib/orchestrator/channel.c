@@ -3,7 +3,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -18,6 +17,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/backlog.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -53,10 +53,7 @@ int channel_open(struct channel *channel, const char *log_path, struct error *er
 	if (!log_path)
 		return 0;
 	channel->log_path = xstrdup(log_path);
-	channel->log = open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-	if (channel->log < 0)
-		return error_set(err, "cannot write '%s': %s", log_path, strerror(errno));
-	return 0;
+	return backlog_open(log_path, err);
 }
 
 /* Until its hello a program is being loaded, perhaps from a slow disk: it has the time limit of
@@ -262,8 +259,8 @@ static void write_log(struct channel *channel, const void *bytes, size_t length)
 	size_t at = 0;
 	char *end;
 
-	if (channel->log_path && file_write_all(channel->log, bytes, length) < 0)
-		log_debug("cannot write '%s': %s", channel->log_path, strerror(errno));
+	if (channel->log_path)
+		backlog_append(channel->log_path, BACKLOG_LOG, bytes, length);
 	buf_add(line, bytes, length);
 	while ((end = memchr(line->data + at, '\n', line->length - at))) {
 		size_t next = (size_t)(end - line->data) + 1;
@@ -473,11 +470,10 @@ int channel_renew(struct channel *channel, const char *log_path, struct error *e
 
 	control_hello_release(&channel->hello);
 	channel->hello.pid = pid;
-	if (channel->log > 0)
-		close(channel->log);
+	if (channel->log_path)
+		backlog_close(channel->log_path, NULL);
 	free(channel->log_path);
 	channel->log_path = NULL;
-	channel->log = 0;
 	channel->failed = false;
 	channel->unwanted = 0;
 	channel->behind = true; /* its next hello may have come */
@@ -487,8 +483,8 @@ int channel_renew(struct channel *channel, const char *log_path, struct error *e
 void channel_close(struct channel *channel)
 {
 	process_release(&channel->process);
-	if (channel->log > 0)
-		close(channel->log);
+	if (channel->log_path)
+		backlog_close(channel->log_path, NULL);
 	for (size_t i = 0; i < CHANNEL_TAIL; i++)
 		free(channel->tail[i]);
 	control_reader_release(&channel->reader);

@@ -28,8 +28,7 @@ struct channel {
 	const char *mark;	 /* run marker; borrowed; see struct host_session */
 	struct process process;
 	uint32_t first_rank, ranks;
-	char *log_path;		  /* NULL: none */
-	int log;		  /* descriptor that receives the worker's stderr */
+	char *log_path;		  /* receives the worker's stderr; NULL: none */
 	char *tail[CHANNEL_TAIL]; /* last log lines, oldest first; unused entries are NULL */
 	struct buf line;	  /* incomplete last line */
 	struct buf held[CHANNEL_STREAMS]; /* output that may begin a secret */

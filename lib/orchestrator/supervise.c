@@ -31,6 +31,7 @@
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/programs.h"
 #include "lib/rundir/progress.h"
+#include "lib/system/backlog.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -372,6 +373,7 @@ static void detach_holders(struct watch *w)
 static enum supervise_end watch(struct watch *w, struct error *err)
 {
 	struct progress_totals totals;
+	struct error ignored;
 
 	/* A failure counts even if all ranks then end. */
 	while ((w->done < w->s->world || w->own_failure) &&
@@ -382,6 +384,7 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		eviction_insist(w->s->channels, w->s->count);
 		handle_halt(w);
 		handle_save(w);
+		backlog_retry(&ignored);
 		stall_check(w);
 		if (halt_aborts(&w->halt, err)) {
 			stall_explain(w, err);

@@ -2,7 +2,6 @@
 #include "lib/rundir/control_server.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
@@ -17,6 +16,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
+#include "lib/system/backlog.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/local.h"
@@ -38,7 +38,7 @@ struct client {
 
 struct control_server {
 	char *dir;
-	int listener, log;
+	int listener;
 	struct client clients[CONTROL_SERVER_CLIENTS];
 	size_t count;
 	struct control_handlers handlers;
@@ -48,6 +48,7 @@ struct control_server {
 	double progress_sent;
 	char *picture; /* the last progress line, as JSON; NULL: none yet */
 	pthread_mutex_t lock;
+	char *log;	    /* lock: path of the log; NULL: none */
 	struct buf unsent;  /* lock: unsent messages, as lines of JSON */
 	struct buf history; /* the last ones that were sent */
 };
@@ -73,13 +74,13 @@ static struct json *new_message(const char *kind)
 static void forward_log(const char *text)
 {
 	SCOPED_JSON struct json *json = new_message("message");
+	SCOPED_FREE char *line = xasprintf("%s\n", text);
 
 	json_add_text(json, "text", text);
 	pthread_mutex_lock(&listening->lock);
 	add_line(&listening->unsent, json);
-	if (listening->log >= 0 && (file_write_all(listening->log, text, strlen(text)) < 0 ||
-				    file_write_all(listening->log, "\n", 1) < 0))
-		file_close(&listening->log); /* a full disk, which others report */
+	if (listening->log)
+		backlog_append(listening->log, BACKLOG_LOG, line, strlen(line));
 	pthread_mutex_unlock(&listening->lock);
 }
 
@@ -252,8 +253,7 @@ struct control_server *control_server_open(const char *dir, const char *log_path
 	}
 	server->dir = path_absolute(dir);
 	server->opened = clock_wall();
-	server->log =
-		log_path ? open(log_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) : -1;
+	server->log = log_path ? xstrdup(log_path) : NULL;
 	pthread_mutex_init(&server->lock, NULL);
 	listening = server;
 	log_also(forward_log);
@@ -313,7 +313,10 @@ void control_server_end_log(struct control_server *server)
 	if (!server)
 		return;
 	pthread_mutex_lock(&server->lock);
-	file_close(&server->log);
+	if (server->log)
+		backlog_close(server->log, NULL);
+	free(server->log);
+	server->log = NULL;
 	pthread_mutex_unlock(&server->lock);
 }
 
@@ -398,7 +401,7 @@ void control_server_close(struct control_server *server, const struct json *resu
 	path = path_join(server->dir, RUNDIR_SOCKET);
 	unlink(path);
 	close(server->listener);
-	file_close(&server->log);
+	control_server_end_log(server);
 	pthread_mutex_destroy(&server->lock);
 	buf_release(&server->unsent);
 	buf_release(&server->history);

@@ -41,9 +41,10 @@ static int write_launch(const struct programs *programs, uint32_t count, struct 
 	json_add_count(json, "world", count);
 	json_print(json, 0, &line);
 	buf_add(&line, "\n", 1);
-	return programs->metrics ? metrics_write(programs->metrics, json, err)
-				 : rundir_write(programs->rundir, RUNDIR_METRICS, line.data,
-						line.length, err);
+	if (!programs->metrics)
+		return rundir_write(programs->rundir, RUNDIR_METRICS, line.data, line.length, err);
+	metrics_write(programs->metrics, json);
+	return 0;
 }
 
 int programs_begin(struct programs *programs, uint32_t count, struct error *err)

@@ -203,7 +203,7 @@ static int write_row(struct progress *progress, struct json *json, struct error 
 	int status = check_rundir(progress, err);
 
 	if (status == 0)
-		status = metrics_write(progress->env.metrics, json, err);
+		metrics_write(progress->env.metrics, json);
 	json_free(json);
 	return status;
 }

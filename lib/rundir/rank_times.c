@@ -27,7 +27,7 @@ struct rank_sums {
 };
 
 struct rank_times {
-	struct jsonl *file; /* NULL after a failure */
+	char *path; /* NULL: it cannot be opened */
 	uint32_t world;
 	struct rank_sums *sums; /* [world] */
 	uint64_t step, written; /* last complete step, and that of the last line */
@@ -45,20 +45,11 @@ static const struct {
 	{ "step_s", offsetof(struct rank_sums, step_s) },
 };
 
-static void rank_times_fail(struct rank_times *times, const char *why)
-{
-	log_warn("cannot record per-rank timings: %s", why);
-	jsonl_close(times->file);
-	times->file = NULL;
-}
-
 /* Frees `line`. */
 static void rank_times_write(struct rank_times *times, struct json *line)
 {
-	struct error err;
-
-	if (times->file && jsonl_write(times->file, line, &err) < 0)
-		rank_times_fail(times, err.text);
+	if (times->path)
+		jsonl_write(times->path, line);
 	json_free(line);
 }
 
@@ -91,9 +82,12 @@ struct rank_times *rank_times_open(const struct rundir *rundir, const char *cons
 	times->world = world;
 	times->sums = xcalloc(world, sizeof(*times->sums));
 	times->step = times->written = start_step;
-	times->file = jsonl_open(rundir->path, RUNDIR_RANK_TIMES, start_step, &err);
-	if (!times->file)
-		rank_times_fail(times, err.text);
+	times->path = rundir_file(rundir, RUNDIR_RANK_TIMES);
+	if (jsonl_open(times->path, start_step, &err) < 0) {
+		log_warn("cannot record per-rank timings: %s", err.text);
+		free(times->path);
+		times->path = NULL;
+	}
 	write_hosts(times, hosts, start_step);
 	return times;
 }
@@ -154,9 +148,11 @@ void rank_times_close(struct rank_times *times)
 {
 	if (!times)
 		return;
-	if (times->file && times->step > times->written)
+	if (times->step > times->written)
 		write_sums(times);
-	jsonl_close(times->file);
+	if (times->path)
+		backlog_close(times->path, NULL);
+	free(times->path);
 	free(times->sums);
 	free(times);
 }

@@ -15,6 +15,7 @@
 #include "lib/base/shell.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/collect.h"
+#include "lib/system/backlog.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
 #include "lib/system/log.h"
@@ -365,7 +366,7 @@ int rundir_write(const struct rundir *rundir, const char *name, const void *byte
 {
 	SCOPED_FREE char *path = rundir_file(rundir, name);
 
-	return file_write(path, bytes, length, err);
+	return backlog_replace(path, bytes, length, err);
 }
 
 static int record(const struct rundir *rundir, const char *name, const struct buf *text,
@@ -375,11 +376,12 @@ static int record(const struct rundir *rundir, const char *name, const struct bu
 	SCOPED_BUF struct buf before = { 0 };
 	int status = 0;
 
+	backlog_cancel(path);
 	if (!file_exists(path))
 		status = file_write_unsynced(path, text->data, text->length, err);
 	else if (file_read(&before, path, SIZE_MAX, err) < 0 || before.length != text->length ||
 		 memcmp(before.data, text->data, text->length) != 0)
-		status = file_write(path, text->data, text->length, err);
+		status = backlog_replace(path, text->data, text->length, err);
 	return status;
 }
 

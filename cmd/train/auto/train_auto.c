@@ -365,7 +365,7 @@ static void auto_recipe(const struct train *train, struct settings *recipe)
 	setting_replace(settings_find(recipe, "compress.scheme"), "none");
 }
 
-static int write_row(const struct train *train, const struct decision *decision, struct error *err)
+static void write_row(const struct train *train, const struct decision *decision)
 {
 	SCOPED_JSON struct json *row = json_object_new(), *json = decision_json(decision, false);
 
@@ -373,18 +373,16 @@ static int write_row(const struct train *train, const struct decision *decision,
 	for (size_t i = 0; i < json_size(json); i++)
 		json_copy_member(row, json, json_key_at(json, i));
 	json_add_real(row, "time", clock_wall());
-	return metrics_write(train->metrics, row, err);
+	metrics_write(train->metrics, row);
 }
 
 /* Adds the new decisions to the open metrics. */
 static void write_rows(struct train *train)
 {
 	struct train_auto *state = train_auto_of(train);
-	struct error err;
 
 	while (state->written < state->decisions.count)
-		if (write_row(train, &state->decisions.entries[state->written++], &err) < 0)
-			log_warn("%s", err.text);
+		write_row(train, &state->decisions.entries[state->written++]);
 }
 
 static void auto_watch(struct train *train, struct progress_env *env)

@@ -17,6 +17,7 @@
 #include "lib/metrics/metrics.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/progress.h"
+#include "lib/system/backlog.h"
 #include "lib/system/file.h"
 
 enum { WORLD = 3, STEPS = 7, PER_EPOCH = 3 };
@@ -427,7 +428,7 @@ static void limit_file_size(rlim_t bytes)
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 }
 
-static void a_file_that_cannot_grow_is_named(void **state)
+static void rows_wait_until_their_file_can_grow(void **state)
 {
 	struct progress *progress = open_at(0);
 	struct control_step part = step_of(0, 1);
@@ -436,10 +437,9 @@ static void a_file_that_cannot_grow_is_named(void **state)
 	(void)state;
 	limit_file_size(10);
 	for (unsigned rank = 0; rank < WORLD; rank++)
-		assert_int_equal(progress_step(progress, rank, &part, &err),
-				 rank < WORLD - 1 ? 0 : -1);
+		assert_int_equal(progress_step(progress, rank, &part, &err), 0);
 	limit_file_size(RLIM_INFINITY);
-	assert_non_null(strstr(err.text, "metrics.jsonl': File too large"));
+	assert_false(backlog_retry(&err));
 	close_all(progress);
 }
 
@@ -523,7 +523,7 @@ int main(void)
 					  remove_metrics),
 		cmocka_unit_test_teardown(a_report_that_makes_no_sense_is_an_error, remove_metrics),
 		cmocka_unit_test_teardown(a_step_without_samples_is_an_error, remove_metrics),
-		cmocka_unit_test_teardown(a_file_that_cannot_grow_is_named, remove_metrics),
+		cmocka_unit_test_teardown(rows_wait_until_their_file_can_grow, remove_metrics),
 		cmocka_unit_test(a_file_that_cannot_be_written_is_named),
 		cmocka_unit_test(the_live_line_has_the_score_that_suits_the_task),
 	};
