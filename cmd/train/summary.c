@@ -98,8 +98,10 @@ static void print_evals(const struct json *result)
 	}
 	output_table(&table);
 	if (every > 1)
-		printf("showing %zu of %zu evaluations; see %s/" RUNDIR_METRICS " for all\n",
-		       (count + every - 1) / every, count, json_get_text(result, "run_dir"));
+		printf("showing %zu of %llu evaluations; see %s/" RUNDIR_METRICS " for all\n",
+		       (count + every - 1) / every,
+		       json_get_count(result, "evaluation_count", count),
+		       json_get_text(result, "run_dir"));
 	printf("\n");
 }
 

@@ -13,6 +13,7 @@
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/result.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/backlog.h"
@@ -24,8 +25,7 @@
 #define LINK_S	20.0  /* longest wait for a host whose link is down: longer than TCP's own pauses */
 #define HOSTS_S 600.0 /* the same for enough hosts, with --ranks */
 
-#define BACKLOG_S 600.0 /* longest wait of an ended run for the disk to take its metrics and logs \
-			 */
+#define BACKLOG_S 600.0 /* longest wait of an ended run for the disk to take its last files */
 
 enum { WAIT_MS = 100 };
 
@@ -135,10 +135,11 @@ void train_serve(struct train *train)
 
 void train_store_result(const struct train *train, const struct json *result)
 {
+	SCOPED_JSON struct json *stored = result_abridged(result);
 	struct error err;
 
 	if (rundir_check(&train->rundir, &err) == 0 &&
-	    run_file_write_json(train->rundir.path, RUNDIR_RESULT, result, &err) < 0)
+	    run_file_write_json(train->rundir.path, RUNDIR_RESULT, stored, &err) < 0)
 		log_warn("%s", err.text);
 }
 

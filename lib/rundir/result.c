@@ -14,6 +14,8 @@
 #include "lib/rundir/metrics_scan.h"
 #include "lib/system/file.h"
 
+enum { STORED_EVALS = 1000 };
+
 bool result_in_sweep(const char *dir)
 {
 	SCOPED_FREE char *real = realpath(dir, NULL), *record = NULL;
@@ -61,6 +63,21 @@ struct json *result_model(const struct json *row, bool best)
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
 		json_copy_member(model, row, keys[i]);
 	return model;
+}
+
+struct json *result_abridged(const struct json *result)
+{
+	const struct json *evals = json_get(result, "evaluations");
+	size_t count = json_size(evals), every = (count + STORED_EVALS - 1) / STORED_EVALS;
+	struct json *copy = json_clone(result), *kept;
+
+	if (count <= STORED_EVALS)
+		return copy;
+	kept = json_add_array(copy, "evaluations");
+	for (size_t i = (count - 1) % every; i < count; i += every)
+		json_add(kept, NULL, json_clone(json_at(evals, i)));
+	json_add_count(copy, "evaluation_count", count);
+	return copy;
 }
 
 void result_add_epsilon(struct json *to, double epsilon)

@@ -21,6 +21,9 @@ void result_upgrade_row(struct json *row, bool validation);
  * loss of the last batch from `loss` to `batch_loss`. Leaves a current result unchanged. */
 void result_upgrade(struct json *result, const char *dir);
 
+/* Returns a copy for result.json, with at most 1000 evenly spaced evaluations. Caller frees. */
+struct json *result_abridged(const struct json *result);
+
 /* Adds `epsilon_spent` to a step row, status or result, unless it is 0. */
 void result_add_epsilon(struct json *to, double epsilon);
 /* True if its `epsilon_spent` holds. Earlier versions stored one for noise from the seed, which

@@ -69,7 +69,7 @@ static char *entry_path(const char *registry, const char *dir)
 	return xasprintf("%s/%.*s.json", registry, NAME_BYTES, digest);
 }
 
-/* Reads a JSON object of any length, as a result has every evaluation. */
+/* Reads a JSON object of any length, as older results have every evaluation. */
 static struct json *read_object(const char *path)
 {
 	return file_read_json(path, SIZE_MAX);
@@ -424,6 +424,16 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 	return found == 1 ? 0 : -1;
 }
 
+/* A directory that cannot be entered may well be a run, of another user. */
+static void explain_denial(const char *dir, struct error *err)
+{
+	SCOPED_FREE char *recipe = path_join(dir, RUNDIR_RECIPE);
+
+	if (access(recipe, F_OK) < 0 && errno == EACCES)
+		error_set(err, "cannot read '%s': %s; only its owner can use a run directory", dir,
+			  strerror(errno));
+}
+
 /* A run in ./runs comes before those of other directories. */
 static int find_by_name(struct run *out, const char *word, struct error *err)
 {
@@ -433,6 +443,8 @@ static int find_by_name(struct run *out, const char *word, struct error *err)
 
 	if (status == 0)
 		warn_if_older(is_here ? here : out->dir, word);
+	else
+		explain_denial(strchr(word, '/') || file_exists(word) ? word : here, err);
 	return status;
 }
 
