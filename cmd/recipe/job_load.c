@@ -285,6 +285,16 @@ static void apply_sets(struct job_load *load, const struct opt_texts *set)
 		find_reset(load, &before, set->values[i]);
 }
 
+/* A schedule of checkpoints that the user has set, or that a run has stored, gets no others. */
+static void follow_schedule(struct settings *given)
+{
+	const struct setting *every = settings_find(given, "checkpoint.every");
+
+	if (every && job_kinds[job_kind_of(given)].has_checkpoints &&
+	    !settings_find(given, "checkpoint.max_interval"))
+		settings_set(given, "checkpoint.max_interval", "0s", every->place);
+}
+
 static void read_flags(struct job_load *load, const struct job_flags *flags)
 {
 	if (flags->adapts)
@@ -302,6 +312,7 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 	    !settings_find(&load->given, "checkpoint.every"))
 		settings_set(&load->given, "checkpoint.every", "30s",
 			     (struct location){ .file = "--ranks" });
+	follow_schedule(&load->given);
 	if (flags->data)
 		set_test_data(&load->given, flags->data);
 	if (flags->links)

@@ -324,6 +324,8 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .personal = job_selects_tensors(job),
 			       .seconds = seconds_left(train),
 			       .save_s = train->load->job.params.checkpoint_every.seconds,
+			       .max_interval_s = job->params.max_interval_s,
+			       .timer = train->timer,
 			       .grace_s = train->flags->grace_s,
 			       .script = { .has_stacks = job_kind(job)->runs_python,
 					   .stall_s = job->params.stall_s },
@@ -375,6 +377,7 @@ int attempt_run(struct attempt *attempt)
 	command_log_restart(train);
 	log_choices(train);
 	attempt->end = launch(&attempt->launched, &attempt->err);
+	train->timer = supervise->timer;
 	return 0;
 }
 

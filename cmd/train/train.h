@@ -82,6 +82,7 @@ struct train {
 	enum supervise_end gave_up;    /* how the run ends if no attempt can be launched */
 	struct error reason;	       /* see train_give_up */
 	struct train_advice advice;
+	struct supervise_timer timer;
 	bool amended;	     /* `resume` has changed the command, now or earlier */
 	bool begun;	     /* training has started */
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */

@@ -9,6 +9,7 @@ enum error_kind {
 	ERROR_DIVERGED, /* the loss or the weights are not finite: the state is not worth saving */
 	ERROR_UNSENDABLE, /* like ERROR_PEER, but this rank cannot encode its non-finite values */
 	ERROR_UNEVEN,	  /* like ERROR_PEER, but the other rank finished after fewer steps */
+	ERROR_WRITE,	  /* a file could not be written; a retry may succeed */
 };
 
 struct error {

@@ -14,7 +14,9 @@
 #include "lib/checkpoint/safetensors.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/halt.h"
 #include "lib/orchestrator/heartbeat.h"
+#include "lib/orchestrator/saver.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/rundir/collect.h"
 #include "lib/system/clock.h"
@@ -22,6 +24,7 @@
 #include "lib/system/stop.h"
 
 #define SILENCE_S 20.0
+#define GRACE_S	  30.0 /* longest wait for the disk after a request to stop */
 #define MODEL	  "model.safetensors"
 
 enum { POLL_MS = 50 };
@@ -29,10 +32,11 @@ enum { POLL_MS = 50 };
 struct fetch {
 	const struct rescue *rescue;
 	struct heartbeat *heartbeat; /* serves all survivors */
-	struct buf model;	     /* the file with the weights; their sum while more arrive */
-	struct buf own;		     /* the private tensors of the rank that is being fetched */
-	bool personal;		     /* ranks have private tensors */
-	bool fatal;		     /* the error is not a worker's */
+	struct saver saver;
+	struct buf model; /* the file with the weights; their sum while more arrive */
+	struct buf own;	  /* the private tensors of the rank that is being fetched */
+	bool personal;	  /* ranks have private tensors */
+	bool fatal;	  /* the error is not a worker's */
 };
 
 /* Blocks until the worker's next message. */
@@ -58,10 +62,14 @@ static int rescue_next(struct fetch *fetch, struct channel *channel, struct cont
 	return status < 0 ? -1 : 0;
 }
 
-static int rescue_store(struct fetch *fetch, struct control_chunk *chunk, struct error *err)
+static int rescue_store(struct fetch *fetch, const struct control_chunk *chunk, struct error *err)
 {
-	chunk->step = fetch->rescue->step;
-	fetch->fatal = collect_chunk(fetch->rescue->collect, chunk, err) < 0;
+	struct saver_item item = { *chunk, fetch->rescue->elapsed_s,
+				   fetch->rescue->collect->likeness.best };
+
+	item.chunk.step = fetch->rescue->step;
+	fetch->fatal =
+		saver_add(&fetch->saver, &item, err) < 0 || saver_wait(&fetch->saver, err) < 0;
 	return fetch->fatal ? -1 : 0;
 }
 
@@ -70,10 +78,13 @@ static int rescue_take_file(struct fetch *fetch, const struct control_frame *fra
 			    struct buf *model, struct error *err)
 {
 	struct control_chunk chunk;
+	SCOPED_FREE void *bytes = NULL;
 	int status = 0;
 
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
+	bytes = xmalloc(chunk.length); /* a copy, as further input may move the frame */
+	chunk.bytes = memcpy(bytes, chunk.bytes, chunk.length);
 	if (strcmp(chunk.name, MODEL) == 0)
 		buf_add(model, chunk.bytes, chunk.length);
 	else if (private_is_file(chunk.name))
@@ -201,12 +212,10 @@ static int rescue_commit(struct fetch *fetch, const struct view_kept *donor, str
 	collect->ranks = 0;
 	collect->likeness.samples = donor->samples;
 	collect->likeness.steps_per_epoch = donor->steps_per_epoch;
-	heartbeat_away(fetch->heartbeat); /* the disk may be slow */
 	status = rescue_store(fetch, &chunk, err);
 	for (uint32_t rank = 0; rank < collect->likeness.world && status == 0; rank++)
-		status = collect_end(collect, rescue->step, rescue->elapsed_s, err);
-	heartbeat_back(fetch->heartbeat);
-	return status < 0 ? -1 : 0;
+		status = rescue_store(fetch, &(struct control_chunk){ 0 }, err);
+	return status;
 }
 
 /* Tries every worker that holds the newest step. */
@@ -234,11 +243,15 @@ int rescue_run(const struct rescue *rescue, struct error *err)
 {
 	struct survivors *survivors = rescue->survivors;
 	struct fetch fetch = { .rescue = rescue };
+	struct halt halt = { .usual_s = GRACE_S };
 	int status = -1;
 
 	survivors_hold(survivors);
 	fetch.heartbeat =
 		heartbeat_new(survivors->channels, &survivors->count, rescue->server, err);
+	fetch.saver = (struct saver){ .collect = rescue->collect,
+				      .heartbeat = fetch.heartbeat,
+				      .halt = &halt };
 	if (fetch.heartbeat)
 		status = rescue_any(&fetch, err);
 	heartbeat_free(fetch.heartbeat);

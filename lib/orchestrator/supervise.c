@@ -43,7 +43,8 @@
 
 #define PAUSE_S 50e-6 /* least time between polls, per worker */
 
-#define SENDING 5 /* checkpoints are under way for at most a fifth of the time */
+#define SENDING 5  /* checkpoints are under way for at most a fifth of the time */
+#define SAVING	20 /* checkpoint.max_interval costs at most a twentieth of the time */
 
 enum { POLL_MS = 20 }; /* poll timeout while workers exit */
 enum { FEW_WORKERS = 8, BULK_BYTES = 4096 };
@@ -112,20 +113,57 @@ static void handle_halt(struct watch *w)
 	w->holding = true;
 }
 
-/* Makes all ranks hold if a checkpoint is due. One that is long on its way makes them rarer. */
+/* Restarts the timer when a checkpoint is on disk. Failed writes are not part of its cost. */
+static void time_checkpoint(struct watch *w)
+{
+	struct supervise_timer *timer = &w->s->timer;
+	struct watch_arrival *arrival = &w->arrival;
+
+	if (!arrival->step || arrival->timed || arrival->step != w->s->collect->last_step)
+		return;
+	arrival->timed = true;
+	w->saved = timer->saved_s = arrival->elapsed_s;
+	if (w->saver.failed >= arrival->at)
+		return;
+	timer->transfer_s = clock_now() - arrival->at;
+	timer->cost_s = timer->transfer_s -
+			(progress_totals(w->s->progress).times.step_s - arrival->steps_s);
+}
+
+/* Slow checkpoints are rarer. */
+static double save_interval(const struct supervise *s)
+{
+	double seconds = s->save_s > 0 ? s->save_s : INFINITY;
+
+	if (s->max_interval_s > 0)
+		seconds = fmin(seconds, fmax(s->max_interval_s, SAVING * s->timer.cost_s));
+	return fmax(seconds, SENDING * s->timer.transfer_s);
+}
+
+/* Makes all ranks hold if a checkpoint is due. */
 static void handle_save(struct watch *w)
 {
-	if (w->s->save_s == 0 || !has_checkpoints(w))
+	if (!has_checkpoints(w))
 		return;
-	if (w->s->collect->pending_count)
-		w->arrived = w->polled;
-	if (w->holding || w->saving || w->polled == w->arrived ||
+	time_checkpoint(w);
+	if (w->holding || w->saving || w->s->stepped == 0 || w->s->collect->pending_count ||
+	    w->saver.count ||
 	    w->due > w->s->collect->last_step || /* a rank may not have come to it yet */
-	    w->polled < w->saved + fmax(w->s->save_s, SENDING * (w->arrived - w->saved)))
+	    progress_elapsed(w->s->progress) < w->saved + save_interval(w->s))
 		return;
 	watch_broadcast(w, CONTROL_HOLD);
 	w->saving = true;
-	w->saved = w->polled;
+	w->saved = progress_elapsed(w->s->progress);
+}
+
+static void retry_writes(struct watch *w)
+{
+	struct error err;
+
+	if (!backlog_retry(&w->unwritten))
+		w->unwritten.text[0] = '\0';
+	if (saver_retry(&w->saver, &err) < 0)
+		watch_fail_here(w, &err);
 }
 
 static void stop_by_server(void *arg, double grace_s, bool now)
@@ -195,6 +233,9 @@ static void report_status(void *arg, struct json *out)
 					state_of(w, channel, &w->rank_states[rank]));
 	}
 	json_add(out, "ranks", ranks);
+	if (w->saver.count || w->unwritten.text[0])
+		json_add_text(out, "advice",
+			      w->saver.count ? w->saver.why.text : w->unwritten.text);
 	if (w->s->elastic)
 		w->s->elastic->add_status(w->s->elastic->arg, out);
 }
@@ -350,17 +391,22 @@ static bool keeps_state(const struct watch *w, enum supervise_end end)
 	return end == SUPERVISE_LOST || end == SUPERVISE_FAILED;
 }
 
+static bool is_state_kept(const struct watch *w)
+{
+	for (size_t i = 0; i < w->s->count; i++)
+		if (w->s->channels[i].left && !w->s->channels[i].failed &&
+		    w->s->channels[i].kept_count > 0)
+			return true;
+	return false;
+}
+
 /* If no worker has reported its state, spares those that may hold it behind a broken connection. */
 static void detach_holders(struct watch *w)
 {
 	bool inherited = w->s->restore && !w->s->restore_dir;
 
-	if (!has_checkpoints(w) && !inherited)
+	if ((!has_checkpoints(w) && !inherited) || is_state_kept(w))
 		return;
-	for (size_t i = 0; i < w->s->count; i++)
-		if (w->s->channels[i].left && !w->s->channels[i].failed &&
-		    w->s->channels[i].kept_count > 0)
-			return;
 	for (size_t i = 0; i < w->s->count; i++) {
 		struct channel *channel = &w->s->channels[i];
 
@@ -373,7 +419,6 @@ static void detach_holders(struct watch *w)
 static enum supervise_end watch(struct watch *w, struct error *err)
 {
 	struct progress_totals totals;
-	struct error ignored;
 
 	/* A failure counts even if all ranks then end. */
 	while ((w->done < w->s->world || w->own_failure) &&
@@ -383,8 +428,8 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		failure_detect(w);
 		eviction_insist(w->s->channels, w->s->count);
 		handle_halt(w);
+		retry_writes(w);
 		handle_save(w);
-		backlog_retry(&ignored);
 		stall_check(w);
 		if (halt_aborts(&w->halt, err)) {
 			stall_explain(w, err);
@@ -405,6 +450,25 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		       : SUPERVISE_DONE;
 }
 
+/* Waits for the disk to take the checkpoints in memory, unless workers keep newer weights and none
+ * of them can be the best. A failure does not replace an earlier one. */
+static enum supervise_end save_rest(struct watch *w, enum supervise_end end, struct error *err)
+{
+	struct error why;
+
+	if (w->saver.count && is_state_kept(w) &&
+	    progress_best(w->s->progress, UINT64_MAX).step <= w->s->collect->last_step)
+		saver_release(&w->saver);
+	if (saver_wait(&w->saver, &why) == 0)
+		return end;
+	if (end != SUPERVISE_DONE && end != SUPERVISE_STOPPED) {
+		log_warn("%s", why.text);
+		return end;
+	}
+	*err = why;
+	return SUPERVISE_FAILED;
+}
+
 enum supervise_end supervise(struct supervise *s, struct error *err)
 {
 	struct watch w = { .s = s, .halt = { .usual_s = s->grace_s, .launched = s->programs } };
@@ -413,6 +477,8 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 						   .arg = &w };
 	enum supervise_end end;
 
+	w.saver =
+		(struct saver){ .collect = s->collect, .heartbeat = s->heartbeat, .halt = &w.halt };
 	w.rank_states = xcalloc(s->world, sizeof(*w.rank_states));
 	w.polls = xcalloc(s->count * CHANNEL_POLLS + 1 + CONTROL_SERVER_POLLS, sizeof(*w.polls));
 	control_handlers(s->server, &handlers);
@@ -425,6 +491,7 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 	}
 	supervise_leave(&w, end != SUPERVISE_DONE && end != SUPERVISE_STOPPED);
 	watch_echo(&w, true);
+	end = save_rest(&w, end, err);
 	buf_release(&w.warned);
 	for (uint32_t i = 0; i < s->world; i++)
 		control_address_release(&w.rank_states[i].address);

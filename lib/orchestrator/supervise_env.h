@@ -67,6 +67,14 @@ struct supervise_script {
 	bool restarts;	 /* the run is elastic, but its workers keep no state */
 };
 
+/* Times checkpoints in seconds of training, across the attempts of a run. Zeroed at its start. */
+struct supervise_timer {
+	bool begun;
+	double saved_s;	   /* training time of the newest checkpoint */
+	double transfer_s; /* duration of its transfer */
+	double cost_s;	   /* part of that time in which the ranks did not train */
+};
+
 struct supervise {
 	struct channel *channels; /* [count], in rank order */
 	size_t count;
@@ -85,9 +93,11 @@ struct supervise {
 	const struct manifest *restore;
 	supervise_measured *measured; /* may be NULL; if set, the five fields above are NULL */
 	void *measured_arg;
-	bool personal;	/* ranks may have private tensors (sync.only) */
-	double seconds; /* time limit of training; 0: none */
-	double save_s;	/* checkpoint interval; 0: the ranks schedule checkpoints */
+	bool personal;		      /* ranks may have private tensors (sync.only) */
+	double seconds;		      /* time limit of training; 0: none */
+	double save_s;		      /* checkpoint interval; 0: the ranks schedule checkpoints */
+	double max_interval_s;	      /* checkpoint.max_interval */
+	struct supervise_timer timer; /* in and out */
 	double grace_s; /* grace period for saving a checkpoint and exiting after a stop request */
 	struct control_server *server; /* NULL: no control clients */
 	struct alerts *alerts;	       /* may be NULL */

@@ -17,7 +17,6 @@
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/protocol/class_scores.h"
-#include "lib/rundir/collect.h"
 #include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -145,42 +144,46 @@ static int take_classes(struct watch *w, const struct control_frame *frame, stru
 	return status;
 }
 
+static void save_chunk(struct watch *w, const struct control_chunk *chunk)
+{
+	struct progress_totals totals = progress_totals(w->s->progress);
+	struct saver_item item = { .chunk = *chunk, .elapsed_s = totals.elapsed_s };
+	double now = clock_now();
+	struct error err;
+
+	item.chunk.step += w->s->steps_before;
+	item.best = progress_best(w->s->progress, item.chunk.step);
+	if (item.chunk.step > w->arrival.step)
+		w->arrival = (struct watch_arrival){ item.chunk.step, now, totals.elapsed_s,
+						     totals.times.step_s, false };
+	if (saver_add(&w->saver, &item, &err) < 0)
+		watch_fail_here(w, &err);
+	if (w->saver.failed >= now && w->s->stepped > 0) /* a wait for the disk is not a stall */
+		w->s->stepped = clock_now();
+}
+
 static int take_file(struct watch *w, const struct control_frame *frame, struct error *err)
 {
 	struct control_chunk chunk;
 	SCOPED_FREE void *bytes = NULL;
-	int status;
 
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
 	progress_checkpoint(w->s->progress);
-	chunk.step += w->s->steps_before;
 	bytes = xmalloc(chunk.length); /* a copy, as further input may move the frame */
-	memcpy(bytes, chunk.bytes, chunk.length);
-	chunk.bytes = bytes;
-	heartbeat_away(w->s->heartbeat); /* the disk may be slow */
-	status = collect_chunk(w->s->collect, &chunk, err);
-	heartbeat_back(w->s->heartbeat);
-	if (status < 0)
-		watch_fail_here(w, err);
+	chunk.bytes = memcpy(bytes, chunk.bytes, chunk.length);
+	save_chunk(w, &chunk);
 	free(chunk.name);
 	return 0;
 }
 
 static int take_files_end(struct watch *w, const struct control_frame *frame, struct error *err)
 {
-	uint64_t step;
-	int status;
+	struct control_chunk end = { 0 };
 
-	if (control_get_number(&step, frame, err) < 0)
+	if (control_get_number(&end.step, frame, err) < 0)
 		return -1;
-	step += w->s->steps_before;
-	w->s->collect->likeness.best = progress_best(w->s->progress, step);
-	heartbeat_away(w->s->heartbeat);
-	status = collect_end(w->s->collect, step, progress_elapsed(w->s->progress), err);
-	heartbeat_back(w->s->heartbeat);
-	if (status < 0)
-		watch_fail_here(w, err);
+	save_chunk(w, &end);
 	return 0;
 }
 

@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/orchestrator/halt.h"
+#include "lib/orchestrator/saver.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/straggler.h"
 
@@ -45,6 +46,13 @@ struct stall {
 	double started;		/* time of the last poll before training began */
 };
 
+/* The start of the latest checkpoint's transfer. */
+struct watch_arrival {
+	uint64_t step;
+	double at, elapsed_s, steps_s; /* clock_now, the training time, and its part in steps */
+	bool timed;		       /* the run's timer has been updated */
+};
+
 struct watch {
 	struct supervise *s;
 	struct watch_rank *rank_states; /* [world] */
@@ -55,14 +63,17 @@ struct watch {
 	bool started, holding;		    /* START was sent; HOLD was sent, to stop */
 	bool saving;			    /* HOLD was sent, for a checkpoint */
 	bool leaving;			    /* HOLD was sent, to leave the view */
-	bool breaking;	   /* a rank was lost, so the others leave the view immediately */
-	double saved;	   /* time of START or of the last HOLD for a checkpoint */
-	uint64_t due;	   /* step of the next checkpoint of synchronous ranks, or of the last */
-	double arrived;	   /* last time at which a checkpoint transfer was in progress */
-	uint64_t complete; /* latest checkpoint step when pending changes were last applied */
-	double polled;	   /* time of the last poll */
-	bool moved;	   /* the last poll found worker messages or exits */
-	bool transfers;	   /* much has just been read, or there is something to send */
+	bool breaking; /* a rank was lost, so the others leave the view immediately */
+	double saved;  /* training time of the last HOLD for a checkpoint, or of the newest one */
+	uint64_t due;  /* step of the next checkpoint of synchronous ranks, or of the last */
+	uint64_t checkpoint_bytes; /* least size, summed over the ranks that are ready */
+	struct watch_arrival arrival;
+	struct saver saver;
+	struct error unwritten; /* why metrics or logs are not on disk yet; empty: they are */
+	uint64_t complete;	/* latest checkpoint step when pending changes were last applied */
+	double polled;		/* time of the last poll */
+	bool moved;		/* the last poll found worker messages or exits */
+	bool transfers;		/* much has just been read, or there is something to send */
 	struct halt halt;
 	struct straggler straggler;
 	double converting; /* until this time, a worker counts as converting data */
@@ -84,7 +95,7 @@ struct watch {
 
 /* Records the time of a failure. */
 void watch_fail(struct watch *w);
-/* Records a failure of the orchestrator itself, such as a full disk. */
+/* Records a failure of the orchestrator itself, such as a removed run directory. */
 void watch_fail_here(struct watch *w, const struct error *why);
 /* Records an invalid message from a worker as its failure. */
 void watch_fail_worker(struct watch *w, struct channel *channel, const struct error *why);

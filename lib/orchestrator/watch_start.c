@@ -2,6 +2,7 @@
 #include "lib/base/scoped.h"
 #include "lib/orchestrator/watch.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -112,6 +113,19 @@ int watch_take_listening(struct watch *w, struct channel *channel, struct watch_
 	return 0;
 }
 
+/* The weights of adopted workers may be unsaved for any time. */
+static void start_timer(struct watch *w)
+{
+	struct supervise_timer *timer = &w->s->timer;
+
+	if (w->s->restore_dir || !w->s->restore)
+		timer->saved_s = progress_elapsed(w->s->progress);
+	else if (!timer->begun)
+		timer->saved_s = -INFINITY;
+	timer->begun = true;
+	w->saved = timer->saved_s;
+}
+
 static void start_ranks(struct watch *w)
 {
 	struct error err;
@@ -121,8 +135,9 @@ static void start_ranks(struct watch *w)
 		return;
 	}
 	w->started = true;
-	w->saved = clock_now();
-	w->halt.ends = w->s->seconds > 0 ? w->saved + w->s->seconds : 0;
+	if (w->s->progress)
+		start_timer(w);
+	w->halt.ends = w->s->seconds > 0 ? clock_now() + w->s->seconds : 0;
 	for (size_t i = 0; w->s->until && i < w->s->count; i++)
 		control_put_number(&w->s->channels[i].out, CONTROL_UNTIL, 0, w->s->until);
 	watch_broadcast(w, CONTROL_START);
@@ -197,7 +212,13 @@ static void restore_or_start(struct watch *w, const struct control_ready *ready)
 				   .heartbeat = s->heartbeat,
 				   .dir = s->restore_dir,
 				   .manifest = s->restore };
+	bool is_first = s->progress && !s->timer.begun && (s->restore_dir || !s->restore);
+	struct error err;
 
+	if (is_first && collect_check_space(s->collect, w->checkpoint_bytes, &err) < 0) {
+		watch_fail_here(w, &err);
+		return;
+	}
 	if (s->restore_dir)
 		w->restore = restore_new(&env);
 	else if (s->restore && s->personal)
@@ -221,6 +242,7 @@ int watch_take_ready(struct watch *w, struct watch_rank *state, const struct con
 		return -1;
 	}
 	state->ready = true;
+	w->checkpoint_bytes += ready.checkpoint_bytes;
 	if (w->s->progress)
 		progress_rank(w->s->progress, frame->rank, &ready);
 	if (++w->ready == w->s->world) {

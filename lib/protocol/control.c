@@ -99,6 +99,7 @@ static const struct field ready_fields[] = {
 	FIELD(control_ready, replica),
 	FIELD(control_ready, replicas),
 	FIELD(control_ready, selection),
+	FIELD(control_ready, checkpoint_bytes),
 	{ 0 },
 };
 

@@ -193,6 +193,7 @@ struct control_ready {
 	/* JSON with the ranges (lib/checkpoint/selection.h) that the rank needs of a checkpoint's
 	 * "model", "optimizer" and "own" file; owned, "": it needs whole files. */
 	char *selection;
+	uint64_t checkpoint_bytes; /* see checkpoint_least_bytes */
 };
 
 struct control_step {

@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/checkpoint_removal.h"
 #include "lib/system/file.h"
@@ -46,6 +47,14 @@ static void pending_release(struct collect_pending *pending)
 	free(pending->dir);
 }
 
+/* Marks a failure to write in `dir` as worth a retry, unless that is gone. Returns -1. */
+static int allow_retry(const char *dir, struct error *err)
+{
+	if (access(dir, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR))
+		err->kind = ERROR_WRITE;
+	return -1;
+}
+
 static struct collect_pending *collect_begin(struct collect *collect, uint64_t step,
 					     struct error *err)
 {
@@ -57,6 +66,7 @@ static struct collect_pending *collect_begin(struct collect *collect, uint64_t s
 	dir = temporary_dir(collect->dir, step);
 	/* Creates no parents: a run directory that was removed is not created again. */
 	if (checkpoint_remove(dir, err) < 0 || owned_create(dir, CHECKPOINT_KIND, err) < 0) {
+		allow_retry(collect->dir, err);
 		free(dir);
 		return NULL;
 	}
@@ -82,19 +92,31 @@ static uint64_t bytes_left(const struct collect *collect, const struct collect_p
 	return bytes - written;
 }
 
-static int refuse_write(const struct collect *collect, const struct collect_pending *pending,
-			const char *path, int reason, struct error *err)
+/* Returns UINT64_MAX if the file system does not tell. */
+static uint64_t free_bytes(const char *dir)
 {
 	struct statvfs disk;
 
-	if ((reason == ENOSPC || reason == EDQUOT) && statvfs(collect->dir, &disk) == 0)
-		return error_set(err,
-				 "cannot write '%s': %s; the checkpoint needs %llu more bytes, but "
-				 "only %llu are free; free some disk space and resume",
-				 path, strerror(reason),
-				 (unsigned long long)bytes_left(collect, pending),
-				 (unsigned long long)disk.f_bavail * disk.f_frsize);
-	return error_set(err, "cannot write '%s': %s", path, strerror(reason));
+	if (statvfs(dir, &disk) < 0 || disk.f_blocks == 0)
+		return UINT64_MAX;
+	return (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
+static int refuse_write(const struct collect *collect, const struct collect_pending *pending,
+			const char *path, int reason, struct error *err)
+{
+	uint64_t left = bytes_left(collect, pending), available = free_bytes(collect->dir);
+
+	if (reason == ENOSPC && available < left)
+		error_set(err,
+			  "cannot write '%s': %s; the checkpoint needs %llu more bytes, but only "
+			  "%llu "
+			  "are free",
+			  path, strerror(reason), (unsigned long long)left,
+			  (unsigned long long)available);
+	else
+		error_set(err, "cannot write '%s': %s", path, strerror(reason));
+	return allow_retry(pending->dir, err);
 }
 
 static struct collect_file *find_file(struct collect_pending *pending,
@@ -126,8 +148,8 @@ static uint64_t hash_bounds(uint64_t start, uint64_t end)
 	return draw_u64(&hash, end) - draw_u64(&hash, start);
 }
 
-/* Returns 0 or an errno. `last`: the chunk completes the file. */
-static int write_chunk(const char *path, const struct control_chunk *chunk, bool last)
+/* Returns 0 or an errno. NFS reports a full disk only when the file is closed. */
+static int write_chunk(const char *path, const struct control_chunk *chunk)
 {
 	size_t run = chunk->run ? chunk->run : chunk->length;
 	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600), reason = fd < 0 ? errno : 0;
@@ -136,9 +158,8 @@ static int write_chunk(const char *path, const struct control_chunk *chunk, bool
 		if (lseek(fd, (off_t)(chunk->offset + i * chunk->stride), SEEK_SET) < 0 ||
 		    file_write_all(fd, (const char *)chunk->bytes + i * run, run) < 0)
 			reason = errno;
-	if (!reason && last && fsync(fd) < 0)
+	if (fd >= 0 && close(fd) < 0 && !reason)
 		reason = errno;
-	file_close(&fd);
 	return reason;
 }
 
@@ -161,14 +182,13 @@ static int collect_put(const struct collect *collect, struct collect_pending *pe
 			"received inconsistent pieces of checkpoint file '%s' (protocol error)",
 			chunk->name);
 	path = path_join(pending->dir, chunk->name);
-	reason = write_chunk(path, chunk, written == file->size);
-	if (reason) {
-		refuse_write(collect, pending, path, reason, err);
-	} else {
-		file->written = written;
-		file->ends = ends;
-	}
-	return reason ? -1 : 0;
+	reason = write_chunk(path, chunk);
+	if (reason)
+		return refuse_write(collect, pending, path, reason, err);
+	file->written = written;
+	file->ends = ends;
+	/* Not retried: after a failed fsync, any earlier chunk may be lost. */
+	return written == file->size ? file_sync(path, err) : 0;
 }
 
 int collect_chunk(struct collect *collect, const struct control_chunk *chunk, struct error *err)
@@ -253,6 +273,29 @@ static void prune(struct collect *collect)
 	collect->reported_step = reported;
 }
 
+int collect_check_space(const struct collect *collect, uint64_t bytes, struct error *err)
+{
+	size_t count, most = collect->keep + 1; /* the oldest stays until the newest is complete */
+	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, step_dir, &count);
+	uint64_t available = free_bytes(collect->dir);
+	char size[32], room[32];
+
+	units_show_bytes(size, sizeof(size), (double)bytes);
+	units_show_bytes(room, sizeof(room), (double)available);
+	if (available < bytes)
+		return error_set(
+			err,
+			"a checkpoint needs at least %s, but only %s is free in '%s'; free "
+			"some disk space, or put the run directory on another disk",
+			size, room, collect->dir);
+	if (bytes && count + available / bytes < most)
+		log_warn("the run may need space for %zu checkpoints of at least %s each, but only "
+			 "%s is free in '%s'; free some disk space%s",
+			 most, size, room, collect->dir,
+			 collect->keep > 1 ? ", or lower checkpoint.keep" : "");
+	return 0;
+}
+
 void collect_remove_stale(struct collect *collect)
 {
 	size_t count;
@@ -289,10 +332,9 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 	manifest.elapsed_s = elapsed_s;
 	for (size_t i = 0; i < pending->file_count && status == 0; i++)
 		status = collect_add_file(&manifest, pending, i, err);
-	if (status == 0)
-		status = manifest_write(&manifest, pending->dir, err);
-	if (status == 0)
-		status = checkpoint_install(&manifest, pending->dir, final, err);
+	if (status == 0 && (manifest_write(&manifest, pending->dir, err) < 0 ||
+			    checkpoint_install(&manifest, pending->dir, final, err) < 0))
+		status = allow_retry(pending->dir, err);
 	if (status == 0)
 		status = file_sync(collect->dir, err);
 	if (status == 0)
@@ -310,8 +352,10 @@ int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct
 		return -1;
 	if (++pending->complete < (collect->ranks ? collect->ranks : collect->likeness.world))
 		return 0;
-	if (commit(collect, pending, elapsed_s, err) < 0)
+	if (commit(collect, pending, elapsed_s, err) < 0) {
+		pending->complete--;
 		return error_prefix(err, "checkpoint of step %llu", (unsigned long long)step);
+	}
 	collect->last_step = step;
 	pending_release(pending);
 	*pending = collect->pending[--collect->pending_count];

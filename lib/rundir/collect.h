@@ -45,6 +45,11 @@ struct collect {
 /* Removes incomplete checkpoints of a killed dstrain; no other process may be collecting. */
 void collect_remove_stale(struct collect *collect);
 
+/* Fails unless the disk has space for a checkpoint of `bytes`. Warns if it cannot hold all that
+ * are kept. */
+int collect_check_space(const struct collect *collect, uint64_t bytes, struct error *err);
+
+/* This and collect_end can be repeated after an ERROR_WRITE. */
 int collect_chunk(struct collect *collect, const struct control_chunk *chunk, struct error *err);
 /* Marks a rank's part of a step as complete. Returns 1 if this completes the checkpoint, which is
  * then on disk. */

@@ -18,6 +18,9 @@ struct lock_holder;
 /* Environment variable with which the queue and a sweep pass a packed snapshot to a new run. */
 #define RUNDIR_SNAPSHOT "DSTRAIN_SNAPSHOT_FILE"
 
+/* Longest wait until weights or outputs that have no other copy here can be written. */
+#define RUNDIR_WAIT_S (12 * 3600.0)
+
 /* Locked against other dstrain processes while it is open. Zeroed is valid. */
 struct rundir {
 	char *path;

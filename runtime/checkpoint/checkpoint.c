@@ -100,6 +100,21 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool cont
 	return 0;
 }
 
+uint64_t checkpoint_least_bytes(const struct checkpoint_parts *parts, unsigned rank)
+{
+	const struct backend *backend = parts->backend;
+	uint64_t count =
+		rank ? 0 : model_count(backend_undivided(backend)) * (1 + backend_slots(backend));
+	struct checkpoint_arrays own = { 0 };
+
+	if (!checkpoint_is_divided(parts))
+		checkpoint_arrays_own(&own, parts);
+	for (size_t i = 0; i < own.count; i++)
+		count += own.entries[i].count;
+	checkpoint_arrays_release(&own);
+	return count * sizeof(float);
+}
+
 void checkpoint_save_model(const struct backend *backend, const float *weight, size_t step,
 			   struct checkpoint_sender *sender)
 {

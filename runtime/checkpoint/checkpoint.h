@@ -11,6 +11,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "runtime/checkpoint/checkpoint_parts.h"
 
@@ -24,6 +25,9 @@ struct view_state_source;
  */
 int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool continues,
 		    struct checkpoint_sender *sender, struct error *err);
+
+/* A lower bound of what this rank adds to the size of a checkpoint. It omits a script's state. */
+uint64_t checkpoint_least_bytes(const struct checkpoint_parts *parts, unsigned rank);
 
 /* Saves only model.safetensors, with rank 0's `weight`. Every rank calls it at the same step. */
 void checkpoint_save_model(const struct backend *backend, const float *weight, size_t step,

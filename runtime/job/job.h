@@ -52,6 +52,7 @@ struct job_params {
 	size_t eval_every;	    /* epochs; 0: only at the end */
 	int eval_ranks;		    /* enum eval_ranks */
 	struct opt_interval checkpoint_every; /* in steps or seconds */
+	double max_interval_s;		      /* between checkpoints; 0: no limit */
 	size_t checkpoint_keep;
 	struct opt_texts class_weights; /* see class_weights.h */
 	int best;			/* enum best_by: also keeps the best checkpoint */

@@ -212,6 +212,9 @@ static const struct opt port_options[] = {
 static const struct opt checkpoint_options[] = {
 	{ "every", OPT_INTERVAL, ROW(checkpoint_every), "500",
 	  "steps or time between checkpoints; 0: only at the end", .min = 0, .max = 1e12 },
+	{ "max_interval", OPT_SECONDS, ROW(max_interval_s), "10m",
+	  "also save after this much training time; 0, the default if `every` is set: never",
+	  .min = 0, .max = 1e9 },
 	{ "keep", OPT_COUNT, ROW(checkpoint_keep), "3", "number of checkpoints to keep", .min = 1,
 	  .max = 1e6 },
 	{ "best", OPT_CHOICE, ROW(best), "none",

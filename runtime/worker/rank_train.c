@@ -174,6 +174,8 @@ static void report_ready(const struct rank *rank, const struct parts *parts)
 	if (names)
 		json_print(names, 0, &classes);
 	ready.classes = buf_take(&classes);
+	if (!serves)
+		ready.checkpoint_bytes = checkpoint_least_bytes(&parts->loop.parts, rank->rank);
 	ready.replica = (uint32_t)parts->loop.world.index;
 	ready.replicas = (uint32_t)parts->loop.world.count;
 	if (!serves && rank->env->plan->start_step && !rank->env->plan->state_source.count)
