@@ -122,11 +122,10 @@ static int census_check_size(const struct json *split, const char *name, size_t 
 
 static void census_add_digests(struct json *reply, const struct table_join *join)
 {
-	struct json *digests = json_object_new(), *dropped = json_object_new();
+	struct json *digests = json_add_object(reply, "digests"), *dropped = json_object_new();
 
 	json_add_text(digests, "train", join->digests[DATA_TRAIN]);
 	json_add_text(digests, "test", join->digests[DATA_TEST]);
-	json_add(reply, "digests", digests);
 	json_add_count(dropped, "train", join->dropped[DATA_TRAIN]);
 	json_add_count(dropped, "test", join->dropped[DATA_TEST]);
 	json_add(reply, "dropped", dropped);

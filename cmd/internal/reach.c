@@ -128,14 +128,13 @@ static struct json *describe_script(const struct json *request)
 {
 	struct json *answer = ask_python(json_get(request, "python"));
 	const struct json *paths = json_get(request, "paths");
-	struct json *there = json_object_new();
+	struct json *there = json_add_object(answer, "paths");
 
 	for (size_t i = 0; i < json_size(paths); i++) {
 		const char *path = json_text(json_at(paths, i));
 
 		json_add_bool(there, path, file_exists(path));
 	}
-	json_add(answer, "paths", there);
 	return answer;
 }
 

@@ -281,13 +281,12 @@ static void read_rates(struct reading *r, const char *key, double bytes_per_s[2]
 	if (!entry)
 		return;
 	for (enum topology_direction way = TOPOLOGY_UP; way <= TOPOLOGY_DOWN; way++) {
-		char *name = xasprintf("%s.%s", key, topology_direction_names[way]);
+		SCOPED_FREE char *name = xasprintf("%s.%s", key, topology_direction_names[way]);
 		const struct setting *one = settings_find(r->all, name);
 
 		split |= one != NULL;
 		if (one)
 			set_rate(r, one, &bytes_per_s[way]);
-		free(name);
 	}
 	check_keys(r, key, topology_direction_names, ARRAY_SIZE(topology_direction_names));
 	if (split)

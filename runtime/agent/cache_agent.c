@@ -299,15 +299,13 @@ static int do_open(struct cache_agent *agent, const struct json *request, struct
 static int agent_do(struct cache_agent *agent, const struct json *request, struct json *reply,
 		    struct error *err)
 {
-	const char *action = json_get_text(request, "do");
-
 	if (!agent->peers)
 		return do_open(agent, request, reply, err);
 	if (cache_store_claim(&agent->store, err) < 0)
 		return -1;
-	if (action && strcmp(action, "transfer") == 0)
+	if (json_has_text(request, "do", "transfer"))
 		return do_transfer(agent, request, err);
-	if (action && strcmp(action, "update") == 0) {
+	if (json_has_text(request, "do", "update")) {
 		do_update(agent, json_get(request, "versions"), "extend");
 		do_update(agent, json_get(request, "versions"), "remove");
 	} else {

@@ -410,12 +410,11 @@ struct cache_link *cache_peers_request(struct cache_peers *peers, const struct j
 	request = json_object_new();
 	wanted = json_array_new();
 	for (size_t i = 0; i < json_size(files); i++) {
-		struct json *entry = json_object_new();
+		struct json *entry = json_add_object(wanted, NULL);
 		uint64_t file = json_count(json_at(files, i), 0);
 
 		json_add_count(entry, "file", file);
 		json_add_count(entry, "offset", peers->store->files[file].held);
-		json_add(wanted, NULL, entry);
 	}
 	json_add(request, "files", wanted);
 	if (cache_link_send(link, request, err) == 0)

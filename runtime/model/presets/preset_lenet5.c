@@ -15,15 +15,14 @@ static int add_features(struct model_builder *builder, size_t padding, struct er
 
 	conv1.groups = conv2.groups = 1;
 	conv1.bias = conv2.bias = true;
-	return model_add(builder, "conv1", "conv2d", &conv1, err) < 0 ||
-			       model_add(builder, "relu1", "relu", NULL, err) < 0 ||
-			       model_add(builder, "pool1", "max_pool2d", &pool, err) < 0 ||
-			       model_add(builder, "conv2", "conv2d", &conv2, err) < 0 ||
-			       model_add(builder, "relu2", "relu", NULL, err) < 0 ||
-			       model_add(builder, "pool2", "max_pool2d", &pool, err) < 0 ||
-			       model_add(builder, "flatten", "flatten", NULL, err) < 0
-		       ? -1
-		       : 0;
+	if (model_add(builder, "conv1", "conv2d", &conv1, err) < 0 ||
+	    model_add(builder, "relu1", "relu", NULL, err) < 0 ||
+	    model_add(builder, "pool1", "max_pool2d", &pool, err) < 0 ||
+	    model_add(builder, "conv2", "conv2d", &conv2, err) < 0 ||
+	    model_add(builder, "relu2", "relu", NULL, err) < 0 ||
+	    model_add(builder, "pool2", "max_pool2d", &pool, err) < 0)
+		return -1;
+	return model_add(builder, "flatten", "flatten", NULL, err);
 }
 
 static int lenet5_build(const void *params, const struct model_env *env,
