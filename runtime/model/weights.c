@@ -136,9 +136,10 @@ int weights_copy(float *weight, const struct model *model, const struct safetens
 		return -1;
 	for (size_t i = 0; i < model->tensor_count; i++) {
 		struct safetensor slice;
-		SCOPED_FREE void *copy = weights_slice(&slice, &model->tensors[i], file);
+		void *copy = weights_slice(&slice, &model->tensors[i], file);
 
 		safetensor_floats(&slice, weight + model->tensors[i].offset);
+		free(copy);
 	}
 	return 0;
 }
