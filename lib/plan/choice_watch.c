@@ -271,11 +271,10 @@ static double steps_left(const struct choice_watch *watch, uint64_t step)
 
 static bool must_measure(const struct choice_watch *watch, uint64_t step)
 {
-	bool due = watch->elapsed_s >= CHECK_S &&
+	bool due = watch->elapsed_s >= CHECK_S && watch->samples > 1 &&
 		   (!watch->env.steps || steps_left(watch, step) * watch->step_s > CHECK_LEFT_S);
 
-	if (!watch->env.measured && watch->current.level > CHOICE_EXACT && watch->samples > 1 &&
-	    (due || watch->refuted))
+	if (!watch->env.measured && watch->current.level > CHOICE_EXACT && (due || watch->refuted))
 		return true;
 	return (watch->very_slow >= CONFIRMED || watch->quick >= HISTORY) &&
 	       watch->elapsed_s >= watch->measure_at_s;

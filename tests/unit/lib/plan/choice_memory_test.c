@@ -217,11 +217,9 @@ static void rates_that_the_steps_refute_are_measured_at_once(void **state)
 	for (int rank = 0; rank < WORLD; rank++) /* a quarter of a second, without any wait */
 		reports[rank] =
 			(struct choice_report){ .steps = 125, .step_s = 0.25, .compute_s = 0.25 };
-	for (int i = 0; i < 2; i++) {
-		run.step += 125;
-		choice_watch_add(run.watch, reports);
-		judge(&run);
-	}
+	run.step = 125;
+	choice_watch_add(run.watch, reports);
+	judge(&run);
 	assert_int_equal(run.measurements, 1);
 	end(&run);
 }
