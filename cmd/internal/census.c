@@ -2,8 +2,7 @@
  * The service `census`: reports aggregates of a host's own data. A request without a schema asks
  * for the summary from which the hosts agree on one, and a request with a schema asks for the
  * sample counts. If the hosts hold different columns, a request with a key comes first, and asks
- * for the digests of the IDs. If a request has the host's earlier "files", the reply leaves out
- * what has been appended to them.
+ * for the digests of the IDs.
  */
 #include "cmd/internal/census.h"
 
@@ -32,51 +31,30 @@
 
 struct census_files {
 	struct json *list;
-	const struct json *earlier; /* list; may be NULL */
 	struct file_pattern_rules rules;
 	int status;
 	struct error *err;
 };
 
-/* Adds the earlier entry of a file that has only been appended to, and returns true. */
-static bool census_add_appended(struct census_files *files, const char *key, const char *path)
+static int census_add_file(struct json *list, const char *key, const char *name, struct error *err)
 {
-	for (size_t i = 0; i < json_size(files->earlier); i++) {
-		const struct json *was = json_at(files->earlier, i);
-		char digest[DIGEST_HEX];
-		struct json *file;
-
-		if (strcmp(json_get_text(was, "key"), key) != 0 ||
-		    strcmp(json_get_text(was, "path"), path) != 0 || !census_has_grown(was) ||
-		    digest_prefix(digest, path, json_get_count(was, "bytes", 0), files->err) < 0 ||
-		    strcmp(digest, json_get_text(was, "sha256")) != 0)
-			continue;
-		file = json_clone(was);
-		json_add_bool(file, "appended", true);
-		json_add(files->list, NULL, file);
-		return true;
-	}
-	return false;
-}
-
-static int census_add_file(struct census_files *files, const char *key, const char *name)
-{
-	SCOPED_FREE char *path = path_absolute(name);
-	char digest[DIGEST_HEX];
+	char *path = path_absolute(name), digest[DIGEST_HEX];
 	struct file_stamp stamp;
-	struct json *file;
+	int status = digest_cached(digest, &stamp, path, err);
 
-	if (census_add_appended(files, key, path))
-		return 0;
-	if (digest_cached(digest, &stamp, path, files->err) < 0)
-		return error_prefix(files->err, "%s", key);
-	file = json_object_new();
-	json_add_text(file, "key", key);
-	json_add_text(file, "path", path);
-	json_add_count(file, "bytes", stamp.bytes);
-	json_add_text(file, "sha256", digest);
-	json_add(files->list, NULL, file);
-	return 0;
+	if (status == 0) {
+		struct json *file = json_object_new();
+
+		json_add_text(file, "key", key);
+		json_add_text(file, "path", path);
+		json_add_count(file, "bytes", stamp.bytes);
+		json_add_text(file, "sha256", digest);
+		json_add(list, NULL, file);
+	} else {
+		error_prefix(err, "%s", key);
+	}
+	free(path);
+	return status;
 }
 
 static void census_find_row(void *arg, const char *prefix, const struct opt *row, void *params)
@@ -91,7 +69,7 @@ static void census_find_row(void *arg, const char *prefix, const struct opt *row
 	if (files->status == 0 && file_pattern_expand(paths, &files->rules, files->err) < 0)
 		files->status = error_prefix(files->err, "%s", key);
 	for (size_t i = 0; i < paths->count && files->status == 0; i++)
-		files->status = census_add_file(files, key, paths->values[i]);
+		files->status = census_add_file(files->list, key, paths->values[i], files->err);
 }
 
 static int census_enter(struct json *reply, const char *directory, struct error *err)
@@ -149,17 +127,17 @@ static int census_summarise(struct json *reply, const struct job *job,
 }
 
 /* Makes the job read the files that its patterns match here. Sets *out even after a failure. */
-static int census_find_files(struct json **out, struct census_inputs *inputs, struct job *job,
-			     const struct json *earlier, struct error *err)
+static int census_find_files(struct json **out, struct job *job, struct error *err)
 {
 	struct census_files files = { .list = json_array_new(),
-				      .earlier = earlier,
 				      .rules = file_pattern_rules(job),
 				      .err = err };
 
 	job_rows(job, census_find_row, &files);
 	*out = files.list;
-	return files.status < 0 ? -1 : census_use_files(inputs, job, files.list, err);
+	if (files.status == 0)
+		census_use_files(job, files.list);
+	return files.status;
 }
 
 /* Derives the schema from this table alone, without its rare categories. */
@@ -181,13 +159,12 @@ int census_check_table(struct job *job, struct error *err)
 {
 	struct table_join join = { .alone = true };
 	SCOPED(dataset_release) struct dataset train = { 0 }, test = { 0 };
-	struct census_inputs inputs = { 0 };
 	SCOPED_JSON struct json *files = NULL, *schema = NULL;
 	int status = -1;
 
 	stored_of(&job->data)->agreed = true;
-	if (census_find_files(&files, &inputs, job, NULL, err) == 0 &&
-	    census_join(&join, job, NULL, err) == 0 && census_own_schema(&schema, job, err) == 0) {
+	if (census_find_files(&files, job, err) == 0 && census_join(&join, job, NULL, err) == 0 &&
+	    census_own_schema(&schema, job, err) == 0) {
 		stored_of(&job->data)->schema = schema;
 		status = dataset_load_uncached(&job->data, job->params.seed, &train, &test, err);
 		stored_of(&job->data)->schema = NULL;
@@ -199,22 +176,12 @@ int census_check_table(struct job *job, struct error *err)
 			 train.count + test.count, join.has_label ? "the" : "no");
 	}
 	table_join_release(&join);
-	census_inputs_release(&inputs);
 	return status;
 }
 
-/* The resources of one request. */
-struct census_work {
-	struct job job;
-	struct table_join join;
-	struct census_inputs inputs;
-};
-
-static int census_answer(struct json *reply, struct census_work *work, const struct json *request,
-			 const char *known, struct error *err)
+static int census_answer(struct json *reply, struct job *job, struct table_join *join,
+			 const struct json *request, const char *known, struct error *err)
 {
-	struct table_join *join = &work->join;
-	struct job *job = &work->job;
 	struct json *files;
 	size_t least;
 	int status;
@@ -226,7 +193,7 @@ static int census_answer(struct json *reply, struct census_work *work, const str
 		return -1;
 	if (!job_data_on_hosts(job))
 		return error_set(err, "invalid request (protocol error)");
-	status = census_find_files(&files, &work->inputs, job, json_get(request, "files"), err);
+	status = census_find_files(&files, job, err);
 	json_add(reply, "files", files);
 	if (status < 0)
 		return -1;
@@ -251,22 +218,22 @@ static struct json *census_reply(const struct json *request)
 {
 	SCOPED_BUF struct buf known = { 0 };
 	struct json *reply = json_object_new();
-	struct census_work work = { 0 };
+	struct table_join join = { 0 };
+	struct job job = { 0 };
 	struct error err;
 
 	json_print(request, 0, &known);
-	if (census_answer(reply, &work, request, buf_text(&known), &err) < 0) {
+	if (census_answer(reply, &job, &join, request, buf_text(&known), &err) < 0) {
 		json_free(reply);
 		reply = json_object_new();
 		json_add_text(reply, "error", err.text);
 	}
-	if (work.join.absent) {
-		json_add_bool(reply, "has_label", work.join.has_label);
-		json_add(reply, "absent", json_clone(work.join.absent));
+	if (join.absent) {
+		json_add_bool(reply, "has_label", join.has_label);
+		json_add(reply, "absent", json_clone(join.absent));
 	}
-	job_release(&work.job);
-	table_join_release(&work.join);
-	census_inputs_release(&work.inputs);
+	job_release(&job);
+	table_join_release(&join);
 	return reply;
 }
 

@@ -49,12 +49,6 @@ static void put_member(struct json *request, const char *key, const struct json 
 		json_add(request, key, json_clone(json_get(from, host)));
 }
 
-static bool accepts_changes(const struct train *train)
-{
-	return train->flags->allow_changes || job_record_is_set(train->load, "data.train") ||
-	       job_record_is_set(train->load, "data.test");
-}
-
 /* A host keeps the directory of its first reply, as the run may be resumed from another one. With
  * a `key`, the requests ask for the digests of the IDs. */
 static void put_requests(struct agents *agents, const struct train *train, const char *key)
@@ -74,8 +68,6 @@ static void put_requests(struct agents *agents, const struct train *train, const
 			directory = json_get_text(census_host(census, host->name), "directory");
 		json_add_text(request, "recipe", buf_text(&recipe));
 		json_add_text(request, "directory", directory);
-		if (!accepts_changes(train))
-			json_copy_member(request, census_host(census, host->name), "files");
 		if (key) {
 			json_add_text(request, "key", key);
 		} else {
@@ -204,7 +196,10 @@ static const char *changed_file(const struct json *before, const struct json *no
 
 static int accept_change(struct train *train, const char *host, const char *path, struct error *err)
 {
-	if (!accepts_changes(train))
+	const struct job_load *load = train->load;
+
+	if (!train->flags->allow_changes && !job_record_is_set(load, "data.train") &&
+	    !job_record_is_set(load, "data.test"))
 		return error_set(
 			err,
 			"host '%s': '%s' has changed since the run was trained; restore it, "
@@ -237,15 +232,6 @@ static void warn_shared_files(const char *host, const struct json *files)
 	}
 }
 
-static void warn_appended(const char *host, const struct json *files)
-{
-	for (size_t i = 0; i < json_size(files); i++)
-		if (json_get(json_at(files, i), "appended"))
-			log_warn("host '%s': ignoring the rows that were appended to '%s'; to use "
-				 "them, resume with --allow-changes",
-				 host, json_get_text(json_at(files, i), "path"));
-}
-
 static int enter_host(struct train *train, const char *name, const struct json *reply,
 		      struct error *err)
 {
@@ -264,7 +250,6 @@ static int enter_host(struct train *train, const char *name, const struct json *
 		log_warn("host '%s' has %llu warning%s about its data, which may quote rows; to "
 			 "read them, run `dstrain check RECIPE --set data.where=here` there",
 			 name, warnings, warnings == 1 ? "" : "s");
-	warn_appended(name, json_get(reply, "files"));
 	warn_shared_files(name, json_get(reply, "files"));
 	hosts = json_get(census, "hosts") ? json_clone(json_get(census, "hosts"))
 					  : json_object_new();

@@ -32,7 +32,7 @@ void census_read_job(struct job *job)
 
 static void census_use_row(void *arg, const char *prefix, const struct opt *row, void *params)
 {
-	const struct json *files = arg;
+	const struct json *files = *(const struct json **)arg;
 	struct opt_texts *paths = (struct opt_texts *)(void *)((char *)params + row->offset);
 
 	if (strcmp(prefix, "data") != 0 || row->type != OPT_PATHS)
@@ -47,7 +47,12 @@ static void census_use_row(void *arg, const char *prefix, const struct opt *row,
 				xstrdup(json_get_text(json_at(files, i), "path"));
 }
 
-bool census_has_grown(const struct json *file)
+void census_use_files(struct job *job, const struct json *files)
+{
+	job_rows(job, census_use_row, &files);
+}
+
+static bool census_has_grown(const struct json *file)
 {
 	struct error ignored;
 	uint64_t bytes;
@@ -102,8 +107,8 @@ static int census_use_copy(struct census_inputs *inputs, const struct job *job, 
 	return 0;
 }
 
-int census_use_files(struct census_inputs *inputs, struct job *job, const struct json *files,
-		     struct error *err)
+int census_use_recorded(struct census_inputs *inputs, struct job *job, const struct json *files,
+			struct error *err)
 {
 	inputs->files = json_array_new();
 	for (size_t i = 0; i < json_size(files); i++) {
@@ -113,7 +118,7 @@ int census_use_files(struct census_inputs *inputs, struct job *job, const struct
 		if (census_has_grown(file) && census_use_copy(inputs, job, file, err) < 0)
 			return -1;
 	}
-	job_rows(job, census_use_row, inputs->files);
+	census_use_files(job, inputs->files);
 	return 0;
 }
 
