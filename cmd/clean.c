@@ -99,7 +99,8 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 {
 	const struct clean_result *result = &cleaning->results[i];
 	const char *name = cleaning->hosts->entries[i].name;
-	SCOPED_BUF struct buf list = { 0 };
+	const char *removed = cleaning->order.dry ? "would remove" : "removed";
+	SCOPED_BUF struct buf list = { 0 }, locks = { 0 };
 	char bytes[32];
 
 	add_count(&list, result, CLEAN_PROGRAM, "program");
@@ -108,11 +109,14 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	add_count(&list, result, CLEAN_ENVIRONMENT, "environment item");
 	add_count(&list, result, CLEAN_SOCKET, "socket");
 	add_count(&list, result, CLEAN_WORKER, "worker");
-	if (!list.length)
+	add_count(&locks, result, CLEAN_SLOT, "unused slot lock");
+	if (list.length)
+		printf("%s: %s %s, %s\n", name, removed, list.data,
+		       units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
+	if (locks.length)
+		printf("%s: %s %s\n", name, removed, locks.data);
+	else if (!list.length)
 		printf("%s: nothing to remove\n", name);
-	else
-		printf("%s: %s %s, %s\n", name, cleaning->order.dry ? "would remove" : "removed",
-		       list.data, units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
 	for (size_t k = 0; k < result->count; k++)
 		if (result->items[k].kind == CLEAN_KEPT)
 			log_info("%s: did not remove '%s' because it is not known to belong to "
@@ -124,8 +128,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "
 				 "program wrote there",
-				 name, cleaning->order.dry ? "would remove" : "removed",
-				 result->items[k].what);
+				 name, removed, result->items[k].what);
 }
 
 static void log_busy(const struct cleaning *cleaning, size_t i)
@@ -168,6 +171,7 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 		[CLEAN_KEPT] = "kept",
 		[CLEAN_ENVIRONMENT] = "environment",
 		[CLEAN_IN_USE] = "environment in use",
+		[CLEAN_SLOT] = "slot lock",
 	};
 	const struct clean_result *result = &cleaning->results[i];
 	struct json *json = json_object_new(), *items = json_array_new();

@@ -56,10 +56,6 @@ static void add_ssh(struct json *json, const struct host *host)
 {
 	struct json *ssh = json_object_new();
 
-	static const char *const checks[] = { [HOST_KEY_STRICT] = "strict",
-					      [HOST_KEY_ACCEPT_NEW] = "accept-new",
-					      [HOST_KEY_NO_CHECK] = "no" };
-
 	json_add_text(json, "address", host->address);
 	json_add_count(json, "port", host->port);
 	json_add_text(json, "user", host->user);
@@ -68,7 +64,7 @@ static void add_ssh(struct json *json, const struct host *host)
 	add_list(json, "known_hosts", host->known_hosts, host->known_hosts_count);
 	json_add_text(json, "host_key", host->host_key);
 	json_add_text(json, "host_key_alias", host->host_key_alias);
-	json_add_text(json, "host_key_check", checks[host->host_key_check]);
+	json_add_text(json, "host_key_check", host_check_words[host->host_key_check]);
 	json_add_text(json, "proxy_jump", host->proxy_jump);
 	json_add_real(json, "connect_timeout", host->connect_timeout_s);
 	add_login(json, host);
@@ -131,7 +127,7 @@ static int hosts_show(const struct hosts *hosts, const struct hosts_flags *flags
 	} else {
 		struct buf text = { 0 };
 
-		hosts_print(hosts, &text);
+		hosts_print_resolved(hosts, &text);
 		fputs(buf_text(&text), stdout);
 		buf_release(&text);
 	}

@@ -30,6 +30,7 @@
 #include "lib/queue/process_limits.h"
 #include "lib/queue/spawn.h"
 #include "lib/rundir/rundir.h"
+#include "lib/ssh/ssh.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -189,6 +190,7 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 	if (adding->range.most > slots)
 		adding->range.most = slots;
 	add_hosts(adding, hosts);
+	ssh_warn_forwarded(hosts);
 	return 0;
 }
 

@@ -272,6 +272,8 @@ static int drive_finish(struct drive *drive)
 		error_set(&attempt->err, "%s; no other host became available within %s",
 			  drive->shortage.text,
 			  units_show_seconds(time, sizeof(time), driver->patience_s));
+	if (driver->timed_out && train->pool)
+		members_explain(&train->pool->members, &attempt->err);
 	if (driver->end == SUPERVISE_STOPPED && (train->elastic || driver->attempts > 1) &&
 	    !driver->restarts)
 		summary.totals.step = summary.checkpoint_step;

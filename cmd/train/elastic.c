@@ -29,7 +29,6 @@
 #include "lib/orchestrator/adoption.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
-#include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -156,12 +155,17 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 	const char *spec = json_get_text(question, "hosts");
 	const char *range = json_get_text(question, "ranks");
 	struct hosts hosts = { 0 };
-	size_t slots = members_slots(members);
+	bool only_names = spec && !file_exists(spec), remote;
+	struct hosts complete;
+	size_t slots;
 
 	if ((range && members_parse(&wanted, range, err) < 0) ||
 	    (spec && read_hosts(&hosts, spec, err) < 0))
 		return -1;
-	slots = spec ? hosts_slots(&hosts) : slots;
+	complete = spec ? members_complete(members, &hosts, only_names) : members_hosts(members);
+	slots = hosts_slots(&complete);
+	remote = hosts_remote(&complete);
+	free(complete.entries);
 	if (slots < wanted.least) {
 		error_set(err,
 			  "the run requires at least %zu ranks, but the hosts have only %zu; "
@@ -170,14 +174,14 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 	} else if (elastic->alone) {
 		error_set(err, "the script runs its own training loop, so dstrain has no "
 			       "checkpoints from which to restart it on other hosts or ranks");
-	} else if (spec && hosts_remote(&hosts) && !train_is_remote(elastic->train)) {
+	} else if (remote && !train_is_remote(elastic->train)) {
 		error_set(err, "the run was started locally and cannot add remote hosts; stop it, "
 			       "then resume it with --hosts");
 	} else {
 		members->least = wanted.least;
 		members->most = wanted.most;
 		if (spec) {
-			members_replace(members, &hosts, !file_exists(spec));
+			members_replace(members, &hosts, only_names);
 			train_subset_store(&elastic->train->subset, NULL, NULL, 0);
 			train_subset_apply(&elastic->train->subset);
 		}
@@ -330,8 +334,11 @@ int elastic_open(struct train *train, struct error *err)
 	train->pool = &elastic->pool;
 	train->subset.members = members;
 	/* A resume may have replaced the hosts on which workers are waiting. */
-	if (train->rundir.path && orphans_may_wait(train->rundir.path))
-		run_file_hosts(&elastic->pool.former, train->rundir.path, RUNDIR_POOL, &ignored);
+	if (train->rundir.path && orphans_may_wait(train->rundir.path)) {
+		SCOPED_FREE char *pool = rundir_file(&train->rundir, RUNDIR_POOL);
+
+		read_hosts(&elastic->pool.former, pool, &ignored);
+	}
 	if (conflicts_check(&train->load->job, FEATURE(ELASTIC) | orphans, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
 		return -1;
@@ -397,6 +404,7 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 	struct hosts next;
 
 	control_server_poll(elastic->train->server);
+	members_announce(&elastic->pool.members);
 	facts->stop = stop_signal();
 	facts->ranks = members_ranks(&elastic->pool.members, shortage);
 	facts->owned = facts->ranks == 0 && owners_hold(&elastic->pool.members, shortage);

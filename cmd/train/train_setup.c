@@ -22,6 +22,7 @@
 #include "lib/metrics/metrics.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/notify.h"
+#include "lib/ssh/ssh.h"
 #include "lib/system/log.h"
 
 static void print_detached(const struct train_flags *flags, const char *run_dir)
@@ -67,6 +68,8 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	    network_flags_hosts(&train->hosts, spec, err) < 0)
 		return -1;
 	variables_warn(train->load, &train->hosts);
+	if (train->flags->detach)
+		ssh_warn_forwarded(&train->hosts);
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));

@@ -25,6 +25,8 @@
 
 #define PREPARED "being provisioned"
 
+enum { LOGGED_BYTES = 8192, HOSTS_EXPLAINED = 3 };
+
 int members_parse(struct members *members, const char *range, struct error *err)
 {
 	unsigned least, most;
@@ -58,6 +60,7 @@ static void member_release(struct elastic_member *member)
 {
 	reconnect_free(member->lost);
 	free(member->why);
+	buf_release(&member->logged);
 	*member = (struct elastic_member){ 0 };
 }
 
@@ -104,27 +107,32 @@ static const struct host *known_host(const struct members *members, const char *
 	return NULL;
 }
 
-/* A host that is given only by name keeps its settings, except an explicit slot count. */
-static void keep_settings(struct host *host, const struct host *known)
+struct hosts members_complete(const struct members *members, const struct hosts *hosts,
+			      bool only_names)
 {
-	size_t slots = host->one_slot ? known->slots : host->slots;
+	struct hosts all = { .entries = xcalloc(hosts->count, sizeof(*all.entries)),
+			     .count = hosts->count };
 
-	*host = *known;
-	host->slots = slots;
+	for (size_t i = 0; i < all.count; i++) {
+		const struct host *given = &hosts->entries[i];
+		const struct host *known = only_names ? known_host(members, given->name) : NULL;
+
+		all.entries[i] = known ? *known : *given;
+		all.entries[i].slots = given->one_slot ? all.entries[i].slots : given->slots;
+	}
+	return all;
 }
 
 void members_replace(struct members *members, struct hosts *hosts, bool only_names)
 {
 	struct elastic_member *entries = xcalloc(hosts->count, sizeof(*entries));
+	SCOPED_FREE struct host *complete = members_complete(members, hosts, only_names).entries;
 	size_t count = hosts->count;
 
 	for (size_t i = 0; i < count; i++) {
 		const struct elastic_member *before = members_find(members, hosts->entries[i].name);
-		const struct host *known = known_host(members, hosts->entries[i].name);
 
-		entries[i].host = hosts->entries[i];
-		if (only_names && known)
-			keep_settings(&entries[i].host, known);
+		entries[i].host = complete[i];
 		entries[i].prepared = before && before->prepared;
 		if (before && !before->lost)
 			continue;
@@ -278,6 +286,7 @@ static void member_return(struct elastic_member *member)
 		member->since = clock_now();
 	reconnect_free(member->lost);
 	member->lost = NULL;
+	buf_release(&member->logged);
 }
 
 void members_choose(struct members *members, const struct hosts *next)
@@ -381,19 +390,39 @@ void members_regain(struct members *members, const char *name)
 		member_return(member);
 }
 
+/* Finds the error of the last attempt to reach a host that is not merely in use by its owner. */
+static bool has_failed(const struct elastic_member *member, struct error *err)
+{
+	return !is_present(member) && reconnect_error(member->lost, err) &&
+	       !reconnect_owned(member->lost);
+}
+
 void members_announce(struct members *members)
 {
 	for (size_t i = 0; i < members->count; i++) {
 		struct elastic_member *member = &members->entries[i];
 		struct error err;
 
-		if (member->announced || is_present(member) || strcmp(member->why, PREPARED) != 0 ||
-		    !reconnect_error(member->lost, &err) || reconnect_owned(member->lost))
+		if (!has_failed(member, &err) || strcmp(member->why, err.text) == 0 ||
+		    member->logged.length > LOGGED_BYTES ||
+		    strstr(buf_text(&member->logged), err.text))
 			continue;
 		log_warn("'%s' cannot join and is excluded for now: %s", member->host.name,
 			 err.text);
-		member->announced = true;
+		buf_addf(&member->logged, "%s\n", err.text);
 	}
+}
+
+void members_explain(const struct members *members, struct error *err)
+{
+	struct error before, why;
+
+	for (size_t i = 0, told = 0; i < members->count && told < HOSTS_EXPLAINED; i++)
+		if (has_failed(&members->entries[i], &why)) {
+			before = *err;
+			error_set(err, "%s; %s", before.text, why.text);
+			told++;
+		}
 }
 
 void members_add_lost(const struct members *members, struct json *to)

@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/base/buf.h"
 #include "lib/hosts/hosts.h"
 
-struct buf;
 struct error;
 struct json;
 struct opt_texts;
@@ -29,7 +29,7 @@ struct elastic_member {
 	bool noted;		/* already reported lost in this attempt */
 	bool owned;		/* lost in this attempt because its owner needs it */
 	bool rejected;		/* its workers reported an error when they last tried to join */
-	bool announced;		/* its provisioning failure has been logged */
+	struct buf logged;	/* errors of its reconnection that have been logged */
 	bool prepared;		/* its files are uploaded, or being uploaded */
 };
 
@@ -52,8 +52,11 @@ struct members {
 int members_parse(struct members *members, const char *range, struct error *err);
 /* Sets the initial hosts. Takes ownership of `hosts` and zeroes it. */
 void members_take(struct members *members, struct hosts *hosts);
-/* Replaces the hosts during the run; new hosts join once they are ready. With `only_names`, known
- * hosts keep their settings. */
+/* Returns `hosts` as they would be members; free like members_next. With `only_names`, known hosts
+ * keep their settings, except an explicit slot count. */
+struct hosts members_complete(const struct members *members, const struct hosts *hosts,
+			      bool only_names);
+/* Replaces the hosts during the run; new hosts join once they are ready. */
 void members_replace(struct members *members, struct hosts *hosts, bool only_names);
 /* True while the first connection to any host is in progress. */
 bool members_prepare(const struct members *members);
@@ -84,8 +87,9 @@ bool members_reject(struct members *members, const char *name, const char *why);
 void members_drop_slot(struct members *members, const struct host *training);
 /* Readmits a lost host that was reached by other means, unless it has an owner. */
 void members_regain(struct members *members, const char *name);
-/* Logs each new host that cannot be provisioned, once. */
+/* Logs why new and lost hosts cannot join, once for each cause. */
 void members_announce(struct members *members);
+void members_explain(const struct members *members, struct error *err); /* appends those causes */
 /* Adds the lost hosts, as an array "lost". */
 void members_add_lost(const struct members *members, struct json *to);
 void members_release(struct members *members);

@@ -45,16 +45,41 @@ static void hosts_print_text(struct buf *out, const char *key, const char *text)
 	buf_addf(out, "\n");
 }
 
-static void print_list(struct buf *out, const char *key, char *const *texts, size_t count)
+static void print_values(struct buf *out, const char *key, char *const *texts, size_t count)
 {
-	if (count == 0)
-		return;
 	buf_addf(out, "    %s: [", key);
 	for (size_t i = 0; i < count; i++) {
 		buf_addf(out, i ? ", " : "");
 		setting_quote(out, texts[i]);
 	}
 	buf_addf(out, "]\n");
+}
+
+static void print_list(struct buf *out, const char *key, char *const *texts, size_t count)
+{
+	if (count)
+		print_values(out, key, texts, count);
+}
+
+char *host_print_written(const struct settings *given)
+{
+	static const char others[] = " local slots network data_addr public_ports group python "
+				     "data_dir gpus owner env "; /* print_hosts writes these */
+	struct buf out = { 0 };
+
+	for (size_t i = 0; i < given->count; i++) {
+		const struct setting *entry = &given->entries[i];
+		SCOPED_FREE char *word =
+			xasprintf(" %.*s ", (int)strcspn(entry->key, "."), entry->key);
+
+		if (strstr(others, word) || strcmp(entry->key, "ssh") == 0)
+			continue;
+		if (entry->kind == SETTING_SCALAR)
+			hosts_print_text(&out, entry->key, entry->values[0]);
+		else
+			print_values(&out, entry->key, entry->values, entry->count);
+	}
+	return buf_take(&out);
 }
 
 const char *host_family_word(const struct host *host)
@@ -66,10 +91,6 @@ const char *host_family_word(const struct host *host)
 
 static void print_ssh(const struct host *host, struct buf *out)
 {
-	static const char *const checks[] = { [HOST_KEY_STRICT] = "strict",
-					      [HOST_KEY_ACCEPT_NEW] = "accept-new",
-					      [HOST_KEY_NO_CHECK] = "no" };
-
 	buf_addf(out, "    ssh_config: no\n"); /* its settings are already applied */
 	hosts_print_text(out, "address", host->address);
 	buf_addf(out, "    port: %u\n", (unsigned)host->port);
@@ -91,7 +112,7 @@ static void print_ssh(const struct host *host, struct buf *out)
 		buf_addf(out, "    hash_known_hosts: yes\n");
 	hosts_print_text(out, "host_key_alias", host->host_key_alias);
 	hosts_print_text(out, "host_key", host->host_key);
-	buf_addf(out, "    host_key_check: %s\n", checks[host->host_key_check]);
+	buf_addf(out, "    host_key_check: %s\n", host_check_words[host->host_key_check]);
 	hosts_print_text(out, "host_key_algorithms", host->host_key_algorithms);
 	if (host->proxy_command)
 		hosts_print_text(out, "proxy_command", host->proxy_command);
@@ -112,7 +133,7 @@ static void hosts_print_owner(const struct host *host, struct buf *out)
 	buf_addf(out, "}\n");
 }
 
-void hosts_print(const struct hosts *hosts, struct buf *out)
+static void print_hosts(const struct hosts *hosts, bool resolved, struct buf *out)
 {
 	buf_addf(out, "hosts:\n");
 	for (size_t i = 0; i < hosts->count; i++) {
@@ -123,8 +144,10 @@ void hosts_print(const struct hosts *hosts, struct buf *out)
 		buf_addf(out, "\n");
 		if (host->local)
 			buf_addf(out, "    local: yes\n");
-		else
+		else if (resolved || !host->written)
 			print_ssh(host, out);
+		else
+			buf_addf(out, "%s", host->written);
 		buf_addf(out, "    slots: %zu\n", host->slots);
 		hosts_print_text(out, "network", host->network);
 		hosts_print_text(out, "data_addr", host->data_addr);
@@ -150,6 +173,16 @@ void hosts_print(const struct hosts *hosts, struct buf *out)
 	}
 }
 
+void hosts_print(const struct hosts *hosts, struct buf *out)
+{
+	print_hosts(hosts, false, out);
+}
+
+void hosts_print_resolved(const struct hosts *hosts, struct buf *out)
+{
+	print_hosts(hosts, true, out);
+}
+
 bool hosts_remote(const struct hosts *hosts)
 {
 	for (size_t i = 0; i < hosts->count; i++)
@@ -173,6 +206,8 @@ void host_release(struct host *host)
 	release_texts(host->global_known_hosts, host->global_known_hosts_count);
 	release_texts(host->env, host->env_count);
 	free(host->name);
+	free(host->written);
+	free(host->ssh_config_file);
 	free(host->address);
 	free(host->user);
 	free(host->bind_address);

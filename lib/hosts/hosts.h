@@ -10,6 +10,7 @@
 
 struct buf;
 struct json;
+struct settings;
 struct ssh_resolver;
 
 /* The client that connects to a host. AUTO tries libssh2, then the user's OpenSSH client, and then,
@@ -24,6 +25,7 @@ enum host_client {
 extern const char *const host_client_words[]; /* indexed by enum host_client; NULL-terminated */
 
 enum host_key_check { HOST_KEY_STRICT, HOST_KEY_ACCEPT_NEW, HOST_KEY_NO_CHECK };
+extern const char *const host_check_words[]; /* indexed by enum host_key_check */
 
 struct host_endpoint {
 	const char *address;
@@ -36,10 +38,15 @@ struct host_endpoint {
  * ignored.
  */
 struct host {
-	char *name;    /* as the user wrote it; used in messages and passed to ssh */
-	bool local;    /* this machine, without SSH; the fields up to `slots` are unset */
-	char *address; /* host name or IP address to connect to */
-	char *user;    /* never NULL for SSH hosts */
+	char *name; /* as the user wrote it; used in messages and passed to ssh */
+	bool local; /* this machine, without SSH; the fields up to `slots` are unset */
+	/* The SSH settings that the user gave, as lines of YAML, from which the others are derived.
+	 */
+	char *written;
+	double resolved; /* clock_now() when the SSH configuration was applied; 0: it was not */
+	char *ssh_config_file; /* read instead of the usual configuration files */
+	char *address;	       /* host name or IP address to connect to */
+	char *user;	       /* never NULL for SSH hosts */
 	uint16_t port;
 	int address_family; /* AF_INET, AF_INET6, or AF_UNSPEC for both */
 	char *bind_address; /* local end of the connection */
@@ -95,15 +102,19 @@ struct hosts {
 	size_t *index; /* hash table for hosts_add: indices into `entries`, plus one */
 	size_t index_size;
 	bool adds_up; /* a repeated host adds slots, as in mpirun, instead of being an error */
-	struct ssh_resolver *resolver; /* while loading: SSH configuration lookups */
+	struct ssh_resolver *resolver; /* while loading: SSH configuration; NULL: ignore it */
+	const char *ssh_config_file;   /* while loading: for all hosts; may be NULL */
 	enum host_client client;       /* while loading: client for all hosts; auto: unset */
 	bool only_names;	       /* first loading pass: only collect names for `ssh -G` */
 };
 
 size_t hosts_slots(const struct hosts *hosts); /* the world size */
 bool hosts_remote(const struct hosts *hosts);  /* true if any host is remote */
-/* Prints native YAML for the run directory, which loads back to the same hosts. */
+/* Prints native YAML to be stored. It has only the SSH settings that the user gave, so loading it
+ * applies the SSH configuration of that time. */
 void hosts_print(const struct hosts *hosts, struct buf *out);
+void hosts_print_resolved(const struct hosts *hosts, struct buf *out); /* with all SSH settings */
+char *host_print_written(const struct settings *given); /* for host.written; caller frees */
 /* The local ports at which other hosts can reach this one, as a list for sock_ports: those of
  * public_ports, or else `usual` (transport.port; may be NULL), or else "0" for any. */
 const char *host_ports(const struct host *host, const char *usual);

@@ -7,12 +7,15 @@
 #include "lib/base/error.h"
 #include "lib/base/hash.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/hosts/host_names.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/hosts/ssh_resolver.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
 
 enum { MAX_PROBLEMS = 100 };
 
@@ -150,32 +153,62 @@ static bool is_count(const struct host *host)
 	       address[0] && !address[strspn(address, "0123456789")];
 }
 
+/* True for a host as earlier releases stored it, with all settings resolved. */
+static bool is_frozen(const struct settings *given)
+{
+	return !flag(given, "ssh_config", true) && scalar(given, "address") &&
+	       scalar(given, "identities_only") && scalar(given, "host_key_check") &&
+	       scalar(given, "connect_timeout");
+}
+
+/* Adds the settings of the SSH configuration to `config`. A frozen host takes only the choice of
+ * the OpenSSH client, which then checks RevokedHostKeys. */
+static int read_config(struct hosts *hosts, const char *name, struct settings *given,
+		       struct settings *config, struct error *err)
+{
+	struct ssh_given known = ssh_given(name, given);
+	const char *file = hosts->ssh_config_file;
+	SCOPED_FREE char *path = file && file_exists(file) ? path_absolute(file) : NULL;
+	struct settings all = { 0 };
+
+	ssh_resolver_open(hosts->resolver, file ? file : scalar(given, "ssh_config_file"));
+	if (file) /* later commands may not have the variable that named it */
+		settings_set(given, "ssh_config_file", path ? path : file,
+			     (struct location){ .file = file });
+	if (hosts->only_names)
+		ssh_resolver_add(hosts->resolver, &known);
+	else if (!is_frozen(given))
+		return ssh_resolver_find(hosts->resolver, &known, config, err);
+	else if (ssh_resolver_find(hosts->resolver, &known, &all, err) == 0 &&
+		 scalar(&all, "ssh.client"))
+		settings_copy(config, "ssh.client", settings_find(&all, "ssh.client"));
+	settings_release(&all);
+	return 0;
+}
+
 /* Adds one host, with its ranges already expanded. */
 static void add_one(struct hosts *hosts, const char *name, struct location place,
 		    struct settings *given, struct problems *problems)
 {
 	bool remote = !flag(given, "local", false), valid = hosts_entry_is_name(name);
+	bool resolves = hosts->resolver && valid && remote &&
+			(flag(given, "ssh_config", true) || is_frozen(given));
 	struct problems found = { 0 };
 	struct settings config = { 0 };
-	struct host host = { 0 };
-	struct ssh_given known;
+	struct host host = { .resolved = resolves ? clock_now() : 0 };
 	struct error err;
 
-	if (valid && remote && flag(given, "ssh_config", true)) {
-		known = ssh_given(name, given);
-		if (hosts->only_names)
-			ssh_resolver_add(hosts->resolver, &known);
-		else if (ssh_resolver_find(hosts->resolver, &known, &config, &err) < 0)
-			problems_add(&found, place, "%s", err.text);
-	}
+	if (resolves && read_config(hosts, name, given, &config, &err) < 0)
+		problems_add(&found, place, "%s", err.text);
 	if (hosts->only_names)
 		return;
 	if (!valid)
 		problems_add(&found, place, "invalid host name '%s'", name);
+	host.written = host_print_written(given);
 	inherit(given, &config);
 	host.name = xstrdup(name);
 	hosts_options_read(&host, given, &found);
-	if (is_count(&host))
+	if (hosts->resolver && is_count(&host))
 		problems_add(&found, place,
 			     "'%s' is not a host name; for that many workers on this machine, use "
 			     "local:%s",

@@ -103,12 +103,16 @@ static int read_spec(struct hosts *hosts, const char *spec, const struct buf *fi
 }
 
 /* Reads all names first, to ask ssh for them in parallel. */
-static void ask_for_all(struct ssh_resolver *resolver, const char *spec, const struct buf *file)
+static void ask_for_all(const struct hosts *hosts, const char *spec, const struct buf *file)
 {
-	struct hosts names = { .resolver = resolver, .only_names = true };
+	struct ssh_resolver *resolver = hosts->resolver;
+	struct hosts names = { .resolver = resolver,
+			       .ssh_config_file = hosts->ssh_config_file,
+			       .only_names = true };
 	struct problems ignored = { 0 }; /* reported again later */
 	struct error err;
 
+	ssh_resolver_open(resolver, hosts->ssh_config_file);
 	if (!ssh_resolver_batches(resolver))
 		return;
 	(void)read_spec(&names, spec, file, &ignored, &err);
@@ -121,7 +125,9 @@ static int load_spec(struct hosts *out, const char *spec, enum host_client clien
 		     struct problems *problems, struct error *err)
 {
 	struct ssh_resolver resolver = { 0 };
-	struct hosts hosts = { .resolver = &resolver, .client = client };
+	struct hosts hosts = { .resolver = &resolver,
+			       .ssh_config_file = getenv("DSTRAIN_SSH_CONFIG"),
+			       .client = client };
 	struct problems found = { 0 };
 	bool local = strcasecmp(spec, "local") == 0 || strncasecmp(spec, "local:", 6) == 0;
 	SCOPED_BUF struct buf text = { 0 };
@@ -130,12 +136,12 @@ static int load_spec(struct hosts *out, const char *spec, enum host_client clien
 
 	if (file && decode_file(file, spec, YAML_BYTES, err) < 0)
 		return -1;
-	ssh_resolver_open(&resolver);
-	ask_for_all(&resolver, spec, file);
+	ask_for_all(&hosts, spec, file);
 	status = read_spec(&hosts, spec, file, &found, err);
 	if (problems_move(problems, &found, spec, err) < 0)
 		status = -1;
 	hosts.resolver = NULL;
+	hosts.ssh_config_file = NULL;
 	if (status == 0)
 		*out = hosts;
 	else
@@ -157,24 +163,59 @@ int hosts_load(struct hosts *out, const char *spec, struct problems *problems, s
 	return job ? load_spec(out, job, client, problems, err) : -1;
 }
 
-int host_target(struct host *out, const char *target, struct error *err)
+static int read_stored(struct hosts *hosts, const struct buf *text, const char *path,
+		       struct error *err)
+{
+	struct problems problems = { 0 };
+	int status = hosts_read_text(hosts, text, path, &problems, err);
+
+	if (first_problem(&problems, err) == 0 && status == 0)
+		return 0;
+	hosts_release(hosts);
+	return -1;
+}
+
+int hosts_load_stored(struct hosts *out, const char *path, struct error *err)
+{
+	SCOPED_BUF struct buf text = { 0 };
+
+	*out = (struct hosts){ 0 };
+	return decode_file(&text, path, YAML_BYTES, err) < 0 ? -1
+							     : read_stored(out, &text, path, err);
+}
+
+/* Moves the only host to *out, unless `status` is an error. Releases `one` and `resolver`. */
+static int take_only(struct host *out, struct hosts *one, struct ssh_resolver *resolver, int status)
+{
+	if (status == 0)
+		*out = one->entries[--one->count];
+	hosts_release(one);
+	ssh_resolver_release(resolver);
+	return status;
+}
+
+int host_resolve(struct host *out, const struct host *host, struct error *err)
 {
 	struct ssh_resolver resolver = { 0 };
 	struct hosts one = { .resolver = &resolver };
+	SCOPED_BUF struct buf text = { 0 };
+	struct host copy = *host;
+
+	hosts_print(&(struct hosts){ .entries = &copy, .count = 1 }, &text);
+	return take_only(out, &one, &resolver, read_stored(&one, &text, host->name, err));
+}
+
+int host_target(struct host *out, const char *target, const char *config, struct error *err)
+{
+	struct ssh_resolver resolver = { 0 };
+	struct hosts one = { .resolver = &resolver,
+			     .ssh_config_file = config ? config : getenv("DSTRAIN_SSH_CONFIG") };
 	struct problems problems = { 0 };
-	struct location place = { .file = target };
 	int status;
 
-	ssh_resolver_open(&resolver);
-	add_inline(&one, target, "port", place, &problems);
+	add_inline(&one, target, "port", (struct location){ .file = target }, &problems);
 	status = first_problem(&problems, err);
-	if (status == 0 && one.count == 1) {
-		*out = one.entries[0];
-		one.count = 0;
-	} else if (status == 0) {
+	if (status == 0 && one.count != 1)
 		status = error_set(err, "expected a single host, got '%s'", target);
-	}
-	hosts_release(&one);
-	ssh_resolver_release(&resolver);
-	return status;
+	return take_only(out, &one, &resolver, status);
 }

@@ -15,7 +15,13 @@ int hosts_load(struct hosts *out, const char *spec, struct problems *problems, s
 /* True for YAML that lists hosts, and has only the keys of a hosts file at its top level. Reads no
  * other file and runs no program. */
 bool hosts_file_resembles(const struct buf *text);
-/* Parses "user@name:port" and applies ~/.ssh/config, as ssh does. */
-int host_target(struct host *out, const char *target, struct error *err);
+/* Loads a file of hosts_print without the SSH configuration, which ssh_connect_anew applies. Reads
+ * no other file and runs no program. */
+int hosts_load_stored(struct hosts *out, const char *path, struct error *err);
+/* Makes a copy of a host with the current SSH configuration. Thread-safe; may run `ssh -G`. */
+int host_resolve(struct host *out, const struct host *host, struct error *err);
+/* Parses "user@name:port" and applies the SSH configuration, as ssh does. `config` is as
+ * host.ssh_config_file. */
+int host_target(struct host *out, const char *target, const char *config, struct error *err);
 
 #endif

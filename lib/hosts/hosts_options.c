@@ -25,14 +25,14 @@ struct host_options {
 	char *address, *user, *network, *data_addr, *host_key, *host_key_alias, *group, *python;
 	char *owner_hours, *owner_cpu, *data_dir;
 	char *proxy_jump, *proxy_command, *bind_address, *identity_agent, *control_path;
-	char *host_key_algorithms, *public_key_algorithms;
+	char *host_key_algorithms, *public_key_algorithms, *ssh_config_file;
 	struct opt_counts gpus;
 	size_t port, slots;
 	int host_key_check, address_family, client;
 	double connect_timeout_s, owner_idle_s;
 };
 
-static const char *const check_words[] = {
+const char *const host_check_words[] = {
 	[HOST_KEY_STRICT] = "strict",
 	[HOST_KEY_ACCEPT_NEW] = "accept-new",
 	[HOST_KEY_NO_CHECK] = "no",
@@ -66,7 +66,7 @@ static const struct opt host_table[] = {
 	  "pinned host key: ssh-ed25519 AAAA... or SHA256:..." },
 	{ "host_key_alias", OPT_TEXT, AT(host_key_alias), "", "name to look up in known_hosts" },
 	{ "host_key_check", OPT_CHOICE, AT(host_key_check), "strict",
-	  "policy for unknown host keys", .choices = check_words },
+	  "policy for unknown host keys", .choices = host_check_words },
 	{ "identities_only", OPT_BOOL, AT(identities_only), "no",
 	  "offer only the configured keys, not all agent keys" },
 	{ "agent_only", OPT_BOOL, AT(agent_only), "no", "use only SSH agent keys, not key files" },
@@ -87,6 +87,8 @@ static const struct opt host_table[] = {
 	{ "ssh.client", OPT_CHOICE, AT(client), "auto", "client used to connect to the host",
 	  .choices = host_client_words },
 	{ "ssh_config", OPT_BOOL, AT(ssh_config), "yes", "apply the OpenSSH client configuration" },
+	{ "ssh_config_file", OPT_TEXT, AT(ssh_config_file), "",
+	  "file to read instead of the usual SSH configuration" },
 	{ "connect_timeout", OPT_SECONDS, AT(connect_timeout_s), "10s",
 	  "timeout for connecting and logging in", .min = 0.1, .max = 3600 },
 	{ "group", OPT_TEXT, AT(group), "", "site or rack that the host belongs to" },
@@ -392,6 +394,7 @@ static void take_ssh(struct host *host, struct host_options *options, const stru
 	host->host_key_check = (enum host_key_check)options->host_key_check;
 	host->host_key_algorithms = take_text(&options->host_key_algorithms);
 	host->control_path = take_path(&options->control_path);
+	host->ssh_config_file = take_path(&options->ssh_config_file);
 	host->client = (enum host_client)options->client;
 	host->connect_timeout_s = options->connect_timeout_s;
 	take_proxy(host, options, given);

@@ -188,7 +188,6 @@ static int read_file(struct ssh_lines *lines, const char *path, const char *dire
  * used, which may differ in containers. */
 static void find_files(struct ssh_lines *lines)
 {
-	const char *only = getenv("DSTRAIN_SSH_CONFIG");
 	struct passwd entry, *found = NULL;
 	SCOPED_FREE char *home = path_expand("~"), *theirs = NULL;
 	SCOPED_FREE char *ours = path_join(home, ".ssh/config");
@@ -198,9 +197,7 @@ static void find_files(struct ssh_lines *lines)
 		found = NULL;
 	lines->home = xstrdup(found ? found->pw_dir : home);
 	theirs = path_join(lines->home, ".ssh/config");
-	if (only) {
-		lines->file = xstrdup(only);
-	} else if (!file_exists(theirs) && file_exists(ours)) {
+	if (!lines->file && !file_exists(theirs) && file_exists(ours)) {
 		lines->file = xstrdup(ours);
 		free(lines->home);
 		lines->home = xstrdup(home);

@@ -33,7 +33,7 @@ struct ssh_lines {
 	size_t text_count;
 };
 
-/* Reads the files that ssh would read, or only $DSTRAIN_SSH_CONFIG if it is set. Missing files are
+/* Reads the files that ssh would read, or only out->file if that is set. Missing files are
  * ignored; unreadable files and unterminated quotes are errors. */
 int ssh_lines_read(struct ssh_lines *out, struct error *err);
 void ssh_lines_release(struct ssh_lines *lines);

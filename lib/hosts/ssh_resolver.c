@@ -8,10 +8,12 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/hosts/ssh_client.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/system/fanout.h"
+#include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/stop.h"
 
@@ -26,10 +28,16 @@ struct ssh_lookup {
 	bool alone;    /* the settings are for this host only, whatever the key says */
 };
 
-void ssh_resolver_open(struct ssh_resolver *resolver)
+void ssh_resolver_open(struct ssh_resolver *resolver, const char *file)
 {
+	SCOPED_FREE char *path = path_expand(file ? file : "");
 	struct error err = { "" };
 
+	if (resolver->file && strcmp(resolver->file, path) == 0)
+		return;
+	ssh_resolver_release(resolver);
+	resolver->file = xstrdup(path);
+	resolver->lines.file = file ? xstrdup(path) : NULL;
 	resolver->ssh = ssh_client_path();
 	if (ssh_lines_read(&resolver->lines, &err) == 0)
 		return;
@@ -324,6 +332,7 @@ void ssh_resolver_release(struct ssh_resolver *resolver)
 	for (size_t i = 0; i < resolver->count; i++)
 		lookup_release(&resolver->entries[i]);
 	free(resolver->entries);
+	free(resolver->file);
 	free(resolver->ssh);
 	free(resolver->last_error);
 	ssh_lines_release(&resolver->lines);

@@ -14,6 +14,7 @@ struct ssh_given;
 
 /* Zeroed is valid. */
 struct ssh_resolver {
+	char *file; /* of ssh_resolver_open; "": the usual ones */
 	struct ssh_lines lines;
 	struct error failure; /* error from reading the lines; "": none */
 	char *ssh;	      /* path of ssh; NULL: not installed, so the built-in parser is used */
@@ -22,8 +23,8 @@ struct ssh_resolver {
 	char *last_error; /* last error message from ssh */
 };
 
-/* Reads the configuration. */
-void ssh_resolver_open(struct ssh_resolver *resolver);
+/* Reads the configuration from `file`, or with NULL from the usual files, unless it has read it. */
+void ssh_resolver_open(struct ssh_resolver *resolver, const char *file);
 /* True if lookups should be batched: call ssh_resolver_add for every host, then ssh_resolver_run.
  */
 bool ssh_resolver_batches(const struct ssh_resolver *resolver);

@@ -9,6 +9,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
+#include "lib/system/cache.h"
 
 /* The kernel's counter is better evidence than the worker's last heartbeat, which may predate the
  * loading of its data. */
@@ -82,6 +83,8 @@ void postmortem_cause(const struct channel *channel, struct buf *out)
 		buf_addf(out, " disconnected: %s", status->reason);
 	else if (status->exited && status->code == 127)
 		buf_addf(out, " could not be started (exit status 127)");
+	else if (status->exited && status->code == 126 && channel->ssh)
+		buf_addf(out, " could not be started (exit status 126); " CACHE_NOEXEC_ADVICE);
 	else if (status->exited && status->code == 0) /* an adopted one: how is not known */
 		buf_addf(out, " exited unexpectedly");
 	else if (status->exited)

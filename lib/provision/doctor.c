@@ -92,9 +92,7 @@ static void report_start_failure(struct checks *checks, const struct checked *ch
 	const char *reason = agent_stderr(checked->agent);
 
 	doctor_add(checks, checked->host, FINDING_PROBLEM,
-		   strstr(reason, "ermission denied")
-			   ? "if the cache is mounted noexec, " CACHE_ADVICE
-			   : NULL,
+		   strstr(reason, "ermission denied") ? CACHE_NOEXEC_ADVICE : NULL,
 		   "cannot run dstrain on this host: %s", reason[0] ? reason : "no error message");
 }
 

@@ -24,9 +24,9 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-/* A host's shell waits WAIT_S for its input. It gets a command only during the first FRESH_S, so
- * that it does not exit while the command is on its way. */
-enum { QUERY_S = 30, REMOVE_S = 10, WAIT_S = 30, FRESH_S = 10 };
+/* A host's shell waits SSH_INPUT_S for its input. It gets a command only during the first FRESH_S,
+ * so that it does not exit while the command is on its way. */
+enum { QUERY_S = 30, REMOVE_S = 10, FRESH_S = 10 };
 enum { NAMES_BYTES = 32 << 10 }; /* in the arguments of one command */
 
 static const char marker[] = "dstrain-cache", ready[] = "ready";
@@ -115,16 +115,6 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "exit\n"
 		 "}\n",
 		 ready);
-}
-
-/* Returns the command that reads and runs a script of `length` bytes. The server may not notice a
- * lost connection for hours, so $dstrain_w limits each wait for input. Caller frees. */
-static char *query_command(size_t length)
-{
-	return xasprintf(
-		"dstrain_w=\"timeout %d\"; $dstrain_w true 2>/dev/null || exec /bin/sh -s; "
-		"eval \"$($dstrain_w head -c %zu)\"",
-		WAIT_S, length);
 }
 
 static int check_directory(const struct host *host, const char *path, struct error *err)
@@ -222,11 +212,9 @@ static int provision_query(struct host_session *session, const struct provision_
 				       .stop = stop_flag(),
 				       .ready = ready,
 				       .running = &session->shell };
-	SCOPED_FREE char *reader = NULL;
 
 	write_query(session->host, files, &script);
 	session->shell_until = clock_now() + FRESH_S;
-	command.command = reader = query_command(script.length);
 	command.input = script.data;
 	command.input_length = script.length;
 	if (ssh_run(session->ssh, &command, &reply, err) < 0)
@@ -259,7 +247,7 @@ static int open_one(void *arg, size_t i, struct error *err)
 
 	if (session->host->local || session->ssh)
 		return 0;
-	if (ssh_connect_unless(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
+	if (ssh_connect_anew(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
 	    provision_query(session, opening->files, err) < 0)
 		return -1;
 	enter_workdir(session, &opening->files->workdir, i == 0);
@@ -286,7 +274,7 @@ static void upload_to_joiner(struct upload *joiner)
 				 .joins = true };
 
 	if (upload_sources_join(sources, pair[0].host, &host, upload.stop)) {
-		if (ssh_connect_unless(&pair[1].ssh, &host, upload.stop, &errors[1]) == 0 &&
+		if (ssh_connect_anew(&pair[1].ssh, &host, upload.stop, &errors[1]) == 0 &&
 		    provision_query(&pair[1], upload.files, &errors[1]) == 0 &&
 		    !pair[1].lacks_program && !pair[1].lacks_data)
 			upload.count = 2;

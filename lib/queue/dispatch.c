@@ -36,10 +36,9 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 {
 	SCOPED_FREE char *all = job_queue_file(queue, job->id, "all-hosts.yaml");
 	char *path = job_queue_file(queue, job->id, "hosts.yaml");
-	struct problems problems = { 0 };
 	struct hosts hosts = { 0 }, some = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	int status = hosts_load(&hosts, all, &problems, err);
+	int status = hosts_load_stored(&hosts, all, err);
 
 	some.entries = xcalloc(job->host_count, sizeof(*some.entries));
 	for (size_t i = 0; status == 0 && i < hosts.count && i < job->host_count; i++) {
@@ -57,7 +56,6 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 	}
 	free(some.entries);
 	hosts_release(&hosts);
-	problems_release(&problems);
 	if (status == 0)
 		return path;
 	free(path);

@@ -20,7 +20,6 @@
 #include "lib/base/shell.h"
 #include "lib/base/utf8.h"
 #include "lib/config/owner.h"
-#include "lib/config/setting.h"
 #include "lib/hosts/hosts_load.h"
 #include "lib/protocol/control.h"
 #include "lib/queue/job_queue.h"
@@ -166,7 +165,7 @@ static int query_there(struct machine_query *query)
 	struct ssh *ssh;
 	int status;
 
-	if (ssh_connect_unless(&ssh, &query->host, &query->stop, &query->err) < 0)
+	if (ssh_connect_anew(&ssh, &query->host, &query->stop, &query->err) < 0)
 		return -1;
 	status = ssh_run(ssh, &command, &query->answer, &query->err);
 	ssh_close(ssh);
@@ -189,9 +188,8 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 {
 	const struct queue_job *job = job_queue_find(queue, machine->job);
 	SCOPED_FREE char *path = job_queue_file(queue, machine->job, "all-hosts.yaml");
-	struct problems problems = { 0 };
 	struct hosts hosts = { 0 };
-	int status = hosts_load(&hosts, path, &problems, &query->err);
+	int status = hosts_load_stored(&hosts, path, &query->err);
 
 	for (size_t i = 0; job && status == 0 && i < hosts.count && i < job->host_count; i++)
 		if (strcmp(job->hosts[i].machine, machine->name) == 0) {
@@ -204,7 +202,6 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 				   "the hosts file '%s' has changed; add job %u to the queue again",
 				   path, machine->job);
 	hosts_release(&hosts);
-	problems_release(&problems);
 	return status;
 }
 

@@ -63,9 +63,6 @@ void run_file_recipe(struct settings *out, const char *dir)
 int run_file_hosts(struct hosts *out, const char *dir, const char *name, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(dir, name);
-	struct problems problems = { 0 };
-	int status = hosts_load(out, path, &problems, err);
 
-	problems_release(&problems);
-	return status;
+	return hosts_load_stored(out, path, err);
 }

@@ -35,6 +35,8 @@ enum { KEY_BYTES = 1 << 20 };
 #define FIRST_PAUSE_S	0.1
 #define LONGEST_PAUSE_S 2.0
 
+#define FRESH_S 2.0 /* hosts that were just loaded are not resolved again, one by one */
+
 static pthread_once_t library_once = PTHREAD_ONCE_INIT, srun_once = PTHREAD_ONCE_INIT;
 
 enum { JUMPS = 8 };
@@ -358,13 +360,14 @@ static int connect_jump(struct ssh_jump *jump, struct ssh_opening *opening, stru
 {
 	const char *comma = strrchr(jump->path, ',');
 	const struct ssh_jump *outer = opening->jump;
+	const char *config = opening->ssh_config_file;
 	int depth = 0, status;
 
 	for (const struct ssh_jump *at = outer; at; at = at->outer)
 		depth++;
 	if (depth == JUMPS)
 		return error_set(err, "more than %d jump hosts; check for a ProxyJump loop", JUMPS);
-	if (host_target(&jump->host, comma ? comma + 1 : jump->path, err) < 0)
+	if (host_target(&jump->host, comma ? comma + 1 : jump->path, config, err) < 0)
 		return error_prefix(err, "proxy_jump");
 	jump->host.patience_s = jump->patience_s;
 	if (comma) {
@@ -640,7 +643,7 @@ static int connect_again(struct ssh **out, const struct host *host,
 static int connect_ssh(struct ssh **out, const struct host *host, struct ssh_wait until,
 		       struct error *err)
 {
-	struct ssh_opening opening = { .until = until };
+	struct ssh_opening opening = { .until = until, .ssh_config_file = host->ssh_config_file };
 	const char *reason = openssh_reason(host), *advantage = openssh_advantage(host);
 
 	if (!reason && advantage && ssh_client_exists())
@@ -667,6 +670,29 @@ int ssh_connect_unless(struct ssh **out, const struct host *host, const volatile
 	    use_srun(out, host, until, err))
 		return 0;
 	return -1;
+}
+
+int ssh_connect_anew(struct ssh **out, const struct host *host, const volatile int *stop,
+		     struct error *err)
+{
+	SCOPED_FREE struct host *current = xcalloc(1, sizeof(*current));
+
+	if (!host->written || (host->resolved > 0 && clock_now() < host->resolved + FRESH_S))
+		return ssh_connect_unless(out, host, stop, err);
+	if (host_resolve(current, host, err) < 0)
+		return -1;
+	current->patience_s = host->patience_s;
+	if (ssh_connect_unless(out, current, stop, err) < 0) {
+		host_release(current);
+		return -1;
+	}
+	(*out)->own_host = TAKE(current);
+	return 0;
+}
+
+const struct host *ssh_host(const struct ssh *ssh)
+{
+	return ssh->host;
 }
 
 int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err)
@@ -701,6 +727,9 @@ void ssh_close(struct ssh *ssh)
 	drop_jump(ssh->jump);
 	pthread_mutex_destroy(&ssh->lock);
 	pthread_mutex_destroy(&ssh->reconnect_lock);
+	if (ssh->own_host)
+		host_release(ssh->own_host);
+	free(ssh->own_host);
 	free(ssh->polls);
 	free(ssh);
 }

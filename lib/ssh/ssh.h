@@ -9,6 +9,7 @@
 struct buf;
 struct error;
 struct host;
+struct hosts;
 struct process;
 struct ssh;
 
@@ -22,6 +23,13 @@ int ssh_connect(struct ssh **out, const struct host *host, struct error *err);
  */
 int ssh_connect_unless(struct ssh **out, const struct host *host, const volatile int *stop,
 		       struct error *err);
+/* Like ssh_connect_unless, with the SSH configuration as it is now, so that a new address works and
+ * a revoked key is refused. */
+int ssh_connect_anew(struct ssh **out, const struct host *host, const volatile int *stop,
+		     struct error *err);
+/* The settings of a session, for a further connection to the same machine; valid until ssh_close.
+ */
+const struct host *ssh_host(const struct ssh *ssh);
 
 /*
  * Runs a command to completion with /bin/sh, regardless of the login shell. The command must not
@@ -30,6 +38,7 @@ int ssh_connect_unless(struct ssh **out, const struct host *host, const volatile
  * character. Fails on a timeout, a lost connection, or a nonzero exit status, with stderr in err.
  * Output before the line `marker` (may be NULL) is dropped, because shells print banners.
  */
+enum { SSH_INPUT_S = 30 }; /* longest wait of a shell for its script */
 struct ssh_command {
 	const char *command, *marker;
 	const void *input;
@@ -75,6 +84,10 @@ bool ssh_is_reachable(struct ssh *ssh);
 char *ssh_server_address(struct ssh *ssh);
 double ssh_round_trip(const struct ssh *ssh); /* seconds to the next hop; 0: unknown */
 bool ssh_is_builtin(const struct ssh *ssh);   /* the client is libssh2 */
+
+/* For work that outlives the terminal: warns if a host has no usable key but in a forwarded agent.
+ */
+void ssh_warn_forwarded(const struct hosts *hosts);
 
 void ssh_close(struct ssh *ssh); /* ends all commands; may be NULL */
 

@@ -195,7 +195,8 @@ int ssh_arguments_host(struct ssh_arguments *arguments, const struct host *host,
 		{ "PermitLocalCommand", "no" },	  { "ControlPersist", "no" },
 		{ "ServerAliveInterval", "5" },
 	};
-	const char *only = getenv("DSTRAIN_SSH_CONFIG");
+	const char *only =
+		host->ssh_config_file ? host->ssh_config_file : getenv("DSTRAIN_SSH_CONFIG");
 
 	if (only)
 		ssh_arguments_add(arguments, "-F%s", only);

@@ -8,8 +8,10 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_key.h"
 #include "lib/ssh/ssh_session.h"
+#include "lib/system/log.h"
 
 /* True if libssh2 can sign with RSA keys as servers want it since OpenSSH 8.8. */
 #define SIGNS_RSA (libssh2_version(0x010b00) != NULL)
@@ -105,11 +107,10 @@ static int try_files(struct login *login, struct error *err)
 	return status;
 }
 
-static void read_keys(struct login *login)
+static void read_keys(struct login *login, const struct host *host)
 {
 	static const char *const usual[] = { "~/.ssh/id_ed25519", "~/.ssh/id_ecdsa",
 					     "~/.ssh/id_rsa" };
-	const struct host *host = login->ssh->host;
 	size_t given = host->identity_count;
 
 	if (!host->agent_only)
@@ -294,7 +295,7 @@ int ssh_log_in(struct ssh *ssh, struct error *err)
 	int status = ssh_auth_offer(ssh, &done, err);
 
 	if (status == 0 && !done) {
-		read_keys(&login);
+		read_keys(&login, ssh->host);
 		agent = open_agent(&login);
 		status = try_all(&login, agent, err);
 	}
@@ -313,4 +314,35 @@ int ssh_log_in(struct ssh *ssh, struct error *err)
 	free(login.keys);
 	buf_release(&login.tried);
 	return status < 0 ? -1 : 0;
+}
+
+static bool needs_agent(const struct host *host)
+{
+	struct login login = { 0 };
+	bool needs = true;
+
+	read_keys(&login, host);
+	for (size_t i = 0; i < login.count; i++) {
+		needs = needs && login.keys[i].state != SSH_KEY_USABLE;
+		ssh_key_release(&login.keys[i]);
+	}
+	free(login.keys);
+	return needs;
+}
+
+/* An agent that was started in this SSH session sets SSH_AGENT_PID. */
+void ssh_warn_forwarded(const struct hosts *hosts)
+{
+	if (!getenv("SSH_CONNECTION") || !getenv("SSH_AUTH_SOCK") || getenv("SSH_AGENT_PID"))
+		return;
+	for (const struct host *at = hosts->entries; at < hosts->entries + hosts->count; at++) {
+		if (at->local || at->client >= HOST_CLIENT_SRUN || at->identity_agent ||
+		    !needs_agent(at))
+			continue;
+		log_warn("logging in to '%s' needs your forwarded SSH agent, so dstrain cannot "
+			 "connect again after you log out; start an agent on this machine instead: "
+			 "eval $(ssh-agent) && ssh-add KEY",
+			 at->name);
+		return;
+	}
 }

@@ -245,9 +245,8 @@ static void add_command(struct ssh_arguments *arguments, const struct ssh_batch 
 	else
 		ssh_arguments_add(arguments, "unset SSH_CONNECTION; cd; exec /bin/sh \"$@\"");
 	ssh_arguments_add(arguments, "sh");
-	ssh_arguments_add(arguments, command ? "-c" : "-s");
-	if (command)
-		ssh_arguments_add(arguments, "%s", command);
+	ssh_arguments_add(arguments, "-c");
+	ssh_arguments_add(arguments, "%s", command);
 }
 
 /* MPICH's mpirun ends as soon as a program has not read 64 KiB of its input. */

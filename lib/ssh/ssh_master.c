@@ -389,11 +389,9 @@ static const struct process_ops remote_ops = {
  * own message is discarded, and it survives SIGTERM to its process group. */
 static char *wrap(const char *command)
 {
-	static const char shell[] = "exec /bin/sh -c 'trap : TERM; exec 3>&2 2>/dev/null; "
-				    "(exec /bin/sh %s 2>&3 3>&-); exit $?'%s%s%s";
-
-	return command ? xasprintf(shell, "-c \"$0\"", " '", command, "'")
-		       : xasprintf(shell, "-s", "", "", "");
+	return xasprintf("exec /bin/sh -c 'trap : TERM; exec 3>&2 2>/dev/null; "
+			 "(exec /bin/sh -c \"$0\" 2>&3 3>&-); exit $?' '%s'",
+			 command);
 }
 
 int ssh_master_start(struct ssh_master *master, const char *command, struct process *out,

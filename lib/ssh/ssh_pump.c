@@ -413,12 +413,11 @@ static bool is_quotable(const char *command)
 int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, struct process *out,
 		 struct error *err)
 {
-	char *wrapped =
-		command ? xasprintf("exec /bin/sh -c '%s'", command) : xstrdup("exec /bin/sh -s");
+	char *wrapped = xasprintf("exec /bin/sh -c '%s'", command);
 	bool refused = false;
 	int status;
 
-	if (command && !is_quotable(command))
+	if (!is_quotable(command))
 		status = error_set(
 			err, "a remote command must not contain ', !, \\ or newlines: %s", command);
 	else if (ssh->master)

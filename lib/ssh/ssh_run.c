@@ -147,6 +147,16 @@ static int cut_banner(struct buf *output, const char *marker, struct error *err)
 			 (int)strcspn(text, "\r\n"), text);
 }
 
+/* Returns the command that reads and runs a script of `length` bytes. The server may not notice a
+ * lost connection for hours, so $dstrain_w limits each wait for input. Caller frees. */
+static char *script_reader(size_t length)
+{
+	return xasprintf(
+		"dstrain_w=\"timeout %d\"; $dstrain_w true 2>/dev/null || exec /bin/sh -s; "
+		"eval \"$($dstrain_w head -c %zu)\"",
+		SSH_INPUT_S, length);
+}
+
 int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *output,
 	    struct error *err)
 {
@@ -156,12 +166,13 @@ int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *outp
 				     .what = "the remote command",
 				     .ready = command->ready };
 	struct child *child = &exchange.child;
+	SCOPED_FREE char *reader = script_reader(command->input_length);
 	bool stays;
 	int status;
 
 	if (command->input)
 		buf_add(&child->input, command->input, command->input_length);
-	status = exchange_run(&exchange, ssh, command->command, err);
+	status = exchange_run(&exchange, ssh, command->command ? command->command : reader, err);
 	stays = is_ready(&exchange);
 	if (status == 0 && command->marker && cut_banner(&child->output, command->marker, err) < 0)
 		status = error_prefix(err, "%s", ssh->host->name);

@@ -34,6 +34,7 @@ static inline bool ssh_is_stopped(struct ssh_wait until)
 
 struct ssh {
 	const struct host *host;
+	struct host *own_host; /* the same if the session owns it, else NULL */
 	/* Set if the client is OpenSSH, srun or mpirun; all fields below are then unused. */
 	struct ssh_master *master;
 	struct ssh_batch *batch;
@@ -86,6 +87,7 @@ bool ssh_pause(int tries, struct ssh_wait until);
 /* An attempt to connect with libssh2. */
 struct ssh_opening {
 	struct ssh_wait until;
+	const char *ssh_config_file; /* of the target host, for its jump hosts */
 	const struct ssh_jump *jump; /* the jump host being connected; NULL: the target host */
 	const char *fallback_reason; /* this field and the next: see struct ssh */
 	bool unclear;
@@ -111,8 +113,7 @@ const char *ssh_reason(struct ssh *ssh); /* reason of the last libssh2 failure *
 int ssh_pump_start(struct ssh *ssh, struct error *err);
 void ssh_pump_join(struct ssh *ssh); /* waits for the pump to exit */
 void ssh_pump_stop(struct ssh *ssh);
-/* Like ssh_start, with a separate deadline for the server to start the command. Without a command,
- * /bin/sh reads a script from its input. */
+/* Like ssh_start, with a separate deadline for the server to start the command. */
 int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, struct process *out,
 		 struct error *err);
 /* Opens a connection from the server to an address; *fd is the local end. */

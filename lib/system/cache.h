@@ -5,7 +5,8 @@
 struct error;
 
 /* Remedy for a host whose cache directory cannot be used. */
-#define CACHE_ADVICE "move the cache with env: {XDG_CACHE_HOME: /PATH} in the hosts file"
+#define CACHE_ADVICE	    "move the cache with env: {XDG_CACHE_HOME: /PATH} in the hosts file"
+#define CACHE_NOEXEC_ADVICE "if the cache is mounted noexec, " CACHE_ADVICE
 /* Remedy for a full cache, on any machine. */
 #define CACHE_SPACE_ADVICE                                                                     \
 	"free some space, or set XDG_CACHE_HOME to a directory on a larger disk (for a host, " \

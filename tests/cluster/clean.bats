@@ -40,6 +40,8 @@ cache_of() { # HOST: what is in it
 	assert_success
 	assert_line --regexp '^h1: removed 1 program, 2 data files, 1 socket, [0-9.]+ MiB$'
 	assert_line --regexp '^h2: removed 1 program, [0-9.]+ MiB$'
+	assert_line 'h2: removed 1 unused slot lock'
+	on h2 '! test -e /tmp/dstrain-slots'
 	run -0 on h1 'ls .cache /tmp/dstrain-0'
 	refute_output --partial dstrain$'\n'
 	refute_output --partial dead
@@ -197,14 +199,17 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 }
 
 @test "this machine is cleaned like any other" {
-	export HOME=$PWD XDG_RUNTIME_DIR=$PWD/run
+	export HOME=$PWD XDG_RUNTIME_DIR=$PWD/run DSTRAIN_SLOTS=$PWD/slots
 	unset XDG_CACHE_HOME
-	mkdir -p .cache/dstrain/data run
+	mkdir -p .cache/dstrain/data run slots
+	touch slots/{0,1,notes}
 	echo x >".cache/dstrain/data/$(printf %064d 7)"
-	run "$DSTRAIN" clean --hosts local:2
+	run flock slots/1 "$DSTRAIN" clean --hosts local:2
 	assert_success
+	assert_line 'local: removed 1 unused slot lock'
+	assert_equal "$(echo slots/*)" 'slots/1 slots/notes'
 	# Killed runs may have left sockets in /tmp.
-	assert_output --regexp '^local: removed 1 data file, ([0-9]+ sockets?, )?4[.]0 KiB$'
+	assert_line --regexp '^local: removed 1 data file, ([0-9]+ sockets?, )?4[.]0 KiB$'
 	[ ! -e .cache/dstrain ]
 	run "$DSTRAIN" clean
 	assert_failure 2

@@ -300,8 +300,10 @@ waits_for_h2() {
 
 @test "a cache directory mounted with noexec is reported" {
 	lab exec h2 sh -c 'rm -rf /root/.cache; mkdir /root/.cache; mount -t tmpfs -o noexec none /root/.cache'
+	user run "$REPO/recipes/synthetic-mlp.yaml" --hosts hosts.yaml --run-dir noexec 2>noexec.out || true
 	run user hosts check --hosts hosts.yaml
 	lab exec h2 umount /root/.cache
+	grep -q "error: .*'h2' could not be started .*noexec" noexec.out || fail "$(cat noexec.out)"
 	assert_failure 1
 	assert_output --regexp "problem h2: cannot run dstrain on this host: .*Permission denied; fix: .*noexec"
 }

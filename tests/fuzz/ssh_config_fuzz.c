@@ -11,7 +11,6 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
 	(void)argc;
 	(void)argv;
 	file = fuzz_file("config");
-	setenv("DSTRAIN_SSH_CONFIG", file.path, 1);
 	setenv("HOME", "/nonexistent", 1);
 	log_level_set(LOG_ERROR);
 	return 0;
@@ -41,6 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 
 	fuzz_fill(&file, bytes, length);
 	if (!leads_away(text)) {
+		lines.file = xstrdup(file.path);
 		if (ssh_lines_read(&lines, &err) == 0)
 			ssh_config_read(&config, &lines, &given);
 		settings_release(&config);

@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
+#include "lib/protocol/control.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/child.h"
@@ -149,13 +150,19 @@ static const char remove_all[] =
 	"done\n"
 	"[ $dry = 1 ] || rmdir \"$r\" 2>/dev/null\n"
 	"done\n"
+	"for f in \"${DSTRAIN_SLOTS:-" CONTROL_SLOTS_DIR "}\"/*; do n=${f##*/}\n"
+	"case $n in gpu-*) ;; *[!0-9]*) continue ;; esac\n"
+	"[ -f \"$f\" ] && [ ! -L \"$f\" ] && [ ! -L \"${f%/*}\" ] && [ -O \"$f\" ] || continue\n"
+	"{ flock -n 9 && echo slot 0 \"$f\" && { [ $dry = 1 ] || rm -f \"$f\"; }; } 9<\"$f\"\n"
+	"done 2>/dev/null\n"
+	"[ $dry = 1 ] || [ \"$DSTRAIN_SLOTS\" ] || rmdir " CONTROL_SLOTS_DIR " 2>/dev/null\n"
 	"echo end 0 end\n";
 
 static const char *const kind_words[CLEAN_KINDS] = {
 	[CLEAN_PROGRAM] = "program",	     [CLEAN_DATA] = "data",   [CLEAN_SOCKET] = "socket",
 	[CLEAN_WORKER] = "worker",	     [CLEAN_BUSY] = "busy",   [CLEAN_SNAPSHOT] = "snapshot",
 	[CLEAN_ORPHAN] = "orphan",	     [CLEAN_LEASE] = "lease", [CLEAN_KEPT] = "kept",
-	[CLEAN_ENVIRONMENT] = "environment", [CLEAN_IN_USE] = "used",
+	[CLEAN_ENVIRONMENT] = "environment", [CLEAN_IN_USE] = "used", [CLEAN_SLOT] = "slot",
 };
 
 static void add_item(struct clean_result *result, const char *word, uint64_t kib, const char *what)

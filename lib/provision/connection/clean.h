@@ -21,6 +21,7 @@ enum clean_kind {
 	CLEAN_LEASE,	   /* like BUSY, for a worker on another host that shares the cache */
 	CLEAN_KEPT,	   /* file in the cache that dstrain may not have created */
 	CLEAN_IN_USE,	   /* Python environment that a process uses or builds */
+	CLEAN_SLOT,	   /* lock file of a slot or GPU that no process holds */
 	CLEAN_KINDS
 };
 

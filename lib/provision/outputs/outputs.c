@@ -210,7 +210,7 @@ static void connect_own(struct output_host *host)
 	struct error err;
 
 	if (shared && !host->own && ssh_is_builtin(shared) && ssh_is_reachable(shared) &&
-	    ssh_connect_unless(&host->own, host->session->host, host->stop, &err) < 0)
+	    ssh_connect_unless(&host->own, ssh_host(shared), host->stop, &err) < 0)
 		log_debug("%s", err.text);
 }
 

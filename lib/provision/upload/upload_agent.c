@@ -78,9 +78,7 @@ static int explain_failure(struct agent *link, struct error *err)
 				 link->child.status.reason);
 	return error_set(err, "the remote dstrain process exited during the upload: %s%s",
 			 text[0] ? text : "no error message",
-			 strstr(text, "ermission denied")
-				 ? "; if the cache is mounted noexec, " CACHE_ADVICE
-				 : "");
+			 strstr(text, "ermission denied") ? "; " CACHE_NOEXEC_ADVICE : "");
 }
 
 /* The reader skips the greeting, like any other text before the first block. */

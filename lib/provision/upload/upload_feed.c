@@ -162,7 +162,8 @@ static int lane_open(struct lane *lane, struct error *err)
 				       .running = &lane->process };
 	SCOPED_BUF struct buf output = { 0 };
 
-	if (lane->connects && ssh_connect_unless(&lane->ssh, session->host, &feed->over, err) < 0)
+	if (lane->connects &&
+	    ssh_connect_unless(&lane->ssh, ssh_host(session->ssh), &feed->over, err) < 0)
 		return -1;
 	return ssh_run(lane->ssh ? lane->ssh : session->ssh, &command, &output, err);
 }

@@ -446,18 +446,18 @@ static void a_jump_target_is_a_single_host(void **state)
 	(void)state;
 	write_text("config", "Host gate\n  User jumper\n  Port 99\n  HostName 10.0.0.1\n");
 	setenv("DSTRAIN_SSH_CONFIG", "config", 1);
-	assert_int_equal(host_target(&host, "gate", &err), 0);
+	assert_int_equal(host_target(&host, "gate", NULL, &err), 0);
 	assert_string_equal(host.user, "jumper");
 	assert_string_equal(host.address, "10.0.0.1");
 	assert_int_equal(host.port, 99);
 	host_release(&host);
-	assert_int_equal(host_target(&host, "joe@gate:2222", &err), 0);
+	assert_int_equal(host_target(&host, "joe@gate:2222", NULL, &err), 0);
 	assert_string_equal(host.user, "joe");
 	assert_int_equal(host.port, 2222);
 	host_release(&host);
-	assert_int_equal(host_target(&host, "gate:x", &err), -1);
+	assert_int_equal(host_target(&host, "gate:x", NULL, &err), -1);
 	assert_string_equal(err.text, "gate:x: port: 'x' is not a whole number");
-	assert_int_equal(host_target(&host, "gate[1-2]", &err), -1);
+	assert_int_equal(host_target(&host, "gate[1-2]", NULL, &err), -1);
 	assert_string_equal(err.text, "expected a single host, got 'gate[1-2]'");
 	setenv("DSTRAIN_SSH_CONFIG", "/dev/null", 1);
 }
@@ -477,6 +477,37 @@ static void expect_ssh_settings(const struct host *host)
 	assert_string_equal(host->control_path, "/cp");
 	assert_string_equal(host->host_key_algorithms, "a,b");
 	assert_string_equal(host->public_key_algorithms, "c");
+}
+
+static void stored_hosts_take_the_configuration_of_the_day(void **state)
+{
+	struct buf printed = { 0 };
+	struct hosts stored;
+	struct outcome o;
+	struct host now;
+
+	(void)state;
+	write_text("config", "Host a\n  HostName 10.0.0.1\n  User ada\n  IdentityFile /key\n");
+	setenv("DSTRAIN_SSH_CONFIG", "config", 1);
+	load_text(&o, "hosts.yaml",
+		  "hosts: {joe@a: {slots: 2, identity: [], ssh: {client: openssh}}}");
+	setenv("DSTRAIN_SSH_CONFIG", "/dev/null", 1);
+	hosts_print(&o.hosts, &printed);
+	write_text("stored.yaml", buf_text(&printed));
+	write_text("config", "Host \"a\n");
+	assert_int_equal(hosts_load_stored(&stored, "stored.yaml", &o.err), 0);
+	assert_int_equal(hosts_slots(&stored), 2);
+	assert_int_equal(host_resolve(&now, stored.entries, &o.err), -1);
+	write_text("config", "Host a\n  HostName 10.0.0.2\n  User ada\n  IdentityFile /key\n");
+	assert_int_equal(host_resolve(&now, stored.entries, &o.err), 0);
+	assert_string_equal(now.address, "10.0.0.2");
+	assert_string_equal(now.user, "joe");
+	assert_int_equal(now.identity_count, 0);
+	assert_int_equal(now.client, HOST_CLIENT_OPENSSH);
+	host_release(&now);
+	hosts_release(&stored);
+	outcome_release(&o);
+	buf_release(&printed);
 }
 
 static void public_ports_map_the_ports_that_a_host_listens_on(void **state)
@@ -529,10 +560,10 @@ static void printing_loads_back_to_the_same(void **state)
 		  "      bind_address: \"::1\", control_path: /cp, host_key_algorithms: \"a,b\",\n"
 		  "      public_key_algorithms: c, agent_only: yes}\n");
 	must(&first, 5);
-	hosts_print(&first.hosts, &printed);
+	hosts_print_resolved(&first.hosts, &printed);
 	load_text(&second, "print.yaml", buf_text(&printed));
 	must(&second, 5);
-	hosts_print(&second.hosts, &again);
+	hosts_print_resolved(&second.hosts, &again);
 	assert_string_equal(buf_text(&again), buf_text(&printed));
 	assert_string_equal(second.hosts.entries[0].env[0], "A=x; #y");
 	assert_string_equal(second.hosts.entries[0].identities[1], "/k 2");
@@ -614,6 +645,7 @@ int main(void)
 		cmocka_unit_test(control_characters_are_refused),
 		cmocka_unit_test(ssh_config_is_below_the_file_and_above_the_defaults),
 		cmocka_unit_test(a_jump_target_is_a_single_host),
+		cmocka_unit_test(stored_hosts_take_the_configuration_of_the_day),
 		cmocka_unit_test(public_ports_map_the_ports_that_a_host_listens_on),
 		cmocka_unit_test(printing_loads_back_to_the_same),
 		IN_SECONDS(as_many_hosts_as_can_be_numbered_are_read_in_seconds_and_no_more)

@@ -18,7 +18,7 @@ static void expect(const char *text, const char *name, const char *key, const ch
 {
 	struct ssh_given given = { .name = name };
 	struct settings config = { 0 };
-	struct ssh_lines lines = { 0 };
+	struct ssh_lines lines = { .file = xstrdup("config") };
 	const struct setting *found;
 	struct buf joined = { 0 };
 	struct error err;
@@ -218,7 +218,7 @@ static void match_blocks_are_skipped_but_for_all(void **state)
 
 static void what_cannot_be_read_is_said(void **state)
 {
-	struct ssh_lines lines = { 0 };
+	struct ssh_lines lines = { .file = xstrdup("config") };
 	struct error err;
 	char *dir = getcwd(NULL, 0);
 	char *text = xasprintf("Include %s/config\n", dir);
@@ -229,6 +229,7 @@ static void what_cannot_be_read_is_said(void **state)
 	assert_string_equal(err.text, "config:2: missing closing quote");
 	ssh_lines_release(&lines);
 	write_text("config", text);
+	lines.file = xstrdup("config");
 	assert_int_equal(ssh_lines_read(&lines, &err), -1);
 	assert_non_null(strstr(err.text, "config:1: too many nested Include files"));
 	ssh_lines_release(&lines);
@@ -238,7 +239,6 @@ static void what_cannot_be_read_is_said(void **state)
 
 static int enter(void **state)
 {
-	setenv("DSTRAIN_SSH_CONFIG", "config", 1);
 	return scratch_make(state);
 }
 

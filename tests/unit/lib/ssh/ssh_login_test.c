@@ -42,7 +42,7 @@ static char *expect_same(const char *situation, int port, const char *lines)
 	assert_int_equal(file_write(path, text.data, text.length, &err), 0);
 	setenv("DSTRAIN_SSH_CONFIG", path, 1);
 	works = ssh_works(path);
-	assert_int_equal(host_target(&host, "node", &err), 0);
+	assert_int_equal(host_target(&host, "node", NULL, &err), 0);
 	host.connect_timeout_s = 60;
 	err.text[0] = '\0';
 	if (ssh_connect(&ssh, &host, &err) < 0)
