@@ -21,6 +21,7 @@
 #include "lib/rundir/run_file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "lib/system/terminal.h"
 #include "runtime/job/job.h"
 
 /* Defaults of --lambda and --beta, as in the table of flags. */
@@ -124,6 +125,7 @@ static int compare_runs(struct sweep *sweep, const struct sweep_flags *flags)
 	    0)
 		return output_failure(EXIT_FAILED, &err);
 	stop_install(false);
+	terminal_unblock();
 	status = sweep_train(sweep, flags);
 	printed = print_results(sweep, flags);
 	if (stop_signal())

@@ -24,6 +24,7 @@
 #include "lib/rundir/notify.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/log.h"
+#include "lib/system/terminal.h"
 
 static void print_detached(const struct train_flags *flags, const char *run_dir)
 {
@@ -97,6 +98,7 @@ void train_release(struct train *train)
 	progress_totals_release(&train->totals);
 	manifest_release(&train->restore);
 	free(train->restore_dir);
+	terminal_flush(); /* the command writes to the same terminal */
 	if (train->result && train->flags->notify)
 		notify(train->flags->notify, train->result);
 	json_free(train->result);

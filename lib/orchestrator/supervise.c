@@ -90,7 +90,7 @@ static void apply_changes(struct watch *w)
 	if (!elastic || !(w->s->script.restarts ? w->started : has_checkpoints(w)) ||
 	    w->halt.holding || w->halt.abort)
 		return;
-	sends = collect->pending_count && collect->last_step == w->complete;
+	sends = collect->pending_count && collect->last_step == w->complete && !w->saver.count;
 	w->complete = collect->last_step;
 	if (sends)
 		return;

@@ -81,7 +81,7 @@ void watch_echo(struct watch *w, bool last)
 		channel_log(w->s->channels, CHANNEL_STDERR, "", 0, &programs->echo.err.pending);
 	}
 	programs->echo.stopping = w->holding;
-	heartbeat_away(w->s->heartbeat); /* the terminal may block */
+	heartbeat_away(w->s->heartbeat); /* the reader may be slow */
 	echo_flush(&programs->echo, last, w->s->server);
 	heartbeat_back(w->s->heartbeat);
 }

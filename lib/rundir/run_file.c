@@ -15,6 +15,7 @@
 #include "lib/hosts/hosts_load.h"
 #include "lib/rundir/layout.h"
 #include "lib/stream/decode.h"
+#include "lib/system/backlog.h"
 #include "lib/system/file.h"
 
 bool run_file_exists(const char *dir, const char *name)
@@ -28,6 +29,7 @@ void run_file_remove(const char *dir, const char *name)
 {
 	SCOPED_FREE char *path = path_join(dir, name);
 
+	backlog_cancel(path);
 	unlink(path);
 }
 
@@ -45,7 +47,7 @@ int run_file_write_json(const char *dir, const char *name, const struct json *js
 	SCOPED_BUF struct buf text = { 0 };
 
 	json_print(json, 2, &text);
-	return file_write(path, text.data, text.length, err);
+	return backlog_replace(path, text.data, text.length, err);
 }
 
 void run_file_recipe(struct settings *out, const char *dir)

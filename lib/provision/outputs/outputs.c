@@ -1,6 +1,7 @@
 /* Keeps a copy of a program's output files in the run directory, and restores them to the hosts. */
 #include "lib/provision/outputs/outputs.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <math.h>
 #include <pthread.h>
@@ -25,6 +26,7 @@
 #include "lib/provision/outputs/output_round.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/rundir.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
@@ -247,13 +249,48 @@ static int warn_outside(void *arg, size_t i, struct error *err)
 	return 0;
 }
 
+/* Returns a host whose files could not be copied because this machine's disk is full, or NULL. */
+static const struct output_host *find_unstored(const struct output_round *round)
+{
+	for (const struct output_host *host = round->hosts; host < round->hosts + round->count;
+	     host++)
+		if (host->failed && (strstr(host->error.text, strerror(ENOSPC)) ||
+				     strstr(host->error.text, strerror(EDQUOT))))
+			return host;
+	return NULL;
+}
+
+/* The files stay on the hosts, so a run that is being stopped does not wait for disk space. */
+static void collect_when_possible(struct outputs *outputs)
+{
+	double deadline = clock_now() + RUNDIR_WAIT_S;
+
+	for (bool warned = false;; warned = true) {
+		double began = clock_now(), due;
+		const struct output_host *host;
+
+		output_round_collect(&outputs->round, outputs->moment);
+		host = find_unstored(&outputs->round);
+		if (host && !warned && !stop_signal())
+			log_warn("%s: cannot copy the outputs: %s; free some disk space; trying "
+				 "again "
+				 "for up to %.0f hours",
+				 host->name, host->error.text, RUNDIR_WAIT_S / 3600);
+		due = clock_now() + fmax(SLOW_S, PAUSES * (clock_now() - began));
+		while (host && clock_now() < due && !stop_signal())
+			clock_sleep(LOOK_S);
+		if (!host || stop_signal() || clock_now() > deadline)
+			return;
+	}
+}
+
 static void collect_last(struct outputs *outputs)
 {
 	struct output_round *round = &outputs->round;
 	struct error ignored;
 
 	round->local.until_ns = file_clock(outputs);
-	output_round_collect(round, outputs->moment);
+	collect_when_possible(outputs);
 	round->complete = true;
 	for (size_t i = 0; i < round->count; i++)
 		round->complete &= !round->hosts[i].failed;
