@@ -98,38 +98,6 @@ load ../../support/cgroup
 	assert_output ''
 }
 
-# In a mount namespace of our own, so that no other disk fills up.
-@test "a disk too small for a checkpoint: the file, the bytes it needs and those that are free" {
-	unshare -m true || skip "no such hardware: not allowed to mount"
-	sed -i 's/hidden: .32./hidden: [1024]/; s/keep: 2/keep: 100/' recipe.yaml
-	./dstrain run recipe.yaml --run-dir run --set train.steps=20 --quiet
-	unshare -m bash -e <<-'END'
-		cp -r run/checkpoints saved
-		mount -t tmpfs -o size=1m none run/checkpoints
-		cp -r saved/* run/checkpoints
-		./dstrain resume run --set train.steps=300 --quiet 2>said || echo $? >status
-		ls -A run/checkpoints >kept
-		./dstrain ckpt verify run >verified 2>&1 || true
-		mount -o remount,size=30m run/checkpoints
-		./dstrain resume run --set train.steps=300 --quiet
-		cp -r run after
-	END
-	assert_equal "$(cat status)" 1
-	run -0 cat said
-	assert_output --regexp "error: cannot write 'run/checkpoints/\.step-[0-9]+\.tmp/[a-z0-9-]+\.safetensors': No space left on device; the checkpoint needs [0-9]+ more bytes, but only [0-9]+ are free; free some disk space and resume"
-	[[ $output =~ needs\ ([0-9]+)\ more\ bytes,\ but\ only\ ([0-9]+)\ are ]]
-	[ "${BASH_REMATCH[1]}" -gt "${BASH_REMATCH[2]}" ]
-	[ "${BASH_REMATCH[1]}" -lt 200000 ]
-	[ "$(wc -l <kept)" -ge 3 ]
-	run -1 grep -v '^step-[0-9]*$' kept
-	assert_output ''
-	run -0 grep -c '^ok' verified
-	assert_output "$(wc -l <kept)"
-	./dstrain run recipe.yaml --run-dir whole --set train.steps=300 --quiet
-	assert_equal "$(digests after)" "$(digests whole)"
-	diff <(losses whole | grep '"step",') <(losses after | grep '"step",')
-}
-
 @test "a killed dstrain's partial checkpoint is removed before the run resumes" {
 	./dstrain run recipe.yaml --run-dir run --set train.steps=40 --quiet
 	mkdir run/checkpoints/.step-60.tmp

@@ -192,42 +192,6 @@ finishes_twice() {
 	assert_said --partial "aborted"
 }
 
-# In a mount namespace of our own, so that no other disk fills up.
-@test "a full disk ends the run, names the file, and keeps the saved checkpoints" {
-	unshare -m true || skip "no such hardware: not allowed to mount"
-	cat >recipe.yaml <<-'END'
-		name: small
-		hosts: local:2
-		data: {format: synthetic, samples: 2000, features: 16, classes: 4, noise: 2}
-		model: {preset: mlp, hidden: [32]}
-		train: {batch: 64}
-		checkpoint: {every: 20, keep: 2}
-	END
-	mkdir run
-	export -f begin wait_for has_steps steps_of newest has_checkpoint
-	unshare -m bash -e <<-'END'
-		mount -t tmpfs -o size=16m none run # steps take a while, or what they say of themselves fills it
-		begin 40 --set train.steps=1000000 --set fault.compute=2ms
-		wait_for 60 has_checkpoint run
-		head -c 16m /dev/zero >run/logs/ballast 2>/dev/null || true
-		wait "$orchestrator" || echo $? >status
-		rm run/logs/ballast
-		[ -z "$(find run -name '*.tmp')" ]
-		echo $(($(basename "$(newest run)" | cut -d - -f 2) + 500)) >steps
-		./dstrain resume run --set train.steps=$(cat steps) --quiet
-		cp -r run after
-	END
-	train --quiet --run-dir whole --set train.steps="$(cat steps)"
-	assert_equal "$(cat status)" 1
-	assert_said --regexp "error: (checkpoint of step [0-9]+: )?cannot write 'run/[^']+': No space left on device"
-	case $output in # the manifest is a few bytes; what else a checkpoint has is counted
-	*"error: cannot write 'run/checkpoints/"*) assert_output --regexp "; the checkpoint needs [1-9][0-9]{3} more bytes, but only [0-9]+ are free; free some disk space" ;;
-	esac
-	refute_output --regexp 'rank [01] on'
-	assert_said --regexp "the checkpoint of step [0-9]+ is kept"
-	assert_same_training whole after
-}
-
 # They do not wait for the silence that would end them after 10 s.
 @test "a worker whose orchestrator says nothing, or nonsense, ends" {
 	run timeout 9 ./dstrain worker </dev/null

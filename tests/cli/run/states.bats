@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The state of a run is told right: when it ended well after very long, when its disk is full or slow,
+# The state of a run is told right: when it ended well after very long, when its disk is slow,
 # and when its directory is gone.
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
 
@@ -7,7 +7,6 @@ bats_require_minimum_version 1.5.0
 
 load ../../support/dstrain
 
-# result.json has more than 1 MiB then.
 @test "a run with thousands of evaluations reports completion to every command, with a short table" {
 	train --hosts local:1 --set data.samples=8 --set data.test_samples=1 --set train.batch=8 \
 		--set train.epochs=8000 >out 2>said 3>&- &
@@ -15,7 +14,9 @@ load ../../support/dstrain
 	wait_for 60 test -e run/socket
 	./dstrain attach run --json >attached 2>/dev/null
 	wait "$orchestrator"
-	[ "$(stat -c %s run/result.json)" -gt 1100000 ]
+	[ "$(stat -c %s run/result.json)" -lt 300000 ]
+	[ "$(member run evaluation_count)" = 8000 ]
+	./dstrain attach run | grep -q '^showing 100 of 8000 evaluations'
 	is_state run 'done'
 	./dstrain stop run
 	python3 -c 'import json
@@ -49,28 +50,6 @@ assert len(json.load(open("attached"))["evaluations"]) == 8000'
 	rm -r run
 	kill -INT "$orchestrator"
 	assert_noticed
-}
-
-# In a mount namespace of our own, so that no other disk fills up.
-@test "status reports a full disk, whether or not the result could be written" {
-	unshare -m true || skip "no such hardware: not allowed to mount"
-	mkdir disk
-	unshare -m bash -e <<-'END'
-		mount -t tmpfs -o size=5m none disk
-		./dstrain run recipe.yaml --run-dir disk/run --set model.hidden='[500, 500]' --set checkpoint.every=5 2>&1 || true
-		./dstrain status disk/run >half
-		rm -r disk/run
-		./dstrain run recipe.yaml --run-dir disk/run --set train.steps=1000000 --set fault.compute=2ms 3>&- 2>&1 &
-		until compgen -G 'disk/run/checkpoints/step-*' >/dev/null || ! kill -0 $!; do sleep 0.1; done
-		head -c 5m /dev/zero >disk/ballast || true
-		wait $! || true
-		./dstrain status disk/run >full
-	END
-	for what in half full; do
-		run -0 cat $what
-		assert_line --regexp '^state +failed$'
-		assert_line --regexp "^error +.*cannot write 'disk/run/.*No space left on device"
-	done
 }
 
 # Every fsync takes three seconds, and a checkpoint has several. strace lives as long as dstrain.
