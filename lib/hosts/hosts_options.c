@@ -167,11 +167,15 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 	}
 }
 
-static unsigned long port_number(const char *text) /* 0: invalid */
+static uint64_t port_number(const char *text) /* 0: invalid */
 {
-	unsigned long port = strtoul(text, NULL, 10);
+	struct error ignored;
+	uint64_t port;
 
-	return text[0] != '0' && !text[strspn(text, "0123456789")] && port <= UINT16_MAX ? port : 0;
+	if (text[0] == '0' || text[strspn(text, "0123456789")] ||
+	    units_count(&port, text, &ignored) < 0)
+		return 0;
+	return port <= UINT16_MAX ? port : 0;
 }
 
 static void take_ports(struct settings *given, struct host *host, struct problems *problems)
@@ -182,7 +186,7 @@ static void take_ports(struct settings *given, struct host *host, struct problem
 	for (size_t i = 0; i < given->count; i++) {
 		struct setting *entry = &given->entries[i];
 		const char *local = entry->key + strlen("public_ports.");
-		unsigned long public;
+		uint64_t public;
 
 		if (strncmp(entry->key, "public_ports.", strlen("public_ports.")) != 0)
 			continue;
