@@ -45,3 +45,13 @@ storm() {
 	assert_output --partial "the same as the chain of resumes"
 	assert_output --partial "2 rounds, 0 failures"
 }
+
+# The long run: tests/extended/storm/overnight --rounds 200
+@test "a full disk during a change of hosts, and rapid changes of members, cost at most a checkpoint interval" {
+	for round in "216 --only full-disk" "208 --only rapid-changes"; do
+		# shellcheck disable=SC2086 # several words
+		run -0 env LAB_DIR="$PWD/labs" SLACK=7 "$REPO/tests/extended/storm/overnight" --program "$DSTRAIN" \
+			--rounds 1 --first $round
+		assert_output --partial "1 rounds, 0 failures"
+	done
+}

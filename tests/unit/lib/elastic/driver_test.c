@@ -303,6 +303,20 @@ static void simulate_adoption(struct world *world)
 	world->hidden = 0;
 }
 
+/* A full disk delays a checkpoint, or prevents it: only then are steps lost. Returns the delay. */
+static double simulate_save(struct world *world)
+{
+	struct driver_facts *facts = &world->facts;
+	double delay_s = draw(world, 4) == 0 ? draw(world, 3600) : 0;
+
+	if (delay_s < 3000)
+		facts->saved = facts->kept;
+	world->step = facts->saved;
+	facts->kept = 0;
+	facts->now += delay_s;
+	return delay_s;
+}
+
 static void simulate_run(uint64_t seed)
 {
 	struct world world = { .random = seed, .facts.now = 1, .churns = seed % 4 == 0 };
@@ -323,8 +337,7 @@ static void simulate_run(uint64_t seed)
 			if (draw(&world, 10) == 0)
 				simulate_resume(&world, &driver);
 		} else if (action == DRIVER_SAVE) {
-			facts->saved = facts->kept;
-			facts->kept = 0;
+			trained += simulate_save(&world);
 		} else if (action == DRIVER_ADOPT) {
 			simulate_adoption(&world);
 		}
