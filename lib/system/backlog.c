@@ -1,4 +1,5 @@
 /* Writes that are retried until the disk takes them. */
+#define _GNU_SOURCE /* PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP */
 #include "lib/system/backlog.h"
 
 #include <errno.h>
@@ -34,7 +35,8 @@ struct file {
 static _Atomic uint64_t limit;
 static atomic_bool begun;
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards the variables below */
+/* Guards the variables below. Recursive, as a detached run appends "out of memory" to its log. */
+static pthread_mutex_t lock = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 static struct file *files;
 static size_t count;
 static struct buf warnings;  /* not logged yet, one per line */

@@ -118,6 +118,22 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	grep -q '"ranks": "1..1"' disk/run/elastic.json
 }
 
+@test "the outputs and the log of a program arrive once there is space for them" {
+	small_disk 4m
+	echo 'until [ -e go ]; do sleep 0.05; done; seq 20000 | tee model.txt' >program.sh
+	inside ./dstrain run --launch --run-dir mounted/run --set outputs=model.txt -- sh program.sh \
+		>out 2>said 3>&- &
+	orchestrator=$!
+	says 'to see the output'
+	fill
+	touch go
+	says 'cannot copy the outputs: .*No space left on device; free some disk space; trying again'
+	rm disk/filler
+	ends_with 0
+	cmp model.txt disk/run/outputs/model.txt
+	cmp model.txt disk/run/logs/rank-0.log
+}
+
 @test "the checkpoint interval spans changes of hosts" {
 	local count=0
 
