@@ -50,7 +50,10 @@ static void drive_status(void *arg, struct json *status)
 	const struct drive *drive = arg;
 	const struct train *train = drive->train;
 
-	json_add_text(status, "state", drive->waiting > 0 ? "waiting" : "starting");
+	if (drive->driver.ended)
+		json_add_text(status, "state", "stopping");
+	else
+		json_add_text(status, "state", drive->waiting > 0 ? "waiting" : "starting");
 	status_add_totals(status, &train->totals);
 	json_add_count(status, "checkpoint_step", train->saved_step);
 	if (train->elastic)
