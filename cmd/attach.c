@@ -3,90 +3,46 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "cmd/cli/live_view.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
+#include "cmd/train/detach.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/orphans.h"
 #include "lib/rundir/control_client.h"
-#include "lib/rundir/echo.h"
 #include "lib/rundir/progress.h"
+#include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
-#include "lib/system/clock.h"
 #include "lib/system/log.h"
-#include "lib/system/process.h"
 #include "lib/system/stop.h"
-#include "lib/system/terminal.h"
 
-#define PLAIN_S 10.0
 #define LEAVE_S 10.0
 
-struct watching {
-	const struct flags *flags;
-	bool live;    /* rewrites one line in place */
-	double shown; /* time of the last report printed, unless live */
-	struct json *result;
-};
-
-static void show_picture(struct watching *w, const struct json *picture)
+/* Returns the result, or NULL if the connection ends or a signal comes first. Caller frees. */
+static struct json *watch(struct control_client *client, const struct flags *flags)
 {
-	const char *full = json_get_text(picture, "full");
-	const char *narrow = json_get_text(picture, "narrow");
-
-	if (!full || !narrow || w->flags->quiet)
-		return;
-	if (w->live) {
-		progress_show(full, narrow);
-	} else if (clock_now() >= w->shown + PLAIN_S) {
-		w->shown = clock_now();
-		fprintf(stderr, "%s\n", full);
-	}
-}
-
-static void show_output(struct watching *w, const char *stream, const char *lines)
-{
-	bool to_stdout = strcmp(stream, "stdout") == 0 && !w->flags->json;
-
-	if (w->flags->quiet)
-		return;
-	w->live &= !to_stdout || !echo_is_piped();
-	echo_print(lines, to_stdout);
-}
-
-static void show_answer(struct watching *w, struct json *answer)
-{
-	const char *kind = json_get_text(answer, "kind"), *text = json_get_text(answer, "text");
-
-	if (kind && strcmp(kind, "picture") == 0) {
-		show_picture(w, answer);
-	} else if (kind && json_get_text(answer, "lines")) {
-		show_output(w, kind, json_get_text(answer, "lines"));
-	} else if (kind && text) { /* a message, or an error */
-		progress_hide();
-		fprintf(stderr, "%s\n", text);
-	} else if (kind && strcmp(kind, "result") == 0) {
-		w->result = answer;
-		return;
-	}
-	json_free(answer);
-}
-
-/* Runs until the result arrives, the connection ends, or a signal comes. */
-static void watch(struct watching *w, struct control_client *client)
-{
-	struct json *answer;
+	struct json *answer = NULL;
+	struct live_view view;
 	struct error ignored;
 
-	while (!w->result && !stop_signal() &&
-	       control_client_next(client, INFINITY, &answer, &ignored) > 0)
-		show_answer(w, answer);
+	live_view_open(&view, flags, true);
+	while (!stop_signal() && control_client_next(client, INFINITY, &answer, &ignored) > 0 &&
+	       !json_has_text(answer, "kind", "result")) {
+		if (!live_view_show(&view, answer) && json_get_text(answer, "text")) {
+			progress_hide();
+			fprintf(stderr, "%s\n", json_get_text(answer, "text"));
+		}
+		json_free(TAKE(answer));
+	}
 	progress_hide();
+	return answer;
 }
 
 static int show_result(const struct json *result, const struct flags *flags)
@@ -107,14 +63,15 @@ static int show_end(const struct run *run, const struct flags *flags)
 		log_error("the orchestrator of '%s' was killed; %s", run->dir, remedy);
 		return EXIT_FAILED;
 	}
+	if (rundir_is_unattended(run->dir)) /* the reason is logged */
+		return EXIT_LOST;
 	summary_log(run->facts);
 	return show_result(run->facts, flags);
 }
 
 static int attach_follow(struct run *run, const struct flags *flags, struct error *err)
 {
-	struct watching w = { .flags = flags,
-			      .live = !flags->quiet && terminal_rewrites(STDERR_FILENO) };
+	SCOPED_JSON struct json *result = NULL;
 	SCOPED_JSON struct json *question = control_client_request("attach");
 	struct control_client client;
 	int status = run->live ? run_request(run, question, &client, err) : -1;
@@ -126,14 +83,11 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 		return run->live ? error_prefix(err, "cannot attach to '%s'", run->dir)
 				 : show_end(run, flags);
 	}
-	if (w.live)
-		log_before_line(progress_hide);
-	watch(&w, &client);
+	result = watch(&client, flags);
 	control_client_close(&client);
-	if (w.result) {
-		json_add_text(w.result, "run_dir", run->dir);
-		status = show_result(w.result, flags);
-		json_free(w.result);
+	if (result) {
+		json_add_text(result, "run_dir", run->dir);
+		status = show_result(result, flags);
 	} else if (stop_signal()) {
 		log_info("the run continues; to stop it: dstrain stop %s",
 			 shell_path(run->dir).text);
@@ -153,11 +107,7 @@ static void revive(struct run *run)
 	char program[] = "/proc/self/exe", command[] = "resume", detach[] = "--detach",
 	     notify[] = "--notify", alert[] = "--alert", after[64];
 	char *argv[10] = { program, command, detach, run->dir, after }, **next = &argv[5];
-	const struct process_joining resume = { .argv = argv, .passed = -1 };
-	struct process process = { .in = -1, .out = -1, .err = -1 };
-	struct process_status ignored;
 	SCOPED(terms_release) struct terms terms = { 0 };
-	struct error err;
 
 	if (run->live || strcmp(run_state(run), "killed") != 0 || !orphans_may_wait(run->dir) ||
 	    !terms_read(&terms, run->dir) || terms.orphans_s == 0)
@@ -172,11 +122,7 @@ static void revive(struct run *run)
 	}
 	next[0] = terms.alert ? alert : NULL;
 	next[1] = terms.alert;
-	if (process_start_joining(&process, &resume, &err) < 0)
-		log_error("%s", err.text);
-	else
-		process_wait(&process, INFINITY, &ignored);
-	process_release(&process);
+	detach_start(argv);
 	run_refresh(run);
 }
 
@@ -187,7 +133,7 @@ static int attach(const struct flags *flags)
 	int status;
 
 	stop_install(false);
-	if (run_find(&run, flags->operands[0], &err) < 0)
+	if (recover_find(&run, flags->operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	revive(&run);
 	status = attach_follow(&run, flags, &err);

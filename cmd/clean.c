@@ -107,6 +107,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	add_count(&list, result, CLEAN_DATA, "data file");
 	add_count(&list, result, CLEAN_SNAPSHOT, "work dir");
 	add_count(&list, result, CLEAN_ENVIRONMENT, "environment item");
+	add_count(&list, result, CLEAN_RUN, "unattended run");
 	add_count(&list, result, CLEAN_SOCKET, "socket");
 	add_count(&list, result, CLEAN_WORKER, "worker");
 	add_count(&locks, result, CLEAN_SLOT, "unused slot lock");
@@ -125,6 +126,10 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 		else if (result->items[k].kind == CLEAN_IN_USE)
 			log_info("%s: did not remove '%s' because a process is using it", name,
 				 result->items[k].what);
+		else if (result->items[k].kind == CLEAN_UNCOLLECTED)
+			log_info("%s: did not remove the unattended run '%s'; collect it with "
+				 "`dstrain resume --from`, or use --force",
+				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "
 				 "program wrote there",
@@ -172,6 +177,8 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 		[CLEAN_ENVIRONMENT] = "environment",
 		[CLEAN_IN_USE] = "environment in use",
 		[CLEAN_SLOT] = "slot lock",
+		[CLEAN_RUN] = "unattended run",
+		[CLEAN_UNCOLLECTED] = "uncollected run",
 	};
 	const struct clean_result *result = &cleaning->results[i];
 	struct json *json = json_object_new(), *items = json_array_new();
@@ -231,6 +238,7 @@ static bool found_any(const struct cleaning *cleaning)
 	for (size_t i = 0; i < cleaning->hosts->count; i++)
 		if (cleaning->results[i].count >
 		    count_kind(&cleaning->results[i], CLEAN_KEPT) +
+			    count_kind(&cleaning->results[i], CLEAN_UNCOLLECTED) +
 			    count_kind(&cleaning->results[i], CLEAN_IN_USE))
 			return true;
 	return false;

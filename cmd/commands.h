@@ -12,4 +12,11 @@ extern const struct command attach_command, bench_command, check_command, ckpt_c
 
 extern const struct command *const commands[]; /* NULL-terminated */
 
+struct follow;
+struct train_flags;
+
+/* Resumes an unattended run for as long as follow->again is set, and releases `follow`. Returns the
+ * last exit status, which is at first `status`. */
+int resume_again(struct follow *follow, const struct train_flags *flags, int status);
+
 #endif

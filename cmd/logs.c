@@ -10,6 +10,7 @@
 
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -211,7 +212,7 @@ static int logs(const struct flags *common)
 
 	if (flags->follow)
 		stop_install(false);
-	if (run_find(&run, flags->common.operands[0], &err) < 0)
+	if (recover_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	status = print_logs(&run, flags);
 	if (status == EXIT_DONE && stop_signal())

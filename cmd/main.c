@@ -9,6 +9,7 @@
 #include "cmd/commands.h"
 #include "cmd/help.h"
 #include "cmd/internal/commands.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/json.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
@@ -49,6 +50,7 @@ const struct command *const commands[] = {
 	&orphan_command,
 	&adopt_command,
 	&agent_command,
+	&follow_command,
 	&selftest_command,
 	&nccl_check_command,
 	NULL,

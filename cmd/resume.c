@@ -21,6 +21,9 @@
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_privacy.h"
 #include "cmd/train/train_setup.h"
+#include "cmd/unattended/follow.h"
+#include "cmd/unattended/handover.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -415,7 +418,8 @@ static int show_plan(struct train *train)
 	return EXIT_DONE;
 }
 
-static int resume_start(struct train *train)
+/* `may_start_over`: an unattended run has ended, perhaps before its first checkpoint. */
+static int resume_start(struct train *train, bool may_start_over)
 {
 	struct error err;
 
@@ -428,7 +432,7 @@ static int resume_start(struct train *train)
 			 "ranks; to train on real hosts, add --set transport=tcp");
 	if (!job_kind(&train->load->job)->has_checkpoints)
 		return launch_again(train);
-	if ((find_checkpoint(train, &err) < 0 &&
+	if ((find_checkpoint(train, &err) < 0 && !may_start_over &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
 	    train_plan_restore(train, &err) < 0 || train_files(train, &err) < 0 ||
 	    train_inputs_resume(train, &err) < 0)
@@ -472,34 +476,80 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 	flags->orphans_s = flags->orphans_s > 0 ? flags->orphans_s : terms->orphans_s;
 }
 
+/* Takes the run directory from `follow`, and returns it if the run is handed over. */
+static int resume_once(struct follow *follow, const struct train_flags *flags)
+{
+	SCOPED_FREE char *recipe = rundir_file(&follow->rundir, RUNDIR_RECIPE);
+	struct job_load load = { .trained = true, .recorded = true };
+	struct train_flags own = *flags;
+	struct train train = { .flags = &own,
+			       .load = &load,
+			       .rundir = follow->rundir,
+			       .server = TAKE(follow->server) };
+	struct terms terms = { 0 };
+	int status = EXIT_USAGE;
+
+	follow->rundir = (struct rundir){ 0 };
+	handover_enable(&train, &own, train.rundir.path);
+	take_terms(&own, &terms, train.rundir.path);
+	if (job_load_resumed(&load, recipe, &own.common, &own.job) == 0)
+		status = resume_start(&train, follow->again);
+	job_load_report(&load);
+	status = follow_train(follow, &train, status);
+	train_release(&train);
+	job_load_release(&load);
+	terms_release(&terms);
+	return status;
+}
+
+/* The run directory has recorded the flags that change the job. */
+int resume_again(struct follow *follow, const struct train_flags *flags, int status)
+{
+	struct train_flags plain = *flags;
+
+	plain.job = (struct job_flags){ 0 };
+	plain.common.operand_count = 1;
+	while (follow->again)
+		status = resume_once(follow, &plain);
+	follow_release(follow);
+	return status;
+}
+
+static int open_run(struct rundir *out, const struct train_flags *flags, struct error *err)
+{
+	SCOPED_FREE char *dir = NULL;
+
+	if (flags->from ? flags->dry_run : flags->run_dir != NULL)
+		return error_set(err, flags->from ? "--from cannot be combined with --dry-run"
+						  : "--run-dir requires --from");
+	if (flags->from)
+		return recover_run(out, flags, flags->common.operands[0], err);
+	dir = run_path(flags->common.operands[0], err);
+	return dir ? rundir_open(out, dir, err) : -1;
+}
+
 static int resume(const struct flags *common)
 {
 	const struct train_flags *flags = FLAGS_AS(common, struct train_flags);
-	struct job_load load = { .trained = true, .recorded = true };
-	struct train_flags own = *flags;
-	struct train train = { .flags = &own, .load = &load };
-	SCOPED(terms_release) struct terms terms = { 0 };
-	SCOPED_FREE char *recipe = NULL, *dir = NULL;
+	const struct job_flags *job = &flags->job;
+	bool changes = job->set.count || job->env.count || job->adapts || job->ranks ||
+		       flags->allow_changes || common->operand_count > 1 ||
+		       (job->hosts && !flags->from);
+	struct follow follow = { .mode = changes ? FOLLOW_CHANGED : FOLLOW_RESUMED };
 	struct error err;
 	int status;
 
 	if (train_detach(flags, &status))
 		return status;
 	stop_install(flags->detach);
-	status = EXIT_USAGE;
-	dir = run_path(flags->common.operands[0], &err);
-	if (!dir || rundir_open(&train.rundir, dir, &err) < 0) {
-		log_error("%s", err.text);
-	} else {
-		take_terms(&own, &terms, dir);
-		recipe = rundir_file(&train.rundir, RUNDIR_RECIPE);
-		if (job_load_resumed(&load, recipe, common, &own.job) == 0)
-			status = resume_start(&train);
-		job_load_report(&load);
+	if (open_run(&follow.rundir, flags, &err) < 0)
+		return resume_again(&follow, flags, output_failure(EXIT_USAGE, &err));
+	if (!flags->dry_run && rundir_is_unattended(follow.rundir.path)) {
+		status = follow_run(&follow, flags, NULL);
+		if (!follow.again)
+			return resume_again(&follow, flags, status);
 	}
-	train_release(&train);
-	job_load_release(&load);
-	return status;
+	return resume_again(&follow, flags, resume_once(&follow, flags));
 }
 
 #define TO(field) offsetof(struct train_flags, field)
@@ -517,6 +567,11 @@ static const struct flag resume_flag_table[] = {
 	{ FLAG_DRY_RUN(TO(dry_run)) },
 	{ FLAG_GRACE(TO(grace_s)) },
 	{ FLAG_DETACH(TO(detach)) },
+	{ FLAG_UNATTENDED(TO(unattended)) },
+	{ { "from", OPT_TEXT, TO(from), "",
+	    "recover the unattended run of that name from this host" },
+	  .metavar = "HOST" },
+	{ FLAG_RUN_DIR(TO(run_dir)) },
 	{ FLAG_NOTIFY(TO(notify)) },
 	{ FLAG_ALERT(TO(alert)) },
 	{ FLAG_ALERT_AFTER(TO(alert_s)) },
@@ -528,6 +583,7 @@ static const struct help_item resume_examples[] = {
 	{ "resume runs/iris", "Continue a stopped run" },
 	{ "resume runs/iris --set train.epochs=40 -H node3:4",
 	  "Train for longer, on different hosts" },
+	{ "resume --from node1 iris", "Recover an unattended run on another machine" },
 	{ "resume runs/train -- --resume last.pt", "Tell a script to load its checkpoint" },
 	{ 0 },
 };

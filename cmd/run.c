@@ -13,6 +13,8 @@
 #include "cmd/train/train_memory.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_setup.h"
+#include "cmd/unattended/follow.h"
+#include "cmd/unattended/handover.h"
 #include "lib/base/error.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
@@ -65,19 +67,23 @@ static int run_main(const struct flags *common)
 {
 	const struct train_flags *flags = FLAGS_AS(common, struct train_flags);
 	struct job_load load = { .allocated = true };
-	struct train train = { .flags = flags, .load = &load };
+	struct train_flags own = *flags;
+	struct train train = { .flags = &own, .load = &load };
+	struct follow follow = { 0 };
 	int status;
 
 	if (train_detach(flags, &status))
 		return status;
 	stop_install(flags->detach);
+	handover_enable(&train, &own, NULL);
 	status = EXIT_USAGE;
 	if (job_load_operands(&load, common, &flags->job) == 0)
 		status = run_start(&train);
 	job_load_report(&load);
+	status = follow_train(&follow, &train, status);
 	train_release(&train);
 	job_load_release(&load);
-	return status;
+	return resume_again(&follow, flags, status);
 }
 
 #define TO(field) offsetof(struct train_flags, field)
@@ -100,6 +106,7 @@ static const struct flag run_flag_table[] = {
 	{ FLAG_DRY_RUN(TO(dry_run)) },
 	{ FLAG_GRACE(TO(grace_s)) },
 	{ FLAG_DETACH(TO(detach)) },
+	{ FLAG_UNATTENDED(TO(unattended)) },
 	{ FLAG_NOTIFY(TO(notify)) },
 	{ FLAG_ALERT(TO(alert)) },
 	{ FLAG_ALERT_AFTER(TO(alert_s)) },

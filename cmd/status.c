@@ -11,6 +11,7 @@
 #include "cmd/report/series.h"
 #include "cmd/train/changes.h"
 #include "cmd/train/summary.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -103,6 +104,8 @@ static void print_run(const struct run *run)
 	if (run_remote_host(run))
 		table_add_pair(&table, "host", "%s (run `dstrain status` there for details)",
 			       run_remote_host(run));
+	add_text(&table, run->facts, "coordinator", "coordinator");
+	add_seconds(&table, run->facts, "collected_s", "since last copy");
 	if (error)
 		table_add_pair(&table, "error", "%s", error);
 	table_add_pair(&table, "started", "%s",
@@ -201,7 +204,7 @@ static int status(const struct flags *flags)
 	struct run run;
 	struct error err;
 
-	if (run_find(&run, flags->operands[0], &err) < 0)
+	if (recover_find(&run, flags->operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	warn_overlap(&run);
 	if (flags->json) {

@@ -6,6 +6,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/train/summary.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
@@ -57,6 +58,11 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 
 	if (flags->common.json)
 		output_json(run->facts);
+	if (is_state(run, "unattended")) {
+		log_error("cannot stop '%s' while its hosts are unreachable; try again later",
+			  run->dir);
+		return EXIT_LOST;
+	}
 	if (is_state(run, "killed")) {
 		SCOPED_FREE char *remedy = run_remedy(run);
 
@@ -130,7 +136,7 @@ static int stop(const struct flags *common)
 	struct error err;
 	bool asked;
 
-	if (run_find(&run, flags->common.operands[0], &err) < 0)
+	if (recover_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	asked = run.live;
 	if (asked && ask_to_stop(&run, flags, &err) < 0)

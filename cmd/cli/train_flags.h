@@ -14,7 +14,9 @@ struct train_flags {
 	double patience_s; /* 0: not given */
 	double orphans_s;  /* 0: workers exit with the orchestrator */
 	double alert_s;	   /* 0: not given */
-	bool dry_run, detach, allow_changes;
+	double abandon_s;  /* replaces orphans_s in an unattended run */
+	char *from;
+	bool dry_run, detach, unattended, allow_changes;
 };
 
 /* Rows of flag tables; `at` is the offset of the field. */
@@ -59,6 +61,10 @@ struct train_flags {
 #define FLAG_DETACH(at)                        \
 	.opt = { "detach", OPT_BOOL, at, "no", \
 		 "continue in the background once training has started" }
+#define FLAG_UNATTENDED(at)                                                                        \
+	.opt = { "unattended", OPT_BOOL, at, "no",                                                 \
+		 "keep training while this machine sleeps, is offline or is switched off, for up " \
+		 "to --orphans (default: 72h)" }
 #define FLAG_NOTIFY(at)                                                        \
 	.opt = { "notify", OPT_TEXT, at, "",                                   \
 		 "shell command to run when the run ends, even if it fails" }, \

@@ -5,6 +5,7 @@
 #include "cmd/internal/census.h"
 #include "cmd/internal/commands.h"
 #include "cmd/internal/reach.h"
+#include "cmd/unattended/services.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/service.h"
 #include "lib/system/log.h"
@@ -17,12 +18,17 @@ static const struct service {
 	const char *name;
 	int (*serve)(void); /* on stdin and stdout; returns -1 after a failure */
 } services[] = {
-	{ "cache", cache_agent_main },	  /* receives data files, and passes them on */
-	{ "census", census_agent_main },  /* reports aggregates of the host's own data */
-	{ "outputs", output_agent_main }, /* sends and restores a program's output files */
-	{ "owner", owner_watch_serve },	  /* waits until the owner has released the host */
-	{ "reach", reach_agent_main },	  /* reports the hardware, and tests connections */
-	{ "relay", relay_agent_main },	  /* carries a connection between two ranks */
+	{ "cache", cache_agent_main },	     /* receives data files, and passes them on */
+	{ "census", census_agent_main },     /* reports aggregates of the host's own data */
+	{ "coordinator", coordinator_main }, /* supervises an unattended run */
+	{ "copy", copy_agent_main },	     /* keeps a copy of that run */
+	{ "keeper", keeper_main },	     /* starts its processes on one host */
+	{ "mirror", mirror_agent_main },     /* sends its results */
+	{ "outputs", output_agent_main },    /* sends and restores a program's output files */
+	{ "owner", owner_watch_serve },	     /* waits until the owner has released the host */
+	{ "reach", reach_agent_main },	     /* reports the hardware, and tests connections */
+	{ "relay", relay_agent_main },	     /* carries a connection between two ranks */
+	{ "watch", watch_agent_main },	     /* passes requests to a coordinator */
 };
 
 static int agent_main(const struct flags *flags)

@@ -27,6 +27,7 @@
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/backlog.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/job/job_network.h"
@@ -108,11 +109,14 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 	return progress;
 }
 
+/* The paths of a recipe may resolve differently on the host that has adopted it. */
 static void digest_recipe(struct collect *collect, const struct train *train)
 {
 	SCOPED_BUF struct buf recipe = { 0 };
+	struct error ignored;
 
-	settings_print(&train->load->resolved, &recipe);
+	if (!train->is_adopted || file_read(&recipe, train->load->path, SIZE_MAX, &ignored) < 0)
+		settings_print(&train->load->resolved, &recipe);
 	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
 }
 
@@ -168,7 +172,7 @@ static void begun(void *arg)
 
 	backlog_begin();
 	log_aggregation(train, attempt->launched.supervise.progress);
-	if (rundir_sync(&train->rundir, &err) < 0)
+	if (!train->is_adopted && rundir_sync(&train->rundir, &err) < 0)
 		log_warn("%s", err.text);
 	if (train->flags->detach && !train->begun) {
 		control_server_end_log(train->server);
@@ -374,8 +378,10 @@ int attempt_run(struct attempt *attempt)
 	}
 	supervise->server = train->server;
 	supervise->alerts = &train->alerts;
-	command_log_restart(train);
-	log_choices(train);
+	if (!train->is_adopted) {
+		command_log_restart(train);
+		log_choices(train);
+	}
 	attempt->end = launch(&attempt->launched, &attempt->err);
 	train->timer = supervise->timer;
 	return 0;

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <math.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -71,12 +72,13 @@ static int exit_status_of(pid_t pid)
 	return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-static void start_session(int word)
+static void start_session(int word, bool keeps_input)
 {
 	int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 
 	setsid();
-	dup2(null, STDIN_FILENO);
+	if (!keeps_input)
+		dup2(null, STDIN_FILENO);
 	/* Closes inherited descriptors: their other ends must not wait for the run. */
 	parent_pipe = dup2(word, STDERR_FILENO + 1);
 	fcntl(parent_pipe, F_SETFD, FD_CLOEXEC);
@@ -123,25 +125,20 @@ static bool outlives_session(const char *user)
 	       !strstr(buf_text(&groups), "/session-");
 }
 
-static void warn_about_logout(void)
+static bool dies_at_logout(void)
 {
 	const char *user = getenv("LOGNAME");
 
-	if (getenv("XDG_SESSION_ID") && user && !outlives_session(user) && logind_kills(user))
-		log_warn("systemd-logind will kill this run when you log out "
-			 "(KillUserProcesses=yes); "
-			 "run `loginctl enable-linger`, and start dstrain with "
-			 "`systemd-run --user --scope`");
+	return getenv("XDG_SESSION_ID") && user && !outlives_session(user) && logind_kills(user);
 }
 
-int detach_fork(int *status, char **run_dir, struct error *err)
+static int fork_session(bool keeps_input, int *status, char **run_dir, struct error *err)
 {
 	sigset_t all, before;
 	struct buf word = { 0 };
 	int ends[2];
 
 	*run_dir = NULL;
-	warn_about_logout();
 	if (pipe2(ends, O_CLOEXEC) < 0)
 		return error_set(err, "cannot create a pipe: %s", strerror(errno));
 	sigfillset(&all);
@@ -152,7 +149,7 @@ int detach_fork(int *status, char **run_dir, struct error *err)
 		return error_set(err, "cannot start a process: %s", strerror(errno));
 	}
 	if (child == 0) {
-		start_session(ends[1]);
+		start_session(ends[1], keeps_input);
 		sigprocmask(SIG_SETMASK, &before, NULL);
 		return 0;
 	}
@@ -168,6 +165,44 @@ int detach_fork(int *status, char **run_dir, struct error *err)
 		*status = exit_status_of(child);
 	buf_release(&word);
 	return 1;
+}
+
+int detach_fork(int *status, char **run_dir, struct error *err)
+{
+	if (dies_at_logout())
+		log_warn("systemd-logind will kill this run when you log out "
+			 "(KillUserProcesses=yes); "
+			 "run `loginctl enable-linger`, and start dstrain with "
+			 "`systemd-run --user --scope`");
+	return fork_session(false, status, run_dir, err);
+}
+
+int detach_service(struct error *err)
+{
+	SCOPED_FREE char *word = NULL;
+	int status, forked;
+
+	if (dies_at_logout())
+		return error_set(err, "systemd-logind kills a user's processes at logout there "
+				      "(KillUserProcesses=yes)");
+	forked = fork_session(true, &status, &word, err);
+	if (forked > 0)
+		_exit(status);
+	return forked;
+}
+
+void detach_start(char *const argv[])
+{
+	struct process process = { .in = -1, .out = -1, .err = -1 };
+	struct process_status ignored;
+	struct error err;
+
+	if (process_start_joining(&process, &(struct process_joining){ argv, .passed = -1 }, &err) <
+	    0)
+		log_error("%s", err.text);
+	else
+		process_wait(&process, INFINITY, &ignored);
+	process_release(&process);
 }
 
 static void append_to_log(const void *bytes, size_t length)

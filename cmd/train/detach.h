@@ -16,5 +16,9 @@ int detach_fork(int *status, char **run_dir, struct error *err);
 /* Called by the child to notify the parent that training has begun. Redirects further messages to
  * `log_path`. */
 void detach_begun(const char *run_dir, const char *log_path);
+/* Like detach_fork, for a service on a host, which keeps its standard input. The parent exits. */
+int detach_service(struct error *err);
+/* Runs a command that detaches, and waits until it has. Its output goes to standard error. */
+void detach_start(char *const argv[]);
 
 #endif

@@ -81,6 +81,7 @@ static void drive_observe(struct drive *drive)
 					      .saved = train->saved_step };
 	if (train->elastic)
 		elastic_observe(train->elastic, &drive->facts, &drive->shortage);
+	drive->facts.kept_next &= !train->hooks.launch; /* workers cannot be handed over */
 }
 
 static void drive_wait(struct drive *drive)
@@ -132,8 +133,7 @@ static void drive_report(struct drive *drive)
 	struct train *train = drive->train;
 	struct attempt *attempt = &drive->attempt;
 	struct progress_totals totals = attempt_totals(attempt);
-	struct driver_attempt report = { .end = attempt->end,
-					 .now = clock_now(),
+	struct driver_attempt report = { .now = clock_now(),
 					 .stop = stop_signal(),
 					 .began = totals.here_s > 0,
 					 .alone = totals.here_s > 0 && totals.parameters == 0,
@@ -151,7 +151,10 @@ static void drive_report(struct drive *drive)
 	progress_totals_merge(&train->totals, &totals);
 	report.steps = train->totals.steps;
 	why = planner->conclude ? planner->conclude(train, attempt) : NULL;
-	report.again = why != NULL;
+	if (train->hooks.ended)
+		train->hooks.ended(train->hooks.arg, attempt, why);
+	report.end = attempt->end;
+	report.again = why && !train->is_adopted;
 	driver_report(&drive->driver, &report);
 	if (why)
 		buf_release(&attempt->launched.supervise.report);
@@ -166,7 +169,7 @@ static void drive_train(struct drive *drive)
 {
 	struct train *train = drive->train;
 	struct attempt *attempt = &drive->attempt;
-	int status = drive_prepare(drive);
+	int status = train->is_adopted ? EXIT_DONE : drive_prepare(drive);
 
 	drive->waiting = 0;
 	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
@@ -182,8 +185,14 @@ static void drive_train(struct drive *drive)
 		attempt_prepare(attempt, train);
 		if (train->elastic)
 			elastic_launch(train->elastic, &attempt->launched);
+		if (train->hooks.launch)
+			train->hooks.launch(train->hooks.arg, attempt);
 		if (attempt_run(attempt) == 0) {
-			drive_report(drive);
+			train->is_handed_over = attempt->launched.handover.is_done;
+			if (train->is_handed_over)
+				driver_abandon(&drive->driver, SUPERVISE_DONE);
+			else
+				drive_report(drive);
 			return;
 		}
 		status = train_give_up(train, EXIT_FAILED, &attempt->err);
@@ -238,7 +247,8 @@ static int train_finish(struct train *train, struct summary *summary, struct col
 		summary_print(result);
 		changes_print(result);
 	}
-	summary_log(result);
+	if (!train->is_adopted)
+		summary_log(result);
 	if (summary->end == SUPERVISE_DONE)
 		train_advice_end(&train->advice, &summary->totals);
 	if (summary->end == SUPERVISE_FAILED)
@@ -323,7 +333,8 @@ static void drive_begin(struct drive *drive)
 		return;
 	}
 	terms_remove(&train->rundir);
-	owners_warn(&train->hosts, job_kind(&train->load->job)->synchronises);
+	if (!train->hooks.launch) /* a coordinator yields to owners */
+		owners_warn(&train->hosts, job_kind(&train->load->job)->synchronises);
 	for (size_t i = 0; hosts_remote(&train->hosts) && i < train->hosts.count; i++)
 		train->hosts.entries[i].patience_s = drive->driver.patience_s;
 }
@@ -353,7 +364,7 @@ int train_launch(struct train *train)
 		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
 	if (drive.attempt.programs.began > 0 && train->load->recorded)
 		train->amended |= train->flags->common.operand_count > 1;
-	status = drive_finish(&drive);
+	status = train->is_handed_over ? EXIT_DONE : drive_finish(&drive);
 	if (drive.attempt.programs.began > 0)
 		train->saved_step = 1;
 	attempt_release(&drive.attempt);

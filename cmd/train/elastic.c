@@ -508,22 +508,36 @@ void elastic_adopt(struct elastic *elastic)
 	free(asked.entries);
 }
 
-void elastic_save(struct elastic *elastic, uint64_t step, bool failed)
+static void save_views(struct train *train, struct views *views, uint64_t step, bool failed)
 {
-	struct views_run run = run_state_of(elastic->train);
-	struct collect collect = attempt_collect(elastic->train);
+	struct views_run run = run_state_of(train);
+	struct collect collect = attempt_collect(train);
 	struct error err;
 
 	log_info("saving the weights of step %llu", (unsigned long long)step);
 	while (stop_take()) /* only a further signal cancels this */
 		;
 	collect.keep += failed; /* this state may have caused the failure: keep the older ones */
-	if (views_save(&elastic->views, &run, &collect, step, &err) == 0)
-		elastic->train->saved_step = step;
+	if (views_save(views, &run, &collect, step, &err) == 0)
+		train->saved_step = step;
 	else
 		log_warn("cannot save the weights of step %llu: %s", (unsigned long long)step,
 			 err.text);
 	collect_release(&collect);
+}
+
+void elastic_save(struct elastic *elastic, uint64_t step, bool failed)
+{
+	save_views(elastic->train, &elastic->views, step, failed);
+}
+
+void elastic_rescue(struct train *train, struct views *views)
+{
+	struct views_run run = run_state_of(train);
+	uint64_t step = views_kept(views, &run);
+
+	if (step > train->saved_step)
+		save_views(train, views, step, true);
 }
 
 void elastic_end(struct elastic *elastic, bool abandoned)
@@ -535,7 +549,8 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 	if (survivors->mark[0] && provision_has_directory(&train->files))
 		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
 				   train->flags->fanout);
-	provision_remove_archive(&survivors->sessions, &train->files, train->flags->fanout);
+	provision_remove_archive(&survivors->sessions, provision_archive(&train->files),
+				 train->flags->fanout);
 	if (!abandoned) {
 		orphans_end(&train->rundir);
 		return;

@@ -16,6 +16,7 @@ struct error;
 struct json;
 struct launch;
 struct train;
+struct views;
 
 /* Takes ownership of the hosts, sets train->elastic and train->pool, and leaves the initial hosts
  * in train->hosts. Any error is a usage error. */
@@ -32,6 +33,8 @@ void elastic_prepare(struct elastic *elastic, bool inherits);
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why);
 void elastic_adopt(struct elastic *elastic);				/* DRIVER_ADOPT */
 void elastic_save(struct elastic *elastic, uint64_t step, bool failed); /* DRIVER_SAVE */
+/* Saves newer weights that the survivors of a failed attempt hold, in a run that is not elastic. */
+void elastic_rescue(struct train *train, struct views *views);
 /* `abandoned`: workers on hosts that cannot be reached may still hold weights. */
 void elastic_end(struct elastic *elastic, bool abandoned);
 

@@ -24,6 +24,8 @@ struct planner {
 	int (*prepare)(struct train *train, struct error *err);
 	/* Replaces `prepare` when a run is resumed. */
 	int (*restore)(struct train *train, struct error *err);
+	/* Replaces all of these on a coordinator, which has received the rank plan. */
+	int (*adopt)(struct train *train, struct error *err);
 	/* Sets the rank plan of the next attempt. Logs failures and returns the exit status. */
 	int (*make)(struct train *train);
 	/* Changes the recipe that the workers receive. */

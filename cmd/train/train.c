@@ -107,9 +107,10 @@ void train_open(struct train *train)
 	train->started = clock_wall();
 	log = rundir_file(&train->rundir, RUNDIR_LOG);
 	run_file_remove(train->rundir.path, RUNDIR_RESULT);
-	if (runs_enter(train->rundir.path, NULL, &err) < 0)
+	if (!train->is_adopted && runs_enter(train->rundir.path, NULL, &err) < 0)
 		log_warn("`dstrain ps` will not show this run: %s", err.text);
-	train->server = control_server_open(train->rundir.path, log, &err);
+	if (!train->server) /* an unattended run has one already */
+		train->server = control_server_open(train->rundir.path, log, &err);
 	if (!train->server)
 		log_warn("`dstrain attach` and `dstrain stop` will not work for this run: %s",
 			 err.text);
@@ -118,7 +119,8 @@ void train_open(struct train *train)
 					 .name = train->load->job.params.name,
 					 .run_dir = train->rundir.path,
 					 .server = train->server };
-	log_info("run directory %s", train->rundir.path);
+	if (!train->is_adopted)
+		log_info("run directory %s", train->rundir.path);
 }
 
 void train_serve(struct train *train)

@@ -21,6 +21,7 @@
 #include "lib/rundir/progress.h"
 #include "lib/rundir/rundir.h"
 
+struct attempt;
 struct train_flags;
 struct job_load;
 struct control_server;
@@ -46,6 +47,14 @@ struct train_pool {
 	struct members members;
 	struct hosts former; /* of the last orchestrator */
 	struct supervise_elastic hooks;
+};
+
+/* Lets a feature take part in the attempts of a run; see cmd/unattended. Both are optional. */
+struct train_hooks {
+	void (*launch)(void *arg, struct attempt *attempt); /* changes its settings */
+	/* May change its end. `is_repeated`: the planner asks for another attempt. */
+	void (*ended)(void *arg, struct attempt *attempt, bool is_repeated);
+	void *arg;
 };
 
 /* Zeroed is valid and empty. */
@@ -83,6 +92,10 @@ struct train {
 	struct error reason;	       /* see train_give_up */
 	struct train_advice advice;
 	struct supervise_timer timer;
+	struct train_hooks hooks;
+	/* Another machine has prepared and logged the only attempt, and reports its end. */
+	bool is_adopted;
+	bool is_handed_over; /* out: a host supervises the attempt, so there is no result yet */
 	bool amended;	     /* `resume` has changed the command, now or earlier */
 	bool begun;	     /* training has started */
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */

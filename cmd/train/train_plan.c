@@ -22,6 +22,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
+#include "lib/protocol/control.h"
 #include "lib/provision/links_cache.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
@@ -311,6 +312,18 @@ static int fixed_restore(struct train *train, struct error *err)
 	return 0;
 }
 
+static int fixed_adopt(struct train *train, struct error *err)
+{
+	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
+
+	if (!train->plan.pending) {
+		train->plan.result.count = (size_t)json_get_real(json, "parameters", 0);
+		return 0;
+	}
+	train->plan.source = NETWORK_FILE;
+	return restore_links(train, err);
+}
+
 static void fixed_watch(struct train *train, struct progress_env *env)
 {
 	train->advice.env = train_network(train);
@@ -322,18 +335,35 @@ static const struct planner fixed_planner = {
 	.open = fixed_open,
 	.prepare = fixed_prepare,
 	.restore = fixed_restore,
+	.adopt = fixed_adopt,
 	.make = fixed_make,
 	.recipe = train_layout_recipe,
 	.watch = fixed_watch,
 };
 
-int train_plan_open(struct train *train, struct error *err)
+static const struct planner *choose_planner(struct train *train)
 {
 	struct train_plan *plan = &train->plan;
 
 	plan->planner = job_adapts(&train->load->job) ? &auto_planner : &fixed_planner;
 	plan->state = xcalloc(1, plan->planner->state_size);
-	return plan->planner->open(train, err);
+	return plan->planner;
+}
+
+int train_plan_open(struct train *train, struct error *err)
+{
+	return choose_planner(train)->open(train, err);
+}
+
+int train_plan_adopt(struct train *train, const char *text, struct error *err)
+{
+	struct train_plan *plan = &train->plan;
+
+	plan->pending = strcmp(text, CONTROL_PLAN_PENDING) == 0;
+	if (text[0] && !plan->pending &&
+	    rank_plan_parse(&plan->rank_plan, text, train_layout_world(train), err) < 0)
+		return -1;
+	return choose_planner(train)->adopt(train, err);
 }
 
 int train_plan_prepare(struct train *train, struct error *err)
@@ -406,7 +436,9 @@ int train_plan_complete(struct train *train, struct error *err)
 	if (train_plan_choose(train) != EXIT_DONE)
 		return error_set(err,
 				 "cannot choose a synchronisation plan for the script's model");
-	return write_files(train, err) < 0 ? -1 : train_record(train, err);
+	if (write_files(train, err) < 0)
+		return -1;
+	return train->is_adopted ? 0 : train_record(train, err);
 }
 
 /* Releases the part of the plan that is for the current hosts. */

@@ -25,6 +25,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
+#include "runtime/job/conflicts.h"
 
 static void print_detached(const struct train_flags *flags, const char *run_dir)
 {
@@ -74,7 +75,9 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
-	if ((!train->flags->job.ranks &&
+	if ((train->flags->unattended &&
+	     conflicts_check(&train->load->job, FEATURE(UNATTENDED), err) < 0) ||
+	    (!train->flags->job.ranks &&
 	     job_load_fits(train->load, hosts_slots(&train->hosts), err) < 0) ||
 	    train_plan_open(train, err) < 0 ||
 	    train_subset_open(&train->subset, train->flags->job.hosts, err) < 0)

@@ -54,12 +54,13 @@ static bool is_own_outage(const struct watch *w)
  * another host is cut off, this one is not asked first, which takes seconds for each. */
 static bool is_alive(struct watch *w, struct channel *channel)
 {
+	const struct supervise_elastic *elastic = w->s->elastic;
 	double last_received = channel->last_received;
 	struct channel_liveness liveness;
 
 	if (is_own_outage(w))
 		return true;
-	if (w->s->elastic && channel->cut)
+	if (elastic && channel->cut && !(elastic->waits && elastic->waits(elastic->arg)))
 		return false;
 	if (channel->ssh && channel->outage == OUTAGE_NONE && find_outage(w) &&
 	    channel_await_link(channel, false))

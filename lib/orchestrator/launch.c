@@ -326,7 +326,7 @@ static int start_remote(struct start *start, struct error *err)
 static int start_all(struct start *start, struct error *err)
 {
 	const struct hosts *hosts = start->launch->hosts;
-	int status = seat_all(start, err);
+	int status = 0;
 
 	heartbeat_away(start->heartbeat);
 	for (size_t i = 0; i < hosts->count && status == 0; i++)
@@ -346,9 +346,8 @@ static char *text_or_empty(const char *text)
 	return text ? (char *)(uintptr_t)text : empty; /* texts of plans are never modified */
 }
 
-static void plan_of(void *arg, size_t i, struct control_plan *plan)
+static void plan_of(struct start *start, size_t i, struct control_plan *plan)
 {
-	struct start *start = arg;
 	const struct channel *channel = &start->channels[i];
 	const struct host *host = channel->host;
 	size_t index = (size_t)(host - start->launch->hosts->entries);
@@ -359,6 +358,8 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 	plan->host_ranks = (uint32_t)host->slots;
 	for (const struct host *before = start->launch->hosts->entries; before < host; before++)
 		plan->host_first += (uint32_t)before->slots;
+	plan->patience_s = host->patience_s;
+	plan->ports = host->ports;
 	plan->network = text_or_empty(host->network);
 	plan->data_addr = text_or_empty(host->data_addr);
 	plan->dialled = text_or_empty(addresses_dialled(&start->sessions, index));
@@ -375,8 +376,44 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 	plan->work = text_or_empty(host->local ? start->launch->files->snapshot
 					       : start->launch->files->workdir.id);
 	plan->store = text_or_empty(host->local ? start->launch->files->store : NULL);
+}
+
+static void send_plan_of(void *arg, size_t i, struct control_plan *plan)
+{
+	struct start *start = arg;
+
+	plan_of(start, i, plan);
 	if (++start->told == start->channel_count) /* all workers have their plan */
 		memory_wipe(start->plan.key, sizeof(start->plan.key));
+}
+
+static int launch_hand_over(struct start *start, struct error *err)
+{
+	struct launch_handover *handover = &start->launch->handover;
+	const struct hosts *hosts = start->launch->hosts;
+	SCOPED_FREE struct buf *plans = xcalloc(hosts->count, sizeof(*plans));
+	int status;
+
+	for (size_t i = 0; i < start->channel_count; i++) {
+		struct buf *frames = &plans[start->channels[i].host - hosts->entries];
+		struct control_plan plan;
+
+		plan_of(start, i, &plan);
+		plan.elastic = handover->keeps_state;
+		plan.patience_s = handover->patience_s;
+		plan.orphans_s = 0;
+		plan.outlives = false;
+		frames->secret = true;
+		control_put_plan(frames, &plan);
+		memory_wipe(plan.key, sizeof(plan.key));
+	}
+	heartbeat_away(start->heartbeat);
+	status = handover->start(handover->arg, &start->sessions, plans, err);
+	heartbeat_back(start->heartbeat);
+	for (size_t i = 0; i < hosts->count; i++)
+		buf_release(&plans[i]);
+	handover->is_done = status > 0;
+	return status;
 }
 
 static struct host_session *session_of(struct start *start, const struct channel *channel)
@@ -392,6 +429,7 @@ static int open_relay(void *arg, const struct channel *from, const struct channe
 	const struct relay_request request = { .from = session_of(start, from),
 					       .to = session_of(start, to),
 					       .address = address,
+					       .via = start->launch->coordinator,
 					       .lost_mtu = lost_mtu };
 
 	if (!start->relays)
@@ -422,7 +460,6 @@ static int make_plan(struct start *start, struct error *err)
 		plan->best = launch->supervise.restore->best;
 	plan->view = 1;
 	plan->elastic = launch->survivors;
-	plan->world = (uint32_t)hosts_slots(launch->hosts);
 	plan->loopback_allowed = launch->hosts->count == 1;
 	plan->files = (uint32_t)files->count - 1; /* without the program itself */
 	plan->paths = xcalloc(files->count, sizeof(*plan->paths));
@@ -482,7 +519,11 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		heartbeat_new(start->channels, &start->channel_count, supervision->server, err);
 	if (!start->heartbeat)
 		return SUPERVISE_FAILED;
-	if (open_sessions(start, err) < 0 || stop_signal() || start_all(start, err) < 0) {
+	if (open_sessions(start, err) < 0 || stop_signal() || seat_all(start, err) < 0 ||
+	    (launch->handover.start && launch_hand_over(start, err) != 0) ||
+	    start_all(start, err) < 0) {
+		if (launch->handover.is_done)
+			return SUPERVISE_DONE;
 		if (stop_signal()) {
 			error_set(err, "aborted");
 			end = SUPERVISE_ABORTED;
@@ -490,7 +531,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 			end = SUPERVISE_LOST;
 		}
 	} else {
-		supervision->plan_of = plan_of;
+		supervision->plan_of = launch->coordinator ? NULL : send_plan_of;
 		supervision->arg = start;
 		supervision->open_relay = open_relay;
 		supervision->world = start->plan.world;
@@ -504,7 +545,8 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 	if (supervision->channels && !launch->survivors && provision_has_directory(launch->files))
 		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
 	if (!launch->survivors)
-		provision_remove_archive(&start->sessions, launch->files, launch->fanout);
+		provision_remove_archive(&start->sessions, provision_archive(launch->files),
+					 launch->fanout);
 	return end;
 }
 
@@ -513,7 +555,7 @@ static void release(struct start *start)
 	memory_wipe(start->plan.key, sizeof(start->plan.key));
 	relays_free(start->relays);
 	heartbeat_free(start->heartbeat);
-	if (start->launch->survivors) {
+	if (start->launch->survivors && !start->launch->handover.is_done) {
 		memcpy(start->launch->survivors->mark, start->mark, sizeof(start->mark));
 		survivors_take(start->launch->survivors, &start->sessions, start->channels,
 			       start->channel_count);
@@ -532,7 +574,8 @@ static void release(struct start *start)
 
 enum supervise_end launch(struct launch *launch, struct error *err)
 {
-	struct start start = { .launch = launch };
+	struct start start = { .launch = launch,
+			       .plan.world = (uint32_t)hosts_slots(launch->hosts) };
 	enum supervise_end end = SUPERVISE_FAILED;
 
 	if (check_hosts(launch, err) < 0)
@@ -540,7 +583,7 @@ enum supervise_end launch(struct launch *launch, struct error *err)
 	limit_core_dumps();
 	start.channels = xcalloc(hosts_slots(launch->hosts), sizeof(*start.channels));
 	start.rundir = launch->rundir ? rundir_id(launch->rundir) : NULL;
-	if (make_plan(&start, err) == 0)
+	if (launch->coordinator || make_plan(&start, err) == 0)
 		end = launch_run(&start, err);
 	release(&start);
 	return end;

@@ -10,19 +10,32 @@
 
 struct control_bench;
 struct error;
+struct host_sessions;
 struct hosts;
 struct outputs;
 struct provision_files;
 struct rundir;
 struct survivors;
 
+/* Lets a process on one of the hosts supervise the workers instead; see cmd/unattended. */
+struct launch_handover {
+	/* `plans` has the PLAN frames for each host. Returns 1 if the run was handed over, and 0 to
+	 * supervise it here. Control clients are served meanwhile. */
+	int (*start)(void *arg, struct host_sessions *sessions, const struct buf *plans,
+		     struct error *err);
+	void *arg;
+	bool keeps_state;  /* the workers can leave their view, so that their weights are saved */
+	double patience_s; /* see struct control_plan */
+	bool is_done;	   /* out */
+};
+
 struct launch {
 	const struct hosts *hosts;
-	const struct provision_files *files;
-	const struct rundir *rundir; /* NULL: no logs are kept */
-	const char *recipe;	     /* resolved, as text */
-	bool threads;		     /* the transport runs all ranks as threads of one process */
-	size_t fanout;		     /* hosts to set up in parallel */
+	const struct provision_files *files; /* NULL on a coordinator */
+	const struct rundir *rundir;	     /* NULL: no logs are kept */
+	const char *recipe;		     /* resolved, as text */
+	bool threads;  /* the transport runs all ranks as threads of one process */
+	size_t fanout; /* hosts to set up in parallel */
 	const struct control_bench *bench; /* NULL: none */
 	const char *probe;		   /* see struct control_plan; NULL: none */
 	const char *plan;		   /* see struct control_plan; NULL: none */
@@ -36,7 +49,11 @@ struct launch {
 	bool resumes;	    /* an earlier start of the run may have left processes on the hosts */
 	uint64_t inherited; /* step of the survivors' state to start from; 0: use a checkpoint */
 	bool replicated;    /* all ranks have the same weights after each step */
-	bool evaluated, saved; /* see struct view_state_source */
+	bool evaluated, saved;		 /* see struct view_state_source */
+	struct launch_handover handover; /* zeroed: none */
+	/* The name of this host if the run was handed over to it, otherwise NULL. `survivors` then
+	 * has the sessions, and the workers receive their plans without this process. */
+	const char *coordinator;
 	/* Set by the caller, except the workers and their plan, which launch fills in. */
 	struct supervise supervise;
 };

@@ -87,8 +87,9 @@ static void apply_changes(struct watch *w)
 	enum supervise_pause pause;
 	bool sends;
 
-	if (!elastic || !(w->s->script.restarts ? w->started : has_checkpoints(w)) ||
-	    w->halt.holding || w->halt.abort)
+	if (!elastic || !elastic->pauses ||
+	    !(w->s->script.restarts ? w->started : has_checkpoints(w)) || w->halt.holding ||
+	    w->halt.abort)
 		return;
 	sends = collect->pending_count && collect->last_step == w->complete && !w->saver.count;
 	w->complete = collect->last_step;
@@ -236,7 +237,7 @@ static void report_status(void *arg, struct json *out)
 	if (w->saver.count || w->unwritten.text[0])
 		json_add_text(out, "advice",
 			      w->saver.count ? w->saver.why.text : w->unwritten.text);
-	if (w->s->elastic)
+	if (w->s->elastic && w->s->elastic->add_status)
 		w->s->elastic->add_status(w->s->elastic->arg, out);
 }
 

@@ -41,7 +41,8 @@ enum supervise_pause {
 	SUPERVISE_LEAVE /* workers keep their state in memory for the next view */
 };
 
-/* Callbacks of an elastic run. When a worker is lost, the remaining workers leave the view. */
+/* Callbacks of an elastic run. When a worker is lost, the remaining workers leave the view.
+ * Only `lost` and `owned` are required. */
 struct supervise_elastic {
 	enum supervise_pause (*pauses)(void *arg);
 	/* Called when training begins. `alone`: a script runs its own loop, without checkpoints. */
@@ -57,6 +58,7 @@ struct supervise_elastic {
 	void (*lost_gpu)(void *arg, const struct host *host);
 	/* The owner has reclaimed a host, so its workers must leave. */
 	void (*owned)(void *arg, const struct host *host, const char *why);
+	bool (*waits)(void *arg); /* true to wait for unreachable hosts, as a fixed run does */
 	void *arg;
 };
 
@@ -79,7 +81,7 @@ struct supervise {
 	struct channel *channels; /* [count], in rank order */
 	size_t count;
 	/* Fills in the plan of one worker, including first_rank, ranks, network, data_addr and
-	 * cache_dir. */
+	 * cache_dir. NULL if the workers receive their plans otherwise. */
 	void (*plan_of)(void *arg, size_t channel, struct control_plan *plan);
 	void *arg;
 	uint32_t world;

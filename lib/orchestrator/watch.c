@@ -44,7 +44,7 @@ static bool is_rejected(struct watch *w, const struct channel *channel, const ch
 {
 	const struct supervise *s = w->s;
 
-	if (!s->elastic || s->stepped > 0 ||
+	if (!s->elastic || !s->elastic->rejected || s->stepped > 0 ||
 	    (w->started &&
 	     (s->programs || !s->progress || progress_totals(s->progress).parameters == 0)))
 		return false;
@@ -67,7 +67,7 @@ static void watch_record(struct watch *w, struct channel *channel, uint32_t rank
 		w->failing = channel;
 		w->s->nonfinite = failure->diverged || failure->unsendable;
 	}
-	if (failure->lost_gpu && w->s->elastic)
+	if (failure->lost_gpu && w->s->elastic && w->s->elastic->lost_gpu)
 		w->s->elastic->lost_gpu(w->s->elastic->arg, channel->host);
 	w->rejected |= rejected;
 	w->s->diverged |= failure->diverged || (failure->unsendable && w->s->decided);

@@ -41,16 +41,16 @@ int watch_take_hello(struct watch *w, struct channel *channel, const struct cont
 		return error_set(err, "received a duplicate hello message (protocol error)");
 	if (control_get_hello(&channel->hello, frame, err) < 0)
 		return -1;
-	w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
-	plan.patience_s = channel->host->patience_s;
-	plan.ports = channel->host->ports;
-	if (channel_check_program(channel, plan.cache_dir, err) < 0) {
+	if (w->s->plan_of)
+		w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
+	if (channel_check_program(channel, plan.cache_dir ? plan.cache_dir : "CACHE", err) < 0) {
 		memory_wipe(plan.key, sizeof(plan.key));
 		return -1;
 	}
 	if (!w->kernels_differ)
 		w->kernels_differ = channel_compare(reported(w, channel), channel);
-	control_put_plan(&channel->out, &plan);
+	if (w->s->plan_of)
+		control_put_plan(&channel->out, &plan);
 	memory_wipe(plan.key, sizeof(plan.key));
 	channel->left = false;
 	return 0;
@@ -141,7 +141,7 @@ static void start_ranks(struct watch *w)
 	for (size_t i = 0; w->s->until && i < w->s->count; i++)
 		control_put_number(&w->s->channels[i].out, CONTROL_UNTIL, 0, w->s->until);
 	watch_broadcast(w, CONTROL_START);
-	if (w->s->elastic && w->s->progress)
+	if (w->s->elastic && w->s->elastic->begun && w->s->progress)
 		w->s->elastic->begun(w->s->elastic->arg,
 				     progress_totals(w->s->progress).parameters == 0);
 	if (!w->s->begun)

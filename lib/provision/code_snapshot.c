@@ -15,6 +15,7 @@
 #include "lib/base/wire.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/directory.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/checksums.h"
 #include "lib/system/file.h"
 
@@ -183,7 +184,8 @@ size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct 
 /* Returns the absolute path of snapshots/NUMBER with a suffix. Caller frees. */
 static char *stored_path(const char *run_dir, unsigned number, const char *suffix)
 {
-	SCOPED_FREE char *relative = xasprintf("%s/snapshots/%u%s", run_dir, number, suffix);
+	SCOPED_FREE char *relative =
+		xasprintf("%s/" RUNDIR_SNAPSHOTS "/%u%s", run_dir, number, suffix);
 
 	return path_absolute(relative);
 }

@@ -379,16 +379,21 @@ static int remove_one(void *arg, size_t i, struct error *err)
 	return ssh_run(session->ssh, &command, &output, err);
 }
 
-/* The next upload of the directory removes an archive that is left behind. */
-void provision_remove_archive(const struct host_sessions *sessions,
-			      const struct provision_files *files, size_t width)
+const char *provision_archive(const struct provision_files *files)
 {
-	SCOPED_FREE int *status = xcalloc(sessions->count, sizeof(*status));
-	SCOPED_FREE struct error *errors = xcalloc(sessions->count, sizeof(*errors));
-
 	for (size_t i = 1; i < files->count; i++)
 		if (files->entries[i].content.length)
-			fanout(sessions->count, width, remove_one,
-			       &(struct removal){ sessions, files->entries[i].digest }, status,
-			       errors, NULL);
+			return files->entries[i].digest;
+	return NULL;
+}
+
+/* The next upload of the directory removes an archive that is left behind. */
+void provision_remove_archive(const struct host_sessions *sessions, const char *digest,
+			      size_t width)
+{
+	struct error ignored;
+
+	if (digest)
+		fanout_all(sessions->count, width, remove_one,
+			   &(struct removal){ sessions, digest }, NULL, &ignored);
 }

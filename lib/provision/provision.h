@@ -29,8 +29,10 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 		       const struct provision_files *files, size_t width, int *status,
 		       struct error *errors);
-/* Deletes the archive of the program's directory, if there is one, from the reachable hosts. */
-void provision_remove_archive(const struct host_sessions *sessions,
-			      const struct provision_files *files, size_t width);
+/* Returns the digest of the archive of the program's directory; NULL if there is none. */
+const char *provision_archive(const struct provision_files *files);
+/* Deletes that archive from the reachable hosts. `digest` may be NULL. */
+void provision_remove_archive(const struct host_sessions *sessions, const char *digest,
+			      size_t width);
 
 #endif

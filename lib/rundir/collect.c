@@ -17,6 +17,7 @@
 #include "lib/base/units.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/checkpoint_removal.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
@@ -431,6 +432,23 @@ int collect_parse(struct manifest *out, const struct collect_found *found, struc
 	if (manifest_parse(out, found->path, err) < 0)
 		return -1;
 	return check_step(out, found->step, err);
+}
+
+void collect_prune(const char *run_dir, size_t keep)
+{
+	SCOPED(collect_release)
+	struct collect collect = { .dir = path_join(run_dir, RUNDIR_CHECKPOINTS),
+				   .keep = keep,
+				   .reported_step = UINT64_MAX };
+	size_t count;
+	SCOPED_FREE uint64_t *steps = list_steps(collect.dir, step_dir, &count);
+	SCOPED_FREE char *newest = count > keep ? step_dir(collect.dir, steps[0]) : NULL;
+	struct error ignored;
+
+	if (!newest || manifest_parse(&collect.likeness, newest, &ignored) < 0)
+		return;
+	collect.last_step = steps[0];
+	prune(&collect);
 }
 
 static int read_checkpoint(struct manifest *manifest, const char *dir, uint64_t step,

@@ -174,7 +174,7 @@ static void control_server_answer(struct control_server *server, struct client *
 		return;
 	}
 	answer_status(server, client);
-	if (client->attached) {
+	if (client->attached && json_get_bool(question, "history", true)) {
 		buf_add(&client->out, server->history.data, server->history.length);
 		if (server->picture)
 			buf_add(&client->out, server->picture, strlen(server->picture));

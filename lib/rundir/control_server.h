@@ -3,7 +3,7 @@
  * of JSON with the member "ask"; every reply is a line of JSON with the member "kind":
  *   {"ask": "status"}                            status, then the connection is closed
  *   {"ask": "stop", "grace_s": 30, "now": false} status, then the result when the run has ended
- *   {"ask": "attach"}                            status, messages, events, output, progress, result
+ *   {"ask": "attach", "history": true}           status, messages, events, output, progress, result
  *   {"ask": "resize", "hosts": "a:2,b", "ranks": "2..4"}  status, or an error
  * Slow, silent and invalid clients are dropped. All functions do nothing if `server` is NULL.
  */

@@ -15,6 +15,7 @@
 #define RUNDIR_PLAN	   "plan.json"
 #define RUNDIR_ELASTIC	   "elastic.json" /* options of an elastic run */
 #define RUNDIR_POOL	   "pool.yaml"	  /* all of its hosts, including excluded ones */
+#define RUNDIR_SNAPSHOTS   "snapshots"	  /* see lib/provision/code_snapshot.h */
 #define RUNDIR_ENVIRONMENT "environment"  /* see lib/provision/environment/home.py */
 
 /* Its results. */
@@ -38,5 +39,10 @@
 #define RUNDIR_LOCK    "lock" /* the modification time is the creation time of the run */
 #define RUNDIR_SOCKET  "socket"
 #define RUNDIR_ORPHANS "orphans.json" /* exists while workers may outlive the orchestrator */
+
+/* An unattended run; see cmd/unattended/services.h. */
+#define RUNDIR_UNATTENDED      "unattended.json" /* its latest handover */
+#define RUNDIR_COORDINATOR_LOG RUNDIR_LOGS "/coordinator.log"
+#define RUNDIR_ENDING	       RUNDIR_WORK "/ending.json" /* the coordinator's advice to this machine */
 
 #endif

@@ -15,6 +15,7 @@
 #include "lib/base/shell.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/collect.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/backlog.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
@@ -103,6 +104,13 @@ int rundir_check_resumable(const char *path, struct error *err)
 	return resumable ? 0 : rundir_advise_restart(path, err);
 }
 
+bool rundir_is_unattended(const char *path)
+{
+	SCOPED_JSON struct json *record = run_file_json(path, RUNDIR_UNATTENDED);
+
+	return json_get_bool(record, "pending", false);
+}
+
 /* True for a run that ended before its first step, and has no results. The lock distinguishes it
  * from a directory in which the user keeps a recipe. */
 static bool untrained(const char *path)
@@ -115,7 +123,7 @@ static bool untrained(const char *path)
 
 	return file_exists(recipe) && file_exists(lock_file) &&
 	       (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
-	       !rundir_has_checkpoint(path);
+	       !rundir_has_checkpoint(path) && !run_file_exists(path, RUNDIR_UNATTENDED);
 }
 
 static bool is_free(const char *path)

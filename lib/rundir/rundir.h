@@ -42,6 +42,8 @@ int rundir_reset(const char *path, struct error *err);
 /* True if another dstrain process on any host has the directory open. */
 bool rundir_in_use(const char *path);
 bool rundir_holder(const char *path, struct lock_holder *holder); /* also identifies the process */
+/* True if hosts may be training the run, or hold results that this directory lacks. */
+bool rundir_is_unattended(const char *path);
 /* Returns the name in the run's recipe, or NULL. Caller frees. */
 char *rundir_name(const char *path);
 /* True if the run has a complete checkpoint, valid or not. */

@@ -193,7 +193,9 @@ void run_refresh(struct run *run)
 	run->facts = run->live ? ask_status(run->dir, &holder) : read_object(result);
 	if (!run->facts) {
 		run->facts = entry_of(run->dir);
-		if (!json_get_text(run->facts, "state")) {
+		if (rundir_is_unattended(run->dir)) {
+			json_add_text(run->facts, "state", "unattended");
+		} else if (!json_get_text(run->facts, "state")) {
 			json_add_text(run->facts, "state", "killed");
 			json_add_bool(run->facts, "orphaned", has_orphans(run->dir));
 		}

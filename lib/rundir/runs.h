@@ -21,7 +21,8 @@ struct run {
 	 * Status as in status.h, with at least "state". The live states are "starting", "probing"
 	 * (measuring links), "training", "stopping", "silent" (not responding) and "remote" (on
 	 * another machine that shares the directory). The final states are "done", "stopped",
-	 * "aborted", "failed", "lost" and "killed" (the orchestrator died).
+	 * "aborted", "failed", "lost" and "killed" (the orchestrator died). A run that is out of
+	 * reach on its hosts is "unattended", whether or not a process here follows it.
 	 */
 	struct json *facts;
 };

@@ -712,7 +712,20 @@ int ssh_connect(struct ssh **out, const struct host *host, struct error *err)
 
 bool ssh_is_builtin(const struct ssh *ssh)
 {
-	return !ssh->master && !ssh->batch;
+	return !ssh->master && !ssh->batch && !ssh->proxy.start;
+}
+
+bool ssh_is_batch(const struct ssh *ssh)
+{
+	return ssh->batch;
+}
+
+struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy)
+{
+	struct ssh *ssh = session_new(host, (struct ssh_wait){ 0 });
+
+	ssh->proxy = *proxy;
+	return ssh;
 }
 
 void ssh_close(struct ssh *ssh)

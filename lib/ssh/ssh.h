@@ -12,6 +12,7 @@ struct host;
 struct hosts;
 struct process;
 struct ssh;
+struct ssh_proxy;
 
 /*
  * Resolves, connects (through proxy_jump if given), checks the host key, authenticates; all within
@@ -30,6 +31,8 @@ int ssh_connect_anew(struct ssh **out, const struct host *host, const volatile i
 /* The settings of a session, for a further connection to the same machine; valid until ssh_close.
  */
 const struct host *ssh_host(const struct ssh *ssh);
+
+struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy);
 
 /*
  * Runs a command to completion with /bin/sh, regardless of the login shell. The command must not
@@ -84,6 +87,7 @@ bool ssh_is_reachable(struct ssh *ssh);
 char *ssh_server_address(struct ssh *ssh);
 double ssh_round_trip(const struct ssh *ssh); /* seconds to the next hop; 0: unknown */
 bool ssh_is_builtin(const struct ssh *ssh);   /* the client is libssh2 */
+bool ssh_is_batch(const struct ssh *ssh);     /* it is srun or mpirun */
 
 /* For work that outlives the terminal: warns if a host has no usable key but in a forwarded agent.
  */

@@ -226,6 +226,8 @@ bool ssh_is_reachable(struct ssh *ssh)
 
 	if (ssh->batch)
 		return true;
+	if (ssh->proxy.start)
+		return ssh->proxy.is_reachable(ssh->proxy.arg);
 	if (ssh->master)
 		return ssh_master_serves(ssh->master) && accepts_connection(ssh->host);
 	while (ssh->jump) /* only the first jump host is reachable from here */

@@ -422,6 +422,8 @@ int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, st
 			err, "a remote command must not contain ', !, \\ or newlines: %s", command);
 	else if (ssh->master)
 		status = ssh_master_start(ssh->master, command, out, &refused, err);
+	else if (ssh->proxy.start)
+		status = ssh->proxy.start(ssh->proxy.arg, command, out, err);
 	else if (ssh->batch)
 		status = ssh_batch_start(ssh->batch, command, out, err);
 	else

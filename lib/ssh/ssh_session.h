@@ -9,6 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/hosts/hosts.h"
+#include "lib/ssh/ssh_proxy.h"
 
 struct _LIBSSH2_SESSION;
 struct ssh_channel;
@@ -35,9 +36,10 @@ static inline bool ssh_is_stopped(struct ssh_wait until)
 struct ssh {
 	const struct host *host;
 	struct host *own_host; /* the same if the session owns it, else NULL */
-	/* Set if the client is OpenSSH, srun or mpirun; all fields below are then unused. */
+	/* Set for OpenSSH, srun, mpirun or a proxy; all fields below are then unused. */
 	struct ssh_master *master;
 	struct ssh_batch *batch;
+	struct ssh_proxy proxy;
 	/* After a failure: the reason why the OpenSSH client might succeed, or NULL. */
 	const char *fallback_reason;
 	bool unclear;			  /* OpenSSH's error would be more useful than ours */

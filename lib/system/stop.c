@@ -75,3 +75,8 @@ void stop_note(int signal)
 	if (!first_signal)
 		first_signal = signal;
 }
+
+void stop_forget(void)
+{
+	first_signal = 0;
+}

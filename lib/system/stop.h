@@ -12,5 +12,6 @@ int stop_take(void);		     /* next pending signal, or 0; does not block */
 int stop_signal(void);		     /* first signal ever received, or 0 */
 const volatile int *stop_flag(void); /* the variable behind stop_signal */
 void stop_note(int signal);	     /* acts as if `signal` had been received */
+void stop_forget(void);		     /* lets the process go on as if no signal had been received */
 
 #endif

@@ -281,3 +281,20 @@ char *address_interface(const char *address)
 	freeifaddrs(all);
 	return name;
 }
+
+int address_listen(int *out, const struct json *request, struct json *reply, struct error *err)
+{
+	SCOPED_FREE char *reached = address_reached_by();
+	struct address_hints hints = { .data_addr = json_get_text(request, "data_addr"),
+				       .network = json_get_text(request, "network"),
+				       .reached_by = reached };
+	SCOPED_FREE char *address = address_pick(&hints, err);
+	uint16_t port = 0;
+
+	if (!address ||
+	    sock_listen_among(out, address, json_get_text(request, "ports"), &port, err) < 0)
+		return -1;
+	json_add_text(reply, "address", address);
+	json_add_count(reply, "port", port);
+	return 0;
+}

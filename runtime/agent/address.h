@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 struct error;
+struct json;
 
 /* In order of priority; "": unknown. */
 struct address_hints {
@@ -28,6 +29,10 @@ const char *address_public(const struct address_hints *hints, const char *picked
 /* Returns the local address of the SSH connection, or of the route to the srun that started this
  * process; "" if there is neither. Caller frees. */
 char *address_reached_by(void);
+
+/* Listens as the `data_addr`, `network` and `ports` of an agent's request allow, and adds `address`
+ * and `port` to the reply. */
+int address_listen(int *out, const struct json *request, struct json *reply, struct error *err);
 
 /* Returns the name of the interface that has this address, or NULL; caller frees. */
 char *address_interface(const char *address);

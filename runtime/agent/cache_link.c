@@ -1,7 +1,8 @@
-/* A TLS connection between two hosts of an upload. */
+/* A TLS connection between two hosts of an upload or an unattended run. */
 #include "runtime/agent/cache_link.h"
 
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "lib/base/error.h"
@@ -11,6 +12,21 @@
 #include "lib/system/file.h"
 #include "runtime/transport/tcp_path.h"
 #include "runtime/transport/tls.h"
+
+struct tls_setup *cache_link_setup(const char *hex, struct error *err)
+{
+	unsigned char key[NET_KEY_BYTES];
+	struct tls_setup *setup;
+
+	for (size_t i = 0; i < sizeof(key); i++, hex += 2)
+		if (!hex || !hex[0] || !hex[1] || sscanf(hex, "%2hhx", &key[i]) != 1) {
+			error_set(err, "received an invalid encryption key (protocol error)");
+			return NULL;
+		}
+	setup = tls_setup_new(key, err);
+	memory_wipe(key, sizeof(key));
+	return setup;
+}
 
 static int cache_link_wait(const struct cache_link *link, double deadline, struct error *err)
 {

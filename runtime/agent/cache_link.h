@@ -1,4 +1,5 @@
-/* A TLS connection between two hosts of an upload. Calls block until their deadline. */
+/* A TLS connection between two hosts of an upload or an unattended run. Calls block until their
+ * deadline. */
 #ifndef DSTRAIN_RUNTIME_AGENT_CACHE_LINK_H
 #define DSTRAIN_RUNTIME_AGENT_CACHE_LINK_H
 
@@ -15,6 +16,8 @@ struct cache_link {
 	struct block_reader reader;
 };
 
+/* Returns the settings for a key in hexadecimal, or NULL. */
+struct tls_setup *cache_link_setup(const char *hex, struct error *err);
 /* Takes ownership of the connected socket, and authenticates the peer. NULL on failure. */
 struct cache_link *cache_link_new(int fd, struct tls_setup *setup, bool dials, double deadline,
 				  struct error *err);

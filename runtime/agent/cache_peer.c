@@ -290,39 +290,13 @@ static void *accept_main(void *arg)
 /* A host that cannot listen can still dial. */
 static void try_to_listen(struct cache_peers *peers, const struct json *request, struct json *reply)
 {
-	SCOPED_FREE char *reached = address_reached_by();
-	struct address_hints hints = { .data_addr = json_get_text(request, "data_addr"),
-				       .network = json_get_text(request, "network"),
-				       .reached_by = reached };
 	struct error ignored;
-	SCOPED_FREE char *address = address_pick(&hints, &ignored);
-	uint16_t port = 0;
 
-	if (address)
-		sock_listen_among(&peers->listener, address, json_get_text(request, "ports"), &port,
-				  &ignored);
-	if (peers->listener >= 0 && pthread_create(&peers->acceptor, NULL, accept_main, peers) != 0)
+	if (address_listen(&peers->listener, request, reply, &ignored) == 0 &&
+	    pthread_create(&peers->acceptor, NULL, accept_main, peers) != 0) {
 		file_close(&peers->listener);
-	if (peers->listener >= 0) {
-		json_add_text(reply, "address", address);
-		json_add_count(reply, "port", port);
+		json_remove(reply, "port");
 	}
-}
-
-static struct tls_setup *setup_new(const char *hex, struct error *err)
-{
-	unsigned char key[NET_KEY_BYTES];
-	struct tls_setup *setup;
-
-	for (size_t i = 0; i < sizeof(key); i++, hex += 2)
-		if (!hex || !hex[0] || !hex[1] || sscanf(hex, "%2hhx", &key[i]) != 1) {
-			error_set(err, "received an invalid encryption key for the file transfer "
-				       "(protocol error)");
-			return NULL;
-		}
-	setup = tls_setup_new(key, err);
-	memory_wipe(key, sizeof(key));
-	return setup;
 }
 
 static int pack_program(struct buf *out, struct error *err)
@@ -340,7 +314,7 @@ struct cache_peers *cache_peers_new(const struct cache_store *store, const struc
 {
 	struct cache_peers *peers = xcalloc(1, sizeof(*peers));
 
-	peers->setup = setup_new(json_get_text(request, "key"), err);
+	peers->setup = cache_link_setup(json_get_text(request, "key"), err);
 	if (!peers->setup ||
 	    (json_get_bool(request, "program", false) && pack_program(&peers->program, err) < 0)) {
 		tls_setup_free(peers->setup);

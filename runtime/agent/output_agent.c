@@ -12,6 +12,7 @@
 #include "lib/config/opt.h"
 #include "lib/protocol/output_stream.h"
 #include "lib/system/file.h"
+#include "runtime/agent/confinement.h"
 #include "runtime/agent/output_state.h"
 #include "runtime/agent/work_copy.h"
 
@@ -35,6 +36,9 @@ static int take_setup(struct output_agent *agent, struct error *err)
 		return error_set(err, "expected the list of outputs (protocol error)");
 	agent->root = wire_get_text(wire);
 	agent->aside = wire_get_text(wire);
+	if (!confinement_allows_directory(agent->root) ||
+	    (confinement_applies() && strstr(agent->aside, "..")))
+		return error_set(err, "'%s' is not the run's directory", agent->root);
 	agent->is_copy = wire_get_u8(wire);
 	agent->temporary = xasprintf(".dstrain-output-%u", (unsigned)wire_get_u32(wire));
 	agent->program_runs = wire_get_u8(wire);

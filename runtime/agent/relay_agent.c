@@ -14,6 +14,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "runtime/agent/confinement.h"
 #include "runtime/agent/service.h"
 
 static const double patience_s = 60; /* for the connection */
@@ -42,6 +43,11 @@ static int relay_connect(int *fd, const char *address, uint16_t port, struct err
 {
 	struct pollfd input = { .fd = STDIN_FILENO, .events = POLLIN };
 
+	if (!confinement_allows_port(address, port)) {
+		error_set(err, "no rank of the run listens on %s port %u", address, port);
+		service_send_text(STDOUT_FILENO, "error", err->text);
+		return -1;
+	}
 	service_send(STDOUT_FILENO, json_object_new());
 	if (poll(&input, 1, (int)(patience_s * 1000)) == 0)
 		return error_set(err, "timed out waiting for a rank to connect to the relay");

@@ -297,6 +297,7 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 			      .reason = "because it needs every host" },
 	[FEATURE_ORPHANS] = { "--orphans", "orphaned workers", "remove --orphans",
 			      .reason = "because it resumes only from checkpoints" },
+	[FEATURE_UNATTENDED] = { "--unattended", "an unattended run", "remove --unattended" },
 	[FEATURE_ADANET] = { "--adanet", "an ensemble search", "remove --adanet" },
 };
 
@@ -348,7 +349,10 @@ static const struct conflict conflicts[] = {
 	{ FEATURE(ELASTIC), FEATURE(LAUNCH),
 	  "because a launched program does not write dstrain's checkpoints", "remove --ranks" },
 	{ FEATURE(ELASTIC), FEATURE(EMULATE) },
-	{ FEATURE(REPLAY), FEATURE(ELASTIC) },
+	{ FEATURE(REPLAY), FEATURE(ELASTIC) | FEATURE(UNATTENDED) },
+	{ FEATURE(UNATTENDED), FEATURE(ON_HOSTS),
+	  "because one site would receive the statistics and private tensors of all others",
+	  "remove --unattended" },
 
 	{ FEATURE(ADANET), FEATURES_PROGRAM | FEATURE(LAUNCH), NULL,
 	  "use a model.preset or model.layers, or a sweep without --adanet" },

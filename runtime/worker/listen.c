@@ -12,6 +12,7 @@
 #include "lib/protocol/control.h"
 #include "lib/system/sock.h"
 #include "runtime/agent/address.h"
+#include "runtime/agent/confinement.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/job/job.h"
 #include "runtime/transport/transport.h"
@@ -83,6 +84,7 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 			status = listen_in_range(plan, job, &at, &ranks[i].listener, err);
 		if (status < 0)
 			return -1;
+		confinement_open_port(at.port);
 		control_put_address(&frame, ranks[i].rank, &at);
 		outbox_send(outbox, &frame);
 	}

@@ -6,6 +6,7 @@
  */
 #include "runtime/worker/worker.h"
 #include "lib/base/scoped.h"
+#include "runtime/agent/confinement.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_read.h"
 #include "runtime/worker/adopt.h"
@@ -325,7 +326,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 {
 	pthread_t thread;
 
-	if (worker->planned)
+	if (worker->planned || (confinement_applies() && worker->contact.terms.run))
 		return error_set(err, "received the run configuration twice (protocol error)");
 	if (control_get_plan(&worker->plan, frame, err) < 0)
 		return -1;

@@ -43,7 +43,7 @@ BEGIN {
 		"cmd/recipe\n" \
 		"cmd/planning\n" \
 		"cmd/train\n" \
-		"cmd/train/auto\n" \
+		"cmd/train/auto cmd/unattended\n" \
 		"cmd/check cmd/init cmd/internal cmd/plan cmd/queue cmd/report cmd/trained\n" \
 		"cmd/sweep cmd/simulate\n" \
 		"cmd"

@@ -231,7 +231,9 @@ int decisions_read(struct decisions *decisions, const struct json *array, uint64
 		struct choice choice;
 
 		status = choice_from_json(&choice, json_at(array, i), err);
-		if (status == 0 && choice.step >= first_step)
+		/* A fallback comes after the checkpoint to which it returns. */
+		if (status == 0 &&
+		    choice.step + json_get_bool(json_at(array, i), "diverged", false) >= first_step)
 			status = add_read(decisions, &choice, json_at(array, i), err);
 		choice_release(&choice);
 	}

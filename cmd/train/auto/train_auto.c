@@ -93,6 +93,17 @@ static int auto_restore(struct train *train, struct error *err)
 	return train->elastic ? 0 : auto_prepare(train, err);
 }
 
+static int auto_adopt(struct train *train, struct error *err)
+{
+	struct train_auto *state = train_auto_of(train);
+	SCOPED_JSON struct json *plan = run_file_json(train->rundir.path, RUNDIR_PLAN);
+	int status = decisions_read(&state->decisions, json_get(plan, "decisions"), 0, err);
+
+	state->written = state->decisions.count;
+	state->plain = train->plan.rank_plan.world == 0;
+	return status;
+}
+
 static bool auto_is_plain(const struct train *train)
 {
 	return train_auto_of(train)->plain && train_auto_of(train)->decisions.count == 0;
@@ -302,6 +313,8 @@ static void fill_plan(struct train *train, uint64_t step)
 		else
 			pass_decisions(train, hosts.values);
 	}
+	if (train->hooks.launch) /* a coordinator cannot restart on other hosts */
+		state->until = rank_plan->fewest = 0;
 	state->replans = false;
 	opt_texts_release(&hosts);
 }
@@ -493,7 +506,7 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 	if (links_from_json(&reported, json, err) < 0)
 		return -1;
 	name_racks(train, &reported, choice);
-	if (!train->load->job.params.emulate && has_changed(links, &reported))
+	if (!train->load->job.params.emulate && !train->is_adopted && has_changed(links, &reported))
 		links_cache_store(&reported, &train->hosts);
 	status = network_take_rates(links, &reported, err);
 	links_release(&reported);
@@ -658,6 +671,7 @@ const struct planner auto_planner = {
 	.open = train_replay_open,
 	.prepare = auto_prepare,
 	.restore = auto_restore,
+	.adopt = auto_adopt,
 	.make = auto_make,
 	.recipe = auto_recipe,
 	.watch = auto_watch,

@@ -51,6 +51,7 @@ static const char find_users[] =
 	"of_session $session && kind=busy busy=1\n"
 	"[ \"$(tr '\\000' '\\n' <$d/cmdline | sed -n 2p)\" = orphan ] &&\n"
 	"kind=orphan busy=1\n"
+	"grep -qsxzE 'keeper|coordinator' $d/cmdline && kind=busy busy=1\n"
 	"[ $force = 1 ] && kind=worker\n"
 	"echo $kind 0 \"pid $p ($(cat $d/comm))$(from $p)\"\n"
 	"done\n"
@@ -124,8 +125,13 @@ static const char cache_rules[] =
 	"item environment; [ $dry = 1 ] ||\n"
 	"{ rm -f \"$f/complete.json\" && remove_work \"$f\" environment; } ||\n"
 	"[ ! -d \"$f\" ] || echo failed 0 \"$f\"; }\n"
+	"in_runs() { is_work \"$f\" run || return 1\n"
+	"[ $force = 1 ] || { echo uncollected 0 \"$(head -n 1 \"$f/.dstrain-name\")\"; return 0; "
+	"}\n"
+	"item run; [ $dry = 1 ] || remove_work \"$f\" run || [ ! -d \"$f\" ] ||\n"
+	"echo failed 0 \"$f\"; }\n"
 	"in_cache() { case $n in\n"
-	"bin | data | origins | digests | links | leases | python) each \"$f\" in_$n ;;\n"
+	"bin | data | origins | digests | links | leases | python | runs) each \"$f\" in_$n ;;\n"
 	"work | environments) each \"$f\" in_$n && { each \"$f\" work_lock || :; } ;;\n"
 	"*) false ;; esac; }\n";
 
@@ -159,10 +165,13 @@ static const char remove_all[] =
 	"echo end 0 end\n";
 
 static const char *const kind_words[CLEAN_KINDS] = {
-	[CLEAN_PROGRAM] = "program",	     [CLEAN_DATA] = "data",   [CLEAN_SOCKET] = "socket",
-	[CLEAN_WORKER] = "worker",	     [CLEAN_BUSY] = "busy",   [CLEAN_SNAPSHOT] = "snapshot",
-	[CLEAN_ORPHAN] = "orphan",	     [CLEAN_LEASE] = "lease", [CLEAN_KEPT] = "kept",
-	[CLEAN_ENVIRONMENT] = "environment", [CLEAN_IN_USE] = "used", [CLEAN_SLOT] = "slot",
+	[CLEAN_PROGRAM] = "program", [CLEAN_DATA] = "data",
+	[CLEAN_SOCKET] = "socket",   [CLEAN_WORKER] = "worker",
+	[CLEAN_BUSY] = "busy",	     [CLEAN_SNAPSHOT] = "snapshot",
+	[CLEAN_ORPHAN] = "orphan",   [CLEAN_LEASE] = "lease",
+	[CLEAN_KEPT] = "kept",	     [CLEAN_ENVIRONMENT] = "environment",
+	[CLEAN_IN_USE] = "used",     [CLEAN_SLOT] = "slot",
+	[CLEAN_RUN] = "run",	     [CLEAN_UNCOLLECTED] = "uncollected",
 };
 
 static void add_item(struct clean_result *result, const char *word, uint64_t kib, const char *what)

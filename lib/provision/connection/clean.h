@@ -22,6 +22,8 @@ enum clean_kind {
 	CLEAN_KEPT,	   /* file in the cache that dstrain may not have created */
 	CLEAN_IN_USE,	   /* Python environment that a process uses or builds */
 	CLEAN_SLOT,	   /* lock file of a slot or GPU that no process holds */
+	CLEAN_RUN,	   /* run directory of an unattended run */
+	CLEAN_UNCOLLECTED, /* the same without `force`, which stays; `what` is its name */
 	CLEAN_KINDS
 };
 

@@ -190,6 +190,12 @@ static void relay_log(const struct relay_request *request, bool first, double de
 	const char *advice = request->lost_mtu ? SOCK_MTU_ADVICE : SOCK_CLOSED_ADVICE;
 	bool warns = first || request->lost_mtu;
 
+	if (request->via) {
+		log_info("%s; relaying their traffic through '%s', which adds %.1f ms per round "
+			 "trip",
+			 why.text, request->via, delay_s * 1e3);
+		return;
+	}
 	(warns ? log_warn
 	       : log_info)("%s; relaying their traffic through this machine over SSH, which adds "
 			   "%.1f ms per round trip and is limited by this machine's bandwidth%s%s",

@@ -15,6 +15,7 @@ struct relays;
 struct relay_request {
 	struct host_session *from, *to;
 	const struct control_address *address; /* of the rank on `to` */
+	const char *via;   /* name of this machine if it is a host; otherwise NULL */
 	unsigned lost_mtu; /* packet size that the direct path drops; 0: it cannot connect at all */
 };
 

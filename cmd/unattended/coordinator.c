@@ -1,0 +1,373 @@
+/*
+ * The service `coordinator`: runs one attempt of a run on one of its hosts, with the same code as
+ * the orchestrator. It cannot start further workers, so after a failure it saves and ends.
+ *
+ * The starting machine sends a request and receives this host's address. It then starts the
+ * keepers, sends the run directory (mirror.h), receives END, and commits with END.
+ */
+#include <math.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/recipe/variables.h"
+#include "cmd/train/attempt.h"
+#include "cmd/train/detach.h"
+#include "cmd/train/drive.h"
+#include "cmd/train/elastic.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_plan.h"
+#include "cmd/train/train_setup.h"
+#include "cmd/unattended/keepers.h"
+#include "cmd/unattended/mirror.h"
+#include "cmd/unattended/services.h"
+#include "cmd/unattended/store.h"
+#include "cmd/unattended/visit.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/base/units.h"
+#include "lib/elastic/views.h"
+#include "lib/provision/upload/provision_program.h"
+#include "lib/rundir/control_server.h"
+#include "lib/rundir/run_file.h"
+#include "lib/ssh/ssh.h"
+#include "lib/system/backlog.h"
+#include "lib/system/child.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+#include "lib/system/thread.h"
+#include "runtime/agent/address.h"
+#include "runtime/agent/service.h"
+
+#define PRESENT_S 10.0 /* the starting machine counts as present for so long after a request */
+#define LOOK_S	  0.05
+
+#define SPOOL_BYTES (UINT64_C(1) << 30) /* of each log and metrics file */
+
+struct coordinator {
+	struct json *request;
+	const struct json *record; /* in the request */
+	struct train_flags flags;
+	struct job_load load;
+	struct train train;
+	struct keepers *keepers;
+	struct provision_program *programs; /* [hosts]; only their checksums are set */
+	struct views views;
+	struct supervise_elastic hooks;
+	struct error owned; /* why an owner needs a host; empty: none does */
+
+	/* For the thread that keeps the copy. */
+	struct ssh *second; /* NULL: there is only one host */
+	struct child copier;
+	struct mirror copy;
+	atomic_bool has_ended;
+};
+
+static void ignore_loss(void *arg, const struct host *host, bool is_reachable, const char *why)
+{
+	(void)arg;
+	log_debug("lost '%s'%s: %s", host->name, is_reachable ? "" : ", which is unreachable", why);
+}
+
+static void yield_host(void *arg, const struct host *host, const char *why)
+{
+	struct coordinator *coordinator = arg;
+
+	(void)host;
+	if (coordinator->owned.text[0])
+		return;
+	error_set(&coordinator->owned, "%s", why);
+	kill(getpid(), SIGTERM);
+}
+
+/* Only the starting machine can continue on other hosts. */
+static bool waits_for_hosts(void *arg)
+{
+	const struct coordinator *coordinator = arg;
+
+	return !json_get_text(coordinator->record, "ranks") ||
+	       store_idle(coordinator->train.rundir.path) > PRESENT_S;
+}
+
+static void adjust_attempt(void *arg, struct attempt *attempt)
+{
+	struct coordinator *coordinator = arg;
+	struct launch *launch = &attempt->launched;
+
+	launch->files = NULL;
+	launch->coordinator = json_get_text(coordinator->record, "coordinator");
+	launch->survivors = &coordinator->views.survivors;
+	if (launch->supervise.programs || json_get_bool(coordinator->request, "keeps_state", false))
+		launch->supervise.elastic = &coordinator->hooks;
+}
+
+/* Saves the workers' weights, and records whether the starting machine should start again. */
+static void end_attempt(void *arg, struct attempt *attempt, bool is_repeated)
+{
+	struct coordinator *coordinator = arg;
+	const struct host_sessions *sessions = &coordinator->views.survivors.sessions;
+	struct train *train = &coordinator->train;
+	bool is_owned = coordinator->owned.text[0] && attempt->end != SUPERVISE_DONE;
+	bool has_crashed = attempt->end == SUPERVISE_FAILED && attempt->programs.began > 0;
+	SCOPED_JSON struct json *ending = json_object_new();
+	struct json *collected = json_add_object(ending, "collected");
+	struct error err;
+
+	elastic_rescue(train, &coordinator->views);
+	is_repeated |=
+		json_get_text(coordinator->record, "ranks") &&
+		(is_owned || (!stop_signal() && (attempt->end == SUPERVISE_LOST || has_crashed)));
+	if (is_owned) {
+		attempt->end = SUPERVISE_LOST;
+		attempt->err = coordinator->owned;
+	}
+	json_add_bool(ending, "again", is_repeated);
+	for (size_t i = 0; i < sessions->count; i++)
+		json_add_bool(collected, sessions->entries[i].host->name,
+			      sessions->entries[i].is_collected);
+	if (run_file_write_json(train->rundir.path, RUNDIR_ENDING, ending, &err) < 0)
+		log_warn("%s", err.text);
+}
+
+/* Unlike visit_wait, this goes on after a request to stop. */
+static int await_second(void *arg, double seconds, struct error *err)
+{
+	if (seconds < 2 ||
+	    (seconds < STORE_STALL_S && (ssh_is_reachable(arg) || ssh_is_reachable(arg))))
+		return 0;
+	return error_set(err, "the host is not responding");
+}
+
+static int copy_round(struct coordinator *coordinator, struct error *err)
+{
+	struct output_stream *stream = &coordinator->copy.stream;
+	struct child *copier = &coordinator->copier;
+
+	if (!copier->process.ops) {
+		if (await_second(coordinator->second, 2, err) < 0 ||
+		    ssh_start(coordinator->second, "exec \"\" agent copy", &copier->process, err) <
+			    0)
+			return -1;
+		*stream = (struct output_stream){ copier->process.out, copier->process.in,
+						  await_second, .arg = coordinator->second };
+	}
+	if (mirror_send(&coordinator->copy, err) == 0 && output_receive(stream, err) == OUTPUT_END)
+		return 0;
+	if (child_wait(copier, clock_now() + 1) && copier->errors.length)
+		error_set(err, "%s", child_quote(&copier->errors));
+	child_release(copier);
+	output_stream_release(stream);
+	*stream = (struct output_stream){ 0 };
+	return -1;
+}
+
+/* Thread function: keeps the copy up to date, and stops a run that is abandoned. */
+static void *tend_store(void *arg)
+{
+	struct coordinator *coordinator = arg;
+	const char *store = coordinator->train.rundir.path;
+	double limit_s = json_get_real(coordinator->record, "abandon_s", INFINITY);
+	struct error err, logged = { 0 };
+	char time[32];
+
+	for (bool is_last = false; !is_last;) {
+		double began = clock_now(), due;
+
+		is_last = coordinator->has_ended;
+		if (coordinator->second && copy_round(coordinator, &err) < 0 &&
+		    strcmp(err.text, logged.text) != 0) {
+			log_warn("cannot update the copy of the run on '%s', will try again: %s",
+				 json_get_text(coordinator->record, "copy"), err.text);
+			logged = err;
+		}
+		if (store_idle(store) > limit_s && !stop_signal()) {
+			log_warn("stopping, because no machine has followed the run for %s",
+				 units_show_seconds(time, sizeof(time), limit_s));
+			kill(getpid(), SIGTERM);
+		}
+		due = clock_now() + mirror_pause(clock_now() - began);
+		while (!coordinator->has_ended && clock_now() < due)
+			clock_sleep(LOOK_S);
+	}
+	return NULL;
+}
+
+static void take_hosts(struct coordinator *coordinator)
+{
+	const struct json *list = json_get(coordinator->record, "hosts");
+	struct hosts *hosts = &coordinator->train.hosts;
+
+	hosts->count = json_size(list);
+	hosts->entries = xcalloc(hosts->count, sizeof(*hosts->entries));
+	for (size_t i = 0; i < hosts->count; i++) {
+		const struct json *ports = json_get(json_at(list, i), "public_ports");
+
+		hosts->entries[i] = (struct host){
+			.public_ports = ports ? json_clone(ports) : NULL,
+			.name = xstrdup(json_get_text(json_at(list, i), "name")),
+			.slots = json_get_count(json_at(list, i), "slots", 1),
+			.connect_timeout_s = STORE_STALL_S,
+		};
+	}
+}
+
+static void open_sessions(struct coordinator *coordinator)
+{
+	const struct hosts *hosts = &coordinator->train.hosts;
+	struct host_sessions *sessions = &coordinator->views.survivors.sessions;
+
+	coordinator->programs = xcalloc(hosts->count, sizeof(*coordinator->programs));
+	sessions->entries = xcalloc(hosts->count, sizeof(*sessions->entries));
+	sessions->count = hosts->count;
+	for (size_t i = 0; i < hosts->count; i++) {
+		const struct json *entry = json_at(json_get(coordinator->record, "hosts"), i);
+
+		snprintf(coordinator->programs[i].checksum, DIGEST_HEX, "%s",
+			 json_get_text(entry, "checksum"));
+		sessions->entries[i] =
+			(struct host_session){ .host = &hosts->entries[i],
+					       .ssh = keepers_session(coordinator->keepers, i),
+					       .program = &coordinator->programs[i],
+					       .cache_dir = xstrdup(json_get_text(entry, "cache")),
+					       .binary = xstrdup(""),
+					       .address = xstrdup("") };
+		if (json_has_text(coordinator->record, "copy", hosts->entries[i].name))
+			coordinator->second = keepers_session(coordinator->keepers, i);
+	}
+}
+
+/* Creates the store, and replies with the address for the keepers. */
+static int coordinator_listen(struct coordinator *coordinator, struct error *err)
+{
+	const struct json *record = coordinator->record;
+	SCOPED_JSON struct json *reply = json_object_new();
+	int listener;
+
+	take_hosts(coordinator);
+	if (detach_service(err) < 0 ||
+	    store_create(&coordinator->train.rundir, json_get_text(record, "store"),
+			 json_get_text(record, "name"), err) < 0 ||
+	    address_listen(&listener, coordinator->request, reply, err) < 0)
+		return -1;
+	stop_install(true);
+	coordinator->keepers =
+		keepers_new(listener, &coordinator->train.hosts, coordinator->request, err);
+	if (!coordinator->keepers)
+		return -1;
+	open_sessions(coordinator);
+	return service_send(STDOUT_FILENO, TAKE(reply));
+}
+
+/* Restores the state in which the starting machine had prepared the attempt. */
+static int coordinator_load(struct coordinator *coordinator, struct error *err)
+{
+	const struct json *request = coordinator->request;
+	struct train *train = &coordinator->train;
+	SCOPED_FREE char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
+	SCOPED_FREE char *log = rundir_file(&train->rundir, RUNDIR_COORDINATOR_LOG);
+
+	if (job_load(train->load, recipe, &train->flags->job) < 0 && !train->load->resolved.count)
+		return error_set(err, "%s", buf_text(&train->load->problems.text));
+	problems_release(&train->load->problems); /* about paths of the starting machine */
+	variables_resolve(&train->variables, train->load, err); /* only to mask the secrets */
+	train->subset = (struct train_subset){ .load = train->load, .hosts = &train->hosts };
+	train->unprotected = json_get_bool(request, "unprotected", false);
+	train->layout.record =
+		json_get(request, "layout") ? json_clone(json_get(request, "layout")) : NULL;
+	train->snapshot.source.directory = xstrdup(train->rundir.path);
+	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
+		 json_get_text(coordinator->record, "work"));
+	train_find_checkpoint(train, err);
+	if (train->restore.step != json_get_count(request, "step", 0))
+		return error_prefix(err, "the checkpoint has not arrived intact");
+	if (json_get_count(request, "best_step", 0) == 0)
+		train->restore.best = (struct best){ 0 };
+	if (train_plan_adopt(train, json_get_text(request, "plan"), err) < 0)
+		return -1;
+	train->server = control_server_open(train->rundir.path, log, err);
+	return train->server ? 0 : -1;
+}
+
+static int limit_handover(void *arg, double seconds, struct error *err)
+{
+	(void)arg;
+	return seconds < 5 * STORE_STALL_S ? 0 : error_set(err, "the handover has timed out");
+}
+
+static int coordinator_receive(struct coordinator *coordinator, struct error *err)
+{
+	SCOPED(mirror_release)
+	struct mirror mirror = { .stream = { STDIN_FILENO, STDOUT_FILENO, .waits = limit_handover },
+				 .root = coordinator->train.rundir.path };
+
+	mirror_select(&mirror, MIRROR_DEFINITION | MIRROR_RESULTS | MIRROR_CHECKPOINTS);
+	if (mirror_receive(&mirror, err) < 0 || coordinator_load(coordinator, err) < 0 ||
+	    run_file_write_json(mirror.root, RUNDIR_UNATTENDED, coordinator->record, err) < 0)
+		return -1;
+	if (output_send(&mirror.stream, OUTPUT_END, NULL, err) == 0 &&
+	    output_receive(&mirror.stream, err) == OUTPUT_END)
+		return 0;
+	run_file_remove(mirror.root, RUNDIR_UNATTENDED);
+	return -1;
+}
+
+static int coordinator_run(struct coordinator *coordinator, struct error *err)
+{
+	struct train *train = &coordinator->train;
+	pthread_t thread;
+
+	store_touch(train->rundir.path);
+	backlog_limit(SPOOL_BYTES);
+	coordinator->copy.root = train->rundir.path;
+	mirror_select(&coordinator->copy, MIRROR_ALL);
+	if (thread_start(&thread, tend_store, coordinator, err) < 0)
+		return -1;
+	detach_begun("started", "/dev/null");
+	train_launch(train);
+	views_release(&coordinator->views);
+	coordinator->has_ended = true;
+	pthread_join(thread, NULL);
+	return 0;
+}
+
+/* The thread of the keepers uses the state until the process ends. */
+int coordinator_main(void)
+{
+	static struct coordinator coordinator;
+	const struct json *request = coordinator.request = service_receive();
+	struct error err;
+	int status;
+
+	coordinator.record = json_get(request, "record");
+	if (!coordinator.record)
+		return -1;
+	coordinator.flags =
+		(struct train_flags){ .fanout = json_get_count(request, "fanout", 1),
+				      .grace_s = json_get_real(request, "grace_s", 0),
+				      .alert_s = json_get_real(request, "alert_s", 0),
+				      .patience_s = json_get_real(request, "patience_s", 0) };
+	coordinator.load = (struct job_load){ .trained = true, .recorded = true, .alone = true };
+	coordinator.hooks = (struct supervise_elastic){ .lost = ignore_loss,
+							.owned = yield_host,
+							.waits = waits_for_hosts,
+							.arg = &coordinator };
+	coordinator.train = (struct train){ .flags = &coordinator.flags,
+					    .load = &coordinator.load,
+					    .hooks = { adjust_attempt, end_attempt, &coordinator },
+					    .is_adopted = true };
+	file_keep_user_umask((unsigned)json_get_count(request, "umask", 077));
+	status = coordinator_listen(&coordinator, &err) < 0 ||
+				 coordinator_receive(&coordinator, &err) < 0
+			 ? -1
+			 : coordinator_run(&coordinator, &err);
+	if (status < 0)
+		log_error("%s", err.text);
+	store_close(&coordinator.train.rundir);
+	return status;
+}

@@ -1,0 +1,249 @@
+/* Turns the files that were copied from a coordinator into the result of a run on this machine. */
+#include "cmd/unattended/ending.h"
+
+#include <math.h>
+#include <stdio.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
+#include "cmd/train/summary.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_unsent.h"
+#include "cmd/unattended/visit.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/base/shell.h"
+#include "lib/rundir/collect.h"
+#include "lib/rundir/control_server.h"
+#include "lib/rundir/run_file.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+
+enum { SHOWN_BYTES = 4096 }; /* of a longer backlog of the log, only warnings are shown */
+
+static bool is_hex(const char *text)
+{
+	return text && !text[strspn(text, "0123456789abcdef")];
+}
+
+/* The hexadecimal members become part of shell commands. */
+struct json *ending_read_record(const char *run_dir, struct error *err)
+{
+	SCOPED_JSON struct json *record = run_file_json(run_dir, RUNDIR_UNATTENDED);
+	const char *id = json_get_text(record, "id"), *mark = json_get_text(record, "mark");
+
+	if (is_hex(id) && *id && is_hex(mark) && *mark && is_hex(json_get_text(record, "work")) &&
+	    is_hex(json_get_text_or(record, "archive", "")) &&
+	    json_get_text_or(record, "store", "")[0] && json_get_text(record, "coordinator") &&
+	    json_get_text(record, "name"))
+		return TAKE(record);
+	error_set(err,
+		  "'%s/" RUNDIR_UNATTENDED "' is damaged; recover the run with: dstrain resume "
+		  "--from HOST NAME",
+		  run_dir);
+	return NULL;
+}
+
+bool ending_close_record(const char *run_dir, struct json *record)
+{
+	struct error err;
+
+	json_add_bool(record, "pending", false);
+	if (run_file_write_json(run_dir, RUNDIR_UNATTENDED, record, &err) == 0)
+		return true;
+	log_warn("%s", err.text);
+	return false;
+}
+
+/* Replaces the path of the store by that of the run directory. Caller frees. */
+static char *localise(const char *text, const struct json *record, const char *run_dir)
+{
+	const char *store = json_get_text(record, "store");
+	struct buf out = { 0 };
+
+	for (const char *at; (at = strstr(text, store)); text = at + strlen(store))
+		buf_addf(&out, "%.*s%s", (int)(at - text), text, run_dir);
+	buf_addf(&out, "%s", text);
+	return buf_take(&out);
+}
+
+static const char *after(const char *line, const char *prefix)
+{
+	return strncmp(line, prefix, strlen(prefix)) == 0 ? line + strlen(prefix) : NULL;
+}
+
+void ending_relay_log(const char *run_dir, const struct json *record, uint64_t *offset)
+{
+	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_COORDINATOR_LOG), *line = NULL;
+	FILE *file = fopen(path, "re");
+	struct error ignored;
+	uint64_t bytes = 0;
+	size_t size = 0;
+	ssize_t length;
+
+	if (!file)
+		return;
+	file_size(&bytes, path, &ignored);
+	fseeko(file, (off_t)*offset, SEEK_SET);
+	while ((length = getline(&line, &size, file)) > 0 && line[length - 1] == '\n') {
+		SCOPED_FREE char *text = NULL;
+		const char *rest;
+
+		line[length - 1] = '\0';
+		text = localise(line, record, run_dir);
+		*offset += (uint64_t)length;
+		if ((rest = after(text, "dstrain: warning: ")) ||
+		    (rest = after(text, "dstrain: error: ")))
+			log_warn("%s", rest);
+		else if ((rest = after(text, "dstrain: ")) && bytes < *offset + SHOWN_BYTES)
+			log_info("%s", rest);
+	}
+	fclose(file);
+}
+
+/* For a coordinator that has left no result. */
+static struct json *lost_result(const struct ending *ending)
+{
+	const char *dir = ending->follow->rundir.path,
+		   *command = json_get_text(ending->record, "command");
+	const struct json *hosts = json_get(ending->record, "hosts");
+	SCOPED(manifest_release) struct manifest newest = { 0 };
+	struct error why;
+	struct summary summary = { .end = SUPERVISE_LOST,
+				   .why = &why,
+				   .name = json_get_text(ending->record, "name"),
+				   .rundir = dir,
+				   .hosts = json_size(hosts),
+				   .started = clock_wall(),
+				   .exit_status = EXIT_LOST };
+
+	free(rundir_newest_checkpoint(dir, &newest, &why));
+	for (size_t i = 0; i < json_size(hosts); i++)
+		summary.world += json_get_count(json_at(hosts, i), "slots", 1);
+	summary.checkpoint_step = newest.step;
+	summary.totals = (struct progress_totals){ .step = newest.step,
+						   .elapsed_s = newest.elapsed_s,
+						   .last_loss = NAN,
+						   .command = command,
+						   .launched = command };
+	if (ending->is_absent)
+		error_set(&why,
+			  "the hosts no longer have the run; another machine has collected it, "
+			  "or it was removed");
+	else
+		error_set(&why, "the coordinator on '%s' was lost",
+			  json_get_text(ending->record, "coordinator"));
+	return summary_json(&summary);
+}
+
+static void localise_result(const struct ending *ending, struct json *result)
+{
+	static const char *const texts[] = { "error", "report" };
+	const char *dir = ending->follow->rundir.path;
+	const struct json *extra = json_get(ending->record, "result");
+
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		SCOPED_FREE char *text =
+			localise(json_get_text_or(result, texts[i], ""), ending->record, dir);
+
+		if (text[0])
+			json_add_text(result, texts[i], text);
+	}
+	for (size_t i = 0; i < json_size(extra); i++)
+		json_copy_member(result, extra, json_key_at(extra, i));
+	json_add_text(result, "run_dir", dir);
+	if (ending->signal && json_get_count(result, "exit_status", 0) >= 128)
+		json_add_count(result, "exit_status", 128 + (uint64_t)ending->signal);
+}
+
+/* Only this machine knows which of its files a script has missed. */
+static void explain_result(const struct train *train, struct json *result)
+{
+	struct error why, explained;
+	struct summary summary = { .end = SUPERVISE_FAILED,
+				   .why = &why,
+				   .report = json_get_text(result, "report") };
+
+	error_set(&why, "%s", json_get_text(result, "error"));
+	train_unsent_explain(train, &summary, &explained);
+	json_add_text(result, "error", summary.why->text);
+}
+
+void ending_collect(struct ending *ending)
+{
+	const char *dir = ending->follow->rundir.path,
+		   *host = json_get_text(ending->record, "coordinator");
+	SCOPED_JSON struct json *notes = run_file_json(dir, RUNDIR_ENDING);
+	struct json *result = run_file_json(dir, RUNDIR_RESULT);
+	bool is_lost = !result, spares = ending->from_copy && is_lost;
+	struct error err;
+
+	ending->result = result = result ? result : lost_result(ending);
+	localise_result(ending, result);
+	if (ending->train && json_get_text(result, "error"))
+		explain_result(ending->train, result);
+	/* The last weights may have caused a failure, so one more checkpoint stays. */
+	collect_prune(dir,
+		      json_get_count(ending->record, "keep", 1) + !!json_get_text(result, "error"));
+	if (run_file_write_json(dir, RUNDIR_RESULT, result, &err) < 0)
+		log_warn("%s", err.text);
+	if (spares && !ending->is_absent)
+		log_warn("using the copy of the run; if '%s' returns, it may have newer results: "
+			 "dstrain resume --from %s %s",
+			 host, shell_quote(host).text, json_get_text(ending->record, "id"));
+	ending->is_repeated = is_lost ? json_get_text(ending->record, "ranks") != NULL
+				      : json_get_bool(notes, "again", false);
+	ending->is_repeated &= !ending->is_absent &&
+			       visit_clean_up(ending->hosts, dir, ending->record, notes, spares);
+	ending_close_record(dir, ending->record);
+}
+
+/* `resume` continues a run that it finds unfinished, whatever has ended it. */
+static bool continues(const struct ending *ending)
+{
+	struct follow *follow = ending->follow;
+	uint64_t saved = json_get_count(ending->result, "checkpoint_step", 0);
+
+	follow->tries = saved > follow->saved && !json_get(ending->result, "command")
+				? 0
+				: follow->tries + 1;
+	follow->saved = saved;
+	if (ending->is_stopped || follow->mode == FOLLOW_COLLECTED)
+		return false;
+	if (ending->was_live)
+		return ending->is_repeated &&
+		       follow->tries <= json_get_count(ending->record, "restarts", 0);
+	return follow->mode == FOLLOW_CHANGED ||
+	       (!summary_is_done(ending->result) && !ending->is_absent);
+}
+
+int ending_report(struct ending *ending)
+{
+	SCOPED_JSON struct json *result = ending->result;
+	const struct train_flags *flags = ending->flags;
+	struct follow *follow = ending->follow;
+	const char *command =
+		flags->notify ? flags->notify : json_get_text(ending->record, "notify");
+	bool prints = follow->mode != FOLLOW_COLLECTED;
+
+	follow->again = continues(ending);
+	if (follow->again) {
+		if (json_get_text(result, "error"))
+			log_warn("%s", json_get_text(result, "error"));
+		return EXIT_DONE;
+	}
+	if (prints && flags->common.json)
+		output_json(result);
+	else if (prints && summary_is_done(result) && !flags->common.quiet)
+		summary_print(result);
+	if (prints)
+		summary_log(result);
+	control_server_close(TAKE(follow->server), result);
+	rundir_release(&follow->rundir);
+	if (command)
+		notify(command, result);
+	return (int)json_get_count(result, "exit_status", EXIT_FAILED);
+}

@@ -1,0 +1,60 @@
+/* Turns the files that were copied from a coordinator into the result of a run on this machine. */
+#ifndef DSTRAIN_CMD_UNATTENDED_ENDING_H
+#define DSTRAIN_CMD_UNATTENDED_ENDING_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/rundir/rundir.h"
+
+struct error;
+struct json;
+
+enum follow_mode {
+	FOLLOW_STARTED,	  /* this process has handed the run over */
+	FOLLOW_RESUMED,	  /* gives up if the hosts cannot be reached at first */
+	FOLLOW_CHANGED,	  /* likewise, and refuses a run that is still training */
+	FOLLOW_COLLECTED, /* as RESUMED, in the background; never continues the run */
+};
+
+/* Zeroed is valid. Keeps the run directory and its control server between attempts. */
+struct follow {
+	struct rundir rundir;
+	struct control_server *server;
+	enum follow_mode mode;
+
+	bool again;	/* out: the run has ended, and the caller should resume it */
+	uint64_t saved; /* step of the newest checkpoint */
+	unsigned tries; /* attempts since then */
+};
+
+/* The caller sets the first block, which borrows. */
+struct ending {
+	struct follow *follow;
+	const struct train_flags *flags;
+	const struct train *train; /* may be NULL */
+	const struct hosts *hosts;
+	struct json *record;
+	bool is_absent;	 /* no host has the run any more */
+	bool from_copy;	 /* the coordinator's own files were out of reach */
+	bool was_live;	 /* this process has seen the run train */
+	bool is_stopped; /* the user has asked this process to stop it */
+	int signal;	 /* that this process has received; 0: none */
+
+	struct json *result;
+	bool is_repeated; /* the run should continue with another attempt */
+};
+
+/* Reads and checks RUNDIR_UNATTENDED; NULL on failure. Caller frees. */
+struct json *ending_read_record(const char *run_dir, struct error *err);
+/* Records that the hosts no longer have the run. Logs a failure, and returns false. */
+bool ending_close_record(const char *run_dir, struct json *record);
+/* Logs the complete lines of the coordinator's log after *offset, and advances it. */
+void ending_relay_log(const char *run_dir, const struct json *record, uint64_t *offset);
+
+/* Stores the result, and cleans up the hosts. May block. */
+void ending_collect(struct ending *ending);
+/* Then shows and frees the result, unless it sets follow->again. Returns the exit status. */
+int ending_report(struct ending *ending);
+
+#endif

@@ -1,0 +1,465 @@
+/* Follows an unattended run from the starting machine. */
+#include "cmd/unattended/follow.h"
+
+#include <math.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/live_view.h"
+#include "cmd/cli/train_flags.h"
+#include "cmd/train/detach.h"
+#include "cmd/train/elastic.h"
+#include "cmd/train/train.h"
+#include "cmd/unattended/ending.h"
+#include "cmd/unattended/visit.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/base/shell.h"
+#include "lib/orchestrator/heartbeat.h"
+#include "lib/rundir/collect.h"
+#include "lib/rundir/control_client.h"
+#include "lib/rundir/control_server.h"
+#include "lib/rundir/run_file.h"
+#include "lib/rundir/runs.h"
+#include "lib/system/backlog.h"
+#include "lib/system/child.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+#include "lib/system/terminal.h"
+
+#define LOOK_S	 0.05
+#define STATUS_S 0.5  /* interval of status requests */
+#define RETRY_S	 2.0  /* interval of connections */
+#define SILENT_S 20.0 /* after which a stop gives up, and an elastic run leaves its coordinator */
+
+enum finding {
+	FOUND_NOTHING, /* the host cannot be reached, or its files cannot be copied */
+	FOUND_ABSENT,
+	FOUND_LIVE,
+	FOUND_ENDED /* and all its files are here */
+};
+
+struct follower {
+	struct follow *follow;
+	const struct train_flags *flags;
+	struct json *record;
+	struct hosts hosts;
+	struct heartbeat *heartbeat; /* serves control clients during connections */
+	struct visit visit;
+	struct child watch; /* the agent of that name */
+	struct live_view view;
+	uint64_t logged; /* bytes of the coordinator's log that were shown */
+
+	struct json *status; /* the coordinator's latest; NULL: none yet */
+	double asked;	     /* time of the last request for it */
+	double reached;	     /* time of the last round from the coordinator, or of the start */
+	bool was_live, is_detached;
+	bool from_copy;	  /* the last finding is that of the copy */
+	struct error why; /* of FOUND_NOTHING */
+	struct error reported;
+
+	struct json *stop; /* request for the coordinator; NULL: none */
+	bool is_stop_sent; /* on the current connection */
+	double stop_time;  /* of the request */
+	int signal;	   /* the first one; 0: none */
+	bool leaves;	   /* without stopping the run */
+};
+
+static void report_status(void *arg, struct json *out)
+{
+	const struct follower *follower = arg;
+	double silent_s = clock_now() - follower->reached;
+
+	for (const char *key = NULL;
+	     follower->status && (key = json_next_key(follower->status, key));)
+		if (!json_get(out, key))
+			json_copy_member(out, follower->status, key);
+	if (!follower->status || !follower->watch.process.ops)
+		json_add_text(out, "state", "unattended");
+	json_copy_member(out, follower->record, "coordinator");
+	json_add_real(out, "collected_s", silent_s);
+}
+
+static void request_stop(void *arg, double grace_s, bool now)
+{
+	struct follower *follower = arg;
+
+	json_free(follower->stop);
+	follower->stop = control_client_request("stop");
+	json_add_real(follower->stop, "grace_s", grace_s);
+	json_add_bool(follower->stop, "now", now);
+	follower->is_stop_sent = false;
+	follower->stop_time = clock_now();
+}
+
+static int refuse_resize(void *arg, const struct json *question, struct error *err)
+{
+	(void)arg;
+	(void)question;
+	return error_set(err, "an unattended run cannot be resized; stop it, then resume it with "
+			      "different --hosts");
+}
+
+/* Closing the terminal or shutting down must not stop the run, so only Ctrl-C does. */
+static void take_signals(struct follower *follower)
+{
+	for (int signal; (signal = stop_take());) {
+		follower->signal = follower->signal ? follower->signal : signal;
+		follower->leaves |= signal != SIGINT;
+		if (signal == SIGINT)
+			request_stop(follower, NAN,
+				     follower->stop && clock_now() < follower->stop_time + 1);
+	}
+	stop_forget();
+}
+
+static void take_message(struct follower *follower, struct json *message)
+{
+	struct control_server *server = follower->follow->server;
+	const char *alert = follower->flags->alert ? follower->flags->alert
+						   : json_get_text(follower->record, "alert");
+
+	if (json_has_text(message, "kind", "status")) {
+		json_free(follower->status);
+		follower->status = json_clone(message);
+		return;
+	}
+	if (json_has_text(message, "kind", "event")) {
+		json_add_text(message, "run_dir", follower->follow->rundir.path);
+		if (alert)
+			alert_run(alert, message);
+	}
+	if (json_has_text(message, "kind", "picture") && json_get_text(message, "narrow") && server)
+		control_server_progress(server, json_get_text_or(message, "full", ""),
+					json_get_text(message, "narrow"));
+	else if (!json_has_text(message, "kind", "result"))
+		control_server_send(server, message);
+	if (!follower->flags->detach)
+		live_view_show(&follower->view, message);
+}
+
+static void send_request(struct follower *follower, struct json *request)
+{
+	json_print(request, 0, &follower->watch.input);
+	buf_add(&follower->watch.input, "\n", 1);
+	json_free(request);
+}
+
+/* Exchanges messages with the coordinator, without blocking. */
+static void exchange(struct follower *follower)
+{
+	struct child *watch = &follower->watch;
+	struct control_client lines = { .fd = watch->process.out, .in = watch->output };
+	struct json *message;
+	struct error ignored;
+
+	if (follower->stop && !follower->is_stop_sent)
+		send_request(follower, json_clone(follower->stop));
+	follower->is_stop_sent = true;
+	if (clock_now() > follower->asked + STATUS_S && !watch->input.length) {
+		send_request(follower, control_client_request("status"));
+		follower->asked = clock_now();
+	}
+	child_send(watch);
+	for (; control_client_next(&lines, 0, &message, &ignored) > 0; json_free(message))
+		take_message(follower, message);
+	watch->output = lines.in;
+}
+
+/* Called during every wait; see output_stream.waits. */
+static int tick(void *arg, double seconds, struct error *err)
+{
+	struct follower *follower = arg;
+
+	take_signals(follower);
+	backlog_retry(err);
+	control_server_poll(follower->follow->server);
+	if (follower->watch.process.ops)
+		exchange(follower);
+	if (follower->leaves)
+		return error_set(err, "interrupted");
+	return seconds > 0 ? visit_wait(follower->visit.session.ssh, seconds, err) : 0;
+}
+
+static void pause_for(struct follower *follower, double seconds)
+{
+	double end = clock_now() + seconds;
+	struct error ignored;
+
+	while (tick(follower, 0, &ignored) == 0 && clock_now() < end)
+		clock_sleep(LOOK_S);
+}
+
+/* Lets the command return that has started this process in the background. */
+static void detach_follower(struct follower *follower)
+{
+	struct follow *follow = follower->follow;
+	SCOPED_FREE char *log = rundir_file(&follow->rundir, RUNDIR_LOG);
+
+	if (!follower->flags->detach || follower->is_detached)
+		return;
+	follower->is_detached = true;
+	control_server_end_log(follow->server);
+	detach_begun(follow->rundir.path, log);
+	if (follow->mode == FOLLOW_COLLECTED)
+		log_level_set(LOG_INFO);
+}
+
+static enum finding pull_round(struct follower *follower)
+{
+	struct visit *visit = &follower->visit;
+	const char *dir = follower->follow->rundir.path;
+	int status = visit_pull(visit, &follower->why);
+	bool gives_up = follower->stop || json_get_text(follower->record, "ranks");
+
+	if (status < 0)
+		return FOUND_NOTHING;
+	ending_relay_log(dir, follower->record, &follower->logged);
+	if (status == 0 &&
+	    (!visit->is_live || (follower->from_copy && gives_up && visit->idle_s > SILENT_S)))
+		return FOUND_ENDED;
+	collect_prune(dir, json_get_count(follower->record, "keep", SIZE_MAX));
+	follower->was_live |= visit->is_live;
+	if (follower->from_copy)
+		return FOUND_LIVE;
+	if (follower->reported.text[0])
+		log_info("following the run on '%s' again", visit->session.host->name);
+	follower->reported.text[0] = '\0';
+	follower->reached = clock_now();
+	if (follower->status && (follower->follow->mode == FOLLOW_COLLECTED ||
+				 !json_has_text(follower->status, "state", "starting")))
+		detach_follower(follower);
+	return FOUND_LIVE;
+}
+
+static enum finding connect_host(struct follower *follower, const char *name)
+{
+	struct visit *visit = &follower->visit;
+	struct error *why = &follower->why;
+	const char *line;
+
+	if (visit_begin(visit, &follower->hosts, name, why) < 0)
+		return FOUND_NOTHING;
+	line = visit_find(visit, json_get_text(follower->record, "id"), why);
+	if (!line)
+		return FOUND_ABSENT;
+	if (visit_start(visit, line, follower->follow->rundir.path, why) < 0)
+		return FOUND_NOTHING;
+	mirror_select(&visit->mirror, MIRROR_RESULTS | MIRROR_CHECKPOINTS);
+	visit->mirror.stream.waits = tick;
+	visit->mirror.stream.arg = follower;
+	return FOUND_LIVE;
+}
+
+/* Earlier output of a script is shown only by the process that has started it. */
+static void attach_coordinator(struct follower *follower, const struct process *agent)
+{
+	struct json *request = control_client_request("attach");
+
+	json_add_bool(request, "history",
+		      follower->follow->mode == FOLLOW_STARTED && !follower->status);
+	follower->watch.process = *agent;
+	follower->is_stop_sent = false;
+	send_request(follower, request);
+}
+
+/* Stays with the coordinator while the run is live, but takes only one round from the copy. */
+static enum finding visit_host(struct follower *follower, const char *role)
+{
+	const char *name = json_get_text(follower->record, role);
+	struct process agent = { 0 };
+	enum finding found;
+
+	if (!name)
+		return FOUND_ABSENT;
+	follower->from_copy = strcmp(role, "copy") == 0;
+	heartbeat_away(follower->heartbeat);
+	found = connect_host(follower, name);
+	if (found == FOUND_LIVE && !follower->from_copy &&
+	    visit_serve(&follower->visit, "watch", &agent, &follower->why) < 0)
+		found = FOUND_NOTHING;
+	heartbeat_back(follower->heartbeat);
+	if (agent.ops)
+		attach_coordinator(follower, &agent);
+	for (double began = clock_now(); found == FOUND_LIVE; began = clock_now()) {
+		found = pull_round(follower);
+		if (found != FOUND_LIVE || follower->from_copy ||
+		    follower->follow->mode == FOLLOW_CHANGED)
+			break;
+		pause_for(follower, follower->status && !follower->stop
+					    ? mirror_pause(clock_now() - began)
+					    : STATUS_S / 2);
+	}
+	pause_for(follower, 0);
+	child_release(&follower->watch);
+	visit_end(&follower->visit);
+	return found;
+}
+
+/* The copy may be older, so the coordinator gets another try before the copy counts as final. */
+static enum finding visit_both(struct follower *follower)
+{
+	enum finding first = visit_host(follower, "coordinator"), second;
+	struct error why = follower->why;
+
+	if (first >= FOUND_LIVE || follower->leaves)
+		return first;
+	second = visit_host(follower, "copy");
+	if (first == FOUND_NOTHING)
+		follower->why = why;
+	if (second != FOUND_ENDED)
+		return second == FOUND_ABSENT ? first : second;
+	first = first == FOUND_NOTHING ? visit_host(follower, "coordinator") : first;
+	follower->from_copy = first < FOUND_LIVE;
+	return follower->from_copy ? second : first;
+}
+
+static enum finding follow_hosts(struct follower *follower)
+{
+	const struct follow *follow = follower->follow;
+
+	for (;;) {
+		enum finding found = visit_both(follower);
+		bool is_known = follow->mode == FOLLOW_STARTED || follower->was_live;
+
+		take_signals(follower);
+		if (found == FOUND_ABSENT || found == FOUND_ENDED || follower->leaves ||
+		    !is_known || follow->mode == FOLLOW_CHANGED ||
+		    (follower->stop &&
+		     clock_now() > fmax(follower->stop_time, follower->reached) + SILENT_S))
+			return found;
+		if (strcmp(follower->why.text, follower->reported.text) != 0)
+			log_warn("cannot follow the run, which continues on its hosts; will try "
+				 "again: %s",
+				 follower->why.text);
+		follower->reported = follower->why;
+		detach_follower(follower);
+		pause_for(follower, RETRY_S);
+		hosts_release(&follower->hosts);
+		run_file_hosts(&follower->hosts, follow->rundir.path, RUNDIR_HOSTS, &follower->why);
+	}
+}
+
+/* Explains why this process ends although the run may not have. Returns the exit status. */
+static int follow_leave(struct follower *follower, enum finding found)
+{
+	struct follow *follow = follower->follow;
+	const char *dir = follow->rundir.path;
+
+	if (follower->leaves) {
+		log_info("the run continues on its hosts; to follow it: dstrain attach %s",
+			 shell_path(dir).text);
+		return 128 + follower->signal;
+	}
+	if (found == FOUND_LIVE && follow->mode == FOLLOW_CHANGED) {
+		log_error("the run is still training on its hosts; to change it, stop it first: "
+			  "dstrain stop %s",
+			  shell_path(dir).text);
+		return EXIT_USAGE;
+	}
+	log_error("%s; the run may still be training on its hosts; try again later or, if they are "
+		  "gone, continue on others: dstrain resume %s --hosts HOSTS",
+		  follower->why.text, shell_path(dir).text);
+	return EXIT_LOST;
+}
+
+static int follow_open(struct follower *follower, struct error *err)
+{
+	static const size_t no_workers = 0;
+	struct follow *follow = follower->follow;
+	const char *dir = follow->rundir.path;
+	SCOPED_FREE char *log = path_join(dir, RUNDIR_LOG),
+			 *theirs = path_join(dir, RUNDIR_COORDINATOR_LOG);
+
+	follower->record = ending_read_record(dir, err);
+	if (!follower->record)
+		return -1;
+	file_size(&follower->logged, theirs, err);
+	terminal_unblock();
+	runs_enter(dir, NULL, err);
+	run_file_hosts(&follower->hosts, dir, RUNDIR_HOSTS, err); /* else SSH knows the names */
+	if (!follow->server)
+		follow->server = control_server_open(dir, log, err);
+	control_handlers(follow->server,
+			 &(struct control_handlers){ report_status, request_stop, follower });
+	control_resize(follow->server, refuse_resize, NULL);
+	live_view_open(&follower->view, &follower->flags->common, !follower->flags->detach);
+	follower->heartbeat = heartbeat_new(NULL, &no_workers, follow->server, err);
+	return follower->heartbeat ? 0 : -1;
+}
+
+static int follow_finish(struct follower *follower, enum finding found, const struct train *train)
+{
+	struct follow *follow = follower->follow;
+	struct ending ending = { .follow = follow,
+				 .flags = follower->flags,
+				 .train = train,
+				 .hosts = &follower->hosts,
+				 .record = follower->record,
+				 .is_absent = found == FOUND_ABSENT,
+				 .from_copy = follower->from_copy,
+				 .was_live = follower->was_live || follow->mode == FOLLOW_STARTED,
+				 .signal = follower->signal };
+
+	progress_hide();
+	heartbeat_away(follower->heartbeat);
+	ending_collect(&ending);
+	heartbeat_back(follower->heartbeat);
+	heartbeat_free(TAKE(follower->heartbeat));
+	ending.is_stopped = follower->stop || stop_signal();
+	return ending_report(&ending);
+}
+
+int follow_run(struct follow *follow, const struct train_flags *flags, const struct train *train)
+{
+	struct follower follower = { .follow = follow, .flags = flags, .reached = clock_now() };
+	enum finding found;
+	struct error err;
+	int status = EXIT_FAILED;
+
+	follow->again = false;
+	if (follow_open(&follower, &err) < 0) {
+		log_error("%s", err.text);
+	} else if ((found = follow_hosts(&follower)) == FOUND_ABSENT || found == FOUND_ENDED) {
+		status = follow_finish(&follower, found, train);
+	} else if (found == FOUND_NOTHING && follow->mode == FOLLOW_CHANGED && flags->job.hosts) {
+		log_warn("%s; continuing from the files on this machine", follower.why.text);
+		follow->again = ending_close_record(follow->rundir.path, follower.record);
+	} else {
+		progress_hide();
+		status = follow_leave(&follower, found);
+	}
+	log_before_line(NULL);
+	heartbeat_free(follower.heartbeat);
+	control_resize(follow->server, NULL, NULL);
+	hosts_release(&follower.hosts);
+	json_free(follower.record);
+	json_free(follower.status);
+	json_free(follower.stop);
+	return status;
+}
+
+int follow_train(struct follow *follow, struct train *train, int status)
+{
+	follow->again = false;
+	if (!train->is_handed_over)
+		return status;
+	elastic_free(TAKE(train->elastic)); /* it would prepare spare hosts */
+	train->pool = NULL;
+	follow->rundir = train->rundir;
+	follow->server = TAKE(train->server);
+	follow->mode = FOLLOW_STARTED;
+	train->rundir = (struct rundir){ 0 };
+	return follow_run(follow, train->flags, train);
+}
+
+void follow_release(struct follow *follow)
+{
+	control_server_close(TAKE(follow->server), NULL);
+	rundir_release(&follow->rundir);
+}

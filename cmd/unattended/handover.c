@@ -1,0 +1,363 @@
+/* Hands an attempt over to a coordinator on one of its hosts. */
+#include "cmd/unattended/handover.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cmd/cli/train_flags.h"
+#include "cmd/recipe/job_load.h"
+#include "cmd/train/attempt.h"
+#include "cmd/train/train.h"
+#include "cmd/train/train_inputs.h"
+#include "cmd/unattended/store.h"
+#include "cmd/unattended/visit.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/base/scoped.h"
+#include "lib/base/shell.h"
+#include "lib/provision/connection/agent.h"
+#include "lib/provision/outputs/outputs.h"
+#include "lib/provision/upload/provision_program.h"
+#include "lib/provision/upload/upload_agent.h"
+#include "lib/rundir/run_file.h"
+#include "lib/ssh/ssh.h"
+#include "lib/system/clock.h"
+#include "lib/system/digest.h"
+#include "lib/system/fanout.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/sock.h"
+#include "lib/system/stop.h"
+#include "runtime/job/conflicts.h"
+
+#define ABANDON_S  (72 * 3600.0) /* longer than a weekend */
+#define PATIENCE_S 600.0
+#define EXIT_S	   2.0
+#define REPLY_S	   60.0
+
+enum { CANDIDATES = 4, TRIES = 3 };
+
+struct handover {
+	struct attempt *attempt;
+	struct host_sessions *sessions;
+	const struct buf *plans; /* [sessions->count] */
+	size_t first, second;	 /* hosts of the coordinator and of the copy; equal: no copy */
+	struct json *record;	 /* as in RUNDIR_UNATTENDED */
+	char key[DIGEST_HEX];
+	struct json *targets; /* addresses of the coordinator */
+	struct agent coordinator;
+};
+
+static void add_hosts(struct json *record, const struct host_sessions *sessions)
+{
+	struct json *list = json_add_array(record, "hosts");
+
+	for (size_t i = 0; i < sessions->count; i++) {
+		const struct host_session *session = &sessions->entries[i];
+		struct json *entry = json_add_object(list, NULL);
+
+		json_add_text(entry, "name", session->host->name);
+		json_add_count(entry, "slots", session->host->slots);
+		if (session->host->public_ports)
+			json_add(entry, "public_ports", json_clone(session->host->public_ports));
+		json_add_text(entry, "cache", session->cache_dir);
+		json_add_text(entry, "checksum", session->program->checksum);
+	}
+}
+
+/* Has nothing that the hosts may not see. */
+static struct json *record_new(const struct handover *handover, const char *id)
+{
+	const struct train *train = handover->attempt->train;
+	const struct job_params *params = &train->load->job.params;
+	const struct host_session *first = &handover->sessions->entries[handover->first];
+	const struct host_session *second = &handover->sessions->entries[handover->second];
+	SCOPED_FREE char *store = store_path(first->cache_dir, id, false);
+	SCOPED_FREE char *dir = realpath(train->rundir.path, NULL);
+	struct json *record = json_object_new();
+
+	json_add_bool(record, "pending", true);
+	json_add_text(record, "id", id);
+	json_add_text(record, "name", dir ? path_base(dir) : params->name);
+	json_add_text(record, "mark", first->mark);
+	json_add_text(record, "coordinator", first->host->name);
+	json_add_text(record, "copy", second == first ? NULL : second->host->name);
+	json_add_text(record, "store", store);
+	add_hosts(record, handover->sessions);
+	json_add_text(record, "ranks", train->flags->job.ranks);
+	json_add_text(record, "command", train->load->command);
+	json_add_count(record, "restarts", train->load->command ? params->max_restarts : TRIES);
+	json_add_count(record, "keep", params->checkpoint_keep);
+	json_add_real(record, "abandon_s", train->flags->abandon_s);
+	json_add_text(record, "work", train->files.workdir.id);
+	json_add_bool(record, "has_outputs", train->files.workdir.has_outputs);
+	json_add_text(record, "archive", provision_archive(&train->files));
+	train_inputs_add_result(train, json_add_object(record, "result"));
+	return record;
+}
+
+/* The ranks come first. Without a spare port, any other one may do. */
+static const char *choose_ports(const struct host *host, const char *usual)
+{
+	const char *ports = host_ports(host, usual);
+	unsigned low, high;
+	size_t count = 0;
+
+	for (const char *rest = ports; *rest; count += high - low + 1)
+		rest = sock_ports(rest, &low, &high);
+	return count > host->slots ? ports : "0";
+}
+
+static void add_target(struct json *targets, struct host_endpoint at)
+{
+	struct json *target = json_add_object(targets, NULL);
+
+	json_add_text(target, "address", at.address);
+	json_add_count(target, "port", at.port);
+}
+
+static struct json *targets_new(const struct host_session *session, const struct json *reply)
+{
+	struct host_endpoint own = { json_get_text_or(reply, "address", ""),
+				     (uint16_t)json_get_count(reply, "port", 0) };
+	struct host_endpoint public = host_public(session->host, session->address, own.port);
+	struct json *targets = json_array_new();
+
+	add_target(targets, own);
+	if (public.port && public.address[0] && strcmp(own.address, public.address) != 0)
+		add_target(targets, public);
+	return targets;
+}
+
+static struct json *request_new(const struct handover *handover)
+{
+	const struct host *host = handover->sessions->entries[handover->first].host;
+	const struct attempt *attempt = handover->attempt;
+	const struct train *train = attempt->train;
+	struct json *request = json_object_new();
+
+	json_add(request, "record", json_clone(handover->record));
+	json_add_text(request, "key", handover->key);
+	json_add_text(request, "network", host->network ? host->network : "");
+	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
+	json_add_text(request, "ports", choose_ports(host, train->files.ports));
+	json_add_text(request, "plan", buf_text(&attempt->plan));
+	if (train->layout.record)
+		json_add(request, "layout", json_clone(train->layout.record));
+	json_add_count(request, "step", train->restore_dir ? train->restore.step : 0);
+	json_add_count(request, "best_step", train->restore.best.step);
+	json_add_bool(request, "unprotected", train->unprotected);
+	json_add_bool(request, "keeps_state", attempt->launched.handover.keeps_state);
+	json_add_real(request, "patience_s", attempt->launched.handover.patience_s);
+	json_add_real(request, "grace_s", train->flags->grace_s);
+	json_add_real(request, "alert_s", train->flags->alert_s);
+	json_add_count(request, "fanout", train->flags->fanout);
+	json_add_count(request, "umask", 0777 & ~file_user_mode(0777));
+	return request;
+}
+
+static int start_keeper(void *arg, size_t i, struct error *err)
+{
+	const struct handover *handover = arg;
+	const struct train *train = handover->attempt->train;
+	struct host_session *session = &handover->sessions->entries[i];
+	SCOPED_FREE char *workdir = workdir_path(session->cache_dir, train->files.workdir.id);
+	SCOPED_FREE char *store =
+		store_path(session->cache_dir, json_get_text(handover->record, "id"), true);
+	SCOPED_JSON struct json *request = json_object_new(), *reply = NULL;
+	struct agent keeper = { .child = { .stop = stop_flag(), .input.secret = true } };
+	double deadline = clock_now() + REPLY_S;
+
+	json_add_count(request, "index", i);
+	json_add_text(request, "key", handover->key);
+	json_add(request, "targets", json_clone(handover->targets));
+	json_add_real(request, "patience_s", handover->attempt->launched.handover.patience_s);
+	json_add_text(request, "workdir", train->outputs ? workdir : "");
+	json_add_text(request, "store",
+		      i == handover->second && i != handover->first ? store : NULL);
+	json_copy_member(request, handover->record, "name");
+	json_add_count(request, "plan_bytes", handover->plans[i].length);
+	if (agent_start(&keeper, session, "keeper", err) == 0 &&
+	    agent_await_greeting(&keeper, deadline, err) == 0) {
+		agent_send(&keeper, request);
+		buf_add(&keeper.child.input, handover->plans[i].data, handover->plans[i].length);
+		reply = agent_receive(&keeper, deadline, err);
+	}
+	agent_release(&keeper);
+	if (reply && !json_get_text(reply, "error"))
+		return 0;
+	if (reply)
+		error_set(err, "%s", json_get_text(reply, "error"));
+	return error_prefix(err, "'%s' cannot join '%s'", session->host->name,
+			    json_get_text(handover->record, "coordinator"));
+}
+
+/* Replaces the error by the coordinator's own, if it has one. */
+static int explain_failure(struct handover *handover, struct error *err)
+{
+	static const char prefix[] = "dstrain: error: ";
+	const char *said;
+
+	handover->coordinator.child.ends_input = true;
+	child_wait(&handover->coordinator.child, clock_now() + EXIT_S);
+	said = strstr(agent_stderr(&handover->coordinator), prefix);
+	if (said && !stop_signal())
+		error_set(err, "%s", said + strlen(prefix));
+	return error_prefix(err, "%s", json_get_text(handover->record, "coordinator"));
+}
+
+/* Starts the coordinator on the host `first`, and connects the keepers to it. */
+static int connect_hosts(struct handover *handover, struct error *err)
+{
+	struct host_session *session = &handover->sessions->entries[handover->first];
+	SCOPED_JSON struct json *request = NULL, *reply = NULL;
+	char id[DIGEST_HEX];
+
+	if (upload_key(handover->key, err) < 0 || upload_key(id, err) < 0)
+		return -1;
+	id[16] = '\0';
+	handover->record = record_new(handover, id);
+	request = request_new(handover);
+	handover->coordinator.child.stop = stop_flag();
+	if (agent_start(&handover->coordinator, session, "coordinator", err) < 0)
+		return -1;
+	reply = agent_call(&handover->coordinator, request, clock_now() + REPLY_S, err);
+	if (!reply)
+		return explain_failure(handover, err);
+	handover->targets = targets_new(session, reply);
+	return fanout_all(handover->sessions->count, handover->attempt->launched.fanout,
+			  start_keeper, handover, stop_flag(), err);
+}
+
+static void disconnect_hosts(struct handover *handover)
+{
+	agent_release(&handover->coordinator);
+	json_free(TAKE(handover->record));
+	json_free(TAKE(handover->targets));
+}
+
+static void select_checkpoint(struct mirror *mirror, uint64_t step)
+{
+	char name[64];
+
+	snprintf(name, sizeof(name), RUNDIR_CHECKPOINTS "/step-%" PRIu64, step);
+	opt_texts_add(&mirror->patterns, name);
+}
+
+/* Sends the run directory, and commits once this machine has recorded where the run is. */
+static int transfer(struct handover *handover, struct error *err)
+{
+	struct train *train = handover->attempt->train;
+	const struct process *process = &handover->coordinator.child.process;
+	SCOPED(mirror_release)
+	struct mirror mirror = {
+		.stream = { process->out, process->in, visit_wait,
+			    .arg = handover->sessions->entries[handover->first].ssh },
+		.root = train->rundir.path
+	};
+
+	if (train->outputs)
+		outputs_end(train->outputs, false, NULL);
+	metrics_close(TAKE(train->metrics), NULL);
+	run_file_remove(mirror.root, RUNDIR_ENDING);
+	mirror_select(&mirror, MIRROR_DEFINITION | MIRROR_RESULTS);
+	select_checkpoint(&mirror, train->restore.step);
+	select_checkpoint(&mirror, train->restore.best.step);
+	if (mirror_send(&mirror, err) < 0 || output_receive(&mirror.stream, err) < 0)
+		return explain_failure(handover, err);
+	json_add_text(handover->record, "notify", train->flags->notify);
+	json_add_text(handover->record, "alert", train->flags->alert);
+	if (rundir_sync(&train->rundir, err) < 0 ||
+	    run_file_write_json(mirror.root, RUNDIR_UNATTENDED, handover->record, err) < 0)
+		return -1;
+	output_send(&mirror.stream, OUTPUT_END, NULL, err); /* following shows if it has arrived */
+	child_wait(&handover->coordinator.child, clock_now() + REPLY_S);
+	return 1;
+}
+
+static void log_handover(const struct json *record)
+{
+	const char *host = json_get_text(record, "coordinator"),
+		   *copy = json_get_text(record, "copy");
+
+	log_info("this machine may now sleep: '%s' coordinates the run%s%s%s", host,
+		 copy ? ", and '" : " and has its only copy", copy ? copy : "",
+		 copy ? "' keeps a copy" : "");
+	log_info("to recover the run on another machine: dstrain resume --from %s %s",
+		 shell_quote(host).text, shell_quote(json_get_text(record, "name")).text);
+}
+
+static int check_hosts(const struct host_sessions *sessions, struct error *err)
+{
+	for (size_t i = 0; i < sessions->count; i++) {
+		const struct host_session *session = &sessions->entries[i];
+
+		if (!session->ssh || ssh_is_batch(session->ssh))
+			return error_set(err, "'%s' %s", session->host->name,
+					 session->ssh ? "is part of a batch job"
+						      : "is this machine");
+	}
+	return 0;
+}
+
+/* A host that all others can connect to becomes the coordinator. */
+static int hand_over(void *arg, struct host_sessions *sessions, const struct buf *plans,
+		     struct error *err)
+{
+	struct handover handover = { .attempt = arg, .sessions = sessions, .plans = plans };
+	struct train *train = handover.attempt->train;
+	struct error why;
+	bool is_possible = check_hosts(sessions, &why) == 0;
+	int status = 0;
+
+	for (size_t i = 0; is_possible && !status && i < sessions->count && i < CANDIDATES; i++) {
+		handover.first = i;
+		handover.second = i == 0 && sessions->count > 1;
+		if (connect_hosts(&handover, i == 0 ? &why : err) == 0)
+			status = transfer(&handover, err);
+		else if (stop_signal())
+			status = error_set(err, "aborted");
+		if (status > 0)
+			log_handover(handover.record);
+		disconnect_hosts(&handover);
+	}
+	if (status == 0) {
+		log_warn("the run cannot be unattended and depends on this machine, because %s%s",
+			 why.text,
+			 is_possible ? "; one of the first hosts must accept connections from all "
+				       "others, on one more port than it has slots"
+				     : "");
+		train->hooks.launch = NULL;
+	}
+	return status < 0 ? error_prefix(err, "cannot hand the run over") : status;
+}
+
+static void prepare_attempt(void *arg, struct attempt *attempt)
+{
+	const struct train *train = arg;
+	const struct job *job = &train->load->job;
+	struct error ignored;
+
+	attempt->launched.handover = (struct launch_handover){
+		.start = hand_over,
+		.arg = attempt,
+		.keeps_state = job_kind(job)->has_checkpoints &&
+			       conflicts_check(job, FEATURE(ELASTIC), &ignored) == 0,
+		.patience_s = train->flags->patience_s > 0 ? train->flags->patience_s : PATIENCE_S,
+	};
+}
+
+void handover_enable(struct train *train, struct train_flags *flags, const char *run_dir)
+{
+	SCOPED_JSON struct json *record =
+		run_dir ? run_file_json(run_dir, RUNDIR_UNATTENDED) : NULL;
+
+	if (!flags->unattended && !record)
+		return;
+	flags->unattended = true;
+	flags->abandon_s = flags->orphans_s > 0 ? flags->orphans_s
+						: json_get_real(record, "abandon_s", ABANDON_S);
+	flags->orphans_s = 0;
+	train->hooks = (struct train_hooks){ .launch = prepare_attempt, .arg = train };
+}

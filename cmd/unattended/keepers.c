@@ -1,0 +1,280 @@
+/* The coordinator's connections to the keepers of its hosts. */
+#include "cmd/unattended/keepers.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+
+#include "cmd/unattended/tunnel.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/hosts/hosts.h"
+#include "lib/ssh/ssh.h"
+#include "lib/ssh/ssh_proxy.h"
+#include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/process.h"
+#include "lib/system/sock.h"
+#include "lib/system/thread.h"
+#include "runtime/agent/cache_link.h"
+
+#define REPLY_S 30.0
+#define PING_S	1.0
+#define LOOK_S	0.002
+
+enum { HANDSHAKES = 256 }; /* limit of connections that are not authenticated yet */
+
+struct keeper_link {
+	const struct host *host;
+	struct cache_link *_Atomic spare; /* NULL while it is in use or being replaced */
+};
+
+struct keepers {
+	struct keeper_link *links; /* [hosts->count] */
+	const struct hosts *hosts;
+	struct tls_setup *setup;
+	double patience_s;
+	int listener;
+	atomic_int handshakes;
+};
+
+struct arrival {
+	struct keepers *keepers;
+	int fd;
+};
+
+/* A process that a keeper has started. */
+struct remote {
+	struct tunnel tunnel;
+	int fds[TUNNEL_STREAMS];
+	pthread_t thread;
+	struct process_status status; /* valid once `ended` */
+	atomic_bool ended;
+};
+
+/* Thread function. */
+static void *arrival_main(void *arg)
+{
+	SCOPED_FREE struct arrival *arrival = arg;
+	struct keepers *keepers = arrival->keepers;
+	double deadline = clock_now() + REPLY_S;
+	struct error ignored;
+	struct cache_link *link =
+		cache_link_new(arrival->fd, keepers->setup, false, deadline, &ignored);
+	SCOPED_JSON struct json *hello = link ? cache_link_receive(link, deadline, &ignored) : NULL;
+	uint64_t i = json_get_count(hello, "index", UINT64_MAX);
+
+	if (link && i < keepers->hosts->count) {
+		sock_watch(link->fd, keepers->patience_s);
+		link = atomic_exchange(&keepers->links[i].spare, link);
+	}
+	cache_link_free(link);
+	keepers->handshakes--;
+	return NULL;
+}
+
+/* Thread function. */
+static void *keepers_accept(void *arg)
+{
+	struct keepers *keepers = arg;
+
+	while (poll(&(struct pollfd){ .fd = keepers->listener, .events = POLLIN }, 1, -1) != 0) {
+		struct arrival *arrival = xmalloc(sizeof(*arrival));
+		struct error ignored;
+		pthread_t thread;
+
+		*arrival = (struct arrival){ keepers, sock_accept(keepers->listener) };
+		if (++keepers->handshakes <= HANDSHAKES && arrival->fd >= 0 &&
+		    thread_start(&thread, arrival_main, arrival, &ignored) == 0) {
+			pthread_detach(thread);
+			continue;
+		}
+		keepers->handshakes--;
+		file_close(&arrival->fd);
+		free(arrival);
+		clock_sleep(LOOK_S);
+	}
+	return NULL;
+}
+
+struct keepers *keepers_new(int listener, const struct hosts *hosts, const struct json *request,
+			    struct error *err)
+{
+	struct keepers *keepers = xcalloc(1, sizeof(*keepers));
+	pthread_t thread;
+
+	*keepers = (struct keepers){ .links = xcalloc(hosts->count, sizeof(*keepers->links)),
+				     .hosts = hosts,
+				     .setup = cache_link_setup(json_get_text(request, "key"), err),
+				     .patience_s = json_get_real(request, "patience_s", 0),
+				     .listener = listener };
+	for (size_t i = 0; i < hosts->count; i++)
+		keepers->links[i].host = &hosts->entries[i];
+	if (keepers->setup && thread_start(&thread, keepers_accept, keepers, err) == 0)
+		return keepers;
+	free(keepers->links);
+	free(keepers);
+	return NULL;
+}
+
+static struct cache_link *take_spare(struct keeper_link *keeper, double deadline)
+{
+	struct cache_link *link;
+
+	while (!(link = atomic_exchange(&keeper->spare, NULL)) && clock_now() < deadline)
+		clock_sleep(LOOK_S);
+	return link;
+}
+
+/* Late replies to earlier pings are dropped first. */
+static bool keeper_is_reachable(void *arg)
+{
+	struct keeper_link *keeper = arg;
+	double deadline = clock_now() + PING_S;
+	struct cache_link *link = take_spare(keeper, deadline), *none = NULL;
+	SCOPED_JSON struct json *reply = NULL;
+	struct error ignored;
+
+	if (!link)
+		return false;
+	while ((reply = cache_link_receive(link, 0, &ignored)))
+		json_free(reply);
+	if (cache_link_send(link, json_object_new(), &ignored) == 0)
+		reply = cache_link_receive(link, deadline, &ignored);
+	if (!atomic_compare_exchange_strong(&keeper->spare, &none, link))
+		cache_link_free(link);
+	return reply;
+}
+
+/* Thread function. */
+static void *remote_main(void *arg)
+{
+	struct remote *remote = arg;
+	SCOPED_JSON struct json *json = NULL;
+	struct error err;
+
+	if (tunnel_run(&remote->tunnel, &err) == 0)
+		json = cache_link_receive(remote->tunnel.link, 0, &err);
+	remote->status =
+		(struct process_status){ .exited = json_get_bool(json, "exited", false),
+					 .code = (int)json_get_count(json, "code", 0),
+					 .signal = (int)json_get_count(json, "signal", 0) };
+	if (!json)
+		snprintf(remote->status.reason, sizeof(remote->status.reason),
+			 "connection lost: %.200s", err.text);
+	cache_link_free(remote->tunnel.link); /* the keeper then kills the process */
+	remote->ended = true;
+	for (size_t i = 0; i < TUNNEL_STREAMS; i++)
+		file_close(&remote->fds[i]);
+	return NULL;
+}
+
+static int remote_wait(void *state, double deadline, struct process_status *status)
+{
+	const struct remote *remote = state;
+
+	for (; !remote->ended; clock_sleep(LOOK_S))
+		if (clock_now() >= deadline)
+			return 0;
+	*status = remote->status;
+	return 1;
+}
+
+static void remote_kill(void *state, int signal)
+{
+	const struct remote *remote = state;
+
+	(void)signal;
+	eventfd_write(remote->tunnel.stop, 1);
+}
+
+static void remote_release(void *state)
+{
+	struct remote *remote = state;
+
+	remote_kill(remote, SIGKILL);
+	pthread_join(remote->thread, NULL);
+	file_close(&remote->tunnel.stop);
+	free(remote);
+}
+
+/* Takes ownership of the connection on success. */
+static int remote_start(struct cache_link *link, struct process *out, struct error *err)
+{
+	static const struct process_ops ops = { .wait = remote_wait,
+						.kill = remote_kill,
+						.release = remote_release };
+	struct remote *remote = xcalloc(1, sizeof(*remote));
+	int pairs[TUNNEL_STREAMS][2], status = 0;
+
+	remote->tunnel = (struct tunnel){ .link = link, .stop = eventfd(0, EFD_CLOEXEC) };
+	for (size_t i = 0; i < TUNNEL_STREAMS; i++) {
+		pairs[i][0] = pairs[i][1] = -1;
+		if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pairs[i]) <
+		    0)
+			status = error_set(err, "cannot create a socket: %s", strerror(errno));
+		remote->fds[i] = pairs[i][1];
+		remote->tunnel.fds[i] = &remote->fds[i];
+	}
+	if (status == 0 && thread_start(&remote->thread, remote_main, remote, err) == 0) {
+		*out = (struct process){ pairs[0][0], pairs[1][0], pairs[2][0], &ops, remote };
+		return 0;
+	}
+	for (size_t i = 0; i < 2 * TUNNEL_STREAMS; i++)
+		file_close(&pairs[i / 2][i % 2]);
+	file_close(&remote->tunnel.stop);
+	free(remote);
+	return -1;
+}
+
+/* Returns the first reply that is not one to a ping. */
+static struct json *await_start(struct cache_link *link, double deadline, struct error *err)
+{
+	struct json *reply;
+
+	while ((reply = cache_link_receive(link, deadline, err)) && !json_get_text(reply, "error"))
+		json_free(reply);
+	return reply;
+}
+
+/* Of all shell commands, only `exec "PROGRAM" ARGUMENTS` is understood. */
+static int keeper_start(void *arg, const char *command, struct process *out, struct error *err)
+{
+	const char *arguments =
+		command && strstr(command, "exec \"") ? strrchr(command, '"') : NULL;
+	double deadline = clock_now() + REPLY_S;
+	SCOPED_JSON struct json *reply = NULL;
+	struct cache_link *link;
+	struct json *request;
+
+	if (!arguments)
+		return error_set(err, "the coordinator cannot run shell commands");
+	link = take_spare(arg, deadline);
+	if (!link)
+		return error_set(err, "the host is not connected");
+	request = json_object_new();
+	json_add_text(request, "command", arguments + strspn(arguments, "\" "));
+	if (cache_link_send(link, request, err) == 0)
+		reply = await_start(link, deadline, err);
+	if (reply && json_get_text(reply, "error")[0])
+		error_set(err, "%s", json_get_text(reply, "error"));
+	else if (reply && remote_start(link, out, err) == 0)
+		return 0;
+	cache_link_free(link);
+	return -1;
+}
+
+struct ssh *keepers_session(struct keepers *keepers, size_t i)
+{
+	struct keeper_link *keeper = &keepers->links[i];
+
+	return ssh_through(keeper->host,
+			   &(struct ssh_proxy){ keeper_start, keeper_is_reachable, keeper });
+}

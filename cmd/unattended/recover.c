@@ -1,0 +1,150 @@
+/* Returns to an unattended run that no process on this machine follows. */
+#include "cmd/unattended/recover.h"
+
+#include "cmd/cli/cmd.h"
+#include "cmd/cli/network_flags.h"
+#include "cmd/cli/output.h"
+#include "cmd/cli/train_flags.h"
+#include "cmd/train/detach.h"
+#include "cmd/train/terms.h"
+#include "cmd/unattended/ending.h"
+#include "cmd/unattended/follow.h"
+#include "cmd/unattended/visit.h"
+#include "lib/base/error.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/config/recipe.h"
+#include "lib/rundir/run_file.h"
+#include "lib/rundir/runs.h"
+#include "lib/system/file.h"
+#include "lib/system/log.h"
+#include "lib/system/stop.h"
+
+/* A host's word is not trusted with this machine's SSH settings, so the hosts file is rebuilt from
+ * --hosts, the file that the recipe names, or the hosts' names. */
+static int write_hosts(const struct rundir *rundir, const struct train_flags *flags,
+		       const struct json *record, struct error *err)
+{
+	const struct json *list = json_get(record, "hosts");
+	SCOPED(settings_release) struct settings recipe = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
+	SCOPED_BUF struct buf names = { 0 }, text = { 0 };
+	const char *spec;
+
+	run_file_recipe(&recipe, rundir->path);
+	spec = flags->job.hosts ? flags->job.hosts : recipe_value(&recipe, "hosts", "");
+	for (size_t i = 0; i < json_size(list); i++)
+		buf_addf(&names, "%s%s:%llu", i ? "," : "",
+			 json_get_text_or(json_at(list, i), "name", ""),
+			 json_get_count(json_at(list, i), "slots", 1));
+	if (network_flags_hosts(&hosts,
+				flags->job.hosts || file_exists(spec) ? spec : buf_text(&names),
+				err) < 0)
+		return -1;
+	hosts_print(&hosts, &text);
+	return rundir_write(rundir, RUNDIR_HOSTS, text.data, text.length, err);
+}
+
+/* The host may have another name here than on the starting machine. */
+static int adopt_record(const struct rundir *rundir, const struct train_flags *flags,
+			const char *role, struct error *err)
+{
+	SCOPED_JSON struct json *record = ending_read_record(rundir->path, err);
+	struct json *hosts;
+
+	if (!record)
+		return -1;
+	hosts = json_array_new();
+	for (size_t i = 0; i < json_size(json_get(record, "hosts")); i++) {
+		struct json *host = json_clone(json_at(json_get(record, "hosts"), i));
+
+		if (json_has_text(host, "name", json_get_text_or(record, role, "")))
+			json_add_text(host, "name", flags->from);
+		json_add(hosts, NULL, host);
+	}
+	json_add(record, "hosts", hosts);
+	json_add_text(record, role, flags->from);
+	json_add_text(record, "notify", flags->notify);
+	json_add_text(record, "alert", flags->alert);
+	if (json_get_text(record, "ranks"))
+		terms_record(rundir, flags, json_get_text(record, "ranks"));
+	if (run_file_write_json(rundir->path, RUNDIR_UNATTENDED, record, err) < 0)
+		return -1;
+	return write_hosts(rundir, flags, record, err);
+}
+
+static int fetch_definition(struct visit *visit, struct rundir *out,
+			    const struct train_flags *flags, const char *word, struct error *err)
+{
+	const char *line = visit_find(visit, word, err), *space = line ? strchr(line, ' ') : NULL;
+	SCOPED_FREE char *name = space ? xstrndup(space + 1, strcspn(space + 1, "/\n")) : NULL;
+
+	if (!name ||
+	    rundir_create(out, flags->run_dir, name[strspn(name, ".")] ? name : "run", err) < 0 ||
+	    visit_start(visit, line, out->path, err) < 0)
+		return -1;
+	log_info("run directory %s", out->path);
+	mirror_select(&visit->mirror, MIRROR_DEFINITION | MIRROR_RECORD);
+	if (visit_pull(visit, err) < 0)
+		return -1;
+	if (adopt_record(out, flags, visit->mirror.keeps_newer ? "copy" : "coordinator", err) == 0)
+		return 0;
+	run_file_remove(out->path, RUNDIR_UNATTENDED);
+	return -1;
+}
+
+int recover_run(struct rundir *out, const struct train_flags *flags, const char *word,
+		struct error *err)
+{
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
+	struct visit visit = { 0 };
+	int status = flags->job.hosts ? network_flags_hosts(&hosts, flags->job.hosts, err) : 0;
+
+	if (status == 0 && (visit_begin(&visit, &hosts, flags->from, err) < 0 ||
+			    fetch_definition(&visit, out, flags, word, err) < 0))
+		status = -1;
+	visit_end(&visit);
+	return status;
+}
+
+int recover_find(struct run *out, const char *word, struct error *err)
+{
+	char program[] = "/proc/self/exe", command[] = "follow", quiet[] = "--quiet";
+
+	if (run_find(out, word, err) < 0)
+		return -1;
+	if (!out->live && rundir_is_unattended(out->dir)) {
+		detach_start((char *[]){ program, command, quiet, out->dir, NULL });
+		run_refresh(out);
+	}
+	return 0;
+}
+
+static int follow_main(const struct flags *common)
+{
+	struct train_flags flags = { .common = *common, .detach = true };
+	struct follow follow = { .mode = FOLLOW_COLLECTED };
+	SCOPED_FREE char *dir = NULL;
+	struct error err;
+	int status, forked = detach_fork(&status, &dir, &err);
+
+	if (forked)
+		return forked < 0 ? output_failure(EXIT_FAILED, &err) : status;
+	stop_install(true);
+	if (rundir_open(&follow.rundir, common->operands[0], &err) < 0)
+		return EXIT_DONE; /* another process follows it */
+	status = rundir_is_unattended(follow.rundir.path) ? follow_run(&follow, &flags, NULL)
+							  : EXIT_DONE;
+	follow_release(&follow);
+	return status;
+}
+
+const struct command follow_command = {
+	.name = "follow",
+	.operands = "RUN",
+	.least = 1,
+	.most = 1,
+	.summary = "Collect the results of an unattended run in the background",
+	.hidden = true,
+	.run = follow_main,
+};

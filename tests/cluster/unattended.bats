@@ -1,0 +1,227 @@
+#!/usr/bin/env bats
+# A run with --unattended needs the starting machine only to start and to collect it.
+# shellcheck disable=SC2016,SC2030,SC2031,SC2154 # quoted text is expanded on the hosts; pid comes from `begin`
+# bats file_tags=address
+
+load ../support/lab
+
+setup_file() {
+	echo 'hosts: 3' >"$BATS_FILE_TMPDIR/three.yaml"
+	lab_up "$BATS_FILE_TMPDIR/three.yaml"
+	export DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config
+}
+
+teardown() {
+	lab run -- ip link set eth0 up
+	for host in h1 h2 h3; do
+		lab link "$host" up
+		lab exec "$host" sh -c 'rm -rf /root/.dstrain-busy /root/go /root/.cache/dstrain/runs'
+		for worker in $(workers_on "$host"); do
+			lab exec "$host" sh -c "kill -9 $worker" || true
+		done
+	done
+}
+
+member_of() { # RUN KEY
+	python3 -c 'import json, sys; print(json.load(open(sys.argv[1]))[sys.argv[2]])' "$1/result.json" "$2"
+}
+
+# The step of the newest checkpoint that a host keeps.
+stored_step() { # HOST
+	lab exec "$1" sh -c 'ls /root/.cache/dstrain/runs/*/checkpoints' | sed -n 's/^step-//p' | sort -n | tail -n 1
+}
+
+has_stored() { # HOST STEP
+	[ "$(stored_step "$1")" -ge "$2" ]
+}
+
+all_ended() {
+	no_worker_on h1 && no_worker_on h2 && no_worker_on h3
+}
+
+assert_hosts_clean() {
+	until_true all_ended
+	for host in h1 h2 h3; do
+		assert_equal "$(lab exec "$host" sh -c 'find /root/.cache/dstrain/runs /root/.cache/dstrain/work -mindepth 1 2>/dev/null; :')" ''
+	done
+}
+
+# Compares the newest checkpoint and the metrics with those of an undisturbed run.
+assert_undisturbed() { # RUN
+	local last
+
+	last=$(member_of "$1" checkpoint_step)
+	user run "$1/recipe.yaml" --hosts local:3 --run-dir whole --quiet --set fault.compute=0s --set train.steps="$last"
+	cmp {"$1",whole}"/checkpoints/step-$last/model.safetensors"
+	cmp {"$1",whole}"/checkpoints/step-$last/optimizer.safetensors"
+	assert_equal "$(losses "$1" | grep '"kind":"step"' | sed 's/,"lr".*//' | head -n "$last")" \
+		"$(losses whole | grep '"kind":"step"' | sed 's/,"lr".*//')"
+}
+
+often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
+
+@test "a followed run ends as an ordinary one does, and leaves nothing on the hosts" {
+	run user run recipe.yaml --hosts hosts.yaml --run-dir run --unattended --notify 'echo $DSTRAIN_STATE >>told'
+	assert_success
+	assert_line --partial "this machine may now sleep: 'h1' coordinates the run, and 'h2' keeps a copy"
+	refute_output --partial /root/.cache
+	assert_equal "$(cat told) $(member_of run run_dir)" 'done run'
+	assert_equal "$(ls run/checkpoints | wc -l)" 2
+	assert_undisturbed run
+	assert_hosts_clean
+	run user resume run --set train.epochs=3
+	assert_success
+	assert_line --partial 'this machine may now sleep'
+	refute_output --partial 'was edited'
+	rm -r whole
+	assert_undisturbed run
+}
+
+@test "training and checkpoints go on while the starting machine is offline" {
+	begin run 20 "${often[@]}"
+	lab run -- ip link set eth0 down
+	until_true grep -q 'cannot follow the run' run.out
+	until_true has_stored h2 $(($(stored_step h1) + 100))
+	run -0 user status run
+	assert_line --regexp '^state +unattended'
+	lab run -- ip link set eth0 up
+	until_true grep -q "following the run on 'h1' again" run.out
+	kill -TERM "$pid" # as at a shutdown
+	wait "$pid" || true
+	until_true has_stored h2 $(($(stored_step h1) + 40))
+	run user resume run --set train.steps=5
+	assert_failure 2
+	assert_output --partial 'still training'
+	run -0 user status run
+	assert_line --regexp '^state +training'
+	run user stop run
+	assert_success
+	assert_undisturbed run
+	assert_hosts_clean
+}
+
+@test "another machine recovers a run whose directory is gone, after the run has ended" {
+	begin run 1 "${often[@]}" --orphans 2s
+	kill -9 "$pid"
+	rm -r run
+	until_true all_ended
+	run -0 user clean --hosts hosts.yaml
+	assert_output --partial "h2: did not remove the unattended run 'run'"
+	run user resume --from h2 other
+	assert_failure 2
+	assert_output --partial "h2 has no unattended run named 'other'; it has run ("
+	user resume --from h2 run --detach
+	grep -q 'no machine has followed the run for 2' runs/run/logs/coordinator.log
+	user stop runs/run
+	assert_undisturbed runs/run
+	assert_hosts_clean
+}
+
+@test "the weights are saved when a worker is lost in the starting machine's absence" {
+	begin run 20 --unattended --set checkpoint.every=0
+	worker=$(worker_of 2 run)
+	kill -9 "$pid"
+	lab exec h3 sh -c "kill -9 $worker"
+	until_true all_ended
+	assert [ "$(stored_step h2)" -ge 20 ]
+	run user attach run
+	assert_failure 3
+	assert_output --partial "rank 2 on 'h3'"
+	assert_undisturbed run
+	assert_hosts_clean
+}
+
+@test "the copy recovers a run whose coordinator is lost with its disk" {
+	begin run 1 "${often[@]}"
+	kill -9 "$pid"
+	rm -r run
+	until_true has_stored h2 40
+	for worker in $(workers_on h1); do
+		lab exec h1 sh -c "kill -9 $worker" || true
+	done
+	lab exec h1 rm -r /root/.cache/dstrain/runs
+	until_true all_ended
+	saved=$(stored_step h2)
+	run user resume --from h2 run --run-dir back --set train.steps=$((saved + 20)) --set fault.compute=0s
+	assert_success
+	assert_line "dstrain: warning: the coordinator on 'h1' was lost"
+	assert_line "dstrain: resuming from step $saved"
+	assert_undisturbed back
+	assert_hosts_clean
+}
+
+has_handovers() { # RUN COUNT
+	[ "$(grep -c 'may now sleep' "$1.out")" -ge "$2" ]
+}
+
+@test "an owner reclaims a host, and an elastic run continues without it" {
+	echo 'hosts: {h1: {}, h2: {}, h3: {owner: {}}}' >hosts.yaml
+	begin run 20 --unattended --ranks 2..3
+	lab exec h3 touch /root/.dstrain-busy
+	wait_for 300 has_handovers run 2
+	grep -q "'h3' is reserved for its local user" run.out
+	until_true no_worker_on h3
+	run user resize run --hosts h1,h2
+	assert_failure
+	assert_output --partial 'an unattended run cannot be resized'
+	user stop run
+	assert_hosts_clean
+}
+
+@test "clean spares an active run, and ends it with --force" {
+	begin run 1 --unattended
+	kill -9 "$pid"
+	run user clean --hosts hosts.yaml
+	assert_failure 1
+	assert_output --partial 'h3: nothing was removed because a run is active'
+	user clean --hosts hosts.yaml --force
+	assert_hosts_clean
+	run -0 user status run
+	assert_line --regexp '^error +the hosts no longer have the run'
+}
+
+has_output() { # HOST FILE
+	lab exec "$1" sh -c "test -e /root/.cache/dstrain/runs/*/outputs/$2"
+}
+
+@test "a program's outputs are kept on two hosts, and secrets on none" {
+	mkdir project
+	cat >project/work.sh <<-'END'
+		echo "token $TOKEN"
+		echo $RANK >old-$RANK.out
+		until [ -e /root/go ]; do sleep 0.1; done
+		echo $RANK >new-$RANK.out && rm old-$RANK.out && ln -s new-$RANK.out last-$RANK
+	END
+	cd project
+	TOKEN=secret-value user run --launch --hosts ../hosts.yaml --run-dir ../run --unattended --env TOKEN \
+		--notify ': secret-hook' --set outputs_every=1s -- sh work.sh >../run.out 2>&1 3>&- &
+	cd ..
+	until_true test -e run/outputs/old-2.out
+	until_true has_output h2 old-2.out
+	kill -9 "$(user status run --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
+	echo mine >run/outputs/notes
+	for host in h1 h2 h3; do
+		lab exec "$host" touch /root/go
+	done
+	until_true all_ended
+	for host in h1 h2; do
+		run lab exec "$host" grep -rlIE 'secret-(value|hook)|identity' /root/.cache/dstrain/runs
+		assert_failure 1
+	done
+	run user resume run
+	assert_success
+	assert_equal "$(cd run/outputs && echo * && cat last-2)" $'last-0 last-1 last-2 new-0.out new-1.out new-2.out notes\n2'
+	assert_equal "$(cat run/logs/rank-2.log)" 'token ***'
+	assert_hosts_clean
+}
+
+@test "a run that needs this machine says so, and one with data on the hosts is refused" {
+	run user run recipe.yaml --hosts local:1 --unattended
+	assert_success
+	assert_output --partial "depends on this machine, because 'local' is this machine"
+	printf 'x,y\n1,0\n2,1\n' >rows.csv
+	run user run recipe.yaml --hosts hosts.yaml --unattended --set data=csv --set data.train=rows.csv \
+		--set data.label=y --set data.where=hosts
+	assert_failure 2
+	assert_output --partial 'remove --unattended'
+}
