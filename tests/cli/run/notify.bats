@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# --notify: a command that runs once a run has ended.
+# --notify: a command that runs once a run has ended. --alert: one for events during the run.
+# shellcheck disable=SC2154 # set by dstrain.bash
 
 load ../../support/dstrain
 

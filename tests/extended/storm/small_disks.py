@@ -6,6 +6,7 @@ import contextlib
 import os
 import pathlib
 import pty
+import shutil
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -90,6 +91,16 @@ transport: {{timeout: 8s, look: 0s}}
 
     def disk(self, machine: str) -> pathlib.Path:
         return self.dir / "disk" if machine == "ctl" else self.lab.dir / "hosts" / machine / "home"
+
+    def store(self, host: str) -> pathlib.Path:
+        """Returns the directory in which a host keeps an unattended run."""
+        runs = self.disk(host) / ".cache/dstrain/runs"
+        return next(runs.glob("*.[01]"), runs)
+
+    def clear(self) -> None:
+        super().clear()
+        for host in self.hosts:
+            shutil.rmtree(self.disk(host) / ".cache/dstrain/runs", ignore_errors=True)
 
     def up(self) -> None:
         mount(self.disk("ctl"))
