@@ -69,12 +69,19 @@ static void drive_stop(void *arg, double grace_s, bool now)
 	stop_note(SIGTERM);
 }
 
+/* Replaces the handlers of an attempt, whose state has gone with it. */
+static void drive_listen(struct drive *drive)
+{
+	const struct control_handlers handlers = { drive_status, drive_stop, drive };
+
+	control_handlers(drive->train->server, &handlers);
+}
+
 static void drive_observe(struct drive *drive)
 {
 	struct train *train = drive->train;
-	const struct control_handlers handlers = { drive_status, drive_stop, drive };
 
-	control_handlers(train->server, &handlers);
+	drive_listen(drive);
 	drive->facts = (struct driver_facts){ .now = clock_now(),
 					      .stop = stop_signal(),
 					      .ranks = hosts_slots(&train->hosts),
@@ -188,6 +195,7 @@ static void drive_train(struct drive *drive)
 		if (train->hooks.launch)
 			train->hooks.launch(train->hooks.arg, attempt);
 		if (attempt_run(attempt) == 0) {
+			drive_listen(drive);
 			train->is_handed_over = attempt->launched.handover.is_done;
 			if (train->is_handed_over)
 				driver_abandon(&drive->driver, SUPERVISE_DONE);
