@@ -48,9 +48,9 @@ class Testbed:
 
 
 @contextlib.contextmanager
-def up(topology: pathlib.Path | str) -> Iterator[Testbed]:
-    """`topology` is a file, or its text."""
-    name = f"bench-{os.getpid()}"
+def up(topology: pathlib.Path | str, suffix: str = "") -> Iterator[Testbed]:
+    """`topology` is a file, or its text. Labs that are up at once need different suffixes."""
+    name = f"bench-{os.getpid()}{suffix}"
     with tempfile.TemporaryDirectory() as scratch:
         if isinstance(topology, str):
             text, topology = topology, pathlib.Path(scratch, "topology.yaml")
