@@ -2,7 +2,8 @@
  * The service `census`: reports aggregates of a host's own data. A request without a schema asks
  * for the summary from which the hosts agree on one, and a request with a schema asks for the
  * sample counts. If the hosts hold different columns, a request with a key comes first, and asks
- * for the digests of the IDs.
+ * for the digests of the IDs. If a request has the host's earlier "files", the reply leaves out
+ * what has been appended to them.
  */
 #include "cmd/internal/census.h"
 
@@ -31,30 +32,34 @@
 
 struct census_files {
 	struct json *list;
+	const struct json *earlier; /* list; may be NULL */
 	struct file_pattern_rules rules;
 	int status;
 	struct error *err;
 };
 
-static int census_add_file(struct json *list, const char *key, const char *name, struct error *err)
+static int census_add_file(struct census_files *files, const char *key, const char *name)
 {
-	char *path = path_absolute(name), digest[DIGEST_HEX];
+	const struct json *was = json_at(files->earlier, json_size(files->list));
+	SCOPED_FREE char *path = path_absolute(name);
+	char digest[DIGEST_HEX];
 	struct file_stamp stamp;
-	int status = digest_cached(digest, &stamp, path, err);
+	struct json *file;
 
-	if (status == 0) {
-		struct json *file = json_object_new();
-
+	if (was && strcmp(json_get_text(was, "path"), path) == 0 && census_has_grown(was)) {
+		file = json_clone(was); /* census_use_files verifies the earlier part */
+		json_add_bool(file, "appended", true);
+	} else if (digest_cached(digest, &stamp, path, files->err) == 0) {
+		file = json_object_new();
 		json_add_text(file, "key", key);
 		json_add_text(file, "path", path);
 		json_add_count(file, "bytes", stamp.bytes);
 		json_add_text(file, "sha256", digest);
-		json_add(list, NULL, file);
 	} else {
-		error_prefix(err, "%s", key);
+		return error_prefix(files->err, "%s", key);
 	}
-	free(path);
-	return status;
+	json_add(files->list, NULL, file);
+	return 0;
 }
 
 static void census_find_row(void *arg, const char *prefix, const struct opt *row, void *params)
@@ -69,7 +74,7 @@ static void census_find_row(void *arg, const char *prefix, const struct opt *row
 	if (files->status == 0 && file_pattern_expand(paths, &files->rules, files->err) < 0)
 		files->status = error_prefix(files->err, "%s", key);
 	for (size_t i = 0; i < paths->count && files->status == 0; i++)
-		files->status = census_add_file(files->list, key, paths->values[i], files->err);
+		files->status = census_add_file(files, key, paths->values[i]);
 }
 
 static int census_enter(struct json *reply, const char *directory, struct error *err)
@@ -127,17 +132,17 @@ static int census_summarise(struct json *reply, const struct job *job,
 }
 
 /* Makes the job read the files that its patterns match here. Sets *out even after a failure. */
-static int census_find_files(struct json **out, struct job *job, struct error *err)
+static int census_find_files(struct json **out, struct census_inputs *inputs, struct job *job,
+			     const struct json *earlier, struct error *err)
 {
 	struct census_files files = { .list = json_array_new(),
+				      .earlier = earlier,
 				      .rules = file_pattern_rules(job),
 				      .err = err };
 
 	job_rows(job, census_find_row, &files);
 	*out = files.list;
-	if (files.status == 0)
-		census_use_files(job, files.list);
-	return files.status;
+	return files.status < 0 ? -1 : census_use_files(inputs, job, files.list, err);
 }
 
 /* Derives the schema from this table alone, without its rare categories. */
@@ -159,12 +164,13 @@ int census_check_table(struct job *job, struct error *err)
 {
 	struct table_join join = { .alone = true };
 	SCOPED(dataset_release) struct dataset train = { 0 }, test = { 0 };
+	SCOPED(census_inputs_release) struct census_inputs inputs = { 0 };
 	SCOPED_JSON struct json *files = NULL, *schema = NULL;
 	int status = -1;
 
 	stored_of(&job->data)->agreed = true;
-	if (census_find_files(&files, job, err) == 0 && census_join(&join, job, NULL, err) == 0 &&
-	    census_own_schema(&schema, job, err) == 0) {
+	if (census_find_files(&files, &inputs, job, NULL, err) == 0 &&
+	    census_join(&join, job, NULL, err) == 0 && census_own_schema(&schema, job, err) == 0) {
 		stored_of(&job->data)->schema = schema;
 		status = dataset_load_uncached(&job->data, job->params.seed, &train, &test, err);
 		stored_of(&job->data)->schema = NULL;
@@ -182,6 +188,7 @@ int census_check_table(struct job *job, struct error *err)
 static int census_answer(struct json *reply, struct job *job, struct table_join *join,
 			 const struct json *request, const char *known, struct error *err)
 {
+	SCOPED(census_inputs_release) struct census_inputs inputs = { 0 };
 	struct json *files;
 	size_t least;
 	int status;
@@ -193,7 +200,7 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 		return -1;
 	if (!job_data_on_hosts(job))
 		return error_set(err, "invalid request (protocol error)");
-	status = census_find_files(&files, job, err);
+	status = census_find_files(&files, &inputs, job, json_get(request, "files"), err);
 	json_add(reply, "files", files);
 	if (status < 0)
 		return -1;
@@ -202,11 +209,11 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 	join->key = json_get_text(request, "key");
 	if (job_method(job)->joins_tables &&
 	    census_join(join, job, json_get(request, "matched"), err) < 0)
-		return census_redact_join(join, files, known, err);
+		return census_redact_join(join, inputs.files, known, err);
 	if (!json_get(request, "schema"))
 		return census_summarise(reply, job, join, known, err);
 	if (census_count(reply, job, err) < 0)
-		return census_redact_join(join, files, known, err);
+		return census_redact_join(join, inputs.files, known, err);
 	least = job->loader_params.min_count;
 	if (census_check_size(json_get(reply, "train"), "training", least, err) < 0)
 		return -1;

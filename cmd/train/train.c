@@ -147,18 +147,18 @@ void train_store_result(const struct train *train, const struct json *result)
 
 static void await_backlog(struct train *train)
 {
-	double deadline = clock_now() + BACKLOG_S;
+	double began = clock_now();
 	struct error why;
 
 	for (bool logged = false; backlog_retry(&why); logged = true) {
-		if (stop_signal() || clock_now() > deadline ||
+		if (stop_signal() || clock_now() > began + BACKLOG_S ||
 		    rundir_check(&train->rundir, &why) < 0)
 			break;
 		if (!logged)
 			log_warn("waiting up to %.0f minutes to write the run's last files; free "
-				 "some "
-				 "disk space, or press Ctrl-C to discard them",
+				 "some disk space, or press Ctrl-C to discard them",
 				 BACKLOG_S / 60);
+		alert_pause(&train->alerts, ALERT_WAIT, clock_now() - began, why.text);
 		train_serve(train);
 	}
 	backlog_end();

@@ -49,6 +49,12 @@ static void put_member(struct json *request, const char *key, const struct json 
 		json_add(request, key, json_clone(json_get(from, host)));
 }
 
+static bool accepts_changes(const struct train *train)
+{
+	return train->flags->allow_changes || job_record_is_set(train->load, "data.train") ||
+	       job_record_is_set(train->load, "data.test");
+}
+
 /* A host keeps the directory of its first reply, as the run may be resumed from another one. With
  * a `key`, the requests ask for the digests of the IDs. */
 static void put_requests(struct agents *agents, const struct train *train, const char *key)
@@ -68,6 +74,8 @@ static void put_requests(struct agents *agents, const struct train *train, const
 			directory = json_get_text(census_host(census, host->name), "directory");
 		json_add_text(request, "recipe", buf_text(&recipe));
 		json_add_text(request, "directory", directory);
+		if (!accepts_changes(train))
+			json_copy_member(request, census_host(census, host->name), "files");
 		if (key) {
 			json_add_text(request, "key", key);
 		} else {
@@ -196,10 +204,7 @@ static const char *changed_file(const struct json *before, const struct json *no
 
 static int accept_change(struct train *train, const char *host, const char *path, struct error *err)
 {
-	const struct job_load *load = train->load;
-
-	if (!train->flags->allow_changes && !job_record_is_set(load, "data.train") &&
-	    !job_record_is_set(load, "data.test"))
+	if (!accepts_changes(train))
 		return error_set(
 			err,
 			"host '%s': '%s' has changed since the run was trained; restore it, "
@@ -214,12 +219,16 @@ static int accept_change(struct train *train, const char *host, const char *path
 }
 
 /* A pattern for the training files may also match the test files. */
-static void warn_shared_files(const char *host, const struct json *files)
+static void warn_about_files(const char *host, const struct json *files)
 {
 	for (size_t i = 0; i < json_size(files); i++) {
 		const struct json *test = json_at(files, i);
 		const char *key = json_get_text(test, "key");
 
+		if (json_get(test, "appended"))
+			log_warn("host '%s': ignoring the rows that were appended to '%s'; to use "
+				 "them, resume with --allow-changes",
+				 host, json_get_text(test, "path"));
 		if (strcmp(key, "data.test") != 0 && strcmp(key, "data.test.x") != 0)
 			continue;
 		for (size_t k = 0; k < json_size(files); k++)
@@ -250,7 +259,7 @@ static int enter_host(struct train *train, const char *name, const struct json *
 		log_warn("host '%s' has %llu warning%s about its data, which may quote rows; to "
 			 "read them, run `dstrain check RECIPE --set data.where=here` there",
 			 name, warnings, warnings == 1 ? "" : "s");
-	warn_shared_files(name, json_get(reply, "files"));
+	warn_about_files(name, json_get(reply, "files"));
 	hosts = json_get(census, "hosts") ? json_clone(json_get(census, "hosts"))
 					  : json_object_new();
 	json_add(hosts, name, json_clone(reply));

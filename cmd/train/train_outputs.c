@@ -68,7 +68,7 @@ static bool is_users(const void *arg, const char *name)
 			  is_read ? &content : NULL) != SECRECY_NONE;
 }
 
-struct outputs *train_outputs_new(const struct train *train)
+struct outputs *train_outputs_new(struct train *train)
 {
 	const struct job *job = &train->load->job;
 	const struct job_params *params = &job->params;
@@ -77,6 +77,7 @@ struct outputs *train_outputs_new(const struct train *train)
 		return NULL;
 	return outputs_new(
 		&(struct outputs_env){ .patterns = &params->outputs,
+				       .alerts = &train->alerts,
 				       .limit = params->outputs.count ? 0 : params->outputs_limit,
 				       .command = &job->launch.command,
 				       .is_users = is_users,

@@ -6,6 +6,6 @@ struct outputs;
 struct train;
 
 /* NULL if the run collects nothing. Borrows `train` until outputs_free. */
-struct outputs *train_outputs_new(const struct train *train);
+struct outputs *train_outputs_new(struct train *train);
 
 #endif

@@ -16,6 +16,7 @@
 #include "lib/hosts/ssh_resolver.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 
 enum { MAX_PROBLEMS = 100 };
 
@@ -167,11 +168,16 @@ static int read_config(struct hosts *hosts, const char *name, struct settings *g
 		       struct settings *config, struct error *err)
 {
 	struct ssh_given known = ssh_given(name, given);
-	const char *file = hosts->ssh_config_file;
+	const char *file = hosts->ssh_config_file, *stored = scalar(given, "ssh_config_file");
 	SCOPED_FREE char *path = file && file_exists(file) ? path_absolute(file) : NULL;
 	struct settings all = { 0 };
 
-	ssh_resolver_open(hosts->resolver, file ? file : scalar(given, "ssh_config_file"));
+	if (!file && stored && stored[0] == '/' && !file_exists(stored)) {
+		log_warn("%s: '%s' is missing; using the current SSH configuration", name, stored);
+		settings_remove(given, "ssh_config_file");
+		stored = file = getenv("DSTRAIN_SSH_CONFIG");
+	}
+	ssh_resolver_open(hosts->resolver, file ? file : stored);
 	if (file) /* later commands may not have the variable that named it */
 		settings_set(given, "ssh_config_file", path ? path : file,
 			     (struct location){ .file = file });

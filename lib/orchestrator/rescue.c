@@ -10,6 +10,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/hosts/hosts.h"
@@ -25,7 +26,6 @@
 
 #define SILENCE_S 20.0
 #define GRACE_S	  30.0 /* longest wait for the disk after a request to stop */
-#define MODEL	  "model.safetensors"
 
 enum { POLL_MS = 50 };
 
@@ -85,11 +85,11 @@ static int rescue_take_file(struct fetch *fetch, const struct control_frame *fra
 		return -1;
 	bytes = xmalloc(chunk.length); /* a copy, as further input may move the frame */
 	chunk.bytes = memcpy(bytes, chunk.bytes, chunk.length);
-	if (strcmp(chunk.name, MODEL) == 0)
+	if (strcmp(chunk.name, CHECKPOINT_MODEL) == 0)
 		buf_add(model, chunk.bytes, chunk.length);
 	else if (private_is_file(chunk.name))
 		buf_add(&fetch->own, chunk.bytes, chunk.length);
-	else if (strcmp(chunk.name, "residuals.safetensors") != 0)
+	else if (strcmp(chunk.name, CHECKPOINT_RESIDUAL_FILE) != 0)
 		status = rescue_store(fetch, &chunk, err);
 	free(chunk.name);
 	return status;
@@ -200,7 +200,7 @@ static int rescue_commit(struct fetch *fetch, const struct view_kept *donor, str
 	struct collect *collect = rescue->collect;
 	bool averages = !rescue->replicated && !donor->common;
 	size_t count = averages || fetch->personal ? rescue_add_others(fetch, donor, averages) : 1;
-	char name[] = MODEL;
+	char name[] = CHECKPOINT_MODEL;
 	struct control_chunk chunk = { .name = name,
 				       .size = fetch->model.length,
 				       .bytes = fetch->model.data,
@@ -246,6 +246,7 @@ int rescue_run(const struct rescue *rescue, struct error *err)
 	struct halt halt = { .usual_s = GRACE_S };
 	int status = -1;
 
+	rescue->collect->syncs_chunks = true; /* there is no later checkpoint */
 	survivors_hold(survivors);
 	fetch.heartbeat =
 		heartbeat_new(survivors->channels, &survivors->count, rescue->server, err);

@@ -11,6 +11,7 @@
 #include "lib/orchestrator/halt.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/rundir/collect.h"
+#include "lib/rundir/notify.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
@@ -89,26 +90,28 @@ static bool is_stopped(struct halt *halt)
 
 int saver_wait(struct saver *saver, struct error *err)
 {
-	double deadline = clock_now() + RUNDIR_WAIT_S;
+	double began = clock_now();
 	char time[32];
 
 	for (bool logged = false; saver_retry(saver, err) == 0; logged = true) {
 		if (!saver->count)
 			return 0;
-		if (is_stopped(saver->halt) || clock_now() > deadline) {
+		if (is_stopped(saver->halt) || clock_now() > began + RUNDIR_WAIT_S) {
 			saver_release(saver);
 			return error_set(err, "%s", saver->why.text);
 		}
 		if (!logged)
 			log_warn("the newest weights are only in memory; waiting up to %s until "
-				 "'%s' "
-				 "can be written; free some disk space, or press Ctrl-C twice to "
-				 "discard them",
+				 "'%s' can be written; free some disk space, or press Ctrl-C "
+				 "twice to discard them",
 				 units_show_seconds(time, sizeof(time),
 						    stop_signal()
 							    ? saver->halt->deadline - clock_now()
 							    : RUNDIR_WAIT_S),
 				 saver->collect->dir);
+		if (saver->alerts)
+			alert_pause(saver->alerts, ALERT_WAIT, clock_now() - began,
+				    saver->why.text);
 		heartbeat_serve(saver->heartbeat);
 		clock_sleep(SERVE_S);
 	}

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/protocol/control.h"
 
+struct alerts;
 struct collect;
 struct halt;
 struct heartbeat;
@@ -19,11 +20,12 @@ struct saver_item {
 	struct best best;
 };
 
-/* Set the first three fields, which are borrowed, and zero the rest. */
+/* Set the first four fields, which are borrowed, and zero the rest. */
 struct saver {
 	struct collect *collect;
 	struct heartbeat *heartbeat; /* held by the caller; serves the workers during all waits */
 	struct halt *halt;	     /* a stop limits any wait to its grace period */
+	struct alerts *alerts;	     /* may be NULL */
 	struct saver_item *items;    /* [first, count) are unwritten; count is 0 if none is */
 	size_t first, count;
 	size_t bytes, most_bytes; /* in memory */

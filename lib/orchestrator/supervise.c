@@ -119,6 +119,7 @@ static void time_checkpoint(struct watch *w)
 {
 	struct supervise_timer *timer = &w->s->timer;
 	struct watch_arrival *arrival = &w->arrival;
+	double transfer_s = clock_now() - arrival->at;
 
 	if (!arrival->step || arrival->timed || arrival->step != w->s->collect->last_step)
 		return;
@@ -126,7 +127,8 @@ static void time_checkpoint(struct watch *w)
 	w->saved = timer->saved_s = arrival->elapsed_s;
 	if (w->saver.failed >= arrival->at)
 		return;
-	timer->transfer_s = clock_now() - arrival->at;
+	timer->transfer_s = fmin(transfer_s, timer->latest_s); /* one outage does not count */
+	timer->latest_s = transfer_s;
 	timer->cost_s = timer->transfer_s -
 			(progress_totals(w->s->progress).times.step_s - arrival->steps_s);
 }
@@ -136,6 +138,8 @@ static double save_interval(const struct supervise *s)
 {
 	double seconds = s->save_s > 0 ? s->save_s : INFINITY;
 
+	if (s->collect->lost_step > s->collect->last_step)
+		return 0;
 	if (s->max_interval_s > 0)
 		seconds = fmin(seconds, fmax(s->max_interval_s, SAVING * s->timer.cost_s));
 	return fmax(seconds, SENDING * s->timer.transfer_s);
@@ -149,7 +153,8 @@ static void handle_save(struct watch *w)
 	time_checkpoint(w);
 	if (w->holding || w->saving || w->s->stepped == 0 || w->s->collect->pending_count ||
 	    w->saver.count ||
-	    w->due > w->s->collect->last_step || /* a rank may not have come to it yet */
+	    /* A rank may not have come to it yet. */
+	    (w->due > w->s->collect->last_step && w->due > w->s->collect->lost_step) ||
 	    progress_elapsed(w->s->progress) < w->saved + save_interval(w->s))
 		return;
 	watch_broadcast(w, CONTROL_HOLD);
@@ -460,8 +465,11 @@ static enum supervise_end save_rest(struct watch *w, enum supervise_end end, str
 	if (w->saver.count && is_state_kept(w) &&
 	    progress_best(w->s->progress, UINT64_MAX).step <= w->s->collect->last_step)
 		saver_release(&w->saver);
-	if (saver_wait(&w->saver, &why) == 0)
-		return end;
+	if (saver_wait(&w->saver, &why) == 0) {
+		if (!w->s->collect || w->s->collect->lost_step <= w->s->collect->last_step)
+			return end;
+		error_set(&why, "cannot sync the last checkpoint to '%s'", w->s->collect->dir);
+	}
 	if (end != SUPERVISE_DONE && end != SUPERVISE_STOPPED) {
 		log_warn("%s", why.text);
 		return end;
@@ -478,8 +486,10 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 						   .arg = &w };
 	enum supervise_end end;
 
-	w.saver =
-		(struct saver){ .collect = s->collect, .heartbeat = s->heartbeat, .halt = &w.halt };
+	w.saver = (struct saver){ .collect = s->collect,
+				  .heartbeat = s->heartbeat,
+				  .halt = &w.halt,
+				  .alerts = s->alerts };
 	w.rank_states = xcalloc(s->world, sizeof(*w.rank_states));
 	w.polls = xcalloc(s->count * CHANNEL_POLLS + 1 + CONTROL_SERVER_POLLS, sizeof(*w.polls));
 	control_handlers(s->server, &handlers);

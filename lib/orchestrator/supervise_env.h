@@ -73,7 +73,8 @@ struct supervise_script {
 struct supervise_timer {
 	bool begun;
 	double saved_s;	   /* training time of the newest checkpoint */
-	double transfer_s; /* duration of its transfer */
+	double latest_s;   /* duration of its transfer, in this attempt */
+	double transfer_s; /* the shorter of the last two transfers */
 	double cost_s;	   /* part of that time in which the ranks did not train */
 };
 

@@ -122,7 +122,7 @@ static void start_timer(struct watch *w)
 		timer->saved_s = progress_elapsed(w->s->progress);
 	else if (!timer->begun)
 		timer->saved_s = -INFINITY;
-	timer->begun = true;
+	*timer = (struct supervise_timer){ .begun = true, .saved_s = timer->saved_s };
 	w->saved = timer->saved_s;
 }
 

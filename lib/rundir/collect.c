@@ -103,102 +103,6 @@ static uint64_t free_bytes(const char *dir)
 	return (uint64_t)disk.f_bavail * disk.f_frsize;
 }
 
-static int refuse_write(const struct collect *collect, const struct collect_pending *pending,
-			const char *path, int reason, struct error *err)
-{
-	uint64_t left = bytes_left(collect, pending), available = free_bytes(collect->dir);
-
-	if (reason == ENOSPC && available < left)
-		error_set(err,
-			  "cannot write '%s': %s; the checkpoint needs %llu more bytes, but only "
-			  "%llu "
-			  "are free",
-			  path, strerror(reason), (unsigned long long)left,
-			  (unsigned long long)available);
-	else
-		error_set(err, "cannot write '%s': %s", path, strerror(reason));
-	return allow_retry(pending->dir, err);
-}
-
-static struct collect_file *find_file(struct collect_pending *pending,
-				      const struct control_chunk *chunk)
-{
-	struct collect_file *file;
-	size_t i = 0;
-	int order = 1;
-
-	while (i < pending->file_count && (order = strcmp(pending->files[i].name, chunk->name)) < 0)
-		i++;
-	if (order == 0)
-		return &pending->files[i];
-	pending->files = xgrow(pending->files, pending->file_count, sizeof(*pending->files));
-	file = &pending->files[i];
-	memmove(file + 1, file, (pending->file_count++ - i) * sizeof(*file));
-	*file = (struct collect_file){ .name = xstrdup(chunk->name), .size = chunk->size };
-	return file;
-}
-
-/*
- * A file may arrive as millions of rows, too many to list. The sum of hash(end) - hash(start) over
- * its pieces telescopes to hash(size) - hash(0) only if they cover it exactly once.
- */
-static uint64_t hash_bounds(uint64_t start, uint64_t end)
-{
-	const struct draw hash = { 0 };
-
-	return draw_u64(&hash, end) - draw_u64(&hash, start);
-}
-
-/* Returns 0 or an errno. NFS reports a full disk only when the file is closed. */
-static int write_chunk(const char *path, const struct control_chunk *chunk)
-{
-	size_t run = chunk->run ? chunk->run : chunk->length;
-	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600), reason = fd < 0 ? errno : 0;
-
-	for (size_t i = 0; i * run < chunk->length && !reason; i++)
-		if (lseek(fd, (off_t)(chunk->offset + i * chunk->stride), SEEK_SET) < 0 ||
-		    file_write_all(fd, (const char *)chunk->bytes + i * run, run) < 0)
-			reason = errno;
-	if (fd >= 0 && close(fd) < 0 && !reason)
-		reason = errno;
-	return reason;
-}
-
-/* Writes a chunk at its offset in the file. */
-static int collect_put(const struct collect *collect, struct collect_pending *pending,
-		       const struct control_chunk *chunk, struct error *err)
-{
-	struct collect_file *file = find_file(pending, chunk);
-	uint64_t written = file->written + chunk->length, ends = file->ends, at = chunk->offset;
-	size_t run = chunk->run ? chunk->run : chunk->length;
-	SCOPED_FREE char *path = NULL;
-	int reason;
-
-	for (size_t done = 0; done < chunk->length; done += run, at += chunk->stride)
-		ends += hash_bounds(at, at + run);
-	if (chunk->size != file->size || written > file->size ||
-	    (written == file->size && ends != hash_bounds(0, file->size)))
-		return error_set(
-			err,
-			"received inconsistent pieces of checkpoint file '%s' (protocol error)",
-			chunk->name);
-	path = path_join(pending->dir, chunk->name);
-	reason = write_chunk(path, chunk);
-	if (reason)
-		return refuse_write(collect, pending, path, reason, err);
-	file->written = written;
-	file->ends = ends;
-	/* Not retried: after a failed fsync, any earlier chunk may be lost. */
-	return written == file->size ? file_sync(path, err) : 0;
-}
-
-int collect_chunk(struct collect *collect, const struct control_chunk *chunk, struct error *err)
-{
-	struct collect_pending *pending = collect_begin(collect, chunk->step, err);
-
-	return pending ? collect_put(collect, pending, chunk, err) : -1;
-}
-
 /* "step-500" -> 500; 0 for names that `to_name` does not give. */
 static uint64_t step_of(const char *name, char *to_name(const char *dir, uint64_t step))
 {
@@ -274,6 +178,128 @@ static void prune(struct collect *collect)
 	collect->reported_step = reported;
 }
 
+/* Removes the oldest checkpoint that is neither the newest nor the best. */
+static void make_room(const struct collect *collect)
+{
+	size_t count;
+	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, step_dir, &count);
+	SCOPED_FREE char *dir = step_dir(collect->dir, collect->last_step);
+	SCOPED(manifest_release) struct manifest newest = { 0 };
+	struct error ignored;
+
+	if (manifest_parse(&newest, dir, &ignored) < 0)
+		return;
+	while (count-- > 0 && steps[count] < newest.step)
+		if (steps[count] != newest.best.step && prune_step(collect, steps[count])) {
+			log_warn("the disk is full; removed the checkpoint of step %llu",
+				 (unsigned long long)steps[count]);
+			return;
+		}
+}
+
+static int refuse_write(const struct collect *collect, const struct collect_pending *pending,
+			const char *path, int reason, struct error *err)
+{
+	uint64_t left = bytes_left(collect, pending), available = free_bytes(collect->dir);
+
+	if (reason == ENOSPC && available < left)
+		error_set(err,
+			  "cannot write '%s': %s; the checkpoint needs %llu more bytes, but only "
+			  "%llu are free",
+			  path, strerror(reason), (unsigned long long)left,
+			  (unsigned long long)available);
+	else
+		error_set(err, "cannot write '%s': %s", path, strerror(reason));
+	if (reason == ENOSPC || reason == EDQUOT)
+		make_room(collect);
+	return reason == EFBIG ? -1 : allow_retry(pending->dir, err);
+}
+
+static struct collect_file *find_file(struct collect_pending *pending,
+				      const struct control_chunk *chunk)
+{
+	struct collect_file *file;
+	size_t i = 0;
+	int order = 1;
+
+	while (i < pending->file_count && (order = strcmp(pending->files[i].name, chunk->name)) < 0)
+		i++;
+	if (order == 0)
+		return &pending->files[i];
+	pending->files = xgrow(pending->files, pending->file_count, sizeof(*pending->files));
+	file = &pending->files[i];
+	memmove(file + 1, file, (pending->file_count++ - i) * sizeof(*file));
+	*file = (struct collect_file){ .name = xstrdup(chunk->name), .size = chunk->size };
+	return file;
+}
+
+/*
+ * A file may arrive as millions of rows, too many to list. The sum of hash(end) - hash(start) over
+ * its pieces telescopes to hash(size) - hash(0) only if they cover it exactly once.
+ */
+static uint64_t hash_bounds(uint64_t start, uint64_t end)
+{
+	const struct draw hash = { 0 };
+
+	return draw_u64(&hash, end) - draw_u64(&hash, start);
+}
+
+/* Returns 0 or an errno. NFS reports a full disk only when the file is closed. */
+static int write_chunk(const char *path, const struct control_chunk *chunk, bool syncs)
+{
+	size_t run = chunk->run ? chunk->run : chunk->length;
+	int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600), reason = fd < 0 ? errno : 0;
+
+	for (size_t i = 0; i * run < chunk->length && !reason; i++)
+		if (lseek(fd, (off_t)(chunk->offset + i * chunk->stride), SEEK_SET) < 0 ||
+		    file_write_all(fd, (const char *)chunk->bytes + i * run, run) < 0)
+			reason = errno;
+	if (syncs && !reason && fsync(fd) < 0)
+		reason = errno;
+	if (fd >= 0 && close(fd) < 0 && !reason)
+		reason = errno;
+	return reason;
+}
+
+/* Writes a chunk at its offset in the file. */
+static int collect_put(struct collect *collect, struct collect_pending *pending,
+		       const struct control_chunk *chunk, struct error *err)
+{
+	struct collect_file *file = find_file(pending, chunk);
+	uint64_t written = file->written + chunk->length, ends = file->ends, at = chunk->offset;
+	size_t run = chunk->run ? chunk->run : chunk->length;
+	SCOPED_FREE char *path = NULL;
+	int reason;
+
+	for (size_t done = 0; done < chunk->length; done += run, at += chunk->stride)
+		ends += hash_bounds(at, at + run);
+	if (chunk->size != file->size || written > file->size ||
+	    (written == file->size && ends != hash_bounds(0, file->size)))
+		return error_set(
+			err,
+			"received inconsistent pieces of checkpoint file '%s' (protocol error)",
+			chunk->name);
+	path = path_join(pending->dir, chunk->name);
+	reason = write_chunk(path, chunk, collect->syncs_chunks);
+	if (reason)
+		return refuse_write(collect, pending, path, reason, err);
+	file->written = written;
+	file->ends = ends;
+	/* After a failed fsync, any earlier chunk may be lost. */
+	if (written == file->size && file_sync(path, err) < 0) {
+		log_warn("%s; discarding this checkpoint", err->text);
+		pending->lost = collect->syncs_chunks = true;
+	}
+	return 0;
+}
+
+int collect_chunk(struct collect *collect, const struct control_chunk *chunk, struct error *err)
+{
+	struct collect_pending *pending = collect_begin(collect, chunk->step, err);
+
+	return pending ? collect_put(collect, pending, chunk, err) : -1;
+}
+
 int collect_check_space(const struct collect *collect, uint64_t bytes, struct error *err)
 {
 	size_t count, most = collect->keep + 1; /* the oldest stays until the newest is complete */
@@ -336,8 +362,8 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 	if (status == 0 && (manifest_write(&manifest, pending->dir, err) < 0 ||
 			    checkpoint_install(&manifest, pending->dir, final, err) < 0))
 		status = allow_retry(pending->dir, err);
-	if (status == 0)
-		status = file_sync(collect->dir, err);
+	if (status == 0 && file_sync(collect->dir, err) < 0)
+		log_warn("%s", err->text);
 	if (status == 0)
 		collect->last_bytes = manifest_bytes(&manifest);
 	manifest.decisions = NULL; /* borrowed */
@@ -353,16 +379,18 @@ int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct
 		return -1;
 	if (++pending->complete < (collect->ranks ? collect->ranks : collect->likeness.world))
 		return 0;
-	if (commit(collect, pending, elapsed_s, err) < 0) {
+	if (!pending->lost && commit(collect, pending, elapsed_s, err) < 0) {
 		pending->complete--;
+		if (free_bytes(collect->dir) == 0)
+			make_room(collect);
 		return error_prefix(err, "checkpoint of step %llu", (unsigned long long)step);
 	}
-	collect->last_step = step;
+	*(pending->lost ? &collect->lost_step : &collect->last_step) = step;
 	pending_release(pending);
 	*pending = collect->pending[--collect->pending_count];
 	prune(collect);
 	collect_remove_stale(collect);
-	return 1;
+	return collect->last_step == step;
 }
 
 void collect_abandon(struct collect *collect)

@@ -28,6 +28,7 @@ struct collect_pending {
 	char *dir;
 	struct collect_file *files; /* sorted by name, so that manifests are deterministic */
 	size_t file_count;
+	bool lost; /* an fsync has failed */
 };
 
 struct collect {
@@ -38,6 +39,8 @@ struct collect {
 	struct collect_pending *pending;
 	size_t pending_count;
 	uint64_t last_step;	/* step of the newest complete checkpoint; 0: none yet */
+	uint64_t lost_step;	/* newest step that was discarded after a failed fsync */
+	bool syncs_chunks;	/* slower, but a failed fsync can be retried */
 	uint64_t last_bytes;	/* size of the last checkpoint collected here; 0: none yet */
 	uint64_t reported_step; /* newest step that pruning has kept with a warning */
 };

@@ -74,8 +74,10 @@ struct json *result_abridged(const struct json *result)
 	if (count <= STORED_EVALS)
 		return copy;
 	kept = json_add_array(copy, "evaluations");
-	for (size_t i = (count - 1) % every; i < count; i += every)
-		json_add(kept, NULL, json_clone(json_at(evals, i)));
+	for (size_t i = 0; i < count; i++)
+		if ((count - 1 - i) % every == 0 ||
+		    json_get_count(json_at(evals, i), "step", 0) == best_get_json(result).step)
+			json_add(kept, NULL, json_clone(json_at(evals, i)));
 	json_add_count(copy, "evaluation_count", count);
 	return copy;
 }

@@ -21,7 +21,8 @@ void result_upgrade_row(struct json *row, bool validation);
  * loss of the last batch from `loss` to `batch_loss`. Leaves a current result unchanged. */
 void result_upgrade(struct json *result, const char *dir);
 
-/* Returns a copy for result.json, with at most 1000 evenly spaced evaluations. Caller frees. */
+/* Returns a copy for result.json, with the best evaluation and at most 1000 evenly spaced ones.
+ * Caller frees. */
 struct json *result_abridged(const struct json *result);
 
 /* Adds `epsilon_spent` to a step row, status or result, unless it is 0. */

@@ -18,6 +18,8 @@
 
 #define RETRY_S 1.0
 
+enum { RETRY_BYTES = 8 << 20 }; /* per file and retry, as the caller has workers to serve */
+
 /* Size of the whole backlog beyond which data of each kind is dropped. */
 static const size_t most_bytes[] = {
 	[BACKLOG_LOG] = 32 << 20, [BACKLOG_STEP] = 128 << 20, [BACKLOG_RECORD] = 160 << 20
@@ -63,18 +65,25 @@ static size_t total_bytes(void)
 	return bytes;
 }
 
-/* A partial write is undone, so that the file never ends within a row. */
-static int append(struct file *file, struct error *err)
+/* A partial write is undone, so that the file never ends within a row. Stops at the end of
+ * the first line beyond `enough` bytes, and then returns 1. */
+static int append(struct file *file, size_t enough, struct error *err)
 {
+	const char *data = file->unwritten.data;
+	size_t length = file->unwritten.length;
+	const char *end = length > enough ? memchr(data + enough, '\n', length - enough) : NULL;
 	off_t size;
 
+	if (end)
+		length = (size_t)(end + 1 - data);
 	if (file->fd < 0)
 		file->fd = open(file->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	size = file->fd < 0 ? -1 : lseek(file->fd, 0, SEEK_END);
-	if (file->fd >= 0 &&
-	    file_write_all(file->fd, file->unwritten.data, file->unwritten.length) == 0) {
-		file->size = (uint64_t)(size < 0 ? 0 : size) + file->unwritten.length;
-		return 0;
+	if (file->fd >= 0 && file_write_all(file->fd, data, length) == 0) {
+		file->size = (uint64_t)(size < 0 ? 0 : size) + length;
+		if (end)
+			buf_consume(&file->unwritten, length);
+		return end != NULL;
 	}
 	error_set(err, "cannot write '%s': %s", file->path, strerror(errno));
 	if (size >= 0 && ftruncate(file->fd, size) < 0)
@@ -82,13 +91,13 @@ static int append(struct file *file, struct error *err)
 	return -1;
 }
 
-static void flush(struct file *file)
+static void flush(struct file *file, size_t enough)
 {
 	struct buf *bytes = &file->unwritten;
 
 	if (bytes->length &&
 	    (file->replaces ? file_write(file->path, bytes->data, bytes->length, &failure)
-			    : append(file, &failure)) == 0)
+			    : append(file, enough, &failure)) == 0)
 		buf_release(bytes);
 }
 
@@ -109,7 +118,7 @@ int backlog_open(const char *path, struct error *err)
 
 	pthread_mutex_lock(&lock);
 	file = find(path);
-	if (!file->unwritten.length && append(file, err) < 0 && !begun)
+	if (!file->unwritten.length && append(file, 0, err) < 0 && !begun)
 		status = -1;
 	pthread_mutex_unlock(&lock);
 	return status;
@@ -134,7 +143,7 @@ void backlog_append(const char *path, enum backlog_kind kind, const void *bytes,
 		file->dropped = true;
 	}
 	if (!before)
-		flush(file);
+		flush(file, SIZE_MAX);
 	pthread_mutex_unlock(&lock);
 }
 
@@ -148,7 +157,7 @@ void backlog_close(const char *path, struct buf *unwritten)
 		*unwritten = file->unwritten;
 		file->unwritten = (struct buf){ 0 };
 	}
-	flush(file);
+	flush(file, SIZE_MAX);
 	file_close(&file->fd);
 	pthread_mutex_unlock(&lock);
 }
@@ -187,7 +196,7 @@ bool backlog_retry(struct error *why)
 	failed = failing;
 	if (clock_now() >= retried + RETRY_S || !failing) {
 		for (size_t i = 0; i < count; i++)
-			flush(&files[i]);
+			flush(&files[i], RETRY_BYTES);
 		retried = clock_now();
 	}
 	fails = failing = total_bytes() > 0;
@@ -211,7 +220,7 @@ void backlog_end(void)
 	pthread_mutex_lock(&lock);
 	begun = failing = false;
 	for (size_t i = 0; i < count; i++) {
-		flush(&files[i]);
+		flush(&files[i], SIZE_MAX);
 		if (files[i].unwritten.length)
 			buf_addf(&warnings, "%s; %zu bytes are lost\n", failure.text,
 				 files[i].unwritten.length);

@@ -292,8 +292,7 @@ static void note_dropped(size_t lines)
 	if (lines)
 		fprintf(stderr,
 			"dstrain: warning: dropped %zu line%s, because the terminal or pipe was "
-			"blocked "
-			"or too slow; `dstrain logs` has the whole output\n",
+			"blocked or too slow; `dstrain logs` has the whole output\n",
 			lines, lines == 1 ? "" : "s");
 }
 
@@ -316,6 +315,8 @@ bool terminal_admits(int fd, enum terminal_kind kind, const char *lines)
 	while (!(admits = queue->tail - queue->head < most) && kind == TERMINAL_OUTPUT && most &&
 	       await_change(deadline))
 		;
+	if (!admits && fd == STDOUT_FILENO && kind == TERMINAL_OUTPUT && !isatty(fd))
+		queue->failed = queue->has_stdout = true;
 	for (; !admits && kind != TERMINAL_PROGRESS && *lines; lines++)
 		queue->dropped += *lines == '\n' || !lines[1];
 	pthread_mutex_unlock(&lock);

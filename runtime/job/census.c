@@ -32,7 +32,7 @@ void census_read_job(struct job *job)
 
 static void census_use_row(void *arg, const char *prefix, const struct opt *row, void *params)
 {
-	const struct json *files = *(const struct json **)arg;
+	const struct json *files = arg;
 	struct opt_texts *paths = (struct opt_texts *)(void *)((char *)params + row->offset);
 
 	if (strcmp(prefix, "data") != 0 || row->type != OPT_PATHS)
@@ -47,12 +47,7 @@ static void census_use_row(void *arg, const char *prefix, const struct opt *row,
 				xstrdup(json_get_text(json_at(files, i), "path"));
 }
 
-void census_use_files(struct job *job, const struct json *files)
-{
-	job_rows(job, census_use_row, &files);
-}
-
-static bool census_has_grown(const struct json *file)
+bool census_has_grown(const struct json *file)
 {
 	struct error ignored;
 	uint64_t bytes;
@@ -103,12 +98,13 @@ static int census_use_copy(struct census_inputs *inputs, const struct job *job, 
 	inputs->copies = xgrow(inputs->copies, inputs->count, sizeof(*inputs->copies));
 	if (cache_file_open(&inputs->copies[inputs->count], &request, err) < 0)
 		return -1;
+	json_add_text(file, "source", request.name);
 	json_add_text(file, "path", inputs->copies[inputs->count++]->path);
 	return 0;
 }
 
-int census_use_recorded(struct census_inputs *inputs, struct job *job, const struct json *files,
-			struct error *err)
+int census_use_files(struct census_inputs *inputs, struct job *job, const struct json *files,
+		     struct error *err)
 {
 	inputs->files = json_array_new();
 	for (size_t i = 0; i < json_size(files); i++) {
@@ -118,7 +114,7 @@ int census_use_recorded(struct census_inputs *inputs, struct job *job, const str
 		if (census_has_grown(file) && census_use_copy(inputs, job, file, err) < 0)
 			return -1;
 	}
-	census_use_files(job, inputs->files);
+	job_rows(job, census_use_row, inputs->files);
 	return 0;
 }
 
@@ -136,8 +132,7 @@ static const char *census_reason(const char *text)
 {
 	if (strstr(text, "does not occur in the training data") || strstr(text, "out of range 0.."))
 		return "its label is not an agreed class; a class must have data.min_count "
-		       "training "
-		       "rows on at least one host";
+		       "training rows on at least one host";
 	if (strstr(text, "set data.missing to"))
 		return "a value is missing; set data.missing";
 	return "invalid row; " CENSUS_DETAILS;
@@ -181,20 +176,22 @@ int census_redact(const struct json *files, const char *known, struct error *err
 
 	for (size_t i = 0; i < json_size(files); i++) {
 		const char *path = json_get_text(json_at(files, i), "path");
+		const char *source = json_get_text(json_at(files, i), "source"); /* of a copy */
+		const char *name = source ? source : path;
 		size_t length = strlen(path);
 
 		if (strncmp(text, path, length) == 0 && sscanf(text + length, ":%zu:", &line) == 1)
-			return error_set(err, "%s:%zu: %s", path, line, census_reason(text));
+			return error_set(err, "%s:%zu: %s", name, line, census_reason(text));
 		if (strstr(text, ARROW_MISSING) && strstr(text, path))
 			return error_set(
 				err,
 				"reading '%s' " ARROW_MISSING " on this host, because the "
 				"data stays there; install it with `python3 -m pip install "
 				"pyarrow`, or convert the file to CSV on the host",
-				path);
+				name);
 		if (text[0] == '\'' && strncmp(text + 1, path, length) == 0 &&
 		    text[length + 1] == '\'')
-			return census_redact_file(path, text + length + 2, known, err);
+			return census_redact_file(name, text + length + 2, known, err);
 	}
 	return error_set(err, "cannot read the data; " CENSUS_DETAILS);
 }

@@ -29,11 +29,12 @@ struct census_inputs {
 	size_t count;
 };
 
-/* Replaces the job's data files with `files`, a list of objects with "key" and "path". */
-void census_use_files(struct job *job, const struct json *files);
-/* Likewise, without what was appended since the census. Release *inputs even after a failure. */
-int census_use_recorded(struct census_inputs *inputs, struct job *job, const struct json *files,
-			struct error *err);
+/* Returns true if the file of this entry is longer than it was. */
+bool census_has_grown(const struct json *file);
+/* Replaces the job's data files with `files`, a list of objects with "key", "path", "bytes" and
+ * "sha256". Appended bytes are left out. Release *inputs even after a failure. */
+int census_use_files(struct census_inputs *inputs, struct job *job, const struct json *files,
+		     struct error *err);
 void census_inputs_release(struct census_inputs *inputs);
 /* Replaces an error of a data format, which may quote a row, with its file and line. Column names
  * are kept only if they occur in `known`, a text that came from the orchestrator. */

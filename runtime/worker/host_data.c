@@ -260,7 +260,7 @@ static int load_own(struct host_data *data, const struct control_plan *plan, str
 	files = json_get(entry, "files");
 	if (!entry)
 		return error_set(err, "data.where: hosts can be used only by `dstrain run`");
-	if (census_use_recorded(&data->own, job, files, err) < 0)
+	if (census_use_files(&data->own, job, files, err) < 0)
 		return -1;
 	stored_of(&job->data)->schema = json_get(census, "schema");
 	stored_of(&job->data)->agreed = true; /* as in the census, whose conversion is reused */
@@ -272,7 +272,7 @@ static int load_own(struct host_data *data, const struct control_plan *plan, str
 					       : load_shared(plan, &job->data, job->params.seed,
 							     &data->train, &data->test, err);
 	if (status < 0 && err->kind != ERROR_PEER)
-		census_redact_join(&data->join, files, plan->schema, err);
+		census_redact_join(&data->join, data->own.files, plan->schema, err);
 	if (file_watch_verify(data->inputs, NULL, err) < 0 || status < 0)
 		return -1;
 	if (data->train.count != json_get_count(json_get(entry, "train"), "samples", 0) ||

@@ -26,6 +26,7 @@
 #include "lib/provision/outputs/output_round.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/notify.h"
 #include "lib/rundir/rundir.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
@@ -54,7 +55,7 @@ struct outputs {
 	struct error missed;	   /* why the last collection is incomplete; empty: it is not */
 	pthread_t thread;
 	_Atomic enum output_moment moment;
-	atomic_bool ended;
+	atomic_bool ended, disk_full;
 	volatile int cancelled;
 };
 
@@ -271,10 +272,10 @@ static void collect_when_possible(struct outputs *outputs)
 
 		output_round_collect(&outputs->round, outputs->moment);
 		host = find_unstored(&outputs->round);
+		outputs->disk_full = host != NULL;
 		if (host && !warned && !stop_signal())
 			log_warn("%s: cannot copy the outputs: %s; free some disk space; trying "
-				 "again "
-				 "for up to %.0f hours",
+				 "again for up to %.0f hours",
 				 host->name, host->error.text, RUNDIR_WAIT_S / 3600);
 		due = clock_now() + fmax(SLOW_S, PAUSES * (clock_now() - began));
 		while (host && clock_now() < due && !stop_signal())
@@ -430,13 +431,16 @@ static void stop_by_server(void *arg, double grace_s, bool now)
 static void await_thread(struct outputs *outputs, struct control_server *server)
 {
 	const struct control_handlers handlers = { report_status, stop_by_server, outputs };
-	double announced = clock_now() + SLOW_S;
+	double began = clock_now(), announced = began + SLOW_S;
 
 	control_handlers(server, &handlers);
 	for (; !outputs->ended; clock_sleep(LOOK_S)) {
 		control_server_poll(server);
 		if (stop_take() == SIGINT)
 			outputs->cancelled = 1;
+		if (outputs->disk_full && outputs->env.alerts)
+			alert_pause(outputs->env.alerts, ALERT_WAIT, clock_now() - began,
+				    "the disk is full");
 		if (clock_now() < announced)
 			continue;
 		log_info("copying the outputs; press Ctrl-C to leave them on the hosts");

@@ -14,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct alerts;
 struct control_server;
 struct error;
 struct host_sessions;
@@ -34,6 +35,7 @@ struct outputs_env {
 	const char *work_id;   /* see workdir.h */
 	double every_s;	       /* interval of collections; 0: only at the end */
 	size_t width;	       /* hosts served in parallel */
+	struct alerts *alerts; /* may be NULL */
 	bool resumes;
 };
 

@@ -1,6 +1,7 @@
 /* Rounds of local training, each followed by an average over its clients. */
 #include "runtime/sync/rounds/round.h"
 
+#include <stdatomic.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -116,6 +117,7 @@ int round_begin(void *state, size_t step, const float *weight, struct error *err
 	if (round->begun != 0)
 		return 0;
 	memcpy(round->model, weight, round->env.count * sizeof(*weight));
+	atomic_thread_fence(memory_order_release);
 	round->begun = 1; /* last, because the recovery from a failure may read both meanwhile */
 	return 0;
 }

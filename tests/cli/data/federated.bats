@@ -359,7 +359,7 @@ trains_on() { # RANKS
 	assert_equal "$(json '[host["host"] for host in it["model"]["per_host"]] + [it["model"]["samples"]]' <run/result.json | xargs)" "b c 51"
 }
 
-@test "hosts that append rows stay in the run, and a resume can use them" {
+@test "hosts that append rows stay in the run, and use them only with --allow-changes" {
 	sites
 	begin 5 --ranks 1..4 "${endless[@]}"
 	for site in b c; do
@@ -371,8 +371,15 @@ trains_on() { # RANKS
 	./dstrain stop run
 	wait "$orchestrator" || true
 	refute grep 'has changed' said
-	./dstrain resume run -q --set train.steps=$(($(member run checkpoint_step) + 1)) --allow-changes
+	last=$(member run checkpoint_step)
+	run -0 ./dstrain resume run --set train.steps=$((last + 1))
+	assert_output --partial "host 'c': ignoring the rows that were appended to '$PWD/c/train.csv'"
+	assert_equal "$(json 'it["model"]["per_host"][2]["train_samples"]' <run/result.json)" 60
+	./dstrain resume run -q --set train.steps=$((last + 2)) --allow-changes
 	assert_equal "$(json 'it["model"]["per_host"][2]["train_samples"]' <run/result.json)" 61
+	sed -i '2s/^/00/' c/train.csv # longer, but not appended to
+	run -1 ./dstrain resume run --set train.steps=$((last + 3))
+	assert_output --partial "host 'c': '$PWD/c/train.csv' has changed"
 }
 
 @test "an agent refuses an unknown service, and a census without a recipe for data on hosts" {

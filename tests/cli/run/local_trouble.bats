@@ -83,6 +83,21 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	grep -q 'only in memory' disk/run/logs/orchestrator.log
 }
 
+@test "a full disk costs the oldest checkpoints first, and a wait for it raises an alert" {
+	small_disk 8m
+	start --set train.steps=600 --set checkpoint.every=50 --alert-after 0.1s \
+		--alert "cat >>$PWD/alerts"
+	wait_for 60 test -e disk/run/checkpoints/step-100
+	until grep -qs '"wait"' alerts; do
+		kill -0 "$orchestrator"
+		fill
+		sleep 0.05
+	done
+	says 'removed the checkpoint of step'
+	rm disk/filler
+	ends_with 0
+}
+
 @test "a stop on a full disk waits for the grace period, and keeps the earlier checkpoints" {
 	small_disk 8m
 	start --set train.steps=1000000 --set checkpoint.every=200 --grace 1s
@@ -91,7 +106,7 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	says 'No space left'
 	fill
 	kill -TERM "$orchestrator"
-	run wait "$orchestrator"
+	wait "$orchestrator" || true
 	says "cannot write 'mounted/run/checkpoints/.*No space left on device"
 	says 'the checkpoint of step [0-9]+ is kept'
 	run -0 inside ./dstrain status mounted/run
@@ -195,6 +210,7 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	echo 'for i in range(60000): print(f"line {i:060}")' >train.py
 	./dstrain run -H local:1 --run-dir run -- python3 train.py 2>said 3>&- |
 		{ wait_for 60 test -e run/result.json && cat >blocked; }
+	[ "${PIPESTATUS[0]}" = 1 ]
 	[[ $(cat said) =~ $note ]]
 	[ $(($(grep -c '^line [0-9]\{60\}$' blocked) + BASH_REMATCH[1])) = 60000 ]
 	[ "$(grep -c '^line' run/logs/rank-0.log)" = 60000 ]
