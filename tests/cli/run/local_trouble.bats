@@ -78,7 +78,8 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	ends_with 0
 	train --quiet --run-dir whole --set train.steps=300 --set checkpoint.keep=100 --set train.eval_every=0
 	assert_same_training whole disk/run
-	assert_equal "$(ls -A disk/run/checkpoints)" "$(ls -A whole/checkpoints)"
+	assert_equal "$({ ls -A disk/run/checkpoints
+		sed -n 's/.*removed the checkpoint of step /step-/p' said; } | sort)" "$(ls -A whole/checkpoints)"
 	grep -q '"state": "done"' disk/run/result.json
 	grep -q 'only in memory' disk/run/logs/orchestrator.log
 }

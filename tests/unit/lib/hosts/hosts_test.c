@@ -505,6 +505,12 @@ static void stored_hosts_take_the_configuration_of_the_day(void **state)
 	assert_int_equal(now.identity_count, 0);
 	assert_int_equal(now.client, HOST_CLIENT_OPENSSH);
 	host_release(&now);
+	assert_int_equal(rename("config", "moved"), 0);
+	setenv("DSTRAIN_SSH_CONFIG", "moved", 1);
+	assert_int_equal(host_resolve(&now, stored.entries, &o.err), 0);
+	assert_string_equal(now.address, "10.0.0.2");
+	setenv("DSTRAIN_SSH_CONFIG", "/dev/null", 1);
+	host_release(&now);
 	hosts_release(&stored);
 	outcome_release(&o);
 	buf_release(&printed);
