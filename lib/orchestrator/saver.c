@@ -102,8 +102,8 @@ int saver_wait(struct saver *saver, struct error *err)
 		}
 		if (!logged)
 			log_warn("the newest weights are only in memory; waiting up to %s until "
-				 "'%s' can be written; free some disk space, or press Ctrl-C "
-				 "twice to discard them",
+				 "'%s' can be written; free some disk space; a stop or Ctrl-C "
+				 "discards the weights after the --grace period",
 				 units_show_seconds(time, sizeof(time),
 						    stop_signal()
 							    ? saver->halt->deadline - clock_now()
