@@ -9,7 +9,6 @@
 #include "cmd/commands.h"
 #include "cmd/help.h"
 #include "cmd/internal/commands.h"
-#include "cmd/unattended/recover.h"
 #include "lib/base/json.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"

@@ -456,7 +456,7 @@ static int resume_start(struct train *train, bool may_start_over)
 static void take_terms(struct train_flags *flags, struct terms *terms, const char *dir)
 {
 	bool recorded = terms_read(terms, dir);
-	bool applies = recorded && (flags->job.ranks || !flags->job.hosts ||
+	bool applies = recorded && (flags->job.ranks || !flags->job.hosts || flags->from ||
 				    (terms->orphans_s > 0 && orphans_may_wait(dir)));
 
 	if (applies && !flags->job.ranks)
@@ -509,6 +509,7 @@ int resume_again(struct follow *follow, const struct train_flags *flags, int sta
 
 	plain.job = (struct job_flags){ 0 };
 	plain.common.operand_count = 1;
+	plain.allow_changes = false;
 	while (follow->again)
 		status = resume_once(follow, &plain);
 	follow_release(follow);

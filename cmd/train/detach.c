@@ -216,7 +216,7 @@ void detach_begun(const char *run_dir, const char *log_path)
 
 	if (log < 0)
 		log = open("/dev/null", O_WRONLY | O_CLOEXEC);
-	log_file = xstrdup(log_path);
+	log_file = log_file ? log_file : xstrdup(log_path);
 	terminal_redirect(append_to_log);
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);

@@ -150,7 +150,8 @@ static void drive_report(struct drive *drive)
 	const struct planner *planner = train->plan.planner;
 	const char *why;
 
-	if (attempt->end == SUPERVISE_LOST && !train->elastic) /* else each host is reported */
+	/* An elastic run reports each host, and the starting machine reports an adopted run. */
+	if (attempt->end == SUPERVISE_LOST && !train->elastic && !train->is_adopted)
 		alert_raise(&train->alerts, ALERT_LOST, attempt->err.text);
 	train->saved_step = report.saved;
 	if (totals.command && report.began) /* `totals` includes the earlier starts */

@@ -25,7 +25,6 @@
 #include "cmd/unattended/mirror.h"
 #include "cmd/unattended/services.h"
 #include "cmd/unattended/store.h"
-#include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -49,6 +48,8 @@
 #define LOOK_S	  0.05
 
 #define SPOOL_BYTES (UINT64_C(1) << 30) /* of each log and metrics file */
+
+enum { LAST_TRIES = 2 }; /* to copy the final results */
 
 struct coordinator {
 	struct json *request;
@@ -91,8 +92,8 @@ static bool waits_for_hosts(void *arg)
 {
 	const struct coordinator *coordinator = arg;
 
-	return !json_get_text(coordinator->record, "ranks") ||
-	       store_idle(coordinator->train.rundir.path) > PRESENT_S;
+	return !stop_signal() && (!json_get_text(coordinator->record, "ranks") ||
+				  store_idle(coordinator->train.rundir.path) > PRESENT_S);
 }
 
 static void adjust_attempt(void *arg, struct attempt *attempt)
@@ -176,12 +177,14 @@ static void *tend_store(void *arg)
 	struct error err, logged = { 0 };
 	char time[32];
 
-	for (bool is_last = false; !is_last;) {
+	for (int tries_left = LAST_TRIES; tries_left > 0;) {
 		double began = clock_now(), due;
+		bool is_last = coordinator->has_ended;
+		bool failed = coordinator->second && copy_round(coordinator, &err) < 0;
 
-		is_last = coordinator->has_ended;
-		if (coordinator->second && copy_round(coordinator, &err) < 0 &&
-		    strcmp(err.text, logged.text) != 0) {
+		if (is_last)
+			tries_left = failed ? tries_left - 1 : 0;
+		if (failed && strcmp(err.text, logged.text) != 0) {
 			log_warn("cannot update the copy of the run on '%s', will try again: %s",
 				 json_get_text(coordinator->record, "copy"), err.text);
 			logged = err;

@@ -18,7 +18,6 @@
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
-#include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -47,6 +46,11 @@ struct json *ending_read_record(const char *run_dir, struct error *err)
 	return NULL;
 }
 
+const char *ending_command(const char *given, const struct json *record, const char *key)
+{
+	return given ? given : json_get_text(record, key);
+}
+
 bool ending_close_record(const char *run_dir, struct json *record)
 {
 	struct error err;
@@ -58,14 +62,17 @@ bool ending_close_record(const char *run_dir, struct json *record)
 	return false;
 }
 
-/* Replaces the path of the store by that of the run directory. Caller frees. */
+/* Replaces the path of the store by that of the run directory. A message about the disk names
+ * the host instead. Caller frees. */
 static char *localise(const char *text, const struct json *record, const char *run_dir)
 {
 	const char *store = json_get_text(record, "store");
+	SCOPED_FREE char *there = xasprintf("%s:%s", json_get_text(record, "coordinator"), store);
+	const char *path = strstr(text, "cannot write") || strstr(text, "space") ? there : run_dir;
 	struct buf out = { 0 };
 
 	for (const char *at; (at = strstr(text, store)); text = at + strlen(store))
-		buf_addf(&out, "%.*s%s", (int)(at - text), text, run_dir);
+		buf_addf(&out, "%.*s%s", (int)(at - text), text, path);
 	buf_addf(&out, "%s", text);
 	return buf_take(&out);
 }
@@ -117,7 +124,6 @@ static struct json *lost_result(const struct ending *ending)
 				   .name = json_get_text(ending->record, "name"),
 				   .rundir = dir,
 				   .hosts = json_size(hosts),
-				   .started = clock_wall(),
 				   .exit_status = EXIT_LOST };
 
 	free(rundir_newest_checkpoint(dir, &newest, &why));
@@ -172,13 +178,25 @@ static void explain_result(const struct train *train, struct json *result)
 	json_add_text(result, "error", summary.why->text);
 }
 
+/* Everything must be on this disk before the hosts' copies are removed. */
+static int store_result(const struct ending *ending, struct error *err)
+{
+	const struct rundir *rundir = &ending->follow->rundir;
+
+	if (rundir_check(rundir, err) < 0 ||
+	    run_file_write_json(rundir->path, RUNDIR_RESULT, ending->result, err) < 0)
+		return -1;
+	return mirror_sync(rundir->path, err);
+}
+
 void ending_collect(struct ending *ending)
 {
 	const char *dir = ending->follow->rundir.path,
 		   *host = json_get_text(ending->record, "coordinator");
 	SCOPED_JSON struct json *notes = run_file_json(dir, RUNDIR_ENDING);
-	struct json *result = run_file_json(dir, RUNDIR_RESULT);
-	bool is_lost = !result, spares = ending->from_copy && is_lost;
+	struct json *result = ending->result ? ending->result : run_file_json(dir, RUNDIR_RESULT);
+	bool is_lost = !result;
+	enum visit_owner owner;
 	struct error err;
 
 	ending->result = result = result ? result : lost_result(ending);
@@ -186,18 +204,28 @@ void ending_collect(struct ending *ending)
 	if (ending->train && json_get_text(result, "error"))
 		explain_result(ending->train, result);
 	/* The last weights may have caused a failure, so one more checkpoint stays. */
-	collect_prune(dir,
+	collect_prune(dir, ending->newest_step,
 		      json_get_count(ending->record, "keep", 1) + !!json_get_text(result, "error"));
-	if (run_file_write_json(dir, RUNDIR_RESULT, result, &err) < 0)
-		log_warn("%s", err.text);
-	if (spares && !ending->is_absent)
+	if (store_result(ending, &err) < 0) {
+		log_warn("%s; the hosts keep the run until it can be stored here", err.text);
+		return;
+	}
+	if (is_lost && ending->from_copy && !ending->is_absent)
 		log_warn("using the copy of the run; if '%s' returns, it may have newer results: "
 			 "dstrain resume --from %s %s",
 			 host, shell_quote(host).text, json_get_text(ending->record, "id"));
 	ending->is_repeated = is_lost ? json_get_text(ending->record, "ranks") != NULL
 				      : json_get_bool(notes, "again", false);
-	ending->is_repeated &= !ending->is_absent &&
-			       visit_clean_up(ending->hosts, dir, ending->record, notes, spares);
+	owner = ending->is_absent ? VISIT_FOREIGN
+				  : visit_clean_up(ending->hosts, dir, ending->record, notes,
+						   !ending->from_copy ? VISIT_COORDINATOR
+						   : is_lost	      ? VISIT_PARTIAL_COPY
+								      : VISIT_COPY);
+	ending->is_ours = owner == VISIT_OURS || (owner == VISIT_DOUBTFUL && ending->was_live);
+	if (owner == VISIT_DOUBTFUL && !ending->is_ours && !summary_is_done(result))
+		log_warn("the copy on '%s' is gone, so the run has probably been continued from "
+			 "there; resuming this directory would start a second, separate run",
+			 json_get_text(ending->record, "copy"));
 	ending_close_record(dir, ending->record);
 }
 
@@ -211,13 +239,13 @@ static bool continues(const struct ending *ending)
 				? 0
 				: follow->tries + 1;
 	follow->saved = saved;
-	if (ending->is_stopped || follow->mode == FOLLOW_COLLECTED)
-		return false;
+	if (ending->is_stopped || !ending->is_ours)
+		return !ending->is_stopped && ending->is_absent && follow->mode == FOLLOW_CHANGED;
 	if (ending->was_live)
 		return ending->is_repeated &&
 		       follow->tries <= json_get_count(ending->record, "restarts", 0);
 	return follow->mode == FOLLOW_CHANGED ||
-	       (!summary_is_done(ending->result) && !ending->is_absent);
+	       (follow->mode == FOLLOW_RESUMED && !summary_is_done(ending->result));
 }
 
 int ending_report(struct ending *ending)
@@ -225,11 +253,18 @@ int ending_report(struct ending *ending)
 	SCOPED_JSON struct json *result = ending->result;
 	const struct train_flags *flags = ending->flags;
 	struct follow *follow = ending->follow;
-	const char *command =
-		flags->notify ? flags->notify : json_get_text(ending->record, "notify");
+	const char *command = ending_command(flags->notify, ending->record, "notify");
 	bool prints = follow->mode != FOLLOW_COLLECTED;
 
 	follow->again = continues(ending);
+	if (json_get_text(result, "error") &&
+	    (ending->is_repeated || json_has_text(result, "state", "lost")))
+		alert_raise(&(struct alerts){ .command = ending_command(flags->alert,
+									ending->record, "alert"),
+					      .name = json_get_text(ending->record, "name"),
+					      .run_dir = follow->rundir.path,
+					      .server = follow->server },
+			    ALERT_LOST, json_get_text(result, "error"));
 	if (follow->again) {
 		if (json_get_text(result, "error"))
 			log_warn("%s", json_get_text(result, "error"));

@@ -14,7 +14,7 @@ enum follow_mode {
 	FOLLOW_STARTED,	  /* this process has handed the run over */
 	FOLLOW_RESUMED,	  /* gives up if the hosts cannot be reached at first */
 	FOLLOW_CHANGED,	  /* likewise, and refuses a run that is still training */
-	FOLLOW_COLLECTED, /* as RESUMED, in the background; never continues the run */
+	FOLLOW_COLLECTED, /* as RESUMED, in the background, and only continues a live run */
 };
 
 /* Zeroed is valid. Keeps the run directory and its control server between attempts. */
@@ -23,6 +23,7 @@ struct follow {
 	struct control_server *server;
 	enum follow_mode mode;
 
+	bool is_detached;
 	bool again;	/* out: the run has ended, and the caller should resume it */
 	uint64_t saved; /* step of the newest checkpoint */
 	unsigned tries; /* attempts since then */
@@ -35,18 +36,22 @@ struct ending {
 	const struct train *train; /* may be NULL */
 	const struct hosts *hosts;
 	struct json *record;
-	bool is_absent;	 /* no host has the run any more */
-	bool from_copy;	 /* the coordinator's own files were out of reach */
-	bool was_live;	 /* this process has seen the run train */
-	bool is_stopped; /* the user has asked this process to stop it */
-	int signal;	 /* that this process has received; 0: none */
+	uint64_t newest_step; /* of the hosts' checkpoints */
+	bool is_absent;	      /* no host has the run any more */
+	bool from_copy;	      /* the coordinator's own files were out of reach */
+	bool was_live;	      /* this process has seen the run train */
+	bool is_stopped;      /* the user has asked this process to stop it */
+	int signal;	      /* that this process has received; 0: none */
+	struct json *result;  /* owned; NULL unless the coordinator has sent it */
 
-	struct json *result;
 	bool is_repeated; /* the run should continue with another attempt */
+	bool is_ours;	  /* this machine has removed it from the hosts, so no other continues it */
 };
 
 /* Reads and checks RUNDIR_UNATTENDED; NULL on failure. Caller frees. */
 struct json *ending_read_record(const char *run_dir, struct error *err);
+/* Returns the --notify or --alert command: that of this process, or else that of the handover. */
+const char *ending_command(const char *given, const struct json *record, const char *key);
 /* Records that the hosts no longer have the run. Logs a failure, and returns false. */
 bool ending_close_record(const char *run_dir, struct json *record);
 /* Logs the complete lines of the coordinator's log after *offset, and advances it. */

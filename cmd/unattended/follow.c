@@ -32,10 +32,11 @@
 #include "lib/system/stop.h"
 #include "lib/system/terminal.h"
 
-#define LOOK_S	 0.05
-#define STATUS_S 0.5  /* interval of status requests */
-#define RETRY_S	 2.0  /* interval of connections */
-#define SILENT_S 20.0 /* after which a stop gives up, and an elastic run leaves its coordinator */
+#define LOOK_S	  0.05
+#define STATUS_S  0.5  /* interval of status requests */
+#define RETRY_S	  2.0  /* interval of connections */
+#define BACKLOG_S 5.0  /* longest wait of a command for the results of a live run */
+#define SILENT_S  20.0 /* after which a stop gives up, and an elastic run leaves its coordinator */
 
 enum finding {
 	FOUND_NOTHING, /* the host cannot be reached, or its files cannot be copied */
@@ -55,12 +56,16 @@ struct follower {
 	struct live_view view;
 	uint64_t logged; /* bytes of the coordinator's log that were shown */
 
-	struct json *status; /* the coordinator's latest; NULL: none yet */
-	double asked;	     /* time of the last request for it */
-	double reached;	     /* time of the last round from the coordinator, or of the start */
-	bool was_live, is_detached;
-	bool from_copy;	  /* the last finding is that of the copy */
-	struct error why; /* of FOUND_NOTHING */
+	struct json *status;  /* the coordinator's latest; NULL: none yet */
+	struct json *result;  /* in case it cannot write that to its disk */
+	double event_time;    /* of the last event, which each connection repeats */
+	double asked;	      /* time of the last request for it */
+	double reached;	      /* time of the last round from the coordinator, or of the start */
+	uint64_t newest_step; /* of the checkpoints in the last complete round */
+	bool was_found, was_live;
+	bool is_connected; /* to the coordinator */
+	bool from_copy;	   /* the last finding is that of the copy */
+	struct error why;  /* of FOUND_NOTHING */
 	struct error reported;
 
 	struct json *stop; /* request for the coordinator; NULL: none */
@@ -69,6 +74,22 @@ struct follower {
 	int signal;	   /* the first one; 0: none */
 	bool leaves;	   /* without stopping the run */
 };
+
+/* Lets the command return that has started this process in the background. */
+static void detach_follower(struct follower *follower)
+{
+	struct follow *follow = follower->follow;
+	SCOPED_FREE char *log = NULL;
+
+	if (!follower->flags->detach || follow->is_detached || follow->mode == FOLLOW_CHANGED)
+		return;
+	follow->is_detached = true;
+	log = rundir_file(&follow->rundir, RUNDIR_LOG);
+	control_server_end_log(follow->server);
+	detach_begun(follow->rundir.path, log);
+	if (follow->mode == FOLLOW_COLLECTED)
+		log_level_set(LOG_INFO);
+}
 
 static void report_status(void *arg, struct json *out)
 {
@@ -79,10 +100,13 @@ static void report_status(void *arg, struct json *out)
 	     follower->status && (key = json_next_key(follower->status, key));)
 		if (!json_get(out, key))
 			json_copy_member(out, follower->status, key);
-	if (!follower->status || !follower->watch.process.ops)
+	if (!follower->status || !follower->is_connected) {
 		json_add_text(out, "state", "unattended");
+		json_remove(out, "ranks");
+	}
 	json_copy_member(out, follower->record, "coordinator");
-	json_add_real(out, "collected_s", silent_s);
+	if (follower->was_live)
+		json_add_real(out, "collected_s", silent_s);
 }
 
 static void request_stop(void *arg, double grace_s, bool now)
@@ -121,15 +145,22 @@ static void take_signals(struct follower *follower)
 static void take_message(struct follower *follower, struct json *message)
 {
 	struct control_server *server = follower->follow->server;
-	const char *alert = follower->flags->alert ? follower->flags->alert
-						   : json_get_text(follower->record, "alert");
+	const char *alert = ending_command(follower->flags->alert, follower->record, "alert");
 
 	if (json_has_text(message, "kind", "status")) {
 		json_free(follower->status);
 		follower->status = json_clone(message);
 		return;
 	}
+	if (json_has_text(message, "kind", "result")) {
+		json_free(follower->result);
+		follower->result = json_clone(message);
+		return;
+	}
 	if (json_has_text(message, "kind", "event")) {
+		if (json_get_real(message, "time", 0) <= follower->event_time)
+			return;
+		follower->event_time = json_get_real(message, "time", 0);
 		json_add_text(message, "run_dir", follower->follow->rundir.path);
 		if (alert)
 			alert_run(alert, message);
@@ -137,7 +168,7 @@ static void take_message(struct follower *follower, struct json *message)
 	if (json_has_text(message, "kind", "picture") && json_get_text(message, "narrow") && server)
 		control_server_progress(server, json_get_text_or(message, "full", ""),
 					json_get_text(message, "narrow"));
-	else if (!json_has_text(message, "kind", "result"))
+	else
 		control_server_send(server, message);
 	if (!follower->flags->detach)
 		live_view_show(&follower->view, message);
@@ -157,6 +188,7 @@ static void exchange(struct follower *follower)
 	struct control_client lines = { .fd = watch->process.out, .in = watch->output };
 	struct json *message;
 	struct error ignored;
+	int got;
 
 	if (follower->stop && !follower->is_stop_sent)
 		send_request(follower, json_clone(follower->stop));
@@ -166,9 +198,14 @@ static void exchange(struct follower *follower)
 		follower->asked = clock_now();
 	}
 	child_send(watch);
-	for (; control_client_next(&lines, 0, &message, &ignored) > 0; json_free(message))
+	for (; (got = control_client_next(&lines, 0, &message, &ignored)) > 0; json_free(message))
 		take_message(follower, message);
 	watch->output = lines.in;
+	if (got < 0)
+		child_release(watch);
+	else if (follower->follow->mode == FOLLOW_COLLECTED && follower->status &&
+		 clock_now() > follower->reached + BACKLOG_S)
+		detach_follower(follower);
 }
 
 /* Called during every wait; see output_stream.waits. */
@@ -195,21 +232,6 @@ static void pause_for(struct follower *follower, double seconds)
 		clock_sleep(LOOK_S);
 }
 
-/* Lets the command return that has started this process in the background. */
-static void detach_follower(struct follower *follower)
-{
-	struct follow *follow = follower->follow;
-	SCOPED_FREE char *log = rundir_file(&follow->rundir, RUNDIR_LOG);
-
-	if (!follower->flags->detach || follower->is_detached)
-		return;
-	follower->is_detached = true;
-	control_server_end_log(follow->server);
-	detach_begun(follow->rundir.path, log);
-	if (follow->mode == FOLLOW_COLLECTED)
-		log_level_set(LOG_INFO);
-}
-
 static enum finding pull_round(struct follower *follower)
 {
 	struct visit *visit = &follower->visit;
@@ -220,10 +242,12 @@ static enum finding pull_round(struct follower *follower)
 	if (status < 0)
 		return FOUND_NOTHING;
 	ending_relay_log(dir, follower->record, &follower->logged);
-	if (status == 0 &&
-	    (!visit->is_live || (follower->from_copy && gives_up && visit->idle_s > SILENT_S)))
+	follower->newest_step = visit->mirror.newest_step;
+	if (status == 0 && (!visit->is_live ||
+			    (visit->mirror.keeps_newer && gives_up && visit->idle_s > SILENT_S)))
 		return FOUND_ENDED;
-	collect_prune(dir, json_get_count(follower->record, "keep", SIZE_MAX));
+	collect_prune(dir, follower->newest_step,
+		      json_get_count(follower->record, "keep", SIZE_MAX));
 	follower->was_live |= visit->is_live;
 	if (follower->from_copy)
 		return FOUND_LIVE;
@@ -248,6 +272,7 @@ static enum finding connect_host(struct follower *follower, const char *name)
 	line = visit_find(visit, json_get_text(follower->record, "id"), why);
 	if (!line)
 		return FOUND_ABSENT;
+	follower->was_found = true;
 	if (visit_start(visit, line, follower->follow->rundir.path, why) < 0)
 		return FOUND_NOTHING;
 	mirror_select(&visit->mirror, MIRROR_RESULTS | MIRROR_CHECKPOINTS);
@@ -256,23 +281,34 @@ static enum finding connect_host(struct follower *follower, const char *name)
 	return FOUND_LIVE;
 }
 
-/* Earlier output of a script is shown only by the process that has started it. */
-static void attach_coordinator(struct follower *follower, const struct process *agent)
+/* Starts the agent `watch` unless it runs. Only the process that has started a script shows its
+ * earlier output. */
+static int attach_coordinator(struct follower *follower)
 {
-	struct json *request = control_client_request("attach");
+	struct process agent = { 0 };
+	struct json *request;
+	int status;
 
+	if (follower->watch.process.ops)
+		return 0;
+	heartbeat_away(follower->heartbeat);
+	status = visit_serve(&follower->visit, "watch", &agent, &follower->why);
+	heartbeat_back(follower->heartbeat);
+	if (status < 0)
+		return -1;
+	request = control_client_request("attach");
 	json_add_bool(request, "history",
 		      follower->follow->mode == FOLLOW_STARTED && !follower->status);
-	follower->watch.process = *agent;
+	follower->watch.process = agent;
 	follower->is_stop_sent = false;
 	send_request(follower, request);
+	return 0;
 }
 
 /* Stays with the coordinator while the run is live, but takes only one round from the copy. */
 static enum finding visit_host(struct follower *follower, const char *role)
 {
 	const char *name = json_get_text(follower->record, role);
-	struct process agent = { 0 };
 	enum finding found;
 
 	if (!name)
@@ -280,14 +316,12 @@ static enum finding visit_host(struct follower *follower, const char *role)
 	follower->from_copy = strcmp(role, "copy") == 0;
 	heartbeat_away(follower->heartbeat);
 	found = connect_host(follower, name);
-	if (found == FOUND_LIVE && !follower->from_copy &&
-	    visit_serve(&follower->visit, "watch", &agent, &follower->why) < 0)
-		found = FOUND_NOTHING;
 	heartbeat_back(follower->heartbeat);
-	if (agent.ops)
-		attach_coordinator(follower, &agent);
+	follower->is_connected = found == FOUND_LIVE && !follower->from_copy;
 	for (double began = clock_now(); found == FOUND_LIVE; began = clock_now()) {
-		found = pull_round(follower);
+		found = follower->is_connected && attach_coordinator(follower) < 0
+				? FOUND_NOTHING
+				: pull_round(follower);
 		if (found != FOUND_LIVE || follower->from_copy ||
 		    follower->follow->mode == FOLLOW_CHANGED)
 			break;
@@ -296,6 +330,7 @@ static enum finding visit_host(struct follower *follower, const char *role)
 					    : STATUS_S / 2);
 	}
 	pause_for(follower, 0);
+	follower->is_connected = false;
 	child_release(&follower->watch);
 	visit_end(&follower->visit);
 	return found;
@@ -401,6 +436,8 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 				 .train = train,
 				 .hosts = &follower->hosts,
 				 .record = follower->record,
+				 .newest_step = follower->newest_step,
+				 .result = TAKE(follower->result),
 				 .is_absent = found == FOUND_ABSENT,
 				 .from_copy = follower->from_copy,
 				 .was_live = follower->was_live || follow->mode == FOLLOW_STARTED,
@@ -427,7 +464,8 @@ int follow_run(struct follow *follow, const struct train_flags *flags, const str
 		log_error("%s", err.text);
 	} else if ((found = follow_hosts(&follower)) == FOUND_ABSENT || found == FOUND_ENDED) {
 		status = follow_finish(&follower, found, train);
-	} else if (found == FOUND_NOTHING && follow->mode == FOLLOW_CHANGED && flags->job.hosts) {
+	} else if (!follower.was_found && !follower.signal && follow->mode == FOLLOW_CHANGED &&
+		   flags->job.hosts) {
 		log_warn("%s; continuing from the files on this machine", follower.why.text);
 		follow->again = ending_close_record(follow->rundir.path, follower.record);
 	} else {
@@ -440,6 +478,7 @@ int follow_run(struct follow *follow, const struct train_flags *flags, const str
 	hosts_release(&follower.hosts);
 	json_free(follower.record);
 	json_free(follower.status);
+	json_free(follower.result);
 	json_free(follower.stop);
 	return status;
 }

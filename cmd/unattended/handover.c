@@ -9,6 +9,7 @@
 #include "cmd/train/attempt.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_inputs.h"
+#include "cmd/unattended/keepers.h"
 #include "cmd/unattended/store.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
@@ -16,6 +17,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/elastic/owners.h"
 #include "lib/provision/connection/agent.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/provision/upload/provision_program.h"
@@ -44,8 +46,8 @@ struct handover {
 	const struct buf *plans; /* [sessions->count] */
 	size_t first, second;	 /* hosts of the coordinator and of the copy; equal: no copy */
 	struct json *record;	 /* as in RUNDIR_UNATTENDED */
-	char key[DIGEST_HEX];
-	struct json *targets; /* addresses of the coordinator */
+	char key[DIGEST_HEX], secret[DIGEST_HEX]; /* for all hosts; for the coordinator alone */
+	struct json *targets;			  /* addresses of the coordinator */
 	struct agent coordinator;
 };
 
@@ -75,7 +77,7 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	const struct host_session *second = &handover->sessions->entries[handover->second];
 	SCOPED_FREE char *store = store_path(first->cache_dir, id, false);
 	SCOPED_FREE char *dir = realpath(train->rundir.path, NULL);
-	struct json *record = json_object_new();
+	struct json *record = json_object_new(), *extra;
 
 	json_add_bool(record, "pending", true);
 	json_add_text(record, "id", id);
@@ -93,7 +95,9 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	json_add_text(record, "work", train->files.workdir.id);
 	json_add_bool(record, "has_outputs", train->files.workdir.has_outputs);
 	json_add_text(record, "archive", provision_archive(&train->files));
-	train_inputs_add_result(train, json_add_object(record, "result"));
+	extra = json_add_object(record, "result");
+	json_add_real(extra, "started", train->started);
+	train_inputs_add_result(train, extra);
 	return record;
 }
 
@@ -138,6 +142,7 @@ static struct json *request_new(const struct handover *handover)
 	struct json *request = json_object_new();
 
 	json_add(request, "record", json_clone(handover->record));
+	json_add_text(request, "secret", handover->secret);
 	json_add_text(request, "key", handover->key);
 	json_add_text(request, "network", host->network ? host->network : "");
 	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
@@ -168,8 +173,11 @@ static int start_keeper(void *arg, size_t i, struct error *err)
 	SCOPED_JSON struct json *request = json_object_new(), *reply = NULL;
 	struct agent keeper = { .child = { .stop = stop_flag(), .input.secret = true } };
 	double deadline = clock_now() + REPLY_S;
+	char token[DIGEST_HEX];
 
+	keepers_token(token, handover->secret, i);
 	json_add_count(request, "index", i);
+	json_add_text(request, "token", token);
 	json_add_text(request, "key", handover->key);
 	json_add(request, "targets", json_clone(handover->targets));
 	json_add_real(request, "patience_s", handover->attempt->launched.handover.patience_s);
@@ -214,7 +222,8 @@ static int connect_hosts(struct handover *handover, struct error *err)
 	SCOPED_JSON struct json *request = NULL, *reply = NULL;
 	char id[DIGEST_HEX];
 
-	if (upload_key(handover->key, err) < 0 || upload_key(id, err) < 0)
+	if (upload_key(handover->key, err) < 0 || upload_key(handover->secret, err) < 0 ||
+	    upload_key(id, err) < 0)
 		return -1;
 	id[16] = '\0';
 	handover->record = record_new(handover, id);
@@ -329,6 +338,8 @@ static int hand_over(void *arg, struct host_sessions *sessions, const struct buf
 				       "others, on one more port than it has slots"
 				     : "");
 		train->hooks.launch = NULL;
+		if (!train->elastic)
+			owners_warn(&train->hosts, job_kind(&train->load->job)->synchronises);
 	}
 	return status < 0 ? error_prefix(err, "cannot hand the run over") : status;
 }

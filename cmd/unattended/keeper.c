@@ -74,6 +74,7 @@ static struct cache_link *keeper_dial(struct keeper *keeper, struct error *err)
 	sock_watch(link->fd, json_get_real(keeper->request, "patience_s", 0));
 	hello = json_object_new();
 	json_copy_member(hello, keeper->request, "index");
+	json_copy_member(hello, keeper->request, "token");
 	cache_link_send(link, hello, err); /* the next read fails too */
 	return link;
 }

@@ -40,6 +40,7 @@ struct keepers {
 	struct keeper_link *links; /* [hosts->count] */
 	const struct hosts *hosts;
 	struct tls_setup *setup;
+	const char *secret;
 	double patience_s;
 	int listener;
 	atomic_int handshakes;
@@ -59,6 +60,13 @@ struct remote {
 	atomic_bool ended;
 };
 
+void keepers_token(char token[DIGEST_HEX], const char *secret, size_t i)
+{
+	SCOPED_FREE char *text = xasprintf("%zu %s", i, secret);
+
+	digest_bytes(token, text, strlen(text));
+}
+
 /* Thread function. */
 static void *arrival_main(void *arg)
 {
@@ -70,8 +78,10 @@ static void *arrival_main(void *arg)
 		cache_link_new(arrival->fd, keepers->setup, false, deadline, &ignored);
 	SCOPED_JSON struct json *hello = link ? cache_link_receive(link, deadline, &ignored) : NULL;
 	uint64_t i = json_get_count(hello, "index", UINT64_MAX);
+	char token[DIGEST_HEX];
 
-	if (link && i < keepers->hosts->count) {
+	keepers_token(token, keepers->secret, i);
+	if (link && i < keepers->hosts->count && json_has_text(hello, "token", token)) {
 		sock_watch(link->fd, keepers->patience_s);
 		link = atomic_exchange(&keepers->links[i].spare, link);
 	}
@@ -112,6 +122,7 @@ struct keepers *keepers_new(int listener, const struct hosts *hosts, const struc
 
 	*keepers = (struct keepers){ .links = xcalloc(hosts->count, sizeof(*keepers->links)),
 				     .hosts = hosts,
+				     .secret = json_get_text(request, "secret"),
 				     .setup = cache_link_setup(json_get_text(request, "key"), err),
 				     .patience_s = json_get_real(request, "patience_s", 0),
 				     .listener = listener };

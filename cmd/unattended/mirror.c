@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sendfile.h>
@@ -341,6 +342,16 @@ static int remove_outputs(const struct round *round, const struct output_files *
 	return file_write_unsynced(path, now.data, now.length, err);
 }
 
+static uint64_t newest_step(const struct output_files *files)
+{
+	unsigned long long step, newest = 0;
+
+	for (size_t i = 0; i < files->count; i++)
+		if (sscanf(files->entries[i].name, RUNDIR_CHECKPOINTS "/step-%llu", &step) == 1)
+			newest = step > newest ? step : newest;
+	return newest;
+}
+
 int mirror_receive(struct mirror *mirror, struct error *err)
 {
 	struct round round = { .mirror = mirror };
@@ -357,9 +368,35 @@ int mirror_receive(struct mirror *mirror, struct error *err)
 	type = install_staged(&round, type < 0 ? -1 : 0, err);
 	if (type == 0 && !missing && !mirror->keeps_newer)
 		type = remove_outputs(&round, &own, err);
+	mirror->newest_step = type == 0 && !missing ? newest_step(&round.listed) : 0;
 	output_files_release(&own);
 	round_release(&round);
 	return type < 0 ? -1 : missing != 0;
+}
+
+int mirror_sync(const char *root, struct error *err)
+{
+	SCOPED(mirror_release) struct mirror mirror = { .root = root };
+	SCOPED(output_files_release) struct output_files files = { 0 };
+	int status;
+
+	mirror_select(&mirror, MIRROR_ALL);
+	status = mirror_list(&mirror, &files, err);
+	for (size_t i = 0; i < files.count && status == 0; i++) {
+		const char *name = files.entries[i].name,
+			   *last = i ? files.entries[i - 1].name : "";
+
+		for (size_t length = 1; length <= strlen(name) && status == 0; length++) {
+			SCOPED_FREE char *path = NULL;
+
+			if (name[length] ? name[length] != '/' || !strncmp(name, last, length + 1)
+					 : !grows(name))
+				continue;
+			path = xasprintf("%s/%.*s", root, (int)length, name);
+			status = file_sync(path, err);
+		}
+	}
+	return status;
 }
 
 double mirror_pause(double round_s)

@@ -24,6 +24,8 @@ struct mirror {
 	const char *root;
 	struct opt_texts patterns; /* files to send or to accept; see mirror_select */
 	bool keeps_newer;	   /* the source may be older than the copy */
+
+	uint64_t newest_step; /* of the source's checkpoints, after a complete round; else 0 */
 };
 
 /* Adds the patterns of the parts. */
@@ -32,7 +34,9 @@ void mirror_select(struct mirror *mirror, unsigned parts);
  * all files have arrived. mirror_receive returns 1 if some vanished before they were sent. */
 int mirror_send(struct mirror *mirror, struct error *err);
 int mirror_receive(struct mirror *mirror, struct error *err);
-/* Waits that long after a round of this duration, so that rounds use a fraction of the link. */
+/* Syncs what rounds leave unsynced: files that grow, and directories. */
+int mirror_sync(const char *root, struct error *err);
+/* Returns the pause after a round of this duration, so that rounds use a fraction of the link. */
 double mirror_pause(double round_s);
 void mirror_release(struct mirror *mirror);
 

@@ -1,14 +1,11 @@
 /* Returns to an unattended run that no process on this machine follows. */
 #include "cmd/unattended/recover.h"
 
-#include "cmd/cli/cmd.h"
 #include "cmd/cli/network_flags.h"
-#include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/terms.h"
 #include "cmd/unattended/ending.h"
-#include "cmd/unattended/follow.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -18,7 +15,6 @@
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/stop.h"
 
 /* A host's word is not trusted with this machine's SSH settings, so the hosts file is rebuilt from
  * --hosts, the file that the recipe names, or the hosts' names. */
@@ -46,24 +42,32 @@ static int write_hosts(const struct rundir *rundir, const struct train_flags *fl
 }
 
 /* The host may have another name here than on the starting machine. */
+static void rename_host(struct json *record, const char *role, const char *name)
+{
+	const struct json *before = json_get(record, "hosts");
+	SCOPED_JSON struct json *hosts = json_array_new();
+
+	for (size_t i = 0; i < json_size(before); i++) {
+		struct json *host = json_clone(json_at(before, i));
+
+		json_add(hosts, NULL, host);
+		if (json_has_text(host, "name", name))
+			return;
+		if (json_has_text(host, "name", json_get_text_or(record, role, "")))
+			json_add_text(host, "name", name);
+	}
+	json_add(record, "hosts", TAKE(hosts));
+	json_add_text(record, role, name);
+}
+
 static int adopt_record(const struct rundir *rundir, const struct train_flags *flags,
 			const char *role, struct error *err)
 {
 	SCOPED_JSON struct json *record = ending_read_record(rundir->path, err);
-	struct json *hosts;
 
 	if (!record)
 		return -1;
-	hosts = json_array_new();
-	for (size_t i = 0; i < json_size(json_get(record, "hosts")); i++) {
-		struct json *host = json_clone(json_at(json_get(record, "hosts"), i));
-
-		if (json_has_text(host, "name", json_get_text_or(record, role, "")))
-			json_add_text(host, "name", flags->from);
-		json_add(hosts, NULL, host);
-	}
-	json_add(record, "hosts", hosts);
-	json_add_text(record, role, flags->from);
+	rename_host(record, role, flags->from);
 	json_add_text(record, "notify", flags->notify);
 	json_add_text(record, "alert", flags->alert);
 	if (json_get_text(record, "ranks"))
@@ -114,37 +118,9 @@ int recover_find(struct run *out, const char *word, struct error *err)
 	if (run_find(out, word, err) < 0)
 		return -1;
 	if (!out->live && rundir_is_unattended(out->dir)) {
+		log_info("collecting the results of '%s' from its hosts", out->name);
 		detach_start((char *[]){ program, command, quiet, out->dir, NULL });
 		run_refresh(out);
 	}
 	return 0;
 }
-
-static int follow_main(const struct flags *common)
-{
-	struct train_flags flags = { .common = *common, .detach = true };
-	struct follow follow = { .mode = FOLLOW_COLLECTED };
-	SCOPED_FREE char *dir = NULL;
-	struct error err;
-	int status, forked = detach_fork(&status, &dir, &err);
-
-	if (forked)
-		return forked < 0 ? output_failure(EXIT_FAILED, &err) : status;
-	stop_install(true);
-	if (rundir_open(&follow.rundir, common->operands[0], &err) < 0)
-		return EXIT_DONE; /* another process follows it */
-	status = rundir_is_unattended(follow.rundir.path) ? follow_run(&follow, &flags, NULL)
-							  : EXIT_DONE;
-	follow_release(&follow);
-	return status;
-}
-
-const struct command follow_command = {
-	.name = "follow",
-	.operands = "RUN",
-	.least = 1,
-	.most = 1,
-	.summary = "Collect the results of an unattended run in the background",
-	.hidden = true,
-	.run = follow_main,
-};

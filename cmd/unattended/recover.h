@@ -2,7 +2,6 @@
 #ifndef DSTRAIN_CMD_UNATTENDED_RECOVER_H
 #define DSTRAIN_CMD_UNATTENDED_RECOVER_H
 
-struct command;
 struct error;
 struct run;
 struct rundir;
@@ -14,7 +13,5 @@ int recover_run(struct rundir *out, const struct train_flags *flags, const char 
 /* Like run_find. If the hosts have newer results, collects them first, and keeps following the run
  * in the background. */
 int recover_find(struct run *out, const char *word, struct error *err);
-
-extern const struct command follow_command;
 
 #endif

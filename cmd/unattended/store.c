@@ -20,7 +20,6 @@
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
-#include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
 #include "lib/system/log.h"
@@ -76,12 +75,15 @@ void store_touch(const char *path)
 	utimensat(AT_FDCWD, name, NULL, 0);
 }
 
+/* Both times are those of the file system, whose server may have another clock. */
 double store_idle(const char *path)
 {
 	SCOPED_FREE char *name = path_join(path, STORE_NAME);
-	struct stat about;
+	struct stat then, now;
 
-	return stat(name, &about) == 0 ? clock_wall() - (double)about.st_mtime : 0;
+	if (utimensat(AT_FDCWD, path, NULL, 0) < 0 || stat(path, &now) < 0 || stat(name, &then) < 0)
+		return 0;
+	return (double)(now.st_mtime - then.st_mtime);
 }
 
 /* The SSH server may not notice a lost connection for hours. */
@@ -124,7 +126,8 @@ int copy_agent_main(void)
 	while (mirror_receive(&mirror, &err) >= 0) {
 		SCOPED_JSON struct json *record = run_file_json(mirror.root, RUNDIR_UNATTENDED);
 
-		collect_prune(mirror.root, json_get_count(record, "keep", SIZE_MAX));
+		collect_prune(mirror.root, mirror.newest_step,
+			      json_get_count(record, "keep", SIZE_MAX));
 		output_send(&mirror.stream, OUTPUT_END, NULL, &err);
 	}
 	log_error("%s", err.text);

@@ -12,6 +12,7 @@
 #include "lib/base/utf8.h"
 #include "lib/protocol/service.h"
 #include "lib/provision/connection/workdir.h"
+#include "lib/provision/outputs/output_host.h"
 #include "lib/provision/provision.h"
 #include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
@@ -167,8 +168,8 @@ struct clean_up {
 	const struct hosts *hosts;
 	const struct json *record, *ending;
 	struct workdir workdir;
-	bool spares;
-	atomic_bool has_removed;
+	enum visit_source source;
+	atomic_bool has_removed[2], has_reached_copy; /* by the number of the store */
 };
 
 /* Only one machine can unlink the program's link, and so become the run's owner. */
@@ -178,26 +179,38 @@ static int clean_up_host(void *arg, size_t i, struct error *err)
 	const struct json *record = job->record;
 	const char *name = json_get_text_or(json_at(json_get(record, "hosts"), i), "name", "");
 	SCOPED_FREE char *variable = xasprintf("DSTRAIN_RUN=%s", json_get_text(record, "mark"));
-	SCOPED_FREE char *script =
-		xasprintf("for d in \"$c\"/runs/%s.[%s]; do rm \"$d/" STORE_PROGRAM
-			  "\" 2>/dev/null && echo yes\n"
-			  "remove_work \"$d\" " STORE_KIND "; done; rmdir \"$c/runs\" 2>/dev/null",
-			  json_get_text(record, "id"), job->spares ? "1" : "01");
+	SCOPED_FREE char *script = xasprintf(
+		"for d in \"$c\"/runs/%s.[%s]; do rm \"$d/" STORE_PROGRAM
+		"\" 2>/dev/null && echo \"${d##*.}\"\n"
+		"remove_work \"$d\" " STORE_KIND "; done; rmdir \"$c/runs\" 2>/dev/null",
+		json_get_text(record, "id"), job->source == VISIT_PARTIAL_COPY ? "1" : "01");
 	SCOPED_BUF struct buf removed = { 0 };
 	struct visit visit = { 0 };
 	struct host_sessions one = { .entries = &visit.session, .count = 1 };
 
 	if (visit_begin(&visit, job->hosts, name, err) < 0) {
-		log_warn("cannot remove the run's files from %s; use `dstrain clean` later", name);
+		log_warn("cannot remove the run's files from %s; use `dstrain clean --force` later",
+			 name);
 		visit_end(&visit);
 		return -1;
 	}
 	host_kill(visit.session.ssh, variable, "", REPLY_S, err);
-	if (run_script(&visit, script, &removed, err) == 0 && removed.length)
-		job->has_removed = true;
-	visit.session.is_collected =
-		!job->spares && json_get_bool(json_get(job->ending, "collected"), name, false);
+	run_script(&visit, script, &removed, err);
+	for (int number = 0; number < 2; number++)
+		if (strchr(buf_text(&removed), '0' + number))
+			job->has_removed[number] = true;
+	if (json_has_text(record, "copy", name))
+		job->has_reached_copy = true;
+	visit.session.is_collected = job->source != VISIT_PARTIAL_COPY &&
+				     json_get_bool(json_get(job->ending, "collected"), name, false);
 	if (json_get_text(record, "archive")) {
+		SCOPED_FREE char *root = workdir_path(visit.session.cache_dir, job->workdir.id);
+		SCOPED_FREE char *host = xstrdup(name);
+
+		output_host_warn_outside(&(struct output_host){ .name = host,
+								.session = &visit.session,
+								.root = root },
+					 &(struct opt_texts){ 0 });
 		host_sessions_tidy(&one, &job->workdir, 1);
 		provision_remove_archive(&one, json_get_text(record, "archive"), 1);
 	}
@@ -205,18 +218,21 @@ static int clean_up_host(void *arg, size_t i, struct error *err)
 	return 0;
 }
 
-bool visit_clean_up(const struct hosts *hosts, const char *run_dir, const struct json *record,
-		    const struct json *ending, bool spares)
+enum visit_owner visit_clean_up(const struct hosts *hosts, const char *run_dir,
+				const struct json *record, const struct json *ending,
+				enum visit_source source)
 {
 	SCOPED_FREE char *records = path_join(run_dir, RUNDIR_WORK);
 	size_t count = json_size(json_get(record, "hosts"));
 	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
 	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
-	struct clean_up job = { hosts, record, ending, .spares = spares };
+	struct clean_up job = { hosts, record, ending, .source = source };
 
 	job.workdir.records = records;
 	job.workdir.has_outputs = json_get_bool(record, "has_outputs", false);
 	snprintf(job.workdir.id, WORKDIR_ID, "%s", json_get_text_or(record, "work", ""));
 	fanout(count, WIDTH, clean_up_host, &job, status, errors, NULL);
-	return job.has_removed;
+	if (!job.has_removed[source != VISIT_COORDINATOR])
+		return VISIT_FOREIGN;
+	return job.has_reached_copy && !job.has_removed[1] ? VISIT_DOUBTFUL : VISIT_OURS;
 }

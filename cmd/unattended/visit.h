@@ -40,10 +40,20 @@ int visit_pull(struct visit *visit, struct error *err);
 int visit_wait(void *ssh, double seconds, struct error *err);
 void visit_end(struct visit *visit);
 
-/* Removes the processes, stores and working directories of an attempt from its reachable hosts.
- * The coordinator's store stays if `spares` is set. `ending` may be NULL. Returns false if no store
- * was removed, as when another machine has collected the run. */
-bool visit_clean_up(const struct hosts *hosts, const char *run_dir, const struct json *record,
-		    const struct json *ending, bool spares);
+/* The store from which a run was collected. A partial copy has no result. */
+enum visit_source { VISIT_COORDINATOR, VISIT_COPY, VISIT_PARTIAL_COPY };
+
+/* Only the machine that removes the stores may continue the run. */
+enum visit_owner {
+	VISIT_FOREIGN,	/* the source was not removed by this machine */
+	VISIT_DOUBTFUL, /* the copy was gone, so another machine may have continued from it */
+	VISIT_OURS
+};
+
+/* Removes the processes, stores and working directories of an attempt from its reachable hosts, but
+ * not a store that may be newer than the source. `ending` may be NULL. */
+enum visit_owner visit_clean_up(const struct hosts *hosts, const char *run_dir,
+				const struct json *record, const struct json *ending,
+				enum visit_source source);
 
 #endif

@@ -126,7 +126,8 @@ struct channel_liveness channel_check_host(const struct channel *channel)
 	if (!channel->ssh)
 		liveness.runnable = is_runnable(channel->hello.pid);
 	else if (liveness.reachable)
-		liveness.runnable = is_runnable_there(channel, &liveness.cut);
+		liveness.runnable = !ssh_has_shell(channel->ssh) /* assume so */ ||
+				    is_runnable_there(channel, &liveness.cut);
 	if (liveness.reachable && liveness.cut)
 		liveness.reachable = ssh_is_reachable(channel->ssh);
 	return liveness;

@@ -50,17 +50,23 @@ static bool is_own_outage(const struct watch *w)
 	return hosts > 1;
 }
 
+static bool replaces_hosts(const struct watch *w)
+{
+	const struct supervise_elastic *elastic = w->s->elastic;
+
+	return elastic && !(elastic->waits && elastic->waits(elastic->arg));
+}
+
 /* True if a silent worker lives, or may: its link is or was down, or its machine is busy. While
  * another host is cut off, this one is not asked first, which takes seconds for each. */
 static bool is_alive(struct watch *w, struct channel *channel)
 {
-	const struct supervise_elastic *elastic = w->s->elastic;
 	double last_received = channel->last_received;
 	struct channel_liveness liveness;
 
 	if (is_own_outage(w))
 		return true;
-	if (elastic && channel->cut && !(elastic->waits && elastic->waits(elastic->arg)))
+	if (channel->cut && replaces_hosts(w))
 		return false;
 	if (channel->ssh && channel->outage == OUTAGE_NONE && find_outage(w) &&
 	    channel_await_link(channel, false))
@@ -93,6 +99,8 @@ static void check_life(struct watch *w, struct channel *channel)
 {
 	bool ended = channel->ended && !channel->behind; /* its last messages may have the reason */
 
+	if (channel->outage == OUTAGE_DOWN && channel->cut && replaces_hosts(w))
+		channel->starved_s = 0; /* the run has stopped waiting */
 	if (channel->failed || w->done == w->s->world ||
 	    (!ended && !failure_is_silent(w, channel)) ||
 	    (!ended && w->failed == 0 && is_alive(w, channel)))

@@ -462,21 +462,18 @@ int collect_parse(struct manifest *out, const struct collect_found *found, struc
 	return check_step(out, found->step, err);
 }
 
-void collect_prune(const char *run_dir, size_t keep)
+void collect_prune(const char *run_dir, uint64_t newest_step, size_t keep)
 {
 	SCOPED(collect_release)
 	struct collect collect = { .dir = path_join(run_dir, RUNDIR_CHECKPOINTS),
 				   .keep = keep,
+				   .last_step = newest_step,
 				   .reported_step = UINT64_MAX };
-	size_t count;
-	SCOPED_FREE uint64_t *steps = list_steps(collect.dir, step_dir, &count);
-	SCOPED_FREE char *newest = count > keep ? step_dir(collect.dir, steps[0]) : NULL;
+	SCOPED_FREE char *newest = step_dir(collect.dir, newest_step);
 	struct error ignored;
 
-	if (!newest || manifest_parse(&collect.likeness, newest, &ignored) < 0)
-		return;
-	collect.last_step = steps[0];
-	prune(&collect);
+	if (manifest_parse(&collect.likeness, newest, &ignored) == 0)
+		prune(&collect);
 }
 
 static int read_checkpoint(struct manifest *manifest, const char *dir, uint64_t step,

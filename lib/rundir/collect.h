@@ -58,7 +58,7 @@ int collect_chunk(struct collect *collect, const struct control_chunk *chunk, st
  * then on disk. */
 int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct error *err);
 /* Removes old checkpoints from a run directory whose checkpoints are collected elsewhere. */
-void collect_prune(const char *run_dir, size_t keep);
+void collect_prune(const char *run_dir, uint64_t newest_step, size_t keep);
 void collect_abandon(struct collect *collect); /* removes incomplete checkpoints */
 void collect_release(struct collect *collect); /* also calls collect_abandon */
 

@@ -50,6 +50,7 @@ struct control_server {
 	pthread_mutex_t lock;
 	char *log;	    /* lock: path of the log; NULL: none */
 	struct buf unsent;  /* lock: unsent messages, as lines of JSON */
+	struct buf event;   /* the last one; events come from the thread that serves clients */
 	struct buf history; /* the last ones that were sent */
 };
 
@@ -152,6 +153,7 @@ static void control_server_answer(struct control_server *server, struct client *
 				  const struct json *question)
 {
 	const char *ask = question ? json_get_text(question, "ask") : NULL;
+	const struct buf *past;
 	struct error err;
 	double grace_s;
 
@@ -174,11 +176,12 @@ static void control_server_answer(struct control_server *server, struct client *
 		return;
 	}
 	answer_status(server, client);
-	if (client->attached && json_get_bool(question, "history", true)) {
-		buf_add(&client->out, server->history.data, server->history.length);
-		if (server->picture)
-			buf_add(&client->out, server->picture, strlen(server->picture));
-	}
+	if (!client->attached)
+		return;
+	past = json_get_bool(question, "history", true) ? &server->history : &server->event;
+	buf_add(&client->out, past->data, past->length);
+	if (server->picture)
+		buf_add(&client->out, server->picture, strlen(server->picture));
 }
 
 /* Returns false for a client to be dropped. */
@@ -352,6 +355,10 @@ void control_server_send(struct control_server *server, const struct json *messa
 		return;
 	pthread_mutex_lock(&server->lock);
 	add_line(&server->unsent, message);
+	if (json_has_text(message, "kind", "event")) {
+		server->event.length = 0;
+		add_line(&server->event, message);
+	}
 	pthread_mutex_unlock(&server->lock);
 }
 
@@ -405,6 +412,7 @@ void control_server_close(struct control_server *server, const struct json *resu
 	pthread_mutex_destroy(&server->lock);
 	buf_release(&server->unsent);
 	buf_release(&server->history);
+	buf_release(&server->event);
 	free(server->picture);
 	free(server->dir);
 	free(server);

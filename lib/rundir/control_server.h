@@ -5,6 +5,7 @@
  *   {"ask": "stop", "grace_s": 30, "now": false} status, then the result when the run has ended
  *   {"ask": "attach", "history": true}           status, messages, events, output, progress, result
  *   {"ask": "resize", "hosts": "a:2,b", "ranks": "2..4"}  status, or an error
+ * Without `history`, only the last event is repeated.
  * Slow, silent and invalid clients are dropped. All functions do nothing if `server` is NULL.
  */
 #ifndef DSTRAIN_LIB_RUNDIR_CONTROL_SERVER_H

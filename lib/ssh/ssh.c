@@ -720,6 +720,11 @@ bool ssh_is_batch(const struct ssh *ssh)
 	return ssh->batch;
 }
 
+bool ssh_has_shell(const struct ssh *ssh)
+{
+	return !ssh->proxy.start;
+}
+
 struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy)
 {
 	struct ssh *ssh = session_new(host, (struct ssh_wait){ 0 });

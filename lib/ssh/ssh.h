@@ -92,6 +92,7 @@ bool ssh_is_batch(const struct ssh *ssh);     /* it is srun or mpirun */
 /* For work that outlives the terminal: warns if a host has no usable key but in a forwarded agent.
  */
 void ssh_warn_forwarded(const struct hosts *hosts);
+bool ssh_has_shell(const struct ssh *ssh); /* false for ssh_through */
 
 void ssh_close(struct ssh *ssh); /* ends all commands; may be NULL */
 

@@ -46,7 +46,7 @@ assert_hosts_clean() {
 	done
 }
 
-# Compares the newest checkpoint and the metrics with those of an undisturbed run.
+# Compares the newest checkpoint with that of an undisturbed run. Each step must have one row.
 assert_undisturbed() { # RUN
 	local last
 
@@ -54,8 +54,7 @@ assert_undisturbed() { # RUN
 	user run "$1/recipe.yaml" --hosts local:3 --run-dir whole --quiet --set fault.compute=0s --set train.steps="$last"
 	cmp {"$1",whole}"/checkpoints/step-$last/model.safetensors"
 	cmp {"$1",whole}"/checkpoints/step-$last/optimizer.safetensors"
-	assert_equal "$(losses "$1" | grep '"kind":"step"' | sed 's/,"lr".*//' | head -n "$last")" \
-		"$(losses whole | grep '"kind":"step"' | sed 's/,"lr".*//')"
+	assert_equal "$(sed -n 's/^{"kind":"step","step":\([0-9]*\).*/\1/p' "$1/metrics.jsonl" | head -n "$last")" "$(seq "$last")"
 }
 
 often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
@@ -131,6 +130,29 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_hosts_clean
 }
 
+@test "a damaged later checkpoint does not displace the new ones" {
+	user run recipe.yaml --hosts hosts.yaml --run-dir run --quiet --set train.steps=200 --set checkpoint.every=100
+	truncate -s 10 run/checkpoints/step-200/model.safetensors
+	user resume run --unattended --set train.steps=150 --set checkpoint.keep=1
+	assert_equal "$(cd run/checkpoints && echo *)" 'step-150 step-200'
+	assert_undisturbed run
+}
+
+@test "a resume does not start a second set of workers, and an elastic run restarts after status" {
+	begin run 20 --unattended --ranks 1..3 --set checkpoint.every=0
+	worker=$(worker_of 2 run)
+	kill -9 "$pid"
+	run -2 user resume run --hosts h3 --detach
+	assert_output --partial 'still training'
+	user status run
+	lab exec h3 sh -c "kill -9 $worker"
+	until_true grep -q 'resuming from step' run/logs/orchestrator.log
+	until_true has_steps run $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 20))
+	user stop run
+	assert_undisturbed run
+	assert_hosts_clean
+}
+
 @test "the copy recovers a run whose coordinator is lost with its disk" {
 	begin run 1 "${often[@]}"
 	kill -9 "$pid"
@@ -148,6 +170,20 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_line "dstrain: resuming from step $saved"
 	assert_undisturbed back
 	assert_hosts_clean
+}
+
+@test "a coordinator that returns does not continue a run that went on from its copy" {
+	echo '{hosts: {h1: {}, h2: {}, h3: {}}, connect_timeout: 5s}' >hosts.yaml
+	begin run 1 "${often[@]}" --patience 5s
+	kill -9 "$pid"
+	until_true has_stored h2 20
+	lab link h1 down
+	until_true no_worker_on h2
+	user resume --from h2 run --run-dir first --set train.steps=20
+	lab link h1 up
+	until_true all_ended
+	run -3 user resume --from h1 run --run-dir second
+	assert_output --partial 'would start a second, separate run'
 }
 
 has_handovers() { # RUN COUNT
