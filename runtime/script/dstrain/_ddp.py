@@ -24,7 +24,7 @@ from ._group_usage import usage
 from ._messages import Attach, DdpFallBack, DdpFellBack, DdpMemory, DdpUpdated, Initial, Leave
 from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
-from ._tensors import digests, first_difference, untraced
+from ._tensors import capturing, digests, first_difference, untraced
 
 INTERRUPTED = r"(^|: )(KeyboardInterrupt|Stopped): "
 FIRST_CHECK = 10  # step of the first comparison between ranks
@@ -98,7 +98,8 @@ class Meter:
     def before_backward(self, loss: Any) -> Any:
         import torch
 
-        if type(loss) is not torch.Tensor or loss.numel() != 1 or not loss.requires_grad:
+        if (type(loss) is not torch.Tensor or loss.numel() != 1 or not loss.requires_grad
+                or capturing()):
             return None
         value = loss.detach().float().sum()
         self.loss = value if self.loss is None else self.loss + value.to(self.loss.device)
@@ -188,6 +189,7 @@ class Training:
 
         trains = torch.is_grad_enabled()
         if trains:
+            self._refuse_capture()
             self._before_forward(ddp)
         elif self.view:
             self.view.before_inference(ddp)
@@ -204,7 +206,15 @@ class Training:
             self.optimizer_classes.add(type(optimizer))
             patch(type(optimizer), "step", self._step)
 
+    def _refuse_capture(self) -> None:
+        """Even --auto cannot fall back here, because that needs copies from the GPU."""
+        if self.exchange and capturing():
+            raise RuntimeError("cannot use this sync strategy or compression, because the script "
+                               "captures its step in a CUDA graph; run it without --auto, with "
+                               "sync=bsp and compress=none")
+
     def _step(self, optimizer: Any, *_: Any) -> Iterator[None]:
+        self._refuse_capture()
         if self.view and self.exchange and self.exchange.open:
             self.view.begin_step()
         self.updating.append(optimizer)
@@ -313,7 +323,7 @@ class Training:
 
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
-        host = _process_group.host_group() if tensors.on_gpu else None
+        host = _process_group.host_group(tensors.device) if tensors.on_gpu else None
         # NCCL sums uncompressed gradients if all ranks are on one host.
         compressible = host is None or host.size() < ddp.process_group.size()
         memory, layout = self._announce(optimizers, {
@@ -388,7 +398,7 @@ class Training:
             self.lr = float(lr)
 
     def _updated(self, optimizer: Any) -> None:
-        if not self.connect():
+        if capturing() or not self.connect():
             return
         if not self.link:
             self._announce_without_ddp(optimizer)

@@ -21,7 +21,7 @@ from ._group_host import HostCollective, Neighbours, connect
 from ._group_messages import Mail, Messages, Sequencer
 from ._group_usage import usage
 from ._group_work import Job, Lane, blocks, profiled, work_of
-from ._tensors import untraced
+from ._tensors import capturing, untraced
 
 _c10d = torch._C._distributed_c10d
 OPERATIONS = {name: getattr(dist.ReduceOp, name) for name in (*REDUCTIONS, "AVG", "PREMUL_SUM")}
@@ -77,6 +77,9 @@ def operation(method: Callable[..., Job]) -> Callable[..., Any]:
         if group.nccl and tensors and on_gpu(tensors[0]):
             known = next(n for n in (name, *ALIASES.get(name, ())) if hasattr(group.nccl, n))
             return getattr(group.nccl, known)(*args, **options)
+        require(not (tensors and on_gpu(tensors[0]) and capturing()),
+                f"cannot capture {name} in a CUDA graph, because it does not use NCCL alone; use "
+                "the nccl backend and, between hosts, --set transport=nccl")
         require(name == "allreduce" or all(t.layout == torch.strided for t in tensors),
                 f"{name} does not support sparse tensors; use to_dense()")
         start = functools.partial(method, group, *args, **options)

@@ -45,6 +45,7 @@ class Session:
         self.groups: list[Group] = []
         self.generation = 0  # number of default groups so far
         self.host_group: Any = None
+        self.device: Any = None  # the default group's device_id
         self._created: collections.Counter[tuple[int, ...]] = collections.Counter()
 
     def check_place(self, rank: int | None, world: int | None) -> None:
@@ -115,11 +116,19 @@ def has_nccl() -> bool:
     return bool(torch.cuda.is_available() and torch.distributed.is_nccl_available())
 
 
-def _wants_nccl(backend: str) -> bool:
-    return ("nccl" in backend or backend == "undefined") and has_nccl()
+def _agree_on_nccl(group: Group, backend: str, timeout: timedelta) -> bool:
+    """Returns whether all members want NCCL. Those that do not need not wait for the others."""
+    store, key = _connected().store, f"uses-nccl/{group._key}"
+    if not (("nccl" in backend or backend == "undefined") and has_nccl()):
+        store.set(key, "no")
+        return False
+    if store.add(f"{key}/count", 1) == group.size():
+        store.compare_set(key, "", "yes")
+    store.wait([key], timeout)
+    return store.get(key) == b"yes"
 
 
-def _nccl_group(ranks: list[int], name: str, **options: Any) -> Any:
+def _nccl_group(ranks: list[int], name: str, device_id: Any = None, **options: Any) -> Any:
     """Creates one of PyTorch's own groups, which exchanges NCCL's unique id through our store."""
     from torch.distributed import PrefixStore
     from torch.distributed import distributed_c10d as c10d
@@ -127,6 +136,8 @@ def _nccl_group(ranks: list[int], name: str, **options: Any) -> Any:
     # NCCL's monitor thread would poll the store, which needs the GIL, during interpreter shutdown.
     os.environ.setdefault("TORCH_NCCL_DUMP_ON_TIMEOUT", "0")
     session = _connected()
+    if "device_id" in inspect.signature(_pytorch_helper).parameters:
+        options["device_id"] = device_id or session.device
     name = f"{name}-nccl-{ranks[0]}"
     made = _pytorch_helper(len(ranks), ranks.index(session.rank), [], NCCL,
                            PrefixStore(f"nccl/{session.generation}", session.store),
@@ -170,6 +181,7 @@ def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, pref
         session.check_place(rank, size)
         session.close_groups()
         session.generation += 1
+        session.device = options.get("device_id")
         if backend == "mpi":  # PyTorch leaves these to MPI
             size, rank = session.world, session.rank
             prefixed = PrefixStore(f"mpi/{session.generation}", session.store)
@@ -180,7 +192,7 @@ def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, pref
     group = made[0] if isinstance(made, tuple) else made
     if group in session.groups:
         c10d._pg_map[group] = backend, c10d._pg_map[group][1]
-        if _wants_nccl(backend) and not (group.nccl or group.leaders):
+        if not (group.nccl or group.leaders) and _agree_on_nccl(group, backend, options["timeout"]):
             _add_nccl(group, c10d._pg_names[group], {**for_nccl, "timeout": options["timeout"]})
     return made
 
@@ -244,17 +256,18 @@ def close_groups() -> None:
     _connected().close_groups()
 
 
-def host_group() -> Any:
+def host_group(device: Any) -> Any:
     """Returns an NCCL group of this host's ranks, which the script's own groups do not use. Returns
     None if this rank is alone on its host, or if the default group does not use NCCL."""
     import torch.distributed as dist
 
     session = _connected()
     here = session.on_host(range(session.world))
-    if len(here) < 2 or not dist.is_initialized() or not _wants_nccl(dist.get_backend()):
+    world: Any = dist.group.WORLD
+    if len(here) < 2 or world not in session.groups or not (world.nccl or world.leaders):
         return None
     if not session.host_group:
-        session.host_group = _nccl_group(here, "host", timeout=dist.default_pg_timeout)
+        session.host_group = _nccl_group(here, "host", device, timeout=dist.default_pg_timeout)
     return session.host_group
 
 

@@ -6,6 +6,8 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
+from ._tensors import capturing
+
 
 class Watcher:
     """Wraps the methods of the GradScaler class, and so sees scalers that already exist."""
@@ -23,8 +25,8 @@ class Watcher:
         @functools.wraps(scale)
         def scaled(scaler: Any, *args: Any, **options: Any) -> Any:
             result = scale(scaler, *args, **options)
-            if getattr(scaler, "_scale", None) is not None:  # get_scale() would wait for the GPU
-                self._record(scaler._scale)
+            if getattr(scaler, "_scale", None) is not None and not capturing():
+                self._record(scaler._scale)  # get_scale() would wait for the GPU
             return result
 
         @functools.wraps(step)

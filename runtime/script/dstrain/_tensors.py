@@ -30,6 +30,13 @@ def pin(tensor: Any) -> bool:
     return False
 
 
+def capturing() -> bool:
+    """Returns whether GPU work is being recorded in a CUDA graph, whose replays run no Python."""
+    import torch
+
+    return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
+
+
 def untraced(function: Callable[..., Any], recursive: bool = True) -> Callable[..., Any]:
     """Hides a function from torch.compile, and also those that it calls if `recursive`."""
     import torch

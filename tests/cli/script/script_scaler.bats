@@ -42,8 +42,8 @@ setup() {
 
 # There is no GPU here, so torch is a mock.
 @test "the scale of a GPU is copied without waiting, and every step is reported" {
-	run "$python" -B - "$REPO/runtime/script/dstrain/_scaler.py" <<-'END'
-		import runpy, sys
+	run "$python" -B - "$REPO/runtime/script" <<-'END'
+		import importlib, sys
 		from unittest.mock import MagicMock
 
 		class GradScaler:
@@ -53,12 +53,15 @@ setup() {
 
 		torch = sys.modules["torch"] = MagicMock()
 		torch.amp.GradScaler, scaler, steps = GradScaler, GradScaler(), []
-		module, event = runpy.run_path(sys.argv[1]), torch.cuda.Event.return_value
+		sys.path.insert(0, sys.argv[1])
+		module = vars(importlib.import_module("dstrain._scaler"))
+		event = torch.cuda.Event.return_value
 		module["watch"]()
 		module["watch"](steps.append)
 		assert scaler.scale(1) == 1 and module["current_scale"]() == 0
 		scaler._scale = MagicMock(is_cuda=True, **{"to.return_value": 512})
-		scaler.scale(1)
+		for torch.cuda.is_current_stream_capturing.return_value in True, False:
+		    scaler.scale(1)
 		scaler._scale.to.assert_called_once_with("cpu", non_blocking=True)
 		assert event.record.call_count == 1 and not event.synchronize.called
 		assert module["current_scale"]() == 512 and event.synchronize.called
