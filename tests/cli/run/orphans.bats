@@ -14,7 +14,7 @@ all_wait() {
 
 @test "workers wait for a new orchestrator, which continues from their last step" {
 	begin 30 --ranks 1..2 --orphans 5m --notify "touch notified" "${endless[@]}" --set checkpoint.every=10000000 \
-		--set fault.compute=100ms # else reports fill the pipe, and delay the step to `orphan`
+		--alert "touch alerted" --set fault.compute=100ms # else reports fill the pipe, and delay the step to `orphan`
 	kill -STOP "$orchestrator"
 	wait_for 60 all_wait
 	kill -CONT "$orchestrator"
@@ -25,6 +25,7 @@ all_wait() {
 	done=$(steps_of run)
 	./dstrain attach run 3>&- >out 2>said &
 	wait_for 60 has_steps run "$((done + 10))"
+	grep -q '"alert": "touch alerted"' run/elastic.json
 	./dstrain stop run
 	cat said
 	grep -q "reconnected to 2 workers" said
