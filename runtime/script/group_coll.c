@@ -131,15 +131,19 @@ static int run_broadcast(const struct group_coll *coll, const struct group *grou
 
 static int run_sum(const struct group_coll *coll, struct group group, struct error *err)
 {
+	const struct group_request *request = &coll->request;
 	enum coll_algorithm algorithm = COLL_AUTO;
 
+	if (request->total > coll->memory_bytes - request->bytes || request->total % sizeof(float))
+		return invalid_request(err);
 	if (group.count == net_world(coll->net)) {
 		group = group_plan_world(&coll->plan, coll->net);
 		group.id = request_id(coll);
 		algorithm = coll->plan.algorithm;
 	}
-	return coll_allreduce(coll->net, &group, algorithm, (float *)(void *)coll->memory,
-			      coll->request.bytes / sizeof(float), err);
+	return coll_allreduce(coll->net, &group, algorithm,
+			      (float *)(void *)(coll->memory + request->total),
+			      request->bytes / sizeof(float), err);
 }
 
 /* Fills ranks[group->count] and finds this rank among them. */

@@ -21,7 +21,7 @@ enum group_request_kind {
 	GROUP_COUNT,   /* the script sent `bytes` directly, in `total` nanoseconds; no reply */
 
 	/* Collectives. The body lists the members, as u32. */
-	GROUP_SUM,	 /* of the float32 values in the first `bytes` */
+	GROUP_SUM,	 /* of the float32 values in `bytes` at offset `total` */
 	GROUP_BROADCAST, /* of the first `bytes`, from member `peer` */
 	GROUP_BARRIER,
 	GROUP_EXCHANGE, /* the body lists transfers instead: sends (0 or 1), rank, offset and

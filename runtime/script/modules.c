@@ -44,6 +44,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_fork_server.py")
 	EMBED("dstrain/_gradients.py")
 	EMBED("dstrain/_group_backend.py")
+	EMBED("dstrain/_group_buckets.py")
 	EMBED("dstrain/_group_channel.py")
 	EMBED("dstrain/_group_collectives.py")
 	EMBED("dstrain/_group_host.py")

@@ -17,6 +17,7 @@ import torch
 # Request types, as in runtime/script/group_coll.h.
 LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, SUM, BROADCAST, BARRIER, EXCHANGE = range(11)
 REQUEST, REPLY, TRANSFER = struct.Struct("=IIQQQQ"), struct.Struct("=QQ"), struct.Struct("<QQQQ")
+ALIGNMENT = 64  # of tensors in shared memory
 TICK_S = 0.1  # interval between checks of a request that has not been answered
 
 _sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
@@ -43,6 +44,10 @@ def adopt(sock: socket.socket, ticks: bool) -> None:
 def size_of(tensor: Any) -> int:
     size: int = tensor.numel() * tensor.element_size()
     return size
+
+
+def aligned(size: int) -> int:
+    return -(-size // ALIGNMENT) * ALIGNMENT
 
 
 def is_plain(tensor: Any) -> bool:

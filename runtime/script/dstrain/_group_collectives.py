@@ -12,6 +12,7 @@ from typing import Any
 
 import torch
 
+from ._group_buckets import shared
 from ._group_channel import (
     BARRIER,
     BROADCAST,
@@ -20,13 +21,13 @@ from ._group_channel import (
     TRANSFER,
     Buffer,
     Channel,
+    aligned,
     assign,
     is_plain,
     size_of,
 )
 
 SMALL = 32 << 10  # up to this many bytes per rank, one exchange of whole tensors is faster than two
-ALIGNMENT = 64
 VALUE = struct.Struct("<Q504s")  # the length of a JSON value, and its first bytes
 INVARIANTS = "check_sparse_tensor_invariants"  # versions that have it warn unless told
 REDUCTIONS = {"SUM": torch.add, "PRODUCT": torch.mul, "MIN": torch.minimum, "MAX": torch.maximum,
@@ -60,19 +61,15 @@ def fold(output: Any, parts: Sequence[Any], operation: str) -> None:
     assign(output, functools.reduce(REDUCTIONS[operation], parts, total).reshape(output.shape))
 
 
-def _aligned(size: int) -> int:
-    return -(-size // ALIGNMENT) * ALIGNMENT
-
-
 def _offsets(start: int, part: Sequence[Any]) -> Iterator[tuple[int, Any]]:
     for tensor in part:
         yield start, tensor
-        start += _aligned(size_of(tensor))
+        start += aligned(size_of(tensor))
 
 
 def length_of(part: Sequence[Any]) -> int:
     """Returns the length of a message with these tensors."""
-    return sum(_aligned(size_of(tensor)) for tensor in part[:-1]) + size_of(part[-1]) if part else 0
+    return sum(aligned(size_of(tensor)) for tensor in part[:-1]) + size_of(part[-1]) if part else 0
 
 
 def lay_out(parts: Parts, end: int = 0) -> tuple[list[tuple[int, int]], int]:
@@ -82,7 +79,7 @@ def lay_out(parts: Parts, end: int = 0) -> tuple[list[tuple[int, int]], int]:
     for part in parts:
         if id(part) not in spans:
             spans[id(part)] = end, length_of(part)
-            end += _aligned(spans[id(part)][1])
+            end += aligned(spans[id(part)][1])
     return [spans[id(part)] for part in parts], end
 
 
@@ -101,9 +98,9 @@ class Collective:
     def among(self, ranks: Sequence[int]) -> Collective:
         return Collective(self._channel, ranks, self._ranks[self._index], self._number, self._tick)
 
-    def _request(self, kind: int, size: int = 0, root: int = 0, total: int = 0) -> None:
-        self._channel.request(kind, struct.pack(f"<{self._count}I", *self._ranks), peer=root,
-                              number=self._number, size=size, total=total, tick=self._tick)
+    def _request(self, kind: int, channel: Channel | None = None, **fields: int) -> None:
+        (channel or self._channel).request(kind, struct.pack(f"<{self._count}I", *self._ranks),
+                                           number=self._number, tick=self._tick, **fields)
 
     @staticmethod
     def _put(buffer: Buffer, inputs: Parts, spans: list[tuple[int, int]]) -> None:
@@ -154,6 +151,16 @@ class Collective:
         places = self._move([own] * self._count, inputs)
         fold(output, [buffer.view(offset, own[0]) for buffer, offset in places], operation)
 
+    def _sum(self, tensor: Any, size: int) -> None:
+        with shared(tensor) as (channel, offset):
+            if channel:
+                self._request(SUM, channel, size=size, total=offset)
+                return
+        buffer = self._channel.reserve(size)
+        buffer.put(0, tensor)
+        self._request(SUM, size=size)
+        buffer.get(0, tensor)
+
     def allreduce(self, tensor: Any, operation: str) -> None:
         size = size_of(tensor)
         if self._count == 1:
@@ -163,10 +170,7 @@ class Collective:
                 for piece in flat.split(self.piece // tensor.element_size()):
                     self.allreduce(piece, operation)
         elif self.worker_sums and size and tensor.dtype == torch.float32 and operation == "SUM":
-            buffer = self._channel.reserve(size)
-            buffer.put(0, tensor)
-            self._request(SUM, size)
-            buffer.get(0, tensor)
+            self._sum(tensor, size)
         elif size <= SMALL or self._count == 2:  # two ranks send the same bytes either way
             self.reduce_scatter(tensor, [[tensor]] * self._count, operation)
         else:
@@ -194,7 +198,7 @@ class Collective:
         buffer = self._channel.reserve(size_of(tensor))
         if self._index == root:
             buffer.put(0, tensor)
-        self._request(BROADCAST, size_of(tensor), root, total)
+        self._request(BROADCAST, size=size_of(tensor), peer=root, total=total)
         if self._index != root:
             buffer.get(0, tensor)
 

@@ -32,6 +32,7 @@ class Session:
     """The groups of this process, and its connection to the worker."""
 
     def __init__(self, sock: socket.socket) -> None:
+        from . import _group_buckets
         from ._files import Files
         from ._group_channel import Channel
         from ._group_messages import Mail
@@ -47,6 +48,11 @@ class Session:
         self.host_group: Any = None
         self.device: Any = None  # the default group's device_id
         self._created: collections.Counter[tuple[int, ...]] = collections.Counter()
+        _group_buckets.install(self.mail.channel, self._uses_worker)
+
+    def _uses_worker(self, group: Any) -> bool:
+        return any(group is own and not all(self.mail.shares[rank] for rank in own.ranks)
+                   for own in self.groups)
 
     def check_place(self, rank: int | None, world: int | None) -> None:
         for name, given, actual in ("rank", rank, self.rank), ("world_size", world, self.world):
