@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cmd/cli/train_flags.h"
@@ -168,6 +169,26 @@ static int copy_round(struct coordinator *coordinator, struct error *err)
 	return -1;
 }
 
+static double checkpoints_changed(const struct coordinator *coordinator)
+{
+	SCOPED_FREE char *path = rundir_file(&coordinator->train.rundir, RUNDIR_CHECKPOINTS);
+	struct stat status;
+
+	return stat(path, &status) == 0
+		       ? (double)status.st_mtim.tv_sec + 1e-9 * (double)status.st_mtim.tv_nsec
+		       : 0;
+}
+
+/* A new checkpoint shortens the pause, but still leaves half of the link to training. */
+static void pause_copies(const struct coordinator *coordinator, double began, double changed)
+{
+	double ended = clock_now(), round_s = ended - began;
+
+	while (!coordinator->has_ended && clock_now() < ended + mirror_pause(round_s) &&
+	       (clock_now() < ended + round_s || checkpoints_changed(coordinator) == changed))
+		clock_sleep(LOOK_S);
+}
+
 /* Thread function: keeps the copy up to date, and stops a run that is abandoned. */
 static void *tend_store(void *arg)
 {
@@ -178,7 +199,7 @@ static void *tend_store(void *arg)
 	char time[32];
 
 	for (int tries_left = LAST_TRIES; tries_left > 0;) {
-		double began = clock_now(), due;
+		double began = clock_now(), changed = checkpoints_changed(coordinator);
 		bool is_last = coordinator->has_ended;
 		bool failed = coordinator->second && copy_round(coordinator, &err) < 0;
 
@@ -194,9 +215,7 @@ static void *tend_store(void *arg)
 				 units_show_seconds(time, sizeof(time), limit_s));
 			kill(getpid(), SIGTERM);
 		}
-		due = clock_now() + mirror_pause(clock_now() - began);
-		while (!coordinator->has_ended && clock_now() < due)
-			clock_sleep(LOOK_S);
+		pause_copies(coordinator, began, changed);
 	}
 	return NULL;
 }
