@@ -37,6 +37,7 @@ INDEXES = {
     "private": [*OPEN, ("inhouse", "1.0")],
     "stale": [("alpha", "1.0")],
     "cpu": [("torch", "2.0+cpu", "beta")],
+    "cu126": [("torch", "2.0+cu126", "nvidia-cuda-runtime-cu12", "beta")],
     "auto": [("torch", "2.0+cu128", "nvidia-cuda-runtime-cu12", "beta")],
 }
 BACKEND = """

@@ -24,21 +24,35 @@ MANYLINUX = (17, 28, *range(31, 41))  # the versions of glibc that uv can target
 DESCRIBE = "import os, sys; print('%d.%d' % sys.version_info[:2], os.path.realpath(sys.executable))"
 UNREACHABLE = re.compile(r"Failed to (fetch|download)(?! and build)|Request failed|status.* 40[13]")
 NO_BUILD_DEPENDENCY = re.compile(r"Failed to \w+ requirements from|match-runtime|--find-links")
+WSL = "/usr/lib/wsl/lib"  # has the driver under WSL 2, and is not in the PATH of an SSH session
+GPU_FILES = ("/dev/nvidiactl", "/dev/nvhost-gpu", f"{WSL}/libcuda.so.1", "/dev/kfd")
 
 
 class Needs(Exception):
     """Ends a call with a request to the user's machine."""
 
 
+def query_gpus(field: str) -> str:
+    program = shutil.which("nvidia-smi") or f"{WSL}/nvidia-smi"
+    return str(tools.attempt([program, f"--query-gpu={field}", "--format=csv,noheader"]))
+
+
+def detect_generation() -> str:
+    """Names GPUs that only some builds of PyTorch have kernels for. No build has both kinds."""
+    found = [*map(float, re.findall(r"\d+\.\d", query_gpus("compute_cap")))]  # none on old drivers
+    if max(found, default=0) >= 10:
+        return "-blackwell"
+    return "-legacy" if min(found, default=7.5) < 7.5 else ""
+
+
 def detect_variant() -> str:
     chosen = os.environ.get("UV_TORCH_BACKEND", "auto")
     if chosen != "auto" and re.fullmatch(r"[\w.]+", chosen):
         return chosen
-    query = ["nvidia-smi", "--query-gpu=driver_version", "--format=csv,noheader"]
-    driver = sources.read(Path("/sys/module/nvidia/version")) or tools.attempt(query)
+    driver = sources.read(Path("/sys/module/nvidia/version")) or query_gpus("driver_version")
     found = re.match(r"\d+(\.\d+)+", driver)
     if found:
-        return f"nvidia-{found[0]}"
+        return f"nvidia-{found[0]}{detect_generation()}"
     found = re.search(r"gfx(?!000)\w+", tools.attempt(["rocm_agent_enumerator"]))
     return f"amd-{found[0]}" if found else "cpu"
 
@@ -204,6 +218,16 @@ class Build:
     def names(self) -> list[str]:
         return sorted({package.name for package in self.packages})
 
+    def describe_torch(self) -> str:
+        return "".join(f", with PyTorch {p.version}" for p in self.packages if p.name == "torch")
+
+    def check_variant(self) -> None:
+        found = [*filter(os.path.exists, GPU_FILES)]
+        is_cpu = self.record["has_variants"] and self.needs["variant"] == "cpu"
+        if found and is_cpu and os.environ.get("UV_TORCH_BACKEND") != "cpu":
+            tools.emit("warning", f"using PyTorch's CPU build, because no GPU driver answers "
+                       f"although '{found[0]}' exists; set UV_TORCH_BACKEND in the host's env")
+
     def fill(self, python: str, directory: Path) -> dict[str, Any]:
         sent = self.unavailable()
         if "names" not in self.supplied:
@@ -215,6 +239,7 @@ class Build:
         if has_uploads and not self.is_home and self.supplied.get("names") != sent:
             raise Needs({**self.needs, "names": sent})
         count = tools.plural(len(self.record["packages"]), "package")
+        count += self.describe_torch()
         tools.emit("info", f"building the environment for Python {self.record['python']}, {count}")
         install = self.create(python, directory / "venv")
         lines = [
@@ -236,7 +261,7 @@ class Build:
         size = tools.show_bytes(self.check_space(sent))
         text = f"would install {tools.plural(len(self.record['packages']), 'package')} for Python "
         text += f"{self.record['python']} (about {size})"
-        text += "".join(f", with PyTorch {p.version}" for p in self.packages if p.name == "torch")
+        text += self.describe_torch()
         text += f"; {len(sent)} would be sent from this machine" if sent else ""
         return text + ("" if self.find_python(False) else "; uv would have to download Python")
 
@@ -272,10 +297,12 @@ def handle(request: dict[str, Any]) -> dict[str, Any]:
         build = Build(request)
         python = build.find_python(not dry)
         if dry and not (tools.entry_path(build.key(python)) / tools.COMPLETE).exists():
+            build.check_variant()
             return {"summary": build.preview()}
         waiting = "waiting for another process that is building the same environment"
         built = tools.cached(build.key(python), lambda to: build.fill(str(python), to), waiting)
     except Needs as needs:
         return {"needs": {**record.get("supplied", {}), **needs.args[0]}}
+    build.check_variant()
     variables = activate(request, Path(built["venv"], "bin"), record["roots"])
     return {"variables": variables, "summary": f"the environment is ready in '{built['venv']}'"}

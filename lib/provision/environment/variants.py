@@ -1,4 +1,4 @@
-"""Derives a lock with the build of PyTorch that suits a host's GPU driver."""
+"""Derives a lock with the build of PyTorch that suits a host's GPUs and their driver."""
 
 from __future__ import annotations
 
@@ -14,6 +14,9 @@ import tools
 FAMILY = ("torch", "torchvision", "torchaudio", "torchcodec", "xformers")
 GPU_LIBRARY = re.compile(r"nvidia-|cuda-|(pytorch-)?triton")
 OLDEST_DRIVER = {"11": 450, "12": 525, "13": 580}  # by the major version of CUDA
+# From this version of CUDA on, builds have kernels for Blackwell, and may lack those before Turing.
+BLACKWELL_CUDA = (12, 8)
+LEGACY_BACKEND = "cu126"
 
 
 def applies(lock: str) -> bool:
@@ -23,11 +26,23 @@ def applies(lock: str) -> bool:
 
 
 def suits(lock: str, variant: str) -> bool:
-    """True if the default build of PyTorch works with this NVIDIA driver."""
+    """True if the default build of PyTorch works with these NVIDIA GPUs and their driver."""
     runtimes = [p for p in pylock.packages(lock) if p.name.startswith("nvidia-cuda-runtime")]
     driver = re.match(r"nvidia-(\d+)", variant)
-    needed = [OLDEST_DRIVER.get(package.version.split(".")[0], 9999) for package in runtimes]
-    return bool(driver and needed and int(driver[1]) >= max(needed))
+    if not driver or not runtimes:
+        return False
+    cuda = max(tuple(map(int, re.findall(r"\d+", package.version))) for package in runtimes)
+    lacks = "-legacy" if cuda >= BLACKWELL_CUDA else "-blackwell"
+    return int(driver[1]) >= OLDEST_DRIVER.get(str(cuda[0]), 9999) and not variant.endswith(lacks)
+
+
+def backend_for(variant: str) -> tuple[str, dict[str, str]]:
+    """Returns uv's --torch-backend and its variables. uv's "auto" considers only the driver."""
+    vendor, detail, generation, *_ = *variant.split("-"), "", ""
+    if generation == "legacy" and int(detail.split(".")[0]) >= OLDEST_DRIVER["12"]:
+        return LEGACY_BACKEND, {}
+    variable = {"nvidia": "UV_CUDA_DRIVER_VERSION", "amd": "UV_AMD_GPU_ARCHITECTURE"}.get(vendor)
+    return ("auto", {variable: detail}) if variable else (variant, {})
 
 
 def pin(package: pylock.Package) -> str:
@@ -39,17 +54,16 @@ def resolve_family(record: dict[str, Any], variant: str | None) -> list[pylock.P
     """Resolves PyTorch and its dependencies again, in the versions of the record's lock."""
     locked = [package for package in pylock.packages(record["lock"]) if package.is_indexed]
     options = sources.index_options([*map(Path, record["files"])])
-    vendor, _, detail = (variant or "").partition("-")
-    variable = {"nvidia": "UV_CUDA_DRIVER_VERSION", "amd": "UV_AMD_GPU_ARCHITECTURE"}.get(vendor)
+    backend, variables = backend_for(variant or "")
     command = [record["uv"], "pip", "compile", "--universal", "--format", "pylock.toml"]
-    command += ["--torch-backend", "auto" if variable else variant] if variant else []
+    command += ["--torch-backend", backend] if backend else []
     with tempfile.TemporaryDirectory() as work:
         wanted, pins = Path(work, "wanted.txt"), Path(work, "pins.txt")
         wanted.write_text("\n".join(options + [pin(p) for p in locked if p.name in FAMILY]))
         pins.write_text("\n".join(pin(p) for p in locked if not GPU_LIBRARY.match(p.name)))
         command += ["--python-version", record["python"], wanted, "-c", pins]
         directory = Path(record["source"]).parent
-        lock = tools.run(command, directory, False, **({variable: detail} if variable else {}))
+        lock = tools.run(command, directory, False, **variables)
     found = pylock.packages(pylock.with_absolute_paths(tools.redact(lock), directory))
     return [package for package in found if package.may_apply(record["python"])]
 

@@ -174,7 +174,7 @@ environments() {
 	assert_equal "$(last_lines)" "beta 1.0"
 }
 
-@test "PyTorch's build follows the GPU driver, and each has a lock in the run directory" {
+@test "PyTorch's build follows the GPU and its driver, and each has a lock in the run directory" {
 	mkdir mock
 	cat >mock/uv <<-END
 		#!/bin/bash
@@ -185,18 +185,41 @@ environments() {
 		done
 		exec "$REAL_UV" "\${words[@]}"
 	END
-	printf '#!/bin/sh\necho "$DRIVER"\n' >mock/nvidia-smi
+	printf '#!/bin/sh\ncase $1 in *cap) echo "${DRIVER#* }" ;; *) echo "${DRIVER%% *}" ;; esac\n' >mock/nvidia-smi
 	chmod +x mock/*
 	[ ! -e /sys/module/nvidia/version ] || skip "the hardware has a real driver"
 	echo torch >program/requirements.txt
-	for expected in ": 2.0+cpu:cpu" "570.86:nvidia_cuda_runtime_cu12 2.0+cu128:nvidia-570_86" \
-		"580.1:nvidia_cuda_runtime 2.0:nvidia-580_1"; do
+	for expected in ": 2.0+cpu:cpu" "570.86 8.6:nvidia_cuda_runtime_cu12 2.0+cu128:nvidia-570_86" \
+		"580.1 6.1:nvidia_cuda_runtime_cu12 2.0+cu126:nvidia-580_1-legacy" \
+		"580.1 7.5:nvidia_cuda_runtime 2.0:nvidia-580_1"; do
 		IFS=: read -r driver result lock <<<"$expected"
 		DRIVER=$driver PATH=$PWD/mock:$PATH launch --hosts local -- sh -c \
 			'echo "$(ls "$VIRTUAL_ENV/bin" | grep "^nvidia[^-]*$") $(torch | cut -c 7-)"'
 		assert_equal "$(last_lines)" "$result"
 		assert [ -s "run/environment/pylock.$lock.toml" ]
 	done
+}
+
+@test "the driver is found under WSL 2, and a build without a GPU's kernels is not chosen" {
+	[ ! -e /sys/module/nvidia/version ] || skip "the hardware has a real driver"
+	mkdir wsl
+	printf '#!/bin/sh\ncase $1 in *cap) printf "$CAPS" ;; *) echo 581.15 ;; esac\n' >wsl/nvidia-smi
+	chmod +x wsl/nvidia-smi
+	run -0 env PATH=/nonexistent PYTHONPATH="$REPO/lib/provision/environment" /usr/bin/python3 -B - <<-'END'
+		import os, types, host, variants
+
+		host.WSL = "wsl"
+		for caps, suited in ("8.9", "12.6 12.8 13.0"), ("8.6\n7.0", "12.6"), ("6.1\n12.0", "12.8 13.0"):
+		    os.environ["CAPS"] = caps
+		    for cuda in "12.6", "12.8", "13.0":
+		        lock = f'[[packages]]\nname = "nvidia-cuda-runtime"\nversion = "{cuda}.1"\n'
+		        assert variants.suits(lock, host.detect_variant()) == (cuda in suited), (caps, cuda)
+		assert variants.backend_for("nvidia-581.15-blackwell") == ("auto", {"UV_CUDA_DRIVER_VERSION": "581.15"})
+		host.WSL, host.GPU_FILES = "none", ["wsl"]
+		host.Build.check_variant(types.SimpleNamespace(record={"has_variants": True},
+		                                               needs={"variant": host.detect_variant()}))
+	END
+	assert_output --partial "using PyTorch's CPU build, because no GPU driver answers although 'wsl' exists"
 }
 
 @test "a failure names the package, and leaves no environment" {
