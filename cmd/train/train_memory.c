@@ -111,6 +111,7 @@ int train_memory_check_links(const struct job_load *load, const struct links *li
 		fit.process_bytes = fmin(machine->rank_memory_bytes, INFINITY);
 		fit.gpu = device->needs_gpus ||
 			  (device->has_gpus && !isnan(machine->gpu_memory_bytes));
+		fit.integrated = machine->gpu_integrated > 0;
 		status = job_fit(&load->job, &load->model_env, &fit, err);
 		if (status < 0)
 			return error_prefix(err, "%s", links->names[h]);

@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 
-const struct link_host link_host_unknown = { NAN, NAN, NAN, NAN, NAN };
+const struct link_host link_host_unknown = { NAN, NAN, NAN, NAN, NAN, NAN };
 
 void links_init_classes(struct links *links, const char *const *names, size_t hosts,
 			const size_t *class_of)

@@ -40,6 +40,7 @@ struct link_host {
 	double memory_bytes;	  /* available to all of its ranks together */
 	double gpu_memory_bytes;  /* available to each rank */
 	double rank_memory_bytes; /* resource limit of each rank's process */
+	double gpu_integrated;	  /* positive if GPU memory is part of memory_bytes */
 };
 extern const struct link_host link_host_unknown;
 

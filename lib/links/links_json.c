@@ -31,6 +31,7 @@ static const struct column host_columns[] = {
 	{ "memory_bytes", offsetof(struct link_host, memory_bytes), true },
 	{ "gpu_memory_bytes", offsetof(struct link_host, gpu_memory_bytes), true },
 	{ "rank_memory_bytes", offsetof(struct link_host, rank_memory_bytes), true },
+	{ "gpu_integrated", offsetof(struct link_host, gpu_integrated), true },
 };
 
 static double *host_number(const struct links *links, size_t host, const struct column *column)

@@ -137,15 +137,17 @@ static struct mesh_bytes stage_bytes(const struct mesh_trial *trial, size_t stag
 				    size->fixed.exchanged + count * size->per_block.exchanged };
 }
 
-/* Takes `bytes` from the host of each rank of a stage, and returns how much of it was missing. */
-static double take_room(struct mesh_trial *trial, size_t stage, double bytes)
+/* Takes `need` from the host of each rank of a stage, and returns how much of it was missing. */
+static double take_room(struct mesh_trial *trial, size_t stage, struct mesh_bytes need)
 {
 	double missing = 0;
 
 	for (size_t replica = 0; replica < trial->mesh.replicas; replica++)
 		for (size_t member = 0; member < trial->mesh.members; member++) {
-			double *room = &trial->room[host_at(
-				trial, place_of(trial, replica, stage, member))];
+			size_t place = place_of(trial, replica, stage, member);
+			bool integrated = machine_at(trial, place)->gpu_integrated > 0;
+			double bytes = need.host + (integrated ? need.gpu : 0);
+			double *room = &trial->room[host_at(trial, place)];
 
 			missing += fmax(bytes - fmax(*room, 0), 0);
 			*room -= bytes;
@@ -174,10 +176,10 @@ static double missing_on_ranks(const struct mesh_trial *trial, size_t stage, siz
 static double missing_for_block(struct mesh_trial *trial, size_t stage)
 {
 	size_t blocks = trial->mesh.blocks[stage];
-	double bytes = trial->shape->sizes[stage].per_block.host;
+	struct mesh_bytes bytes = trial->shape->sizes[stage].per_block;
 	double missing = take_room(trial, stage, bytes);
 
-	take_room(trial, stage, -bytes);
+	take_room(trial, stage, (struct mesh_bytes){ -bytes.host, -bytes.gpu });
 	return missing + missing_on_ranks(trial, stage, blocks + 1) -
 	       missing_on_ranks(trial, stage, blocks);
 }
@@ -237,15 +239,14 @@ static void cut(struct mesh_trial *trial, bool saves_memory)
 		size_t blocks = mesh->stages == 1 ? env->blocks : stage > 0;
 
 		placed += mesh->blocks[stage] = blocks = env->cuts ? env->cuts[stage] : blocks;
-		mesh->missing_bytes +=
-			take_room(trial, stage, stage_bytes(trial, stage, blocks).host);
+		mesh->missing_bytes += take_room(trial, stage, stage_bytes(trial, stage, blocks));
 		time_next_block(trial, stage);
 	}
 	for (; placed < env->blocks; placed++) {
 		size_t stage = choose_stage(trial, saves_memory);
 
 		mesh->missing_bytes +=
-			take_room(trial, stage, trial->shape->sizes[stage].per_block.host);
+			take_room(trial, stage, trial->shape->sizes[stage].per_block);
 		mesh->blocks[stage]++;
 		time_next_block(trial, stage);
 	}

@@ -130,8 +130,12 @@ static int time_stage(struct link_host *host, const struct job *job, struct mode
 		status = model_check(stage.model, err);
 	}
 	release_stage(&stage);
-	if (env.gpu)
+	if (env.gpu && gpu_is_integrated(env.gpu)) {
+		host->gpu_integrated = 1;
+		host->gpu_memory_bytes = host->memory_bytes; /* the driver omits the page cache */
+	} else if (env.gpu) {
 		host->gpu_memory_bytes = (double)gpu_free_bytes(env.gpu);
+	}
 	gpu_close(env.gpu);
 	return status;
 }

@@ -281,6 +281,13 @@ void *gpu_workspace(const struct gpu *gpu)
 	return gpu->workspace;
 }
 
+bool gpu_is_integrated(struct gpu *gpu)
+{
+	int value;
+
+	return gpu->cuDeviceGetAttribute(&value, FOREIGN_INTEGRATED, gpu->device) == 0 && value;
+}
+
 size_t gpu_free_bytes(struct gpu *gpu)
 {
 	size_t available, total;

@@ -65,7 +65,8 @@ bool gpu_has_failed(const struct gpu *gpu);
 /* Replaces the recorded failure (0: none) and returns the previous one. */
 int gpu_swap_failure(struct gpu *gpu, int failure);
 
-size_t gpu_free_bytes(struct gpu *gpu); /* device memory; 0 if it is unknown */
+bool gpu_is_integrated(struct gpu *gpu); /* its memory is the host's */
+size_t gpu_free_bytes(struct gpu *gpu);	 /* device memory; 0 if it is unknown */
 /* Allocates uninitialised device memory, aligned to 256 bytes. */
 int gpu_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err);
 void gpu_free(struct gpu *gpu, void *memory); /* may be NULL */

@@ -75,7 +75,7 @@ static bool add_up(struct need *need, const struct trial *trial)
 
 	*need = (struct need){ 0 };
 	for (size_t i = 0; i < host->count; i++) {
-		double least, frozen;
+		double least, frozen, on_gpu;
 
 		env.position = job_position(job, host->first + i, host->world);
 		if ((i == 0 || parts > 1) &&
@@ -83,8 +83,9 @@ static bool add_up(struct need *need, const struct trial *trial)
 			return false;
 		frozen = i < parts && !host->gpu ? memory.frozen : 0;
 		least = memory.host - memory.messages - memory.process;
-		need->bytes += memory.host + frozen;
-		need->least += least + frozen;
+		on_gpu = host->integrated ? memory.gpu : 0;
+		need->bytes += memory.host + frozen + on_gpu;
+		need->least += least + frozen + on_gpu;
 		need->process_bytes = fmax(need->process_bytes, memory.host + memory.frozen);
 		need->process_least = fmax(need->process_least, least);
 	}

@@ -16,6 +16,7 @@ struct fit_host {
 	double process_bytes;	    /* limit of each */
 	double mapped_bytes;	    /* data that each process maps */
 	bool gpu, elastic;
+	bool integrated; /* the GPU uses the host's memory */
 };
 
 /* Sets host->first and host->world from the position of the host's rank `index_here`, if ranks may

@@ -49,7 +49,8 @@ static int check_memory(const struct backend_env *env, const struct model_env *m
 				 .world = env->world,
 				 .bytes = (double)limit.bytes,
 				 .process_bytes = (double)limit.process_bytes,
-				 .gpu = model->gpu != NULL };
+				 .gpu = model->gpu != NULL,
+				 .integrated = model->gpu && gpu_is_integrated(model->gpu) };
 	int status;
 
 	if (!job_locate_host(&host, env->job, &env->position, env->index_here))

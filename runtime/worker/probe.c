@@ -203,7 +203,7 @@ static int try_stages(struct probe *probe, const size_t *slots, struct error *er
 {
 	const struct rank_env *env = probe->rank->env;
 	struct model_env outline = job_model_env(env->job, env->train);
-	float(*all)[5] = xcalloc(probe->hosts, sizeof(*all)), *own = all[probe->rank->rank];
+	float(*all)[6] = xcalloc(probe->hosts, sizeof(*all)), *own = all[probe->rank->rank];
 	struct link_host host;
 	int status = calibrate_host(&host, env->job, &outline, slots[probe->rank->rank], err);
 
@@ -213,13 +213,14 @@ static int try_stages(struct probe *probe, const size_t *slots, struct error *er
 		own[2] = (float)host.memory_bytes;
 		own[3] = (float)host.gpu_memory_bytes;
 		own[4] = (float)host.rank_memory_bytes;
+		own[5] = (float)host.gpu_integrated;
 		status = share_results(probe, (float *)all, ARRAY_SIZE(*all), err);
 	}
 	if (status == 0) {
 		probe->machines = xcalloc(probe->hosts, sizeof(*probe->machines));
 		for (size_t i = 0; i < probe->hosts; i++)
 			probe->machines[i] = (struct link_host){ all[i][0], all[i][1], all[i][2],
-								 all[i][3], all[i][4] };
+								 all[i][3], all[i][4], all[i][5] };
 	}
 	free(all);
 	return status;

@@ -10,7 +10,7 @@
  *
  * GPU_NUMBER=N emulates N GPUs, and GPU_MEMORY=BYTES sets the memory size of each. GPU_COUNTS selects
  * the counting mode: see counts.cc. GPU_EXCLUSIVE=DIR selects the compute mode EXCLUSIVE_PROCESS,
- * with lock files in DIR.
+ * with lock files in DIR. With GPU_INTEGRATED=1, the GPUs claim to use the host's memory.
  */
 #include <cstdio>
 #include <cstdlib>
@@ -110,6 +110,10 @@ PUBLIC int cuDeviceGet(int *device, int i)
 PUBLIC int cuDeviceGetAttribute(int *value, int attribute, int device)
 {
 	ENTER();
+	if (attribute == FOREIGN_INTEGRATED) {
+		*value = getenv("GPU_INTEGRATED") != nullptr;
+		return SUCCESS;
+	}
 	if (attribute != FOREIGN_MAJOR && attribute != FOREIGN_COMPUTE_MODE)
 		return INVALID_VALUE;
 	int major = getenv("GPU_MAJOR") ? atoi(getenv("GPU_MAJOR")) : 9;

@@ -99,6 +99,16 @@ losses() { # DIRECTORY
 	[[ $output == *"h1: out of memory: "*"set parallel.stages=auto" ]]
 }
 
+@test "an integrated GPU shares its host's memory" {
+	links '[1e8, 1e8, 1e8, 1e8]' '[5e8, 5e8, 5e8, 5e8]'
+	jq '.gpu_memory_bytes = .memory_bytes' links.json >separate.json
+	jq '.gpu_integrated = [0, 1, 0, null]' separate.json >integrated.json
+	plan=("$DSTRAIN" plan recipe.yaml --set parallel.stages=1 --set model.width=512 --set train.device=auto)
+	run -0 "${plan[@]}" --links separate.json
+	run -2 "${plan[@]}" --links integrated.json
+	[[ $output == *"h2: out of memory: "* ]]
+}
+
 @test "a dry run refuses a model that does not fit, and names only settings that help" {
 	run -1 "$DSTRAIN" run recipe.yaml --dry-run --set parallel.stages=1 --set model.width=16384 --set model.layers=128
 	[[ $output == *"out of memory: "* ]]

@@ -216,6 +216,11 @@ static void ranks_share_the_memory_of_their_host(void **state)
 	assert_true(list.meshes[0].missing_bytes == 0);
 	assert_memory_equal(list.meshes[0].blocks, ((size_t[]){ 5, 2, 2 }), 3 * sizeof(size_t));
 	mesh_list_release(&list);
+	links.machines[1].gpu_integrated = 1; /* a block takes as much again on the GPU */
+	mesh_plan(&list, &env);
+	assert_memory_equal(list.meshes[0].blocks, ((size_t[]){ 7, 1, 1 }), 3 * sizeof(size_t));
+	mesh_list_release(&list);
+	links.machines[1].gpu_integrated = NAN;
 	links.machines[0].memory_bytes = HEAD_BYTES + 4 * BLOCK_BYTES;
 	mesh_plan(&list, &env);
 	assert_in_range(list.meshes[0].missing_bytes, 1, BLOCK_BYTES);

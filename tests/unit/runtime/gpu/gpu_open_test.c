@@ -68,6 +68,20 @@ static void an_older_cublas_serves_an_older_driver(void **state)
 	unsetenv("GPU_FAULT");
 }
 
+static void an_integrated_gpu_is_recognised(void **state)
+{
+	struct gpu *gpu = NULL;
+	struct error err;
+
+	(void)state;
+	assert_int_equal(gpu_open(&gpu, 0, GPU_TF32, &err), 0);
+	assert_false(gpu_is_integrated(gpu));
+	setenv("GPU_INTEGRATED", "1", 1);
+	assert_true(gpu_is_integrated(gpu));
+	unsetenv("GPU_INTEGRATED");
+	gpu_close(gpu);
+}
+
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
@@ -75,6 +89,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(each_rank_has_its_instance_of_a_divided_gpu),
 		cmocka_unit_test(gpus_that_cannot_run_the_kernels_do_not_count),
 		cmocka_unit_test(an_older_cublas_serves_an_older_driver),
+		cmocka_unit_test(an_integrated_gpu_is_recognised),
 	};
 
 	(void)argc;
