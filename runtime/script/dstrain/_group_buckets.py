@@ -18,10 +18,12 @@ from typing import Any
 import torch
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from ._group_channel import ALIGNMENT, Channel, aligned, is_plain, size_of
+from ._group_channel import Channel, aligned, is_plain, size_of
 from ._tensors import untraced
 
+ARENAS = 16  # each takes three descriptors and a thread; further models are copied
 MAP_FIXED = 0x10
+_mmap = ctypes.CDLL(None).mmap
 
 
 class Arena(mmap.mmap):
@@ -54,9 +56,9 @@ def _live_arenas() -> list[Arena]:
 def _make_private() -> None:
     """Keeps a forked child's writes from the parent's gradients."""
     for arena in _live_arenas():
-        ctypes.CDLL(None).mmap(ctypes.c_void_p(arena.address), ctypes.c_size_t(len(arena)),
-                               mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_PRIVATE | MAP_FIXED,
-                               arena.descriptor, ctypes.c_long(0))
+        _mmap(ctypes.c_void_p(arena.address), ctypes.c_size_t(len(arena)),
+              mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_PRIVATE | MAP_FIXED, arena.descriptor,
+              ctypes.c_long(0))
 
 
 os.register_at_fork(after_in_child=_make_private)
@@ -89,11 +91,11 @@ class Allocator(TorchDispatchMode):
                 or result.dtype != torch.float32 or result.dim() != 1
                 or not 0 < size_of(result) <= self._size - self._used):
             return result
-        if self._arena is None:
-            try:
+        if self._arena is None and len(_live_arenas()) < ARENAS:
+            with contextlib.suppress(OSError, RuntimeError):  # out of descriptors or addresses
                 self._arena = _new_arena(self._parent, self._size)
-            except (OSError, RuntimeError):  # out of descriptors or address space
-                return result
+        if self._arena is None:
+            return result
         offset, self._used = self._used, self._used + aligned(size_of(result))
         return torch.frombuffer(self._arena, dtype=result.dtype, count=len(result), offset=offset)
 
@@ -104,17 +106,19 @@ def install(parent: Channel, is_remote: Callable[[Any], bool]) -> None:
     create, rebuild = native.__init__, native._rebuild_buckets
     sizes: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()  # until the rebuild
 
+    def allocator(size: int) -> Any:
+        return Allocator(parent, size) if size else contextlib.nullcontext()
+
     def create_shared(reducer: Any, *args: Any, **options: Any) -> None:
-        size = any(map(is_remote, args)) and sum(
-            size_of(weight) + ALIGNMENT for weight in args[0]
-            if weight.is_cpu and weight.dtype == torch.float32)
-        with Allocator(parent, size) if size else contextlib.nullcontext():
+        weights = args[0] if any(map(is_remote, args)) else ()
+        size = sum(aligned(size_of(weight)) for weight in weights
+                   if weight.is_cpu and weight.dtype == torch.float32)
+        with allocator(size):
             create(reducer, *args, **options)
         sizes[reducer] = size
 
     def rebuild_shared(reducer: Any) -> Any:
-        size = sizes.get(reducer)
-        with Allocator(parent, size) if size else contextlib.nullcontext():
+        with allocator(sizes.get(reducer, 0)):
             rebuilt = rebuild(reducer)
         if rebuilt:
             sizes.pop(reducer, None)

@@ -127,12 +127,16 @@ class Channel:
         return body
 
     def request(self, kind: int, body: bytes = b"", *, peer: int = 0, number: int = 0,
-                size: int = 0, total: int = 0, tick: Callable[[], None] | None = None) -> bytes:
-        """Returns the reply. `tick` is called while waiting; if it raises, the channel closes."""
+                size: int = 0, total: int = 0, tick: Callable[[], None] | None = None,
+                meanwhile: Callable[[], None] | None = None) -> bytes:
+        """Returns the reply. `meanwhile` is called once the worker has the request, and `tick`
+        while waiting. If either raises, the channel closes."""
         with self._lock:
             try:
                 head = REQUEST.pack(kind, peer, number, size, total, len(body))
                 self._socket.sendall(head + body)
+                if meanwhile:
+                    meanwhile()
                 head = self._read(REPLY.size, tick)
             except BaseException:
                 self._socket.close()  # a late reply would be mistaken for the next one

@@ -98,7 +98,7 @@ class Collective:
     def among(self, ranks: Sequence[int]) -> Collective:
         return Collective(self._channel, ranks, self._ranks[self._index], self._number, self._tick)
 
-    def _request(self, kind: int, channel: Channel | None = None, **fields: int) -> None:
+    def _request(self, kind: int, channel: Channel | None = None, **fields: Any) -> None:
         (channel or self._channel).request(kind, struct.pack(f"<{self._count}I", *self._ranks),
                                            number=self._number, tick=self._tick, **fields)
 
@@ -151,26 +151,47 @@ class Collective:
         places = self._move([own] * self._count, inputs)
         fold(output, [buffer.view(offset, own[0]) for buffer, offset in places], operation)
 
-    def _sum(self, tensor: Any, size: int) -> None:
-        with shared(tensor) as (channel, offset):
-            if channel:
-                self._request(SUM, channel, size=size, total=offset)
+    def _sum_copies(self, pieces: Sequence[Any]) -> None:
+        """While the worker sums a piece in one half of the buffer, the other half is exchanged."""
+        half = size_of(pieces[0])
+        buffer = self._channel.reserve(sum(map(size_of, pieces[:2])))
+
+        def stage(i: int) -> None:
+            if i > 0:
+                buffer.get((i - 1) % 2 * half, pieces[i - 1])
+            if i + 1 < len(pieces):
+                buffer.put((i + 1) % 2 * half, pieces[i + 1])
+
+        stage(-1)
+        for i, piece in enumerate(pieces):
+            self._request(SUM, size=size_of(piece), total=i % 2 * half,
+                          meanwhile=functools.partial(stage, i))
+        stage(len(pieces))
+
+    def _sum(self, pieces: Sequence[Any]) -> None:
+        """Has the worker sum consecutive pieces of a tensor, in place if it maps them."""
+        with shared(pieces[0]) as (channel, offset):
+            if not channel:
+                self._sum_copies(pieces)
                 return
-        buffer = self._channel.reserve(size)
-        buffer.put(0, tensor)
-        self._request(SUM, size=size)
-        buffer.get(0, tensor)
+            for i, piece in enumerate(pieces):
+                self._request(SUM, channel, size=size_of(piece), total=offset + i * self.piece)
 
     def allreduce(self, tensor: Any, operation: str) -> None:
         size = size_of(tensor)
         if self._count == 1:
             return
+        by_worker = self.worker_sums and tensor.dtype == torch.float32 and operation == "SUM"
         if size > self.piece:
             with flattened(tensor) as flat:
-                for piece in flat.split(self.piece // tensor.element_size()):
-                    self.allreduce(piece, operation)
-        elif self.worker_sums and size and tensor.dtype == torch.float32 and operation == "SUM":
-            self._sum(tensor, size)
+                pieces = flat.split(self.piece // tensor.element_size())
+                if by_worker:
+                    self._sum(pieces)
+                else:
+                    for piece in pieces:
+                        self.allreduce(piece, operation)
+        elif by_worker and size:
+            self._sum([tensor])
         elif size <= SMALL or self._count == 2:  # two ranks send the same bytes either way
             self.reduce_scatter(tensor, [[tensor]] * self._count, operation)
         else:

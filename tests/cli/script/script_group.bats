@@ -32,11 +32,19 @@ group() { # FLAGS: runs train.py
 @test "DistributedDataParallel and other libraries compute the same bits as with gloo" {
 	cp "$REPO/tests/fixtures/scripts/group_calls.py" train.py
 	group --run-dir ours --hosts local:2
+	group --run-dir workers --hosts local:2 --set transport.shared_memory=no
 	./dstrain run --launch --quiet --run-dir gloo --hosts local:2 -- "$python" train.py
 	for rank in 0 1; do
 		assert_equal "$(grep -c ^result "ours/logs/rank-$rank.log")" 12
 		assert_equal "$(grep ^result "ours/logs/rank-$rank.log")" "$(grep ^result "gloo/logs/rank-$rank.log")"
+		assert_equal "$(grep ^result "workers/logs/rank-$rank.log")" "$(grep ^result "gloo/logs/rank-$rank.log")"
 	done
+}
+
+@test "DDP's buckets are summed in place between hosts, and are freed with their last tensor" {
+	cp "$REPO/tests/fixtures/scripts/group_buckets.py" train.py
+	group --run-dir run --hosts local:2 --set transport.shared_memory=no
+	assert_equal "$(cat run/logs/rank-*.log | grep -c '^passed')" 2
 }
 
 @test "bytes_sent counts a bfloat16 allreduce as two bytes per element, sent twice" {
