@@ -23,6 +23,9 @@ enum {
 };
 
 static const double ENCODE_S = 0.6e-9, DECODE_S = 0.2e-9; /* per byte of float32 */
+/* Per byte, assumed: a copy over PCIe 3.0 and one within host memory; PyTorch's passes over a
+ * float32 in the memory of a GPU, at 600 GB/s. */
+static const double COPY_S = 0.08e-9, MOVE_S = 0.1e-9, GPU_CODING_S = 0.025e-9;
 static const double SWITCH_GAIN = 1.15; /* required to replace the choice that is in force */
 static const double ENDING_POWER = 3;	/* of the step factor, at the end of a run */
 /* Step factors up to CLOSE end near bsp's loss. From COSTLY on they do not, and need to reach a
@@ -51,6 +54,7 @@ struct offer {
 	enum cost_method way; /* COST_CHOSEN: the settings name no collective */
 	struct cost cost;     /* of one exchange */
 	double exposed_s;     /* per step */
+	size_t copies;	      /* of the floats from a GPU and back, per period */
 	const struct plan *plan;
 	bool islands;
 };
@@ -140,11 +144,33 @@ static struct plan plan_of_islands(const struct partition *islands, int world)
 	return plan;
 }
 
+/* Returns the time per period for encoding, decoding and copies between GPUs and their hosts. */
+static double pricing_local(const struct pricing *pricing, const struct offer *offer)
+{
+	const struct choice_env *env = pricing->env;
+	const struct choice_method *method = &offer->method;
+	struct cost_codec codec = pricing_quantised(pricing, method->bits).codec;
+	bool gathers = offer->way == COST_GATHER;
+	double terms = gathers ? env->world : 1;
+	double copied = codec.ratio + (gathers ? terms * codec.ratio : codec.sum_ratio);
+	double gpu_s = (1 + terms) * GPU_CODING_S + copied * (COPY_S + MOVE_S) +
+		       (gathers ? 0 : ENCODE_S / env->world + DECODE_S);
+
+	/* GPUs encode some sums themselves (runtime/exchange/offload.h); other ranks take longer.
+	 */
+	if (env->gpus && method->level == CHOICE_QUANTISED && method->bits >= PRICING_BITS &&
+	    !offer->islands && copied < 1)
+		return fmax(env->bytes * gpu_s, env->gpus < env->world ? offer->cost.codec_s : 0);
+	return offer->cost.codec_s +
+	       (env->gpus ? (double)offer->copies * 2 * env->bytes * COPY_S : 0);
+}
+
 /* Keeps the offer if it is the best of its level. Releases its buffers. */
 static void pricing_consider(struct pricing *pricing, struct offer *offer)
 {
 	const struct choice_env *env = pricing->env;
 	double period = (double)offer->method.period, compute_s = pricing->draft.compute_s;
+	double local_s = pricing_local(pricing, offer) / fmax(env->slices, 1);
 	SCOPED_FREE char *limit = NULL;
 	struct choice *best = &pricing->best[offer->method.level];
 	struct choice choice = {
@@ -154,7 +180,7 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 		.period = offer->method.period,
 		.compute_s = compute_s,
 		.comm_s = env->slowdown * offer->cost.seconds / period,
-		.step_s = compute_s + offer->cost.codec_s / period + offer->exposed_s,
+		.step_s = compute_s + local_s / period + offer->exposed_s,
 		.exact_s = pricing->best[CHOICE_EXACT].step_s,
 		.factor = choice_factor(&offer->method, env),
 	};
@@ -200,7 +226,7 @@ static void offer_bsp(struct pricing *pricing, struct choice_method method, enum
 {
 	struct cost_env env =
 		method.bits ? pricing_quantised(pricing, method.bits) : pricing->draft.cost;
-	struct offer offer = { .method = method, .way = way, .islands = islands };
+	struct offer offer = { .method = method, .way = way, .copies = 1, .islands = islands };
 
 	offer.method.level = method.bits ? CHOICE_QUANTISED : CHOICE_EXACT;
 	offer.method.period = 1;
@@ -277,6 +303,7 @@ static void offer_overlap(struct pricing *pricing)
 				    .replicas = pricing->env->world },
 			.cost = { .seconds = plan->comm_s, .codec_s = plan->codec_s },
 			.exposed_s = slowdown * (plan->step_s - plan->compute_s - plan->codec_s),
+			.copies = 1,
 			.plan = plan,
 		};
 
@@ -359,6 +386,9 @@ static double offer_stream(struct pricing *pricing, const struct stream *stream,
 		.way = stream->way,
 		.cost = stream->fragment,
 		.exposed_s = within_s + wait_s,
+		/* All weights are copied to send or merge a fragment; islands sum gradients. */
+		.copies =
+			numbers_min(2 * stream->fragments, period) + (stream->islands ? period : 0),
 		.islands = stream->islands,
 	};
 	const char *strategy = stream_strategy(&offer.method, env->adam);

@@ -305,6 +305,11 @@ static bool loss_has_risen(struct choice_watch *watch)
 	return true;
 }
 
+void choice_watch_gpus(struct choice_watch *watch, int gpus)
+{
+	watch->env.gpus = gpus;
+}
+
 void choice_watch_keep_equal(struct choice_watch *watch)
 {
 	if (watch->env.most > CHOICE_QUANTISED)

@@ -31,6 +31,7 @@ void choice_watch_measured(struct choice_watch *watch);
 void choice_watch_factor(struct choice_watch *watch, double factor);
 /* Rules out the levels at which the ranks' weights differ. */
 void choice_watch_keep_equal(struct choice_watch *watch);
+void choice_watch_gpus(struct choice_watch *watch, int gpus); /* see struct choice_env */
 /* For CHOICE_SWITCH, sets *out, which the caller releases. It then counts as being in force,
  * unless it leaves hosts out. */
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,

@@ -49,6 +49,7 @@ const struct compressor compress_qsgd = {
 		   .options = options,
 		   .params_size = sizeof(struct levels) },
 	.payload = PAYLOAD_OPAQUE,
+	.sends_levels = true,
 	.bound = qsgd_bound,
 	.encode = qsgd_encode,
 	.decode_add = qsgd_decode_add,

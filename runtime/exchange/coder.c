@@ -10,8 +10,10 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/slice.h"
 #include "lib/config/registry.h"
 #include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/levels.h"
 #include "runtime/compress/core/moments.h"
 #include "runtime/compress/core/rules.h"
 #include "runtime/compress/core/sums.h"
@@ -32,7 +34,8 @@ struct coder {
 	struct coder_env env;
 	struct coder_span whole;  /* the only span, if env has none */
 	struct coder_span *spans; /* [span_count]: those of env, some of them merged */
-	size_t span_count;
+	size_t span_count, padded;
+	unsigned char *encoded; /* see coder_offload; may be NULL */
 	struct part exact;
 	struct compress_link link; /* bytes_per_s 0: unknown */
 	bool uneven;
@@ -106,7 +109,9 @@ static void add_span(struct coder *coder, const struct coder_span *span)
 		return;
 	}
 	coder->scheme_of[coder->span_count] = scheme;
-	coder->spans[coder->span_count++] = *span;
+	coder->spans[coder->span_count] = *span;
+	coder->spans[coder->span_count++].padded = coder->padded;
+	coder->padded += slice_round_up(span->count, CODER_GRID);
 }
 
 struct coder *coder_new(const struct coder_env *env)
@@ -144,6 +149,16 @@ void coder_free(struct coder *coder)
 	free(coder);
 }
 
+size_t coder_padded(const struct coder *coder)
+{
+	return coder->padded;
+}
+
+void coder_offload(struct coder *coder, unsigned char *encoded)
+{
+	coder->encoded = encoded;
+}
+
 /* The part of a span within block[offset .. offset + count). */
 static size_t overlap(const struct coder_span *span, size_t offset, size_t count, size_t *length)
 {
@@ -167,6 +182,11 @@ bool coder_next(const struct coder *coder, size_t offset, size_t count, size_t *
 		piece->params = scheme->params;
 		piece->vote = scheme->vote;
 		if (piece->count) {
+			piece->padded = piece->span->padded + (piece->offset - piece->span->offset);
+			piece->encoded = coder->encoded && !piece->span->exact
+						 ? coder->encoded + levels_length(piece->params,
+										  piece->padded)
+						 : NULL;
 			++*span;
 			return true;
 		}
@@ -325,9 +345,10 @@ int coder_check(const struct coder *coder, const struct coder_piece *piece, cons
 {
 	size_t at = 0;
 
-	if (codes_finite(x, piece->count))
+	if (x ? codes_finite(x, piece->count)
+	      : levels_scale(piece->params, piece->encoded, piece->count, 1))
 		return 0;
-	while (isfinite(x[at]))
+	while (x && isfinite(x[at]))
 		at++;
 	error_set(err, "step %zu: '%s' contains NaN or infinite values", coder->step,
 		  name_at(coder, piece->offset + at));
@@ -388,12 +409,14 @@ static size_t coder_encode_pieces(const struct coder *coder, size_t offset, cons
 		const float *part = x + (piece.offset - offset);
 		struct compress_input input = input_of(coder, span - 1, &piece, part);
 		unsigned char *payload = out + PAYLOADS_PREFIX;
-		bool as_sum = false;
-		size_t length;
+		bool as_sum = false, copies = piece.encoded && !is_sum;
+		size_t length = copies ? levels_length(piece.params, piece.count) : 0;
 
-		if (coder_check(coder, &piece, part, err) < 0)
+		if (coder_check(coder, &piece, copies ? NULL : part, err) < 0)
 			return 0;
-		if (is_sum)
+		if (copies)
+			memcpy(payload, piece.encoded, length);
+		else if (is_sum)
 			as_sum = encode_sum(&piece, &input, payload, &length);
 		else
 			length = piece.compressor->encode(piece.params, &input, payload);
@@ -562,7 +585,7 @@ int coder_cast_votes(const struct coder *coder, size_t offset, float *x, size_t 
 		float *part = x + (piece.offset - offset);
 		size_t length;
 
-		if (piece.vote == VOTE_NO && !piece.compressor->spent)
+		if (piece.vote == VOTE_NO && !piece.compressor->spent && !piece.encoded)
 			continue;
 		length = coder_encode_pieces(coder, piece.offset, part, piece.count, false, scratch,
 					     err);

@@ -19,12 +19,15 @@ struct compress_rules;
 struct error;
 struct part;
 
+enum { CODER_GRID = 512 }; /* see runtime/exchange/offload.h */
+
 /* A tensor of the block. */
 struct coder_span {
 	const char *name; /* name in errors and rules */
 	size_t offset, count;
-	size_t rows; /* rows of a row-major matrix; 0: not a matrix */
-	bool exact;  /* always uncompressed */
+	size_t rows;   /* rows of a row-major matrix; 0: not a matrix */
+	bool exact;    /* always uncompressed */
+	size_t padded; /* set by the coder: the offset if all tensors are padded to the grid */
 };
 
 struct coder_env {
@@ -43,6 +46,9 @@ struct coder_env {
 };
 
 struct coder *coder_new(const struct coder_env *env);
+size_t coder_padded(const struct coder *coder); /* elements of the padded block */
+/* From now on, takes messages from the padded block as levels, instead of encoding floats. */
+void coder_offload(struct coder *coder, unsigned char *encoded);
 /* Returns true if any tensor in block[offset .. offset + count) has lossy compression. */
 bool coder_is_lossy(const struct coder *coder, size_t offset, size_t count);
 /* Returns true if messages must go directly to their receivers; see compress_linking. */
@@ -55,9 +61,11 @@ struct coder_piece {
 	const struct compressor *compressor;
 	const void *params; /* parameters of `compressor` */
 	enum vote vote;
+	size_t padded;		/* as in the span */
+	unsigned char *encoded; /* the payload, if coder_offload provides it */
 };
 
-/* Fails, naming the tensor, if the piece stored at x contains NaN or infinity. */
+/* Fails, naming the tensor, if the piece stored at x (NULL: encoded) is not finite. */
 int coder_check(const struct coder *coder, const struct coder_piece *piece, const float *x,
 		struct error *err);
 
@@ -105,7 +113,8 @@ int coder_decode(const struct coder *coder, const unsigned char *message, size_t
 /*
  * Both functions modify the voting tensors in block[offset .. offset + count), stored at x. The
  * first replaces values with this rank's votes, using coder_bound bytes of `scratch`. The second
- * replaces vote counts with the majority. Other values are unchanged, except in private schemes.
+ * replaces vote counts with the majority. Other values are unchanged, except in private schemes and
+ * offloaded vectors.
  */
 int coder_cast_votes(const struct coder *coder, size_t offset, float *x, size_t count,
 		     unsigned char *scratch, struct error *err);

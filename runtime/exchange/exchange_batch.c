@@ -39,6 +39,7 @@ static void add_transfer(struct batch *batch, const struct vector *vector)
 	enum exchange_collective collective = exchange->env.params.collective;
 	size_t at = batch->count;
 
+	transfer.grid = exchange->on_grid ? exchange->coder : NULL;
 	transfer.due.x = residual_due(exchange->residual, vector->offset, vector->x, vector->count);
 	if (collective == EXCHANGE_AUTO)
 		collective = exchange_choose(exchange, vector);

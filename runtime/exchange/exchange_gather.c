@@ -1,8 +1,6 @@
 /* Compressed sums by an allgather of whole messages. */
 #include "runtime/exchange/exchange_internal.h"
 
-#include <string.h>
-
 #include "lib/base/slice.h"
 
 /* Encodes a segment, and sends it to all members. */
@@ -32,18 +30,11 @@ static int exchange_gather_begin(struct exchange *exchange, const struct pipelin
 static int exchange_gather_finish(struct exchange *exchange, const struct pipeline_segment *segment,
 				  struct error *err)
 {
-	const struct exchange_codec *codec = segment->transfer->arg;
 	struct vector sum = exchange_segment(&segment->transfer->sum, segment);
 
-	memset(sum.x, 0, sum.count * sizeof(*sum.x));
-	for (int i = 0; i < sum.group->count; i++) {
-		size_t length;
-		const unsigned char *message = coll_round_take(segment->begun, i, &length, err);
-
-		if (!message ||
-		    codec->decode(exchange, &sum, sum.group->ranks[i], message, length, err) < 0)
+	for (int i = 0; i < sum.group->count; i++)
+		if (exchange_take(exchange, segment, &sum, i, i, err) < 0)
 			return -1;
-	}
 	return coll_round_end(segment->begun, err);
 }
 

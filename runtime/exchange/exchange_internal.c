@@ -2,6 +2,7 @@
 #include "runtime/exchange/exchange_internal.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -34,12 +35,46 @@ struct vector exchange_part(const struct vector *of, size_t start, size_t count)
 	return part;
 }
 
+static size_t cut_on_grid(const struct coder *coder, const struct vector *vector, size_t at)
+{
+	struct coder_piece piece;
+
+	if (!coder || at == vector->count)
+		return at;
+	coder_next(coder, vector->offset + at, 1, &(size_t){ 0 }, &piece);
+	return at - piece.padded % CODER_GRID;
+}
+
+struct vector exchange_slice(const struct transfer *transfer, const struct vector *vector,
+			     size_t parts, size_t index)
+{
+	size_t count, start = slice_start(vector->count, parts, index, &count);
+	size_t end = cut_on_grid(transfer->grid, vector, start + count);
+
+	start = cut_on_grid(transfer->grid, vector, start);
+	return exchange_part(vector, start, end - start);
+}
+
 struct vector exchange_segment(const struct vector *vector, const struct pipeline_segment *segment)
 {
-	size_t count, start;
+	return exchange_slice(segment->transfer, vector, segment->transfer->segments,
+			      segment->index);
+}
 
-	start = slice_start(vector->count, segment->transfer->segments, segment->index, &count);
-	return exchange_part(vector, start, count);
+int exchange_take(struct exchange *exchange, const struct pipeline_segment *segment,
+		  const struct vector *sum, int from, int term, struct error *err)
+{
+	const struct exchange_codec *codec = segment->transfer->arg;
+	size_t length;
+	const unsigned char *message = coll_round_take(segment->begun, from, &length, err);
+
+	if (!message)
+		return -1;
+	if (term != EXCHANGE_OWN_SLICE && exchange->offload.terms)
+		return offload_store(exchange, sum, term, message, length, err);
+	if (term == 0)
+		memset(sum->x, 0, sum->count * sizeof(*sum->x));
+	return codec->decode(exchange, sum, sum->group->ranks[from], message, length, err);
 }
 
 enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,

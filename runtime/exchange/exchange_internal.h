@@ -6,6 +6,7 @@
 
 #include "runtime/coll/sparse_vector.h"
 #include "runtime/exchange/exchange_env.h"
+#include "runtime/exchange/offload.h"
 #include "runtime/exchange/pipeline.h"
 #include "runtime/exchange/state_array.h"
 
@@ -39,8 +40,10 @@ struct exchange {
 	struct pipeline *pipeline;
 	struct coll_round *agreement;
 	struct overflow *overflow; /* NULL until a gradient has a loss scale */
-	int64_t saved;		   /* bytes: see exchange_saved */
-	struct totals *totals;	   /* NULL unless exchanges run in the background */
+	struct offload offload;
+	bool on_grid;	       /* some member may offload */
+	int64_t saved;	       /* bytes: see exchange_saved */
+	struct totals *totals; /* NULL unless exchanges run in the background */
 };
 
 /* Count the traffic for `count` floats, before and after their exchange. */
@@ -56,8 +59,16 @@ void exchange_reserve(struct exchange *exchange, size_t bytes);
 float *exchange_scratch(struct exchange *exchange);
 /* Returns `count` elements of the vector, starting at `start`. */
 struct vector exchange_part(const struct vector *of, size_t start, size_t count);
+/* Returns one of `parts` nearly equal parts of the vector. */
+struct vector exchange_slice(const struct transfer *transfer, const struct vector *vector,
+			     size_t parts, size_t index);
 /* Returns the segment's part of the vector. */
 struct vector exchange_segment(const struct vector *vector, const struct pipeline_segment *segment);
+/* Adds the segment's message of member `from` to `sum`: as a term of the result, whose term 0
+ * replaces the values, or to an owner's slice. */
+enum { EXCHANGE_OWN_SLICE = -1 };
+int exchange_take(struct exchange *exchange, const struct pipeline_segment *segment,
+		  const struct vector *sum, int from, int term, struct error *err);
 /* Chooses the algorithm for an allgather of `bytes` in total. Prefers a ring unless it is
  * slower, because a ring crosses shared links least often. */
 enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,

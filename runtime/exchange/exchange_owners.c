@@ -2,19 +2,15 @@
  * encoded sum. */
 #include "runtime/exchange/exchange_internal.h"
 
-#include <string.h>
-
 #include "lib/base/slice.h"
 
 /* The segment within a member's slice of the vector. */
 static struct vector owned_by(const struct vector *vector, const struct pipeline_segment *segment,
 			      int member)
 {
-	size_t count, start;
-	struct vector slice;
+	struct vector slice = exchange_slice(segment->transfer, vector,
+					     (size_t)vector->group->count, (size_t)member);
 
-	start = slice_start(vector->count, (size_t)vector->group->count, (size_t)member, &count);
-	slice = exchange_part(vector, start, count);
 	return exchange_segment(&slice, segment);
 }
 
@@ -100,18 +96,6 @@ static void begin_sums(struct exchange *exchange, const struct pipeline_segment 
 			 most);
 }
 
-static int exchange_owners_decode(struct exchange *exchange, const struct pipeline_segment *segment,
-				  int from, const struct vector *part, struct error *err)
-{
-	size_t length;
-	const unsigned char *message = coll_round_take(segment->begun, from, &length, err);
-
-	if (!message)
-		return -1;
-	return codec_of(segment)->decode(exchange, part, part->group->ranks[from], message, length,
-					 err);
-}
-
 /* Adds the received messages for this rank's slice to its own value, or to its votes, in a fixed
  * order, and encodes the sum. */
 static int exchange_owners_add(struct exchange *exchange, const struct pipeline_segment *segment,
@@ -124,8 +108,8 @@ static int exchange_owners_add(struct exchange *exchange, const struct pipeline_
 	if (codec_of(segment)->keep(exchange, &own, codec_of(segment)->arg, err) < 0)
 		return -1;
 	for (int distance = 1; distance < group->count && own.count; distance++)
-		if (exchange_owners_decode(exchange, segment, member_after(group, -distance), &own,
-					   err) < 0)
+		if (exchange_take(exchange, segment, &own, member_after(group, -distance),
+				  EXCHANGE_OWN_SLICE, err) < 0)
 			return -1;
 	if (own.count && exchange_owners_encode(exchange, segment, &own, group->index, err) < 0)
 		return -1;
@@ -142,8 +126,7 @@ static int exchange_owners_collect(struct exchange *exchange,
 		int owner = member_after(sum->group, -distance);
 		struct vector part = owned_by(sum, segment, owner);
 
-		memset(part.x, 0, part.count * sizeof(*part.x));
-		if (part.count && exchange_owners_decode(exchange, segment, owner, &part, err) < 0)
+		if (part.count && exchange_take(exchange, segment, &part, owner, 0, err) < 0)
 			return -1;
 	}
 	return coll_round_end(segment->begun, err);

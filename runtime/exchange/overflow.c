@@ -11,6 +11,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/levels.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/buckets.h"
 #include "runtime/exchange/exchange_internal.h"
@@ -39,7 +40,9 @@ static bool multiply(const struct exchange *exchange, float *block, size_t start
 	bool finite = true;
 
 	for (size_t span = 0; coder_next(exchange->coder, start, end - start, &span, &piece);) {
-		for (size_t at = 0; at < piece.count; at += CHUNK) {
+		if (piece.encoded)
+			finite &= levels_scale(piece.params, piece.encoded, piece.count, factor);
+		for (size_t at = 0; at < piece.count && !piece.encoded; at += CHUNK) {
 			size_t count = numbers_min(CHUNK, piece.count - at);
 			float *x = block + piece.offset + at;
 
@@ -160,8 +163,10 @@ int overflow_rescale(struct exchange *exchange, double scale, const struct bucke
 		return -1;
 	}
 	/* The sum itself may overflow, on all ranks alike. */
-	if (overflow->found ||
-	    !multiply(exchange, batch->block, 0, exchange->env.count, overflow->scale)) {
+	if (exchange->offload.terms) {
+		exchange->offload.factor = overflow->found ? NAN : overflow->scale;
+	} else if (overflow->found ||
+		   !multiply(exchange, batch->block, 0, exchange->env.count, overflow->scale)) {
 		multiply(exchange, batch->block, 0, exchange->env.count, NAN);
 		if (overflow->saved)
 			restore_state(exchange, overflow);

@@ -15,6 +15,7 @@
 
 #include "runtime/coll/coll_round.h"
 
+struct coder;
 struct error;
 struct exchange;
 struct pipeline;
@@ -35,10 +36,11 @@ typedef int pipeline_stage(struct exchange *exchange, const struct pipeline_segm
 
 /* The exchange of one vector. */
 struct transfer {
-	struct vector sum; /* receives the result */
-	struct vector due; /* the values to encode; may be the same memory */
-	size_t segments;   /* 0: the vector does not use the pipeline */
-	size_t bytes;	   /* maximum bytes that the first stage sends over all segments */
+	struct vector sum;	  /* receives the result */
+	struct vector due;	  /* the values to encode; may be the same memory */
+	size_t segments;	  /* 0: the vector does not use the pipeline */
+	size_t bytes;		  /* maximum bytes that the first stage sends over all segments */
+	const struct coder *grid; /* if set, cuts lie on its grid */
 	/* The first stage must not wait for a peer. The last stage may be NULL. */
 	pipeline_stage *stages[PIPELINE_STAGES];
 	const void *arg; /* for the stages */

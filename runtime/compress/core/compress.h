@@ -146,7 +146,8 @@ struct compress_adaptive {
 struct compressor {
 	struct entry entry;
 	enum payload payload;
-	bool placeholder; /* a real scheme replaces it before or during training */
+	bool placeholder;  /* a real scheme replaces it before or during training */
+	bool sends_levels; /* its parameters are a struct levels, and its payloads plain levels */
 	struct compress_feedback feedback;
 	struct compress_planning planning;
 	struct compress_linking linking;

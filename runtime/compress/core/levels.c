@@ -132,6 +132,20 @@ int levels_decode_add(const struct levels *levels, const unsigned char *bytes, f
 	return 0;
 }
 
+bool levels_scale(const struct levels *levels, unsigned char *bytes, size_t count, float factor)
+{
+	bool finite = true;
+
+	for (size_t at = 0; at < count; at += levels->block) {
+		float norm = factor * codes_get_scale(bytes);
+
+		finite = finite && isfinite(norm);
+		codes_put_scale(bytes, isfinite(norm) ? norm : 0);
+		bytes += levels_length_of(levels, levels->block);
+	}
+	return finite;
+}
+
 double levels_error_of(const struct levels *levels, const struct compress_input *input)
 {
 	size_t block = block_of(levels, input->count);

@@ -3,6 +3,7 @@
 #ifndef DSTRAIN_RUNTIME_COMPRESS_CORE_LEVELS_H
 #define DSTRAIN_RUNTIME_COMPRESS_CORE_LEVELS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "runtime/device/codec.h"
@@ -35,6 +36,8 @@ void levels_encode(const struct levels *levels, const struct compress_input *inp
 /* Like compressor.decode_add, for bytes[levels_length]. */
 int levels_decode_add(const struct levels *levels, const unsigned char *bytes, float scale,
 		      float *y, size_t count, struct error *err);
+/* Multiplies a payload of blocks. Returns false if any is not finite, and makes those zero. */
+bool levels_scale(const struct levels *levels, unsigned char *bytes, size_t count, float factor);
 /* Returns the error bound, assuming an error of one level per element. */
 double levels_error_of(const struct levels *levels, const struct compress_input *input);
 

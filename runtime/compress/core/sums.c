@@ -12,7 +12,7 @@ enum {
 	MORE = 4	/* coordinates of a sum, as a multiple of a message's */
 };
 
-static const struct levels levels = { .block = 512 };
+static const struct levels levels = { .block = SUMS_BLOCK };
 
 static float sums_width_of(const struct compressor *compressor, const void *params,
 			   const float *state)

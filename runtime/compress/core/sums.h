@@ -13,7 +13,7 @@ struct compress_input;
 struct compressor;
 struct error;
 
-enum { SUMS_WIDTH_MOST = 8 };
+enum { SUMS_WIDTH_MOST = 8, SUMS_BLOCK = 512 };
 
 /* The encoding of a sum. If both members are 0, the scheme's own encoding is used. */
 struct sums {

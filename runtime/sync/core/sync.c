@@ -17,6 +17,7 @@
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/exchange/offload.h"
 #include "runtime/exchange/overflow.h"
 #include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/pace.h"
@@ -428,6 +429,13 @@ bool sync_leaves_gradient(const struct sync *sync)
 	return !(sync->strategy->gradients || sync->strategy->compute) ||
 	       (sync->strategy->only_sums && sync->world->count == 1 &&
 		exchange_is_plain(sync->env.exchange));
+}
+
+const struct offload *sync_offload(struct sync *sync, void *memory, size_t bytes)
+{
+	return sync->strategy->only_sums
+		       ? offload_begin(sync->env.exchange, sync->env.summing, memory, bytes)
+		       : NULL;
 }
 
 float sync_take_scale(struct sync *sync)

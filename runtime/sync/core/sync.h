@@ -53,6 +53,8 @@ bool sync_reads_weights(const struct sync *sync, size_t step);
 struct sync_range sync_needs(const struct sync *sync, size_t step);
 /* Returns true if no hook accesses the gradient, so that it need not be in host memory. */
 bool sync_leaves_gradient(const struct sync *sync);
+/* Before a step, on all ranks: offload_begin, if the strategy only sums gradients. */
+const struct offload *sync_offload(struct sync *sync, void *memory, size_t bytes);
 /* Returns the factor that sync_ready would apply to this step's gradient, for the caller to apply
  * instead. Call it after sync_share. */
 float sync_take_scale(struct sync *sync);

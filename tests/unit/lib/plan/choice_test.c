@@ -86,6 +86,58 @@ static void slower_links_get_more_relaxed_methods_within_the_limit(void **state)
 		assert_true(level_at(0.5 * MBIT, most) <= most);
 }
 
+/* Four hosts compute a gradient of 1 GB in 100 ms. Returns the best choice of a level, or of
+ * all for CHOICE_LEVELS. */
+static struct choice large_choice(double rate, int gpus, int slices, enum choice_level level)
+{
+	struct site site;
+	struct choices all;
+	struct choice found = { 0 };
+
+	site_init(&site, switched(4, rate), 1e-4);
+	site.env.bytes = 1e9;
+	site.env.gpus = gpus;
+	site.env.slices = slices;
+	site.env.most = level == CHOICE_LEVELS ? CHOICE_SPARSE : level;
+	choice_search(&all, &site.env);
+	for (size_t i = 0; i < all.count && !found.world; i++)
+		if (level == CHOICE_LEVELS || all.entries[i].level == level)
+			found = (struct choice){ .world = 4,
+						 .level = all.entries[i].level,
+						 .step_s = all.entries[i].step_s };
+	choices_release(&all);
+	links_release(&site.links);
+	assert_int_equal(found.world, 4);
+	return found;
+}
+
+static void copies_and_encoding_count_where_they_happen(void **state)
+{
+	double cpus_s = large_choice(1000 * MBIT, 0, 0, CHOICE_QUANTISED).step_s;
+	double gpus_s = large_choice(1000 * MBIT, 4, 0, CHOICE_QUANTISED).step_s;
+	double copies_s = large_choice(1000 * MBIT, 4, 0, CHOICE_EXACT).step_s -
+			  large_choice(1000 * MBIT, 0, 0, CHOICE_EXACT).step_s;
+
+	(void)state;
+	assert_true(copies_s > 0.1 && copies_s < 0.2); /* 2 GB over PCIe */
+	assert_true(gpus_s < cpus_s - 0.3);
+	assert_true(large_choice(1000 * MBIT, 3, 0, CHOICE_QUANTISED).step_s == cpus_s);
+	assert_true(large_choice(1000 * MBIT, 4, 8, CHOICE_QUANTISED).step_s < gpus_s - 0.3);
+}
+
+static void no_level_costs_more_in_copies_and_encoding_than_it_saves(void **state)
+{
+	(void)state;
+	for (double rate = 100 * MBIT; rate < 1e6 * MBIT; rate *= 2)
+		for (int gpus = 0; gpus <= 4; gpus += 2)
+			assert_true(large_choice(rate, gpus, 0, CHOICE_LEVELS).step_s <=
+				    large_choice(rate, gpus, 0, CHOICE_EXACT).step_s);
+	/* At 32 Gbit/s, codes pay only if GPUs make them. */
+	assert_int_equal(large_choice(32e3 * MBIT, 4, 0, CHOICE_LEVELS).level, CHOICE_QUANTISED);
+	assert_int_equal(large_choice(32e3 * MBIT, 2, 0, CHOICE_LEVELS).level, CHOICE_EXACT);
+	assert_int_equal(large_choice(400e3 * MBIT, 4, 8, CHOICE_LEVELS).level, CHOICE_EXACT);
+}
+
 static void weights_are_not_averaged_before_steps_are_timed(void **state)
 {
 	struct site site;
@@ -440,6 +492,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(slower_links_get_more_relaxed_methods_within_the_limit),
+		cmocka_unit_test(copies_and_encoding_count_where_they_happen),
+		cmocka_unit_test(no_level_costs_more_in_copies_and_encoding_than_it_saves),
 		cmocka_unit_test(weights_are_not_averaged_before_steps_are_timed),
 		cmocka_unit_test(a_short_step_goes_to_the_fastest_host_if_that_is_allowed),
 		cmocka_unit_test(a_host_on_a_very_slow_link_is_left_out),
