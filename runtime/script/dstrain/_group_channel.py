@@ -14,6 +14,8 @@ from typing import Any
 
 import torch
 
+from ._tensors import pin
+
 # Request types, as in runtime/script/group_coll.h.
 LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, SUM, BROADCAST, BARRIER, EXCHANGE = range(11)
 REQUEST, REPLY, TRANSFER = struct.Struct("=IIQQQQ"), struct.Struct("=QQ"), struct.Struct("<QQQQ")
@@ -67,6 +69,7 @@ class Buffer:
 
     def __init__(self, descriptor: int = -1) -> None:
         self.size = self._address = 0
+        self._may_pin = True
         if descriptor >= 0:
             self._memory = mmap.mmap(descriptor, 0)
             self.size = len(self._memory)
@@ -76,6 +79,9 @@ class Buffer:
         """Returns a part of the buffer as a tensor with the type and shape of `like`."""
         if not like.numel():
             return torch.empty(like.shape, dtype=like.dtype, device="cpu")
+        if like.is_cuda and self._may_pin:
+            self._may_pin = False
+            pin(torch.frombuffer(self._memory, dtype=torch.uint8), self)
         return torch.frombuffer(self._memory, dtype=like.dtype, count=like.numel(),
                                 offset=offset).view(like.shape)
 

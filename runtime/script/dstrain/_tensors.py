@@ -7,6 +7,7 @@ import functools
 import math
 import os
 import platform
+import weakref
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -16,12 +17,16 @@ TOLERANCE = 1e-4  # relative distance between ranks with the same hardware and s
 MIXED_TOLERANCE = 2e-2  # otherwise; some optimizers compute their updates in bfloat16
 
 
-def pin(tensor: Any) -> bool:
-    """Page-locks a CPU tensor for faster GPU copies. Returns False if the driver refuses."""
+def pin(tensor: Any, owner: object = None) -> bool:
+    """Page-locks a CPU tensor for faster GPU copies, until `owner` is freed, or else for good.
+    Returns False if the driver refuses."""
     import torch
 
-    size = tensor.numel() * tensor.element_size()
-    if int(torch.cuda.cudart().cudaHostRegister(tensor.data_ptr(), size, 0)) == 0:
+    size, runtime = tensor.numel() * tensor.element_size(), torch.cuda.cudart()
+    if int(runtime.cudaHostRegister(tensor.data_ptr(), size, 0)) == 0:
+        if owner:  # the function keeps the tensor, so its memory is not unmapped first
+            unpin = weakref.finalize(owner, lambda: runtime.cudaHostUnregister(tensor.data_ptr()))
+            unpin.atexit = False
         return True
     # CUDA reports the error again after the next kernel launch, and PyTorch does not expose
     # cudaGetLastError. Launch a kernel here, so that the error does not reach the script.
