@@ -105,7 +105,7 @@ static int read_ranks(struct choice *out, const struct json *json, struct error 
 	}
 	if (json_get(json, "plan") && plan_from_json(&out->plan, json_get(json, "plan"), err) < 0)
 		return -1;
-	if (out->plan.schedule.phases && out->plan.schedule.world != out->world)
+	if (out->plan.schedule.world > out->world) /* a script's hosts may be the replicas */
 		return error_set(err, "its groups are for another number of ranks");
 	return 0;
 }

@@ -122,7 +122,7 @@ void checkpoint_save_model(const struct backend *backend, const float *weight, s
 
 	checkpoint_sender_begin(sender, step);
 	if (sender->rank == 0) {
-		checkpoint_arrays_add(&arrays, "", backend->model, weight);
+		checkpoint_arrays_add(&arrays, "", backend_undivided(backend), weight);
 		add_arrays(sender, CHECKPOINT_MODEL, backend->report.schema, &arrays);
 	}
 	checkpoint_sender_send(sender, false);

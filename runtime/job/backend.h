@@ -147,6 +147,8 @@ struct backend_layout {
 	 * backend.model is the part of the whole tensor of that name that its placement selects. */
 	struct model *whole;
 	size_t member; /* only member 0 saves the tensors that are not split */
+	size_t slices; /* if not 0, the model is slice `member` of so many, of an unchanged script
+			*/
 	/* If `sharded`, each optimizer slot has only slot_count floats, for the parameters from
 	 * weight[slot_first] on. The replicas' slices cover the parameters exactly once. */
 	bool sharded;

@@ -20,7 +20,6 @@
 #include "runtime/sync/core/sync.h"
 #include "runtime/train/metrics.h"
 
-enum { LEADERS = 254 }; /* group id */
 enum { IDLE_MS = 20, SILENT_S = 10 };
 
 static struct ddp *ddp_of(struct backend *backend)
@@ -101,65 +100,45 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 	    outline_optimizer(backend, json, job, world, &ddp->leaves, err) < 0)
 		return -1;
 	ddp->job = job = backend->job;
-	ddp->world = world;
+	ddp->share = 1.0 / world;
 	ddp->observes = !ddp_needs_exchange(job);
 	if (!ddp->observes && check_obstacles(ddp, json, err) < 0) {
 		if (world > 1)
 			return -1;
 		ddp->observes = true; /* there is nothing to exchange */
 	}
-	ddp->nccl = json_get_bool(json, "nccl", false) && job_strategy(job)->only_sums;
-	ddp->follows = ddp->nccl && json_get_bool(json, "follows", false);
+	ddp->slices = (int)json_get_count(json, "slices", 0);
 	backend->steps = job->params.steps;
 	return 0;
 }
 
-/* Where NCCL sums gradients within hosts, one rank of each exchanges them with the other hosts. */
-static int ddp_join(struct backend *backend, const struct backend_peers *peers,
-		    const struct group **summing, struct error *err)
+int ddp_take_slice(struct ddp *ddp, int index, double share, struct error *err)
 {
-	struct ddp *ddp = ddp_of(backend);
-	const struct group *world = peers->world;
-	SCOPED_FREE float *follows = NULL;
-	int *ranks, status;
+	struct backend *backend = &ddp->backend;
+	SCOPED_JSON struct json *json = json_parse(backend->outline, strlen(backend->outline), err);
 
-	if (ddp->observes)
-		return 0;
-	follows = xcalloc((size_t)world->count, sizeof(*follows));
-	ranks = xcalloc((size_t)world->count, sizeof(*ranks));
-	follows[world->index] = ddp->follows;
-	status = coll_allreduce(peers->net, world, COLL_AUTO, follows, (size_t)world->count, err);
-	ddp->leaders = (struct group){ .ranks = ranks, .id = LEADERS, .cost = world->cost };
-	for (int i = 0; i < world->count; i++) {
-		if (i == world->index)
-			ddp->leaders.index = ddp->leaders.count;
-		if (follows[i] == 0)
-			ranks[ddp->leaders.count++] = world->ranks[i];
-	}
-	if (ddp->leaders.count < world->count && !ddp->follows)
-		*summing = &ddp->leaders;
-	if (ddp->leaders.count == 1 && world->count > 1) { /* DDP then uses NCCL by itself */
-		ddp->nccl = ddp->leaves = false;
-		ddp->observes = true;
-		ddp->link.warn(ddp->link.warn_arg,
-			       "gradients are not compressed, because all ranks are on one host "
-			       "and NCCL sums them on its GPUs");
-	}
-	ddp->observes |= ddp->follows;
-	return status;
+	backend->layout = (struct backend_layout){ .whole = backend->model,
+						   .member = (size_t)index,
+						   .slices = (size_t)ddp->slices };
+	backend->model = NULL;
+	ddp->observes = ddp->follows = index >= ddp->slices;
+	ddp->share = share;
+	return json ? outline_model(&backend->model, json_get(json, "slice"), err) : -1;
 }
 
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
 	struct link_message message = { .type = MESSAGE_STEP, .ddp_step = { .index = ddp->steps } };
+	bool keeps = !sync_uses_gradients(ddp->sync);
 
-	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state);
+	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state) |
+				 (keeps ? STEP_KEEPS_GRADIENT : 0);
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
 	message.ddp_step.sends_weights = ddp->reads;
 	message.ddp_step.fraction = *part =
-		job_strategy(ddp->job)->own_samples ? 1 : 1.0 / ddp->world;
+		keeps || job_strategy(ddp->job)->own_samples ? 1 : ddp->share;
 	link_send(&ddp->link, &message, NULL, err); /* the next receive reports a failure */
 	return 0;
 }
@@ -269,11 +248,9 @@ static void ddp_free(struct backend *backend)
 	link_close(&ddp->link);
 	free(ddp->obstacle);
 	model_free(backend->model);
-	free((void *)(uintptr_t)ddp->leaders.ranks);
 }
 
 const struct backend_ops ddp_ops = {
-	.join = ddp_join,
 	.load = ddp_load,
 	.gradients = ddp_gradients,
 	.update = ddp_update,

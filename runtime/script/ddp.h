@@ -13,7 +13,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/coll/coll.h"
 #include "runtime/job/backend.h"
 #include "runtime/script/link.h"
 
@@ -46,8 +45,7 @@ struct ddp {
 	struct sync *sync;
 	const struct metrics *metrics; /* NULL until training starts */
 	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
-	bool nccl;     /* NCCL can sum the gradients within this host */
-	bool follows;  /* NCCL passes them to another rank of this host, which exchanges them */
+	bool follows;  /* the other ranks of this host carry all slices of the model */
 	bool observes; /* this rank exchanges nothing, and only records the script's steps */
 	bool reads;    /* the strategy reads the weights after the current step */
 	bool changed;  /* the strategy may have changed the weights */
@@ -58,8 +56,9 @@ struct ddp {
 	size_t step;	    /* the current step, as the strategy counts */
 	char *obstacle;	    /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
 	double lr;
-	unsigned world;
-	struct group leaders; /* the ranks that do not follow; owns its array */
+	int slices;   /* that the script offers; see runtime/worker/rank_slices.h. 0: it has no NCCL
+		       */
+	double share; /* of the samples, that this replica has */
 };
 
 /* Waits until the script describes its model in backend.outline. Returns 0 if it ends without one,
@@ -67,6 +66,8 @@ struct ddp {
 int ddp_await_model(struct ddp *ddp, struct error *err);
 /* Checks that the script suits the job, and sets up the backend. */
 int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err);
+/* Replaces the backend's model with this rank's slice, which is empty from index `slices` on. */
+int ddp_take_slice(struct ddp *ddp, int index, double share, struct error *err);
 /* Takes the script's steps until it ends, then reports to ddp->finish. */
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err);
 /* From any thread. Limits the time that the script spends on averages from now on. */

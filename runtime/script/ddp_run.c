@@ -39,19 +39,23 @@ static int mode_of(const struct ddp *ddp)
 
 	return (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
 	       (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
-	       (ddp->nccl && ddp_needs_exchange(ddp->job) ? HOST_SUMS : 0) |
-	       (strategy->async ? ASYNCHRONOUS : 0) | (served ? SERVED : 0) |
-	       (ddp->may_fall_back ? ADAPTS : 0) |
+	       (ddp->backend.layout.slices ? HOST_SUMS : 0) | (strategy->async ? ASYNCHRONOUS : 0) |
+	       (served ? SERVED : 0) | (ddp->may_fall_back ? ADAPTS : 0) |
 	       (ddp->may_fall_back || job_compresses(ddp->job) ? COMPRESSES : 0);
+}
+
+/* True if the script keeps the average of the ranks' weights in ddp_status.mean. */
+static bool has_mean(const struct ddp *ddp)
+{
+	return (!ddp->observes || ddp->follows) && !job_strategy(ddp->job)->replicated;
 }
 
 static int share_memory(struct ddp *ddp, struct error *err)
 {
 	size_t count = model_count(ddp->backend.model);
-	bool differ = !ddp->observes && !job_strategy(ddp->job)->replicated;
+	size_t means = has_mean(ddp) ? model_count(backend_undivided(&ddp->backend)) : 0;
 	struct link_message message = {
-		.ddp_memory = { .order_words = sizeof(struct ddp_status) / sizeof(float) +
-					       (differ ? count : 0),
+		.ddp_memory = { .order_words = sizeof(struct ddp_status) / sizeof(float) + means,
 				.flags = mode_of(ddp),
 				.sample_spacing = (double)sketcher_spacing(count) }
 	};
@@ -72,7 +76,7 @@ static int equalise_weights(struct ddp *ddp, struct loop *loop, struct error *er
 
 	if (coll_equal(loop->net, &loop->world, ddp->backend.weight, bytes, &equal, err) < 0)
 		return -1;
-	ddp->changed = !equal;
+	ddp->changed = !equal || ddp->backend.layout.slices; /* all slices need the same flags */
 	return equal ? 0
 		     : coll_broadcast(loop->net, &loop->world, 0, ddp->backend.weight, bytes, err);
 }
@@ -194,14 +198,16 @@ int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err)
 	const struct ddp_status *status = ddp->status;
 	size_t steps = status ? (size_t)status->final_steps : 0;
 	const float *mean = status ? status->mean : NULL;
+	struct model *whole = ddp->backend.layout.whole,
+		     *model = whole ? whole : ddp->backend.model;
 
-	if (steps == 0 || ddp->observes || job_strategy(ddp->job)->replicated)
+	if (steps == 0 || !has_mean(ddp))
 		return 0;
-	if (!isfinite(cpu_sum_squares(mean, model_count(ddp->backend.model))))
+	if (!isfinite(cpu_sum_squares(mean, model_count(model))))
 		return error_diverged(err,
 				      "the final weights are NaN or infinite (first seen in '%s'); "
 				      "try a lower learning rate or gradient clipping",
-				      model_nonfinite(ddp->backend.model, mean, NULL));
+				      model_nonfinite(model, mean, NULL));
 	/* An empty evaluation reports the traffic since the last step. */
 	metrics_eval(&loop->metrics, steps, &(struct backend_test){ 0 }, NULL, &(struct best){ 0 });
 	checkpoint_save_model(&ddp->backend, mean, steps, &loop->sender);

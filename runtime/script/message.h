@@ -47,8 +47,11 @@ enum link_message_type {
 	MESSAGE_FELL_BACK,
 };
 
-/* The weights have changed; the ranks must average their optimizer states. */
-enum step_flags { STEP_CHANGED = 1, STEP_SHARES_STATE = 2 };
+enum step_flags {
+	STEP_CHANGED = 1,	/* the weights have changed */
+	STEP_SHARES_STATE = 2,	/* the ranks must average their optimizer states */
+	STEP_KEEPS_GRADIENT = 4 /* for an unchanged script: the strategy does not need it */
+};
 
 /* The body is the member that is named after the type. */
 struct link_message {

@@ -186,6 +186,7 @@ static int auto_gradients(void *state, size_t step, const struct buckets *batch,
 const struct sync_strategy sync_adaptive = {
 	.entry = { .name = "auto" },
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
+	.in_slices = true,
 	.init = auto_init,
 	.gradients = auto_gradients,
 };

@@ -31,6 +31,7 @@ const struct sync_strategy sync_bsp = {
 	.state_size = sizeof(struct state),
 	.replicated = true,
 	.only_sums = true,
+	.in_slices = true,
 	.with_updates = &sync_bsp_updates,
 	.init = bsp_init,
 	.gradients = bsp_gradients,

@@ -91,6 +91,7 @@ const struct sync_strategy sync_bsp_updates = {
 	.state_size = sizeof(struct state),
 	.arrays = arrays,
 	.own_samples = true,
+	.in_slices = true,
 	.with_updates = &sync_bsp_updates,
 	.follows = true,
 	.init = updates_init,

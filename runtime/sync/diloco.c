@@ -118,6 +118,7 @@ const struct sync_strategy sync_diloco = {
 	.arrays = arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
+	.in_slices = true,
 	.weighs = true,
 	.memory = round_memory,
 	.planning = { .advise = round_advise,

@@ -116,7 +116,10 @@ static void configure_plan(const void *params, struct plan_env *env)
 
 static void ds_sync_specialise(const void *params, struct sync_strategy *copy)
 {
-	copy->changes_slots = ((const struct params *)params)->momentum;
+	const struct params *given = params;
+
+	copy->in_slices = given->variant == OVERLAP && wants_plan(given);
+	copy->changes_slots = given->momentum;
 	copy->follows = !copy->changes_slots;
 }
 

@@ -217,6 +217,7 @@ static int local_sgd_stream(void *memory, const void *params, const struct sync_
 
 static void local_sgd_specialise(const void *params, struct sync_strategy *copy)
 {
+	copy->in_slices = ((const struct params *)params)->divergence == 0;
 	if (!streaming_is_wanted(params))
 		return;
 	streaming_specialise(params, copy);

@@ -48,6 +48,7 @@ const struct sync_strategy sync_sparseloco = {
 	.compress = (const char *const[]){ "scheme", "topk", "share", "0.03", "chunk", "4096",
 					   "bits", "2", NULL },
 	.own_samples = true,
+	.in_slices = true,
 	.weighs = true,
 	.planning = { .advise = round_advise,
 		      .check = streaming_check,

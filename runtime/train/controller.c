@@ -98,7 +98,7 @@ void controller_free(struct controller *controller)
 
 	if (!controller)
 		return;
-	coll_lanes_end(controller->env.loop->net, &controller->sends, 1, 0, &ignored);
+	coll_lanes_end(controller->env.net, &controller->sends, 1, 0, &ignored);
 	choice_watch_free(controller->watch);
 	choice_release(&controller->next);
 	free(controller);
@@ -109,19 +109,20 @@ static uint64_t tag_of(const struct controller *controller)
 	return coll_tag(&(struct coll_call){ .group = &controller->group, .kind = COLL_PAIRS });
 }
 
-static int receive(struct controller *controller, int rank, void *bytes, size_t length,
+static int receive(struct controller *controller, int member, void *bytes, size_t length,
 		   struct error *err)
 {
-	struct net *net = controller->env.loop->net;
+	struct net *net = controller->env.net;
 	struct net_request request;
 
-	net_post_recv(net, rank, tag_of(controller), bytes, length, &request);
+	net_post_recv(net, controller->group.ranks[member], tag_of(controller), bytes, length,
+		      &request);
 	return net_wait(net, &request, err);
 }
 
 static int send_report(struct controller *controller, struct error *err)
 {
-	struct net *net = controller->env.loop->net;
+	struct net *net = controller->env.net;
 
 	if (!controller->watch && coll_lane_wait(net, &controller->sends, 1, err) < 0)
 		return -1;
@@ -134,18 +135,18 @@ static int send_report(struct controller *controller, struct error *err)
 	return 0;
 }
 
-/* intervals[ranks] */
+/* intervals[group.count], of which the first are those of the replicas. */
 static void add_intervals(struct controller *controller, const struct interval *intervals)
 {
-	size_t ranks = (size_t)controller->group.count;
+	size_t ranks = (size_t)controller->env.loop->world.count;
 	SCOPED_FREE struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
 	uint64_t end = intervals->sketched;
 
-	for (size_t rank = 0; rank < ranks; rank++) {
+	for (size_t rank = 0; rank < ranks; rank++)
 		reports[rank] = intervals[rank].report;
-		if (intervals[rank].needs_equal)
+	for (int member = 0; member < controller->group.count; member++)
+		if (intervals[member].needs_equal)
 			choice_watch_keep_equal(controller->watch);
-	}
 	choice_watch_add(controller->watch, reports);
 	for (uint64_t i = end > SKETCHES ? end - SKETCHES : 0; i < end; i++)
 		estimate_add(&controller->estimate,
@@ -176,7 +177,7 @@ static int receive_reports(struct controller *controller, struct error *err)
 /* `step` is when a switch would take effect. */
 static int send_verdict(struct controller *controller, size_t step, struct error *err)
 {
-	struct net *net = controller->env.loop->net;
+	struct net *net = controller->env.net;
 	struct verdict *verdict = &controller->sent_verdict;
 
 	controller->verdict_due = true;
@@ -187,8 +188,8 @@ static int send_verdict(struct controller *controller, size_t step, struct error
 	verdict->action = choice_watch_judge(controller->watch, step, &controller->next);
 	verdict->interval = choice_watch_interval(controller->watch);
 	for (int rank = 1; rank < controller->group.count; rank++)
-		net_post_send(net, rank, tag_of(controller), verdict, sizeof(*verdict),
-			      coll_lane_next(&controller->sends));
+		net_post_send(net, controller->group.ranks[rank], tag_of(controller), verdict,
+			      sizeof(*verdict), coll_lane_next(&controller->sends));
 	return 0;
 }
 
@@ -204,7 +205,7 @@ static int receive_verdict(struct controller *controller, struct error *err)
 /* Gives rank 0's controller->next to all ranks. */
 static int broadcast_choice(struct controller *controller, struct error *err)
 {
-	struct net *net = controller->env.loop->net;
+	struct net *net = controller->env.net;
 	SCOPED_JSON struct json *json = controller->watch ? choice_json(&controller->next) : NULL;
 	SCOPED_BUF struct buf text = { 0 };
 
@@ -227,7 +228,9 @@ static void announce(const struct controller *controller, const struct choice *c
 	SCOPED_JSON struct json *json = json_object_new();
 	SCOPED_BUF struct buf text = { 0 };
 	SCOPED(links_release) struct links links = { 0 };
+	struct choice decision = *choice;
 
+	decision.world = net_world(controller->env.net);
 	links_copy(&links, controller->env.links);
 	if (compute_s) {
 		free(links.compute_s);
@@ -235,7 +238,7 @@ static void announce(const struct controller *controller, const struct choice *c
 		for (int rank = 0; rank < choice->world; rank++)
 			links.compute_s[controller->env.plan->host_of[rank]] = compute_s[rank];
 	}
-	json_add(json, "decision", choice_json(choice));
+	json_add(json, "decision", choice_json(&decision));
 	json_add(json, "links", links_json(&links));
 	json_print(json, 0, &text);
 	outbox_send_text(metrics->outbox, CONTROL_DECISION, metrics->rank, buf_text(&text));
@@ -308,7 +311,8 @@ static int act(struct controller *controller, size_t completed, struct error *er
 		if (sync_drain(env->loop->sync, err) < 0)
 			return -1;
 		before = net_payload_sent(env->loop->net);
-		if (measure_links(env->links, env->plan, env->loop, err) < 0)
+		if (controller->group.index < env->loop->world.count && /* the first slice */
+		    measure_links(env->links, env->plan, env->loop, err) < 0)
 			return -1;
 		env->loop->metrics.start += net_payload_sent(env->loop->net) - before;
 		if (controller->watch)
@@ -375,7 +379,7 @@ static int replay(struct controller *controller, size_t completed, struct error 
 			sync_expect_replace(controller->env.loop->sync, choice->step);
 			return 0;
 		}
-		if (choice->step == completed && choice->world == controller->group.count &&
+		if (choice->step == completed && choice->world == controller->env.plan->world &&
 		    choice->settings[0] && apply(controller, choice, err) < 0)
 			return -1;
 	}
@@ -390,7 +394,7 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 				     .host_of = env->plan->host_of,
 				     .world = env->plan->world };
 
-	job_choice_model(env->job, loop->backend->model, &inputs);
+	job_choice_model(env->job, backend_undivided(loop->backend), &inputs);
 	inputs.adam &= !loop->backend->plain_sgd;
 	job_choice_steps(env->job, loop->steps,
 			 loop->backend->report.test_samples ? loop->backend->steps_per_epoch : 0,
@@ -484,13 +488,12 @@ static int controller_end(void *arg, size_t completed, const char *why, bool *qu
 	SCOPED_FREE char *reason = xstrdup(why);
 
 	*quantises = env->job->plan.max_level > CHOICE_EXACT && has_slow_link(env->links);
-	if (coll_broadcast(env->loop->net, &controller->group, 0, quantises, sizeof(*quantises),
-			   err) < 0)
+	if (coll_broadcast(env->net, &controller->group, 0, quantises, sizeof(*quantises), err) < 0)
 		return -1;
 	if (controller->group.index == 0)
 		announce(controller,
 			 &(struct choice){ .step = completed,
-					   .world = controller->group.count,
+					   .world = env->plan->world,
 					   .level = *quantises ? CHOICE_QUANTISED : CHOICE_EXACT,
 					   .most = (enum choice_level)env->job->plan.max_level,
 					   .settings = no_settings,
@@ -508,7 +511,7 @@ struct controller *controller_new(const struct controller_env *env)
 	struct controller *controller = xcalloc(1, sizeof(*controller));
 
 	controller->env = *env;
-	controller->group = env->loop->world;
+	controller->group = env->group;
 	controller->group.id = CONTROLLER;
 	controller->sends = coll_lane_new((size_t)controller->group.count);
 	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller_end,

@@ -10,6 +10,8 @@
 
 #include <stddef.h>
 
+#include "runtime/coll/coll.h"
+
 struct choice;
 struct controller;
 struct error;
@@ -20,6 +22,10 @@ struct rank_plan;
 
 /* All pointers are borrowed. */
 struct controller_env {
+	/* The ranks that follow the decisions. They begin with those of loop->world, and continue
+	 * with the carriers of any further slices of the model. */
+	struct net *net;
+	struct group group;
 	struct loop *loop;
 	const struct job *job;
 	const struct rank_plan *plan;

@@ -15,6 +15,7 @@
 #include <sys/socket.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
@@ -54,8 +55,42 @@ static enum sync_stop stop_when_finished(void *arg)
 										: SYNC_CONTINUE;
 }
 
+/* Makes each host one replica if NCCL can average the gradients within all of them. */
+static int divide_model(struct adopted *adopted, struct rank *planned, struct rank_env *env,
+			struct error *err)
+{
+	struct parts *parts = &adopted->parts;
+	struct rank_slices *slices = &parts->slices;
+	struct ddp *ddp = &adopted->ddp;
+	SCOPED(partition_release) struct partition hosts = { 0 };
+	bool agree;
+
+	group_by_host(&hosts, &parts->loop.world, parts->net);
+	if (ddp->observes || hosts.groups == parts->world.count)
+		return 0;
+	if (coll_equal(parts->net, &parts->world, &ddp->slices, sizeof(int), &agree, err) < 0)
+		return -1;
+	if (!agree || ddp->slices == 0)
+		return 0;
+	if (hosts.groups == 1 && job_strategy(ddp->job)->only_sums) {
+		ddp->observes = true; /* DDP then uses NCCL by itself */
+		ddp->leaves = false;
+		rank_warn(adopted->rank, "gradients are not compressed, because all ranks are on "
+					 "one host and NCCL sums them on its GPUs");
+	}
+	if (hosts.groups == 1 || !rank_slices_allowed(ddp->job, hosts.groups))
+		return 0;
+	rank_slices_init(slices, parts->all, &hosts, ddp->slices, env->rank_plan);
+	env->rank_plan = env->rank_plan ? &slices->plan : NULL;
+	parts_narrow_groups(planned, parts);
+	return ddp_take_slice(
+		ddp, slices->index,
+		slices->share ? slices->share[net_rank(parts->net)] : 1.0 / hosts.groups, err);
+}
+
 /* Builds the strategy for the job and plan that the orchestrator has chosen for the model. */
-static int build_strategy(struct adopted *adopted, struct rank *planned, struct error *err)
+static int build_strategy(struct adopted *adopted, struct rank *planned, struct rank_env *env,
+			  struct error *err)
 {
 	const struct job *job = planned->env->job;
 	struct rank *rank = adopted->rank;
@@ -84,9 +119,11 @@ static int build_strategy(struct adopted *adopted, struct rank *planned, struct 
 	parts->links = adopted->initial.links;
 	adopted->initial.links = (struct links){ 0 };
 	parts_take_planned_cost(planned->env->rank_plan, &parts->cost);
-	parts->loop.world.cost = &parts->cost;
 	group_service_plan(adopted->ddp.service, &parts->world,
 			   (enum coll_algorithm)job->sync_params.allreduce);
+	if (divide_model(adopted, planned, env, err) < 0)
+		return -1;
+	parts->loop.world.cost = &parts->cost;
 	return parts_build_sync(planned, parts, &budget, err);
 }
 
@@ -99,7 +136,7 @@ static int train(struct adopted *adopted, struct error *err)
 	if (ddp_needs_exchange(env.job))
 		finish_expect(ddp->finish, 0);
 	if (rank_announce(adopted->rank, ddp->backend.outline, &env.job, &env.rank_plan, err) < 0 ||
-	    build_strategy(adopted, &planned, err) < 0)
+	    build_strategy(adopted, &planned, &env, err) < 0)
 		return -1;
 	return ddp_train(ddp, &adopted->parts.loop, err);
 }

@@ -48,7 +48,7 @@ struct rank_choice *rank_choice_new(const struct choice *choice, const struct jo
 		rank_choice_free(chosen);
 		return NULL;
 	}
-	if (choice && choice->plan.schedule.phases)
+	if (choice && choice->plan.schedule.world == world->count)
 		plan_copy(&chosen->plan, &choice->plan);
 	if (chosen->plan.kind == PLAN_HIERARCHICAL)
 		chosen->world.parts = chosen->islands =

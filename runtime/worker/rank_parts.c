@@ -33,7 +33,7 @@ static void group_replicas(const struct rank *rank, struct parts *parts)
 	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
 	parts->cost = coll_cost_default;
 	parts->loop.world = parts->world = group_world(parts->ranks, world, own);
-	if (rank_plan && rank->env->job->sync_params.order == SYNC_ORDER_PLANNED) {
+	if (first && rank->env->job->sync_params.order == SYNC_ORDER_PLANNED) {
 		parts->world = (struct group){ .ranks = first->ranks, .count = world };
 		parts->world.id = PLANNED_WORLD;
 		parts->world.index = group_index(&parts->world, own);
@@ -52,6 +52,23 @@ void parts_build_groups(struct rank *rank, struct parts *parts)
 	parts->loop.all = parts->all;
 	parts->loop.everyone = parts->mesh.everyone;
 	group_replicas(rank, parts);
+}
+
+static void release_groups(struct parts *parts)
+{
+	coll_parts_free(parts->by_part);
+	partition_release(&parts->by_host);
+	free(parts->ranks);
+}
+
+void parts_narrow_groups(struct rank *rank, struct parts *parts)
+{
+	struct coll_cost cost = parts->cost;
+
+	release_groups(parts);
+	parts->net = parts->slices.net;
+	group_replicas(rank, parts);
+	parts->cost = cost;
 }
 
 void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost)
@@ -188,6 +205,7 @@ static int rebuild(void *arg, const struct choice *choice, struct error *err)
 static int build_controller(struct rank *rank, struct parts *parts, struct error *err)
 {
 	const struct rank_env *env = rank->env;
+	bool sliced = parts->slices.net;
 
 	if (!env->rank_plan)
 		return error_set(err, "internal error: the hosts of an --auto run are missing");
@@ -196,12 +214,15 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 				env->job, &parts->world, err);
 	if (!parts->chosen)
 		return -1;
-	parts->controller = controller_new(&(struct controller_env){ .loop = &parts->loop,
-								     .job = env->job,
-								     .plan = env->rank_plan,
-								     .links = &parts->links,
-								     .rebuild = rebuild,
-								     .arg = parts });
+	parts->controller = controller_new(&(struct controller_env){
+		.loop = &parts->loop,
+		.net = sliced ? parts->all : parts->net,
+		.group = sliced ? parts->slices.carriers : parts->loop.world,
+		.job = env->job,
+		.plan = env->rank_plan,
+		.links = &parts->links,
+		.rebuild = rebuild,
+		.arg = parts });
 	return 0;
 }
 
@@ -217,7 +238,8 @@ static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 				  .host_of = rank_plan ? rank_plan->host_of : NULL,
 				  .count = model_count(backend->model),
 				  .seed = rank->env->job->params.seed,
-				  .share = parts->shares.part,
+				  .share = parts->slices.net ? parts->slices.share
+							     : parts->shares.part,
 				  .samples = backend->shard ? shard_sizes(backend->shard) : NULL,
 				  .method_state = backend->method_state,
 				  .rate = loop_rate,
@@ -305,12 +327,11 @@ void parts_release(struct parts *parts)
 	links_release(&parts->links);
 	free(parts->spans);
 	rank_mesh_release(&parts->mesh);
+	rank_slices_release(&parts->slices);
 	net_close(parts->all);
 	backend_free(parts->backend);
 	free(parts->slots);
 	free(parts->label_counts);
 	shares_release(&parts->shares);
-	coll_parts_free(parts->by_part);
-	partition_release(&parts->by_host);
-	free(parts->ranks);
+	release_groups(parts);
 }

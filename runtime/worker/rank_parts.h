@@ -8,6 +8,7 @@
 #include "runtime/coll/coll_cost.h"
 #include "runtime/train/loop.h"
 #include "runtime/worker/rank_mesh.h"
+#include "runtime/worker/rank_slices.h"
 
 struct controller;
 struct rank;
@@ -20,6 +21,7 @@ struct parts {
 	struct loop loop;
 	struct net *all, *net; /* see struct backend_peers */
 	struct rank_mesh mesh;
+	struct rank_slices slices;
 	struct exchange *exchange;
 	struct coder_span *spans; /* one for each tensor of the model */
 	struct group world; /* all ranks in sync's order; loop.world has them in order of numbers */
@@ -42,6 +44,8 @@ struct parts {
 
 /* Needs parts->all. The world has the plan's order if the recipe asks for it. */
 void parts_build_groups(struct rank *rank, struct parts *parts);
+/* Replaces the groups with those of parts->slices, whose plan the rank must have. */
+void parts_narrow_groups(struct rank *rank, struct parts *parts);
 /* Needs the groups, parts->backend and parts->loop. Collective if the backend has `join`. */
 int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,
 		     struct error *err);

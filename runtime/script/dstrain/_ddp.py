@@ -17,11 +17,12 @@ from typing import Any
 from . import _process_group, _scaler
 from ._connection import Link, warn
 from ._ddp_exchange import JOINS, Exchange, Mode, Tensors, real
+from ._ddp_slices import Slices
 from ._ddp_sums import Sums
 from ._ddp_view import View
 from ._group_script import Updates
 from ._group_usage import usage
-from ._messages import Attach, DdpFallBack, DdpFellBack, DdpMemory, DdpUpdated, Initial, Leave
+from ._messages import Attach, DdpMemory, DdpUpdated, Initial, Leave
 from ._optimizer_state import share_state
 from ._pytorch import is_adaptive, momentum_of
 from ._tensors import capturing, digests, first_difference, untraced
@@ -38,7 +39,7 @@ def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
 
     def share(collective: Any) -> None:
         def add_up(tensor: Any) -> Any:
-            collective.allreduce(tensor, "SUM")
+            group.island.allreduce(collective, tensor, "SUM")
             return tensor
 
         counts = collective.gather_values([len(optimizers), len(weights)])
@@ -307,9 +308,8 @@ class Training:
                                "run it with --auto, or with sync=bsp and compress=none")
         if self.exchange.open:
             self._end_step()
-        self.link.send(DdpFallBack(reason.encode()))
-        reply = self.link.expect(DdpFellBack)
-        if self.view and reply.differ:
+        differ, quantises = self.exchange.fall_back(reason)
+        if self.view and differ:
             self.view.show(anywhere=True)
             share_states(list(filter(self.exchange.is_updated_by, self.optimizers)),
                          self.exchange.weights())
@@ -319,20 +319,23 @@ class Training:
             ddp.broadcast_buffers, ddp.require_forward_param_sync = True, False
         self.exchange.detach()
         self.exchange = self.view = None
-        self.mode, self.sums = Mode.REPLICATED, Sums(reply.quantises)
+        self.mode, self.sums = Mode.REPLICATED, Sums(bool(quantises))
 
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
-        host = _process_group.host_group(tensors.device) if tensors.on_gpu else None
+        obstacles = tensors.obstacles(ddp, optimizers)
+        nccl = tensors.device.type in _process_group.nccl_devices() and set(obstacles) <= {"weights"}
+        slices = Slices(tensors.shapes(), tensors.device if nccl else None)
         # NCCL sums uncompressed gradients if all ranks are on one host.
-        compressible = host is None or host.size() < ddp.process_group.size()
+        compressible = slices.ranks == 1 or slices.ranks < ddp.process_group.size()
         memory, layout = self._announce(optimizers, {
             "adaptive": compressible and any(map(is_adaptive, optimizers)),
-            **tensors.describe(), "obstacles": tensors.obstacles(ddp, optimizers),
-            "nccl": host is not None, "follows": host is not None and host.rank() > 0})
+            **tensors.describe(), "obstacles": obstacles,
+            **({"slices": slices.count, "slice": tensors.describe(slices)} if nccl else {})})
         assert self.link
         if self.mode & (Mode.EXCHANGES | Mode.HOST_SUMS):
-            self.exchange = Exchange(self.link, memory, layout, self.mode, tensors, host)
+            slices = slices if self.mode & Mode.HOST_SUMS else Slices(tensors.shapes())
+            self.exchange = Exchange(self.link, memory, layout, tensors, slices)
             self._take_over(ddp, tensors)
             self._disable_momentum()
             if not self.mode & Mode.REPLICATED:
@@ -416,7 +419,7 @@ class Training:
         if self.view:
             self.view.updates += 1
 
-    def _end_step(self) -> None:
+    def _end_step(self, last: bool = False) -> None:
         assert self.link
         updated = self.meter.take(self.lr)
         if self.view:
@@ -425,7 +428,7 @@ class Training:
             self.averaged_s, self.view.waited_s = self.averaged_s + self.view.waited_s, 0.0
         if not self.exchange:
             self.link.send(updated)
-        elif self.exchange.end_step(updated):
+        elif self.exchange.end_step(updated, last):
             share_states(self.exchange.optimizers(self.optimizers))
         if self.view:
             self.view.end_step()
@@ -488,5 +491,5 @@ class Training:
             self.view.leave()
             self._check_local_steps()
         if self.exchange and self.exchange.open and not self.exchange.is_stopping():
-            self._end_step()
+            self._end_step(last=True)
         link.send(Leave())

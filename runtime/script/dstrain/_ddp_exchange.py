@@ -5,12 +5,24 @@ from __future__ import annotations
 import contextlib
 import enum
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, ClassVar
 
 from . import _scaler
 from ._connection import BLOCKS, GRADIENT, WEIGHT, Link, warn
-from ._messages import SHARES_STATE, DdpMemory, DdpReady, DdpStep, DdpUpdated, Summed
+from ._ddp_slices import Slices
+from ._messages import (
+    CHANGED,
+    KEEPS_GRADIENT,
+    SHARES_STATE,
+    DdpFallBack,
+    DdpFellBack,
+    DdpMemory,
+    DdpReady,
+    DdpStep,
+    DdpUpdated,
+    Summed,
+)
 from ._tensors import digests, first_difference, pin
 from ._weights import clean
 
@@ -22,10 +34,10 @@ class Mode(enum.IntFlag):
     """What the strategy needs from this rank, as in runtime/script/ddp_run.c."""
 
     EXCHANGES = 1  # the worker takes part in every step
-    GRADIENTS = 2  # the strategy combines or modifies gradients
+    GRADIENTS = 2  # the strategy may combine or modify gradients
     REPLICATED = 4  # all ranks have the same weights
     LEAVES_MOMENTUM = 8  # the compression scheme applies the momentum
-    HOST_SUMS = 16  # NCCL sums gradients within the host, whose first rank exchanges them
+    HOST_SUMS = 16  # the host is one replica; see _ddp_slices.py
     ASYNCHRONOUS = 32
     SERVED = 64  # each step fetches the weights from a parameter server
     ADAPTS = 128  # --auto
@@ -79,11 +91,21 @@ class Tensors:
         """Looks buffers up by name, because modules may replace them."""
         return [(name, self.module.get_buffer(name)) for name in self.statistics] + self.weights
 
-    def describe(self) -> dict[str, Any]:
+    def shapes(self) -> list[Any]:
+        return [real(tensor).shape for _, tensor in self.named()]
+
+    def data(self) -> list[tuple[int, Any]]:
+        return [(i, real(tensor.data)) for i, (_, tensor) in enumerate(self.named())]
+
+    def describe(self, slices: Slices | None = None) -> dict[str, Any]:
+        """Lists all tensors, or this rank's parts of them."""
         import torch
 
-        return {"tensors": [(clean(name), i < len(self.statistics), list(real(tensor).shape))
-                            for i, (name, tensor) in enumerate(self.named())],
+        named = [(clean(name), real(tensor.data)) for name, tensor in self.named()]
+        shapes = ({i: named[i][1][rows].shape for i, rows in slices.rows.items()} if slices
+                  else dict(enumerate(self.shapes())))
+        return {"tensors": [(named[i][0], i < len(self.statistics), list(shape))
+                            for i, shape in shapes.items()],
                 "device": torch.cuda.get_device_name(self.device) if self.on_gpu else ""}
 
     def owned_by(self, optimizer: Any) -> set[int]:
@@ -125,27 +147,30 @@ class Tensors:
 class Exchange:
     """DDP's communication hook, and the copies of weights around an optimizer step."""
 
-    def __init__(self, link: Link, memory: Any, layout: DdpMemory, mode: Mode, tensors: Tensors,
-                 host: Any) -> None:
+    def __init__(self, link: Link, memory: Any, layout: DdpMemory, tensors: Tensors,
+                 slices: Slices) -> None:
         import torch
 
-        self._torch, self._link, self._mode = torch, link, mode
-        self._host = host if mode & Mode.HOST_SUMS else None
+        mode = Mode(layout.flags)
+        self._torch, self._link, self._mode, self._slices = torch, link, mode, slices
         self._tensors: Tensors | None = tensors
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
-        self._first = len(tensors.statistics)  # index of the first parameter
-        self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, self._first)}
+        statistics = len(tensors.statistics)
+        self._first = len(slices.own(tensors.data()[:statistics]))  # the slice's first parameter
+        self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, statistics)}
         block, self._spacing = layout.block_floats, layout.sample_spacing
         floats = torch.frombuffer(memory, dtype=torch.float32)
-        shapes = [real(tensor).shape for _, tensor in tensors.named()]
-        sizes = [shape.numel() for shape in shapes]
+        own = [part.shape for _, part in slices.own(tensors.data())]
+        sizes = [shape.numel() for shape in own]
 
-        def split(start: int) -> list[Any]:
-            parts = floats[start:][: sum(sizes)].split(sizes)
+        def split(start: int, shapes: list[Any]) -> list[Any]:
+            counts = [shape.numel() for shape in shapes]
+            parts = floats[start:][: sum(counts)].split(counts)
             return [part.view(shape) for part, shape in zip(parts, shapes)]
 
-        self.views = {which: split(which * block) for which in (WEIGHT, GRADIENT)}
-        self.means = [] if mode & Mode.REPLICATED else split(BLOCKS * block + STATUS_FLOATS)
+        self.views = {which: split(which * block, own) for which in (WEIGHT, GRADIENT)}
+        self.means = split(BLOCKS * block + STATUS_FLOATS,
+                           [] if mode & Mode.REPLICATED else tensors.shapes())
         self._status = memoryview(memory)[4 * BLOCKS * block :][: 4 * STATUS_FLOATS].cast("Q")
         trained = floats[GRADIENT * block :][sum(sizes[: self._first]) : sum(sizes)]
         self._samples = trained[(len(trained) - 1) % self._spacing :: self._spacing]
@@ -166,6 +191,7 @@ class Exchange:
         self._buffers: dict[str, Any] | None = None
         if not mode & Mode.REPLICATED:
             self._buffers = tensors.digest_buffers(tensors.other_buffers())
+            slices.copy_first([tensor for _, tensor in tensors.data()])
             self._copy_out()
 
     def fits(self, tensors: Tensors) -> bool:
@@ -217,16 +243,20 @@ class Exchange:
     def reduce(self, bucket: Any) -> Any:
         torch, buffer = self._torch, bucket.buffer()
         future = torch.futures.Future(devices=[buffer.device] if buffer.is_cuda else None)
-        if self._mode & Mode.GRADIENTS:
-            with torch.no_grad():
-                self._send_bucket(bucket, future)
-                if bucket.is_last():
-                    self._receive_buckets()
-        else:
-            self._sample(buffer, bucket.is_last())
-            future.set_result(buffer)
+        stream, keeps = self._stream, self._step.flags & KEEPS_GRADIENT
+        gradients = [] if keeps else self._gradients(bucket)
+        self._buckets.append((future, buffer, gradients))
+        if stream:
+            stream.wait_stream(torch.cuda.current_stream(stream.device))
+        with torch.no_grad(), torch.cuda.stream(stream) if stream else contextlib.nullcontext():
+            self._slices.average(buffer)
+            if self._mode & Mode.EXCHANGES and keeps:
+                self._sample(buffer, bucket.is_last())
+            elif self._mode & Mode.EXCHANGES:
+                self._send_bucket(self._slices.own(gradients), bucket.is_last())
         if bucket.is_last():
-            self._finish_pass()
+            with torch.no_grad():
+                self._finish_pass()
         return future
 
     def _sample(self, buffer: Any, last: bool) -> None:
@@ -239,10 +269,23 @@ class Exchange:
             self._sampled = 0 if last else self._sampled + len(part)
         elif last:
             self._sampled = 0
+        if last and buffer.is_cuda:
+            self._samples.zero_()  # an earlier strategy may have left its gradient there
 
     def _finish_pass(self) -> None:
-        if not self._mode & Mode.GRADIENTS:
+        views = self.views[GRADIENT]
+        if self._stream:
+            self._torch.cuda.current_stream(self._stream.device).wait_stream(self._stream)
+        if self._mode & Mode.EXCHANGES and self._step.flags & KEEPS_GRADIENT:
             self._link.send(DdpReady())
+        elif self._mode & Mode.EXCHANGES:
+            self._link.expect(Summed)
+        for future, buffer, gradients in self._buckets:
+            for i, gradient in self._slices.own(gradients):
+                gradient.copy_(views[i], non_blocking=True)
+            self._slices.share(gradients)
+            future.set_result(buffer)
+        self._buckets, self._arrived, self._final = [], set(), len(views)
         self.open = True
         self._updated.clear()
 
@@ -257,31 +300,22 @@ class Exchange:
             offset += like.numel()
         return found
 
-    def _send_bucket(self, bucket: Any, future: Any) -> None:
+    def _send_bucket(self, parts: list[tuple[int, Any]], last: bool) -> None:
         torch, stream, views = self._torch, self._stream, self.views[GRADIENT]
-        gradients = self._gradients(bucket)
-        self._buckets.append((future, bucket.buffer(), gradients))
-        if stream:
-            stream.wait_stream(torch.cuda.current_stream(stream.device))
-        with torch.cuda.stream(stream) if stream else contextlib.nullcontext():
-            if self._host:
-                self._host.allreduce([bucket.buffer()]).wait()
-            if not self._mode & Mode.EXCHANGES:
-                return
-            for i, gradient in gradients:
-                if stream or gradient.dtype != torch.float32:
-                    views[i].copy_(gradient.float() * self._step.fraction, non_blocking=True)
-                else:
-                    torch.mul(gradient, self._step.fraction, out=views[i])
-        self._arrived.update(i for i, _ in gradients)
+        for i, gradient in parts:
+            if stream or gradient.dtype != torch.float32:
+                views[i].copy_(gradient.float() * self._step.fraction, non_blocking=True)
+            else:
+                torch.mul(gradient, self._step.fraction, out=views[i])
+        self._arrived.update(i for i, _ in parts)
         while self._final - 1 in self._arrived:
             self._final -= 1
-        if bucket.is_last():
+        if last:
             for view in views[: self._first]:
                 view.zero_()
         self._copying.append((stream and stream.record_event(),
-                              0 if bucket.is_last() else max(self._final, 1)))
-        self._send_ready(bucket.is_last())
+                              0 if last else max(self._final, 1)))
+        self._send_ready(last)
 
     def _send_ready(self, wait: bool) -> None:
         while self._copying:
@@ -292,20 +326,6 @@ class Exchange:
                 event.synchronize()
             del self._copying[0]
             self._link.send(DdpReady(tensor=index, loss_scale=_scaler.current_scale()))
-
-    def _receive_buckets(self) -> None:
-        views = self.views[GRADIENT]
-        if self._stream:
-            self._torch.cuda.current_stream(self._stream.device).wait_stream(self._stream)
-        if self._mode & Mode.EXCHANGES:
-            self._link.expect(Summed)
-        for future, buffer, gradients in self._buckets:
-            for i, gradient in gradients if self._mode & Mode.EXCHANGES else []:
-                gradient.copy_(views[i], non_blocking=True)
-            if self._host:
-                self._host.broadcast(buffer, 0).wait()
-            future.set_result(buffer)
-        self._buckets, self._arrived, self._final = [], set(), len(views)
 
     # Weights.
 
@@ -321,36 +341,45 @@ class Exchange:
             self._updated == self._tensors.ids
             or all(self._tensors.owned_by(other) <= self._updated for other in known))
 
-    def _pairs(self) -> Iterable[tuple[Any, Any]]:
-        assert self._tensors
-        return ((real(tensor.data), view)
-                for (_, tensor), view in zip(self._tensors.named(), self.views[WEIGHT]))
-
     def _synchronize(self) -> None:
         if self._stream:
             self._torch.cuda.current_stream(self._stream.device).synchronize()
 
     def _copy_out(self) -> None:
-        for tensor, view in self._pairs():
-            view.copy_(tensor, non_blocking=True)
+        assert self._tensors
+        for i, part in self._slices.own(self._tensors.data()):
+            self.views[WEIGHT][i].copy_(part, non_blocking=True)
         self._synchronize()
 
-    def begin_step(self) -> None:
-        if not self._mode & Mode.EXCHANGES:
-            return
-        self._step = self._link.expect(DdpStep)
-        if self._step.flags:
-            for tensor, view in self._pairs():
-                tensor.copy_(view, non_blocking=True)
+    def begin_step(self, alone: bool = False) -> None:
+        """With `alone`, leaves the weights as they are, and the host's other ranks too."""
+        if self._mode & Mode.EXCHANGES:
+            self._step = self._link.expect(DdpStep)
+        self._step.flags = 0 if alone else self._slices.tell(self._step.flags)[0]
+        if self._step.flags & CHANGED:
+            assert self._tensors
+            tensors = self._tensors.data()
+            for i, part in self._slices.own(tensors):
+                part.copy_(self.views[WEIGHT][i], non_blocking=True)
+            self._slices.share(tensors)
             self._synchronize()
 
-    def end_step(self, updated: DdpUpdated) -> bool:
-        """Returns True if the ranks must now average their optimizer states."""
+    def end_step(self, updated: DdpUpdated, last: bool) -> bool:
+        """Returns True if the ranks must now average their optimizer states. Before the `last`
+        step ends, the script may have destroyed its process groups."""
         self.open = False
-        if not self._mode & Mode.GRADIENTS:
+        if self._mode & Mode.EXCHANGES and self._step.flags & KEEPS_GRADIENT:
             self._link.expect(Summed)  # the worker no longer reads the old weights
         if self._step.sends_weights:
             self._copy_out()
         self._link.send(updated)
-        self.begin_step()
+        self.begin_step(alone=last and bool(self._mode & Mode.HOST_SUMS))
         return bool(self._step.flags & SHARES_STATE)
+
+    def fall_back(self, reason: str) -> Sequence[int]:
+        """Ends the strategy. Returns the members of DdpFellBack."""
+        reply = DdpFellBack(differ=False, quantises=False)
+        if self._mode & Mode.EXCHANGES:
+            self._link.send(DdpFallBack(reason.encode()))
+            reply = self._link.expect(DdpFellBack)
+        return self._slices.tell(reply.differ, reply.quantises)

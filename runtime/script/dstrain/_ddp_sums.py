@@ -15,33 +15,31 @@ class Sums:
     """Gives all ranks the same sum. Between hosts, it can send 8 bits per value."""
 
     def __init__(self, quantises: bool) -> None:
-        mail = _process_group.mail()
-        self.quantises, self._rank, self._hosts = quantises, mail.rank, mail.hosts
+        self.quantises, self._rank = quantises, _process_group.mail().rank
         self._generators: dict[Any, Any] = {}  # by device; the script's own stay untouched
 
     def start(self, group: Any, buffer: Any) -> Any:
         """Begins to sum a vector in place. Returns its Work."""
         if not self.quantises or buffer.is_sparse or not buffer.is_floating_point():
             return group.allreduce([buffer])
-        return group._submit(f"all_reduce({buffer.numel()} quantised values)",
-                             lambda collective: self._sum(collective, buffer), None, [buffer])
+
+        def action(collective: Any) -> None:
+            """The ranks of a host sum exactly."""
+
+            def across(ranks: list[int], part: Any) -> None:
+                if len(ranks) > 1:
+                    self._sum_quantised(collective.among(ranks), ranks.index(self._rank),
+                                        len(ranks), part)
+
+            group.island.allreduce(collective, buffer, "SUM", across)
+
+        return group._submit(f"all_reduce({buffer.numel()} quantised values)", action, None,
+                             [buffer])
 
     def reduce(self, group: Any, buffer: Any) -> Any:
         """DDP's communication hook. Returns a future of the mean."""
         buffer /= group.size()
         return self.start(group, buffer).get_future().then(lambda done: done.value()[0])
-
-    def _sum(self, collective: Any, buffer: Any) -> None:
-        """The ranks of a host sum exactly, and its first rank takes part between hosts."""
-        here = [rank for rank, first in enumerate(self._hosts) if first == self._hosts[self._rank]]
-        leaders = sorted(set(self._hosts))
-        if len(here) > 1:
-            collective.among(here).allreduce(buffer, "SUM")
-        if self._rank in leaders:
-            self._sum_quantised(collective.among(leaders), leaders.index(self._rank), len(leaders),
-                                buffer)
-        if len(here) > 1:
-            collective.among(here).broadcast(buffer, 0)
 
     def _sum_quantised(self, collective: Any, index: int, count: int, buffer: Any) -> None:
         """Each member sums one slice, and sends the sum to all. Two members exchange everything at

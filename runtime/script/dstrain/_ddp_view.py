@@ -15,7 +15,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ._connection import GRADIENT, WEIGHT, warn
+from ._connection import WEIGHT, warn
 from ._ddp_average import Averages
 from ._ddp_exchange import Exchange, Mode, Tensors, real
 from ._group_usage import usage
@@ -71,7 +71,8 @@ class View:
         self._edits: Any = 0  # for each sampled tensor, the steps after which it was edited
         self._runs: dict[str, range] = {}  # by kind of use, the last successive updates
         self._warned: set[str] = set()
-        self._frozen = self._closed = False
+        self._frozen: dict[int, Any] | None = None  # copies of a model that may have been freed
+        self._closed = False
         self.updates = 0  # of the optimizers
         self.needs_equal = False  # the script relies on equal weights between evaluations too
         self.waited_s, self.line = 0.0, ""  # for averages since the last step, and where
@@ -218,7 +219,7 @@ class View:
     def begin_step(self) -> None:
         if self._sample is not None:
             self._edits, self._sample = self._edits + self._edited(), None
-        self._frozen = False
+        self._frozen = None
         self.restore()
 
     def end_step(self) -> None:
@@ -229,18 +230,17 @@ class View:
 
     def freeze(self) -> None:
         """Keeps this rank's weights for later averages, because the script may free them."""
-        for i, tensor in self._tensors():
-            self._exchange.views[GRADIENT][i].copy_(tensor)
-        self._frozen = True
+        self._frozen = {i: tensor.to("cpu", copy=True) for i, tensor in self._tensors()}
 
     def _read(self, copies: list[Any]) -> bool:
         """Runs on another thread, and may see parts of two steps if this rank is training on."""
-        asynchronous = self._mode & Mode.ASYNCHRONOUS
-        if asynchronous or self._frozen:  # an asynchronous worker keeps averaging its copy
-            block = WEIGHT if asynchronous else GRADIENT
-            for copy, view in zip(copies, self._exchange.views[block]):
-                copy.copy_(view)
-            return True
+        kept = self._frozen
+        if self._mode & Mode.ASYNCHRONOUS:  # the worker keeps averaging its copy
+            kept = dict(enumerate(self._exchange.views[WEIGHT]))
+        if kept is not None:
+            for i, tensor in kept.items():
+                copies[i].copy_(tensor)
+            return len(kept) == len(copies)
         # The script's stream may hold a collective that waits for the rank that asked.
         with self._torch.cuda.stream(self._stream) if self._stream else contextlib.nullcontext():
             if self._stepped:

@@ -18,12 +18,12 @@ from ._files import Files
 from ._group_channel import Channel, assign, size_of
 from ._group_collectives import REDUCTIONS, Collective, flattened, fold
 from ._group_host import HostCollective, Neighbours, connect
+from ._group_island import Island, batches, pack, unpack
 from ._group_messages import Mail, Messages, Sequencer
 from ._group_usage import usage
 from ._group_work import Job, Lane, blocks, profiled, work_of
 from ._tensors import capturing, untraced
 
-_c10d = torch._C._distributed_c10d
 OPERATIONS = {name: getattr(dist.ReduceOp, name) for name in (*REDUCTIONS, "AVG", "PREMUL_SUM")}
 BARRIER_TAG = -1  # of monitored_barrier; the tags of scripts are not negative
 
@@ -130,8 +130,7 @@ class Group(dist.ProcessGroup):
         super().__init__(ranks.index(mail.rank), len(ranks))
         self.ranks = list(ranks)
         self.nccl: Any = None  # a group of the same ranks, for all CUDA tensors
-        self.leaders: dict[int, int] = {}  # by host, if NCCL is used only within hosts
-        self.local: Any = None  # then a group of the members on this host, if there are several
+        self.island = Island(self.ranks, mail.rank, mail.hosts)
         self.files: Files | None = None  # shared at barriers, if the group has all ranks
         self.batch: list[Job] | None = None  # the operations since _start_coalescing
         self._mail, self._key, self._store = mail, key, store
@@ -230,31 +229,11 @@ class Group(dist.ProcessGroup):
     def _only(self, member: int, tensor: Any) -> list[list[Any]]:
         return [[tensor] if i == member else [] for i in range(self._count)]
 
-    def _share_on_host(self, tensor: Any, rank: int) -> None:
-        if self.local:
-            options = _c10d.BroadcastOptions()
-            options.rootRank = [r for r in self.ranks if self._is_here(r)].index(rank)
-            self.local.broadcast([tensor.view(torch.uint8)], options).wait()
-
-    def _is_here(self, rank: int) -> bool:
-        return self._mail.hosts[rank] == self._mail.hosts[self._mail.rank]
-
     def _reduce(self, collective: Collective, tensor: Any, reduction: Reduction) -> None:
         """Reduces a dense tensor in place."""
         if reduction.name == "PREMUL_SUM":
             assign(tensor, reduction.prepare(tensor))
-        if self.leaders and on_gpu(tensor) and tensor.numel() and reduction.basic[0] != "B":
-            leader = self.leaders[self._mail.hosts[self._mail.rank]]
-            with flattened(tensor) as flat:
-                if self.local:
-                    options = _c10d.ReduceOptions()  # to the first member, which is the leader
-                    options.reduceOp = getattr(dist.ReduceOp, reduction.basic)
-                    self.local.reduce([flat], options).wait()
-                if leader == self._mail.rank:
-                    collective.among(list(self.leaders.values())).allreduce(flat, reduction.basic)
-                self._share_on_host(flat, leader)
-        else:
-            collective.allreduce(tensor, reduction.basic)
+        self.island.allreduce(collective, tensor, reduction.basic)
         reduction.finish(tensor, self._count)
 
     @operation
@@ -288,12 +267,10 @@ class Group(dist.ProcessGroup):
         reduction = Reduction(opts, tensors)
 
         def action(collective: Collective) -> None:
-            for kind in dict.fromkeys((t.dtype, t.device) for t in tensors):
-                alike = [t for t in tensors if (t.dtype, t.device) == kind]
-                flat = torch.cat([tensor.detach().reshape(-1) for tensor in alike])
+            for batch in batches(tensors):
+                flat = pack(batch)
                 self._reduce(collective, flat, reduction)
-                for tensor, part in zip(alike, flat.split([t.numel() for t in alike])):
-                    assign(tensor, part.view(tensor.shape))
+                unpack(flat, batch)
 
         call = f"all_reduce_coalesced({reduction.name} of {sum(map(size_of, tensors))} bytes)"
         return self._submit(call, action, opts, tensors)
@@ -315,18 +292,10 @@ class Group(dist.ProcessGroup):
         tensors, root = listed(tensors), self._member(root if opts is None else opts)
         index = getattr(opts, "rootTensor", 0)
         require(0 <= index < len(tensors), f"broadcast: invalid root tensor {index}")
-        first, hosts = tensors[index], self._mail.hosts
+        first = tensors[index]
 
         def action(collective: Collective) -> None:
-            if self.leaders and on_gpu(first) and first.numel():
-                leaders = {**self.leaders, hosts[self.ranks[root]]: self.ranks[root]}
-                ranks = list(leaders.values())
-                with flattened(first) as flat:
-                    if self._mail.rank in ranks:
-                        collective.among(ranks).broadcast(flat, ranks.index(self.ranks[root]))
-                    self._share_on_host(flat, leaders[hosts[self._mail.rank]])
-            else:
-                collective.broadcast(first, root)
+            self.island.broadcast(collective, first, root)
             for tensor in tensors:
                 if tensor is not first:
                     assign(tensor, first)
@@ -338,11 +307,16 @@ class Group(dist.ProcessGroup):
         return self._submit(call, lambda collective: collective.exchange(outputs, inputs), options,
                             listed(outputs), listed(inputs))
 
+    def _allgather(self, outputs: list[list[Any]], inputs: list[Any], options: Any) -> Job:
+        return self._submit("all_gather",
+                            lambda collective: self.island.allgather(collective, outputs, inputs),
+                            options, listed(outputs), inputs)
+
     @operation
     def allgather(self, outputs: Any, inputs: Any, opts: Any = None) -> Job:
         (tensor,) = listed(inputs)
         parts = self._per_member("all_gather", listed(outputs), tensor)
-        return self._exchange("all_gather", parts, [[tensor]] * self._count, opts)
+        return self._allgather(parts, [tensor], opts)
 
     @operation
     def allgather_coalesced(self, outputs: list[list[Any]], inputs: list[Any],
@@ -351,7 +325,7 @@ class Group(dist.ProcessGroup):
                 f"all_gather_coalesced: expected {self._count} lists of {len(inputs)} tensors")
         for i, tensor in enumerate(inputs):
             self._per_member("all_gather_coalesced", [part[i] for part in outputs], tensor)
-        return self._exchange("all_gather", outputs, [inputs] * self._count, opts)
+        return self._allgather(outputs, inputs, opts)
 
     def _gather_into(self, outputs: list[Any], inputs: list[Any], options: Any) -> Job:
         for whole, part in zip(outputs, inputs):
@@ -361,8 +335,8 @@ class Group(dist.ProcessGroup):
             with contextlib.ExitStack() as stack:
                 slices = [stack.enter_context(flattened(whole)).tensor_split(self._count)
                           for whole in outputs]
-                collective.exchange([[parts[i] for parts in slices] for i in range(self._count)],
-                                    [inputs] * self._count)
+                by_member = [[parts[i] for parts in slices] for i in range(self._count)]
+                self.island.allgather(collective, by_member, inputs)
 
         return self._submit("all_gather", action, options, outputs, inputs)
 
@@ -416,8 +390,8 @@ class Group(dist.ProcessGroup):
             for output, given in zip(outputs, inputs):
                 parts = (given if isinstance(given, list)
                          else given.detach().reshape(-1).tensor_split(self._count))
-                collective.reduce_scatter(output, [[reduction.prepare(part)] for part in parts],
-                                          reduction.basic)
+                self.island.reduce_scatter(collective, output, list(map(reduction.prepare, parts)),
+                                           reduction.basic)
                 reduction.finish(output, self._count)
 
         call = f"reduce_scatter({reduction.name} of {outputs[0].dtype})"
@@ -464,7 +438,7 @@ class Group(dist.ProcessGroup):
 
     @operation
     def barrier(self, opts: Any = None) -> Job:
-        if (self.nccl or self.leaders) and torch.cuda.is_initialized():
+        if "cuda" in self.island.devices and torch.cuda.is_initialized():
             torch.cuda.synchronize()  # as NCCL's barrier does
         return self._submit("barrier", self._barrier, opts)
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, fields
 from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
-SHARES_STATE = 2  # enum step_flags
+CHANGED, SHARES_STATE, KEEPS_GRADIENT = 1, 2, 4  # enum step_flags
 
 M = TypeVar("M", bound="Message")
 TYPES: dict[int, type["Message"]] = {}  # the first class with each number

@@ -46,6 +46,7 @@ class Session:
         self.groups: list[Group] = []
         self.generation = 0  # number of default groups so far
         self.host_group: Any = None
+        self.sums_on_hosts = False  # a group of all ranks has used NCCL
         self.device: Any = None  # the default group's device_id
         self._created: collections.Counter[tuple[int, ...]] = collections.Counter()
         _group_buckets.install(self.mail.channel, self._uses_worker)
@@ -122,10 +123,15 @@ def has_nccl() -> bool:
     return bool(torch.cuda.is_available() and torch.distributed.is_nccl_available())
 
 
+def _rehearses() -> bool:
+    """Returns whether CPU tensors take the path of CUDA tensors, with gloo in place of NCCL."""
+    return os.environ.get("DSTRAIN_NCCL") == "gloo"
+
+
 def _agree_on_nccl(group: Group, backend: str, timeout: timedelta) -> bool:
     """Returns whether all members want NCCL. Those that do not need not wait for the others."""
     store, key = _connected().store, f"uses-nccl/{group._key}"
-    if not (("nccl" in backend or backend == "undefined") and has_nccl()):
+    if not (_rehearses() or (("nccl" in backend or backend == "undefined") and has_nccl())):
         store.set(key, "no")
         return False
     if store.add(f"{key}/count", 1) == group.size():
@@ -145,7 +151,8 @@ def _nccl_group(ranks: list[int], name: str, device_id: Any = None, **options: A
     if "device_id" in inspect.signature(_pytorch_helper).parameters:
         options["device_id"] = device_id or session.device
     name = f"{name}-nccl-{ranks[0]}"
-    made = _pytorch_helper(len(ranks), ranks.index(session.rank), [], NCCL,
+    made = _pytorch_helper(len(ranks), ranks.index(session.rank), [],
+                           "gloo" if _rehearses() else NCCL,
                            PrefixStore(f"nccl/{session.generation}", session.store),
                            group_name=name, **options)
     group = made[0] if isinstance(made, tuple) else made
@@ -155,14 +162,15 @@ def _nccl_group(ranks: list[int], name: str, device_id: Any = None, **options: A
 
 def _add_nccl(group: Group, name: str, options: dict[str, Any]) -> None:
     session = _connected()
-    here = session.on_host(group.ranks)
+    here = group.island.here
+    if here == group.ranks and _rehearses():
+        return
+    group.island.devices = ("cpu" if _rehearses() else "cuda",)
+    session.sums_on_hosts |= len(group.ranks) == session.world
     if here == group.ranks or os.environ.get("DSTRAIN_NCCL") == "all":
         group.nccl = _nccl_group(group.ranks, name, **options)
-        return
-    for rank in group.ranks:
-        group.leaders.setdefault(session.mail.hosts[rank], rank)
-    if len(here) > 1:
-        group.local = _nccl_group(here, name, **options)
+    elif len(here) > 1:
+        group.island.local = _nccl_group(here, name, **options)
 
 
 def _rendezvous(url: str, rank: int = -1, world_size: int = -1,
@@ -198,7 +206,7 @@ def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, pref
     group = made[0] if isinstance(made, tuple) else made
     if group in session.groups:
         c10d._pg_map[group] = backend, c10d._pg_map[group][1]
-        if not (group.nccl or group.leaders) and _agree_on_nccl(group, backend, options["timeout"]):
+        if not group.island.devices and _agree_on_nccl(group, backend, options["timeout"]):
             _add_nccl(group, c10d._pg_names[group], {**for_nccl, "timeout": options["timeout"]})
     return made
 
@@ -254,12 +262,21 @@ def mail() -> Mail:
 def private_group() -> Group:
     """Returns a group of all ranks that outlives the script's groups, and has no timeout."""
     session = _connected()
-    session.new_group(range(session.world), session.store, timedelta.max)
+    group = session.new_group(range(session.world), session.store, timedelta.max)
+    group.island.devices = ("cpu", "cuda") if session.sums_on_hosts else ()
     return session.groups.pop()
 
 
 def close_groups() -> None:
     _connected().close_groups()
+
+
+def nccl_devices() -> tuple[str, ...]:
+    """Returns the types of devices for whose tensors the default group uses NCCL within hosts."""
+    import torch.distributed as dist
+
+    world: Any = dist.group.WORLD
+    return tuple(world.island.devices) if world in _connected().groups else ()
 
 
 def host_group(device: Any) -> Any:
@@ -269,8 +286,7 @@ def host_group(device: Any) -> Any:
 
     session = _connected()
     here = session.on_host(range(session.world))
-    world: Any = dist.group.WORLD
-    if len(here) < 2 or world not in session.groups or not (world.nccl or world.leaders):
+    if len(here) < 2 or not nccl_devices():
         return None
     if not session.host_group:
         session.host_group = _nccl_group(here, "host", device, timeout=dist.default_pg_timeout)

@@ -199,6 +199,7 @@ struct sync_strategy {
 	bool replicated;    /* all ranks have equal weights and optimizer state after every step */
 	bool lockstep;	    /* with `async`: each step waits for the previous step of all ranks */
 	bool only_sums;	    /* the strategy only sums gradients, over sync_env.summing */
+	bool in_slices;	    /* it can run on each slice of a model alone, with the same schedule */
 	bool own_samples;   /* a rank's gradient is the mean over its own samples */
 	bool weighs;	    /* its averages are weighted by sample count (sync_part); otherwise
 			       `sync` scales each rank's update to the same effect */
