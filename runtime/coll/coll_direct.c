@@ -33,6 +33,7 @@ struct traffic {
 	float *arrivals;	       /* follows `own`: received summands */
 	const float **addends;
 	size_t streams;
+	bool paired; /* the arrivals are ordered by the exclusive or of the two members' indices */
 	size_t width, depth; /* depth: segments in flight */
 };
 
@@ -110,10 +111,11 @@ static int wait_lane(struct traffic *traffic, enum lane_number number, struct er
  */
 static void sum(struct traffic *traffic, int slice, int k, size_t skip, float *x, size_t count)
 {
-	int n = traffic->call->group->count;
+	int n = traffic->call->group->count, mine = traffic->call->group->index;
 
 	for (int j = 0; j < n; j++) {
-		int from = (slice + 1 + j - traffic->call->group->index + n) % n;
+		int theirs = (slice + 1 + j) % n;
+		int from = traffic->paired ? theirs ^ mine : (theirs - mine + n) % n;
 
 		traffic->addends[j] = from == 0 ? x : arrival(traffic, k, from) + skip;
 	}
@@ -240,20 +242,26 @@ static int coll_direct_exchange(struct traffic *traffic, float *x, size_t count,
 /*
  * The same with fewer messages: after the round with distance d this rank has the vectors of the
  * 2 d members from itself on. Bruck et al., "Efficient Algorithms for All-to-All Communications in
- * Multiport Message-Passing Systems" (1997).
+ * Multiport Message-Passing Systems" (1997). If n is a power of two, members exchange in pairs
+ * instead: each waits for one other, and its message carries TCP's acknowledgement.
  */
 static int coll_direct_double(struct traffic *traffic, const float *x, size_t count,
 			      struct error *err)
 {
 	const struct coll_call *call = traffic->call;
-	int n = call->group->count;
+	const struct group *group = call->group;
+	int n = group->count;
 
+	traffic->paired = n == cost_doubling_members(n);
 	memcpy(traffic->own, x, count * sizeof(*x));
 	for (int distance = 1; distance < n; distance *= 2) {
 		size_t vectors = (size_t)(distance < n - distance ? distance : n - distance);
+		int from = traffic->paired ? group->ranks[group->index ^ distance]
+					   : group_neighbour(group, distance);
+		int to = traffic->paired ? from : group_neighbour(group, -distance);
 
-		if (coll_shift(call, -distance, traffic->own, arrival(traffic, 0, distance),
-			       vectors * count * sizeof(*x), err) < 0)
+		if (coll_sendrecv(call, to, from, traffic->own, arrival(traffic, 0, distance),
+				  vectors * count * sizeof(*x), err) < 0)
 			return -1;
 	}
 	return 0;

@@ -2,6 +2,7 @@
 #include "runtime/coll/coll_flow.h"
 
 #include <assert.h>
+#include <math.h>
 #include <stdbool.h>
 #include <stdlib.h>
 
@@ -57,16 +58,21 @@ int coll_wait(struct net *net, struct net_request *requests, size_t count, struc
 	return status;
 }
 
-int coll_shift(const struct coll_call *call, int distance, const void *out, void *in, size_t length,
-	       struct error *err)
+int coll_sendrecv(const struct coll_call *call, int to, int from, const void *out, void *in,
+		  size_t length, struct error *err)
 {
 	struct net_request requests[2];
 
-	net_post_recv(call->net, group_neighbour(call->group, -distance), coll_tag(call), in,
-		      length, &requests[0]);
-	net_post_send(call->net, group_neighbour(call->group, distance), coll_tag(call), out,
-		      length, &requests[1]);
+	net_post_recv(call->net, from, coll_tag(call), in, length, &requests[0]);
+	net_post_send(call->net, to, coll_tag(call), out, length, &requests[1]);
 	return coll_wait(call->net, requests, 2, err);
+}
+
+int coll_shift(const struct coll_call *call, int distance, const void *out, void *in, size_t length,
+	       struct error *err)
+{
+	return coll_sendrecv(call, group_neighbour(call->group, distance),
+			     group_neighbour(call->group, -distance), out, in, length, err);
 }
 
 struct coll_lane coll_lane_new(size_t capacity)
@@ -168,9 +174,23 @@ static int coll_flow_finish(struct work *work, int item, struct error *err)
 	return coll_lane_wait(work->call->net, &work->lanes[SENDS], 1, err);
 }
 
+/* Returns the floats in a segment. Longer segments need fewer system calls, as long as a slice
+ * still has enough of them to overlap, and a fast link passes each one quickly. */
+static size_t segment_floats(const struct group *group, const struct coll_flow *flow)
+{
+	const double most_bytes = 512 << 10, most_s = 2e-3, least_segments = 8;
+	double slice = (double)(flow->count * sizeof(float)) / flow->slices;
+	double bytes = fmin(slice / least_segments,
+			    fmin(most_bytes, most_s / coll_cost_of(group)->beta_s));
+
+	if (coll_is_far(group) || flow->slices == 1)
+		bytes = 0;
+	return (size_t)fmax((double)coll_segment(group), bytes) / sizeof(float);
+}
+
 int coll_flow_run(const struct coll_call *call, const struct coll_flow *flow, struct error *err)
 {
-	size_t longest, segment = coll_segment(call->group) / sizeof(float);
+	size_t longest, segment = segment_floats(call->group, flow);
 	struct work work = { .call = call, .flow = flow };
 	int items, sends, receives, lag, status = 0;
 

@@ -43,8 +43,11 @@ uint64_t coll_segment_tag(const struct coll_call *call, int peer, size_t k, size
  * messages of an incomplete collective could be mistaken for those of the next. */
 int coll_wait(struct net *net, struct net_request *requests, size_t count, struct error *err);
 
-/* Sends `length` bytes to the member `distance` places after this one, and receives as many from
- * the member that far before it. Fails like coll_wait. */
+/* Sends `length` bytes to rank `to`, and receives as many from rank `from`. Fails like coll_wait.
+ */
+int coll_sendrecv(const struct coll_call *call, int to, int from, const void *out, void *in,
+		  size_t length, struct error *err);
+/* The same with the members `distance` places after and before this one. */
 int coll_shift(const struct coll_call *call, int distance, const void *out, void *in, size_t length,
 	       struct error *err);
 
