@@ -22,6 +22,7 @@
 #include "runtime/transport/resend.h"
 #include "runtime/transport/stream.h"
 #include "runtime/transport/tcp_path.h"
+#include "runtime/transport/tls.h"
 
 enum {
 	INPUT_BYTES = FRAME_BYTES + (4 << 10), /* small, as the bytes after a header are copied */
@@ -461,6 +462,11 @@ void conn_end(struct conn *conn)
 bool conn_delivered(const struct conn *conn)
 {
 	return sock_unsent(conn->stream.fd) == 0;
+}
+
+bool conn_is_in_kernel(const struct conn *conn)
+{
+	return tls_is_in_kernel(conn->stream.tls);
 }
 
 void conn_keep(struct conn *conn, double stall_s)

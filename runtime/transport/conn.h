@@ -66,6 +66,7 @@ bool conn_before_sleep(struct conn *conn);
 short conn_events(struct conn *conn, short revents);
 
 void conn_end(struct conn *conn); /* signals EOF to the peer, once all messages are written */
-bool conn_delivered(const struct conn *conn); /* the peer's host has received everything */
+bool conn_delivered(const struct conn *conn);	 /* the peer's host has received everything */
+bool conn_is_in_kernel(const struct conn *conn); /* the open connection uses kernel TLS */
 
 #endif

@@ -521,7 +521,8 @@ void engine_wake(struct engine *engine)
 }
 
 /* Caller holds the peer's lock. Signals the end to the peer when all is written; one stream must
- * not end before the others have been delivered. */
+ * not end before the others have been delivered. Kernel TLS would drop a record that waits for
+ * room in the socket. */
 static bool delivered(struct engine *engine, int rank)
 {
 	struct peer *peer = &engine->peers[rank];
@@ -538,7 +539,7 @@ static bool delivered(struct engine *engine, int rank)
 			  !mailbox_has_sends(engine->box, rank, number);
 		all = all && conn_delivered(conn);
 	}
-	if (!written || (engine->streams[rank] > 1 && !all))
+	if (!written || (!all && (engine->streams[rank] > 1 || conn_is_in_kernel(peer->conns[0]))))
 		return false;
 	for (int number = 0; number < engine->streams[rank]; number++)
 		conn_end(peer->conns[number]);

@@ -11,6 +11,7 @@
 #include "lib/system/log.h"
 #include "runtime/transport/engine.h"
 #include "runtime/transport/tcp_path.h"
+#include "runtime/transport/tls.h"
 #include "runtime/transport/transport.h"
 
 static const double direct_s = 5;	/* time for direct attempts: at least three SYNs */
@@ -240,10 +241,13 @@ static struct handshake *start_attempt(struct route *route, int index, double no
 	}
 	c->dialling = handshake_dial(address, port, route->rank, route->env->setup, &mine,
 				     &route->problem);
-	if (c->dialling)
-		c->dialling->deadline = now + attempt_time(route, c);
-	else
+	if (!c->dialling) {
 		c->next_dial = now + retry_delay(c);
+		return NULL;
+	}
+	c->dialling->deadline = now + attempt_time(route, c);
+	if (route->env->kernel_tls && mine.encrypt && route_is_resumable(route) && !route->relayed)
+		tls_allow_kernel(c->dialling->stream.tls);
 	return c->dialling;
 }
 
@@ -430,6 +434,8 @@ static void adopt_path(struct route *route, const struct handshake *h)
 	stop_dialling(&route->connections[PUBLIC]);
 	for (int number = 1; route->dials && number < hello->pair_streams; number++)
 		schedule_dial(route, number, 0);
+	if (tls_is_in_kernel(h->stream.tls))
+		log_debug("rank %d sends to rank %d with kernel TLS", h->mine.rank, route->rank);
 	if (is_unusual(route))
 		log_info("rank %d %s rank %d at %s%s", h->mine.rank,
 			 h->dials ? "connected to" : "accepted", route->rank, h->name,

@@ -21,7 +21,7 @@ struct route;
 /* Common to the routes of a rank. All pointers are borrowed. */
 struct route_env {
 	const struct net_env *net;
-	bool may_relay;
+	bool may_relay, kernel_tls;
 	struct tls_setup *setup;
 	struct hello mine;
 	struct engine *engine; /* takes the connections */

@@ -4,17 +4,11 @@
 #include "runtime/transport/stream.h"
 
 #include <poll.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/system/sock.h"
 #include "runtime/transport/tls.h"
-
-enum { RECORD = 16 << 10 }; /* maximum size of a TLS record */
 
 void stream_init(struct stream *stream, int fd)
 {
@@ -24,10 +18,7 @@ void stream_init(struct stream *stream, int fd)
 int stream_begin_tls(struct stream *stream, struct tls_setup *setup, bool dials, struct error *err)
 {
 	stream->tls = tls_new(setup, stream->fd, dials, err);
-	if (!stream->tls)
-		return -1;
-	stream->staged = xmalloc(RECORD);
-	return 0;
+	return stream->tls ? 0 : -1;
 }
 
 int stream_plain_in(struct stream *stream, struct error *err)
@@ -110,54 +101,14 @@ long stream_read(struct stream *stream, void *bytes, size_t length, struct error
 				 : read_connection(stream, bytes, length, err);
 }
 
-/* 1: no staged bytes; 0: not yet; -1: lost. */
-static int write_staged(struct stream *stream, struct error *err)
-{
-	while (stream->staged_at < stream->staged_end) {
-		long put = tls_write(stream->tls, stream->staged + stream->staged_at,
-				     stream->staged_end - stream->staged_at, err);
-
-		if (put <= 0)
-			return (int)put;
-		stream->staged_at += (size_t)put;
-	}
-	stream->staged_at = stream->staged_end = 0;
-	return 1;
-}
-
 int stream_flush(struct stream *stream, struct error *err)
 {
-	int written = write_staged(stream, err);
-
-	if (written <= 0 || stream->plain_out || stream->out.memory)
-		return written;
-	return tls_flush(stream->tls, err);
-}
-
-/* A full record from one part needs no staging. */
-static bool fills_record(const struct iovec *parts, int count)
-{
-	return count == 2 && parts[0].iov_len == 0 && parts[1].iov_len >= RECORD;
-}
-
-/* Combines small parts into one record. */
-static size_t stage(struct stream *stream, const struct iovec *parts, int count)
-{
-	for (int i = 0; i < count; i++) {
-		size_t room = RECORD - stream->staged_end;
-		size_t length = parts[i].iov_len < room ? parts[i].iov_len : room;
-
-		if (length)
-			memcpy(stream->staged + stream->staged_end, parts[i].iov_base, length);
-		stream->staged_end += length;
-	}
-	return stream->staged_end;
+	return stream->plain_out || stream->out.memory ? 1 : tls_flush(stream->tls, err);
 }
 
 long stream_write(struct stream *stream, const struct iovec *parts, int count, struct error *err)
 {
 	long put;
-	int flushed;
 
 	if (stream->out.memory) {
 		put = pipe_write(&stream->out, parts, count, err);
@@ -169,13 +120,7 @@ long stream_write(struct stream *stream, const struct iovec *parts, int count, s
 		stream->plain_sent += put > 0 ? (uint64_t)put : 0;
 		return put;
 	}
-	flushed = write_staged(stream, err);
-	if (flushed <= 0)
-		return flushed;
-	if (fills_record(parts, count))
-		return tls_write(stream->tls, parts[1].iov_base, RECORD, err);
-	put = (long)stage(stream, parts, count);
-	return write_staged(stream, err) < 0 ? -1 : put;
+	return tls_write_parts(stream->tls, parts, count, err);
 }
 
 /* The peer's kernel confirms bytes that the peer can still read after the connection has ended; but
@@ -186,7 +131,8 @@ size_t stream_unconfirmed(const struct stream *stream)
 
 	if (stream->plain_out)
 		return sent;
-	return sent + tls_unsent(stream->tls) + (stream->staged_end - stream->staged_at) + RECORD;
+	sent += tls_unsent(stream->tls);
+	return sent ? sent + TLS_RECORD : 0;
 }
 
 bool stream_was_refused(const struct stream *stream)
@@ -209,7 +155,6 @@ void stream_end(struct stream *stream)
 void stream_close(struct stream *stream)
 {
 	tls_close(stream->tls);
-	free(stream->staged);
 	close(stream->fd);
 	*stream = (struct stream){ .fd = -1 };
 }

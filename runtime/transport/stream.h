@@ -20,8 +20,6 @@ struct stream {
 	struct tls *tls;
 	bool plain_in, plain_out;
 	uint64_t plain_sent;
-	unsigned char *staged; /* bytes accepted from the caller but not yet by TLS */
-	size_t staged_at, staged_end;
 	struct pipe_end in, out; /* unused without shared memory */
 	uint64_t piped;		 /* bytes sent through shared memory */
 	bool hung_up;		 /* the socket's connection has ended */
@@ -45,7 +43,7 @@ struct pollfd stream_poll(const struct stream *stream, bool blocked);
 short stream_events(struct stream *stream, short revents, bool blocked);
 bool stream_holds_input(const struct stream *stream); /* buffered, which poll does not report */
 
-/* As sock_read and sock_write. Staged bytes count as written. */
+/* As sock_read and sock_write. Buffered bytes count as written. */
 long stream_read(struct stream *stream, void *bytes, size_t length, struct error *err);
 long stream_write(struct stream *stream, const struct iovec *parts, int count, struct error *err);
 /* Returns 1 when everything is written, 0 if bytes remain, and -1 if the connection is lost. */

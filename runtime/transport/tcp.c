@@ -38,7 +38,7 @@ static const double quiet_s =
 static const uint64_t setup_tag = UINT64_C(1) << 62;
 
 struct tcp_params {
-	bool encrypt, shared_memory;
+	bool encrypt, kernel_tls, shared_memory;
 	int relay;
 	int streams; /* 0: auto */
 	double busy_poll_s;
@@ -53,6 +53,8 @@ static const char *const stream_words[NET_STREAMS_MAX + 2] = { "auto", "1",  "2"
 static const struct opt options[] = {
 	{ "encrypt", OPT_BOOL, offsetof(struct tcp_params, encrypt), "yes",
 	  "encrypt traffic between ranks; peers are always authenticated" },
+	{ "kernel_tls", OPT_BOOL, offsetof(struct tcp_params, kernel_tls), "yes",
+	  "let the kernel encrypt traffic between hosts, where it can" },
 	{ "shared_memory", OPT_BOOL, offsetof(struct tcp_params, shared_memory), "yes",
 	  "use shared memory between ranks on the same host" },
 	{ "relay", OPT_CHOICE, offsetof(struct tcp_params, relay), "auto",
@@ -287,6 +289,7 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 		&(struct route_env){ .net = env,
 				     .may_relay = tcp_params->relay == RELAY_AUTO &&
 						  env->relay_service && env->relay_service->ask,
+				     .kernel_tls = tcp_params->kernel_tls,
 				     .setup = self->setup,
 				     .mine = self->mine,
 				     .engine = self->engine,

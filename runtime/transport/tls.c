@@ -2,124 +2,141 @@
  * connections. */
 #include "runtime/transport/tls.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/uio.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/slice.h"
+#include "lib/system/sock.h"
 
 /* The limit of an AES-GCM key is 2^24.5 records (RFC 8446, 5.5); a record holds up to 2^14
- * bytes. */
+ * bytes. Tests set a lower limit. */
+#ifndef REKEY_BYTES
 #define REKEY_BYTES (UINT64_C(1) << 37)
+#endif
 
-static const unsigned char identity[] = "dstrain";
+/* The last byte is sent only to tell the accepting side that it may use kernel TLS. */
+static const unsigned char identity[] = { 'd', 's', 't', 'r', 'a', 'i', 'n', 'k' };
 static const unsigned char cipher[] = { 0x13, 0x01 }; /* TLS_AES_128_GCM_SHA256 */
 
 enum {
-	READ_AHEAD = 128 << 10,
-	DIRECT = 1 << 10,	  /* minimum length for reading past the buffer */
-	WRITE_BYTES = 256 << 10,  /* minimum length for a write to the socket: several records */
-	BUFFERED_MAX = 320 << 10, /* limit while the socket is full */
+	WRITE_BYTES = 288 << 10,      /* for one system call: 256 KiB and their headers fit */
+	RECORD_OVERHEAD = 22,	      /* header, content type and tag */
+	KERNEL_HELD = 4 * TLS_RECORD, /* encrypted by the kernel, but not yet in TCP's queue */
+	CONTROL_SET_KTLS = 72, /* openssl/bio.h reserves this number without defining a name */
 };
 
 struct tls_setup {
 	SSL_CTX *ctx;
 	BIO_METHOD *wire;
 	unsigned char key[NET_KEY_BYTES];
-};
-
-/* Buffer of records between OpenSSL and the socket, to save system calls. */
-struct record_buffer {
-	size_t at, end;
-	unsigned char *bytes;
+	/* Connections take turns with one write buffer, which thereby stays in the CPU's cache. */
+	_Atomic(struct buf *) spare;
 };
 
 struct tls {
+	struct tls_setup *setup;
 	SSL *ssl;
 	int fd;
 	bool wants_write, refused;
-	uint64_t sent;		  /* payload since the last key update */
-	struct record_buffer in;  /* [READ_AHEAD] */
-	struct record_buffer out; /* [BUFFERED_MAX] */
+	bool in_kernel; /* the kernel encrypts everything that is written to the socket */
+	uint64_t sent;	/* payload under the present key */
+	uint64_t kernel_wire_sent;
+	struct buf *out; /* records that the socket has not taken, from `out_at` on; NULL: none */
+	size_t out_at;
 };
 
-/* OpenSSL's own socket BIO may raise SIGPIPE, on threads whose signal masks belong to the user. */
-static ssize_t send_buffered(struct tls *tls)
+static void free_buffer(struct buf *buffer)
 {
-	struct record_buffer *out = &tls->out;
+	if (buffer)
+		buf_release(buffer);
+	free(buffer);
+}
 
-	while (out->at < out->end) {
-		ssize_t put = send(tls->fd, out->bytes + out->at, out->end - out->at, MSG_NOSIGNAL);
+/* OpenSSL's own socket BIO may raise SIGPIPE, on threads whose signal masks belong to the user. */
+int tls_flush(struct tls *tls, struct error *err)
+{
+	if (!tls->out)
+		return 1;
+	while (tls->out_at < tls->out->length) {
+		struct iovec rest = { tls->out->data + tls->out_at,
+				      tls->out->length - tls->out_at };
+		long put = sock_write(tls->fd, &rest, 1, err);
 
-		if (put < 0)
-			return put;
-		out->at += (size_t)put;
+		tls->wants_write = put == 0;
+		if (put <= 0)
+			return (int)put;
+		tls->out_at += (size_t)put;
 	}
-	out->at = out->end = 0;
+	tls->out_at = tls->out->length = 0;
+	free_buffer(atomic_exchange(&tls->setup->spare, tls->out));
+	tls->out = NULL;
 	return 1;
 }
 
+/*
+ * Collects records, since a system call for each one costs more than this copy. It never blocks:
+ * OpenSSL does not read while a key update waits to be written, so two peers with full sockets
+ * would wait for each other. tls_write limits the buffer.
+ */
 static int wire_write(BIO *bio, const char *bytes, int length)
 {
 	struct tls *tls = BIO_get_data(bio);
-	struct record_buffer *out = &tls->out;
-	ssize_t pushed = out->end >= WRITE_BYTES ? send_buffered(tls) : 1;
-	size_t put = numbers_min((size_t)length, BUFFERED_MAX - out->end);
 
-	BIO_clear_retry_flags(bio);
-	if (pushed < 0 && !BIO_sock_should_retry((int)pushed))
-		return -1;
-	if (put == 0) {
-		BIO_set_retry_write(bio);
-		return -1;
-	}
-	memcpy(out->bytes + out->end, bytes, put);
-	out->end += put;
-	return (int)put;
+	if (tls->in_kernel)
+		return length; /* an alert, which the kernel would send as application data */
+	if (!tls->out)
+		tls->out = atomic_exchange(&tls->setup->spare, NULL);
+	if (!tls->out)
+		tls->out = xcalloc(1, sizeof(*tls->out));
+	buf_add(tls->out, bytes, (size_t)length);
+	return length;
 }
 
-/* Reads ahead after a record's header. A long body is read directly to its destination. */
 static int wire_read(BIO *bio, char *bytes, int length)
 {
 	struct tls *tls = BIO_get_data(bio);
-	struct record_buffer *in = &tls->in;
-	bool ahead = in->at == in->end && length < DIRECT;
-	size_t there;
-	ssize_t got = 0;
+	ssize_t got = recv(tls->fd, bytes, (size_t)length, 0);
 
 	BIO_clear_retry_flags(bio);
-	if (ahead) {
-		got = recv(tls->fd, in->bytes, READ_AHEAD, 0);
-		in->at = 0;
-		in->end = got > 0 ? (size_t)got : 0;
-	}
-	there = numbers_min((size_t)length, in->end - in->at);
-	if (there) {
-		memcpy(bytes, in->bytes + in->at, there);
-		in->at += there;
-		return (int)there;
-	}
-	if (!ahead)
-		got = recv(tls->fd, bytes, (size_t)length, 0);
 	if (got < 0 && BIO_sock_should_retry((int)got))
 		BIO_set_retry_read(bio);
 	return (int)got;
 }
 
-/* Flushing is left to send_buffered; there are no other controls. */
+/* Lets OpenSSL's socket BIO hand the sending key to the kernel, after all earlier records. */
+static bool start_kernel(struct tls *tls, long direction, void *key)
+{
+	struct error ignored; /* the next write fails as well */
+	BIO *socket;
+
+	if (tls_flush(tls, &ignored) <= 0 || !(socket = BIO_new_socket(tls->fd, BIO_NOCLOSE)))
+		return false;
+	tls->in_kernel = BIO_ctrl(socket, CONTROL_SET_KTLS, direction, key) > 0;
+	BIO_free(socket);
+	return tls->in_kernel;
+}
+
+/* Flushing is left to tls_flush. The kernel never decrypts: that would be direction 0. */
 static long wire_control(BIO *bio, int command, long number, void *pointer)
 {
-	(void)bio;
-	(void)number;
-	(void)pointer;
-	return command == BIO_CTRL_FLUSH;
+	struct tls *tls = BIO_get_data(bio);
+
+	if (command == CONTROL_SET_KTLS)
+		return number != 0 && !tls->in_kernel && start_kernel(tls, number, pointer);
+	return command == BIO_CTRL_FLUSH || (command == BIO_CTRL_GET_KTLS_SEND && tls->in_kernel);
 }
 
 static BIO_METHOD *new_wire(void)
@@ -153,7 +170,7 @@ static int use_session(SSL *ssl, const EVP_MD *md, const unsigned char **id, siz
 {
 	(void)md; /* there is only one cipher, so it is always its hash */
 	*id = identity;
-	*id_length = sizeof(identity) - 1;
+	*id_length = sizeof(identity) - (SSL_get_options(ssl) & SSL_OP_ENABLE_KTLS ? 0 : 1);
 	*session = new_session(ssl);
 	return *session != NULL;
 }
@@ -162,8 +179,11 @@ static int use_session(SSL *ssl, const EVP_MD *md, const unsigned char **id, siz
  * there is none. */
 static int find_session(SSL *ssl, const unsigned char *id, size_t id_length, SSL_SESSION **session)
 {
-	bool known = id_length == sizeof(identity) - 1 && memcmp(id, identity, id_length) == 0;
+	bool known = (id_length == sizeof(identity) || id_length == sizeof(identity) - 1) &&
+		     memcmp(id, identity, id_length) == 0;
 
+	if (known && id_length == sizeof(identity))
+		SSL_set_options(ssl, SSL_OP_ENABLE_KTLS);
 	*session = known ? new_session(ssl) : NULL;
 	return !known || *session;
 }
@@ -179,7 +199,9 @@ static int tls_set_up(SSL_CTX *ctx)
 		return -1;
 	SSL_CTX_clear_options(ctx, SSL_OP_ENABLE_MIDDLEBOX_COMPAT | SSL_OP_ALLOW_NO_DHE_KEX);
 	SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-	SSL_CTX_set_mode(ctx, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+	/* One call reads a record and the next header. A larger buffer would be slower, as OpenSSL
+	 * moves the unread bytes to its front for each record. */
+	SSL_CTX_set_read_ahead(ctx, 1);
 	SSL_CTX_set_psk_use_session_callback(ctx, use_session);
 	SSL_CTX_set_psk_find_session_callback(ctx, find_session);
 	return 0;
@@ -221,6 +243,7 @@ void tls_setup_free(struct tls_setup *setup)
 		return;
 	SSL_CTX_free(setup->ctx);
 	BIO_meth_free(setup->wire);
+	free_buffer(setup->spare);
 	tls_setup_forget(setup);
 	free(setup);
 }
@@ -230,8 +253,6 @@ struct tls *tls_new(struct tls_setup *setup, int fd, bool dials, struct error *e
 	struct tls *tls = xcalloc(1, sizeof(*tls));
 	BIO *wire = BIO_new(setup->wire);
 
-	tls->in.bytes = xmalloc(READ_AHEAD);
-	tls->out.bytes = xmalloc(BUFFERED_MAX);
 	tls->ssl = SSL_new(setup->ctx);
 	if (!tls->ssl || !wire) {
 		error_set(err, "cannot set up TLS: %s", reason());
@@ -239,6 +260,7 @@ struct tls *tls_new(struct tls_setup *setup, int fd, bool dials, struct error *e
 		tls_close(tls);
 		return NULL;
 	}
+	tls->setup = setup;
 	tls->fd = fd;
 	BIO_set_init(wire, 1);
 	BIO_set_data(wire, tls);
@@ -250,13 +272,17 @@ struct tls *tls_new(struct tls_setup *setup, int fd, bool dials, struct error *e
 	return tls;
 }
 
+void tls_allow_kernel(struct tls *tls)
+{
+	SSL_set_options(tls->ssl, SSL_OP_ENABLE_KTLS);
+}
+
 void tls_close(struct tls *tls)
 {
 	if (!tls)
 		return;
 	SSL_free(tls->ssl);
-	free(tls->in.bytes);
-	free(tls->out.bytes);
+	free_buffer(tls->out);
 	free(tls);
 }
 
@@ -265,8 +291,7 @@ static int handle_result(struct tls *tls, int result, struct error *err)
 {
 	int kind = SSL_get_error(tls->ssl, result);
 
-	tls->wants_write = kind == SSL_ERROR_WANT_WRITE;
-	if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE)
+	if (kind == SSL_ERROR_WANT_READ)
 		return 0;
 	if (kind == SSL_ERROR_SYSCALL && errno != 0)
 		return error_set(err, "%s", strerror(errno));
@@ -274,7 +299,7 @@ static int handle_result(struct tls *tls, int result, struct error *err)
 	    ERR_GET_REASON(ERR_peek_error()) == SSL_R_UNEXPECTED_EOF_WHILE_READING)
 		return error_set(err, "connection closed");
 	tls->refused = true;
-	send_buffered(tls); /* sends the alert, which the peer may log */
+	tls_flush(tls, err); /* sends the alert, which the peer may log */
 	return error_set(err, "TLS failed: %s", reason());
 }
 
@@ -292,18 +317,6 @@ static void forget_key(struct tls *tls)
 	static const unsigned char zeros[NET_KEY_BYTES];
 
 	SSL_SESSION_set1_master_key(SSL_get_session(tls->ssl), zeros, sizeof(zeros));
-}
-
-int tls_flush(struct tls *tls, struct error *err)
-{
-	bool blocked;
-
-	errno = 0;
-	if (send_buffered(tls) > 0)
-		return 1;
-	blocked = BIO_sock_non_fatal_error(errno);
-	tls->wants_write = blocked;
-	return blocked ? 0 : error_set(err, "%s", strerror(errno));
 }
 
 int tls_handshake(struct tls *tls, struct error *err)
@@ -338,7 +351,11 @@ long tls_write(struct tls *tls, const void *bytes, size_t length, struct error *
 	int result;
 
 	before_call(tls);
-	result = SSL_write_ex(tls->ssl, bytes, length, &put);
+	assert(!tls->in_kernel);
+	result = tls->out && tls->out->length >= WRITE_BYTES ? tls_flush(tls, err) : 1;
+	if (result <= 0)
+		return result;
+	result = SSL_write_ex(tls->ssl, bytes, numbers_min(length, TLS_RECORD), &put);
 	if (result != 1)
 		return handle_result(tls, result, err);
 	tls->sent += put;
@@ -349,15 +366,63 @@ long tls_write(struct tls *tls, const void *bytes, size_t length, struct error *
 	return (long)put;
 }
 
+/*
+ * Most kernels cannot update a key, so the connection is replaced when its key is used up. It is
+ * only half-closed: bytes that this host has acknowledged must still be read, until the peer has
+ * noticed the end and closes.
+ */
+static long write_kernel(struct tls *tls, const struct iovec *parts, int count, struct error *err)
+{
+	long put;
+
+	if (tls->sent >= REKEY_BYTES) {
+		if (sock_unsent(tls->fd) == 0)
+			sock_end(tls->fd);
+		return 0;
+	}
+	put = sock_write(tls->fd, parts, count, err);
+	if (put > 0) {
+		tls->sent += (size_t)put;
+		tls->kernel_wire_sent +=
+			(size_t)put + RECORD_OVERHEAD * slice_pieces((size_t)put, TLS_RECORD);
+	}
+	return put;
+}
+
+long tls_write_parts(struct tls *tls, const struct iovec *parts, int count, struct error *err)
+{
+	unsigned char record[TLS_RECORD];
+	size_t length = 0;
+
+	if (tls->in_kernel)
+		return write_kernel(tls, parts, count, err);
+	if (count == 2 && parts[0].iov_len == 0)
+		return tls_write(tls, parts[1].iov_base, parts[1].iov_len, err);
+	for (int i = 0; i < count; i++) {
+		size_t part = numbers_min(parts[i].iov_len, sizeof(record) - length);
+
+		if (part)
+			memcpy(record + length, parts[i].iov_base, part);
+		length += part;
+	}
+	return tls_write(tls, record, length, err);
+}
+
 void tls_end(struct tls *tls)
 {
+	struct error ignored;
 	int on = 1;
 
 	/* The alert leaves with the end of the connection, in one packet. */
 	setsockopt(tls->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof(on));
 	before_call(tls);
 	SSL_shutdown(tls->ssl);
-	send_buffered(tls);
+	tls_flush(tls, &ignored);
+}
+
+bool tls_is_in_kernel(const struct tls *tls)
+{
+	return tls->in_kernel;
 }
 
 bool tls_wants_write(const struct tls *tls)
@@ -372,15 +437,17 @@ bool tls_was_refused(const struct tls *tls)
 
 bool tls_holds_input(const struct tls *tls)
 {
-	return tls->in.at < tls->in.end || SSL_has_pending(tls->ssl);
+	return SSL_has_pending(tls->ssl);
 }
 
 size_t tls_unsent(const struct tls *tls)
 {
-	return tls->out.end - tls->out.at;
+	if (tls->in_kernel)
+		return KERNEL_HELD;
+	return tls->out ? tls->out->length - tls->out_at : 0;
 }
 
 uint64_t tls_wire_sent(const struct tls *tls)
 {
-	return BIO_number_written(SSL_get_wbio(tls->ssl));
+	return BIO_number_written(SSL_get_wbio(tls->ssl)) + tls->kernel_wire_sent;
 }
