@@ -32,6 +32,13 @@ double tcp_path_round_trip(int fd)
 	return us == UINT32_MAX ? 0 : us * 1e-6;
 }
 
+bool tcp_path_is_established(int fd)
+{
+	const int established = 1; /* linux/tcp.h does not name the states */
+
+	return info_of(fd).tcpi_state == established;
+}
+
 unsigned tcp_path_segment(int fd)
 {
 	return info_of(fd).tcpi_snd_mss;

@@ -7,9 +7,10 @@
 
 enum { TCP_PATH_WINDOW = 5 << 19 }; /* payload of Linux's 4 MiB send buffer */
 
-double tcp_path_round_trip(int fd); /* minimum in seconds; 0: unknown */
-unsigned tcp_path_segment(int fd);  /* payload bytes of a full-size packet; 0: unknown */
-unsigned tcp_path_mtu(int fd);	    /* size of that packet with its headers */
+double tcp_path_round_trip(int fd);   /* minimum in seconds; 0: unknown */
+bool tcp_path_is_established(int fd); /* neither side has ended the connection */
+unsigned tcp_path_segment(int fd);    /* payload bytes of a full-size packet; 0: unknown */
+unsigned tcp_path_mtu(int fd);	      /* size of that packet with its headers */
 /* As sock_watch, with frequent probes, so that both sides notice a break at about the same time. */
 void tcp_path_watch(int fd, double seconds);
 /* Number of connections that fill a path with this round trip, for one of `world` ranks. */

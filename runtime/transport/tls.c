@@ -20,6 +20,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "lib/system/sock.h"
+#include "runtime/transport/tcp_path.h"
 
 /* The limit of an AES-GCM key is 2^24.5 records (RFC 8446, 5.5); a record holds up to 2^14
  * bytes. Tests set a lower limit. */
@@ -440,10 +441,11 @@ bool tls_holds_input(const struct tls *tls)
 	return SSL_has_pending(tls->ssl);
 }
 
+/* On a broken connection, kernel TLS still accepts records, and drops them. */
 size_t tls_unsent(const struct tls *tls)
 {
 	if (tls->in_kernel)
-		return KERNEL_HELD;
+		return tcp_path_is_established(tls->fd) ? KERNEL_HELD : (size_t)tls->sent;
 	return tls->out ? tls->out->length - tls->out_at : 0;
 }
 
