@@ -13,6 +13,7 @@
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/device/cpu.h"
+#include "runtime/exchange/offload.h"
 #include "runtime/job/job.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
@@ -108,6 +109,8 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 		ddp->observes = true; /* there is nothing to exchange */
 	}
 	ddp->slices = (int)json_get_count(json, "slices", 0);
+	backend->offloads = json_get_bool(json, "offloads", false) &&
+			    job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
 	backend->steps = job->params.steps;
 	return 0;
 }
@@ -139,7 +142,11 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	message.ddp_step.sends_weights = ddp->reads;
 	message.ddp_step.fraction = *part =
 		keeps || job_strategy(ddp->job)->own_samples ? 1 : ddp->share;
-	link_send(&ddp->link, &message, NULL, err); /* the next receive reports a failure */
+	backend->offload = sync_offload(ddp->sync, link_block(&ddp->link, SCRIPT_OTHER),
+					backend->offloads ? ddp->link.block * sizeof(float) : 0);
+	message.length = backend->offload ? sizeof(backend->offload->layout) : 0;
+	link_send(&ddp->link, &message, backend->offload,
+		  err); /* the next receive reports a failure */
 	return 0;
 }
 
@@ -223,6 +230,7 @@ static int ddp_update(struct backend *backend, size_t done, struct backend_step 
 	struct link_message message = { .type = MESSAGE_SUMMED };
 
 	(void)done;
+	message.summed.scale = backend->offload ? backend->offload->factor : 1;
 	link_send(&ddp->link, &message, NULL, err);
 	if (ddp_receive(ddp, MESSAGE_UPDATED, &message, err) < 0)
 		return -1;

@@ -29,7 +29,7 @@ enum link_message_type {
 
 	/* From the rank. */
 	MESSAGE_MEMORY = 101, /* carries the descriptor of the shared memory */
-	MESSAGE_STEP,
+	MESSAGE_STEP,	/* text: for an unchanged script, the layout of a struct offload, if any */
 	MESSAGE_SUMMED, /* the gradient is summed over ranks; text: as for MESSAGE_GATHERED */
 	MESSAGE_EVALUATE,
 	MESSAGE_LOSS,

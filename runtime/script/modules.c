@@ -32,6 +32,7 @@ __asm__(".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/_ddp.py")
 	EMBED("dstrain/_ddp_average.py")
 	EMBED("dstrain/_ddp_broadcast.py")
+	EMBED("dstrain/_ddp_codes.py")
 	EMBED("dstrain/_ddp_exchange.py")
 	EMBED("dstrain/_ddp_slices.py")
 	EMBED("dstrain/_ddp_sums.py")

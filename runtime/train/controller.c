@@ -39,7 +39,7 @@ struct interval {
 	struct choice_report report;
 	struct sketch sketches[SKETCHES]; /* the most recent, in a ring */
 	uint64_t sketched;
-	uint64_t needs_equal; /* see struct backend */
+	uint32_t needs_equal, offloads; /* see struct backend; the latter only on a GPU */
 };
 
 struct verdict {
@@ -122,10 +122,12 @@ static int receive(struct controller *controller, int member, void *bytes, size_
 
 static int send_report(struct controller *controller, struct error *err)
 {
+	const struct backend *backend = controller->env.loop->backend;
 	struct net *net = controller->env.net;
 
 	if (!controller->watch && coll_lane_wait(net, &controller->sends, 1, err) < 0)
 		return -1;
+	controller->now.offloads = backend->offloads && backend->report.device[0];
 	controller->sent = controller->now;
 	controller->now = (struct interval){ 0 };
 	controller->reports_due = true;
@@ -141,9 +143,13 @@ static void add_intervals(struct controller *controller, const struct interval *
 	size_t ranks = (size_t)controller->env.loop->world.count;
 	SCOPED_FREE struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
 	uint64_t end = intervals->sketched;
+	int gpus = 0;
 
-	for (size_t rank = 0; rank < ranks; rank++)
+	for (size_t rank = 0; rank < ranks; rank++) {
 		reports[rank] = intervals[rank].report;
+		gpus += (int)intervals[rank].offloads;
+	}
+	choice_watch_gpus(controller->watch, gpus);
 	for (int member = 0; member < controller->group.count; member++)
 		if (intervals[member].needs_equal)
 			choice_watch_keep_equal(controller->watch);
@@ -399,6 +405,7 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 	job_choice_steps(env->job, loop->steps,
 			 loop->backend->report.test_samples ? loop->backend->steps_per_epoch : 0,
 			 &inputs);
+	inputs.slices = (int)loop->backend->layout.slices;
 	inputs.fewest = env->plan->fewest;
 	if (loop->backend->hides_state && inputs.most > CHOICE_QUANTISED) /* it could not return */
 		inputs.most = CHOICE_QUANTISED;

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import enum
+import os
 import weakref
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, ClassVar
 
 from . import _scaler
-from ._connection import BLOCKS, GRADIENT, WEIGHT, Link, warn
+from ._connection import BLOCKS, GRADIENT, OTHER, WEIGHT, Link, warn
 from ._ddp_slices import Slices
 from ._messages import (
     CHANGED,
@@ -106,6 +107,7 @@ class Tensors:
                   else dict(enumerate(self.shapes())))
         return {"tensors": [(named[i][0], i < len(self.statistics), list(shape))
                             for i, shape in shapes.items()],
+                "offloads": os.environ.get("DSTRAIN_OFFLOAD", "1" if self.on_gpu else "") == "1",
                 "device": torch.cuda.get_device_name(self.device) if self.on_gpu else ""}
 
     def owned_by(self, optimizer: Any) -> set[int]:
@@ -180,6 +182,8 @@ class Exchange:
             used = (WEIGHT, GRADIENT) if mode & Mode.GRADIENTS else (WEIGHT,)
             for which in used[bool(mode & Mode.REPLICATED) :]:
                 pin(floats[which * block :][:block])
+        self._device, self._other = tensors.device, floats[OTHER * block :][:block]
+        self._codes: Any = None  # replaces the gradient's views if the device quantises it
         self.open = False  # a backward pass has been exchanged, and its step has not ended
         self._step = DdpStep()  # the worker's latest
         self._updated: set[int] = set()  # parameters whose optimizer has stepped
@@ -279,9 +283,11 @@ class Exchange:
         if self._mode & Mode.EXCHANGES and self._step.flags & KEEPS_GRADIENT:
             self._link.send(DdpReady())
         elif self._mode & Mode.EXCHANGES:
-            self._link.expect(Summed)
+            scale = self._link.expect(Summed).scale
         for future, buffer, gradients in self._buckets:
-            for i, gradient in self._slices.own(gradients):
+            if self._codes:
+                self._codes.receive(self._slices.own(gradients), scale)
+            for i, gradient in [] if self._codes else self._slices.own(gradients):
                 gradient.copy_(views[i], non_blocking=True)
             self._slices.share(gradients)
             future.set_result(buffer)
@@ -302,7 +308,9 @@ class Exchange:
 
     def _send_bucket(self, parts: list[tuple[int, Any]], last: bool) -> None:
         torch, stream, views = self._torch, self._stream, self.views[GRADIENT]
-        for i, gradient in parts:
+        if self._codes:
+            self._codes.send(parts, self._step.fraction)
+        for i, gradient in [] if self._codes else parts:
             if stream or gradient.dtype != torch.float32:
                 views[i].copy_(gradient.float() * self._step.fraction, non_blocking=True)
             else:
@@ -316,6 +324,15 @@ class Exchange:
         self._copying.append((stream and stream.record_event(),
                               0 if last else max(self._final, 1)))
         self._send_ready(last)
+
+    def _offload(self) -> None:
+        from ._ddp_codes import Codes
+
+        self._codes = None  # unpins its memory
+        if self._step.text:
+            self._codes = Codes(self._other, self._step, self.views[GRADIENT], self._device)
+            if self._stream:
+                pin(self._codes.memory, self._codes)
 
     def _send_ready(self, wait: bool) -> None:
         while self._copying:
@@ -354,7 +371,9 @@ class Exchange:
     def begin_step(self, alone: bool = False) -> None:
         """With `alone`, leaves the weights as they are, and the host's other ranks too."""
         if self._mode & Mode.EXCHANGES:
-            self._step = self._link.expect(DdpStep)
+            layout, self._step = self._step.text, self._link.expect(DdpStep)
+            if self._step.text != layout:
+                self._offload()
         self._step.flags = 0 if alone else self._slices.tell(self._step.flags)[0]
         if self._step.flags & CHANGED:
             assert self._tensors

@@ -249,3 +249,4 @@ class DdpStep(Message, number=Step.number, body="QQdd"):
     sends_weights: bool = False
     fraction: float = 0.0
     flags: int = 0
+    text: bytes = b""
