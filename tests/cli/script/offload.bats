@@ -1,0 +1,62 @@
+#!/usr/bin/env bats
+# Unchanged scripts whose device quantises their gradients, with CPU tensors and mock CUDA calls.
+# shellcheck disable=SC2154 # names of unchanged.bash
+# bats file_tags=long
+
+load ../../support/auto
+load ../../support/dstrain
+load ../../support/lean
+load ../../support/unchanged
+
+setup_file() {
+	lean_torch
+}
+
+setup() {
+	unchanged_setup unchanged_gpu.py
+}
+
+qsgd() { # BITS COLLECTIVE
+	echo "--set compress=qsgd --set compress.block=256 --set compress.bits=$1 --set compress.collective=$2"
+}
+
+# The most bytes that leave (3) or enter (4) a device in these steps, relative to float32.
+copied() { # DIR COLUMN FIRST LAST
+	awk -v column="$2" -v first="$3" -v last="$4" '$1 == "copied" && $2 >= first && $2 <= last {
+		seen = 1; if ($column / $5 > most) most = $column / $5 }
+		END { if (seen) print most + 0 }' "$1"/logs/rank-*.log
+}
+
+# The script checks the errors of the sums, and that an overflow under a loss scale reaches all ranks.
+@test "a worker and a device decode each other's 4-bit messages alike, and name a gradient that is not finite" {
+	CPU_RANKS=1 run adopt run "$(qsgd 4 gather)" unchanged_gradients.py 4 diverge
+	assert_failure
+	assert_output --partial "'weights.1' contains NaN or infinite values"
+	assert_equal "$(printed run sums 0)" "$(printed run sums 1)"
+	assert_true "$(copied run 3 1 99) <= 1 / 6 && $(copied run 4 1 99) < 0.27"
+}
+
+@test "owners with and without a device give all ranks the same sums" {
+	CPU_RANKS=1 adopt four "--hosts local:3 $(qsgd 4 owners)" unchanged_gradients.py 4
+	assert_equal "$(printed four sums 0) $(printed four sums 2)" "$(printed four sums 1) $(printed four sums 1)"
+	assert_true "$(copied four 3 1 99) <= 1 / 6 && $(copied four 4 1 99) < 0.2"
+	CPU_RANKS=0 adopt eight "$(qsgd 8 owners)" unchanged_gradients.py 8
+	assert_equal "$(printed eight sums 0)" "$(printed eight sums 1)"
+	assert_true "$(copied eight 3 1 99) < 0.26 && $(copied eight 4 1 99) < 0.26"
+}
+
+@test "the levels of --auto copy only what they need, and train as with the worker's encoder" {
+	local sums=sync=bsp,compress=qsgd,compress.block=256,compress.collective=gather
+	local flags="--emulate net.yaml --auto --set plan.replay=replay.json" model=(sgd alone --width 64 --steps 32)
+
+	printf 'nic: 10gbit\nhosts: 2\n' >net.yaml
+	decide "0 12 quantised $sums,compress.bits=4" '16 12 exact sync=bsp,compress=none' \
+		'18 12 stream sync=local_sgd,sync.period=6,sync.delay=1,compress=qsgd' "24 12 quantised $sums,compress.bits=8"
+	adopt device "$flags" "${model[@]}"
+	assert_true "$(copied device 3 2 15) <= 1 / 6 && $(copied device 3 26 32) < 0.3"
+	assert_true "$(copied device 3 20 22) == 0"
+	assert_equal "$(printed device weights | sort -u | wc -l)" 1
+	DSTRAIN_OFFLOAD=0 adopt worker "$flags" "${model[@]}"
+	assert_true "$(copied worker 3 2 15) > 0.99"
+	assert_true "($(printed device loss | head -1) / $(printed worker loss | head -1) - 1) ^ 2 < 0.03 ^ 2"
+}
