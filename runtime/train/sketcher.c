@@ -55,8 +55,8 @@ static bool is_private(const struct job *job)
 static bool can_measure(const struct job *job, const struct backend *backend,
 			const struct sync *sync)
 {
-	if (is_private(job) || job_method(job)->step || backend->layout.whole || backend->pooled ||
-	    sync_computes(sync))
+	if (is_private(job) || job_method(job)->step || backend->pooled || sync_computes(sync) ||
+	    (backend->layout.slices ? backend->layout.member > 0 : backend->layout.whole != NULL))
 		return false;
 	return !sync_is_replicated(sync) || job_compresses(job);
 }

@@ -47,16 +47,36 @@ copied() { # DIR COLUMN FIRST LAST
 
 @test "the levels of --auto copy only what they need, and train as with the worker's encoder" {
 	local sums=sync=bsp,compress=qsgd,compress.block=256,compress.collective=gather
-	local flags="--emulate net.yaml --auto --set plan.replay=replay.json" model=(sgd alone --width 64 --steps 32)
+	local flags="--emulate net.yaml --auto --set plan.replay=replay.json" model=(unchanged_hosts.py 32 0)
 
 	printf 'nic: 10gbit\nhosts: 2\n' >net.yaml
 	decide "0 12 quantised $sums,compress.bits=4" '16 12 exact sync=bsp,compress=none' \
 		'18 12 stream sync=local_sgd,sync.period=6,sync.delay=1,compress=qsgd' "24 12 quantised $sums,compress.bits=8"
 	adopt device "$flags" "${model[@]}"
 	assert_true "$(copied device 3 2 15) <= 1 / 6 && $(copied device 3 26 32) < 0.3"
-	assert_true "$(copied device 3 20 22) == 0"
-	assert_equal "$(printed device weights | sort -u | wc -l)" 1
+	assert_true "$(copied device 3 21 24) == 0"
+	assert_equal "$(printed device replicated | sort -u | wc -l)" 1
 	DSTRAIN_OFFLOAD=0 adopt worker "$flags" "${model[@]}"
 	assert_true "$(copied worker 3 2 15) > 0.99"
-	assert_true "($(printed device loss | head -1) / $(printed worker loss | head -1) - 1) ^ 2 < 0.03 ^ 2"
+	assert_true "($(printed device replicated-loss | sort -u) / $(printed worker replicated-loss | sort -u) - 1) ^ 2 < 0.02 ^ 2"
+}
+
+@test "a process group's buffer is pinned once a CUDA tensor uses it, and until it is freed" {
+	PYTHONPATH=$REPO/runtime/script PYTHONDONTWRITEBYTECODE=1 "$python" - <<-'END'
+		import os, types, torch
+		from dstrain._group_channel import Buffer
+		calls = []
+		torch.cuda.cudart = lambda: types.SimpleNamespace(
+		    cudaHostRegister=lambda address, size, _: calls.append(size) or 0, cudaHostUnregister=calls.append)
+		descriptor = os.memfd_create("buffer")
+		os.ftruncate(descriptor, 8192)
+		buffer = Buffer(descriptor)
+		address = buffer.view(0, torch.ones(2)).data_ptr()
+		assert not calls
+		for offset in 0, 8:
+		    buffer.view(offset, types.SimpleNamespace(is_cuda=True, numel=lambda: 2, dtype=torch.float32, shape=[2]))
+		assert calls == [8192]
+		del buffer
+		assert calls == [8192, address]
+	END
 }
