@@ -1,18 +1,26 @@
-/* Moves the bytes of a rank's connections. Each peer has a lock, which is held to read or write its
- * connections and never while sleeping. Only the leader reads; every thread may write. */
+/*
+ * Moves the bytes of a rank's connections. Connection k belongs to shard k modulo the number of
+ * shards, which is usually 1. In shard 0, only the leader reads and every thread may write; each
+ * other shard has its own thread. A peer has a lock for each shard, which is held to read or write
+ * and never while sleeping. All its locks together guard everything else.
+ */
 #include "runtime/transport/engine.h"
 
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
+#include "lib/system/sock.h"
 #include "runtime/transport/conn.h"
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/pipe.h"
@@ -25,11 +33,18 @@ enum {
 };
 
 struct peer {
-	pthread_mutex_t lock;		     /* conns; taken before the mailbox's own */
-	struct conn *conns[NET_STREAMS_MAX]; /* NULL before the handshake */
-	atomic_uint pending;		     /* bits: connections with a pending request to write */
-	struct error broke;		     /* lock: reason for which a connection was suspended */
-	bool lost;			     /* lock */
+	pthread_mutex_t locks[ENGINE_SHARDS_MAX]; /* taken in order, and before the mailbox's */
+	atomic_uint pending[ENGINE_SHARDS_MAX];	  /* bits: connections with a request to write */
+	struct conn *conns[NET_STREAMS_MAX];	  /* NULL before the handshake */
+	unsigned resumptions[NET_STREAMS_MAX];
+	struct error broke; /* reason for which a connection was suspended */
+	bool lost;
+};
+
+struct shard {
+	struct engine *engine; /* NULL: no thread is running */
+	pthread_t thread;
+	struct wakeup wakeup;
 };
 
 struct engine {
@@ -39,6 +54,9 @@ struct engine {
 	double busy_poll_s;
 	struct peer *peers; /* [world] */
 	struct wakeup leader, progress;
+	struct shard shards[ENGINE_SHARDS_MAX]; /* the first is unused */
+	int shard_count;
+	atomic_bool stopping;
 	_Atomic(struct pipe_sleeper *) sleeper; /* NULL if this rank shares no memory */
 	int shared_wake_fd;			/* set before `sleeper` */
 	struct pollfd *polls;			/* used by the leader alone, if it waits */
@@ -48,7 +66,32 @@ struct engine {
 				*/
 };
 
-/* Caller holds the peer's lock. */
+static void lock_peer(const struct engine *engine, struct peer *peer)
+{
+	for (int shard = 0; shard < engine->shard_count; shard++)
+		pthread_mutex_lock(&peer->locks[shard]);
+}
+
+static void unlock_peer(const struct engine *engine, struct peer *peer)
+{
+	for (int shard = 0; shard < engine->shard_count; shard++)
+		pthread_mutex_unlock(&peer->locks[shard]);
+}
+
+static void wake_shard(struct engine *engine, int shard)
+{
+	wakeup_signal(shard ? &engine->shards[shard].wakeup : &engine->leader);
+	if (shard == 0)
+		wakeup_signal(&engine->progress);
+}
+
+static void wake_all(struct engine *engine)
+{
+	for (int shard = 0; shard < engine->shard_count; shard++)
+		wake_shard(engine, shard);
+}
+
+/* Caller holds the peer's locks. */
 static void lose(struct engine *engine, int rank, const struct error *why)
 {
 	log_debug("rank %d lost rank %d: %s", engine->env->rank, rank, why->text);
@@ -57,11 +100,10 @@ static void lose(struct engine *engine, int rank, const struct error *why)
 	for (int number = 0; number < engine->streams[rank]; number++)
 		if (engine->peers[rank].conns[number])
 			conn_close(engine->peers[rank].conns[number]);
-	wakeup_signal(&engine->leader); /* a thread that polls the socket must close it */
-	wakeup_signal(&engine->progress);
+	wake_all(engine); /* a thread that polls the socket must close it */
 }
 
-/* Caller holds the peer's lock. Reads complete messages from the other connections to a peer after
+/* Caller holds the peer's locks. Reads complete messages from the other connections to a peer after
  * one has ended. */
 static void drain(struct engine *engine, int rank, int ended)
 {
@@ -76,7 +118,7 @@ static void drain(struct engine *engine, int rank, int ended)
 	}
 }
 
-/* Caller holds the peer's lock. */
+/* Caller holds the peer's locks. */
 static bool has_others(const struct engine *engine, int rank, int than)
 {
 	for (int number = 0; number < engine->streams[rank]; number++) {
@@ -88,7 +130,7 @@ static bool has_others(const struct engine *engine, int rank, int than)
 	return false;
 }
 
-/* Caller holds the peer's lock. A connection that can be resumed is suspended. One that was ended
+/* Caller holds the peer's locks. A connection that can be resumed is suspended. One that was ended
  * leaves the others open, as their last messages may still be on the way. Otherwise the peer is
  * lost. */
 static void handle_break(struct engine *engine, int rank, int number, const struct error *why)
@@ -108,47 +150,64 @@ static void handle_break(struct engine *engine, int rank, int number, const stru
 		lose(engine, rank, why);
 		return;
 	}
-	wakeup_signal(&engine->leader); /* messages may have arrived */
-	wakeup_signal(&engine->progress);
+	wake_all(engine); /* messages may have arrived */
 }
 
-/* Writes pending messages, unless another thread does: that one will see the request. */
-static void write_pending(struct engine *engine, int rank)
+/* Caller holds the lock of the connection's shard, and must give it up to take all in order. */
+static void break_in_shard(struct engine *engine, int rank, int number, const struct error *why)
 {
 	struct peer *peer = &engine->peers[rank];
+	unsigned resumptions = peer->resumptions[number];
+	int own = number % engine->shard_count;
 
-	while (atomic_load(&peer->pending) && pthread_mutex_trylock(&peer->lock) == 0) {
-		unsigned pending = atomic_exchange(&peer->pending, 0);
+	if (own != 0)
+		pthread_mutex_unlock(&peer->locks[own]);
+	for (int shard = own == 0; shard < engine->shard_count; shard++)
+		pthread_mutex_lock(&peer->locks[shard]);
+	if (conn_poll(peer->conns[number]).fd >= 0 && resumptions == peer->resumptions[number])
+		handle_break(engine, rank, number, why);
+	for (int shard = 0; shard < engine->shard_count; shard++)
+		if (shard != own)
+			pthread_mutex_unlock(&peer->locks[shard]);
+}
+
+/* Writes pending messages, unless another thread of shard 0 does: that one will see the request. */
+static void write_pending(struct engine *engine, int rank, int shard)
+{
+	struct peer *peer = &engine->peers[rank];
+	pthread_mutex_t *lock = &peer->locks[shard];
+
+	while (atomic_load(&peer->pending[shard]) &&
+	       (shard ? pthread_mutex_lock(lock) : pthread_mutex_trylock(lock)) == 0) {
+		unsigned pending = atomic_exchange(&peer->pending[shard], 0);
 		bool blocked = false;
 		struct error why;
 
 		for (int number = 0; number < engine->streams[rank]; number++) {
-			struct conn *conn = peer->conns[number];
+			struct conn *conn = pending & 1U << number ? peer->conns[number] : NULL;
 
-			if (!(pending & 1U << number) || conn_poll(conn).fd < 0)
+			if (!conn || conn_poll(conn).fd < 0)
 				continue;
 			if (!conn_wants_write(conn) && conn_write(conn, &why) < 0)
-				handle_break(engine, rank, number, &why);
+				break_in_shard(engine, rank, number, &why);
 			blocked = blocked || conn_wants_write(conn);
 		}
-		pthread_mutex_unlock(&peer->lock);
-		if (blocked) {
-			wakeup_signal(&engine->leader);
-			wakeup_signal(&engine->progress);
-		}
+		pthread_mutex_unlock(lock);
+		if (blocked)
+			wake_shard(engine, shard);
 	}
 }
 
-/* Processes one connection after poll. For the leader. False: no byte was moved. */
+/* Processes one connection after poll, for the reader of its shard. False: no byte was moved. */
 static bool serve_connection(struct engine *engine, int rank, int number, short events)
 {
 	struct peer *peer = &engine->peers[rank];
-	int wrote = 0, got = 0;
+	int wrote = 0, got = 0, shard = number % engine->shard_count;
 	bool left = false;
 	struct conn *conn;
 	struct error why;
 
-	pthread_mutex_lock(&peer->lock);
+	pthread_mutex_lock(&peer->locks[shard]);
 	conn = peer->conns[number];
 	if (conn && conn_poll(conn).fd >= 0) {
 		events = conn_events(conn, events);
@@ -157,37 +216,39 @@ static bool serve_connection(struct engine *engine, int rank, int number, short 
 		if (wrote >= 0 && ((events & ~POLLOUT) || conn_has_input(conn)))
 			got = conn_read(conn, &why);
 		if (wrote < 0 || got < 0)
-			handle_break(engine, rank, number, &why);
+			break_in_shard(engine, rank, number, &why);
 		left = conn_has_input(conn);
 	}
-	pthread_mutex_unlock(&peer->lock);
-	if (left)
+	pthread_mutex_unlock(&peer->locks[shard]);
+	if (left && shard == 0)
 		wakeup_signal(&engine->progress); /* poll does not report buffered input */
-	write_pending(engine, rank);
+	write_pending(engine, rank, shard);
 	return wrote || got;
 }
 
-/* Fills a pollfd for the ranks of this host, and one for every connection. Returns whether there is
- * work without polling. */
-static bool prepare_polls(struct engine *engine, struct pollfd *polls)
+/* Fills a pollfd for the ranks of this host, and one for every connection, which is unused outside
+ * the shard. Returns whether there is work without polling. */
+static bool prepare_polls(struct engine *engine, int shard, struct pollfd *polls)
 {
 	bool ready = false;
 
-	*polls++ = (struct pollfd){ .fd = engine->sleeper ? engine->shared_wake_fd : -1,
-				    .events = POLLIN };
+	*polls++ =
+		(struct pollfd){ .fd = shard == 0 && engine->sleeper ? engine->shared_wake_fd : -1,
+				 .events = POLLIN };
 	for (int rank = 0; rank < engine->env->world; rank++) {
 		struct peer *peer = &engine->peers[rank];
 
-		pthread_mutex_lock(&peer->lock);
+		pthread_mutex_lock(&peer->locks[shard]);
 		for (int number = 0; number < engine->streams[rank]; number++, polls++) {
-			struct conn *conn = peer->conns[number];
+			struct conn *conn =
+				number % engine->shard_count == shard ? peer->conns[number] : NULL;
 
 			*polls = conn ? conn_poll(conn) : (struct pollfd){ .fd = -1 };
 			if (polls->fd >= 0)
 				ready |= conn_before_sleep(conn);
 		}
-		pthread_mutex_unlock(&peer->lock);
-		write_pending(engine, rank); /* takes over requests made meanwhile */
+		pthread_mutex_unlock(&peer->locks[shard]);
+		write_pending(engine, rank, shard); /* takes over requests made meanwhile */
 	}
 	return ready;
 }
@@ -199,7 +260,7 @@ static bool prepare_sleep(struct engine *engine, enum pipe_thread thread, struct
 
 	if (sleeper)
 		pipe_sleeps(sleeper, thread);
-	return prepare_polls(engine, polls);
+	return prepare_polls(engine, 0, polls);
 }
 
 static void awake(struct engine *engine, enum pipe_thread thread)
@@ -227,7 +288,7 @@ static bool move_all(struct engine *engine, const struct pollfd *polls)
 /* Checks all peers without sleeping. */
 static bool check_peers(struct engine *engine)
 {
-	bool ready = prepare_polls(engine, engine->polls + 1);
+	bool ready = prepare_polls(engine, 0, engine->polls + 1);
 
 	engine->polls[0].fd = -1;
 	engine->priority_bytes = 0;
@@ -250,10 +311,9 @@ static void sleep_and_move(struct engine *engine, double until)
 	move_all(engine, polls + 1);
 }
 
-static void drive(void *arg, const struct net_request *awaited, double until)
+/* Busy-polls a connection of shard 0, and the others in between. False: no byte was moved. */
+static bool spin(struct engine *engine, int rank, int number)
 {
-	struct engine *engine = arg;
-	int rank = awaited->peer, number = NET_STREAM(awaited->tag) % engine->streams[rank];
 	double start = clock_now();
 	bool moved;
 
@@ -265,7 +325,15 @@ static void drive(void *arg, const struct net_request *awaited, double until)
 		if (!moved && engine->busy_poll_s > 0)
 			sched_yield();
 	} while (!moved && clock_now() - start < engine->busy_poll_s);
-	if (!moved)
+	return moved;
+}
+
+static void drive(void *arg, const struct net_request *awaited, double until)
+{
+	struct engine *engine = arg;
+	int rank = awaited->peer, number = NET_STREAM(awaited->tag) % engine->streams[rank];
+
+	if (number % engine->shard_count != 0 || !spin(engine, rank, number))
 		sleep_and_move(engine, until);
 	if (mailbox_has_unsolicited(engine->box))
 		wakeup_signal(&engine->progress);
@@ -279,8 +347,61 @@ static void wake_leader(void *arg)
 	wakeup_signal(&engine->leader);
 }
 
+static void *run_shard(void *arg)
+{
+	struct shard *shard = arg;
+	struct engine *engine = shard->engine;
+	struct pollfd *polls = xcalloc(engine_polls(engine), sizeof(*polls));
+	sigset_t all;
+
+	sigfillset(&all); /* signals are handled by the main thread */
+	pthread_sigmask(SIG_SETMASK, &all, NULL);
+	for (;;) {
+		bool ready = !wakeup_before_poll(&shard->wakeup, &polls[0]);
+
+		if (engine->stopping)
+			break;
+		ready |= prepare_polls(engine, (int)(shard - engine->shards), polls + 1);
+		poll(polls, engine_polls(engine), ready ? 0 : -1);
+		wakeup_after_poll(&shard->wakeup, &polls[0]);
+		move_all(engine, polls + 1);
+		if (mailbox_has_unsolicited(engine->box))
+			wakeup_signal(&engine->progress);
+	}
+	free(polls);
+	return NULL;
+}
+
+int engine_start(struct engine *engine, struct error *err)
+{
+	for (int i = 1; i < engine->shard_count; i++) {
+		struct shard *shard = &engine->shards[i];
+		int status;
+
+		if (wakeup_fd_open(&shard->wakeup.fd, err) < 0)
+			return -1;
+		shard->engine = engine;
+		status = pthread_create(&shard->thread, NULL, run_shard, shard);
+		if (status) {
+			shard->engine = NULL;
+			return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
+					 strerror(status));
+		}
+	}
+	return 0;
+}
+
+void engine_stop(struct engine *engine)
+{
+	engine->stopping = true;
+	wake_all(engine);
+	for (int i = 1; i < engine->shard_count; i++)
+		if (engine->shards[i].engine)
+			pthread_join(engine->shards[i].thread, NULL);
+}
+
 struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
-			  double busy_poll_s, struct error *err)
+			  struct engine_params params, struct error *err)
 {
 	struct engine *engine = xcalloc(1, sizeof(*engine));
 	const struct mailbox_engine ours = { drive, wake_leader, engine };
@@ -288,11 +409,15 @@ struct engine *engine_new(struct mailbox *box, const struct net_env *env, const 
 	engine->box = box;
 	engine->env = env;
 	engine->streams = streams;
-	engine->busy_poll_s = busy_poll_s;
+	engine->busy_poll_s = params.busy_poll_s;
+	engine->shard_count = params.shards;
 	engine->leader.fd = engine->progress.fd = -1;
 	engine->peers = xcalloc((size_t)env->world, sizeof(*engine->peers));
-	for (int rank = 0; rank < env->world; rank++)
-		pthread_mutex_init(&engine->peers[rank].lock, NULL);
+	for (int shard = 0; shard < engine->shard_count; shard++) {
+		engine->shards[shard].wakeup.fd = -1;
+		for (int rank = 0; rank < env->world; rank++)
+			pthread_mutex_init(&engine->peers[rank].locks[shard], NULL);
+	}
 	engine->polls = xcalloc(2 + (size_t)env->world * NET_STREAMS_MAX, sizeof(struct pollfd));
 	if (wakeup_fd_open(&engine->leader.fd, err) < 0 ||
 	    wakeup_fd_open(&engine->progress.fd, err) < 0) {
@@ -312,8 +437,11 @@ void engine_free(struct engine *engine)
 
 		for (int number = 0; number < engine->streams[rank]; number++)
 			conn_free(peer->conns[number]);
-		pthread_mutex_destroy(&peer->lock);
+		for (int shard = 0; shard < engine->shard_count; shard++)
+			pthread_mutex_destroy(&peer->locks[shard]);
 	}
+	for (int shard = 0; shard < engine->shard_count; shard++)
+		file_close(&engine->shards[shard].wakeup.fd);
 	file_close(&engine->leader.fd);
 	file_close(&engine->progress.fd);
 	free(engine->polls);
@@ -326,13 +454,13 @@ void engine_add(struct engine *engine, int rank, int number, const struct stream
 {
 	struct peer *peer = &engine->peers[rank];
 
-	pthread_mutex_lock(&peer->lock);
+	lock_peer(engine, peer);
 	peer->conns[number] = conn_new(engine->box, rank, number, engine->env->view, stream);
 	if (peer->lost) /* an earlier connection to it has ended */
 		conn_close(peer->conns[number]);
 	else if (resumes)
 		conn_keep(peer->conns[number], engine->env->silence_s / 2);
-	pthread_mutex_unlock(&peer->lock);
+	unlock_peer(engine, peer);
 }
 
 void engine_on_break(struct engine *engine, void (*broken)(void *arg), void *arg)
@@ -348,7 +476,7 @@ bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *recei
 	bool suspended = false;
 	struct conn *conn;
 
-	pthread_mutex_lock(&peer->lock);
+	lock_peer(engine, peer);
 	conn = peer->conns[number];
 	if (conn && conn_poll(conn).fd >= 0)
 		handle_break(engine, rank, number, &why);
@@ -356,7 +484,7 @@ bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *recei
 		suspended = conn_is_suspended(conn);
 		*received = conn_received(conn);
 	}
-	pthread_mutex_unlock(&peer->lock);
+	unlock_peer(engine, peer);
 	return suspended;
 }
 
@@ -365,11 +493,11 @@ bool engine_is_suspended(struct engine *engine, int rank, int number, uint64_t *
 	struct peer *peer = &engine->peers[rank];
 	bool suspended;
 
-	pthread_mutex_lock(&peer->lock);
+	lock_peer(engine, peer);
 	suspended = peer->conns[number] && conn_is_suspended(peer->conns[number]);
 	if (suspended)
 		*received = conn_received(peer->conns[number]);
-	pthread_mutex_unlock(&peer->lock);
+	unlock_peer(engine, peer);
 	return suspended;
 }
 
@@ -379,24 +507,24 @@ void engine_resume(struct engine *engine, int rank, int number, struct stream *s
 	struct peer *peer = &engine->peers[rank];
 	struct error why;
 
-	pthread_mutex_lock(&peer->lock);
+	lock_peer(engine, peer);
+	peer->resumptions[number]++;
 	if (!conn_is_suspended(peer->conns[number]))
 		stream_close(stream); /* the peer was lost meanwhile */
 	else if (conn_resume(peer->conns[number], stream, received, &why) < 0)
 		lose(engine, rank, &why);
-	pthread_mutex_unlock(&peer->lock);
-	wakeup_signal(&engine->leader); /* both poll the new socket */
-	wakeup_signal(&engine->progress);
+	unlock_peer(engine, peer);
+	wake_all(engine); /* threads poll the new socket */
 }
 
 void engine_give_up(struct engine *engine, int rank, int number, const struct error *why)
 {
 	struct peer *peer = &engine->peers[rank];
 
-	pthread_mutex_lock(&peer->lock);
+	lock_peer(engine, peer);
 	if (conn_is_suspended(peer->conns[number]))
 		lose(engine, rank, why ? why : &peer->broke);
-	pthread_mutex_unlock(&peer->lock);
+	unlock_peer(engine, peer);
 }
 
 bool engine_has_suspended(struct engine *engine)
@@ -413,13 +541,14 @@ bool engine_has_suspended(struct engine *engine)
 void engine_await(struct engine *engine, struct net_request *request)
 {
 	struct peer *peer = &engine->peers[request->peer];
+	int number = NET_STREAM(request->tag) % engine->streams[request->peer];
+	pthread_mutex_t *lock = &peer->locks[number % engine->shard_count];
 
 	if (atomic_exchange(&request->loan, NET_AWAITED) != NET_LENT)
 		return;
-	pthread_mutex_lock(&peer->lock);
-	conn_settle(peer->conns[NET_STREAM(request->tag) % engine->streams[request->peer]],
-		    request);
-	pthread_mutex_unlock(&peer->lock);
+	pthread_mutex_lock(lock);
+	conn_settle(peer->conns[number], request);
+	pthread_mutex_unlock(lock);
 }
 
 void engine_trim(struct engine *engine)
@@ -427,13 +556,32 @@ void engine_trim(struct engine *engine)
 	for (int rank = 0; rank < engine->env->world; rank++) {
 		struct peer *peer = &engine->peers[rank];
 
-		if (pthread_mutex_trylock(&peer->lock) != 0)
-			continue; /* a busy connection trims by itself */
-		for (int number = 0; number < engine->streams[rank]; number++)
+		for (int number = 0; number < engine->streams[rank]; number++) {
+			pthread_mutex_t *lock = &peer->locks[number % engine->shard_count];
+
+			if (pthread_mutex_trylock(lock) != 0)
+				continue; /* a busy connection trims by itself */
 			if (peer->conns[number])
 				conn_trim(peer->conns[number]);
-		pthread_mutex_unlock(&peer->lock);
+			pthread_mutex_unlock(lock);
+		}
 	}
+}
+
+size_t engine_unsent(struct engine *engine)
+{
+	size_t bytes = 0;
+
+	for (int rank = 0; rank < engine->env->world; rank++) {
+		struct peer *peer = &engine->peers[rank];
+
+		lock_peer(engine, peer);
+		for (int number = 0; number < engine->streams[rank]; number++)
+			if (peer->conns[number] && conn_poll(peer->conns[number]).fd >= 0)
+				bytes += sock_unsent(conn_poll(peer->conns[number]).fd);
+		unlock_peer(engine, peer);
+	}
+	return bytes;
 }
 
 bool engine_is_tuned(struct engine *engine)
@@ -441,9 +589,9 @@ bool engine_is_tuned(struct engine *engine)
 	bool tuned = true;
 
 	for (struct peer *peer = engine->peers; peer < engine->peers + engine->env->world; peer++) {
-		pthread_mutex_lock(&peer->lock);
+		lock_peer(engine, peer);
 		tuned = tuned && (!peer->conns[0] || conn_is_tuned(peer->conns[0]));
-		pthread_mutex_unlock(&peer->lock);
+		unlock_peer(engine, peer);
 	}
 	return tuned;
 }
@@ -453,11 +601,11 @@ void engine_limit(struct engine *engine, size_t bytes)
 	for (int rank = 0; rank < engine->env->world; rank++) {
 		struct peer *peer = &engine->peers[rank];
 
-		pthread_mutex_lock(&peer->lock);
+		lock_peer(engine, peer);
 		for (int number = 0; number < engine->streams[rank]; number++)
 			if (peer->conns[number])
 				conn_limit(peer->conns[number], bytes);
-		pthread_mutex_unlock(&peer->lock);
+		unlock_peer(engine, peer);
 	}
 }
 
@@ -474,18 +622,23 @@ void engine_use_pipes(struct engine *engine, int rank, const struct pipe_end *in
 	struct conn *conn;
 	struct error why;
 
-	pthread_mutex_lock(&peer->lock);
+	lock_peer(engine, peer);
 	conn = peer->conns[0];
 	if (conn_poll(conn).fd >= 0 && conn_use_pipes(conn, in, out, &why) < 0)
 		lose(engine, rank, &why);
-	pthread_mutex_unlock(&peer->lock);
+	unlock_peer(engine, peer);
 	wakeup_signal(&engine->progress); /* makes it sleep on the shared memory */
 }
 
 void engine_push(struct engine *engine, int rank, int number)
 {
-	atomic_fetch_or(&engine->peers[rank].pending, 1U << number % engine->streams[rank]);
-	write_pending(engine, rank);
+	int connection = number % engine->streams[rank], shard = connection % engine->shard_count;
+
+	atomic_fetch_or(&engine->peers[rank].pending[shard], 1U << connection);
+	if (shard)
+		wake_shard(engine, shard);
+	else
+		write_pending(engine, rank, 0);
 }
 
 size_t engine_polls(const struct engine *engine)
@@ -520,7 +673,7 @@ void engine_wake(struct engine *engine)
 	wakeup_signal(&engine->progress);
 }
 
-/* Caller holds the peer's lock. Signals the end to the peer when all is written; one stream must
+/* Caller holds the peer's locks. Signals the end to the peer when all is written; one stream must
  * not end before the others have been delivered. Kernel TLS would drop a record that waits for
  * room in the socket. */
 static bool delivered(struct engine *engine, int rank)
@@ -551,10 +704,12 @@ bool engine_all_delivered(struct engine *engine)
 	bool all = true;
 
 	for (int rank = 0; rank < engine->env->world; rank++) {
-		pthread_mutex_lock(&engine->peers[rank].lock);
+		lock_peer(engine, &engine->peers[rank]);
 		all = delivered(engine, rank) && all;
-		pthread_mutex_unlock(&engine->peers[rank].lock);
+		unlock_peer(engine, &engine->peers[rank]);
 	}
+	for (int shard = 1; shard < engine->shard_count; shard++)
+		wake_shard(engine, shard); /* the end may have found a socket full */
 	return all;
 }
 
@@ -565,7 +720,7 @@ struct net_overhead engine_overhead(struct engine *engine)
 	for (int rank = 0; rank < engine->env->world; rank++) {
 		struct peer *peer = &engine->peers[rank];
 
-		pthread_mutex_lock(&peer->lock);
+		lock_peer(engine, peer);
 		for (int number = 0; number < engine->streams[rank]; number++) {
 			struct net_overhead one = { 0 };
 
@@ -574,7 +729,7 @@ struct net_overhead engine_overhead(struct engine *engine)
 			sum.header += one.header;
 			sum.control += one.control;
 		}
-		pthread_mutex_unlock(&peer->lock);
+		unlock_peer(engine, peer);
 	}
 	return sum;
 }

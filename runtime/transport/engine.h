@@ -21,11 +21,21 @@ struct pipe_sleeper;
 struct pollfd;
 struct stream;
 
+enum { ENGINE_SHARDS_MAX = 4 };
+
+struct engine_params {
+	double busy_poll_s; /* time that a waiting thread busy-polls before it sleeps */
+	int shards;	    /* sets of connections that are served in parallel; at least 1 */
+};
+
 /* Borrows all three pointers, and attaches the engine to the mailbox, which must be new.
- * streams[rank] is the number of connections to a rank, and must be final before the first poll. A
- * waiting thread busy-polls for busy_poll_s before it sleeps. */
+ * streams[rank] is the number of connections to a rank, and must be final before the first poll. */
 struct engine *engine_new(struct mailbox *box, const struct net_env *env, const int *streams,
-			  double busy_poll_s, struct error *err);
+			  struct engine_params params, struct error *err);
+/* Starts a thread for each shard but the first, once all connections are added. Call engine_stop
+ * before freeing the mailbox, even after a failure. */
+int engine_start(struct engine *engine, struct error *err);
+void engine_stop(struct engine *engine);
 void engine_free(struct engine *engine); /* may be NULL */
 
 /* Adds connection `number` to a rank, and takes ownership of the stream. If `resumes` is set, the
@@ -79,6 +89,7 @@ void engine_wake(struct engine *engine);
 /* True if all peers have received everything; signals the end to each peer once all is written.
  * Called by the leader. */
 bool engine_all_delivered(struct engine *engine);
+size_t engine_unsent(struct engine *engine); /* bytes that the peers have not acknowledged */
 struct net_overhead engine_overhead(struct engine *engine);
 
 #endif

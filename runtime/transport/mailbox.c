@@ -489,14 +489,23 @@ static void withdraw_receive(struct mailbox *box, struct net_request *request)
 	arrival->dropped = true;
 }
 
-/* A partly sent message cannot be cancelled: the connection is lost. */
+static bool is_sending(const struct mailbox *box, int peer)
+{
+	for (int stream = 0; stream < NET_STREAMS_MAX; stream++)
+		if (box->send_queues[peer * NET_STREAMS_MAX + stream].pinned)
+			return true;
+	return false;
+}
+
+/* A partly sent message cannot be cancelled: the peer is lost, with the sends on all its streams.
+ */
 static void withdraw_send(struct mailbox *box, struct net_request *request)
 {
 	struct send_queue *send_queue =
 		mailbox_send_queue(box, request->peer, NET_STREAM(request->tag));
 	bool first;
 
-	while (send_queue->sends.first == request && send_queue->pinned)
+	while (send_queue->sends.first == request && is_sending(box, request->peer))
 		wait_unpinned(box);
 	first = send_queue->sends.first == request;
 	if (queue_remove(&send_queue->sends, request) && first && send_queue->begun)

@@ -12,6 +12,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/config/opt.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -102,16 +103,6 @@ static void tcp_turn(struct tcp *self, double until)
 	mailbox_deliver(self->box, false);
 }
 
-/* Bytes in the sockets of the last turn that their peers have not acknowledged. */
-static size_t unsent(const struct tcp *self)
-{
-	size_t bytes = 0;
-
-	for (size_t i = 0; i < engine_polls(self->engine); i++)
-		bytes += self->polls[i].fd >= 0 ? sock_unsent(self->polls[i].fd) : 0;
-	return bytes;
-}
-
 static void *progress(void *arg)
 {
 	struct tcp *self = arg;
@@ -131,7 +122,7 @@ static void *progress(void *arg)
 		size_t before = left;
 
 		tcp_turn(self, clock_now() + poll_s);
-		left = unsent(self);
+		left = engine_unsent(self->engine);
 		if (left != before && !self->aborted)
 			start = clock_now();
 	}
@@ -258,6 +249,21 @@ static int share_memory(struct tcp *self, struct error *err)
 	return host_barrier(self, err);
 }
 
+/* Connections that the user has asked for are encrypted in parallel, on this rank's share of CPUs.
+ */
+static struct engine_params engine_params(const struct tcp_params *params,
+					  const struct net_env *env)
+{
+	size_t ranks = 0, shards = 0;
+
+	for (int rank = 0; rank < env->world; rank++)
+		ranks += strcmp(env->peers[rank].host, env->peers[env->rank].host) == 0;
+	if (params->encrypt && params->streams > 1 && ranks < (size_t)env->world)
+		shards = numbers_min(limit_cpus() / ranks,
+				     numbers_min((size_t)params->streams, ENGINE_SHARDS_MAX));
+	return (struct engine_params){ params->busy_poll_s, shards ? (int)shards : 1 };
+}
+
 static int tcp_open(void *state, const void *params, const struct net_env *env,
 		    net_handler *deliver, void *arg, struct error *err)
 {
@@ -279,7 +285,8 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 		self->streams[rank] = 1;
 	self->box = mailbox_new(env, self->streams, deliver, arg);
 	self->setup = tls_setup_new(env->key, err);
-	self->engine = engine_new(self->box, env, self->streams, tcp_params->busy_poll_s, err);
+	self->engine =
+		engine_new(self->box, env, self->streams, engine_params(tcp_params, env), err);
 	if (!self->setup || !self->engine ||
 	    random_bytes(&self->mine.secret, sizeof(self->mine.secret), err) < 0) {
 		file_close(&listener);
@@ -303,7 +310,7 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 				     ? TCP_PATH_WINDOW
 				     : NET_STREAM_BYTES;
 	self->polls = xcalloc(engine_polls(self->engine), sizeof(struct pollfd));
-	if (start_progress(self, err) < 0)
+	if (engine_start(self->engine, err) < 0 || start_progress(self, err) < 0)
 		return -1;
 	return tcp_params->shared_memory ? share_memory(self, err) : 0;
 }
@@ -327,6 +334,8 @@ static void tcp_close(void *state)
 		pthread_join(self->progress, NULL);
 	}
 	connector_free(self->connector);
+	if (self->engine)
+		engine_stop(self->engine);
 	mailbox_free(self->box); /* first, as the connections own the arrivals */
 	engine_free(self->engine);
 	host_free(self->host);

@@ -34,6 +34,7 @@ static const unsigned char cipher[] = { 0x13, 0x01 }; /* TLS_AES_128_GCM_SHA256 
 
 enum {
 	WRITE_BYTES = 288 << 10,      /* for one system call: 256 KiB and their headers fit */
+	SPARES = 4,		      /* unused write buffers: one for each thread that encrypts */
 	RECORD_OVERHEAD = 22,	      /* header, content type and tag */
 	KERNEL_HELD = 4 * TLS_RECORD, /* encrypted by the kernel, but not yet in TCP's queue */
 	CONTROL_SET_KTLS = 72, /* openssl/bio.h reserves this number without defining a name */
@@ -43,8 +44,8 @@ struct tls_setup {
 	SSL_CTX *ctx;
 	BIO_METHOD *wire;
 	unsigned char key[NET_KEY_BYTES];
-	/* Connections take turns with one write buffer, which thereby stays in the CPU's cache. */
-	_Atomic(struct buf *) spare;
+	/* Connections take turns with the write buffers, which thereby stay in the CPU's cache. */
+	_Atomic(struct buf *) spares[SPARES];
 };
 
 struct tls {
@@ -82,7 +83,9 @@ int tls_flush(struct tls *tls, struct error *err)
 		tls->out_at += (size_t)put;
 	}
 	tls->out_at = tls->out->length = 0;
-	free_buffer(atomic_exchange(&tls->setup->spare, tls->out));
+	for (size_t i = 0; i < SPARES && tls->out; i++)
+		tls->out = atomic_exchange(&tls->setup->spares[i], tls->out);
+	free_buffer(tls->out);
 	tls->out = NULL;
 	return 1;
 }
@@ -98,8 +101,8 @@ static int wire_write(BIO *bio, const char *bytes, int length)
 
 	if (tls->in_kernel)
 		return length; /* an alert, which the kernel would send as application data */
-	if (!tls->out)
-		tls->out = atomic_exchange(&tls->setup->spare, NULL);
+	for (size_t i = 0; i < SPARES && !tls->out; i++)
+		tls->out = atomic_exchange(&tls->setup->spares[i], NULL);
 	if (!tls->out)
 		tls->out = xcalloc(1, sizeof(*tls->out));
 	buf_add(tls->out, bytes, (size_t)length);
@@ -244,7 +247,8 @@ void tls_setup_free(struct tls_setup *setup)
 		return;
 	SSL_CTX_free(setup->ctx);
 	BIO_meth_free(setup->wire);
-	free_buffer(setup->spare);
+	for (size_t i = 0; i < SPARES; i++)
+		free_buffer(setup->spares[i]);
 	tls_setup_forget(setup);
 	free(setup);
 }

@@ -50,7 +50,7 @@ static void a_peer_that_has_left_gets_no_further_connection(void **state)
 	int late;
 
 	(void)state;
-	engine = engine_new(box, &env, streams, 0, &err);
+	engine = engine_new(box, &env, streams, (struct engine_params){ .shards = 1 }, &err);
 	assert_non_null(engine);
 	close(connect_peer(engine, 1));
 	while (mailbox_check(box, 1, &err) == 0)

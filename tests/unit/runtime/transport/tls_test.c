@@ -61,11 +61,34 @@ static void a_connection_that_cannot_be_resumed_updates_its_keys(void **state)
 	exchange_over("tcp", 0);
 }
 
+/* Each stream has its own thread, which may still be encrypting. */
+static void abort_sends(int rank, struct net *net, void *arg)
+{
+	uint32_t *out = message_of(rank);
+	struct net_request requests[2];
+	struct error err;
+
+	(void)arg;
+	for (int i = 0; i < 2; i++)
+		net_post_send(net, 1 - rank, NET_TAG_STREAM(UINT64_C(1), i), out,
+			      WORDS * sizeof(*out), &requests[i]);
+	net_abort(net, "stopped");
+	assert(net_wait_all(net, requests, 2, &err) < 0);
+	free(out);
+}
+
+static void aborted_sends_return_their_buffers(void **state)
+{
+	(void)state;
+	cluster_run("tcp streams=2", 2, abort_sends, NULL);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(messages_outlast_their_keys),
 		cmocka_unit_test(a_connection_that_cannot_be_resumed_updates_its_keys),
+		cmocka_unit_test(aborted_sends_return_their_buffers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
