@@ -9,11 +9,17 @@ extern const struct kernels kernels_plain;
 #if defined(__aarch64__)
 extern const struct kernels kernels_neon; /* all of these CPUs have it */
 #elif defined(__x86_64__)
+#include <cpuid.h>
+
 extern const struct kernels kernels_avx2, kernels_avx512;
 
+/* Older compilers do not know F16C in __builtin_cpu_supports. */
 static bool has_avx2(void)
 {
-	return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma");
+	unsigned eax, ebx, ecx, edx;
+
+	return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma") &&
+	       __get_cpuid(1, &eax, &ebx, &ecx, &edx) && (ecx & bit_F16C);
 }
 
 static bool has_avx512(void)

@@ -49,6 +49,12 @@ static size_t pack_lanes(unsigned char *out, const float *x, size_t count)
 
 		memcpy(out + BYTES * i, &half, sizeof(half));
 	}
+#elif defined(__F16C__) && WIDTH == 8
+	for (; i + WIDTH <= count; i += WIDTH) {
+		__m128i half = _mm256_cvtps_ph(vec_load(x + i), _MM_FROUND_TO_NEAREST_INT);
+
+		memcpy(out + BYTES * i, &half, sizeof(half));
+	}
 #elif defined(__aarch64__)
 	for (; i + WIDTH <= count; i += WIDTH) {
 		float16x4_t half = vcvt_f16_f32(vec_load(x + i));
@@ -80,6 +86,13 @@ static size_t add_lanes(float *y, const unsigned char *bytes, float scale, size_
 
 		memcpy(&half, bytes + BYTES * i, sizeof(half));
 		vec_store(y + i, vec_load(y + i) + scale * (vec)_mm512_cvtph_ps(half));
+	}
+#elif defined(__F16C__) && WIDTH == 8
+	for (; i + WIDTH <= count; i += WIDTH) {
+		__m128i half;
+
+		memcpy(&half, bytes + BYTES * i, sizeof(half));
+		vec_store(y + i, vec_load(y + i) + scale * (vec)_mm256_cvtph_ps(half));
 	}
 #elif defined(__aarch64__)
 	for (; i + WIDTH <= count; i += WIDTH) {
