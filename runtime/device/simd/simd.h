@@ -205,6 +205,31 @@ static inline vec vec_above(vec x, vec y)
 #define VEC_HIGH 2, 6, 3, 7
 #endif
 
+#if WIDTH == 8
+/* Transposes the 4 x 4 blocks within the halves of the registers, and crosses the halves only once.
+ */
+INLINE void vec_transpose(vec row[WIDTH])
+{
+	vec x[WIDTH];
+
+	UNROLLED (i, WIDTH / 2) {
+		x[i] = _mm256_insertf128_ps(row[i], _mm256_castps256_ps128(row[i + 4]), 1);
+		x[i + 4] = _mm256_permute2f128_ps(row[i], row[i + 4], 0x31);
+	}
+	UNROLLED (half, 2) {
+		vec *from = x + 4 * half, *to = row + 4 * half;
+		vec a = _mm256_unpacklo_ps(from[0], from[2]),
+		    b = _mm256_unpacklo_ps(from[1], from[3]);
+		vec c = _mm256_unpackhi_ps(from[0], from[2]),
+		    d = _mm256_unpackhi_ps(from[1], from[3]);
+
+		to[0] = _mm256_unpacklo_ps(a, b);
+		to[1] = _mm256_unpackhi_ps(a, b);
+		to[2] = _mm256_unpacklo_ps(c, d);
+		to[3] = _mm256_unpackhi_ps(c, d);
+	}
+}
+#else
 /* Transposes a matrix by interleaving row i with row i + WIDTH / 2, log2(WIDTH) times. */
 INLINE void vec_transpose(vec row[WIDTH])
 {
@@ -220,6 +245,7 @@ INLINE void vec_transpose(vec row[WIDTH])
 			row[i] = next[i];
 	}
 }
+#endif
 
 #define KERNEL_JOIN(name, isa)	 name##_##isa
 #define KERNEL_EXPAND(name, isa) KERNEL_JOIN(name, isa)
