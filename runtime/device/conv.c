@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "runtime/device/conv_view.h"
 #include "runtime/device/kernels.h"
@@ -162,18 +163,50 @@ static void plan_backward(const struct conv *conv, size_t a, size_t b, struct pa
 		plan_pass(pass, conv->groups, conv->channels / conv->groups, temp);
 }
 
+/* Plans Winograd's method for a pass with stride 1, or leaves `tiles` zeroed if it would not pay:
+ * the transforms need enough channels, and the groups of tiles must be nearly full. */
+static void plan_tiles(const struct conv *conv, const struct pass *pass, struct pass *tiles,
+		       struct temp *temp)
+{
+	struct conv_view view = pass->view;
+
+	view.rows = view.columns = 4;
+	view.step = 2;
+	view.out_height = slice_pieces(view.out_height, 2);
+	view.out_width = slice_pieces(view.out_width, 2);
+	if (conv->kernel != 3 || conv->stride != 1 || view.channels < 2 * CONV_BLOCK ||
+	    pass->channels < 2 * CONV_BLOCK || pass->channels % CONV_BLOCK != 0 ||
+	    3 * slice_pieces(view.out_height * view.out_width, LANES) > pass->pixel_groups)
+		return;
+	tiles->view = view;
+	plan_pass(tiles, conv->groups, pass->channels, temp);
+}
+
 struct work {
 	const struct conv_call *call;
 	const struct conv *conv;
 	struct pass forward;
 	struct pass backward[MOST_PASSES];
 	size_t passes;
+	struct pass forward_tiles,
+		backward_tiles;		  /* replace forward and backward[0] if they have taps */
 	float *parts;			  /* [PARTS][part_floats] */
 	size_t slabs, lanes, part_floats; /* outputs of a group: `slabs` times `lanes` */
 	size_t copy_floats, turned_floats;
 	const float *in, *out;
 	float *to, *dout, *din, *weight_gradient, *bias_gradient;
 };
+
+static size_t conv_larger(size_t a, size_t b)
+{
+	return a > b ? a : b;
+}
+
+/* The copy of the planes, followed by the temporary memory of conv_winograd. */
+static size_t tiles_floats(const struct pass *tiles)
+{
+	return slice_round_up(tiles->copy_floats, LANES) + (tiles->taps + CONV_POINTS) * LANES;
+}
 
 /* One layout for all uses: computing the size, the forward pass, the backward pass. */
 static struct temp conv_plan(const struct conv *conv, struct work *work, char *memory)
@@ -185,9 +218,11 @@ static struct temp conv_plan(const struct conv *conv, struct work *work, char *m
 	work->copy_floats = work->forward.copy_floats;
 	for (size_t i = 0; i < work->passes; i++) {
 		plan_backward(conv, i / conv->stride, i % conv->stride, &work->backward[i], &temp);
-		if (work->backward[i].copy_floats > work->copy_floats)
-			work->copy_floats = work->backward[i].copy_floats;
+		work->copy_floats = conv_larger(work->copy_floats, work->backward[i].copy_floats);
 	}
+	work->copy_floats = slice_round_up(work->copy_floats, LANES);
+	plan_tiles(conv, &work->forward, &work->forward_tiles, &temp);
+	plan_tiles(conv, &work->backward[0], &work->backward_tiles, &temp);
 	work->lanes = conv->outputs / conv->groups > LANES ? 2 * LANES : LANES;
 	work->slabs = slice_pieces(conv->outputs / conv->groups, work->lanes);
 	work->part_floats = conv->groups * work->slabs * (work->forward.taps + 1) * work->lanes;
@@ -206,8 +241,11 @@ size_t conv_temp_bytes(const struct conv *conv)
 static size_t workspace_floats(const struct work *work)
 {
 	size_t phase = work->conv->stride > 1 ? work->conv->height * work->conv->width : 0;
+	size_t tiles = conv_larger(tiles_floats(&work->forward_tiles),
+				   tiles_floats(&work->backward_tiles));
 
-	return work->copy_floats + work->turned_floats + phase * work->conv->channels;
+	return conv_larger(work->copy_floats + work->turned_floats + phase * work->conv->channels,
+			   tiles);
 }
 
 size_t conv_workspace_bytes(const struct conv *conv)
@@ -216,6 +254,37 @@ size_t conv_workspace_bytes(const struct conv *conv)
 
 	conv_plan(conv, &work, NULL);
 	return workspace_floats(&work) * sizeof(float);
+}
+
+/* u = G g of Winograd's method, for each output of a block. */
+static void transform_line(float *restrict u, size_t u_step, const float *restrict g, size_t g_step)
+{
+	for (size_t k = 0; k < CONV_BLOCK; k++) {
+		float ends = g[k] + g[2 * g_step + k];
+
+		u[k] = g[k];
+		u[u_step + k] = (ends + g[g_step + k]) / 2;
+		u[2 * u_step + k] = (ends - g[g_step + k]) / 2;
+		u[3 * u_step + k] = g[2 * g_step + k];
+	}
+}
+
+/* Computes one block of the weights of `tiles`, G g G^T, from the packed weights of its pass. */
+static void transform_weights(const struct pass *pass, const struct pass *tiles, size_t number)
+{
+	enum { BLOCK = CONV_BLOCK };
+	size_t channels = tiles->view.channels, point = channels * BLOCK;
+
+	for (size_t c = 0; c < channels; c++) {
+		const float *g = pass->weight + (number * pass->taps + c * 9) * BLOCK;
+		float *u = tiles->weight + (number * tiles->taps + c) * BLOCK;
+		float half[4 * 3 * BLOCK];
+
+		for (size_t j = 0; j < 3; j++)
+			transform_line(half + j * BLOCK, 3 * BLOCK, g + j * BLOCK, 3 * BLOCK);
+		for (size_t i = 0; i < 4; i++)
+			transform_line(u + 4 * i * point, point, half + 3 * i * BLOCK, BLOCK);
+	}
 }
 
 /* Packs one block of one group. weight: [groups][blocks][taps][block] */
@@ -237,29 +306,40 @@ static void pack_forward(void *arg, size_t number, size_t member)
 			to[t * pass->block + k] = real ? from[t] : 0;
 		bias[k] = real && work->call->bias ? work->call->bias[output] : 0;
 	}
+	transform_weights(pass, &work->forward_tiles, number);
 }
 
+/* Computes a pass for the planes of one group. */
 static void multiply(const struct work *work, const struct pass *pass, size_t group,
-		     const float *copy, float *out, size_t plane)
+		     const float *planes, float *out, float *copy)
 {
+	bool forward = pass == &work->forward;
+	const struct pass *tiles = forward ? &work->forward_tiles : &work->backward_tiles;
+	const struct pass *used = tiles->taps ? tiles : pass;
 	size_t padded = pass->blocks * pass->block;
-
-	kernels()->conv_product(&(struct conv_product){
+	struct conv_product product = {
 		.copy = copy,
-		.tap_at = pass->tap_at,
-		.group_at = pass->group_at,
-		.taps = pass->taps,
-		.groups = pass->pixel_groups,
+		.tap_at = used->tap_at,
+		.group_at = used->group_at,
+		.taps = used->taps,
+		.groups = used->pixel_groups,
 		.pixels = pass->pixels,
-		.weight = pass->weight + group * padded * pass->taps,
-		.bias = pass == &work->forward && work->call->bias ? pass->bias + group * padded
-								   : NULL,
+		.weight = used->weight + group * padded * used->taps,
+		.bias = forward && work->call->bias ? pass->bias + group * padded : NULL,
 		.channels = pass->channels,
 		.block = pass->block,
-		.relu = pass == &work->forward && work->call->relu,
+		.relu = forward && work->call->relu,
 		.out = out,
-		.plane = plane,
-	});
+		.plane = pass->pixels,
+		.width = pass->view.out_width,
+	};
+
+	kernels()->conv_copy(&used->view, planes, copy);
+	if (used == tiles)
+		kernels()->conv_winograd(&product,
+					 copy + slice_round_up(tiles->copy_floats, LANES));
+	else
+		kernels()->conv_product(&product);
 }
 
 static void forward_sample(void *arg, size_t sample, size_t member)
@@ -273,9 +353,8 @@ static void forward_sample(void *arg, size_t sample, size_t member)
 		size_t planes = (sample * conv->groups + g) * pass->view.channels;
 		size_t outputs = (sample * conv->groups + g) * pass->channels;
 
-		kernels()->conv_copy(&pass->view, work->in + planes * conv->height * conv->width,
-				     copy);
-		multiply(work, pass, g, copy, work->to + outputs * pass->pixels, pass->pixels);
+		multiply(work, pass, g, work->in + planes * conv->height * conv->width,
+			 work->to + outputs * pass->pixels, copy);
 	}
 }
 
@@ -334,6 +413,7 @@ static void pack_backward(void *arg, size_t number, size_t member)
 						    area,
 				    pass->weight + number * floats + k);
 	}
+	transform_weights(&work->backward[0], &work->backward_tiles, number);
 }
 
 /* Scatters the pixels of one pass to din. */
@@ -359,11 +439,8 @@ static void group_din(const struct work *work, size_t group, const float *dout, 
 	for (size_t i = 0; i < work->passes; i++) {
 		const struct pass *pass = &work->backward[i];
 
-		if (pass->taps > 0) {
-			kernels()->conv_copy(&pass->view, dout, copy);
-			multiply(work, pass, group, copy, work->passes > 1 ? phase : din,
-				 pass->pixels);
-		}
+		if (pass->taps > 0)
+			multiply(work, pass, group, dout, work->passes > 1 ? phase : din, copy);
 		if (work->passes > 1)
 			spread(conv, pass, i / conv->stride, i % conv->stride, phase, din);
 	}
@@ -377,12 +454,12 @@ static void group_gradient(const struct work *work, size_t group, const float *i
 
 	kernels()->conv_copy(&pass->view, in, copy);
 	for (size_t i = 0; i < work->slabs; i++) {
-		size_t first = i * work->lanes, left = pass->channels - first;
+		size_t first = i * work->lanes;
+		size_t channels = numbers_min(pass->channels - first, work->lanes);
 		float *sum = part + (group * work->slabs + i) * (pass->taps + 1) * work->lanes;
 
-		kernels()->conv_turn(dout + first * pass->pixels, pass->pixels,
-				     left < work->lanes ? left : work->lanes, pass->pixels, turned,
-				     work->lanes);
+		kernels()->conv_turn(dout + first * pass->pixels, pass->pixels, channels,
+				     pass->pixels, turned, work->lanes);
 		kernels()->conv_gradient(&(struct conv_gradient){
 			.copy = copy,
 			.tap_at = pass->tap_at,
@@ -390,6 +467,7 @@ static void group_gradient(const struct work *work, size_t group, const float *i
 			.taps = pass->taps,
 			.groups = pass->pixel_groups,
 			.lanes = work->lanes,
+			.channels = channels,
 			.turned = turned,
 			.sum = sum,
 			.bias = work->bias_gradient ? sum + pass->taps * work->lanes : NULL,

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { CONV_LANES = 16, CONV_BLOCK = 8 };
+enum { CONV_LANES = 16, CONV_BLOCK = 8, CONV_POINTS = 4 * 4 };
 
 /*
  * Windows of rows x columns elements over zero-padded planes, starting at (top, left), with stride
@@ -31,7 +31,13 @@ struct conv_view {
 	size_t row_step;		   /* plane rows between consecutive lines */
 };
 
-/* out[k][pixel] = bias[k] + the sum over taps of weight * input of the tap */
+/*
+ * out[k][pixel] = bias[k] + the sum over taps of weight * input of the tap
+ *
+ * For conv_winograd, the copy has windows of 4 x 4 at stride 2, one for each tile of 2 x 2 pixels.
+ * All blocks are full, and the weights of each are transformed: [CONV_POINTS][inputs][CONV_BLOCK].
+ * Its `temp` has (taps + CONV_POINTS) * LANES floats.
+ */
 struct conv_product {
 	const float *copy;
 	const size_t *tap_at, *group_at;
@@ -42,6 +48,7 @@ struct conv_product {
 	bool relu;
 	float *out;   /* [channels][plane] */
 	size_t plane; /* floats between channels */
+	size_t width; /* of the output */
 };
 
 /* sum[tap][lane] += the sum over pixels of turned[pixel][lane] * input of the tap */
@@ -50,6 +57,7 @@ struct conv_gradient {
 	const size_t *tap_at, *group_at;
 	size_t taps, groups;
 	size_t lanes;	     /* LANES or twice as many */
+	size_t channels;     /* lanes in use */
 	const float *turned; /* [groups * LANES][lanes] */
 	float *sum;	     /* [taps][lanes] */
 	float *bias;	     /* [lanes] += the sum of turned; NULL: not needed */

@@ -70,6 +70,7 @@ struct stored;
 #define CONV_KERNELS(X) \
 	X(void, conv_copy, (const struct conv_view *view, const float *planes, float *copy)) \
 	X(void, conv_product, (const struct conv_product *product)) \
+	X(void, conv_winograd, (const struct conv_product *product, float *temp)) \
 	X(void, conv_turn, (const float *planes, size_t plane, size_t channels, size_t pixels, float *turned, size_t lanes)) \
 	X(void, conv_gradient, (const struct conv_gradient *gradient))
 

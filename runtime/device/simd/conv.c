@@ -221,14 +221,14 @@ void KERNEL(conv_product)(const struct conv_product *p)
 	}
 }
 
-/* Transposes to turned[pixel][lane], padded with zeros. */
+/* Transposes to turned[pixel][lane], padded with zeros to whole groups and vectors. */
 void KERNEL(conv_turn)(const float *planes, size_t plane, size_t channels, size_t pixels,
 		       float *turned, size_t lanes)
 {
 	size_t padded = (pixels + LANES - 1) / LANES * LANES;
 
 	for (size_t p = 0; p < padded; p += WIDTH)
-		for (size_t k = 0; k < lanes; k += WIDTH) {
+		for (size_t k = 0; k < channels; k += WIDTH) {
 			size_t left = pixels > p ? pixels - p : 0;
 			vec x[WIDTH];
 
@@ -249,8 +249,8 @@ void KERNEL(conv_turn)(const float *planes, size_t plane, size_t channels, size_
 		}
 }
 
-/* Size of a tile: taps, and vectors of lanes. */
-enum { TILE_TAPS = WIDTH == 16 ? 12 : REGISTERS == 32 ? 5 : 6 };
+/* Size of a tile: taps, and vectors of lanes. A tile of one vector has MOST_TAPS. */
+enum { MOST_TAPS = 12, TILE_TAPS = WIDTH == 16 ? MOST_TAPS : REGISTERS == 32 ? 5 : 6 };
 enum { TILE_LANES = WIDTH == 4 && REGISTERS == 32 ? 4 : 2 };
 enum { FEW_TAPS = 3 };
 
@@ -260,7 +260,7 @@ INLINE void gradient_tile(const struct conv_gradient *s, size_t tap, size_t lane
 {
 	float *to = s->sum + tap * s->lanes + lane;
 	const float *turned = s->turned + lane;
-	size_t at[TILE_TAPS];
+	size_t at[MOST_TAPS];
 	vec sum[TILE_TAPS * TILE_LANES];
 
 	UNROLLED (t, taps) {
@@ -294,23 +294,22 @@ INLINE void gradient_tile(const struct conv_gradient *s, size_t tap, size_t lane
 	}
 }
 
-INLINE void gradient_taps(const struct conv_gradient *s, const size_t vecs)
+INLINE void gradient_taps(const struct conv_gradient *s, size_t lane, const size_t taps,
+			  const size_t vecs)
 {
-	for (size_t lane = 0; lane < s->lanes; lane += vecs * WIDTH) {
-		size_t tap = 0;
+	size_t tap = 0;
 
-		for (; tap + TILE_TAPS <= s->taps; tap += TILE_TAPS)
-			gradient_tile(s, tap, lane, TILE_TAPS, vecs);
-		for (; tap + FEW_TAPS <= s->taps; tap += FEW_TAPS)
-			gradient_tile(s, tap, lane, FEW_TAPS, vecs);
-		for (; tap < s->taps; tap++)
-			gradient_tile(s, tap, lane, 1, vecs);
-	}
+	for (; tap + taps <= s->taps; tap += taps)
+		gradient_tile(s, tap, lane, taps, vecs);
+	for (; tap + FEW_TAPS <= s->taps; tap += FEW_TAPS)
+		gradient_tile(s, tap, lane, FEW_TAPS, vecs);
+	for (; tap < s->taps; tap++)
+		gradient_tile(s, tap, lane, 1, vecs);
 }
 
 static void add_bias(const struct conv_gradient *s)
 {
-	for (size_t lane = 0; lane < s->lanes; lane += WIDTH) {
+	for (size_t lane = 0; lane < s->channels; lane += WIDTH) {
 		vec sum = vec_load(s->bias + lane);
 
 		for (size_t p = 0; p < s->groups * LANES; p++)
@@ -321,10 +320,12 @@ static void add_bias(const struct conv_gradient *s)
 
 void KERNEL(conv_gradient)(const struct conv_gradient *gradient)
 {
-	if (gradient->lanes >= TILE_LANES * WIDTH)
-		gradient_taps(gradient, TILE_LANES);
-	else
-		gradient_taps(gradient, 1);
+	size_t lane = 0;
+
+	for (; lane + (TILE_LANES - 1) * WIDTH < gradient->channels; lane += TILE_LANES * WIDTH)
+		gradient_taps(gradient, lane, TILE_TAPS, TILE_LANES);
+	for (; lane < gradient->channels; lane += WIDTH)
+		gradient_taps(gradient, lane, MOST_TAPS, 1);
 	if (gradient->bias)
 		add_bias(gradient);
 }

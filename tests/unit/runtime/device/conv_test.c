@@ -226,6 +226,16 @@ static void groups_do_not_meet(void **state)
 	check(conv_of(5, 16, 32, 10, 5, 2, 2, 5), 9, true);
 }
 
+/* Odd sides, groups of tiles that span rows, and Winograd's method in only one direction. */
+static void tiles_match_plain_sums(void **state)
+{
+	(void)state;
+	check(conv_of(16, 7, 7, 16, 3, 1, 1, 1), 1, true);
+	check(conv_of(17, 13, 11, 24, 3, 1, 0, 1), 1, false);
+	check(conv_of(16, 5, 37, 19, 3, 1, 2, 1), 1, true);
+	check(conv_of(32, 6, 10, 32, 3, 1, 1, 2), 2, false);
+}
+
 static void assert_same(const struct bench *a, const struct bench *b)
 {
 	assert_memory_equal(a->out, b->out, a->outs * sizeof(float));
@@ -234,12 +244,10 @@ static void assert_same(const struct bench *a, const struct bench *b)
 	assert_memory_equal(a->bias_gradient, b->bias_gradient, a->conv.outputs * sizeof(float));
 }
 
-static void the_number_of_threads_changes_no_bit(void **state)
+static void check_threads(struct conv conv)
 {
-	struct conv conv = conv_of(6, 14, 14, 20, 5, 2, 2, 2);
 	struct bench one, more;
 
-	(void)state;
 	bench_init(&one, conv, 13);
 	run(&one, 1, true);
 	for (size_t threads = 2; threads <= 3; threads++) {
@@ -249,6 +257,13 @@ static void the_number_of_threads_changes_no_bit(void **state)
 		bench_release(&more);
 	}
 	bench_release(&one);
+}
+
+static void the_number_of_threads_changes_no_bit(void **state)
+{
+	(void)state;
+	check_threads(conv_of(6, 14, 14, 20, 5, 2, 2, 2));
+	check_threads(conv_of(16, 7, 7, 24, 3, 1, 1, 1));
 }
 
 static void an_empty_batch_has_no_gradient(void **state)
@@ -271,6 +286,7 @@ int main(void)
 		cmocka_unit_test(odd_shapes_match_plain_sums),
 		cmocka_unit_test(shapes_of_networks_match_plain_sums),
 		cmocka_unit_test(groups_do_not_meet),
+		cmocka_unit_test(tiles_match_plain_sums),
 		cmocka_unit_test(the_number_of_threads_changes_no_bit),
 		cmocka_unit_test(an_empty_batch_has_no_gradient),
 	};
