@@ -16,7 +16,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/limit.h"
 
-#define SPIN_S 50e-6 /* busy-wait time, after which sleeping costs less */
+#define SPIN_S 300e-6 /* busy-wait time; spans the serial work between two short steps */
 
 enum { OPEN = 1 << 30, SPINS = 16, LINE = 64 };
 
