@@ -248,11 +248,11 @@ static void pass_piece(void *arg, size_t chunk, size_t member)
 	(void)member;
 	update.sums = pass->call == optim->optimizer->measure ? piece->sums
 							      : optim->pieces[piece->first].sums;
-	if (pass->squares)
-		piece->squares =
-			kernels()->sum_squares(pass->update.grad + piece->offset, piece->count);
 	if (pass->call && update.count && !piece->matrix)
 		pass->call(optim->env.optimizer->params, &update);
+	if (pass->squares) /* the update has brought the gradient into the cache */
+		piece->squares =
+			kernels()->sum_squares(pass->update.grad + piece->offset, piece->count);
 	denormal_restore(before);
 }
 

@@ -130,6 +130,8 @@ static struct temp lay_out(const struct attention *a)
 static void copy_rows(float *to, size_t to_width, const float *from, size_t step, size_t width,
 		      size_t first, size_t rows, size_t count, float factor)
 {
+	enum { AHEAD = 12 }; /* rows */
+
 	for (size_t i = 0; i < rows; i++, to += to_width) {
 		const float *row = from + (first + i) * step;
 		size_t there = first + i < count ? width : 0;
@@ -137,8 +139,10 @@ static void copy_rows(float *to, size_t to_width, const float *from, size_t step
 		for (size_t j = 0; j < to_width; j += WIDTH) {
 			vec x = { 0 };
 
-			if (j < there)
+			if (j < there) {
+				__builtin_prefetch(row + AHEAD * step + j);
 				x = vec_load_rest(row + j, there - j) * factor;
+			}
 			vec_store(to + j, x);
 		}
 	}

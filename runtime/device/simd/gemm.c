@@ -76,7 +76,7 @@ static void end_columns(const struct tile *t, float (*sum)[COLUMNS])
 			size_t columns = at_most(t->columns - j, WIDTH);
 			vec x[WIDTH];
 
-			for (size_t r = 0; r < WIDTH; r++)
+			UNROLLED (r, WIDTH)
 				x[r] = vec_load(sum[r < rows ? i + r : i] + j);
 			vec_transpose(x);
 			for (size_t r = 0; r < columns; r++)
@@ -139,6 +139,8 @@ INLINE void multiply(const struct tile *t, size_t rows, size_t vecs, bool adjoin
 		for (size_t j = 0; j < vecs * WIDTH && t->c_x == 1; j += LINE)
 			__builtin_prefetch(t->c + i * t->c_y + j, 1);
 	}
+	for (size_t j = 0; t->c_x != 1 && j < t->columns; j++)
+		__builtin_prefetch(t->c + j * t->c_x + rows - 1, 1);
 #pragma GCC unroll UNROLL
 	for (size_t p = t->k; p > 0; p--) {
 		UNROLLED (j, vecs) {
@@ -217,7 +219,7 @@ static void turn_panel(float *to, size_t width, const float *from, size_t step, 
 			size_t count = at_most(k - p, WIDTH);
 			vec x[WIDTH];
 
-			for (size_t r = 0; r < WIDTH; r++)
+			UNROLLED (r, WIDTH)
 				if (j + r >= columns)
 					x[r] = (vec){ 0 };
 				else if (count == WIDTH)
@@ -225,8 +227,9 @@ static void turn_panel(float *to, size_t width, const float *from, size_t step, 
 				else
 					x[r] = vec_load_part(from + (j + r) * step + p, count);
 			vec_transpose(x);
-			for (size_t r = 0; r < count; r++)
-				vec_store(to + (p + r) * width + j, x[r]);
+			UNROLLED (r, WIDTH)
+				if (r < count)
+					vec_store(to + (p + r) * width + j, x[r]);
 		}
 }
 
@@ -282,21 +285,23 @@ static void widen_turned(const struct block *b)
 	}
 }
 
-/* Converts and packs a stored V whose rows run along x. */
+/* Converts and packs a stored V whose rows run along x, a few rows at a time. */
 static void widen_straight(const struct block *b)
 {
-	enum { PIECE = 16 * COLUMNS };
-	_Alignas(64) float row[PIECE];
+	enum { PIECE = 16 * COLUMNS, STEP = PIECE + LINE, STEPS = 8 };
+	_Alignas(64) float rows[STEPS * STEP];
 	size_t x = b->part->stored_x + b->x;
 
-	for (size_t p = 0; p < b->k; p++)
+	for (size_t p = 0; p < b->k; p += STEPS)
 		for (size_t at = 0; at < b->width; at += PIECE) {
-			size_t count = at_most(b->width - at, PIECE);
+			size_t count = at_most(b->width - at, PIECE), k = at_most(b->k - p, STEPS);
 
-			KERNEL(widen)(row, b->part->stored, b->p + p, x + at, count);
+			for (size_t i = 0; i < k; i++)
+				KERNEL(widen)
+			(rows + i * STEP, b->part->stored, b->p + p + i, x + at, count);
 			for (size_t j = 0; j < count; j += COLUMNS)
-				copy_panel(b->panels + (at + j) * b->k + p * COLUMNS, row + j, 0,
-					   at_most(count - j, COLUMNS), 1);
+				copy_panel(b->panels + (at + j) * b->k + p * COLUMNS, rows + j,
+					   STEP, at_most(count - j, COLUMNS), k);
 		}
 }
 

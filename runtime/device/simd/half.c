@@ -183,7 +183,7 @@ INLINE void widen_halves(float *restrict to, const unsigned char *restrict bytes
 /* Products read the same columns of consecutive rows, which the hardware does not prefetch. */
 INLINE void prefetch_later_row(const struct stored *matrix, size_t row, size_t column, size_t count)
 {
-	enum { AHEAD = 4, LINE_BYTES = LINE * sizeof(float) };
+	enum { AHEAD = 8, LINE_BYTES = LINE * sizeof(float) };
 	size_t size = matrix->type == STORED_F32 ? 4 : matrix->type == STORED_INT8 ? 1 : BYTES;
 	size_t at = ((row + AHEAD) * matrix->columns + column) * size;
 

@@ -18,6 +18,8 @@ static inline bool is_larger(float x, float than)
 }
 
 typedef unsigned char vec_bytes __attribute__((vector_size(WIDTH)));
+/* Between masks and bytes, gcc converts lane by lane unless it goes through this type. */
+typedef unsigned short vec_shorts __attribute__((vector_size(2 * WIDTH)));
 
 #if WIDTH == 16
 #define VEC_EVEN 0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 26, 28, 30
@@ -61,8 +63,19 @@ INLINE void take_larger(vec x, int number, vec *best, vec_mask *where)
 	*where = (larger & number) | (~larger & *where);
 }
 
+/* Copies at least `count` of the `left` bytes of a plane. A constant size needs no call. */
+INLINE void copy_bytes(void *to, const void *from, size_t count, ptrdiff_t left)
+{
+	if (left >= WIDTH)
+		memcpy(to, from, WIDTH);
+	else
+		memcpy(to, from, count);
+}
+
 static void halve(const struct pool *pool, const float *plane, float *out, unsigned char *which)
 {
+	const unsigned char *end = which + pool->out_height * pool->out_width;
+
 	for (size_t y = 0; y < pool->out_height; y++) {
 		const float *above = plane + 2 * y * pool->width, *below = above + pool->width;
 
@@ -77,9 +90,10 @@ static void halve(const struct pool *pool, const float *plane, float *out, unsig
 			take_larger(right, 1, &best, &where);
 			take_larger(left_below, 2, &best, &where);
 			take_larger(right_below, 3, &best, &where);
-			bytes = __builtin_convertvector(where, vec_bytes);
+			bytes = __builtin_convertvector(__builtin_convertvector(where, vec_shorts),
+							vec_bytes);
 			vec_store_part(out, best, count);
-			memcpy(which, &bytes, count);
+			copy_bytes(which, &bytes, count, end - which);
 			out += count;
 			which += count;
 		}
@@ -121,6 +135,8 @@ void KERNEL(max_pool)(const struct pool *pool, const float *plane, float *out, u
 static void double_sides(const struct pool *pool, const float *dout, const unsigned char *which,
 			 float *din)
 {
+	const unsigned char *end = which + pool->out_height * pool->out_width;
+
 	if (pool->height % 2 || pool->width % 2)
 		memset(din, 0, pool->height * pool->width * sizeof(*din));
 	for (size_t y = 0; y < pool->out_height; y++) {
@@ -132,8 +148,9 @@ static void double_sides(const struct pool *pool, const float *dout, const unsig
 			vec gradient, zero = { 0 };
 
 			count = pool->out_width - x < WIDTH ? pool->out_width - x : WIDTH;
-			memcpy(&bytes, which, count);
-			where = __builtin_convertvector(bytes, vec_mask);
+			copy_bytes(&bytes, which, count, end - which);
+			where = __builtin_convertvector(__builtin_convertvector(bytes, vec_shorts),
+							vec_mask);
 			gradient = vec_load_part(dout, count);
 			store_pairs(above + 2 * x, count, vec_pick(where == 0, gradient, zero),
 				    vec_pick(where == 1, gradient, zero));
