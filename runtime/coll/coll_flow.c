@@ -16,6 +16,7 @@
 #include "runtime/transport/transport.h"
 
 enum { RECEIVES, SENDS, LANES };
+enum { NEAR_RECEIVES = 16 }; /* limits the scratch memory on a short path */
 
 /* Slices are sent in segments: an item is a segment in a step. Item k sends the data that item k -
  * segments has received. */
@@ -204,6 +205,9 @@ int coll_flow_run(const struct coll_call *call, const struct coll_flow *flow, st
 	/* One item is added while the next one arrives on each connection. An item that arrives
 	 * earlier than that is copied once more. */
 	receives = flow->from == COLL_NOBODY ? 1 : net_streams(call->net, flow->from) + 1;
+	/* On a short path, all that the peer has sent arrives while this rank is still sending. */
+	if (flow->from != COLL_NOBODY && !coll_is_far(call->group) && sends > receives)
+		receives = (int)numbers_min((size_t)sends, NEAR_RECEIVES) + 1;
 	/* Item k is received where item k - lag was sent from, which must be complete. */
 	lag = work.segments * (flow->slices - 1);
 	receives = lag > 0 && lag < receives ? lag : receives;
