@@ -26,7 +26,7 @@ parser.add_argument("out")
 parser.add_argument("--steps", type=int, required=True)
 parser.add_argument("--backend", required=True)
 parser.add_argument("--gpu-ranks", type=int, required=True, help="later ranks use the CPU")
-parser.add_argument("--form", choices=["ddp", "amp", "fsdp", "graph"], required=True)
+parser.add_argument("--form", choices=["ddp", "counted", "amp", "fsdp", "graph"], required=True)
 args = parser.parse_args()
 rank, world = int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
 on_gpu = rank < args.gpu_ranks
@@ -70,6 +70,22 @@ def captured(step: Callable[[], None]) -> Callable[[], None]:
     return graph.replay
 
 
+def count_copies(name: str, copied: list[int]) -> None:
+    """Makes a method of tensors record the bytes that leave the GPU. Without a GPU, copies of
+    uint8 tensors stand in for them."""
+    original = getattr(torch.Tensor, name)
+
+    def counted(tensor: torch.Tensor, *arguments: Any, **options: Any) -> torch.Tensor:
+        result = original(tensor, *arguments, **options)
+        source = arguments[0] if name == "copy_" else tensor
+        if (source.is_cuda and not result.is_cuda if on_gpu
+                else name == "copy_" and source.dtype == torch.uint8):
+            copied.append(result.numel() * result.element_size())
+        return result
+
+    setattr(torch.Tensor, name, counted)
+
+
 def weights_of(net: nn.Module) -> torch.Tensor:
     whole = [getattr(weight, "full_tensor", weight.detach)() for weight in net.parameters()]
     return torch.cat([weight.detach().flatten().cpu() for weight in whole])
@@ -102,16 +118,21 @@ def train() -> dict[str, Any]:
 
     scaler = torch.amp.GradScaler(device.type, 1024) if args.form == "amp" else None
     run = scaled_step if scaler else step
+    copied: list[int] = []  # in the latest step
+    for name in ("copy_", "to", "cpu") if args.form == "counted" else ():
+        count_copies(name, copied)
     for i in range(args.steps):
         x.copy_(inputs[i, rank::world])
         y.copy_(labels[i, rank::world])
         if args.form == "graph" and i == WARM_UP:
             run = captured(step)
+        copied.clear()
         run()
+    share = sum(copied) / (4 * len(initial))
     net.eval()
     with torch.no_grad():
         loss = nn.functional.cross_entropy(net(inputs.flatten(0, 1)), labels.flatten())
-    return {"update": weights_of(net) - initial, "loss": loss.item(),
+    return {"update": weights_of(net) - initial, "loss": loss.item(), "copied": share,
             "scale": scaler.get_scale() if scaler else 1}
 
 
