@@ -148,7 +148,7 @@ def _nccl_group(ranks: list[int], name: str, device_id: Any = None, **options: A
     # NCCL's monitor thread would poll the store, which needs the GIL, during interpreter shutdown.
     os.environ.setdefault("TORCH_NCCL_DUMP_ON_TIMEOUT", "0")
     session = _connected()
-    if "device_id" in inspect.signature(_pytorch_helper).parameters:
+    if "device_id" in inspect.signature(_pytorch_helper).parameters and not _rehearses():
         options["device_id"] = device_id or session.device
     name = f"{name}-nccl-{ranks[0]}"
     made = _pytorch_helper(len(ranks), ranks.index(session.rank), [],
