@@ -13,40 +13,19 @@
 /* A scheme may have options for each rank, or a privacy budget for each message. */
 bool rank_slices_allowed(const struct job *job, int hosts)
 {
+	const struct sync_strategy *strategy = job_strategy(job);
 	const struct part *scheme;
 	struct error ignored;
 
 	for (size_t i = 0; (scheme = job_scheme_at(job, i)); i++)
 		if (PART_AS(scheme, struct compressor)->spent)
 			return false;
-	return job_strategy(job)->in_slices && job_network_check(job, (size_t)hosts, &ignored) == 0;
+	return strategy->in_slices && (job->sync_params.by_host || strategy->only_sums) &&
+	       !sync_wants_groups(&job->sync) &&
+	       job_network_check(job, (size_t)hosts, &ignored) == 0;
 }
 
-/* Each host joins the group of its rank in `members`. */
-static void narrow_groups(struct plan *out, const struct partition *groups,
-			  const struct group *members)
-{
-	struct partition *narrow;
-	const int *at = groups->ranks;
-	int filled = 0;
-
-	out->kind = PLAN_HIERARCHICAL;
-	out->schedule = schedule_new(members->count, 1);
-	narrow = out->schedule.phase;
-	narrow->ranks = xcalloc((size_t)members->count, sizeof(*narrow->ranks));
-	narrow->sizes = xcalloc((size_t)members->count, sizeof(*narrow->sizes));
-	PARTITION_GROUPS (groups, g, at) {
-		int begin = filled;
-
-		for (int i = 0; i < groups->sizes[g]; i++)
-			if (group_index(members, at[i]) >= 0)
-				narrow->ranks[filled++] = group_index(members, at[i]);
-		if (filled > begin)
-			narrow->sizes[narrow->groups++] = filled - begin;
-	}
-}
-
-/* Omits a schedule of changing groups, which might not connect the members. */
+/* Omits the groups of the plan, which are made of ranks. */
 static void narrow_plan(struct rank_plan *out, const struct rank_plan *plan,
 			const struct group *members)
 {
@@ -64,8 +43,6 @@ static void narrow_plan(struct rank_plan *out, const struct rank_plan *plan,
 		*choice = plan->choices.entries[i];
 		choice->world = choice->world == plan->world ? members->count : 0;
 	}
-	if (plan->plan.kind == PLAN_HIERARCHICAL)
-		narrow_groups(&out->plan, plan->plan.schedule.phase, members);
 }
 
 static double *shares_of(const struct partition *hosts, int world)
@@ -110,7 +87,6 @@ void rank_slices_init(struct rank_slices *slices, struct net *all, const struct 
 void rank_slices_release(struct rank_slices *slices)
 {
 	net_close(slices->net);
-	schedule_release(&slices->plan.plan.schedule);
 	free(slices->plan.choices.entries);
 	free(slices->plan.host_of);
 	free(slices->share);

@@ -48,9 +48,11 @@ def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
             dense = collective.gather_values(
                 [w.grad is not None and not w.grad.is_sparse for w in weights])
             for grad in (real(w.grad) for w, *present in zip(weights, *dense) if all(present)):
-                grad.copy_(add_up(grad.float().cpu()) / len(counts))
+                grad.copy_(add_up(grad.float()) / len(counts))
 
     waits, group = usage.waits.copy(), _process_group.private_group()
+    group.island.devices = _process_group.nccl_devices()
+    group.island.local = _process_group.host_group(None)
     group._submit("averaging the optimizer states", share, None, inline=True).wait()
     group.shutdown()
     usage.waits = waits
@@ -324,7 +326,7 @@ class Training:
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
         obstacles = tensors.obstacles(ddp, optimizers)
-        nccl = tensors.device.type in _process_group.nccl_devices() and set(obstacles) <= {"weights"}
+        nccl = tensors.device.type in _process_group.nccl_devices() and {*obstacles} <= {"weights"}
         slices = Slices(tensors.shapes(), tensors.device if nccl else None)
         # NCCL sums uncompressed gradients if all ranks are on one host.
         compressible = slices.ranks == 1 or slices.ranks < ddp.process_group.size()

@@ -40,11 +40,11 @@ class Slices:
         ranks = range(len(mail.hosts)) if device else [mail.rank]
         self._island, self._device = Island(ranks, mail.rank, mail.hosts), device
         self._island.devices = (device.type,) if device else ()
-        for self.count in range(self._island.fewest, 0, -1):
-            self._slices, sizes = cut(shapes, self.count)
+        for count in range(self._island.fewest, 0, -1):
+            self._slices, sizes = cut(shapes, count)
             if min(sizes) >= LEAST:
                 break
-        index = self._island.index
+        self.count, index = len(self._slices), self._island.index
         self.rows = self._slices[index] if index < self.count else {}  # of this rank, by tensor
         self._places = {i: place for place, i in enumerate(self.rows)}
         self.ranks = len(self._island.here)  # of this replica

@@ -22,24 +22,19 @@ class Sums:
         """Begins to sum a vector in place. Returns its Work."""
         if not self.quantises or buffer.is_sparse or not buffer.is_floating_point():
             return group.allreduce([buffer])
-
-        def action(collective: Any) -> None:
-            """The ranks of a host sum exactly."""
-
-            def across(ranks: list[int], part: Any) -> None:
-                if len(ranks) > 1:
-                    self._sum_quantised(collective.among(ranks), ranks.index(self._rank),
-                                        len(ranks), part)
-
-            group.island.allreduce(collective, buffer, "SUM", across)
-
-        return group._submit(f"all_reduce({buffer.numel()} quantised values)", action, None,
+        return group._submit(f"all_reduce({buffer.numel()} quantised values)",
+                             lambda collective: self._sum(group, collective, buffer), None,
                              [buffer])
 
     def reduce(self, group: Any, buffer: Any) -> Any:
         """DDP's communication hook. Returns a future of the mean."""
         buffer /= group.size()
         return self.start(group, buffer).get_future().then(lambda done: done.value()[0])
+
+    def _sum(self, group: Any, collective: Any, buffer: Any) -> None:
+        """The ranks of a host sum exactly."""
+        group.island.allreduce(collective, buffer, "SUM", lambda ranks, part: self._sum_quantised(
+            collective.among(ranks), ranks.index(self._rank), len(ranks), part))
 
     def _sum_quantised(self, collective: Any, index: int, count: int, buffer: Any) -> None:
         """Each member sums one slice, and sends the sum to all. Two members exchange everything at

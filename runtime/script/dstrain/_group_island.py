@@ -115,7 +115,7 @@ class Island:
         """Returns the members that each rank here carries, and those that carry this one."""
         carriers = [self._carrier(member, self.here) for member in range(len(self._ranks))]
         own = self._ranks.index(self._rank)
-        return ([[i for i, carrier in enumerate(carriers) if carrier == rank] for rank in self.here],
+        return ([[i for i, by in enumerate(carriers) if by == rank] for rank in self.here],
                 [self._ranks.index(self._carrier(own, host)) for host in self.hosts])
 
     def allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Any]) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
                 add_up: Callable[[Any], Any]) -> None:
     """Averages floating-point tensors. `gather` returns a value of each rank, and `add_up` the sum
-    of their CPU tensors. A parameter whose state differs in its keys starts again."""
+    of their tensors. A parameter whose state differs in its keys starts again."""
     import torch
 
     weights = [(optimizer.state, weight) for optimizer in optimizers
@@ -23,4 +23,4 @@ def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
             continue
         for key in own:
             value = state[weight][key].data
-            value.copy_(add_up(value.to("cpu", torch.float32, copy=True)) / len(keys))
+            value.copy_(add_up(value.to(torch.float32, copy=True)) / len(keys))

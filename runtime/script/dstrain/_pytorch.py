@@ -347,7 +347,7 @@ class Script(Run):
 
     def _share_state(self) -> None:
         gather = functools.partial(self._gather, FOR_START)
-        share_state(self._optimizers, gather, lambda tensor: sum(gather(tensor)))
+        share_state(self._optimizers, gather, lambda tensor: sum(gather(tensor.cpu())))
 
     def _check(self) -> None:
         if not self._mode & REPLICATED:  # otherwise _compare checks them

@@ -298,6 +298,7 @@ struct sync_params {
 	int allreduce; /* enum coll_algorithm */
 	int order;     /* enum sync_order */
 	size_t bucket_bytes;
+	bool by_host;
 	struct opt_texts only; /* see runtime/job/job_private.h */
 };
 
