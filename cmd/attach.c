@@ -30,10 +30,9 @@ static struct json *watch(struct control_client *client, const struct flags *fla
 {
 	struct json *answer = NULL;
 	struct live_view view;
-	struct error ignored;
 
 	live_view_open(&view, flags, true);
-	while (!stop_signal() && control_client_next(client, INFINITY, &answer, &ignored) > 0 &&
+	while (!stop_signal() && control_client_next(client, INFINITY, &answer, IGNORE_ERROR) > 0 &&
 	       !json_has_text(answer, "kind", "result")) {
 		if (!live_view_show(&view, answer) && json_get_text(answer, "text")) {
 			progress_hide();

@@ -80,13 +80,12 @@ static size_t find_single(const char *path, struct collect_found **found)
 	const char *name = path_base(path);
 	unsigned long long step;
 	SCOPED(manifest_release) struct manifest about = { 0 };
-	struct error ignored;
 	size_t count = 0;
 
 	if (sscanf(name, "step-%llu", &step) == 1 || sscanf(name, ".step-%llu", &step) == 1) {
 		count = 1;
 	} else if (run_file_exists(path, "manifest.json")) { /* a copy under another name */
-		step = manifest_parse(&about, path, &ignored) == 0 ? about.step : 0;
+		step = manifest_parse(&about, path, IGNORE_ERROR) == 0 ? about.step : 0;
 		count = 1;
 	}
 	if (count) {
@@ -169,7 +168,7 @@ static void print_list(const struct listing *listing)
 {
 	struct table table = { .align = "rlrrl" };
 	const struct checkpoint *best = best_valid(listing);
-	char text[MOMENT_TEXT], figure[BEST_TEXT];
+	char figure[BEST_TEXT];
 
 	table_head(&table,
 		   (const char *const[]){ "step", "written", "size", "ranks", "valid", NULL });
@@ -177,10 +176,9 @@ static void print_list(const struct listing *listing)
 		const struct checkpoint *entry = &listing->entries[i];
 
 		table_add(&table, "%llu", (unsigned long long)entry->found.step);
-		table_add(&table, "%s", moment_show(text, (double)entry->written));
+		table_add(&table, "%s", moment_show((double)entry->written).text);
 		table_add(&table, "%s",
-			  units_show_bytes(text, sizeof(text),
-					   (double)manifest_bytes(&entry->manifest)));
+			  units_show_bytes((double)manifest_bytes(&entry->manifest)).text);
 		table_add(&table, "%u", entry->manifest.world);
 		if (entry == best)
 			table_add(&table, "yes (best: %s)",
@@ -196,7 +194,6 @@ static void print_list(const struct listing *listing)
 static void print_verdicts(const struct listing *listing, const struct flags *flags)
 {
 	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)flags->color);
-	char text[32];
 
 	for (size_t i = 0; i < listing->count; i++) {
 		const struct checkpoint *entry = &listing->entries[i];
@@ -206,8 +203,7 @@ static void print_verdicts(const struct listing *listing, const struct flags *fl
 			terminal_print_styled(style.green, "ok");
 			printf("      %s: %zu files, %s\n", path_base(entry->found.path),
 			       entry->manifest.file_count,
-			       units_show_bytes(text, sizeof(text),
-						(double)manifest_bytes(&entry->manifest)));
+			       units_show_bytes((double)manifest_bytes(&entry->manifest)).text);
 		}
 		for (; *problem; problem += strspn(problem, "\n")) {
 			int length = (int)strcspn(problem, "\n");

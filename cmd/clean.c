@@ -101,7 +101,6 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	const char *name = cleaning->hosts->entries[i].name;
 	const char *removed = cleaning->order.dry ? "would remove" : "removed";
 	SCOPED_BUF struct buf list = { 0 }, locks = { 0 };
-	char bytes[32];
 
 	add_count(&list, result, CLEAN_PROGRAM, "program");
 	add_count(&list, result, CLEAN_DATA, "data file");
@@ -113,7 +112,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	add_count(&locks, result, CLEAN_SLOT, "unused slot lock");
 	if (list.length)
 		printf("%s: %s %s, %s\n", name, removed, list.data,
-		       units_show_bytes(bytes, sizeof(bytes), (double)result->bytes));
+		       units_show_bytes((double)result->bytes).text);
 	if (locks.length)
 		printf("%s: %s %s\n", name, removed, locks.data);
 	else if (!list.length)

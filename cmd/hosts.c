@@ -26,24 +26,15 @@ struct hosts_flags {
 	size_t fanout;
 };
 
-static void add_list(struct json *to, const char *key, char *const *texts, size_t count)
-{
-	struct json *list = json_array_new();
-
-	for (size_t i = 0; i < count; i++)
-		json_add_text(list, NULL, texts[i]);
-	json_add(to, key, list);
-}
-
 /* Settings for logins, which most hosts lack. */
 static void add_login(struct json *json, const struct host *host)
 {
 	json_add_bool(json, "agent_only", host->agent_only);
 	json_add_text(json, "identity_agent", host->identity_agent);
-	add_list(json, "certificate", host->certificates, host->certificate_count);
+	json_add_texts(json, "certificate", host->certificates, host->certificate_count);
 	json_add_text(json, "public_key_algorithms", host->public_key_algorithms);
-	add_list(json, "global_known_hosts", host->global_known_hosts,
-		 host->global_known_hosts_count);
+	json_add_texts(json, "global_known_hosts", host->global_known_hosts,
+		       host->global_known_hosts_count);
 	json_add_bool(json, "hash_known_hosts", host->hash_known_hosts);
 	json_add_text(json, "host_key_algorithms", host->host_key_algorithms);
 	json_add_text(json, "proxy_command", host->proxy_command);
@@ -59,9 +50,9 @@ static void add_ssh(struct json *json, const struct host *host)
 	json_add_text(json, "address", host->address);
 	json_add_count(json, "port", host->port);
 	json_add_text(json, "user", host->user);
-	add_list(json, "identity", host->identities, host->identity_count);
+	json_add_texts(json, "identity", host->identities, host->identity_count);
 	json_add_bool(json, "identities_only", host->identities_only);
-	add_list(json, "known_hosts", host->known_hosts, host->known_hosts_count);
+	json_add_texts(json, "known_hosts", host->known_hosts, host->known_hosts_count);
 	json_add_text(json, "host_key", host->host_key);
 	json_add_text(json, "host_key_alias", host->host_key_alias);
 	json_add_text(json, "host_key_check", host_check_words[host->host_key_check]);
@@ -75,21 +66,19 @@ static void add_ssh(struct json *json, const struct host *host)
 static void add_gpus(struct json *json, const char *gpus)
 {
 	SCOPED_FREE char *list = xasprintf("[%s]", gpus);
-	struct error never;
 
-	json_add(json, "gpus", json_parse(list, strlen(list), &never));
+	json_add(json, "gpus", json_parse(list, strlen(list), IGNORE_ERROR));
 }
 
 static void add_owner(struct json *json, const struct owner *owner)
 {
-	struct json *terms = json_object_new();
+	struct json *terms = json_add_object(json, "owner");
 	SCOPED_FREE char *hours = xasprintf("%02d:%02d-%02d:%02d", owner->from / 60,
 					    owner->from % 60, owner->until / 60, owner->until % 60);
 
 	json_add_text(terms, "hours", owner->from == owner->until ? NULL : hours);
 	json_add_real(terms, "cpu", owner->cpu > 0 ? owner->cpu : NAN);
 	json_add_real(terms, "idle", owner->idle_s);
-	json_add(json, "owner", terms);
 }
 
 static struct json *hosts_host_json(const struct host *host)
@@ -106,7 +95,7 @@ static struct json *hosts_host_json(const struct host *host)
 	if (host->ports)
 		json_add(json, "public_ports", json_clone(host->public_ports));
 	json_add_text(json, "group", host->group);
-	add_list(json, "env", host->env, host->env_count);
+	json_add_texts(json, "env", host->env, host->env_count);
 	json_add_text(json, "python", host->python);
 	if (host->gpus)
 		add_gpus(json, host->gpus);
@@ -118,18 +107,16 @@ static struct json *hosts_host_json(const struct host *host)
 static int hosts_show(const struct hosts *hosts, const struct hosts_flags *flags)
 {
 	if (flags->common.json) {
-		struct json *list = json_array_new();
+		SCOPED_JSON struct json *list = json_array_new();
 
 		for (size_t i = 0; i < hosts->count; i++)
 			json_add(list, NULL, hosts_host_json(&hosts->entries[i]));
 		output_json(list);
-		json_free(list);
 	} else {
-		struct buf text = { 0 };
+		SCOPED_BUF struct buf text = { 0 };
 
 		hosts_print_resolved(hosts, &text);
 		fputs(buf_text(&text), stdout);
-		buf_release(&text);
 	}
 	return EXIT_DONE;
 }
@@ -152,8 +139,8 @@ static int hosts(const struct flags *common)
 {
 	const struct hosts_flags *flags = FLAGS_AS(common, struct hosts_flags);
 	const char *word = flags->common.operands[0], *spec = flags->job.hosts;
-	struct job_load load = { .allocated = true };
-	struct hosts loaded = { 0 };
+	SCOPED(job_load_release) struct job_load load = { .allocated = true };
+	SCOPED(hosts_release) struct hosts loaded = { 0 };
 	struct error err;
 	int status = EXIT_USAGE;
 	SCOPED_FREE char *allocated =
@@ -174,8 +161,6 @@ static int hosts(const struct flags *common)
 		log_error("%s", err.text);
 	else if (valid)
 		status = act_on(&loaded, &load, flags);
-	hosts_release(&loaded);
-	job_load_release(&load);
 	return status;
 }
 

@@ -57,24 +57,20 @@ static bool looks_like_data(const char *name)
 /* The only data file of the working directory. *data stays NULL if there is none. */
 static int find_only(char **data, struct error *err)
 {
-	DIR *dir = opendir(".");
+	SCOPED_DIR DIR *dir = opendir(".");
 	struct dirent *entry;
-	int status = 0;
 
-	while (dir && status == 0 && (entry = readdir(dir))) {
+	while (dir && (entry = readdir(dir))) {
 		if (!looks_like_data(entry->d_name))
 			continue;
 		if (*data)
-			status = error_set(err,
-					   "this directory has several data files, such as '%s' "
-					   "and '%s'; choose one with `dstrain init FILE`",
-					   *data, entry->d_name);
-		else
-			*data = xstrdup(entry->d_name);
+			return error_set(err,
+					 "this directory has several data files, such as '%s' "
+					 "and '%s'; choose one with `dstrain init FILE`",
+					 *data, entry->d_name);
+		*data = xstrdup(entry->d_name);
 	}
-	if (dir)
-		closedir(dir);
-	return status;
+	return 0;
 }
 
 /* "dir/my data (1).csv.gz" gives "my-data-1", which is safe in shells. */

@@ -1,6 +1,5 @@
 /* dstrain: the table of commands, and their dispatch. */
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -33,7 +33,7 @@
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"
 
-enum { PERIOD = 8, TEXT = 32, DEFAULT_BYTES = 4 << 20 };
+enum { PERIOD = 8, DEFAULT_BYTES = 4 << 20 };
 enum { OVERLAY_RANKS = 4096 }; /* the time grows with the cube, and memory with the square */
 
 struct plan_flags {
@@ -172,15 +172,14 @@ static void plan_print_text(const struct query *query)
 {
 	double compute_s = query->survey.list.plans[0].compute_s;
 	const char *source = compute_s > 0 ? "" : " (set it with --compute)";
-	char bytes[TEXT], compute[TEXT];
 
 	if (query->measured)
 		source = " (measured on this machine)";
 	printf("%d rank%s on %zu host%s, %s of parameters, %s of compute per step%s\n\n",
 	       query->network.world, query->network.world == 1 ? "" : "s",
 	       query->network.links.hosts, query->network.links.hosts == 1 ? "" : "s",
-	       units_show_bytes(bytes, sizeof(bytes), query->workload.plan.bytes),
-	       units_show_step(compute, sizeof(compute), compute_s), source);
+	       units_show_bytes(query->workload.plan.bytes).text, units_show_step(compute_s).text,
+	       source);
 	if (query->survey.aggregation.world) {
 		SCOPED_FREE char *why =
 			aggregation_explain(&query->survey.aggregation, &query->survey.rounds);

@@ -49,7 +49,6 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 {
 	const struct flags *common = &flags->trained.common;
 	struct output output = { .terminal = isatty(STDOUT_FILENO) };
-	struct error ignored;
 	uint64_t bytes;
 	struct predict predict = { .paths = paths->values,
 				   .path_count = paths->count,
@@ -71,7 +70,7 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 		return error_set(err, "cannot write to standard output: %s",
 				 strerror(output.failure));
 	if (predict.labelled && common->operand_count == 2 &&
-	    file_size(&bytes, paths->values[0], &ignored) == 0)
+	    file_size(&bytes, paths->values[0], IGNORE_ERROR) == 0)
 		log_info("the file also has labels; to score the predictions, run `dstrain eval %s "
 			 "--data %s%s%s`",
 			 shell_path(flags->trained.common.operands[0]).text,

@@ -173,10 +173,7 @@ static int dry_run(const struct probe *probe)
 					   probe->names.count, &probe->launched.params);
 	struct survey_cost cost = survey_cost(survey, USUAL_BYTES_S, USUAL_RTT_S);
 	SCOPED_JSON struct json *json = json_object_new();
-	char seconds[32], bytes[32];
 
-	units_show_seconds(seconds, sizeof(seconds), cost.seconds);
-	units_show_bytes(bytes, sizeof(bytes), cost.bytes);
 	json_add_count(json, "hosts", probe->names.count);
 	json_add_count(json, "steps", cost.steps);
 	json_add_count(json, "flows", cost.flows);
@@ -187,7 +184,8 @@ static int dry_run(const struct probe *probe)
 	else
 		printf("%zu hosts: would measure %zu flows in %zu steps, take about %s and send %s "
 		       "on 1 Gbit/s links\n",
-		       probe->names.count, cost.flows, cost.steps, seconds, bytes);
+		       probe->names.count, cost.flows, cost.steps,
+		       units_show_seconds(cost.seconds).text, units_show_bytes(cost.bytes).text);
 	survey_free(survey);
 	return EXIT_DONE;
 }
@@ -235,7 +233,6 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	const struct survey_report *report = &probe->launched.report;
 	struct style style =
 		terminal_style(STDOUT_FILENO, (enum terminal_color)flags->train.common.color);
-	char bytes[32];
 	SCOPED_BUF struct buf map = { 0 };
 
 	if (!report->has_links)
@@ -251,8 +248,7 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	if (flags->against)
 		links_table_changes(&probe->before, &report->links);
 	printf("measured %zu flows in %zu steps, %.1f s, %s sent%s\n", report->flows, report->steps,
-	       report->done_s, units_show_bytes(bytes, sizeof(bytes), report->bytes),
-	       why ? "; incomplete" : "");
+	       report->done_s, units_show_bytes(report->bytes).text, why ? "; incomplete" : "");
 }
 
 static int save(const struct probe *probe, const char *why, struct error *err)

@@ -10,7 +10,6 @@
 
 static void ps_add_row(struct table *table, const struct run *run)
 {
-	char started[MOMENT_TEXT];
 	unsigned long long steps = json_get_count(run->facts, "steps", 0);
 
 	table_add(table, "%s", run->name);
@@ -21,7 +20,7 @@ static void ps_add_row(struct table *table, const struct run *run)
 		table_add(table, "%llu", json_get_count(run->facts, "step", 0));
 	else
 		table_add(table, "-");
-	table_add(table, "%s", moment_show(started, json_get_real(run->facts, "started", 0)));
+	table_add(table, "%s", moment_show(json_get_real(run->facts, "started", 0)).text);
 	if (run_remote_host(run))
 		table_add(table, "on %s", run_remote_host(run));
 	else if (run->live)

@@ -85,9 +85,7 @@ static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
 
 static void warn_blocked(struct job_queue *queue, const struct job_ids *ids)
 {
-	struct error ignored;
-
-	job_queue_read(queue, &ignored);
+	job_queue_read(queue, IGNORE_ERROR);
 	for (size_t i = 0; i < ids->count; i++) {
 		const struct queue_job *job = job_queue_find(queue, ids->entries[i].id);
 

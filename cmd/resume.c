@@ -10,7 +10,6 @@
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/drive.h"
 #include "cmd/train/dry_run.h"
-#include "cmd/train/elastic.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/terms.h"
 #include "cmd/train/train.h"
@@ -152,9 +151,8 @@ static void log_keys(const struct settings *before, const struct settings *now)
 static bool is_edited(const struct train *train)
 {
 	char digest[DIGEST_HEX];
-	struct error ignored;
 
-	return train->restore_dir && digest_file(digest, train->load->path, &ignored) == 0 &&
+	return train->restore_dir && digest_file(digest, train->load->path, IGNORE_ERROR) == 0 &&
 	       strcmp(digest, train->restore.recipe_digest) != 0;
 }
 
@@ -268,9 +266,8 @@ static bool recipe_changed(const struct train *train, const struct buf *before)
 {
 	SCOPED_FREE char *path = rundir_file(&train->rundir, RUNDIR_RECIPE);
 	SCOPED_BUF struct buf now = { 0 };
-	struct error ignored;
 
-	return file_read(&now, path, SIZE_MAX / 2, &ignored) == 0 &&
+	return file_read(&now, path, SIZE_MAX / 2, IGNORE_ERROR) == 0 &&
 	       strcmp(buf_text(&now), buf_text(before)) != 0;
 }
 
@@ -340,9 +337,8 @@ static size_t first_rank_on(const struct hosts *hosts, const char *name)
 static void warn_moved_ranks(const struct train *train)
 {
 	SCOPED(hosts_release) struct hosts before = { 0 };
-	struct error ignored;
 
-	run_file_hosts(&before, train->rundir.path, RUNDIR_HOSTS, &ignored);
+	run_file_hosts(&before, train->rundir.path, RUNDIR_HOSTS, IGNORE_ERROR);
 	for (size_t i = 0; i < before.count && hosts_remote(&before); i++) {
 		const char *name = before.entries[i].name;
 		size_t was = first_rank_on(&before, name), is = first_rank_on(&train->hosts, name);
@@ -480,13 +476,13 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 static int resume_once(struct follow *follow, const struct train_flags *flags)
 {
 	SCOPED_FREE char *recipe = rundir_file(&follow->rundir, RUNDIR_RECIPE);
-	struct job_load load = { .trained = true, .recorded = true };
+	SCOPED(job_load_release) struct job_load load = { .trained = true, .recorded = true };
 	struct train_flags own = *flags;
 	struct train train = { .flags = &own,
 			       .load = &load,
 			       .rundir = follow->rundir,
 			       .server = TAKE(follow->server) };
-	struct terms terms = { 0 };
+	SCOPED(terms_release) struct terms terms = { 0 };
 	int status = EXIT_USAGE;
 
 	follow->rundir = (struct rundir){ 0 };
@@ -497,8 +493,6 @@ static int resume_once(struct follow *follow, const struct train_flags *flags)
 	job_load_report(&load);
 	status = follow_train(follow, &train, status);
 	train_release(&train);
-	job_load_release(&load);
-	terms_release(&terms);
 	return status;
 }
 

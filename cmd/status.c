@@ -27,11 +27,10 @@ static void add_seconds(struct table *table, const struct json *facts, const cha
 			const char *label)
 {
 	double seconds = json_get_real(facts, key, NAN);
-	char text[32];
 
 	if (isnan(seconds))
 		return;
-	table_add_pair(table, label, "%s", units_show_seconds(text, sizeof(text), seconds));
+	table_add_pair(table, label, "%s", units_show_seconds(seconds).text);
 }
 
 static void add_text(struct table *table, const struct json *facts, const char *key,
@@ -62,7 +61,6 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 {
 	double loss = json_get_real(facts, "loss", NAN);
 	const struct json *model = json_get(facts, "model");
-	char text[32];
 
 	if (json_get(facts, "command")) {
 		table_add_pair(table, "command", "%s", json_get_text(facts, "command"));
@@ -79,7 +77,7 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 	table_add_pair(table, "epoch", "%llu of %llu", json_get_count(facts, "epoch", 0),
 		       json_get_count(facts, "epochs", 0));
 	if (!isnan(loss))
-		table_add_pair(table, "loss", "%s", units_show_loss(text, sizeof(text), loss));
+		table_add_pair(table, "loss", "%s", units_show_loss(loss).text);
 	if (model) {
 		table_add_pair(table, "evaluation", "%s, at step %llu",
 			       json_get_text(model, "checkpoint"),
@@ -97,7 +95,6 @@ static void print_run(const struct run *run)
 {
 	struct table table = { .align = "ll" };
 	const char *error = json_get_text(run->facts, "error");
-	char started[MOMENT_TEXT];
 
 	table_add_pair(&table, "run", "%s", run->dir);
 	table_add_pair(&table, "state", "%s", run_state(run));
@@ -109,7 +106,7 @@ static void print_run(const struct run *run)
 	if (error)
 		table_add_pair(&table, "error", "%s", error);
 	table_add_pair(&table, "started", "%s",
-		       moment_show(started, json_get_real(run->facts, "started", 0)));
+		       moment_show(json_get_real(run->facts, "started", 0)).text);
 	add_training(&table, run->facts, run->live);
 	add_text(&table, run->facts, "advice", "note");
 	if (run->live && strcmp(run_state(run), "waiting") != 0)
@@ -132,15 +129,12 @@ static void log_remedy(const struct run *run)
 static void status_add_row(struct table *table, const struct json *rank)
 {
 	uint64_t resident = json_get_count(rank, "resident_bytes", 0);
-	char memory[32], heard[32];
 
 	table_add(table, "%llu", json_get_count(rank, "rank", 0));
 	table_add(table, "%s", json_get_text(rank, "host"));
 	table_add(table, "%s", json_get_text(rank, "state"));
-	table_add(table, "%s ago",
-		  units_show_seconds(heard, sizeof(heard), json_get_real(rank, "heard_s", 0)));
-	table_add(table, "%s",
-		  resident ? units_show_bytes(memory, sizeof(memory), (double)resident) : "-");
+	table_add(table, "%s ago", units_show_seconds(json_get_real(rank, "heard_s", 0)).text);
+	table_add(table, "%s", resident ? units_show_bytes((double)resident).text : "-");
 }
 
 static void print_ranks(const struct json *ranks)
@@ -159,16 +153,15 @@ static void print_ranks(const struct json *ranks)
 
 static void print_lost(const struct json *lost)
 {
-	char seconds[32];
-
 	for (size_t i = 0; lost && i < json_size(lost); i++) {
 		const struct json *host = json_at(lost, i);
 		const char *error = json_get_text(host, "error");
 
-		units_show_seconds(seconds, sizeof(seconds), json_get_real(host, "for_s", 0));
 		printf("%s'%s' has been excluded for %s: %s%s%s\n", i ? "" : "\n",
-		       json_get_text(host, "host"), seconds, json_get_text(host, "why"),
-		       error ? "; last retry: " : "", error ? error : "");
+		       json_get_text(host, "host"),
+		       units_show_seconds(json_get_real(host, "for_s", 0)).text,
+		       json_get_text(host, "why"), error ? "; last retry: " : "",
+		       error ? error : "");
 	}
 }
 

@@ -36,17 +36,17 @@ static int report_command_end(const struct run *run, const struct stop_flags *fl
 	double ran = json_get_real(run->facts, "elapsed_s", 0);
 	bool as_asked = is_state(run, "stopped") || is_state(run, "done") ||
 			(is_state(run, "aborted") && (flags->now || ran == 0));
-	char time[32];
+	struct units_text time = units_show_seconds(ran);
 
-	units_show_seconds(time, sizeof(time), ran);
 	if (asked && !as_asked) {
 		summary_log(run->facts);
 		return EXIT_FAILED;
 	}
 	if (asked)
-		log_info("%s after %s", run_state(run), time);
+		log_info("%s after %s", run_state(run), time.text);
 	else
-		log_info("'%s' has already ended: %s after %s", run->dir, run_state(run), time);
+		log_info("'%s' has already ended: %s after %s", run->dir, run_state(run),
+			 time.text);
 	return EXIT_DONE;
 }
 

@@ -77,13 +77,12 @@ static struct json *script_request(const struct job *job)
 	const struct script_params *script = &job->script;
 	struct json *request = json_object_new(), *paths = json_array_new();
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
 	for (size_t i = 0; i < script->arguments.count; i++)
 		find_paths(paths, script->arguments.values[i], "=");
 	for (size_t i = 1; i < job->launch.command.count; i++)
 		find_paths(paths, job->launch.command.values[i], "=");
-	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, &ignored) == 0)
+	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, IGNORE_ERROR) == 0)
 		find_paths(paths, buf_text(&text), "'\"\n");
 	if (job_kind(job)->runs_python)
 		json_add(request, "python", interpreter_words(job));

@@ -26,13 +26,12 @@ static struct job_memory largest_rank(const struct job_load *load, const struct 
 	const struct job *job = &load->job;
 	struct memory_env env = { .gpu = PART_AS(&job->device, struct device)->needs_gpus };
 	struct job_memory most = { 0 }, memory;
-	struct error ignored;
-	bool placed = job_parallel_check_world(job, ranks, &ignored) == 0;
+	bool placed = job_parallel_check_world(job, ranks, IGNORE_ERROR) == 0;
 
 	for (size_t rank = 0; rank < ranks && placed; rank++) {
 		env.position = job_position(job, rank, ranks);
 		if (env.position.index[AXIS_REPLICA] == 0 &&
-		    job_memory_at(&memory, job, &load->model_env, &env, &ignored) == 0 &&
+		    job_memory_at(&memory, job, &load->model_env, &env, IGNORE_ERROR) == 0 &&
 		    memory.host > most.host)
 			most = memory;
 	}
@@ -42,11 +41,9 @@ static struct job_memory largest_rank(const struct job_load *load, const struct 
 
 static void add_costs(struct table *table, size_t parameters, double flops, double bytes)
 {
-	char text[TEXT];
-
 	table_add(table, "%zu", parameters);
-	table_add(table, "%s", units_show_count(text, sizeof(text), flops));
-	table_add(table, "%s", units_show_bytes(text, sizeof(text), bytes));
+	table_add(table, "%s", units_show_count(flops).text);
+	table_add(table, "%s", units_show_bytes(bytes).text);
 }
 
 /* Returns the length of a prefix such as "h.3", or 0 if the layer is not in a numbered block. */
@@ -153,23 +150,19 @@ static void layers_print_table(const struct model *model)
 
 static void print_part(const char *name, double bytes)
 {
-	char text[TEXT];
-
 	if (bytes > 0)
-		printf("%s %s, ", name, units_show_bytes(text, TEXT, bytes));
+		printf("%s %s, ", name, units_show_bytes(bytes).text);
 }
 
 static void print_memory(const struct job *job, const struct job_memory *memory)
 {
-	char text[TEXT];
-
-	printf("%s (", units_show_bytes(text, TEXT, memory->host));
+	printf("%s (", units_show_bytes(memory->host).text);
 	print_part("weights", memory->weights);
 	print_part("gradient", memory->gradient);
 	print_part(job->optimizer.entry->name, memory->slots);
 	print_part("activations", memory->gpu > 0 ? 0 : memory->arena);
 	print_part("synchronisation", memory->sync + memory->messages);
-	printf("process %s)", units_show_bytes(text, TEXT, memory->process));
+	printf("process %s)", units_show_bytes(memory->process).text);
 }
 
 void layers_print(const struct job_load *load, const struct model *model, size_t ranks)
@@ -178,24 +171,24 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	struct job_memory memory = largest_rank(load, model, ranks);
 	size_t samples = job_rank_batch(job, job_sync_world(job, ranks)),
 	       part = job_part_batch(job, samples);
-	char text[TEXT], parts[2 * TEXT] = "";
+	char parts[2 * TEXT] = "";
 
 	layers_print_table(model);
 	printf("compute per step (batch size %zu): %sFLOP\n", job->params.batch,
-	       units_show_count(text, TEXT, model_flops(model) * (double)job->params.batch));
+	       units_show_count(model_flops(model) * (double)job->params.batch).text);
 	if (part < samples)
 		snprintf(parts, sizeof(parts), ", %zu at a time", part);
 	printf("memory per rank with %zu samples%s: ", samples, parts);
 	print_memory(job, &memory);
 	printf(", plus %s of training samples, mapped once per host\n",
-	       units_show_bytes(text, TEXT, load->sample_bytes));
+	       units_show_bytes(load->sample_bytes).text);
 	if (memory.gpu > 0)
-		printf("GPU memory per rank: %s\n", units_show_bytes(text, TEXT, memory.gpu));
+		printf("GPU memory per rank: %s\n", units_show_bytes(memory.gpu).text);
 	if (job->model_params.lora_rank)
 		printf("frozen weights: %s, mapped once per host\n",
-		       units_show_bytes(text, TEXT, job_base_bytes(job, model)));
+		       units_show_bytes(job_base_bytes(job, model)).text);
 	printf("checkpoints: up to %s more per rank, only if that much is free\n",
-	       units_show_bytes(text, TEXT, memory.checkpoint));
+	       units_show_bytes(memory.checkpoint).text);
 }
 
 static struct json *row_json(const struct model_row *row)

@@ -67,10 +67,8 @@ static void report_unknown(struct reading *r, const char *name)
 	const char *near;
 	size_t count = 0;
 
-	for (const struct flag *f = NULL; (f = flags_next(r->command, f));) {
-		names = xgrow(names, count, sizeof(*names));
-		names[count++] = f->opt.key;
-	}
+	for (const struct flag *f = NULL; (f = flags_next(r->command, f));)
+		ARRAY_APPEND(names, count, f->opt.key);
 	near = suggest(name, names, count);
 	if (near)
 		problems_add(&r->problems, place, "unknown flag '--%s'; did you mean '--%s'?", name,

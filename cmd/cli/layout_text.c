@@ -9,7 +9,7 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 
-enum { TEXT = 32, HOSTS_SHOWN = 8, STAGES_SHOWN = 12 };
+enum { HOSTS_SHOWN = 8, STAGES_SHOWN = 12 };
 
 static void add_cuts(const struct json *layout, struct buf *out)
 {
@@ -58,9 +58,8 @@ void layout_describe(const struct json *layout, struct buf *out)
 static void add_size(struct table *table, const struct json *from, const char *key)
 {
 	double bytes = json_get_real(from, key, NAN);
-	char text[TEXT];
 
-	table_add(table, "%s", isnan(bytes) ? "-" : units_show_bytes(text, sizeof(text), bytes));
+	table_add(table, "%s", isnan(bytes) ? "-" : units_show_bytes(bytes).text);
 }
 
 static void add_time(struct table *table, const struct json *from, const char *key)

@@ -2,9 +2,9 @@
 #ifndef DSTRAIN_CMD_CLI_MOMENT_H
 #define DSTRAIN_CMD_CLI_MOMENT_H
 
-enum { MOMENT_TEXT = 32 };
+#include "lib/base/units.h"
 
-/* "2026-11-21 04:20:59", in local time; "-" for 0. Returns `out`. */
-char *moment_show(char out[MOMENT_TEXT], double wall_s);
+/* "2026-11-21 04:20:59", in local time; "-" for 0. */
+struct units_text moment_show(double wall_s);
 
 #endif

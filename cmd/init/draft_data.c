@@ -130,13 +130,12 @@ static bool is_csv(const struct head *head)
 						  ".csv.zst", ".tsv.zst", NULL };
 	static const struct table_params params = { .quote = true, .version = TABLE_VERSION };
 	SCOPED(profile_release) struct profile profile = { 0 };
-	struct error ignored;
 
 	if (head->signature->kind != FILE_TEXT && head->signature->kind != FILE_BINARY)
 		return arrow_file_is(head->path);
 	if (path_has_extension(head->path, extensions))
 		return true;
-	return profile_read(&profile, head->path, &params, 4 * HEAD_BYTES, &ignored) == 0 &&
+	return profile_read(&profile, head->path, &params, 4 * HEAD_BYTES, IGNORE_ERROR) == 0 &&
 	       profile.width > 1 && profile.count > 1 && 10 * profile.uneven <= profile.count &&
 	       !splits_by_chance(head, &profile);
 }

@@ -78,12 +78,12 @@ static void count_columns(struct field_census *census, const char *path)
 	static const struct table_params params = { .version = TABLE_VERSION };
 	struct table_reader *reader;
 	struct record record;
-	struct error ignored;
 
-	if (table_reader_open_sample(&reader, path, &params, PROFILE_SAMPLE_BYTES, NULL, &ignored) <
-	    0)
+	if (table_reader_open_sample(&reader, path, &params, PROFILE_SAMPLE_BYTES, NULL,
+				     IGNORE_ERROR) < 0)
 		return;
-	for (size_t i = 0; i < RECORDS && table_reader_record(reader, &record, &ignored) > 0; i++) {
+	for (size_t i = 0; i < RECORDS && table_reader_record(reader, &record, IGNORE_ERROR) > 0;
+	     i++) {
 		const struct table_layout *layout = table_reader_layout(reader);
 
 		for (size_t k = 0; k < layout->width; k++)
@@ -102,18 +102,17 @@ static void take_census(struct field_census *census, const char *path)
 	struct json_lines lines = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 	struct json *record;
-	struct error ignored;
 
 	if (arrow_file_is(path)) {
 		count_columns(census, path);
 		return;
 	}
-	if (text_stream_open(&stream, path, &ignored) == 0) {
+	if (text_stream_open(&stream, path, IGNORE_ERROR) == 0) {
 		stream.markup = true;
-		if (text_stream_read(&stream, &text, &ignored) > 0 && text.length)
+		if (text_stream_read(&stream, &text, IGNORE_ERROR) > 0 && text.length)
 			lines = (struct json_lines){ text.data, text.data + text.length, 0 };
 	}
-	for (size_t i = 0; i < RECORDS && json_lines_next(&lines, &record, &ignored) > 0; i++) {
+	for (size_t i = 0; i < RECORDS && json_lines_next(&lines, &record, IGNORE_ERROR) > 0; i++) {
 		if (i == 0)
 			json_line_refuse_chat(record, path, &census->chat);
 		count_fields(census, record, "");

@@ -45,12 +45,11 @@ struct array {
 bool draft_is_npy(const struct head *head)
 {
 	SCOPED(npz_file_release) struct npz_file archive = { 0 };
-	struct error ignored;
 
 	if (head->signature->kind != FILE_ZIP)
 		return head->signature->kind == FILE_NPY;
 	/* draft_write_npy reports a damaged archive. */
-	return npz_file_open(&archive, head->path, &ignored) < 0
+	return npz_file_open(&archive, head->path, IGNORE_ERROR) < 0
 		       ? strstr(head->signature->name, ".npz") != NULL
 		       : archive.count > 0;
 }
@@ -145,9 +144,8 @@ static struct pair find_pair(const struct npz_file *archive, enum npz_split spli
 		{ .split = split, .train_name = x->query.name },
 		{ .split = split, .labels = true, .train_name = y->query.name },
 	};
-	struct error ignored;
-	struct pair pair = { npz_file_find(archive, &queries[0], &ignored),
-			     npz_file_find(archive, &queries[1], &ignored) };
+	struct pair pair = { npz_file_find(archive, &queries[0], IGNORE_ERROR),
+			     npz_file_find(archive, &queries[1], IGNORE_ERROR) };
 
 	return pair.samples && pair.labels ? pair : (struct pair){ 0 };
 }
@@ -175,9 +173,8 @@ static void add_archive_test(struct draft *draft, const struct array *x, const s
 {
 	struct pair test = { 0 };
 	SCOPED(npz_file_release) struct npz_file archive = { 0 };
-	struct error ignored;
 
-	if (npz_file_open(&archive, x->path, &ignored) == 0 && !draft->alone)
+	if (npz_file_open(&archive, x->path, IGNORE_ERROR) == 0 && !draft->alone)
 		test = choose_test(draft, &archive, x, y);
 	draft->test = test.samples ? xstrdup(x->path) : draft_find_test(draft, x->path);
 	if (draft->test)
@@ -196,13 +193,12 @@ static void add_archive_test(struct draft *draft, const struct array *x, const s
 static void find_label_array(const struct draft *draft, const struct npy_file *x, struct array *y)
 {
 	bool inside = x->array && !(draft->label && file_exists(draft->label));
-	struct error ignored;
 	struct npy_file found;
 
 	y->query.with_samples = inside;
 	if (inside && !y->query.name)
 		y->query.name = draft->label;
-	if (inside && npy_file_peek(&found, x->path, &y->query, &ignored) == 0)
+	if (inside && npy_file_peek(&found, x->path, &y->query, IGNORE_ERROR) == 0)
 		npy_file_release(&found);
 	else if (!inside || !y->query.name)
 		y->path = draft_find_labels(draft, label_swaps, ARRAY_SIZE(label_swaps));

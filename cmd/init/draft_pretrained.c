@@ -59,18 +59,17 @@ static enum content detect_content(const char *path, size_t *records)
 	struct json_lines lines = { 0 };
 	SCOPED(text_stream_release) struct text_stream stream = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 	struct json *record;
 
-	if (text_stream_open(&stream, path, &ignored) == 0) {
+	if (text_stream_open(&stream, path, IGNORE_ERROR) == 0) {
 		stream.markup = true;
-		if (text_stream_read(&stream, &text, &ignored) > 0 && text.length)
+		if (text_stream_read(&stream, &text, IGNORE_ERROR) > 0 && text.length)
 			lines = (struct json_lines){ text.data, text.data + text.length, 0 };
 	}
 	for (*records = 0;
-	     *records < FEWEST_HELD_OUT && json_lines_next(&lines, &record, &ignored) > 0;
+	     *records < FEWEST_HELD_OUT && json_lines_next(&lines, &record, IGNORE_ERROR) > 0;
 	     ++*records) {
-		bool chat = json_line_refuse_chat(record, path, &ignored) < 0 ||
+		bool chat = json_line_refuse_chat(record, path, IGNORE_ERROR) < 0 ||
 			    (json_get(record, "prompt") && json_get(record, "completion")) ||
 			    (json_get(record, "instruction") && json_get(record, "output"));
 
@@ -132,13 +131,12 @@ static int add_context(struct draft *draft, struct error *err)
 	SCOPED(job_load_release) struct job_load load = { 0 };
 	int status = load_draft(draft, &load, err);
 	bool chat = strcmp(draft->format, "chat") == 0;
-	struct error ignored;
 	uint64_t bytes, context = 0;
 
 	if (status == 0)
 		status = units_count(&context,
 				     settings_find(&load.resolved, "data.context")->values[0], err);
-	if (!chat && !draft->shards.count && file_size(&bytes, draft->path, &ignored) == 0)
+	if (!chat && !draft->shards.count && file_size(&bytes, draft->path, IGNORE_ERROR) == 0)
 		while (context > SHORTEST_CONTEXT && context * BYTES_PER_CONTEXT > bytes)
 			context /= 2;
 	draft_add(&draft->data, chat ? "tokens; longer chats are truncated" : "tokens per sequence",

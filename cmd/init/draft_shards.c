@@ -52,11 +52,11 @@ static char *common_pattern(const struct opt_texts *files)
 static bool selects(const char *name, const struct opt_texts *files)
 {
 	SCOPED(opt_texts_release) struct opt_texts found = { 0 };
-	struct error ignored;
 	bool equal;
 
 	opt_texts_add(&found, name);
-	equal = !folder_is_current(name) && file_pattern_expand(&found, &rules, &ignored) == 0 &&
+	equal = !folder_is_current(name) &&
+		file_pattern_expand(&found, &rules, IGNORE_ERROR) == 0 &&
 		found.count == files->count;
 	for (size_t i = 0; equal && i < found.count; i++)
 		equal = strcmp(found.values[i], files->values[i]) == 0;
@@ -141,7 +141,6 @@ static void find_test_nearby(struct draft *draft)
 	static const char *const words[] = { "validation", "valid", "val", "dev", "test" };
 	SCOPED_FREE char *name = single_name(draft, &draft->shards);
 	const char *train = NULL;
-	struct error ignored;
 
 	for (const char *at = name; at && (at = strstr(at, "train")); at++)
 		train = at;
@@ -149,7 +148,7 @@ static void find_test_nearby(struct draft *draft)
 		SCOPED_FREE char *other = xasprintf("%.*s%s%s", (int)(train - name), name, words[i],
 						    train + strlen("train"));
 
-		if (add_operand(&draft->test_shards, other, &ignored) < 0)
+		if (add_operand(&draft->test_shards, other, IGNORE_ERROR) < 0)
 			opt_texts_release(&draft->test_shards);
 	}
 }
@@ -261,9 +260,8 @@ char *draft_shards_test(const struct draft *draft)
 char *draft_shards_first(const char *name)
 {
 	SCOPED(opt_texts_release) struct opt_texts files = { 0 };
-	struct error ignored;
 
-	add_operand(&files, name, &ignored);
+	add_operand(&files, name, IGNORE_ERROR);
 	return xstrdup(files.count ? files.values[0] : name);
 }
 

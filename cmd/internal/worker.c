@@ -45,11 +45,10 @@ static int orphan(const struct flags *flags)
 {
 	struct orphan_terms terms = terms_of(flags);
 	int out = divert_begin();
-	struct error ignored;
 
 	ignore_signals();
 	cache_lease_take(getenv("DSTRAIN_RUN"));
-	if (orphan_wait(&terms, &ignored) < 0) {
+	if (orphan_wait(&terms, IGNORE_ERROR) < 0) {
 		cache_lease_end();
 		return EXIT_FAILED;
 	}

@@ -10,7 +10,6 @@
 #include "cmd/cli/plan_label.h"
 #include "cmd/plan/query.h"
 #include "cmd/train/auto/decisions.h"
-#include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -89,12 +88,9 @@ static void fill_table(struct table *table, const struct query *query)
 
 static void print_reason(const struct choice *exact)
 {
-	char comm[32], compute[32];
-
 	printf("reason: exchanging uncompressed gradients takes %s per step, compared with %s of "
 	       "compute\n",
-	       units_show_step(comm, sizeof(comm), exact->comm_s),
-	       units_show_step(compute, sizeof(compute), exact->compute_s));
+	       units_show_step(exact->comm_s).text, units_show_step(exact->compute_s).text);
 	printf("%s\n", exact->why);
 }
 
@@ -116,7 +112,7 @@ static void print_quality(const struct choice *choice, const struct choice_env *
 static void print_planned_bsp(const struct plan_list *plans, double exact_s)
 {
 	const struct plan *best = NULL;
-	char step[32], *label;
+	SCOPED_FREE char *label = NULL;
 
 	for (const struct plan *plan = plans->plans; plan < plans->plans + plans->count; plan++)
 		if (plan->kind != PLAN_DS_SYNC && plan->kind != PLAN_LOCAL_SGD &&
@@ -127,8 +123,7 @@ static void print_planned_bsp(const struct plan_list *plans, double exact_s)
 	label = plan_label(best->name);
 	printf("note: uncompressed bsp needs only %s per step with the plan '%s', which --auto "
 	       "does not consider; run plan without --auto to compare\n",
-	       units_show_step(step, sizeof(step), best->step_s), label);
-	free(label);
+	       units_show_step(best->step_s).text, label);
 }
 
 static void print_legend(void)

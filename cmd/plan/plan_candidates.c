@@ -21,7 +21,7 @@ static void add_milliseconds(struct table *table, double seconds)
 
 static void add_candidate(struct table *table, const struct plan *plan, bool coded)
 {
-	char text[32], *label = plan_label(plan->name);
+	char *label = plan_label(plan->name);
 
 	table_add(table, "%s", label);
 	free(label);
@@ -29,7 +29,7 @@ static void add_candidate(struct table *table, const struct plan *plan, bool cod
 	add_milliseconds(table, plan->comm_s);
 	if (coded)
 		add_milliseconds(table, plan->codec_s);
-	table_add(table, "%s", units_show_bytes(text, sizeof(text), plan->bytes_sent));
+	table_add(table, "%s", units_show_bytes(plan->bytes_sent).text);
 	if (plan->exact_after)
 		table_add(table, "%d", plan->exact_after);
 	else

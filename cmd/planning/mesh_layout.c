@@ -28,8 +28,6 @@
 /* Speeds of a rank that was not measured. They only weigh computation against transfers. */
 static const double CPU_FLOPS_PER_S = 5e10, GPU_FLOPS_PER_S = 1e13;
 
-enum { TEXT = 32 };
-
 struct planner {
 	const struct mesh_request *request;
 	const struct job *job;
@@ -375,7 +373,6 @@ static struct job_memory reducible_memory(const struct planner *planner, const s
 	double copies = (double)(mesh->replicas * mesh->members);
 	struct job_memory sum = { 0 }, memory;
 	struct job job = *planner->job;
-	struct error ignored;
 
 	job.parallel.stages = xasprintf("%zu", mesh->stages);
 	job.parallel.blocks = (struct opt_counts){ .values = mesh->blocks,
@@ -383,7 +380,7 @@ static struct job_memory reducible_memory(const struct planner *planner, const s
 	for (size_t stage = 0; stage < mesh->stages; stage++) {
 		env.position.index[AXIS_STAGE] = stage;
 		if (job_memory_at(&memory, &job, &planner->request->load->model_env, &env,
-				  &ignored) < 0)
+				  IGNORE_ERROR) < 0)
 			break;
 		sum.arena += copies * memory.arena;
 		sum.frozen += copies * memory.frozen;
@@ -399,7 +396,6 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 	const struct mesh *mesh = list->meshes;
 	SCOPED_BUF struct buf advice = { 0 };
 	struct job_memory reducible;
-	char missing[TEXT];
 
 	if (list->count == 0 && env->stages > env->blocks + 1)
 		return error_set(err,
@@ -427,8 +423,8 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 		  "out of memory: the model does not fit these hosts; the best layout, with %zu "
 		  "stage%s, lacks %s; %s%sadd hosts",
 		  mesh->stages, mesh->stages == 1 ? "" : "s",
-		  units_show_bytes(missing, sizeof(missing), mesh->missing_bytes),
-		  buf_text(&advice), advice.length ? "or " : "");
+		  units_show_bytes(mesh->missing_bytes).text, buf_text(&advice),
+		  advice.length ? "or " : "");
 	return -1;
 }
 

@@ -326,7 +326,6 @@ static char *compare_schemes(const struct workload_env *env, const struct job *q
 	struct workload workload = workload_new(env);
 	const struct plan *dense, *compressed;
 	struct plan_list list = { 0 };
-	struct error ignored;
 	char *verdict = NULL;
 
 	if (!links_have_all_rates(env->links) || !workload_outline(&workload, quantised))
@@ -335,7 +334,7 @@ static char *compare_schemes(const struct workload_env *env, const struct job *q
 	workload_release(&workload);
 	workload.plan.compute_s = 0;
 	workload.plan.search_s = SCHEME_SEARCH_S;
-	if (plan_build(&list, &workload.plan, &ignored) < 0)
+	if (plan_build(&list, &workload.plan, IGNORE_ERROR) < 0)
 		return NULL;
 	dense = plan_first(&list, false);
 	compressed = plan_first(&list, true);

@@ -104,11 +104,9 @@ static void show_end(char out[TEXT], double wall_s)
 			 &then);
 }
 
-static void show_seconds(char out[TEXT], double seconds)
+static struct units_text show_seconds(double seconds)
 {
-	snprintf(out, TEXT, "-");
-	if (!isnan(seconds))
-		units_show_seconds(out, TEXT, seconds);
+	return isnan(seconds) ? units_format("-") : units_show_seconds(seconds);
 }
 
 /* The view of a running job is some seconds old. */
@@ -142,11 +140,11 @@ static void add_chain(struct table *table, const struct queue_job *job)
 static void add_row(struct table *table, const struct job_queue *queue, const struct queue_job *job,
 		    const struct json *view, bool chained)
 {
-	char had[TEXT], left[TEXT], ends[TEXT], *why = why_of(queue, job, view);
+	struct units_text had = show_seconds(queue_job_service_s(job));
+	struct units_text left = show_seconds(left_s(job, view));
+	char ends[TEXT], *why = why_of(queue, job, view);
 	double end = queue_job_is_over(job) ? job->changed : json_get_real(view, "ends", 0);
 
-	show_seconds(had, queue_job_service_s(job));
-	show_seconds(left, left_s(job, view));
 	show_end(ends, end);
 	table_add(table, "%u", job->id);
 	table_add(table, "%s", job->name);
@@ -155,8 +153,8 @@ static void add_row(struct table *table, const struct job_queue *queue, const st
 		table_add(table, "-");
 	else
 		table_add(table, "%zu of %zu", queue_job_slots(job), job->most);
-	table_add(table, "%s", had);
-	table_add(table, "%s", left);
+	table_add(table, "%s", had.text);
+	table_add(table, "%s", left.text);
 	table_add(table, "%s", ends);
 	if (chained)
 		add_chain(table, job);

@@ -351,10 +351,9 @@ static void remember(struct server *server)
 	const struct json *jobs = json_get(view, "jobs");
 
 	for (size_t i = 0; i < json_size(jobs); i++) {
-		struct error ignored;
 		uint64_t id;
 
-		if (units_count(&id, json_key_at(jobs, i), &ignored) == 0 && id <= UINT32_MAX)
+		if (units_count(&id, json_key_at(jobs, i), IGNORE_ERROR) == 0 && id <= UINT32_MAX)
 			live_take(lives_get(&server->lives, (unsigned)id), json_at(jobs, i));
 	}
 }

@@ -91,14 +91,13 @@ static void advise_on_norm(const struct job_load *load, size_t ranks)
 	const struct sync_strategy *strategy = job_strategy(&load->job);
 	size_t share = load->job.params.batch / ranks;
 	bool adds_up = job_adapts(&load->job) || sync_adds_up(strategy), sync = false;
-	struct error ignored;
 
 	if (ranks == 1 || share >= JOB_FEW_SAMPLES || strategy->chosen_by_plan)
 		return;
 	for (size_t i = 0; i < load->resolved.count; i++) {
 		const struct setting *setting = &load->resolved.entries[i];
 
-		if (!normalises(setting) || opt_bool(setting->values[0], &sync, &ignored) < 0 ||
+		if (!normalises(setting) || opt_bool(setting->values[0], &sync, IGNORE_ERROR) < 0 ||
 		    (sync && adds_up))
 			continue;
 		log_warn("batch norm statistics are computed from only %zu sample%s per rank; set "

@@ -34,12 +34,11 @@ static void drop_stored(struct settings *given, const char *key, size_t keeps_co
 void job_mesh_drop_stale(struct settings *given)
 {
 	const struct setting *setting = settings_find(given, "parallel.stages");
-	struct error ignored;
 	uint64_t stages;
 
 	if (!setting || setting->count != 1 || strcmp(setting->value_location.file, "--set") != 0)
 		return;
-	if (units_count(&stages, setting->values[0], &ignored) < 0) {
+	if (units_count(&stages, setting->values[0], IGNORE_ERROR) < 0) {
 		stages = 0;
 		drop_stored(given, "parallel.order", 0);
 	}

@@ -174,8 +174,7 @@ void job_paths_resolve(struct job_load *load)
 const char *job_paths_packed_snapshot(void)
 {
 	const char *path = getenv(RUNDIR_SNAPSHOT);
-	struct error ignored;
 	uint64_t bytes;
 
-	return path && file_size(&bytes, path, &ignored) == 0 && bytes > 0 ? path : NULL;
+	return path && file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes > 0 ? path : NULL;
 }

@@ -101,13 +101,13 @@ static int check_config(const char *folder, struct error *err)
 
 static bool same_value(const char *a, const char *b)
 {
-	struct error ignored;
 	double x, y;
 	bool p, q;
 
 	return strcmp(a, b) == 0 ||
-	       (units_real(&x, a, &ignored) == 0 && units_real(&y, b, &ignored) == 0 && x == y) ||
-	       (opt_bool(a, &p, &ignored) == 0 && opt_bool(b, &q, &ignored) == 0 && p == q);
+	       (units_real(&x, a, IGNORE_ERROR) == 0 && units_real(&y, b, IGNORE_ERROR) == 0 &&
+		x == y) ||
+	       (opt_bool(a, &p, IGNORE_ERROR) == 0 && opt_bool(b, &q, IGNORE_ERROR) == 0 && p == q);
 }
 
 /* A recipe may repeat the configuration, as that of a run does, but not contradict it. */
@@ -194,10 +194,9 @@ static bool find_recorded(struct hub_model *out, const struct job_load *load)
 	const char *folder = value_of(&load->given, "model.pretrained_folder");
 	const char *commit = value_of(&load->given, "model.pretrained_commit");
 	SCOPED(opt_texts_release) struct opt_texts weights = { 0 };
-	struct error ignored;
 
 	if (!load->recorded || job_record_is_set(load, "model.pretrained") || !folder ||
-	    model_folder_weights(&weights, folder, &ignored) < 0)
+	    model_folder_weights(&weights, folder, IGNORE_ERROR) < 0)
 		return false;
 	out->folder = xstrdup(folder);
 	snprintf(out->commit, sizeof(out->commit), "%s", commit ? commit : "");

@@ -93,9 +93,8 @@ void launcher_add_defaults(struct opt_texts *variables)
 	SCOPED_FREE char *path =
 		xasprintf("%s%s/accelerate/default_config.yaml", base, home ? "" : "/huggingface");
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	if (file_read(&text, path, CONFIG_BYTES, &ignored) == 0) {
+	if (file_read(&text, path, CONFIG_BYTES, IGNORE_ERROR) == 0) {
 		SCOPED_FREE char *entry =
 			xasprintf("DSTRAIN_ACCELERATE_CONFIG=%s", buf_text(&text));
 

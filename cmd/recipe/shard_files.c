@@ -67,13 +67,12 @@ bool shard_files_skips(const char *path)
 		"desktop.ini",
 	};
 	const char *name = path_base(path);
-	struct error ignored;
 	uint64_t bytes;
 
 	for (size_t i = 0; i < ARRAY_SIZE(patterns); i++)
 		if (fnmatch(patterns[i], name, 0) == 0)
 			return true;
-	return is_documentation(name) || (file_size(&bytes, path, &ignored) == 0 && bytes == 0);
+	return is_documentation(name) || (file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes == 0);
 }
 
 /* Returns the extension, such as "csv" for "a.csv.gz", and its length. A number is not an

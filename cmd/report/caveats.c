@@ -25,8 +25,7 @@ struct recorded_run {
 
 static void add_caveat(struct caveats *caveats, char *text)
 {
-	caveats->texts = xgrow(caveats->texts, caveats->count, sizeof(*caveats->texts));
-	caveats->texts[caveats->count++] = text;
+	ARRAY_APPEND(caveats->texts, caveats->count, text);
 }
 
 static bool holds_out(const struct subject *run)
@@ -213,8 +212,6 @@ void caveats_find(struct caveats *out, const struct subject *runs, size_t count)
 
 void caveats_release(struct caveats *caveats)
 {
-	for (size_t i = 0; i < caveats->count; i++)
-		free(caveats->texts[i]);
-	free(caveats->texts);
+	texts_free(caveats->texts, caveats->count);
 	*caveats = (struct caveats){ 0 };
 }

@@ -118,9 +118,7 @@ struct json *decision_log_json(const struct decision_log *log)
 
 static void add_time(struct table *table, double seconds)
 {
-	char text[32];
-
-	table_add(table, "%s", isnan(seconds) ? "-" : units_show_step(text, sizeof(text), seconds));
+	table_add(table, "%s", isnan(seconds) ? "-" : units_show_step(seconds).text);
 }
 
 void decision_log_print(const struct decision_log *log)

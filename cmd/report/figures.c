@@ -42,9 +42,7 @@ static void figure_add_real(struct headline **at, const char *label, double valu
 
 static void figure_add_loss(struct headline **at, const char *label, double value)
 {
-	char text[32];
-
-	figure_add(at, label, "%s", isnan(value) ? "" : units_show_loss(text, sizeof(text), value));
+	figure_add(at, label, "%s", isnan(value) ? "" : units_show_loss(value).text);
 }
 
 /* Each score has a figure for either split, so that all runs have the same labels. */
@@ -126,11 +124,9 @@ static void add_cost(struct headline **at, const struct subject *subject)
 	double planned = json_get_real(subject->run.facts, "steps", NAN);
 	double ratio = json_get_real(subject->run.facts, "compression_ratio", 1);
 	double sent = subject_sent(subject);
-	char text[64] = "", less[48] = "";
+	char less[48] = "";
 
-	if (!isnan(seconds))
-		units_show_seconds(text, sizeof(text), seconds);
-	figure_add(at, "Duration", "%s", text);
+	figure_add(at, "Duration", "%s", isnan(seconds) ? "" : units_show_seconds(seconds).text);
 	if (planned > steps)
 		figure_add(at, "Steps", "%.0f of %.0f", steps, planned);
 	else
@@ -141,12 +137,9 @@ static void add_cost(struct headline **at, const struct subject *subject)
 	add_step_time(at, "Waiting per step", subject, "exposed_comm_s");
 	add_rate(at, "Samples/s", subject, "samples_per_s");
 	add_rate(at, "Tokens/s", subject, "tokens_per_s");
-	text[0] = '\0';
-	if (sent > 0)
-		units_show_bytes(text, sizeof(text), sent);
-	if (ratio > 1.05)
+	if (sent > 0 && ratio > 1.05)
 		snprintf(less, sizeof(less), ", compressed %.1f×", ratio);
-	figure_add(at, "Data sent", "%s%s", text, text[0] ? less : "");
+	figure_add(at, "Data sent", "%s%s", sent > 0 ? units_show_bytes(sent).text : "", less);
 }
 
 static void add_strategy(struct headline **at, const struct subject *subject)
@@ -168,7 +161,6 @@ void subject_figures(const struct subject *subject, struct headline figures[FIGU
 	unsigned long long ranks = json_get_count(run, "world", 0);
 	unsigned long long parameters = json_get_count(run, "parameters", 0);
 	struct headline *at = figures;
-	char text[32] = "";
 
 	add_results(&at, subject);
 	add_cost(&at, subject);
@@ -176,8 +168,7 @@ void subject_figures(const struct subject *subject, struct headline figures[FIGU
 	if (!ranks)
 		ranks = json_size(json_get(run, "ranks"));
 	figure_add_real(&at, "Ranks", ranks ? (double)ranks : NAN, 0, "");
-	if (parameters)
-		units_show_count(text, sizeof(text), (double)parameters);
-	figure_add(&at, "Parameters", "%s", text);
+	figure_add(&at, "Parameters", "%s",
+		   parameters ? units_show_count((double)parameters).text : "");
 	figure_add(&at, "State", "%s", run_state(&subject->run));
 }

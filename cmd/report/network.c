@@ -52,9 +52,8 @@ void network_add_links(struct json *to, const char *dir)
 {
 	SCOPED_JSON struct json *json = run_file_json(dir, RUNDIR_LINKS);
 	SCOPED(links_release) struct links links = { 0 };
-	struct error ignored;
 
-	if (json && links_from_json(&links, json, &ignored) == 0) {
+	if (json && links_from_json(&links, json, IGNORE_ERROR) == 0) {
 		json_add(to, "network", bandwidth_json(&links));
 		json_add(to, "topology", racks_json(&links));
 	}

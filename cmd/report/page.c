@@ -43,7 +43,6 @@ static void print_title(const void *arg, struct buf *out)
 static void print_when(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	char started[MOMENT_TEXT], now[MOMENT_TEXT];
 	double start = json_get_real(page->subjects[0].run.facts, "started", 0);
 	const char *command = json_get_text(page->subjects[0].run.facts, "command");
 
@@ -52,8 +51,8 @@ static void print_when(const void *arg, struct buf *out)
 		html_text(out, ". ");
 	}
 	if (page->count == 1 && start > 0)
-		buf_addf(out, "Started %s. ", moment_show(started, start));
-	buf_addf(out, "Report generated %s.", moment_show(now, clock_wall()));
+		buf_addf(out, "Started %s. ", moment_show(start).text);
+	buf_addf(out, "Report generated %s.", moment_show(clock_wall()).text);
 }
 
 static void print_errors(const void *arg, struct buf *out)

@@ -71,10 +71,9 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 	SCOPED(settings_release) struct settings given = settings_clone(recipe), resolved = { 0 };
 	SCOPED(problems_release) struct problems problems = { 0 };
 	struct json *json = NULL;
-	struct error ignored;
 
 	opt_read(options, &given, "sync", &params, &resolved, &problems);
-	if (!problems.count && ds_schedule_init(&schedule, &params, &env, &ignored) == 0 &&
+	if (!problems.count && ds_schedule_init(&schedule, &params, &env, IGNORE_ERROR) == 0 &&
 	    schedule.fixed.phases &&
 	    (schedule.planned || !recipe_is(recipe, "sync.order", "planned")))
 		json = cycle_json(&schedule.fixed, false,
@@ -88,12 +87,11 @@ struct json *phases_json(const struct settings *recipe, const struct json *store
 {
 	SCOPED(plan_release) struct plan plan = { 0 };
 	struct json *json = NULL;
-	struct error ignored;
 	bool planned;
 
 	if (world < 2 || world > RANKS_SHOWN)
 		return NULL;
-	planned = stored && plan_from_json(&plan, stored, &ignored) == 0;
+	planned = stored && plan_from_json(&plan, stored, IGNORE_ERROR) == 0;
 	if (recipe_is(recipe, "sync.strategy", "ds_sync"))
 		json = ds_sync_json(recipe, planned ? &plan : NULL, world);
 	else if (planned && plan.kind == PLAN_HIERARCHICAL)

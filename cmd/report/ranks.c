@@ -62,8 +62,7 @@ static void lines_start(struct rank_lines *r, struct json *line)
 
 static void lines_take(struct rank_lines *r, const char *text, size_t length)
 {
-	struct error ignored;
-	struct json *line = json_parse(text, length, &ignored);
+	struct json *line = json_parse(text, length, IGNORE_ERROR);
 
 	if (json_has_text(line, "kind", "ranks")) {
 		lines_start(r, line);
@@ -141,10 +140,9 @@ struct json *ranks_json(const char *dir)
 	struct rank_lines r = { .starts = json_array_new() };
 	SCOPED_FREE char *path = path_join(dir, RUNDIR_RANK_TIMES);
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 	struct json *json = NULL;
 
-	if (file_read(&text, path, SIZE_MAX / 2, &ignored) == 0)
+	if (file_read(&text, path, SIZE_MAX / 2, IGNORE_ERROR) == 0)
 		for (const char *line = text.data, *end; line && (end = strchr(line, '\n'));
 		     line = end + 1)
 			lines_take(&r, line, (size_t)(end - line));

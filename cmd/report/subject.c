@@ -28,11 +28,9 @@ static const char *const facts[] = { "started",	    "payload_sent", "payload_fp3
 
 static void read_recipe(struct subject *subject)
 {
-	struct error ignored;
-
 	subject->recipe_path = path_join(subject->run.dir, RUNDIR_RECIPE);
 	run_file_recipe(&subject->recipe, subject->run.dir);
-	file_read(&subject->recipe_text, subject->recipe_path, SIZE_MAX / 2, &ignored);
+	file_read(&subject->recipe_text, subject->recipe_path, SIZE_MAX / 2, IGNORE_ERROR);
 }
 
 /* Returns the shortest end of the run's path that no other run shares, such as "b/runs/telco". */

@@ -7,7 +7,7 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 
-enum { TEXT = 32, PERCENTS = 101 };
+enum { PERCENTS = 101 };
 
 /* Sorts the values. */
 static struct outcome_spread spread_of(double *values, size_t count)
@@ -29,11 +29,9 @@ void outcome_make(struct simulation_outcome *outcome, const struct replay_env *e
 
 static void add_spread(struct table *table, const struct outcome_spread *spread)
 {
-	char text[TEXT];
-
-	table_add(table, "%s", units_show_seconds(text, sizeof(text), spread->mean));
-	table_add(table, "%s", units_show_seconds(text, sizeof(text), spread->median));
-	table_add(table, "%s", units_show_seconds(text, sizeof(text), spread->p95));
+	table_add(table, "%s", units_show_seconds(spread->mean).text);
+	table_add(table, "%s", units_show_seconds(spread->median).text);
+	table_add(table, "%s", units_show_seconds(spread->p95).text);
 }
 
 void outcome_table(struct table *table, const struct simulation_outcome *outcomes, size_t count)

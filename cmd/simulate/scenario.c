@@ -18,7 +18,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 
-enum { TEXT = 32, SPEEDS = 16, CROWD = 100, STREAM_ELASTIC = 1, STREAM_ROAMING };
+enum { SPEEDS = 16, CROWD = 100, STREAM_ELASTIC = 1, STREAM_ROAMING };
 
 static const double LENT_LOW = 0.05, LENT_HIGH = 0.5;
 
@@ -32,10 +32,8 @@ static void add_owned(struct scenario *scenario, const struct host *host)
 	scenario->watched += owner->cpu > 0 || owner->idle_s > 0;
 	if (owner->from == owner->until)
 		return;
-	scenario->owned =
-		xgrow(scenario->owned, scenario->env.owned_count, sizeof(*scenario->owned));
-	scenario->owned[scenario->env.owned_count++] =
-		(struct capacity_owned){ *owner, host->slots };
+	ARRAY_APPEND(scenario->owned, scenario->env.owned_count,
+		     (struct capacity_owned){ *owner, host->slots });
 	scenario->env.owned = scenario->owned;
 }
 
@@ -268,7 +266,6 @@ static void explain_owners(const struct scenario *scenario, struct buf *out)
 static void explain_stretching(const struct scenario *scenario, struct buf *out)
 {
 	const struct simulate_flags *flags = scenario->flags;
-	char bytes[TEXT], step[TEXT];
 
 	if (!scenario->elastic)
 		return;
@@ -281,8 +278,8 @@ static void explain_stretching(const struct scenario *scenario, struct buf *out)
 		buf_addf(out, " times as fast as one, ");
 	if (scenario->most > 1 && flags->links)
 		buf_addf(out, "as predicted for %s of parameters and steps of %s on these links\n",
-			 units_show_bytes(bytes, sizeof(bytes), (double)flags->job_bytes),
-			 units_show_seconds(step, sizeof(step), flags->job_s));
+			 units_show_bytes((double)flags->job_bytes).text,
+			 units_show_seconds(flags->job_s).text);
 	else if (scenario->most > 1)
 		buf_addf(out,
 			 "based on the median speedup of the applications in the Pollux paper\n");
@@ -302,7 +299,6 @@ static double load_of(const struct replay_env *env)
 void scenario_explain(const struct scenario *scenario, struct buf *out)
 {
 	double load = load_of(&scenario->env);
-	char pause[TEXT];
 
 	if (load > 1 && scenario->env.job_count >= CROWD)
 		buf_addf(out,
@@ -314,7 +310,7 @@ void scenario_explain(const struct scenario *scenario, struct buf *out)
 	explain_loans(scenario, out);
 	explain_stretching(scenario, out);
 	buf_addf(out, "resizing a job costs %s, and job durations are known in advance\n",
-		 units_show_seconds(pause, sizeof(pause), scenario->flags->pause_s));
+		 units_show_seconds(scenario->flags->pause_s).text);
 }
 
 void scenario_release(struct scenario *scenario)

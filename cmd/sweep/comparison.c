@@ -67,13 +67,13 @@ static void complete_recipe(struct settings *out, const struct subject *run)
 /* A number, with or without a unit; NAN: another text. */
 static double number_of(const char *text)
 {
-	struct error ignored;
 	uint64_t bytes;
 	double value;
 
-	if (units_real(&value, text, &ignored) == 0 || units_seconds(&value, text, &ignored) == 0)
+	if (units_real(&value, text, IGNORE_ERROR) == 0 ||
+	    units_seconds(&value, text, IGNORE_ERROR) == 0)
 		return value;
-	return units_bytes(&bytes, text, &ignored) == 0 ? (double)bytes : NAN;
+	return units_bytes(&bytes, text, IGNORE_ERROR) == 0 ? (double)bytes : NAN;
 }
 
 /* The names of runs have a column already. */
@@ -169,7 +169,6 @@ static void add_outcome(struct comparison *c, const struct outcome *outcome)
 	const char *name = outcome->score && c->validated && !c->tested ? outcome->validation_name
 									: outcome->name;
 	struct column *column = NULL;
-	char text[OUTCOME_TEXT];
 
 	for (size_t i = 0; i < c->count; i++)
 		if (!isnan(outcome_of(&c->runs[i], outcome)) && !column)
@@ -178,8 +177,7 @@ static void add_outcome(struct comparison *c, const struct outcome *outcome)
 		double value = outcome_of(&c->runs[i], outcome);
 
 		column->values[i] = outcome->grows ? -value : value;
-		column->texts[i] =
-			xstrdup(isnan(value) ? "-" : outcome->show(text, sizeof(text), value));
+		column->texts[i] = xstrdup(isnan(value) ? "-" : outcome->show(value).text);
 	}
 }
 

@@ -2,28 +2,24 @@
 #include "cmd/sweep/outcome.h"
 
 #include <math.h>
-#include <stdio.h>
 
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
 #include "lib/base/units.h"
 
-static char *show_count(char *out, size_t size, double value)
+static struct units_text show_count(double value)
 {
-	snprintf(out, size, "%.0f", value);
-	return out;
+	return units_format("%.0f", value);
 }
 
-static char *show_percent(char *out, size_t size, double value)
+static struct units_text show_percent(double value)
 {
-	snprintf(out, size, "%.2f %%", 100 * value);
-	return out;
+	return units_format("%.2f %%", 100 * value);
 }
 
-static char *show_ratio(char *out, size_t size, double value)
+static struct units_text show_ratio(double value)
 {
-	snprintf(out, size, "%.4f", value);
-	return out;
+	return units_format("%.4f", value);
 }
 
 enum { STEPS, TIME, LOSS, TEST_LOSS, ACCURACY, ROC_AUC, R2, SENT };

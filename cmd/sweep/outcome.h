@@ -5,11 +5,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/base/units.h"
 #include "lib/checkpoint/best.h"
 
 struct subject;
-
-enum { OUTCOME_TEXT = 64 };
 
 /* A metric, as a row of `outcomes`. */
 struct outcome {
@@ -19,7 +18,7 @@ struct outcome {
 	const char *score;	     /* in the result's `model`; NULL: not a score */
 	bool grows;		     /* higher is better */
 	bool counts;		     /* a whole number */
-	char *(*show)(char *out, size_t size, double value);
+	struct units_text (*show)(double value);
 };
 
 extern const struct outcome outcomes[]; /* ends with name NULL */

@@ -75,7 +75,6 @@ static int check_record(const struct sweep_run *run, const struct settings *want
 static int find_state(struct sweep_run *run, const struct settings *wanted, struct error *err)
 {
 	struct run found = { 0 };
-	struct error ignored;
 	int status = 0;
 
 	if (!run_file_exists(run->dir, RUNDIR_RECIPE))
@@ -91,7 +90,7 @@ static int find_state(struct sweep_run *run, const struct settings *wanted, stru
 		status = error_set(err, "'%s' is in use by another dstrain process", run->dir);
 	else if (strcmp(run_state(&found), "done") == 0)
 		run->state = SWEEP_DONE;
-	else if (rundir_check_resumable(run->dir, &ignored) == 0)
+	else if (rundir_check_resumable(run->dir, IGNORE_ERROR) == 0)
 		run->state = SWEEP_BEGUN;
 	run_release(&found);
 	return status;
@@ -141,12 +140,11 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 	struct train_flags own = sweep_run_flags(run, flags);
 	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	SCOPED(inputs_release) struct inputs now = { 0 };
-	struct error ignored;
 	int status = 0;
 
 	/* The run itself reports a recipe or a file that has become unreadable. */
 	if (job_load(&load, flags->common.operands[0], &own.job) == 0 &&
-	    job_record_collect(&now, &load, &ignored) == 0)
+	    job_record_collect(&now, &load, IGNORE_ERROR) == 0)
 		status = check_same(&run->inputs, &now, NULL, err);
 	return status;
 }

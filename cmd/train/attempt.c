@@ -51,15 +51,15 @@ static const struct json *list_owners(struct train *train)
 		const struct json *known = json_get(json_get(train->census, "hosts"), host->name);
 
 		for (size_t slot = 0; slot < host->slots; slot++) {
-			char *name = host->slots == 1 ? xstrdup(host->name)
-						      : xasprintf("%s/%zu", host->name, slot);
+			SCOPED_FREE char *name = host->slots == 1
+							 ? xstrdup(host->name)
+							 : xasprintf("%s/%zu", host->name, slot);
 			struct json *owner = json_object_new();
 
 			json_add_count(owner, "ranks", 1);
 			if (known && host->slots == 1)
 				json_copy_member(owner, known, "train");
 			json_add(owners, name, owner);
-			free(name);
 		}
 	}
 	json_free(train->owners);
@@ -72,7 +72,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 {
 	const struct train_flags *flags = train->flags;
 	const struct job_params *params = &train->load->job.params;
-	struct opt_texts names = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts names = train_rank_hosts(train);
 	struct metrics_env metrics = { .dir = train->rundir.path,
 				       .name = params->name,
 				       .recipe = &train->load->resolved,
@@ -105,7 +105,6 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		train->plan.planner->watch(train, &env);
 		progress = progress_open(&env);
 	}
-	opt_texts_release(&names);
 	return progress;
 }
 
@@ -113,9 +112,8 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 static void digest_recipe(struct collect *collect, const struct train *train)
 {
 	SCOPED_BUF struct buf recipe = { 0 };
-	struct error ignored;
 
-	if (!train->is_adopted || file_read(&recipe, train->load->path, SIZE_MAX, &ignored) < 0)
+	if (!train->is_adopted || file_read(&recipe, train->load->path, SIZE_MAX, IGNORE_ERROR) < 0)
 		settings_print(&train->load->resolved, &recipe);
 	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
 }
@@ -206,7 +204,7 @@ static void log_derived(const struct train *train)
 	const struct job *job = &train->load->job;
 	struct compress_network network = job_network(
 		job, &train->plan.rank_plan, train_layout_world(train), train->plan.result.count);
-	struct buf text = { 0 }, graph = { 0 };
+	SCOPED_BUF struct buf text = { 0 }, graph = { 0 };
 
 	if (train->plan.pending || !job_kind(job)->synchronises)
 		return;
@@ -214,20 +212,17 @@ static void log_derived(const struct train *train)
 		job_network_describe_sync(&job->sync, &network, &graph);
 	if (graph.length > 0)
 		log_info("%s", buf_text(&graph));
-	buf_release(&graph);
 	job_network_describe(job, &network, &text);
 	if (text.length > 0)
 		log_info("%s", buf_text(&text));
-	buf_release(&text);
 }
 
 static void log_choices(const struct train *train)
 {
-	char *layout = train_layout_describe(train);
+	SCOPED_FREE char *layout = train_layout_describe(train);
 
 	if (layout)
 		log_info("layout: %s", layout);
-	free(layout);
 	if (train->plan.result.why)
 		log_info("plan: %s", train->plan.result.why);
 	log_derived(train);
@@ -241,12 +236,11 @@ static void log_choices(const struct train *train)
 /* The recipe of the workers can differ from the recorded one. */
 static void print_recipe(const struct train *train, struct buf *out)
 {
-	struct settings recipe = settings_clone(&train->load->resolved);
+	SCOPED(settings_release) struct settings recipe = settings_clone(&train->load->resolved);
 
 	train_subset_recipe(&train->subset, &recipe);
 	train->plan.planner->recipe(train, &recipe);
 	settings_print(&recipe, out);
-	settings_release(&recipe);
 }
 
 static void put_settled(const struct train *train, struct buf *out)

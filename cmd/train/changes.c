@@ -8,8 +8,8 @@
 #include "cmd/cli/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
-#include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -71,7 +71,7 @@ void changes_print(const struct json *facts)
 		const struct json *change = json_at(members, i);
 		const char *why = json_get_text(change, "why");
 		double pause_s = json_get_real(change, "pause_s", NAN);
-		struct buf hosts = { 0 };
+		SCOPED_BUF struct buf hosts = { 0 };
 
 		show_hosts(&hosts, json_get(change, "hosts"));
 		table_add(&table, "%llu", json_get_count(change, "step", 0));
@@ -87,7 +87,6 @@ void changes_print(const struct json *facts)
 			table_add(&table, "%llu", json_get_count(change, "repeated_steps", 0));
 		/* Omits the details that may follow. */
 		table_add(&table, "%.*s", why ? (int)strcspn(why, ",;") : 5, why ? why : "start");
-		buf_release(&hosts);
 	}
 	printf("\n");
 	output_table(&table);

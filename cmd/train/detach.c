@@ -95,8 +95,7 @@ static bool logind_kills(const char *user)
 	char *argv[] = { shell, flag, query, NULL };
 	SCOPED_FREE char *quoted = xasprintf("\"%s\"", user);
 	SCOPED_BUF struct buf answer = { 0 };
-	struct error ignored;
-	bool answered = child_run(argv, LOGIND_S, &answer, &ignored) == 0;
+	bool answered = child_run(argv, LOGIND_S, &answer, IGNORE_ERROR) == 0;
 	char *rest;
 	const char *excluded, *only;
 	bool kills;
@@ -118,10 +117,9 @@ static bool outlives_session(const char *user)
 {
 	SCOPED_FREE char *linger = path_join("/var/lib/systemd/linger", user);
 	SCOPED_BUF struct buf groups = { 0 };
-	struct error ignored;
 
 	return file_exists(linger) &&
-	       file_read(&groups, "/proc/self/cgroup", 1 << 20, &ignored) == 0 &&
+	       file_read(&groups, "/proc/self/cgroup", 1 << 20, IGNORE_ERROR) == 0 &&
 	       !strstr(buf_text(&groups), "/session-");
 }
 
@@ -135,7 +133,7 @@ static bool dies_at_logout(void)
 static int fork_session(bool keeps_input, int *status, char **run_dir, struct error *err)
 {
 	sigset_t all, before;
-	struct buf word = { 0 };
+	SCOPED_BUF struct buf word = { 0 };
 	int ends[2];
 
 	*run_dir = NULL;
@@ -163,7 +161,6 @@ static int fork_session(bool keeps_input, int *status, char **run_dir, struct er
 		*run_dir = buf_take(&word);
 	else
 		*status = exit_status_of(child);
-	buf_release(&word);
 	return 1;
 }
 

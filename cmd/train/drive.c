@@ -94,17 +94,16 @@ static void drive_observe(struct drive *drive)
 static void drive_wait(struct drive *drive)
 {
 	const struct driver *driver = &drive->driver;
-	char time[32];
 
 	if (drive->waiting == 0 && drive->facts.ranks > 0)
 		log_warn("the hosts with the newest weights are unreachable; waiting up to %s for "
 			 "them",
-			 units_show_seconds(time, sizeof(time), driver->link_s));
+			 units_show_seconds(driver->link_s).text);
 	else if (drive->waiting == 0 && drive->facts.owned)
 		log_warn("%s; waiting until the host is free", drive->shortage.text);
 	else if (drive->waiting == 0)
 		log_warn("%s; waiting up to %s for more hosts", drive->shortage.text,
-			 units_show_seconds(time, sizeof(time), driver->patience_s));
+			 units_show_seconds(driver->patience_s).text);
 	if (drive->waiting == 0)
 		drive->waiting = drive->facts.now;
 	alert_pause(&drive->train->alerts, ALERT_WAIT, drive->facts.now - drive->waiting,
@@ -281,7 +280,6 @@ static int drive_finish(struct drive *drive)
 				   .checkpoint_step = train->saved_step,
 				   .totals = train->totals };
 	struct error missed, explained;
-	char time[32];
 
 	if (drive->status != EXIT_DONE) {
 		summary.why = &train->reason;
@@ -292,8 +290,7 @@ static int drive_finish(struct drive *drive)
 		summary.totals = attempt_totals(attempt);
 	if (driver->timed_out)
 		error_set(&attempt->err, "%s; no other host became available within %s",
-			  drive->shortage.text,
-			  units_show_seconds(time, sizeof(time), driver->patience_s));
+			  drive->shortage.text, units_show_seconds(driver->patience_s).text);
 	if (driver->timed_out && train->pool)
 		members_explain(&train->pool->members, &attempt->err);
 	if (driver->end == SUPERVISE_STOPPED && (train->elastic || driver->attempts > 1) &&

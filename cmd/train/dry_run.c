@@ -37,12 +37,11 @@ static const char *shown_path(const struct provision_files *files, size_t i)
 static void print_files(const struct provision_files *files)
 {
 	uint64_t bytes = 0;
-	char text[32];
 
 	for (size_t i = 0; i < files->count; i++)
 		bytes += files->entries[i].bytes;
 	printf("files to upload to each host, unless cached (%s):\n",
-	       units_show_bytes(text, sizeof(text), (double)bytes));
+	       units_show_bytes((double)bytes).text);
 	for (size_t i = 0; i < files->count; i++)
 		if (!files->entries[i].input) /* they are summarised */
 			printf("  %.12s  %s\n", files->entries[i].digest, shown_path(files, i));
@@ -71,7 +70,7 @@ static bool plans_later(const struct train *train)
 
 static void dry_run_print_text(const struct train *train)
 {
-	char *layout = train_layout_describe(train);
+	SCOPED_FREE char *layout = train_layout_describe(train);
 	size_t rank = 0;
 
 	for (size_t i = 0; i < train->hosts.count; i++) {
@@ -103,7 +102,6 @@ static void dry_run_print_text(const struct train *train)
 		printf("plan: %s\n", train->plan.outlook);
 	if (layout)
 		printf("layout: %s\n", layout);
-	free(layout);
 	if (train->plan.result.why)
 		printf("plan: %s\n", train->plan.result.why);
 	if (train->plan.result.compression)

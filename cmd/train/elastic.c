@@ -92,10 +92,9 @@ static enum supervise_pause elastic_pauses(void *arg)
 	struct elastic *elastic = arg;
 	struct train *train = elastic->train;
 	const char *owner = owners_reason(&elastic->pool.members, &train->hosts);
-	struct error ignored;
 	struct driver_change change = {
 		.ranks = elastic->offered,
-		.next_ranks = members_ranks(&elastic->pool.members, &ignored),
+		.next_ranks = members_ranks(&elastic->pool.members, IGNORE_ERROR),
 		.evicted = owner,
 		.removed = members_miss(&elastic->pool.members, &train->hosts),
 		.settling = settles(elastic),
@@ -137,12 +136,11 @@ static void elastic_record(const struct elastic *elastic)
 
 static int read_hosts(struct hosts *hosts, const char *spec, struct error *err)
 {
-	struct problems problems = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	int status = hosts_load(hosts, spec, &problems, err);
 
 	if (status < 0 && problems.count)
 		error_set(err, "%s", buf_text(&problems.text));
-	problems_release(&problems);
 	return status;
 }
 
@@ -226,11 +224,10 @@ static void elastic_yield(void *arg, const struct host *host, const char *why)
 void elastic_add_status(const struct elastic *elastic, struct json *to)
 {
 	size_t count = json_size(elastic->changes);
-	struct json *members = json_array_new();
+	struct json *members = json_add_array(to, "members");
 
 	for (size_t i = count > CHANGES_SHOWN ? count - CHANGES_SHOWN : 0; i < count; i++)
 		json_add(members, NULL, json_clone(json_at(elastic->changes, i)));
-	json_add(to, "members", members);
 	members_add_lost(&elastic->pool.members, to);
 }
 
@@ -307,7 +304,6 @@ int elastic_open(struct train *train, struct error *err)
 	uint64_t orphans = train->flags->orphans_s > 0 ? FEATURE(ORPHANS) : 0;
 	struct elastic *elastic = xcalloc(1, sizeof(*elastic));
 	struct members *members = &elastic->pool.members;
-	struct error ignored;
 	size_t ranks;
 
 	*elastic = (struct elastic){
@@ -337,7 +333,7 @@ int elastic_open(struct train *train, struct error *err)
 	if (train->rundir.path && orphans_may_wait(train->rundir.path)) {
 		SCOPED_FREE char *pool = rundir_file(&train->rundir, RUNDIR_POOL);
 
-		read_hosts(&elastic->pool.former, pool, &ignored);
+		read_hosts(&elastic->pool.former, pool, IGNORE_ERROR);
 	}
 	if (conflicts_check(&train->load->job, FEATURE(ELASTIC) | orphans, err) < 0 ||
 	    members_parse(members, train->flags->job.ranks, err) < 0)
@@ -544,7 +540,6 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 {
 	const struct survivors *survivors = &elastic->views.survivors;
 	const struct train *train = elastic->train;
-	char time[32];
 
 	if (survivors->mark[0] && provision_has_directory(&train->files))
 		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
@@ -557,7 +552,7 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 	}
 	log_warn("the newest weights are on unreachable hosts, where workers keep them for up to "
 		 "%s; resume the run within that time to recover them",
-		 units_show_seconds(time, sizeof(time), orphan_seconds(elastic->train)));
+		 units_show_seconds(orphan_seconds(elastic->train)).text);
 }
 
 void elastic_free(struct elastic *elastic)

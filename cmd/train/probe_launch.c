@@ -1,8 +1,6 @@
 /* Measures the links between hosts: starts a worker on each, and shows the progress. */
 #include "cmd/train/probe_launch.h"
 
-#include <stdlib.h>
-
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -19,16 +17,13 @@
 
 static void probe_launch_show(struct probe_launch *probe, const struct survey_report *now)
 {
-	char left[32], bytes[32];
 	SCOPED_FREE char *full = NULL, *narrow = NULL;
 
 	if (probe->quiet || !now->why || (!probe->live && clock_now() < probe->shown + PLAIN_S))
 		return;
-	units_show_seconds(left, sizeof(left), now->left_s);
-	units_show_bytes(bytes, sizeof(bytes), now->bytes);
 	full = xasprintf("probe: %s, %.0f s elapsed, %s sent, about %s left", now->why, now->done_s,
-			 bytes, left);
-	narrow = xasprintf("probe: about %s left", left);
+			 units_show_bytes(now->bytes).text, units_show_seconds(now->left_s).text);
+	narrow = xasprintf("probe: about %s left", units_show_seconds(now->left_s).text);
 	if (probe->live)
 		progress_show(full, narrow);
 	else

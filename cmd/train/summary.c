@@ -27,7 +27,6 @@
 #include "lib/rundir/progress.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/run_file.h"
-#include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -43,9 +42,7 @@ static void add_percent(struct table *table, double part)
 
 static void add_loss(struct table *table, const struct json *eval, const char *key)
 {
-	char text[32];
-
-	table_add(table, "%s", units_show_loss(text, sizeof(text), json_get_real(eval, key, NAN)));
+	table_add(table, "%s", units_show_loss(json_get_real(eval, key, NAN)).text);
 }
 
 /* Accuracy, or R2 for regression. */
@@ -156,7 +153,7 @@ static void print_plan(struct table *table, const struct json *result)
 	double measured = json_get_real(plan, "measured_s", NAN);
 	double predicted = json_get_real(plan, "predicted_s", NAN);
 	const char *name;
-	char *label;
+	SCOPED_FREE char *label = NULL;
 
 	if (!plan)
 		return;
@@ -164,7 +161,6 @@ static void print_plan(struct table *table, const struct json *result)
 	table_add(table, "plan");
 	label = plan_label(name ? name : "unknown");
 	table_add(table, "%s", label);
-	free(label);
 	table_add(table, json_get(result, "command") ? "communication" : "step");
 	if (isnan(predicted) && isnan(measured))
 		table_add(table, "not predicted");
@@ -176,9 +172,9 @@ static void print_plan(struct table *table, const struct json *result)
 		table_add(table, "%.3g s predicted, %.3g s measured", predicted, measured);
 }
 
-static const char *show_bytes(char *text, size_t size, const struct json *result, const char *key)
+static struct units_text show_bytes(const struct json *result, const char *key)
 {
-	return units_show_bytes(text, size, (double)json_get_count(result, key, 0));
+	return units_show_bytes((double)json_get_count(result, key, 0));
 }
 
 static void print_traffic(struct table *table, const struct json *result)
@@ -186,15 +182,15 @@ static void print_traffic(struct table *table, const struct json *result)
 	double ratio = json_get_real(result, "compression_ratio", NAN);
 	double bits = json_get_real(result, "bits_per_coordinate", 8 * sizeof(float));
 	unsigned long long start = json_get_count(result, "start_step", 0);
-	char sent[32], payload[32], header[32], control[32], since[40] = "";
+	char since[40] = "";
 
 	if (start)
 		snprintf(since, sizeof(since), " since step %llu", start);
 	table_add_pair(table, "sent", "%s%s: payload %s, headers %s, control %s",
-		       show_bytes(sent, sizeof(sent), result, "bytes_sent"), since,
-		       show_bytes(payload, sizeof(payload), result, "payload_sent"),
-		       show_bytes(header, sizeof(header), result, "header_sent"),
-		       show_bytes(control, sizeof(control), result, "control_sent"));
+		       show_bytes(result, "bytes_sent").text, since,
+		       show_bytes(result, "payload_sent").text,
+		       show_bytes(result, "header_sent").text,
+		       show_bytes(result, "control_sent").text);
 	if (isnan(ratio) || bits == 8 * sizeof(float)) /* nothing was compressed */
 		return;
 	table_add_pair(table, "compression", "ratio %.2f overall, %.2f bits per compressed value",
@@ -242,7 +238,6 @@ void summary_add_steps(struct table *table, const struct json *facts)
 			   steps = json_get_count(facts, "steps", 0);
 	double loss = json_get_real(facts, "loss", NAN);
 	const char *device = json_get_text(facts, "device");
-	char text[32];
 
 	if (json_get_count(facts, "parameters", 0))
 		table_add_pair(table, "model", "%llu parameters%s%s",
@@ -256,7 +251,7 @@ void summary_add_steps(struct table *table, const struct json *facts)
 			table_add(table, "%llu", step);
 	}
 	if (!isnan(loss))
-		table_add_pair(table, "last loss", "%s", units_show_loss(text, sizeof(text), loss));
+		table_add_pair(table, "last loss", "%s", units_show_loss(loss).text);
 	if (json_get_real(facts, "step_s", 0) > 0)
 		table_add_pair(table, "step time",
 			       "%.3g s, including %.3g s of waiting for communication",
@@ -286,13 +281,11 @@ static void print_command(const struct json *result)
 	unsigned long long world = json_get_count(result, "world", 0),
 			   hosts = json_get_count(result, "hosts", 0);
 	struct table table = { .align = "ll" };
-	char time[32];
 
 	table_add_pair(&table, "command", "%s", json_get_text(result, "command"));
-	table_add_pair(
-		&table, "ran", "%llu process%s on %llu host%s for %s", world,
-		world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
-		units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)));
+	table_add_pair(&table, "ran", "%llu process%s on %llu host%s for %s", world,
+		       world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
+		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text);
 	summary_add_steps(&table, result);
 	print_plan(&table, result);
 	print_decision(&table, result);
@@ -311,19 +304,16 @@ static void print_trained(struct table *table, const struct json *result)
 	unsigned long long step = json_get_count(result, "step", 0),
 			   start = json_get_count(result, "start_step", 0);
 	SCOPED_BUF struct buf speed = { 0 };
-	char time[32];
 
 	progress_add_speed(&speed, json_get_real(result, "samples_per_s", 0),
 			   json_get_real(result, "tokens_per_s", 0));
-	table_add_pair(
-		table, "trained", "%llu step%s in %s%s%s", step, step == 1 ? "" : "s",
-		units_show_seconds(time, sizeof(time), json_get_real(result, "elapsed_s", 0)),
-		start ? " in total" : ", ", start ? "" : buf_text(&speed));
+	table_add_pair(table, "trained", "%llu step%s in %s%s%s", step, step == 1 ? "" : "s",
+		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
+		       start ? " in total" : ", ", start ? "" : buf_text(&speed));
 	if (start)
 		table_add_pair(table, "resumed", "from step %llu: %llu step%s in %s, %s", start,
 			       step > start ? step - start : 0, step == start + 1 ? "" : "s",
-			       units_show_seconds(time, sizeof(time),
-						  json_get_real(result, "since_start_s", 0)),
+			       units_show_seconds(json_get_real(result, "since_start_s", 0)).text,
 			       buf_text(&speed));
 }
 
@@ -352,7 +342,6 @@ void summary_print(const struct json *result)
 	unsigned long long world = json_get_count(result, "world", 0),
 			   hosts = json_get_count(result, "hosts", 0);
 	struct table table = { .align = "ll" };
-	char time[32];
 
 	if (json_get(result, "command")) {
 		print_command(result);
@@ -362,8 +351,7 @@ void summary_print(const struct json *result)
 	print_per_host(result);
 	if (json_get_count(result, "parameters", 0) == 0) { /* a process group */
 		table_add_pair(&table, "trained", "by the script's own loop, in %s, on %llu rank%s",
-			       units_show_seconds(time, sizeof(time),
-						  json_get_real(result, "elapsed_s", 0)),
+			       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
 			       world, world == 1 ? "" : "s");
 		print_outputs(&table, result);
 		output_table(&table);
@@ -432,7 +420,7 @@ static struct json *evaluations(const struct progress_totals *totals)
 
 	for (size_t i = 0; i < totals->eval_count; i++) {
 		const struct progress_eval *eval = &totals->evals[i];
-		struct json *json = json_object_new();
+		struct json *json = json_add_object(list, NULL);
 
 		json_add_count(json, "epoch", eval->epoch);
 		json_add_count(json, "step", eval->step);
@@ -442,7 +430,6 @@ static struct json *evaluations(const struct progress_totals *totals)
 		progress_add_r2(json, eval);
 		progress_add_worst(json, eval);
 		json_add_real(json, "elapsed_s", eval->elapsed_s);
-		json_add(list, NULL, json);
 	}
 	return list;
 }
@@ -537,14 +524,12 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 static void log_launched(const struct json *result, bool failed)
 {
 	double ran = json_get_real(result, "elapsed_s", 0);
-	char time[32];
 
-	units_show_seconds(time, sizeof(time), ran);
 	if (ran == 0 && !failed)
 		log_info("stopped before the processes started");
 	else if (ran > 0)
 		log_info("%s after %s; to start the command again: dstrain resume %s %s",
-			 failed ? "ended" : "stopped", time,
+			 failed ? "ended" : "stopped", units_show_seconds(ran).text,
 			 shell_path(json_get_text(result, "run_dir")).text,
 			 json_get_bool(result, "amended", false)
 				 ? "(keeps your changes to it)"

@@ -8,10 +8,8 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/elastic/members.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
-#include "lib/rundir/runs.h"
 #include "lib/system/log.h"
 
 void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks)

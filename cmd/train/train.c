@@ -167,12 +167,10 @@ static void await_backlog(struct train *train)
 /* Sends the result to attached clients, and records it for later ones. */
 void train_close(struct train *train, struct json *result)
 {
-	struct error ignored;
-
 	train_store_result(train, result);
 	await_backlog(train);
 	if (!run_file_exists(train->rundir.path, RUNDIR_RESULT)) /* another disk may have space */
-		runs_enter(train->rundir.path, result, &ignored);
+		runs_enter(train->rundir.path, result, IGNORE_ERROR);
 	metrics_close(train->metrics, result);
 	train->metrics = NULL;
 	control_server_close(train->server, result);

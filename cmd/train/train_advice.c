@@ -1,7 +1,6 @@
 /* Supplies the job and the network for the advice of lib/rundir/waiting.h. */
 #include "cmd/train/train_advice.h"
 
-#include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/error.h"
@@ -23,14 +22,13 @@ static char *advice_of(const struct train_advice *advice, struct choice_env env)
 {
 	const struct links *planned = advice->planned;
 	struct links emulated = { 0 };
-	struct error ignored;
 	char *text = NULL;
 	int *host_of;
 
 	if (!advice->env.job->params.emulate) {
 		host_of = rank_plan_host_of(advice->env.hosts);
 		env.links = links_have_any_rate(planned) ? planned : NULL;
-	} else if (network_emulated(&emulated, &host_of, &advice->env, &ignored) == 0) {
+	} else if (network_emulated(&emulated, &host_of, &advice->env, IGNORE_ERROR) == 0) {
 		env.links = &emulated;
 	} else {
 		return NULL;

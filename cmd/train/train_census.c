@@ -11,7 +11,6 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_match.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/members.h"
@@ -168,7 +167,8 @@ static int match_rows(struct agents *agents, struct train *train, struct error *
 static int agree_on_schema(struct agents *agents, struct train *train, struct error *err)
 {
 	const struct part *data = &train->load->job.data;
-	struct json *summaries, *schema;
+	SCOPED_JSON struct json *summaries = NULL;
+	struct json *schema;
 	int status;
 
 	if (ask_all(agents, train, NULL, err) < 0)
@@ -186,7 +186,6 @@ static int agree_on_schema(struct agents *agents, struct train *train, struct er
 	else if ((status = PART_AS(data, struct data_format)
 				   ->agree(data->params, summaries, &schema, err)) == 0)
 		json_add(train->load->census, "schema", schema);
-	json_free(summaries);
 	return status;
 }
 
@@ -322,13 +321,10 @@ static struct agents open_agents(const struct train *train, const struct hosts *
 
 static int check_schema_size(const struct json *census, struct error *err)
 {
-	struct buf text = { 0 };
-	size_t length;
+	SCOPED_BUF struct buf text = { 0 };
 
 	json_print(census, 0, &text);
-	length = text.length;
-	buf_release(&text);
-	if (length <= CONTROL_LARGEST / 2)
+	if (text.length <= CONTROL_LARGEST / 2)
 		return 0;
 	return error_set(err, "the hosts have too many categories or files; raise data.min_count, "
 			      "or omit columns");
@@ -409,7 +405,7 @@ static void compare_test_data(struct train *train, const struct json *training)
 	for (size_t i = 0; i < json_size(known); i++) {
 		const struct json *files = json_get(json_at(known, i), "files");
 		const char *name = json_key_at(known, i);
-		struct buf digests = { 0 };
+		SCOPED_BUF struct buf digests = { 0 };
 
 		if (!json_get(training, name)) {
 			log_warn("training without the data of host '%s'", name);
@@ -418,7 +414,6 @@ static void compare_test_data(struct train *train, const struct json *training)
 		for (size_t k = 0; k < json_size(files); k++)
 			buf_addf(&digests, "%.16s", json_get_text(json_at(files, k), "sha256"));
 		json_add_text(tested, name, buf_text(&digests));
-		buf_release(&digests);
 	}
 	if (train->restore.best.step && !same_json(tested, json_get(census, "tested"))) {
 		log_info("the hosts or their data have changed; resetting the best score and the "

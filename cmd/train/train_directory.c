@@ -109,15 +109,13 @@ static void print_listed(const struct train *train, bool withheld)
 
 static void print_inputs(const struct program_inputs *inputs)
 {
-	char size[32];
-
 	if (inputs->count)
 		printf("inputs, unless cached:\n");
 	for (const struct program_input *input = inputs->entries;
 	     input < inputs->entries + inputs->count; input++)
 		printf("  %s (%llu file%s, %s)\n", shell_path(input->pattern).text,
 		       (unsigned long long)input->files, input->files == 1 ? "" : "s",
-		       units_show_bytes(size, sizeof(size), (double)input->bytes));
+		       units_show_bytes((double)input->bytes).text);
 }
 
 static struct json *inputs_json(const struct program_inputs *inputs)
@@ -125,12 +123,11 @@ static struct json *inputs_json(const struct program_inputs *inputs)
 	struct json *list = json_array_new();
 
 	for (size_t i = 0; i < inputs->count; i++) {
-		struct json *input = json_object_new();
+		struct json *input = json_add_object(list, NULL);
 
 		json_add_text(input, "name", inputs->entries[i].pattern);
 		json_add_count(input, "files", inputs->entries[i].files);
 		json_add_count(input, "bytes", inputs->entries[i].bytes);
-		json_add(list, NULL, input);
 	}
 	return list;
 }
@@ -155,13 +152,12 @@ void train_directory_add_json(const struct train *train, struct json *to)
 	files = json_array_new();
 	for (size_t i = 0; i < train->files.listed_count; i++) {
 		const struct listed_file *listed = &train->files.listed[i];
-		struct json *file = json_object_new();
+		struct json *file = json_add_object(files, NULL);
 
 		json_add_text(file, "name", listed->name);
 		json_add_bool(file, "copied", !secrecy_withholds(listed->secrecy));
 		if (listed->secrecy != SECRECY_NONE)
 			json_add_text(file, "note", secrecy_describe(listed->secrecy));
-		json_add(files, NULL, file);
 	}
 	json_add(to, "directory_files", files);
 }

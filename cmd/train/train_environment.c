@@ -41,7 +41,8 @@ static const char *own_interpreter(const struct job *job)
 static char *find_file(const struct job_load *load, const char *directory)
 {
 	const struct setting *setting = settings_find(&load->resolved, "environment");
-	char *name = path_expand(load->job.params.environment), *path = NULL;
+	SCOPED_FREE char *name = path_expand(load->job.params.environment);
+	char *path = NULL;
 	char *places[] = { name[0] == '/' ? xstrdup(name) : path_join(directory, name),
 			   xstrdup(name), path_sibling(setting->value_location.file, name) };
 
@@ -52,7 +53,6 @@ static char *find_file(const struct job_load *load, const char *directory)
 		path = xstrdup(places[0]);
 	for (size_t i = 0; i < ARRAY_SIZE(places); i++)
 		free(places[i]);
-	free(name);
 	return path;
 }
 

@@ -1,7 +1,6 @@
 /* The inputs of a training run: recorded at its start, and compared when it is resumed. */
 #include "cmd/train/train_inputs.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"
@@ -132,7 +131,7 @@ static int try_data(struct train *train, const struct json *schema, struct error
 static int send_schema(struct train *train, const struct json *schema, struct error *err)
 {
 	const char *option = job_record_encoding_option(train->load);
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (option)
 		return error_set(
@@ -141,11 +140,9 @@ static int send_schema(struct train *train, const struct json *schema, struct er
 			"original preprocessing is reused; start a new run with model.init_from",
 			option);
 	json_print(schema, 0, &text);
-	if (text.length > CONTROL_LARGEST / 2) {
-		buf_release(&text);
+	if (text.length > CONTROL_LARGEST / 2)
 		return error_set(err, "the model's vocabulary is too large to resume with changed "
 				      "data; start a new run");
-	}
 	train->files.schema = buf_take(&text);
 	log_info("encoding the new data with the model's columns, classes, vocabulary and "
 		 "normalisation");

@@ -30,7 +30,7 @@ static const char *const deciding_keys[] = { "parallel.stages", "parallel.blocks
 /* Returns the deciding keys and the host of each rank, as text. The caller frees it. */
 static char *describe_request(const struct train *train)
 {
-	struct opt_texts ranks = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts ranks = train_rank_hosts(train);
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(deciding_keys); i++) {
@@ -44,7 +44,6 @@ static char *describe_request(const struct train *train)
 	}
 	for (size_t rank = 0; rank < ranks.count; rank++)
 		buf_addf(&text, "%s%s", rank ? "," : "hosts=", ranks.values[rank]);
-	opt_texts_release(&ranks);
 	return buf_take(&text);
 }
 
@@ -54,7 +53,7 @@ static int *list_hosts(struct links *out, const struct train *train, const struc
 		       const struct links *known)
 {
 	struct network_env env = { &train->load->job, hosts, &train->subset.names };
-	struct opt_texts ranks = network_rank_hosts(&env), used;
+	SCOPED(opt_texts_release) struct opt_texts ranks = network_rank_hosts(&env), used = { 0 };
 	int *host_of = network_group(&used, &ranks);
 	const char *const *names = (const char *const *)used.values;
 	size_t count = used.count;
@@ -71,8 +70,6 @@ static int *list_hosts(struct links *out, const struct train *train, const struc
 		    isnan(out->machines[h].memory_bytes))
 			calibrate_memory(&out->machines[h]);
 	}
-	opt_texts_release(&used);
-	opt_texts_release(&ranks);
 	return host_of;
 }
 
@@ -87,7 +84,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 {
 	const struct job *job = &train->load->job;
 	struct fault_params faults = train_subset_faults(&train->subset);
-	struct links links;
+	SCOPED(links_release) struct links links = { 0 };
 	SCOPED_FREE int *host_of = list_hosts(&links, train, hosts, known);
 	struct mesh_request request = { .load = train->load,
 					.links = &links,
@@ -110,7 +107,6 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	layout = mesh_layout_plan(&request, err);
 	job_mesh_apply(train->load, train->layout.record);
 	fault_release(&faults);
-	links_release(&links);
 	return layout;
 }
 
@@ -130,13 +126,12 @@ int train_layout_allows(void *arg, size_t ranks, struct error *err)
 int train_layout_fits(struct train *train, const struct hosts *hosts, struct error *err)
 {
 	const struct train_plan *plan = &train->plan;
-	struct json *layout;
+	SCOPED_JSON struct json *layout = NULL;
 
 	if (!job_mesh_is_wanted(train->load))
 		return 0;
 	layout = plan_for(train, hosts, plan->known.hosts ? &plan->known : &plan->rank_plan.links,
 			  false, err);
-	json_free(layout);
 	return layout ? 0 : -1;
 }
 
@@ -158,7 +153,7 @@ static void adopt_layout(struct train *train, struct json *layout)
 int train_layout_choose(struct train *train, struct error *err)
 {
 	struct json *layout;
-	char *request;
+	SCOPED_FREE char *request = NULL;
 
 	if (!job_mesh_is_wanted(train->load))
 		return 0;
@@ -167,7 +162,6 @@ int train_layout_choose(struct train *train, struct error *err)
 		return -1;
 	request = describe_request(train);
 	json_add_text(layout, "request", request);
-	free(request);
 	adopt_layout(train, layout);
 	return 0;
 }
@@ -192,11 +186,10 @@ bool train_layout_restore(struct train *train, const struct json *plan)
 {
 	const struct json *layout = json_get(plan, "layout");
 	const char *saved = json_get_text(layout, "request");
-	char *request = describe_request(train);
+	SCOPED_FREE char *request = describe_request(train);
 	bool same = saved && strcmp(saved, request) == 0 &&
 		    is_complete(layout, hosts_slots(&train->hosts));
 
-	free(request);
 	if (same)
 		adopt_layout(train, json_clone(layout));
 	return same;

@@ -151,7 +151,7 @@ static void match_host(struct host_rows *out, const struct json *reply, const ch
 	size_t rows, dropped = 0;
 	const char *digests = digests_of(reply, split, &rows);
 	size_t complete = rows - count_dropped(reply, split, rows);
-	char *set = table_join_no_rows(complete);
+	SCOPED_FREE char *set = table_join_no_rows(complete);
 
 	for (size_t i = 0; i < complete; i++)
 		if (is_common(usable, hosts, digests, i))
@@ -161,7 +161,6 @@ static void match_host(struct host_rows *out, const struct json *reply, const ch
 	json_add_text(out->matched, split, set);
 	json_add_count(out->unmatched, split, rows - exact->common);
 	json_add_count(out->dropped, split, dropped);
-	free(set);
 	if (rows > exact->common && exact->common)
 		log_warn("host '%s': leaving out %zu of %zu rows of data.%s, whose IDs are not on "
 			 "all hosts",
@@ -282,11 +281,9 @@ int train_match_columns(struct json *census, const struct part *format,
 {
 	const char *id = csv_table_params(format->params)->id;
 	SCOPED_JSON struct json *joined = json_clone(json_at(summaries, 0));
-	struct json *columns = json_array_new();
-	struct json *schemas = json_object_new(), *first = json_object_new();
+	struct json *columns = json_add_array(joined, "columns");
+	struct json *schemas = json_add_object(census, "schemas"), *first = json_object_new();
 
-	json_add(census, "schemas", schemas);
-	json_add(joined, "columns", columns);
 	json_add_text(first, "name", id);
 	json_add_count(first, "kind", CELL_OMITTED);
 	json_add(columns, NULL, first);

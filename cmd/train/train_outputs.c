@@ -24,10 +24,9 @@ static bool is_overwritten(const struct code_snapshot *code, const char *name)
 	SCOPED_FREE char *path = xasprintf("%s.written", code->path),
 			 *line = xasprintf("\n%s\n", name);
 	SCOPED_BUF struct buf written = { 0 };
-	struct error ignored;
 
 	buf_addf(&written, "\n");
-	file_read(&written, path, SIZE_MAX / 2, &ignored);
+	file_read(&written, path, SIZE_MAX / 2, IGNORE_ERROR);
 	return strstr(buf_text(&written), line) != NULL;
 }
 
@@ -35,14 +34,12 @@ static bool is_overwritten(const struct code_snapshot *code, const char *name)
 static bool is_of_checkpoint(const char *path, const char *name)
 {
 	SCOPED_FREE char *parent = path_parent(path);
-	DIR *dir = strchr(name, '/') ? opendir(parent) : NULL;
+	SCOPED_DIR DIR *dir = strchr(name, '/') ? opendir(parent) : NULL;
 	const struct dirent *entry;
 	bool is = output_is_model(name);
 
 	for (int i = 0; dir && !is && i < CHECKPOINT_FILES && (entry = readdir(dir)); i++)
 		is = output_is_model(entry->d_name);
-	if (dir)
-		closedir(dir);
 	return is;
 }
 
@@ -53,7 +50,6 @@ static bool is_users(const void *arg, const char *name)
 	const struct train_snapshot *snapshot = &train->snapshot;
 	SCOPED_FREE char *path = path_join(snapshot->source.directory, name);
 	SCOPED_BUF struct buf content = { 0 };
-	struct error ignored;
 	uint64_t bytes;
 	bool is_read;
 
@@ -61,8 +57,9 @@ static bool is_users(const void *arg, const char *name)
 		return !is_overwritten(&snapshot->code, name);
 	if (directory_excludes(snapshot->source.directory, name) && !is_of_checkpoint(path, name))
 		return true;
-	is_read = file_size(&bytes, path, &ignored) == 0 && bytes > 0 && bytes <= SECRET_BYTES &&
-		  file_read(&content, path, SECRET_BYTES, &ignored) == 0;
+	is_read = file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes > 0 &&
+		  bytes <= SECRET_BYTES &&
+		  file_read(&content, path, SECRET_BYTES, IGNORE_ERROR) == 0;
 	return snapshot_is_source(name) ||
 	       secrecy_of(&train->files.secrets, snapshot->source.directory, name,
 			  is_read ? &content : NULL) != SECRECY_NONE;

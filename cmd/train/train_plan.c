@@ -204,13 +204,12 @@ static int restore_links(struct train *train, struct error *err)
 {
 	SCOPED_JSON struct json *json = read_saved(train, RUNDIR_LINKS, err);
 	struct network_env env = train_network(train);
-	struct links all = { 0 };
+	SCOPED(links_release) struct links all = { 0 };
 	int status = json ? 0 : -1;
 
 	if (json && (links_from_json(&all, json, err) < 0 ||
 		     network_select(&train->plan.rank_plan, &env, &all, err) < 0))
 		status = error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_LINKS);
-	links_release(&all);
 	return status;
 }
 

@@ -2,7 +2,6 @@
 #include "cmd/train/train_privacy.h"
 
 #include <fnmatch.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/job_flags.h"
@@ -41,7 +40,7 @@ static void print_noise(const struct settings *recipe, struct buf *out)
 /* The ranks compute the loss of all steps from the current settings. */
 static bool changes_noise(const struct train *train)
 {
-	struct job_load before = { .trained = true, .recorded = true };
+	SCOPED(job_load_release) struct job_load before = { .trained = true, .recorded = true };
 	SCOPED_FREE char *recipe = rundir_file(&train->rundir, RUNDIR_RECIPE);
 	SCOPED_BUF struct buf was = { 0 }, is = { 0 };
 
@@ -49,7 +48,6 @@ static bool changes_noise(const struct train *train)
 	job_load(&before, recipe, &(struct job_flags){ 0 });
 	print_noise(&before.resolved, &was);
 	print_noise(&train->load->resolved, &is);
-	job_load_release(&before);
 	return strcmp(buf_text(&was), buf_text(&is)) != 0;
 }
 

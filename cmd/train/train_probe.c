@@ -82,12 +82,11 @@ static int take_links(struct train *train, struct probe_launch *probe, enum supe
  * those that measure. */
 static void print_recipe(const struct settings *resolved, struct buf *out)
 {
-	struct settings quiet = settings_clone(resolved);
+	SCOPED(settings_release) struct settings quiet = settings_clone(resolved);
 
 	if (settings_find(&quiet, "transport.look"))
 		settings_set(&quiet, "transport.look", "0s", (struct location){ 0 });
 	settings_print(&quiet, out);
-	settings_release(&quiet);
 }
 
 int train_probe(struct train *train)

@@ -13,7 +13,6 @@
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/elastic/members.h"
-#include "lib/system/log.h"
 
 static const char key[] = "plan.hosts";
 
@@ -51,7 +50,7 @@ void train_subset_store(struct train_subset *subset, char *const *hosts, const b
 /* All ranks of an emulated network are slots of this machine. */
 static void select_hosts(struct train_subset *subset)
 {
-	struct opt_texts ranks = all_ranks(subset);
+	SCOPED(opt_texts_release) struct opt_texts ranks = all_ranks(subset);
 	struct hosts *hosts = subset->hosts;
 	size_t rank = 0;
 
@@ -67,7 +66,6 @@ static void select_hosts(struct train_subset *subset)
 		if (host.slots)
 			hosts->entries[hosts->count++] = host;
 	}
-	opt_texts_release(&ranks);
 }
 
 void train_subset_apply(struct train_subset *subset)
@@ -128,7 +126,7 @@ void train_subset_narrow(struct train_subset *subset, const char *const *hosts, 
 static const char *find_unknown(const struct train_subset *subset, struct buf *known)
 {
 	const struct setting *setting = settings_find(&subset->load->resolved, key);
-	struct opt_texts ranks = all_ranks(subset);
+	SCOPED(opt_texts_release) struct opt_texts ranks = all_ranks(subset);
 	const char *unknown = NULL;
 
 	for (size_t i = 0; i < setting->count && !unknown; i++)
@@ -137,7 +135,6 @@ static const char *find_unknown(const struct train_subset *subset, struct buf *k
 	for (size_t i = 0; i < ranks.count; i++)
 		if (i == 0 || strcmp(ranks.values[i], ranks.values[i - 1]) != 0)
 			buf_addf(known, "%s%s", i ? ", " : "", ranks.values[i]);
-	opt_texts_release(&ranks);
 	return unknown;
 }
 

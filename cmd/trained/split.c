@@ -23,9 +23,8 @@ static bool read_recipe_inputs(struct inputs *out, char **array, const char *rec
 	struct job_load load = { .trained = true, .recorded = recorded, .alone = true };
 	bool valid = job_load(&load, recipe, flags) == 0;
 	bool selects = valid && load.job.params.best != BEST_NONE;
-	struct error ignored;
 
-	if (valid && out && job_record_collect(out, &load, &ignored) < 0)
+	if (valid && out && job_record_collect(out, &load, IGNORE_ERROR) < 0)
 		inputs_release(out);
 	*array = valid ? npy_array_name(&load.job.data, DATA_TEST, NULL) : NULL;
 	job_load_release(&load);
@@ -60,12 +59,11 @@ const char *split_name(const char *recipe, const char *run, uint64_t step,
 	SCOPED(inputs_release) struct inputs named = { 0 }, now = { 0 };
 	const struct job_flags none = { 0 };
 	const char *name = "training";
-	struct error ignored;
 	SCOPED_FREE char *was = NULL, *is = NULL;
 	bool selects;
 
 	if (run)
-		input_history_read(&history, run, step ? step : UINT64_MAX, &ignored);
+		input_history_read(&history, run, step ? step : UINT64_MAX, IGNORE_ERROR);
 	selects = read_recipe_inputs(history.count ? NULL : &named, &was, recipe, !flags->recipe,
 				     &none) ||
 		  (run && result_is_validation(run));

@@ -26,11 +26,10 @@
 static bool has_scale(const char *model)
 {
 	SCOPED_JSON struct json *schema = NULL;
-	struct error ignored;
 	const struct json *inputs;
 	bool scaled = false;
 
-	if (predict_schema(&schema, model, &ignored) < 0 || !schema)
+	if (predict_schema(&schema, model, IGNORE_ERROR) < 0 || !schema)
 		return false;
 	inputs = json_get(schema, "inputs");
 	for (size_t i = 0; inputs && i < json_size(inputs); i++)

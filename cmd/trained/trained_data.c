@@ -191,9 +191,7 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 
 static void warn_replaced(const struct inputs *before, struct job_load *load, const char *key)
 {
-	struct error ignored;
-
-	if (check_unchanged(before, load, key, key, &ignored) < 0)
+	if (check_unchanged(before, load, key, key, IGNORE_ERROR) < 0)
 		log_warn(
 			"%s differs from the one that the model was trained with, so the model may "
 			"answer badly",

@@ -140,12 +140,11 @@ int trained_find_private(struct trained *out, const char *host, struct error *er
 {
 	SCOPED_FREE char *dir = path_parent(out->model);
 	SCOPED(manifest_release) struct manifest manifest = { 0 };
-	struct error ignored;
 	const char *name;
 	int status = EXIT_USAGE;
 
 	if (strcmp(path_base(out->model), MODEL) == 0 &&
-	    manifest_parse(&manifest, dir, &ignored) == 0 && private_in(&manifest)) {
+	    manifest_parse(&manifest, dir, IGNORE_ERROR) == 0 && private_in(&manifest)) {
 		name = private_select(&manifest, host, err);
 		out->private_file = name ? path_join(dir, name) : NULL;
 		status = name ? EXIT_DONE : EXIT_USAGE;

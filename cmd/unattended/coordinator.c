@@ -21,7 +21,6 @@
 #include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_plan.h"
-#include "cmd/train/train_setup.h"
 #include "cmd/unattended/keepers.h"
 #include "cmd/unattended/mirror.h"
 #include "cmd/unattended/services.h"
@@ -196,7 +195,6 @@ static void *tend_store(void *arg)
 	const char *store = coordinator->train.rundir.path;
 	double limit_s = json_get_real(coordinator->record, "abandon_s", INFINITY);
 	struct error err, logged = { 0 };
-	char time[32];
 
 	for (int tries_left = LAST_TRIES; tries_left > 0;) {
 		double began = clock_now(), changed = checkpoints_changed(coordinator);
@@ -212,7 +210,7 @@ static void *tend_store(void *arg)
 		}
 		if (store_idle(store) > limit_s && !stop_signal()) {
 			log_warn("stopping, because no machine has followed the run for %s",
-				 units_show_seconds(time, sizeof(time), limit_s));
+				 units_show_seconds(limit_s).text);
 			kill(getpid(), SIGTERM);
 		}
 		pause_copies(coordinator, began, changed);

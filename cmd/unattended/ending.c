@@ -86,14 +86,13 @@ void ending_relay_log(const char *run_dir, const struct json *record, uint64_t *
 {
 	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_COORDINATOR_LOG), *line = NULL;
 	FILE *file = fopen(path, "re");
-	struct error ignored;
 	uint64_t bytes = 0;
 	size_t size = 0;
 	ssize_t length;
 
 	if (!file)
 		return;
-	file_size(&bytes, path, &ignored);
+	file_size(&bytes, path, IGNORE_ERROR);
 	fseeko(file, (off_t)*offset, SEEK_SET);
 	while ((length = getline(&line, &size, file)) > 0 && line[length - 1] == '\n') {
 		SCOPED_FREE char *text = NULL;

@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <signal.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "cmd/cli/cmd.h"
@@ -15,7 +14,6 @@
 #include "cmd/unattended/ending.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/orchestrator/heartbeat.h"
@@ -187,7 +185,6 @@ static void exchange(struct follower *follower)
 	struct child *watch = &follower->watch;
 	struct control_client lines = { .fd = watch->process.out, .in = watch->output };
 	struct json *message;
-	struct error ignored;
 	int got;
 
 	if (follower->stop && !follower->is_stop_sent)
@@ -198,7 +195,8 @@ static void exchange(struct follower *follower)
 		follower->asked = clock_now();
 	}
 	child_send(watch);
-	for (; (got = control_client_next(&lines, 0, &message, &ignored)) > 0; json_free(message))
+	for (; (got = control_client_next(&lines, 0, &message, IGNORE_ERROR)) > 0;
+	     json_free(message))
 		take_message(follower, message);
 	watch->output = lines.in;
 	if (got < 0)
@@ -226,9 +224,8 @@ static int tick(void *arg, double seconds, struct error *err)
 static void pause_for(struct follower *follower, double seconds)
 {
 	double end = clock_now() + seconds;
-	struct error ignored;
 
-	while (tick(follower, 0, &ignored) == 0 && clock_now() < end)
+	while (tick(follower, 0, IGNORE_ERROR) == 0 && clock_now() < end)
 		clock_sleep(LOOK_S);
 }
 

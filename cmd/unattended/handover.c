@@ -13,7 +13,6 @@
 #include "cmd/unattended/store.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
@@ -348,13 +347,12 @@ static void prepare_attempt(void *arg, struct attempt *attempt)
 {
 	const struct train *train = arg;
 	const struct job *job = &train->load->job;
-	struct error ignored;
 
 	attempt->launched.handover = (struct launch_handover){
 		.start = hand_over,
 		.arg = attempt,
 		.keeps_state = job_kind(job)->has_checkpoints &&
-			       conflicts_check(job, FEATURE(ELASTIC), &ignored) == 0,
+			       conflicts_check(job, FEATURE(ELASTIC), IGNORE_ERROR) == 0,
 		.patience_s = train->flags->patience_s > 0 ? train->flags->patience_s : PATIENCE_S,
 	};
 }

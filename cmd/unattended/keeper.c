@@ -24,7 +24,6 @@
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/log.h"
 #include "lib/system/sock.h"
 #include "lib/system/thread.h"
 #include "runtime/agent/cache_link.h"
@@ -131,9 +130,8 @@ static bool task_allow(struct task *task, const char *command)
 {
 	struct keeper *keeper = task->keeper;
 	struct control_frame plan;
-	struct error ignored;
 
-	if (strcmp(command, "worker") == 0 && control_next(&keeper->plans, &plan, &ignored) > 0)
+	if (strcmp(command, "worker") == 0 && control_next(&keeper->plans, &plan, IGNORE_ERROR) > 0)
 		control_put(&task->child.input, plan.type, plan.rank, plan.payload, plan.length);
 	else if (strcmp(command, "agent relay") == 0 || strcmp(command, "agent outputs") == 0 ||
 		 (strcmp(command, "agent copy") == 0 && keeper->store.path))
@@ -145,12 +143,11 @@ static bool task_allow(struct task *task, const char *command)
 static bool task_start(struct keeper *keeper, struct cache_link *link, const char *command)
 {
 	struct task *task = xcalloc(1, sizeof(*task));
-	struct error ignored;
 	pthread_t thread;
 
 	*task = (struct task){ .keeper = keeper, .link = link, .child.input.secret = true };
 	keeper->running++;
-	if (task_allow(task, command) && thread_start(&thread, task_main, task, &ignored) == 0)
+	if (task_allow(task, command) && thread_start(&thread, task_main, task, IGNORE_ERROR) == 0)
 		return pthread_detach(thread) == 0;
 	keeper->running--;
 	buf_release(&task->child.input);
@@ -162,16 +159,15 @@ static bool task_start(struct keeper *keeper, struct cache_link *link, const cha
 /* Answers pings until the connection is used or lost. */
 static void serve_spare(struct keeper *keeper, struct cache_link *link)
 {
-	struct error ignored;
-
 	for (;;) {
 		SCOPED_JSON struct json *request =
-			cache_link_receive(link, clock_now() + FOREVER_S, &ignored);
+			cache_link_receive(link, clock_now() + FOREVER_S, IGNORE_ERROR);
 		const char *command = json_get_text(request, "command");
 
 		if (command && task_start(keeper, link, command))
 			return;
-		if (!request || command || cache_link_send(link, json_object_new(), &ignored) < 0)
+		if (!request || command ||
+		    cache_link_send(link, json_object_new(), IGNORE_ERROR) < 0)
 			break;
 	}
 	cache_link_free(link);

@@ -73,10 +73,10 @@ static void *arrival_main(void *arg)
 	SCOPED_FREE struct arrival *arrival = arg;
 	struct keepers *keepers = arrival->keepers;
 	double deadline = clock_now() + REPLY_S;
-	struct error ignored;
 	struct cache_link *link =
-		cache_link_new(arrival->fd, keepers->setup, false, deadline, &ignored);
-	SCOPED_JSON struct json *hello = link ? cache_link_receive(link, deadline, &ignored) : NULL;
+		cache_link_new(arrival->fd, keepers->setup, false, deadline, IGNORE_ERROR);
+	SCOPED_JSON struct json *hello =
+		link ? cache_link_receive(link, deadline, IGNORE_ERROR) : NULL;
 	uint64_t i = json_get_count(hello, "index", UINT64_MAX);
 	char token[DIGEST_HEX];
 
@@ -97,12 +97,11 @@ static void *keepers_accept(void *arg)
 
 	while (poll(&(struct pollfd){ .fd = keepers->listener, .events = POLLIN }, 1, -1) != 0) {
 		struct arrival *arrival = xmalloc(sizeof(*arrival));
-		struct error ignored;
 		pthread_t thread;
 
 		*arrival = (struct arrival){ keepers, sock_accept(keepers->listener) };
 		if (++keepers->handshakes <= HANDSHAKES && arrival->fd >= 0 &&
-		    thread_start(&thread, arrival_main, arrival, &ignored) == 0) {
+		    thread_start(&thread, arrival_main, arrival, IGNORE_ERROR) == 0) {
 			pthread_detach(thread);
 			continue;
 		}
@@ -151,14 +150,13 @@ static bool keeper_is_reachable(void *arg)
 	double deadline = clock_now() + PING_S;
 	struct cache_link *link = take_spare(keeper, deadline), *none = NULL;
 	SCOPED_JSON struct json *reply = NULL;
-	struct error ignored;
 
 	if (!link)
 		return false;
-	while ((reply = cache_link_receive(link, 0, &ignored)))
+	while ((reply = cache_link_receive(link, 0, IGNORE_ERROR)))
 		json_free(reply);
-	if (cache_link_send(link, json_object_new(), &ignored) == 0)
-		reply = cache_link_receive(link, deadline, &ignored);
+	if (cache_link_send(link, json_object_new(), IGNORE_ERROR) == 0)
+		reply = cache_link_receive(link, deadline, IGNORE_ERROR);
 	if (!atomic_compare_exchange_strong(&keeper->spare, &none, link))
 		cache_link_free(link);
 	return reply;

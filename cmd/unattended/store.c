@@ -60,11 +60,10 @@ int store_create(struct rundir *out, const char *path, const char *name, struct 
 void store_close(struct rundir *store)
 {
 	SCOPED_FREE char *path = TAKE(store->path);
-	struct error ignored;
 
 	rundir_release(store);
 	if (path && !run_file_exists(path, RUNDIR_UNATTENDED))
-		owned_remove(path, STORE_KIND, NULL, &ignored);
+		owned_remove(path, STORE_KIND, NULL, IGNORE_ERROR);
 }
 
 /* Changing a time needs no disk space. */
@@ -163,10 +162,9 @@ int mirror_agent_main(void)
 static bool forward_messages(struct control_client *attached)
 {
 	struct json *message;
-	struct error ignored;
 	int got;
 
-	while ((got = control_client_next(attached, 0, &message, &ignored)) > 0)
+	while ((got = control_client_next(attached, 0, &message, IGNORE_ERROR)) > 0)
 		if (json_has_text(message, "kind", "message"))
 			json_free(message);
 		else
@@ -180,13 +178,13 @@ int watch_agent_main(void)
 	const char *store = getenv(STORE_VARIABLE);
 	struct control_client attached = { .fd = -1 };
 	struct json *request, *reply;
-	struct error ignored;
 	bool is_open;
 
 	setvbuf(stdin, NULL, _IONBF, 0);
 	alarm((unsigned)STORE_STALL_S);
 	request = service_receive();
-	is_open = store && request && control_client_open(&attached, store, request, &ignored) == 0;
+	is_open = store && request &&
+		  control_client_open(&attached, store, request, IGNORE_ERROR) == 0;
 	json_free(request);
 	while (is_open && forward_messages(&attached)) {
 		struct pollfd polls[] = { { .fd = STDIN_FILENO, .events = POLLIN },

@@ -17,6 +17,10 @@ struct error {
 	enum error_kind kind;
 };
 
+/* An `err` argument for a call whose failure needs no message. It lasts until the end of the block
+ * and is cleared at each use, so declare a variable instead for a loop over samples or values. */
+#define IGNORE_ERROR (&(struct error){ .kind = ERROR_OWN })
+
 /* Replaces the text. Always returns -1, so that a failing function can return it. */
 int error_set(struct error *err, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

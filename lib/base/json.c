@@ -279,11 +279,10 @@ static void print_real(double value, struct buf *out)
 {
 	char text[40];
 	double back = 0;
-	struct error ignored;
 
 	for (int digits = 9; digits <= 17; digits++) {
 		snprintf(text, sizeof(text), "%.*g", digits, value);
-		if (units_real(&back, text, &ignored) == 0 && back == value)
+		if (units_real(&back, text, IGNORE_ERROR) == 0 && back == value)
 			break;
 	}
 	buf_addf(out, "%s%s", text, strpbrk(text, ".e") ? "" : ".0");

@@ -112,6 +112,20 @@ char *xasprintf(const char *format, ...)
 	return text;
 }
 
+void texts_free(char **texts, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		free(texts[i]);
+	free(texts);
+}
+
+void argv_free(char **argv)
+{
+	for (size_t i = 0; argv && argv[i]; i++)
+		free(argv[i]);
+	free(argv);
+}
+
 void memory_wipe(void *bytes, size_t length)
 {
 	if (length)

@@ -6,6 +6,10 @@
 #include <stddef.h>
 
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
+/* Appends a value to an array that xgrow maintains. It evaluates `array` and `count` several times,
+ * and the value must not depend on either. */
+#define ARRAY_APPEND(array, count, ...) \
+	((array) = xgrow(array, count, sizeof(*(array))), (array)[(count)++] = (__VA_ARGS__))
 
 /* Sets the file that this thread is reading, for a later out-of-memory message. */
 void memory_file(const char *path);
@@ -22,6 +26,9 @@ char *xstrndup(const char *text, size_t length);
 char *xvasprintf(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
 char *xasprintf(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* These free the strings of an array, and then the array, which may be NULL if it has none. */
+void texts_free(char **texts, size_t count);
+void argv_free(char **argv); /* ends with NULL */
 /* Zeroes a secret, such as a key, in a way that the compiler cannot optimise away. */
 void memory_wipe(void *bytes, size_t length);
 

@@ -8,6 +8,7 @@
 #ifndef DSTRAIN_LIB_BASE_SCOPED_H
 #define DSTRAIN_LIB_BASE_SCOPED_H
 
+#include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +18,7 @@
 #define SCOPED_FREE __attribute__((cleanup(scoped_free))) /* a pointer from malloc, or NULL */
 #define SCOPED_BUF  __attribute__((cleanup(buf_release))) /* a struct buf */
 #define SCOPED_JSON __attribute__((cleanup(scoped_json))) /* a struct json *, or NULL */
+#define SCOPED_DIR  __attribute__((cleanup(scoped_dir)))  /* a DIR *, or NULL */
 /* A struct that holds only memory: `SCOPED(settings_release) struct settings keys = { 0 };`. */
 #define SCOPED(release) __attribute__((cleanup(release)))
 
@@ -41,6 +43,12 @@ static inline void scoped_free(void *variable)
 static inline void scoped_json(struct json **variable)
 {
 	json_free(*variable);
+}
+
+static inline void scoped_dir(DIR **variable)
+{
+	if (*variable)
+		closedir(*variable);
 }
 
 #endif

@@ -15,8 +15,7 @@ enum { GAP = 2, NARROWEST = 24 }; /* least width of a wrapped last column */
 static void add_cell(struct table *table, char *text)
 {
 	utf8_mask_controls(text);
-	table->cells = xgrow(table->cells, table->count, sizeof(*table->cells));
-	table->cells[table->count++] = text;
+	ARRAY_APPEND(table->cells, table->count, text);
 }
 
 void table_add(struct table *table, const char *format, ...)
@@ -142,9 +141,7 @@ void table_print_markdown(const struct table *table, struct buf *out)
 
 void table_release(struct table *table)
 {
-	for (size_t i = 0; i < table->count; i++)
-		free(table->cells[i]);
-	free(table->cells);
+	texts_free(table->cells, table->count);
 	table->cells = NULL;
 	table->count = 0;
 }

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <math.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -113,41 +114,50 @@ int units_seconds(double *out, const char *text, struct error *err)
 	return with_unit(out, text, time_units, "a duration such as 2s or 5m", err);
 }
 
+struct units_text units_format(const char *format, ...)
+{
+	struct units_text out;
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(out.text, sizeof(out.text), format, args);
+	va_end(args);
+	return out;
+}
+
 /* Formats a number in the first unit with a value below `step`, or the last; `names` ends with
  * NULL. */
-static char *units_show(char *out, size_t size, double number, double step,
-			const char *const *names)
+static struct units_text units_show(double number, double step, const char *const *names)
 {
 	bool whole = number < step;
 
 	for (; number >= step && names[1]; names++)
 		number /= step;
-	snprintf(out, size, whole ? "%.0f%s" : "%.1f%s", number, *names);
-	return out;
+	return units_format(whole ? "%.0f%s" : "%.1f%s", number, *names);
 }
 
-char *units_show_bytes(char *out, size_t size, double bytes)
+struct units_text units_show_bytes(double bytes)
 {
 	static const char *const names[] = { " B", " KiB", " MiB", " GiB", " TiB", NULL };
 
-	return units_show(out, size, bytes, 1024, names);
+	return units_show(bytes, 1024, names);
 }
 
-char *units_show_count(char *out, size_t size, double count)
+struct units_text units_show_count(double count)
 {
 	static const char *const names[] = { "", " k", " M", " G", " T", " P", NULL };
 
-	return units_show(out, size, count, 1000, names);
+	return units_show(count, 1000, names);
 }
 
-char *units_show_rate(char *out, size_t size, double bytes_per_s)
+struct units_text units_show_rate(double bytes_per_s)
 {
 	static const char *const names[] = { " B/s", " kB/s", " MB/s", " GB/s", NULL };
 
-	return units_show(out, size, bytes_per_s, 1000, names);
+	return units_show(bytes_per_s, 1000, names);
 }
 
-char *units_show_bits(char *out, size_t size, double bytes_per_s)
+struct units_text units_show_bits(double bytes_per_s)
 {
 	static const char *const names[] = { "bit/s", "kbit/s", "Mbit/s", "Gbit/s", "Tbit/s" };
 	double bits = bytes_per_s * 8;
@@ -155,37 +165,30 @@ char *units_show_bits(char *out, size_t size, double bytes_per_s)
 
 	for (; bits >= 999.5 && i < 4; i++)
 		bits /= 1000;
-	snprintf(out, size, "%.3g %s", bits, names[i]);
-	return out;
+	return units_format("%.3g %s", bits, names[i]);
 }
 
-char *units_show_loss(char *out, size_t size, double loss)
+struct units_text units_show_loss(double loss)
 {
 	if (loss != 0 && fabs(loss) < 0.01)
-		snprintf(out, size, "%#.3g", loss);
-	else
-		snprintf(out, size, fabs(loss) < 1e5 ? "%.4f" : "%.3e", loss);
-	return out;
+		return units_format("%#.3g", loss);
+	return units_format(fabs(loss) < 1e5 ? "%.4f" : "%.3e", loss);
 }
 
-char *units_show_seconds(char *out, size_t size, double seconds)
+struct units_text units_show_seconds(double seconds)
 {
 	unsigned long whole = (unsigned long)(seconds + 0.5);
 
 	if (seconds < 60)
-		snprintf(out, size, "%.1fs", seconds);
-	else if (whole < 3600)
-		snprintf(out, size, "%lum%02lus", whole / 60, whole % 60);
-	else
-		snprintf(out, size, "%luh%02lum", whole / 3600, whole / 60 % 60);
-	return out;
+		return units_format("%.1fs", seconds);
+	if (whole < 3600)
+		return units_format("%lum%02lus", whole / 60, whole % 60);
+	return units_format("%luh%02lum", whole / 3600, whole / 60 % 60);
 }
 
-char *units_show_step(char *out, size_t size, double seconds)
+struct units_text units_show_step(double seconds)
 {
 	if (seconds < 0.9995)
-		snprintf(out, size, "%.3g ms", seconds * 1e3);
-	else
-		snprintf(out, size, seconds < 999.5 ? "%.3g s" : "%.0f s", seconds);
-	return out;
+		return units_format("%.3g ms", seconds * 1e3);
+	return units_format(seconds < 999.5 ? "%.3g s" : "%.0f s", seconds);
 }

@@ -32,8 +32,6 @@ bool best_ends(const struct best *best, size_t patience)
 
 char *best_show(char out[BEST_TEXT], const struct best *best)
 {
-	char loss[32];
-
 	if (best->by == BEST_ACCURACY)
 		snprintf(out, BEST_TEXT, "accuracy %.2f %%", 100 * best->value);
 	else if (best->legacy_r2)
@@ -41,8 +39,7 @@ char *best_show(char out[BEST_TEXT], const struct best *best)
 	else if (best->by == BEST_R2)
 		snprintf(out, BEST_TEXT, "R2 %.4f", best->value);
 	else
-		snprintf(out, BEST_TEXT, "loss %s",
-			 units_show_loss(loss, sizeof(loss), best->value));
+		snprintf(out, BEST_TEXT, "loss %s", units_show_loss(best->value).text);
 	return out;
 }
 

@@ -28,7 +28,7 @@ bool best_take(struct best *best, uint64_t step, double value);
 /* True if `patience` consecutive evaluations did not improve. A patience of 0 disables this. */
 bool best_ends(const struct best *best, size_t patience);
 
-enum { BEST_TEXT = 64 };
+enum { BEST_TEXT = 72 };
 /* "accuracy 97.20 %", "loss 0.1234". Returns out. */
 char *best_show(char out[BEST_TEXT], const struct best *best);
 /* Adds an object `best` with `by`, `value`, `step` and `evaluations_since`; nothing if there was no

@@ -49,8 +49,7 @@ static int add_tensors(struct safetensors *all, const struct pretrained_file *fi
 		if (safetensors_find(all, shard.entries[i].name))
 			return error_set(err, "tensor '%s' is also in an earlier file",
 					 shard.entries[i].name);
-		all->entries = xgrow(all->entries, all->count, sizeof(*all->entries));
-		all->entries[all->count++] = shard.entries[i];
+		ARRAY_APPEND(all->entries, all->count, shard.entries[i]);
 		shard.entries[i].name = NULL;
 	}
 	return 0;

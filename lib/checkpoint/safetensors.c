@@ -287,14 +287,13 @@ struct json *safetensors_schema(const void *bytes, size_t length)
 	size_t end = safetensors_header_length(bytes, length);
 	const char *header = (const char *)bytes + sizeof(uint64_t), *text;
 	struct json *json, *schema = NULL;
-	struct error ignored;
 
 	if (end <= sizeof(uint64_t) || end > length)
 		return NULL;
-	json = json_parse(header, end - sizeof(uint64_t), &ignored);
+	json = json_parse(header, end - sizeof(uint64_t), IGNORE_ERROR);
 	text = json_get_text(json_get(json, "__metadata__"), "schema");
 	if (text)
-		schema = json_parse(text, strlen(text), &ignored);
+		schema = json_parse(text, strlen(text), IGNORE_ERROR);
 	json_free(json);
 	return schema;
 }

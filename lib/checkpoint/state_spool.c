@@ -22,15 +22,14 @@
 
 int state_spool_open_on_disk(const char *prefix)
 {
-	struct error ignored;
-	char *dir = cache_path("", "", &ignored), *path;
+	char *dir = cache_path("", "", IGNORE_ERROR), *path;
 	int fd, reason;
 
 	if (!dir) {
 		errno = ENOENT;
 		return -1;
 	}
-	dir_make(dir, &ignored);
+	dir_make(dir, IGNORE_ERROR);
 	path = xasprintf("%s/%s-XXXXXX", dir, prefix);
 	fd = mkostemp(path, O_CLOEXEC);
 	reason = errno;

@@ -51,11 +51,9 @@ static int parse_real(const struct opt *row, const char *text, double *out, stru
 static int parse_interval(const struct opt *row, const char *text, struct opt_interval *out,
 			  struct error *err)
 {
-	struct error ignored;
-
 	if (text[0] && text[strspn(text, "0123456789")] == '\0')
 		return parse_count(row, text, &out->count, err);
-	if (units_seconds(&out->seconds, text, &ignored) < 0)
+	if (units_seconds(&out->seconds, text, IGNORE_ERROR) < 0)
 		return error_set(
 			err, "invalid value '%s'; expected a count or a duration such as 30s or 5m",
 			text);
@@ -269,9 +267,7 @@ void opt_texts_add(struct opt_texts *texts, const char *text)
 
 void opt_texts_release(struct opt_texts *texts)
 {
-	for (size_t i = 0; i < texts->count; i++)
-		free(texts->values[i]);
-	free(texts->values);
+	texts_free(texts->values, texts->count);
 	*texts = (struct opt_texts){ 0 };
 }
 

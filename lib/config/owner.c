@@ -99,7 +99,6 @@ bool owner_needs(const struct owner *owner, struct owner_load *load,
 		 const struct owner_sample *sample, struct buf *why)
 {
 	bool above = owner->cpu > 0 && sample->cpu > owner->cpu;
-	char time[32];
 
 	load->above = above ? load->above + 1 : 0;
 	load->below = above ? 0 : load->below + 1;
@@ -110,7 +109,7 @@ bool owner_needs(const struct owner *owner, struct owner_load *load,
 			 owner->from % 60, owner->until / 60, owner->until % 60);
 	else if (sample->input_s < owner->idle_s)
 		buf_addf(why, "last keyboard input %s ago",
-			 units_show_seconds(time, sizeof(time), fmax(sample->input_s, 0)));
+			 units_show_seconds(fmax(sample->input_s, 0)).text);
 	else if (load->above >= SAMPLES)
 		buf_addf(why, "other programs are using %.0f %% of a CPU core", sample->cpu * 100);
 	else

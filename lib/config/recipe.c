@@ -62,10 +62,10 @@ bool recipe_is(const struct settings *recipe, const char *key, const char *value
 
 double recipe_real(const struct settings *recipe, const char *key, double fallback)
 {
-	struct error ignored;
 	double value;
 
-	return units_real(&value, recipe_value(recipe, key, ""), &ignored) == 0 ? value : fallback;
+	return units_real(&value, recipe_value(recipe, key, ""), IGNORE_ERROR) == 0 ? value
+										    : fallback;
 }
 
 const struct opt *recipe_option(const struct opt *table, const char *key)

@@ -128,8 +128,7 @@ struct setting *settings_add(struct settings *settings, const char *key, enum se
 
 void setting_add_value(struct setting *setting, const char *value, size_t length)
 {
-	setting->values = xgrow(setting->values, setting->count, sizeof(*setting->values));
-	setting->values[setting->count++] = xstrndup(value, length);
+	ARRAY_APPEND(setting->values, setting->count, xstrndup(value, length));
 }
 
 struct setting *settings_copy(struct settings *settings, const char *key,
@@ -168,9 +167,7 @@ static bool is_index(const char *name)
 
 static void setting_release(struct setting *setting)
 {
-	for (size_t i = 0; i < setting->count; i++)
-		free(setting->values[i]);
-	free(setting->values);
+	texts_free(setting->values, setting->count);
 	free(setting->key);
 }
 
@@ -466,9 +463,7 @@ static char *nearest_key(const struct settings *known, const char *key)
 			found = other + skip;
 	}
 	copy = found ? xstrdup(found) : NULL;
-	for (size_t i = 0; i < count; i++)
-		free(names[i]);
-	free(names);
+	texts_free(names, count);
 	return copy;
 }
 

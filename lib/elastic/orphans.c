@@ -11,7 +11,6 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"

@@ -37,8 +37,7 @@ static void add_slots(struct allocation *to, const char *name, uint64_t slots)
 	}
 	to->slots = xgrow(to->slots, names->count, sizeof(*to->slots));
 	to->slots[names->count] = slots;
-	names->items = xgrow(names->items, names->count, sizeof(*names->items));
-	names->items[names->count++] = xstrdup(name);
+	ARRAY_APPEND(names->items, names->count, xstrdup(name));
 }
 
 static void allocation_release(struct allocation *all)
@@ -58,10 +57,9 @@ static uint64_t take_count(const char **text)
 {
 	size_t digits = strspn(*text, "0123456789");
 	SCOPED_FREE char *copy = xstrndup(*text, digits);
-	struct error ignored;
 	uint64_t count = 0;
 
-	if (units_count(&count, copy, &ignored) < 0)
+	if (units_count(&count, copy, IGNORE_ERROR) < 0)
 		count = 0;
 	*text += digits;
 	return count;
@@ -102,7 +100,8 @@ static int read_slurm(struct allocation *out, const char *list, struct error *er
 {
 	const char *each = getenv("SLURM_TASKS_PER_NODE"),
 		   *wanted = getenv("SLURM_NTASKS_PER_NODE");
-	char *copy = xstrdup(list), *next = copy;
+	SCOPED_FREE char *copy = xstrdup(list);
+	char *next = copy;
 	struct host_names names = { 0 };
 	struct tasks tasks = { 0 };
 	int status = 0;
@@ -119,7 +118,6 @@ static int read_slurm(struct allocation *out, const char *list, struct error *er
 		add_slots(out, names.items[i], slots ? slots : 1);
 	}
 	host_names_release(&names);
-	free(copy);
 	return status;
 }
 
@@ -304,10 +302,9 @@ uint64_t allocation_slots(const char *name)
 {
 	const char *list = getenv(systems[0].variable);
 	struct allocation all = { 0 };
-	struct error ignored;
 	uint64_t slots = 0;
 
-	if (list && read_slurm(&all, list, &ignored) == 0)
+	if (list && read_slurm(&all, list, IGNORE_ERROR) == 0)
 		for (size_t i = 0; i < all.names.count; i++)
 			if (strcmp(all.names.items[i], name) == 0)
 				slots += all.slots[i];

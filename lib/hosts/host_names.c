@@ -3,7 +3,6 @@
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -15,8 +14,7 @@ enum { RANGE_HOSTS = 10000 };
 
 static void names_add(struct host_names *names, char *owned)
 {
-	names->items = xgrow(names->items, names->count, sizeof(*names->items));
-	names->items[names->count++] = owned;
+	ARRAY_APPEND(names->items, names->count, owned);
 }
 
 /* Expands "01-08" or "07", each number between the first bytes of `text` and `after`. */
@@ -102,8 +100,6 @@ char *host_names_cut(char **next)
 
 void host_names_release(struct host_names *names)
 {
-	for (size_t i = 0; i < names->count; i++)
-		free(names->items[i]);
-	free(names->items);
+	texts_free(names->items, names->count);
 	*names = (struct host_names){ 0 };
 }

@@ -10,8 +10,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
-#include "lib/config/yaml.h"
-#include "lib/stream/decode.h"
 
 size_t hosts_slots(const struct hosts *hosts)
 {
@@ -193,9 +191,7 @@ bool hosts_remote(const struct hosts *hosts)
 
 static void release_texts(char **texts, size_t count)
 {
-	for (size_t i = 0; i < count; i++)
-		free(texts[i]);
-	free(texts);
+	texts_free(texts, count);
 }
 
 void host_release(struct host *host)

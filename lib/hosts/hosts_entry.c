@@ -62,13 +62,12 @@ static void merge_problems(struct problems *all, const struct problems *found)
 
 	while (*next) {
 		size_t length = strcspn(next, "\n") + 1;
-		char *line = xstrndup(next, length);
+		SCOPED_FREE char *line = xstrndup(next, length);
 
 		if (all->count < MAX_PROBLEMS && !strstr(buf_text(&all->text), line)) {
 			buf_addf(&all->text, "%s", line);
 			all->count++;
 		}
-		free(line);
 		next += length;
 	}
 }
@@ -111,8 +110,7 @@ static void take_host(struct hosts *hosts, struct host *host, struct location pl
 	grow_index(hosts);
 	slot = find_name(hosts, host->name);
 	if (*slot == 0) {
-		hosts->entries = xgrow(hosts->entries, hosts->count, sizeof(*hosts->entries));
-		hosts->entries[hosts->count++] = *host;
+		ARRAY_APPEND(hosts->entries, hosts->count, *host);
 		*slot = hosts->count;
 		return;
 	}
@@ -170,7 +168,7 @@ static int read_config(struct hosts *hosts, const char *name, struct settings *g
 	struct ssh_given known = ssh_given(name, given);
 	const char *file = hosts->ssh_config_file, *stored = scalar(given, "ssh_config_file");
 	SCOPED_FREE char *path = file && file_exists(file) ? path_absolute(file) : NULL;
-	struct settings all = { 0 };
+	SCOPED(settings_release) struct settings all = { 0 };
 
 	if (!file && stored && stored[0] == '/' && !file_exists(stored)) {
 		log_warn("%s: '%s' is missing; using the current SSH configuration", name, stored);
@@ -188,7 +186,6 @@ static int read_config(struct hosts *hosts, const char *name, struct settings *g
 	else if (ssh_resolver_find(hosts->resolver, &known, &all, err) == 0 &&
 		 scalar(&all, "ssh.client"))
 		settings_copy(config, "ssh.client", settings_find(&all, "ssh.client"));
-	settings_release(&all);
 	return 0;
 }
 
@@ -265,14 +262,13 @@ static int add_named(struct hosts *hosts, const struct host_names *names, struct
 		 expand_value(&data_dirs, given, "data_dir", names->count, err) < 0)
 		status = -1;
 	for (size_t i = 0; i < names->count && status == 0; i++) {
-		struct settings one = { 0 };
+		SCOPED(settings_release) struct settings one = { 0 };
 
 		inherit(&one, given);
 		pick(&one, "address", &addresses, i);
 		pick(&one, "data_addr", &data_addrs, i);
 		pick(&one, "data_dir", &data_dirs, i);
 		add_one(hosts, names->items[i], place, &one, problems);
-		settings_release(&one);
 	}
 	host_names_release(&addresses);
 	host_names_release(&data_addrs);
@@ -284,7 +280,7 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 	       struct problems *problems)
 {
 	const char *at = strrchr(name, '@');
-	struct problems found = { 0 };
+	SCOPED(problems_release) struct problems found = { 0 };
 	struct host_names names = { 0 };
 	struct error err;
 
@@ -298,6 +294,5 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 		problems_add(&found, place, "%s", err.text);
 		merge_problems(problems, &found);
 	}
-	problems_release(&found);
 	host_names_release(&names);
 }

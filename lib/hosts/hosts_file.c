@@ -57,7 +57,7 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 	SCOPED_FREE char *prefix = xasprintf("%s.", entry->key);
 	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
 	bool item = strspn(name, "0123456789") == strlen(name);
-	struct settings own = level_settings(r, prefix, inherited);
+	SCOPED(settings_release) struct settings own = level_settings(r, prefix, inherited);
 	const struct setting *named = settings_find(&own, "name");
 
 	if (entry->kind == SETTING_SCALAR && item) {
@@ -67,16 +67,14 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 			     "host '%s' must be followed by indented settings, such as 'slots: 4'",
 			     name);
 	} else if (named && named->kind == SETTING_SCALAR) {
-		char *given = xstrdup(named->values[0]);
+		SCOPED_FREE char *given = xstrdup(named->values[0]);
 		struct location place = named->value_location;
 
 		settings_remove(&own, "name");
 		hosts_add(r->hosts, given, place, &own, r->problems);
-		free(given);
 	} else {
 		hosts_add(r->hosts, name, entry->place, &own, r->problems);
 	}
-	settings_release(&own);
 }
 
 static void read_list(struct reading *r, const struct setting *list,
@@ -133,14 +131,13 @@ static void read_group(struct reading *r, const struct setting *entry, const cha
 	SCOPED_FREE char *prefix = xasprintf("%s.", entry->key);
 	SCOPED_FREE char *hosts = xasprintf("%s.hosts", entry->key);
 	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
-	struct settings own = level_settings(r, prefix, inherited);
+	SCOPED(settings_release) struct settings own = level_settings(r, prefix, inherited);
 
 	if (!settings_find(&own, "group"))
 		settings_set(&own, "group", name, entry->place);
 	if (!settings_find(r->all, hosts))
 		problems_add(r->problems, entry->place, "group '%s' has no 'hosts:' section", name);
 	hosts_file_read_hosts(r, hosts, &own);
-	settings_release(&own);
 }
 
 static int read_yaml(struct hosts *hosts, const struct buf *text, const char *path,
@@ -231,12 +228,11 @@ static void take_slots(struct settings *given, char *name, struct location place
 		       struct problems *problems)
 {
 	char *colon = slots_colon(name);
-	struct error ignored;
 	uint64_t slots;
 
 	if (!colon)
 		return;
-	if (units_count(&slots, colon + 1, &ignored) < 0 || slots == SSH_PORT ||
+	if (units_count(&slots, colon + 1, IGNORE_ERROR) < 0 || slots == SSH_PORT ||
 	    slots >= FIRST_USER_PORT)
 		problems_add(problems, place,
 			     "'%s' is ambiguous: the number could be a slot count or a port; write "
@@ -253,7 +249,7 @@ static void take_slots(struct settings *given, char *name, struct location place
 static void read_mpi_line(struct hosts *hosts, char *line, struct location place,
 			  struct problems *problems)
 {
-	struct settings given = { 0 };
+	SCOPED(settings_release) struct settings given = { 0 };
 	struct location first = place;
 	char *name = NULL, *word, *rest = NULL;
 
@@ -275,7 +271,6 @@ static void read_mpi_line(struct hosts *hosts, char *line, struct location place
 		if (problems->count == before)
 			hosts_add(hosts, name, first, &given, problems);
 	}
-	settings_release(&given);
 }
 
 static void read_mpi(struct hosts *hosts, char *text, const char *path, struct problems *problems)
@@ -337,13 +332,12 @@ static bool lists_hosts(const struct setting *entry)
 
 bool hosts_file_resembles(const struct buf *text)
 {
-	struct settings all = { 0 };
-	struct problems problems = { 0 };
-	struct error ignored;
+	SCOPED(settings_release) struct settings all = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	bool lists = false;
-	bool fits =
-		strstr(buf_text(text), "hosts") &&
-		yaml_read_names(&all, buf_text(text), text->length, "", &problems, &ignored) == 0;
+	bool fits = strstr(buf_text(text), "hosts") &&
+		    yaml_read_names(&all, buf_text(text), text->length, "", &problems,
+				    IGNORE_ERROR) == 0;
 
 	for (size_t i = 0; i < all.count && fits; i++) {
 		const char *key = all.entries[i].key;
@@ -352,7 +346,5 @@ bool hosts_file_resembles(const struct buf *text)
 		fits = strchr(key, '.') || strcmp(key, "hosts") == 0 ||
 		       strcmp(key, "groups") == 0 || hosts_options_has(key);
 	}
-	settings_release(&all);
-	problems_release(&problems);
 	return fits && lists;
 }

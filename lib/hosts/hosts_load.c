@@ -49,7 +49,7 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 {
 	const char *colon = find_colon(item);
 	SCOPED_FREE char *name = xstrndup(item, colon ? (size_t)(colon - item) : strlen(item));
-	struct settings given = { 0 };
+	SCOPED(settings_release) struct settings given = { 0 };
 
 	if (colon && strchr(name, ':') && !strchr(name, ']')) {
 		problems_add(problems, place,
@@ -65,7 +65,6 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 	else if (hosts->client)
 		settings_set(&given, "ssh.client", host_client_words[hosts->client], place);
 	hosts_add(hosts, name, place, &given, problems);
-	settings_release(&given);
 }
 
 /* An inline form is short: the first problem is the error. */
@@ -109,7 +108,7 @@ static void ask_for_all(const struct hosts *hosts, const char *spec, const struc
 	struct hosts names = { .resolver = resolver,
 			       .ssh_config_file = hosts->ssh_config_file,
 			       .only_names = true };
-	struct problems ignored = { 0 }; /* reported again later */
+	SCOPED(problems_release) struct problems ignored = { 0 }; /* reported again later */
 	struct error err;
 
 	ssh_resolver_open(resolver, hosts->ssh_config_file);
@@ -117,7 +116,6 @@ static void ask_for_all(const struct hosts *hosts, const char *spec, const struc
 		return;
 	(void)read_spec(&names, spec, file, &ignored, &err);
 	ssh_resolver_run(resolver);
-	problems_release(&ignored);
 	hosts_release(&names);
 }
 

@@ -219,10 +219,9 @@ static bool is_network(const char *text)
 	const char *slash = strchr(text, '/');
 	SCOPED_FREE char *address = xstrndup(text, slash ? (size_t)(slash - text) : 0);
 	bool wide = strchr(address, ':') != NULL;
-	struct error ignored;
 	uint64_t bits;
 
-	return slash && is_address(address) && units_count(&bits, slash + 1, &ignored) == 0 &&
+	return slash && is_address(address) && units_count(&bits, slash + 1, IGNORE_ERROR) == 0 &&
 	       bits <= (wide ? 128 : 32);
 }
 

@@ -29,10 +29,10 @@ static unsigned release;   /* Slurm's major version; 0: unknown */
 static uint64_t number_of(const char *variable)
 {
 	const char *text = getenv(variable), *colon = text ? strrchr(text, ':') : NULL;
-	struct error ignored;
 	uint64_t number;
 
-	if (!text || units_count(&number, colon ? colon + 1 : text, &ignored) < 0) /* "a100:4" */
+	if (!text ||
+	    units_count(&number, colon ? colon + 1 : text, IGNORE_ERROR) < 0) /* "a100:4" */
 		return 0;
 	return number;
 }
@@ -42,9 +42,8 @@ static void ask_release(char *program)
 	char flag[] = "--version";
 	char *argv[] = { program, flag, NULL };
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	if (child_run(argv, REPLY_S, &text, &ignored) == 0)
+	if (child_run(argv, REPLY_S, &text, IGNORE_ERROR) == 0)
 		sscanf(buf_text(&text), "%*s %4u", &release);
 }
 
@@ -68,10 +67,9 @@ static void ask_scontrol(void)
 static bool lists_host(char *list, const char *host)
 {
 	struct host_names names = { 0 };
-	struct error ignored;
 	bool found = false;
 
-	while (list && host_names_expand(&names, host_names_cut(&list), &ignored) == 0)
+	while (list && host_names_expand(&names, host_names_cut(&list), IGNORE_ERROR) == 0)
 		;
 	for (size_t i = 0; i < names.count; i++)
 		found |= strcmp(names.items[i], host) == 0;

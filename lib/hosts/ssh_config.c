@@ -206,9 +206,9 @@ static char *expand_variables(const char *text)
 
 	while (*text) {
 		size_t plain = strcspn(text, "$"), length = strcspn(text + plain, "}");
-		char *name = length > 2 && text[plain + 1] == '{'
-				     ? xstrndup(text + plain + 2, length - 2)
-				     : NULL;
+		SCOPED_FREE char *name = length > 2 && text[plain + 1] == '{'
+						 ? xstrndup(text + plain + 2, length - 2)
+						 : NULL;
 		const char *value = name && text[plain + length] ? getenv(name) : NULL;
 
 		buf_add(&out, text, plain + (text[plain] && !value));
@@ -217,7 +217,6 @@ static char *expand_variables(const char *text)
 			buf_addf(&out, "%s", value);
 			text += length + 1;
 		}
-		free(name);
 	}
 	return buf_take(&out);
 }

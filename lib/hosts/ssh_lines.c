@@ -38,8 +38,7 @@ bool ssh_pattern_match(const char *pattern, const char *text)
 /* Keeps a text as long as the lines; returns it. */
 static char *keep(struct ssh_lines *lines, char *owned)
 {
-	lines->texts = xgrow(lines->texts, lines->text_count, sizeof(*lines->texts));
-	lines->texts[lines->text_count++] = owned;
+	ARRAY_APPEND(lines->texts, lines->text_count, owned);
 	return owned;
 }
 
@@ -77,10 +76,8 @@ static int split(struct ssh_lines *lines, struct ssh_line *line, char *text, str
 	for (size_t end = strlen(rest); end > 0 && strchr(" \t\r", rest[end - 1]); end--)
 		rest[end - 1] = '\0';
 	line->rest = keep(lines, rest);
-	while ((word = next_word(&text, &unfinished))) {
-		line->words = xgrow(line->words, line->count, sizeof(*line->words));
-		line->words[line->count++] = word;
-	}
+	while ((word = next_word(&text, &unfinished)))
+		ARRAY_APPEND(line->words, line->count, word);
 	if (!unfinished)
 		return 0;
 	return error_set(err, "%s:%d: missing closing quote", line->place.file, line->place.line);
@@ -114,8 +111,9 @@ static int include(struct ssh_lines *lines, struct ssh_line line, const char *di
 		return error_set(err, "%s:%d: too many nested Include files", line.place.file,
 				 line.place.line);
 	for (size_t i = 1; i < line.count && status == 0; i++) {
-		char *home = expand_home(lines, line.words[i]);
-		char *path = home[0] == '/' ? xstrdup(home) : path_join(directory, home);
+		SCOPED_FREE char *home = expand_home(lines, line.words[i]);
+		SCOPED_FREE char *path =
+			home[0] == '/' ? xstrdup(home) : path_join(directory, home);
 		glob_t found = { 0 };
 
 		lines->unclear |= strpbrk(path, "%$~") != NULL;
@@ -124,8 +122,6 @@ static int include(struct ssh_lines *lines, struct ssh_line line, const char *di
 				status = read_file(lines, found.gl_pathv[j], directory,
 						   line.depth + 1, err);
 		globfree(&found);
-		free(path);
-		free(home);
 	}
 	return status;
 }

@@ -196,7 +196,7 @@ static bool share_value(struct ssh_lookup *lookup, const char *key, const char *
 {
 	struct setting *theirs = settings_find(&lookup->settings, key);
 	char *printed = theirs ? theirs->values[0] : NULL;
-	struct settings trial = { 0 };
+	SCOPED(settings_release) struct settings trial = { 0 };
 	const struct setting *ours;
 	bool same;
 
@@ -207,7 +207,6 @@ static bool share_value(struct ssh_lookup *lookup, const char *key, const char *
 	ssh_resolver_finish(&trial, &lookup->given, home, true);
 	ours = settings_find(&trial, key);
 	same = ours && strcasecmp(printed, ours->values[0]) == 0;
-	settings_release(&trial);
 	if (same) {
 		free(printed);
 	} else {

@@ -88,19 +88,17 @@ static void write_options(struct buf *options, const struct download_site *site,
 
 static uint64_t size_or_zero(const char *path)
 {
-	struct error ignored;
 	uint64_t bytes;
 
-	return file_size(&bytes, path, &ignored) < 0 ? 0 : bytes;
+	return file_size(&bytes, path, IGNORE_ERROR) < 0 ? 0 : bytes;
 }
 
 static void show_progress(const struct transfer *transfer)
 {
 	double done = (double)size_or_zero(transfer->path), bytes = (double)transfer->bytes;
-	char done_text[32], bytes_text[32];
-	SCOPED_FREE char *text = xasprintf("%s: %s of %s downloaded", transfer->name,
-					   units_show_bytes(done_text, sizeof(done_text), done),
-					   units_show_bytes(bytes_text, sizeof(bytes_text), bytes));
+	SCOPED_FREE char *text =
+		xasprintf("%s: %s of %s downloaded", transfer->name, units_show_bytes(done).text,
+			  units_show_bytes(bytes).text);
 
 	log_status(done / bytes, text);
 }
@@ -183,10 +181,9 @@ static void take_hex(char *to, size_t size, const char *reply, const char *name)
 static void take_size(uint64_t *to, const char *reply, const char *name)
 {
 	SCOPED_FREE char *value = find_header(reply, name);
-	struct error ignored;
 
 	if (*to == UINT64_MAX && value)
-		units_count(to, value, &ignored);
+		units_count(to, value, IGNORE_ERROR);
 }
 
 static int follow(char **url, const char *reply, struct error *err)

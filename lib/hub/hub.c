@@ -141,11 +141,10 @@ static int read_token(char **token, struct error *err)
 static bool is_complete(const char *folder, bool needs_tokenizer)
 {
 	SCOPED(opt_texts_release) struct opt_texts weights = { 0 };
-	struct error ignored;
 
 	return model_folder_has(folder, MODEL_FOLDER_CONFIG) &&
 	       (!needs_tokenizer || model_folder_has(folder, MODEL_FOLDER_TOKENIZER)) &&
-	       model_folder_weights(&weights, folder, &ignored) == 0;
+	       model_folder_weights(&weights, folder, IGNORE_ERROR) == 0;
 }
 
 static bool find_snapshot(struct hub_model *out, const char *repository, const char *commit,
@@ -154,9 +153,8 @@ static bool find_snapshot(struct hub_model *out, const char *repository, const c
 	SCOPED_FREE char *ref = path_join(repository, "refs/main");
 	SCOPED_FREE char *folder = NULL;
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	if (!commit && file_read(&text, ref, COMMIT_HEX, &ignored) == 0 && text.length) {
+	if (!commit && file_read(&text, ref, COMMIT_HEX, IGNORE_ERROR) == 0 && text.length) {
 		text.data[strcspn(text.data, "\n")] = '\0';
 		commit = text.data;
 	}
@@ -254,7 +252,7 @@ static int plan_weights(struct snapshot *snapshot, struct error *err)
 
 static int fetch_files(struct snapshot *snapshot, const char *destination, struct error *err)
 {
-	char total[32], left[32];
+	struct units_text total, left;
 
 	if (dir_make(snapshot->folder, err) < 0 ||
 	    fetch_file(snapshot, MODEL_FOLDER_CONFIG, err) < 0 ||
@@ -263,13 +261,13 @@ static int fetch_files(struct snapshot *snapshot, const char *destination, struc
 	for (size_t i = 0; i < ARRAY_SIZE(optional_files); i++)
 		if (plan_file(snapshot, optional_files[i], false, err) < 0)
 			return -1;
-	units_show_bytes(total, sizeof(total), (double)snapshot->bytes);
-	units_show_bytes(left, sizeof(left), (double)snapshot->bytes - (double)snapshot->stored);
+	total = units_show_bytes((double)snapshot->bytes);
+	left = units_show_bytes((double)snapshot->bytes - (double)snapshot->stored);
 	if (snapshot->stored)
-		log_info("downloading the remaining %s of %s (%s) to '%s'", left,
-			 snapshot->request->name, total, destination);
+		log_info("downloading the remaining %s of %s (%s) to '%s'", left.text,
+			 snapshot->request->name, total.text, destination);
 	else
-		log_info("downloading %s (%s) to '%s'", snapshot->request->name, total,
+		log_info("downloading %s (%s) to '%s'", snapshot->request->name, total.text,
 			 destination);
 	for (size_t i = 0; i < snapshot->files.count; i++)
 		if (fetch_file(snapshot, snapshot->files.values[i], err) < 0)

@@ -224,8 +224,8 @@ static void compare_rates(struct comparison *c, size_t from, size_t to, const ch
 
 	if (same)
 		return;
-	c->changes = xgrow(c->changes, c->count, sizeof(*c->changes));
-	c->changes[c->count++] = (struct links_change){ from, to, segment, before, after };
+	ARRAY_APPEND(c->changes, c->count,
+		     (struct links_change){ from, to, segment, before, after });
 }
 
 /* Capacity of the first segment of that name; NAN: none. */

@@ -140,12 +140,11 @@ static double cut_unit(struct sheet *sheet, const struct sheet_row *row, size_t 
 
 static bool has_bare_number(const struct sheet *sheet, size_t column)
 {
-	struct error ignored;
 	double value;
 
 	for (size_t i = 1; i < sheet->count; i++)
 		if (column < sheet->rows[i].count &&
-		    units_real(&value, sheet->rows[i].cells[column].text, &ignored) == 0)
+		    units_real(&value, sheet->rows[i].cells[column].text, IGNORE_ERROR) == 0)
 			return true;
 	return false;
 }
@@ -253,14 +252,13 @@ static void read_matrix(struct sheet *sheet, struct links *links, enum link_quan
 /* The text after the name of a pair column in `heading`; NULL: it is another column. */
 static const char *pair_unit(const char *heading, size_t which)
 {
-	struct error ignored;
 	double factor;
 
 	for (const char *const *stem = pair_stems[which]; *stem; stem++) {
 		const char *rest = heading + strnlen(heading, strlen(*stem));
 
 		if (strncasecmp(heading, *stem, strlen(*stem)) == 0 &&
-		    (!rest[0] || link_unit_parse(&factor, rest, LINK_TIME, &ignored) != 0))
+		    (!rest[0] || link_unit_parse(&factor, rest, LINK_TIME, IGNORE_ERROR) != 0))
 			return rest;
 	}
 	return NULL;

@@ -12,8 +12,7 @@
 
 static void sheet_add_note(struct sheet *sheet, const char *text, int line)
 {
-	sheet->notes = xgrow(sheet->notes, sheet->note_count, sizeof(*sheet->notes));
-	sheet->notes[sheet->note_count++] = (struct sheet_note){ text, line };
+	ARRAY_APPEND(sheet->notes, sheet->note_count, (struct sheet_note){ text, line });
 }
 
 static char *sheet_skip_blanks(char *text)
@@ -53,8 +52,8 @@ static void sheet_add_row(struct sheet *sheet, char *line, int number, char sepa
 
 	for (char *text = line, *next; text; text = next) {
 		next = cut_cell(&text, separator);
-		row.cells = xgrow(row.cells, row.count, sizeof(*row.cells));
-		row.cells[row.count++] = (struct sheet_cell){ text, (int)(text - line) + 1 };
+		ARRAY_APPEND(row.cells, row.count,
+			     (struct sheet_cell){ text, (int)(text - line) + 1 });
 		used = text[0] ? row.count : used;
 	}
 	while (row.count > used && (row.count > most || sheet->count == 0 || used == 0))
@@ -67,8 +66,7 @@ static void sheet_add_row(struct sheet *sheet, char *line, int number, char sepa
 		sheet_add_note(sheet, sheet->rows[0].cells[0].text, sheet->rows[0].line);
 		free(sheet->rows[--sheet->count].cells);
 	}
-	sheet->rows = xgrow(sheet->rows, sheet->count, sizeof(*sheet->rows));
-	sheet->rows[sheet->count++] = row;
+	ARRAY_APPEND(sheet->rows, sheet->count, row);
 }
 
 static bool is_blank(const char *line)

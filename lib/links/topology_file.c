@@ -92,7 +92,6 @@ static bool read_range(const char *text, size_t *prefix, uint64_t *first, uint64
 	const char *open = strrchr(text, '['), *dash = open ? strchr(open, '-') : NULL;
 	const char *close = dash ? strchr(dash, ']') : NULL;
 	char *numbers[2];
-	struct error ignored;
 	bool fine;
 
 	if (!close || close[1])
@@ -100,8 +99,8 @@ static bool read_range(const char *text, size_t *prefix, uint64_t *first, uint64
 	numbers[0] = xstrndup(open + 1, (size_t)(dash - open) - 1);
 	numbers[1] = xstrndup(dash + 1, (size_t)(close - dash) - 1);
 	*prefix = (size_t)(open - text);
-	fine = units_count(first, numbers[0], &ignored) == 0 &&
-	       units_count(last, numbers[1], &ignored) == 0;
+	fine = units_count(first, numbers[0], IGNORE_ERROR) == 0 &&
+	       units_count(last, numbers[1], IGNORE_ERROR) == 0;
 	free(numbers[0]);
 	free(numbers[1]);
 	return fine;
@@ -125,10 +124,9 @@ static void add_numbered(struct reading *r, const char *prefix, size_t length, u
 static void add_member(struct reading *r, const char *text, int rack, struct location place)
 {
 	uint64_t first, last;
-	struct error ignored;
 	size_t prefix;
 
-	if (units_count(&last, text, &ignored) == 0)
+	if (units_count(&last, text, IGNORE_ERROR) == 0)
 		add_numbered(r, "h", 1, r->out->hosts + 1,
 			     last > r->most_hosts ? r->most_hosts + 1 : r->out->hosts + last, rack,
 			     place);
@@ -320,10 +318,9 @@ static void read_loss(struct reading *r, const struct setting *entry)
 	size_t digits = strspn(text, "0123456789.");
 	const char *unit = text + digits + strspn(text + digits, " ");
 	SCOPED_FREE char *number = xstrndup(text, digits);
-	struct error ignored;
 	double percent;
 
-	if (units_real(&percent, number, &ignored) == 0 && percent < 100 &&
+	if (units_real(&percent, number, IGNORE_ERROR) == 0 && percent < 100 &&
 	    (strcmp(unit, "%") == 0 || strcmp(text, "0") == 0))
 		r->out->has_extra[TOPOLOGY_LOSS] |= percent > 0;
 	else
@@ -382,14 +379,14 @@ static void read_defaults(struct reading *r)
 static void read_slots(struct reading *r, const char *key, struct topology_node *node)
 {
 	const struct setting *entry = settings_find(r->all, key);
-	struct error ignored;
 	uint64_t slots;
 
 	if (!entry)
 		return;
 	r->out->has_slots = true;
-	if (entry->kind == SETTING_SCALAR && units_count(&slots, entry->values[0], &ignored) == 0 &&
-	    slots >= 1 && slots <= SLOTS_MAX)
+	if (entry->kind == SETTING_SCALAR &&
+	    units_count(&slots, entry->values[0], IGNORE_ERROR) == 0 && slots >= 1 &&
+	    slots <= SLOTS_MAX)
 		node->slots = (size_t)slots;
 	else
 		problems_add(&r->problems, entry->value_location,

@@ -20,7 +20,6 @@
 #include "lib/metrics/jsonl.h"
 #include "lib/metrics/metrics.h"
 #include "lib/system/clock.h"
-#include "lib/system/file.h"
 
 #define PREFIX "events.out.tfevents."
 
@@ -134,10 +133,9 @@ static void set_hyperparameter(Hyperparameter *to, const struct setting *setting
 {
 	Tensorboard__Hyperparameters__Value *value = to->value;
 	const char *text = setting->values[0];
-	struct error ignored;
 
 	to->key = setting->key;
-	if (units_real(&value->number_value, text, &ignored) == 0) {
+	if (units_real(&value->number_value, text, IGNORE_ERROR) == 0) {
 		value->kind_case = TENSORBOARD__HYPERPARAMETERS__VALUE__KIND_NUMBER_VALUE;
 	} else {
 		value->kind_case = TENSORBOARD__HYPERPARAMETERS__VALUE__KIND_STRING_VALUE;
@@ -203,7 +201,7 @@ static void write_hyperparameters(const char *path, const struct settings *recip
 static char *next_path(const struct metrics_env *env)
 {
 	unsigned long long last = 0, now = (unsigned long long)clock_wall(), time;
-	DIR *dir = opendir(env->dir);
+	SCOPED_DIR DIR *dir = opendir(env->dir);
 	struct dirent *entry;
 
 	while (dir && (entry = readdir(dir))) {
@@ -214,8 +212,6 @@ static char *next_path(const struct metrics_env *env)
 		else if (time > last)
 			last = time;
 	}
-	if (dir)
-		closedir(dir);
 	return xasprintf("%s/" PREFIX "%010llu.dstrain", env->dir, now > last ? now : last + 1);
 }
 

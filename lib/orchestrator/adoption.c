@@ -2,7 +2,6 @@
 #include "lib/orchestrator/adoption.h"
 
 #include <poll.h>
-#include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"

@@ -69,23 +69,20 @@ double channel_patience(const struct channel *channel)
 /* True if a thread of this local process could run, and waits for a CPU. */
 static bool is_runnable(uint32_t pid)
 {
-	char *path = xasprintf("/proc/%u/task", (unsigned)pid), state = 0;
-	DIR *threads = opendir(path);
+	SCOPED_FREE char *path = xasprintf("/proc/%u/task", (unsigned)pid);
+	char state = 0;
+	SCOPED_DIR DIR *threads = opendir(path);
 	struct dirent *entry;
 
 	while (threads && state != 'R' && (entry = readdir(threads))) {
-		char *stat = xasprintf("%s/%s/stat", path, entry->d_name);
+		SCOPED_FREE char *stat = xasprintf("%s/%s/stat", path, entry->d_name);
 		FILE *file = fopen(stat, "re");
 
 		if (file && fscanf(file, "%*d (%*[^)]) %c", &state) != 1)
 			state = 0;
 		if (file)
 			fclose(file);
-		free(stat);
 	}
-	if (threads)
-		closedir(threads);
-	free(path);
 	return state == 'R';
 }
 

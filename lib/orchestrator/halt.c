@@ -84,7 +84,7 @@ double halt_leave_s(const struct halt *halt)
 
 bool halt_aborts(const struct halt *halt, struct error *err)
 {
-	char grace[32], needs[64] = "";
+	char needs[64] = "";
 
 	if (halt->trial.needs_s > halt->grace_s)
 		snprintf(needs, sizeof(needs), " (saving a checkpoint takes about %.0f s)",
@@ -94,7 +94,7 @@ bool halt_aborts(const struct halt *halt, struct error *err)
 	else if (halt->holding && clock_now() >= halt->deadline - fmin(LEAVE_S, halt->grace_s / 2))
 		error_set(err, "aborted: %s within the grace period of %s%s; set a longer --grace",
 			  halt->launched ? "a process did not exit" : "no checkpoint was completed",
-			  units_show_seconds(grace, sizeof(grace), halt->grace_s), needs);
+			  units_show_seconds(halt->grace_s).text, needs);
 	else
 		return false;
 	return true;

@@ -136,7 +136,6 @@ static void serve_until_done(struct control_server *server, int done)
 /* Returns the number of failed hosts. */
 static size_t set_up_serving(struct setup *setup)
 {
-	struct error ignored;
 	pthread_t thread;
 
 	if (pipe2(setup->done, O_CLOEXEC) < 0) {
@@ -144,7 +143,7 @@ static size_t set_up_serving(struct setup *setup)
 		launch_set_up(setup);
 		return setup->failed;
 	}
-	if (thread_start(&thread, launch_set_up, setup, &ignored) == 0) {
+	if (thread_start(&thread, launch_set_up, setup, IGNORE_ERROR) == 0) {
 		serve_until_done(setup->start->launch->supervise.server, setup->done[0]);
 		pthread_join(thread, NULL);
 	} else {

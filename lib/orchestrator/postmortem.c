@@ -15,18 +15,15 @@
  * loading of its data. */
 static void add_starved(const struct channel *channel, struct buf *out)
 {
-	char total[32];
-
 	buf_addf(out,
 		 "; probably out of memory: the OOM killer ran at that time (the host's memory "
 		 "limit is %s)",
-		 units_show_bytes(total, sizeof(total), (double)channel->hello.memory_bytes));
+		 units_show_bytes((double)channel->hello.memory_bytes).text);
 }
 
 static void add_memory(const struct channel *channel, struct buf *out)
 {
 	const struct control_beat *beat = &channel->beat;
-	char used[32], total[32], available[32];
 	/* Possible growth since its last heartbeat. */
 	uint64_t scarce = channel->hello.memory_bytes / 10 + 2 * beat->resident_bytes;
 	int starved = channel_starved(channel);
@@ -38,11 +35,9 @@ static void add_memory(const struct channel *channel, struct buf *out)
 			 starved < 0 && beat->available_bytes < scarce
 				 ? "; probably out of memory"
 				 : ", sent by a user or another program",
-			 units_show_bytes(used, sizeof(used), (double)beat->resident_bytes),
-			 units_show_bytes(available, sizeof(available),
-					  (double)beat->available_bytes),
-			 units_show_bytes(total, sizeof(total),
-					  (double)channel->hello.memory_bytes));
+			 units_show_bytes((double)beat->resident_bytes).text,
+			 units_show_bytes((double)beat->available_bytes).text,
+			 units_show_bytes((double)channel->hello.memory_bytes).text);
 }
 
 /* When memory is short, a worker may be silent long before it is killed. */

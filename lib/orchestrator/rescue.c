@@ -172,7 +172,7 @@ static size_t rescue_add_others(struct fetch *fetch, const struct view_kept *don
 		for (uint32_t k = 0; k < channel->kept_count && !channel->failed && !fetch->fatal;
 		     k++) {
 			const struct view_kept *kept = &channel->kept[k];
-			struct buf other = { 0 };
+			SCOPED_BUF struct buf other = { 0 };
 			struct error err;
 
 			if (kept == donor || kept->first_step < donor->first_step)
@@ -188,7 +188,6 @@ static size_t rescue_add_others(struct fetch *fetch, const struct view_kept *don
 				rescue_combine(&fetch->model, &other, 1);
 				count++;
 			}
-			buf_release(&other);
 		}
 	}
 	return count;

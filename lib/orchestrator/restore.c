@@ -123,13 +123,10 @@ static struct excerpt *open_sums(const struct restore *restore, uint32_t rank, s
 		snprintf(name, sizeof(name), "rank-%u.safetensors", old);
 		if (!manifest_find(manifest, name))
 			continue;
-		paths = xgrow(paths, count, sizeof(*paths));
-		paths[count++] = path_join(restore->env.dir, name);
+		ARRAY_APPEND(paths, count, path_join(restore->env.dir, name));
 	}
 	excerpt = excerpt_open_sums(paths, count, selection_of(restore, rank, SUMS), err);
-	while (count > 0)
-		free(paths[--count]);
-	free(paths);
+	texts_free(paths, count);
 	return excerpt;
 }
 

@@ -1,7 +1,6 @@
 /* Writes checkpoints, and retries while the disk does not take them. */
 #include "lib/orchestrator/saver.h"
 
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -78,20 +77,17 @@ int saver_retry(struct saver *saver, struct error *err)
 /* The grace period of a mere change of hosts does not run out during a wait. */
 static bool is_stopped(struct halt *halt)
 {
-	struct error ignored;
-
 	if (halt->holding && !stop_signal())
 		halt->deadline = clock_now() + halt->grace_s;
 	halt_take_signal(halt, true);
 	if (stop_signal() && !halt->holding)
 		halt_pause(halt, halt->usual_s);
-	return halt_aborts(halt, &ignored);
+	return halt_aborts(halt, IGNORE_ERROR);
 }
 
 int saver_wait(struct saver *saver, struct error *err)
 {
 	double began = clock_now();
-	char time[32];
 
 	for (bool logged = false; saver_retry(saver, err) == 0; logged = true) {
 		if (!saver->count)
@@ -104,10 +100,10 @@ int saver_wait(struct saver *saver, struct error *err)
 			log_warn("the newest weights are only in memory; waiting up to %s until "
 				 "'%s' can be written; free some disk space; a stop or Ctrl-C "
 				 "discards the weights after the --grace period",
-				 units_show_seconds(time, sizeof(time),
-						    stop_signal()
+				 units_show_seconds(stop_signal()
 							    ? saver->halt->deadline - clock_now()
-							    : RUNDIR_WAIT_S),
+							    : RUNDIR_WAIT_S)
+					 .text,
 				 saver->collect->dir);
 		if (saver->alerts)
 			alert_pause(saver->alerts, ALERT_WAIT, clock_now() - began,

@@ -110,12 +110,10 @@ static void log_start(struct watch *w)
 
 static void fail_stalled(struct watch *w)
 {
-	char limit[32];
-
 	error_set(&w->failure,
 		  "no rank has completed a step or communicated for %s; if the script needs that "
 		  "long, raise train.stall_timeout",
-		  units_show_seconds(limit, sizeof(limit), w->s->script.stall_s));
+		  units_show_seconds(w->s->script.stall_s).text);
 	w->failing = NULL;
 	w->own_failure = true;
 	watch_fail(w);
@@ -229,7 +227,6 @@ void stall_explain(struct watch *w, struct error *err)
 {
 	const struct straggler_sight *slow = &w->straggler.slow;
 	const char *place = w->rank_states[slow->rank].place;
-	char grace[32];
 
 	if (has_hung_gpu(w, err))
 		error_prefix(err, "aborted without a new checkpoint");
@@ -241,6 +238,5 @@ void stall_explain(struct watch *w, struct error *err)
 		error_set(err,
 			  "aborted: rank %u did not finish its step within the grace period of %s; "
 			  "it is at %s",
-			  slow->rank, units_show_seconds(grace, sizeof(grace), w->halt.grace_s),
-			  place);
+			  slow->rank, units_show_seconds(w->halt.grace_s).text, place);
 }

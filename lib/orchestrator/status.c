@@ -95,7 +95,7 @@ void status_add_totals(struct json *to, const struct progress_totals *t)
 void status_add_rank(struct json *ranks, uint32_t rank, const struct channel *channel,
 		     const char *state)
 {
-	struct json *json = json_object_new();
+	struct json *json = json_add_object(ranks, NULL);
 
 	json_add_count(json, "rank", rank);
 	json_add_text(json, "host", channel->host->name);
@@ -104,5 +104,4 @@ void status_add_rank(struct json *ranks, uint32_t rank, const struct channel *ch
 	json_add_real(json, "heard_s", clock_now() - channel->last_received);
 	if (channel->beat.resident_bytes)
 		json_add_count(json, "resident_bytes", channel->beat.resident_bytes);
-	json_add(ranks, NULL, json);
 }

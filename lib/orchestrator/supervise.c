@@ -8,15 +8,12 @@
 
 #include <math.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/failure.h"

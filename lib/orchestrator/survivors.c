@@ -12,7 +12,6 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/protocol/control.h"
-#include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 

@@ -4,7 +4,6 @@
 #include "lib/orchestrator/watch.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

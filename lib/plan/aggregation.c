@@ -21,7 +21,7 @@
 
 const char *const aggregation_modes[] = { "allreduce", "auto", "single", "tree", "shards", NULL };
 
-enum { SHARDS_MAX = 64, NAMES_SHOWN = 4, TEXT = 32 };
+enum { SHARDS_MAX = 64, NAMES_SHOWN = 4 };
 
 static const double WORTH = 1.15;	/* required advantage over a simpler candidate */
 static const double COPY_S = 0.5e-9;	/* a rank's work to send or receive a byte */
@@ -288,7 +288,6 @@ int aggregation_choose(struct aggregation *out, const struct aggregation_env *en
 		       struct error *err)
 {
 	struct search search = { .env = env, .best = out, .least_memory = INFINITY };
-	char limit[TEXT], needed[TEXT];
 
 	*out = (struct aggregation){ .mode = AGGREGATION_AUTO,
 				     .world = env->world,
@@ -311,8 +310,8 @@ int aggregation_choose(struct aggregation *out, const struct aggregation_env *en
 	return error_set(err,
 			 "sync.aggregator_memory: %s is less than the %s that an aggregator needs "
 			 "with %d ranks; raise it%s",
-			 units_show_bytes(limit, sizeof(limit), env->memory),
-			 units_show_bytes(needed, sizeof(needed), search.least_memory), env->world,
+			 units_show_bytes(env->memory).text,
+			 units_show_bytes(search.least_memory).text, env->world,
 			 env->mode == AGGREGATION_SINGLE || env->mode == AGGREGATION_TREE
 				 ? ", or set sync.aggregation=shards"
 				 : "");
@@ -349,24 +348,21 @@ static void add_aggregators(struct buf *text, const struct aggregation *plan,
 char *aggregation_explain(const struct aggregation *plan, const struct aggregation_env *env)
 {
 	struct buf text = { 0 };
-	char shown[TEXT];
 
 	if (isnan(plan->seconds))
 		return xstrdup("allreduce, because no links were measured");
 	buf_addf(&text, "%s", aggregation_modes[plan->mode]);
 	add_aggregators(&text, plan, env);
-	buf_addf(&text, ", predicted %s per round",
-		 units_show_step(shown, sizeof(shown), plan->seconds));
+	buf_addf(&text, ", predicted %s per round", units_show_step(plan->seconds).text);
 	if (plan->shards > 0)
-		buf_addf(&text, " and %s per aggregator",
-			 units_show_bytes(shown, sizeof(shown), plan->memory));
+		buf_addf(&text, " and %s per aggregator", units_show_bytes(plan->memory).text);
 	for (int mode = 0; mode < AGGREGATION_MODES; mode++) {
 		double seconds = plan->seconds_of[mode];
 
 		if (mode != (int)plan->mode && !isnan(seconds))
 			buf_addf(&text, "; %s: %s", aggregation_modes[mode],
 				 isinf(seconds) ? "too much memory"
-						: units_show_step(shown, sizeof(shown), seconds));
+						: units_show_step(seconds).text);
 	}
 	if (env->mode != AGGREGATION_AUTO)
 		buf_addf(&text, "; set by sync.aggregation");

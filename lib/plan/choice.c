@@ -128,9 +128,7 @@ int choice_from_json(struct choice *out, const struct json *json, struct error *
 
 static void add_time(struct buf *out, const char *before, double seconds)
 {
-	char text[32];
-
-	buf_addf(out, "%s%s", before, units_show_step(text, sizeof(text), seconds));
+	buf_addf(out, "%s%s", before, units_show_step(seconds).text);
 }
 
 void choice_describe(const struct choice *choice, struct buf *out)

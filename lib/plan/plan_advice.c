@@ -97,7 +97,6 @@ static size_t least_of(const struct sample *sample)
 static char *slow_port(struct sample *sample, const struct links *links, const double *rates,
 		       bool sends, const struct plan *chosen)
 {
-	char slow[32], usual[32];
 	double middle;
 	size_t least;
 
@@ -111,8 +110,7 @@ static char *slow_port(struct sample *sample, const struct links *links, const d
 		"%s %s at most %s, compared with %s for other hosts, and slows down every group it "
 		"is in; send less data (compression, local_sgd), or remove the host",
 		links->names[sample->host[least]], sends ? "sends" : "receives",
-		units_show_bits(slow, sizeof(slow), sample->value[least]),
-		units_show_bits(usual, sizeof(usual), middle));
+		units_show_bits(sample->value[least]).text, units_show_bits(middle).text);
 }
 
 static char *slow_computer(struct sample *sample, const struct links *links,

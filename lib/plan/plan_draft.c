@@ -15,7 +15,6 @@ double plan_exposed(const struct plan_draft *draft, double comm_s, double overla
 char *plan_bottleneck(const struct cost_env *env, const struct cost *cost)
 {
 	const struct links *links = env->links;
-	char rate[32];
 
 	if (cost->seconds <= 0)
 		return xstrdup("none: nothing is sent");
@@ -27,12 +26,12 @@ char *plan_bottleneck(const struct cost_env *env, const struct cost *cost)
 	if (cost->limit >= 0) {
 		const struct link_segment *segment = &links->segments[cost->limit];
 
-		units_show_bits(rate, sizeof(rate), segment->bytes_per_s);
-		return xasprintf("%s, %s, crossed by %d flow%s", segment->name, rate,
-				 cost->crossing, cost->crossing == 1 ? "" : "s");
+		return xasprintf("%s, %s, crossed by %d flow%s", segment->name,
+				 units_show_bits(segment->bytes_per_s).text, cost->crossing,
+				 cost->crossing == 1 ? "" : "s");
 	}
-	units_show_bits(rate, sizeof(rate), links_rate(links, cost->from, cost->to));
-	return xasprintf("%s to %s, %s", links->names[cost->from], links->names[cost->to], rate);
+	return xasprintf("%s to %s, %s", links->names[cost->from], links->names[cost->to],
+			 units_show_bits(links_rate(links, cost->from, cost->to)).text);
 }
 
 void plan_list_add(struct plan_list *list, const struct plan *plan)

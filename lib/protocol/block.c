@@ -65,12 +65,11 @@ void block_packer_waited(struct block_packer *packer, double seconds)
 
 void block_put_message(struct buf *out, struct json *message)
 {
-	struct buf text = { .secret = true };
+	SCOPED_BUF struct buf text = { .secret = true };
 
 	json_print(message, 0, &text);
 	put_block(out, &(struct block){ .file = BLOCK_MESSAGE, .length = text.length }, text.data,
 		  text.length);
-	buf_release(&text);
 	json_free(message);
 }
 

@@ -178,8 +178,8 @@ struct json *class_scores_json(const struct class_scores *scores, const struct j
 	struct json *list = json_array_new();
 
 	for (size_t i = 0; i < scores->classes; i++) {
-		struct json *json = json_object_new();
-		char *name = class_name(names, i);
+		struct json *json = json_add_object(list, NULL);
+		SCOPED_FREE char *name = class_name(names, i);
 
 		json_add_text(json, "class", name);
 		json_add_count(json, "count", scores->actual[i]);
@@ -187,8 +187,6 @@ struct json *class_scores_json(const struct class_scores *scores, const struct j
 			   ratio(scores->correct[i], scores->actual[i]), f1_of(scores, i));
 		if (scores->confusion)
 			add_mistakes(json, scores, i, names);
-		json_add(list, NULL, json);
-		free(name);
 	}
 	return list;
 }
@@ -255,11 +253,10 @@ struct json *class_scores_confusion(const struct class_scores *scores)
 		return NULL;
 	rows = json_array_new();
 	for (size_t i = 0; i < scores->classes; i++) {
-		struct json *row = json_array_new();
+		struct json *row = json_add_array(rows, NULL);
 
 		for (size_t j = 0; j < scores->classes; j++)
 			json_add_count(row, NULL, scores->confusion[i * scores->classes + j]);
-		json_add(rows, NULL, row);
 	}
 	return rows;
 }

@@ -481,13 +481,11 @@ void control_put_survey(struct buf *out, unsigned rank, const char *text)
 int control_get_survey(char **out, const struct control_frame *frame, struct error *err)
 {
 	struct wire wire = reader_of(frame);
-	char *text = wire_get_text(&wire);
+	SCOPED_FREE char *text = wire_get_text(&wire);
 
-	if (check_end(&wire, frame, err) < 0) {
-		free(text);
+	if (check_end(&wire, frame, err) < 0)
 		return -1;
-	}
-	*out = text;
+	*out = TAKE(text);
 	return 0;
 }
 

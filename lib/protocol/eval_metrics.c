@@ -2,10 +2,10 @@
 #include "lib/protocol/eval_metrics.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/class_scores.h"
 
 /* Critical values of a one-sided test at the 5 % level. A validation score is the best of several,
@@ -72,11 +72,10 @@ void eval_metrics_add(struct json *to, const struct eval_sums *sums)
 		json_add_real(to, "baseline_rmse", sqrt(sums->mean_loss));
 		json_add_bool(to, "beats_baseline", regression_z(sums) > critical);
 	} else if (!isnan(sums->majority_accuracy)) {
-		char *name = class_name(sums->names, sums->majority_class);
+		SCOPED_FREE char *name = class_name(sums->names, sums->majority_class);
 
 		json_add_text(to, "majority_class", name);
 		json_add_real(to, "majority_accuracy", sums->majority_accuracy);
 		json_add_bool(to, "beats_baseline", classification_z(sums) > critical);
-		free(name);
 	}
 }

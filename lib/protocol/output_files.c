@@ -122,11 +122,10 @@ static bool is_on_path(const struct opt_texts *patterns, const char *name)
 		const char *pattern = patterns->values[i];
 
 		for (const char *at = strchr(pattern, '/'); at && !is; at = strchr(at + 1, '/')) {
-			char *start = xstrndup(pattern, (size_t)(at - pattern));
+			SCOPED_FREE char *start = xstrndup(pattern, (size_t)(at - pattern));
 
 			is = !strcmp(start, name) ||
 			     !fnmatch(start, name, FNM_PATHNAME | FNM_PERIOD);
-			free(start);
 		}
 	}
 	return is;
@@ -188,10 +187,9 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 	    (all && is_of_tool(dir, base, &about)))
 		return 0;
 	if (S_ISDIR(about.st_mode)) {
-		char *below = xasprintf("%s/", name);
+		SCOPED_FREE char *below = xasprintf("%s/", name);
 
 		status = walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below, err);
-		free(below);
 	} else if (S_ISLNK(about.st_mode) || (matches && S_ISREG(about.st_mode))) {
 		SCOPED_FREE char *target = all && S_ISLNK(about.st_mode)
 						   ? output_link_target(listing->root, name)
@@ -210,7 +208,7 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 /* Takes ownership of `fd`, the result of opening the directory. `below` is "" or "a/b/". */
 static int walk(struct listing *listing, int fd, const char *below, struct error *err)
 {
-	DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+	SCOPED_DIR DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	struct dirent *entry;
 	bool skipped;
 	int status = 0;
@@ -224,12 +222,10 @@ static int walk(struct listing *listing, int fd, const char *below, struct error
 	}
 	skipped = below[0] && is_run_directory(fd);
 	while (!skipped && status == 0 && (entry = readdir(dir))) {
-		char *name = xasprintf("%s%s", below, entry->d_name);
+		SCOPED_FREE char *name = xasprintf("%s%s", below, entry->d_name);
 
 		status = visit(listing, fd, entry->d_name, name, err);
-		free(name);
 	}
-	closedir(dir);
 	return status;
 }
 
@@ -352,7 +348,7 @@ static int open_parent(const char *root, const char **name, bool creates)
 	int dir = open(root, DIRECTORY);
 
 	for (const char *slash; dir >= 0 && (slash = strchr(*name, '/')); *name = slash + 1) {
-		char *part = xstrndup(*name, (size_t)(slash - *name));
+		SCOPED_FREE char *part = xstrndup(*name, (size_t)(slash - *name));
 		int parent = dir;
 		bool made = creates && mkdirat(parent, part, 0700) == 0;
 
@@ -360,7 +356,6 @@ static int open_parent(const char *root, const char **name, bool creates)
 		if (made && dir >= 0)
 			fchmod(dir, file_user_mode(0777) | 0700);
 		close(parent);
-		free(part);
 	}
 	return dir;
 }

@@ -5,13 +5,11 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/system/clock.h"

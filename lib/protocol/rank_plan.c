@@ -38,7 +38,8 @@ int *rank_plan_host_of(const struct hosts *hosts)
 
 void rank_plan_print(const struct rank_plan *rank_plan, struct buf *out)
 {
-	struct json *json = json_object_new(), *host_of = json_array_new();
+	SCOPED_JSON struct json *json = json_object_new();
+	struct json *host_of = json_array_new();
 
 	for (int i = 0; i < rank_plan->world; i++)
 		json_add_count(host_of, NULL, (uint64_t)rank_plan->host_of[i]);
@@ -52,7 +53,6 @@ void rank_plan_print(const struct rank_plan *rank_plan, struct buf *out)
 	json_add(json, "links", links_json(&rank_plan->links));
 	json_add(json, "host_of", host_of);
 	json_print(json, 0, out);
-	json_free(json);
 }
 
 static int read_links(struct links *out, const struct json *json, struct error *err)

@@ -2,7 +2,6 @@
 #include "lib/protocol/trial.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -42,7 +41,6 @@ int trial_take(struct trial *trial, const struct control_frame *frame, const cha
 {
 	struct wire wire = wire_reader(frame->payload, frame->length);
 	double bytes = (double)wire_get_u64(&wire), now = clock_now();
-	char size[32], needs[32], grace[32];
 
 	if (wire.failed)
 		return error_set(
@@ -56,9 +54,8 @@ int trial_take(struct trial *trial, const struct control_frame *frame, const cha
 	if (trial->needs_s > grace_s)
 		log_warn("transferring a %s checkpoint from '%s' takes about %s, but the grace "
 			 "period for stopping is only %s; set --grace %.0fs to avoid losing steps",
-			 units_show_bytes(size, sizeof(size), bytes), host,
-			 units_show_seconds(needs, sizeof(needs), trial->needs_s),
-			 units_show_seconds(grace, sizeof(grace), grace_s),
+			 units_show_bytes(bytes).text, host,
+			 units_show_seconds(trial->needs_s).text, units_show_seconds(grace_s).text,
 			 ceil(SPARE * trial->needs_s));
 	return 0;
 }

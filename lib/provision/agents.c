@@ -39,7 +39,6 @@ static int start_remote(void *arg, size_t i, struct error *err)
 void agents_open(struct agents *agents, const struct provision_files *files)
 {
 	size_t count = agents->hosts->count;
-	struct error ignored;
 
 	agents->entries = xcalloc(count, sizeof(*agents->entries));
 	agents->messages = xcalloc(count, sizeof(struct json *));
@@ -50,7 +49,7 @@ void agents_open(struct agents *agents, const struct provision_files *files)
 	for (size_t i = 0; i < count; i++) /* a local process ends with the thread that starts it */
 		if (agents->hosts->entries[i].local)
 			start(agents, i);
-	fanout_all(count, agents->width, start_remote, agents, NULL, &ignored);
+	fanout_all(count, agents->width, start_remote, agents, NULL, IGNORE_ERROR);
 }
 
 /* A host keeps its first failure. */
@@ -73,9 +72,7 @@ static int call(void *arg, size_t i, struct error *err)
 
 void agents_call(struct agents *agents)
 {
-	struct error ignored;
-
-	fanout_all(agents->hosts->count, agents->width, call, agents, NULL, &ignored);
+	fanout_all(agents->hosts->count, agents->width, call, agents, NULL, IGNORE_ERROR);
 	log_status(1, "");
 }
 

@@ -104,13 +104,12 @@ static void take_file(struct code_snapshot *snapshot, const struct code_source *
 		      const char *name)
 {
 	SCOPED_FREE char *path = path_join(source->directory, name);
-	struct error ignored;
 	uint64_t bytes;
 
-	if (file_size(&bytes, path, &ignored) == 0 &&
+	if (file_size(&bytes, path, IGNORE_ERROR) == 0 &&
 	    (bytes <= CONFIG_BYTES || !snapshot_is_config(name))) {
 		if (snapshot->count < CODE_SNAPSHOT_FILES && snapshot->bytes + bytes <= TOTAL_BYTES)
-			read_file(snapshot, source->directory, name, &ignored);
+			read_file(snapshot, source->directory, name, IGNORE_ERROR);
 		else if (!snapshot->omitted)
 			snapshot->omitted = xstrdup(name);
 	}
@@ -157,20 +156,19 @@ size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct 
 			     struct buf *names)
 {
 	struct code_snapshot now = { 0 };
-	struct error ignored;
 	size_t count = 0;
 
 	for (size_t i = 0; i < snapshot->count; i++) {
 		const struct code_file *file = &snapshot->files[i];
 		char *path = path_join(source->directory, file->name), digest[DIGEST_HEX];
 
-		if (!file->is_output && digest_file(digest, path, &ignored) < 0)
+		if (!file->is_output && digest_file(digest, path, IGNORE_ERROR) < 0)
 			list_change(names, &count, file->name, " (removed)");
 		else if (!file->is_output && strcmp(digest, file->digest) != 0)
 			list_change(names, &count, file->name, "");
 		free(path);
 	}
-	code_snapshot_take(&now, source, &ignored); /* a missing script is listed already */
+	code_snapshot_take(&now, source, IGNORE_ERROR); /* a missing script is listed already */
 	for (size_t i = 0; i < now.count; i++)
 		if (snapshot_is_source(now.files[i].name) &&
 		    !code_snapshot_find(snapshot, now.files[i].name))

@@ -44,8 +44,7 @@ struct search {
 
 void directory_add(struct directory *out, char *owned)
 {
-	out->names = xgrow(out->names, out->count, sizeof(*out->names));
-	out->names[out->count++] = owned;
+	ARRAY_APPEND(out->names, out->count, owned);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -93,10 +92,10 @@ static bool is_foreign(const char *root, const char *name, size_t length)
 	for (size_t i = 0; i < ARRAY_SIZE(signs) && !foreign; i++) {
 		foreign = true;
 		for (size_t k = 0; k < 3 && signs[i][k] && foreign; k++) {
-			char *path = xasprintf("%s/%.*s/%s", root, (int)length, name, signs[i][k]);
+			SCOPED_FREE char *path =
+				xasprintf("%s/%.*s/%s", root, (int)length, name, signs[i][k]);
 
 			foreign = file_exists(path);
-			free(path);
 		}
 	}
 	return foreign;
@@ -199,7 +198,7 @@ static int visit(struct search *search, const char *name, unsigned char type, st
 static int walk(struct search *search, const char *below, struct error *err)
 {
 	SCOPED_FREE char *path = xasprintf("%s/%s", search->root, below);
-	DIR *dir = opendir(path);
+	SCOPED_DIR DIR *dir = opendir(path);
 	size_t git_rules = search->git.count, own_rules = search->own.count;
 	struct ancestor ancestor = { .parent = search->ancestor };
 	struct dirent *entry;
@@ -221,8 +220,6 @@ static int walk(struct search *search, const char *below, struct error *err)
 	ignore_keep(&search->git, git_rules);
 	ignore_keep(&search->own, own_rules);
 	search->ancestor = ancestor.parent;
-	if (dir)
-		closedir(dir);
 	return status;
 }
 
@@ -258,9 +255,8 @@ static int ask_git(struct buf *out, const char *path)
 	char command[] = "unset GIT_DIR GIT_WORK_TREE; exec git -C \"$0\" ls-files -z --cached "
 			 "--others --exclude-standard";
 	char *argv[] = { shell, flag, command, root, NULL };
-	struct error ignored;
 
-	return child_run(argv, GIT_S, out, &ignored);
+	return child_run(argv, GIT_S, out, IGNORE_ERROR);
 }
 
 static void sort_names(struct directory *directory)
@@ -419,8 +415,6 @@ int directory_list_input(struct directory *out, const char *path, struct error *
 
 void directory_release(struct directory *directory)
 {
-	for (size_t i = 0; i < directory->count; i++)
-		free(directory->names[i]);
-	free(directory->names);
+	texts_free(directory->names, directory->count);
 	*directory = (struct directory){ 0 };
 }

@@ -82,9 +82,7 @@ doctor_add(struct checks *checks, const struct host *host, enum finding_level le
 /* NULL if the agent has exited or is late. Caller frees. */
 static struct json *receive(const struct checked *checked, double timeout_s)
 {
-	struct error ignored;
-
-	return agent_receive(checked->agent, clock_now() + timeout_s, &ignored);
+	return agent_receive(checked->agent, clock_now() + timeout_s, IGNORE_ERROR);
 }
 
 static void report_start_failure(struct checks *checks, const struct checked *checked)
@@ -101,12 +99,11 @@ static void report_start_failure(struct checks *checks, const struct checked *ch
 static void judge_shared_memory(struct checks *checks, const struct checked *checked)
 {
 	double bytes = (double)json_get_count(checked->facts, "shared_bytes", 0);
-	char size[32];
 
 	if (checked->host->slots > 1 && bytes > 0 && bytes < SHARED_BYTES)
 		doctor_add(checks, checked->host, FINDING_WARNING,
 			   "start the container with --shm-size=1g", "/dev/shm has only %s",
-			   units_show_bytes(size, sizeof(size), bytes));
+			   units_show_bytes(bytes).text);
 }
 
 static void judge_facts(struct checks *checks, const struct checked *checked, double received)
@@ -116,24 +113,20 @@ static void judge_facts(struct checks *checks, const struct checked *checked, do
 	double disk = (double)json_get_count(facts, "disk_bytes", 0);
 	uint64_t cores = json_get_count(facts, "cores", 0);
 	const char *glibc = json_get_text(facts, "glibc");
-	char memory[32], available[32], free_disk[32];
 
 	doctor_add(checks, checked->host, FINDING_OK, NULL,
 		   "%s, %s%s, %llu cores, %s memory (%s free)", json_get_text(facts, "machine"),
 		   glibc ? "glibc " : "static dstrain", glibc ? glibc : "",
 		   (unsigned long long)cores,
-		   units_show_bytes(memory, sizeof(memory),
-				    (double)json_get_count(facts, "memory_bytes", 0)),
-		   units_show_bytes(available, sizeof(available),
-				    (double)json_get_count(facts, "available_bytes", 0)));
-	units_show_bytes(free_disk, sizeof(free_disk), disk);
+		   units_show_bytes((double)json_get_count(facts, "memory_bytes", 0)).text,
+		   units_show_bytes((double)json_get_count(facts, "available_bytes", 0)).text);
 	if (disk < DISK_BYTES)
 		doctor_add(checks, checked->host, FINDING_WARNING,
 			   "free up space in ~/.cache/dstrain on this host",
-			   "only %s of disk space left for the cache", free_disk);
+			   "only %s of disk space left for the cache", units_show_bytes(disk).text);
 	else
 		doctor_add(checks, checked->host, FINDING_OK, NULL,
-			   "%s of disk space free for the cache", free_disk);
+			   "%s of disk space free for the cache", units_show_bytes(disk).text);
 	if (checked->host->slots > cores)
 		doctor_add(checks, checked->host, FINDING_WARNING,
 			   "lower `slots` in the hosts file", "%zu slots but only %llu cores",
@@ -193,7 +186,7 @@ static size_t addresses_of(const struct checked *checked, const char *out[2])
 static void ask_paths(const struct checks *checks, size_t i, size_t first, size_t end)
 {
 	SCOPED_JSON struct json *line = json_object_new();
-	struct json *targets = json_array_new();
+	struct json *targets = json_add_array(line, "targets");
 
 	for (size_t step = first; step < end; step++) {
 		const struct checked *to = &checks->hosts[(i + step) % checks->count];
@@ -201,16 +194,14 @@ static void ask_paths(const struct checks *checks, size_t i, size_t first, size_
 		const char *addresses[2];
 
 		for (size_t k = 0; k < addresses_of(to, addresses); k++) {
-			struct json *target = json_object_new();
+			struct json *target = json_add_object(targets, NULL);
 
 			json_add_text(target, "address", addresses[k]);
 			json_add_count(target, "port",
 				       k ? host_public(to->host, "", port).port : port);
 			json_add_text(target, "token", json_get_text(to->facts, "token"));
-			json_add(targets, NULL, target);
 		}
 	}
-	json_add(line, "targets", targets);
 	agent_send(checks->hosts[i].agent, line);
 }
 
@@ -345,7 +336,7 @@ static void examine_gpus(struct checks *checks)
 			agent_send(checked->agent, line);
 	}
 	for (struct checked *checked = checks->hosts; checked < end && !stop_signal(); checked++) {
-		struct json *reply = checked->facts ? receive(checked, GPUS_S) : NULL;
+		SCOPED_JSON struct json *reply = checked->facts ? receive(checked, GPUS_S) : NULL;
 		const struct json *list = json_get(reply, "findings"), *finding;
 
 		if (reply)
@@ -359,7 +350,6 @@ static void examine_gpus(struct checks *checks)
 					   json_get_count(finding, "level", 0), FINDING_PROBLEM),
 				   json_get_text(finding, "fix"), "%s",
 				   json_get_text(finding, "text"));
-		json_free(reply);
 	}
 }
 

@@ -52,13 +52,12 @@ void ignore_read(struct ignore *ignore, const char *below, const char *file)
 {
 	SCOPED_FREE char *path = xasprintf("%s%s", below, file);
 	SCOPED_BUF struct buf content = { 0 }, decoded = { 0 };
-	struct error ignored;
 	const char *text;
 
-	if (!file_exists(path) || file_read(&content, path, IGNORE_BYTES, &ignored) < 0)
+	if (!file_exists(path) || file_read(&content, path, IGNORE_BYTES, IGNORE_ERROR) < 0)
 		return;
 	buf_add(&decoded, buf_text(&content), content.length);
-	text = buf_text(decode_text(&decoded, path, &ignored) == 0 ? &decoded : &content);
+	text = buf_text(decode_text(&decoded, path, IGNORE_ERROR) == 0 ? &decoded : &content);
 	while (*text) {
 		size_t line = strcspn(text, "\n"), length = line;
 

@@ -91,27 +91,23 @@ static int by_age(const void *left, const void *right)
 /* Lists the entries, latest first. One from the future counts as old. */
 static struct cached *list_entries(const char *dir, size_t *count)
 {
-	DIR *listing = dir ? opendir(dir) : NULL;
+	SCOPED_DIR DIR *listing = dir ? opendir(dir) : NULL;
 	struct cached *entries = NULL;
 	struct dirent *file;
 
 	*count = 0;
 	while (listing && (file = readdir(listing))) {
-		char *path = path_join(dir, file->d_name);
+		SCOPED_FREE char *path = path_join(dir, file->d_name);
 		struct file_stamp stamp;
-		struct error ignored;
 
 		if (strspn(file->d_name, "0123456789abcdef") != DIGITS || file->d_name[DIGITS] ||
-		    file_stamp_read(&stamp, path, &ignored) < 0) {
-			free(path);
+		    file_stamp_read(&stamp, path, IGNORE_ERROR) < 0)
 			continue;
-		}
 		entries = xgrow(entries, *count, sizeof(*entries));
 		entries[(*count)++] =
-			(struct cached){ path, fabs(clock_wall() - (double)stamp.mtime_ns / 1e9) };
+			(struct cached){ TAKE(path),
+					 fabs(clock_wall() - (double)stamp.mtime_ns / 1e9) };
 	}
-	if (listing)
-		closedir(listing);
 	if (*count > 0)
 		qsort(entries, *count, sizeof(*entries), by_age);
 	return entries;
@@ -132,7 +128,6 @@ static void remove_old_entries(const char *dir)
 static void write_entry(const struct links *links, const char *dir)
 {
 	SCOPED_BUF struct buf names = { 0 }, text = { 0 };
-	struct error ignored;
 	SCOPED_FREE char *name = NULL, *path = NULL;
 
 	for (size_t i = 0; i < links->hosts; i++)
@@ -140,15 +135,14 @@ static void write_entry(const struct links *links, const char *dir)
 	name = short_digest(&names);
 	path = path_join(dir, name);
 	links_print(links, &text);
-	if (text.length <= ENTRY_BYTES && dir_make(dir, &ignored) == 0 &&
-	    file_write_unsynced(path, text.data, text.length, &ignored) == 0)
+	if (text.length <= ENTRY_BYTES && dir_make(dir, IGNORE_ERROR) == 0 &&
+	    file_write_unsynced(path, text.data, text.length, IGNORE_ERROR) == 0)
 		remove_old_entries(dir);
 }
 
 void links_cache_store(const struct links *links, const struct hosts *hosts)
 {
-	struct error ignored;
-	SCOPED_FREE char *dir = cache_path("links", "", &ignored);
+	SCOPED_FREE char *dir = cache_path("links", "", IGNORE_ERROR);
 	SCOPED(links_release) struct links copy = { 0 };
 	size_t renamed = 0;
 
@@ -174,10 +168,9 @@ static bool read_entry(struct links *out, const char *path, char **identities, s
 {
 	SCOPED_JSON struct json *json = file_read_json(path, ENTRY_BYTES);
 	struct links all = { 0 }, selected = { 0 };
-	struct error ignored;
-	bool found = json && links_from_json(&all, json, &ignored) == 0 &&
+	bool found = json && links_from_json(&all, json, IGNORE_ERROR) == 0 &&
 		     links_select(&selected, &all, (const char *const *)identities, count,
-				  &ignored) == 0 &&
+				  IGNORE_ERROR) == 0 &&
 		     is_usable(&selected);
 
 	if (found)
@@ -190,8 +183,7 @@ static bool read_entry(struct links *out, const char *path, char **identities, s
 
 bool links_cache_load(struct links *out, const struct hosts *hosts, double age_s)
 {
-	struct error ignored;
-	SCOPED_FREE char *dir = cache_path("links", "", &ignored);
+	SCOPED_FREE char *dir = cache_path("links", "", IGNORE_ERROR);
 	SCOPED_FREE char **identities = xcalloc(hosts->count, sizeof(*identities));
 	size_t count;
 	SCOPED_FREE struct cached *entries = list_entries(dir, &count);

@@ -189,9 +189,8 @@ static void add_parent(struct program_inputs *inputs, const char *path)
 
 static void add_member(struct sending *sending, struct program_input *input, char *path, bool named)
 {
-	sending->members = xgrow(sending->members, sending->count, sizeof(*sending->members));
-	sending->members[sending->count++] =
-		(struct member){ path, plain_name(sending->inputs, path), input, named };
+	ARRAY_APPEND(sending->members, sending->count,
+		     (struct member){ path, plain_name(sending->inputs, path), input, named });
 }
 
 static int list_members(struct sending *sending, struct program_input *input, struct error *err)
@@ -234,9 +233,8 @@ static enum secrecy classify(const struct sending *sending, const struct pack_fi
 					     ".tif", ".wav",  ".flac", ".mp3",	".npy",
 					     ".npz", ".pt",   NULL };
 	SCOPED_BUF struct buf content = { 0 };
-	struct error ignored;
 	bool is_read = file->stamp.bytes <= KEY_BYTES && !path_has_extension(file->name, media) &&
-		       file_read(&content, file->path, KEY_BYTES, &ignored) == 0;
+		       file_read(&content, file->path, KEY_BYTES, IGNORE_ERROR) == 0;
 
 	return secrecy_of(&sending->files->secrets, "", file->path + 1, is_read ? &content : NULL);
 }

@@ -391,9 +391,7 @@ const char *provision_archive(const struct provision_files *files)
 void provision_remove_archive(const struct host_sessions *sessions, const char *digest,
 			      size_t width)
 {
-	struct error ignored;
-
 	if (digest)
 		fanout_all(sessions->count, width, remove_one,
-			   &(struct removal){ sessions, digest }, NULL, &ignored);
+			   &(struct removal){ sessions, digest }, NULL, IGNORE_ERROR);
 }

@@ -80,20 +80,19 @@ static int check_size(const struct package *package, struct error *err)
 {
 	bool many = package->files > DIRECTORY_FILES;
 	SCOPED_FREE char *most = largest(package, many && package->bytes <= MOST_BYTES);
-	char bytes[32];
+	struct units_text bytes = units_show_bytes((double)package->bytes);
 
-	units_show_bytes(bytes, sizeof(bytes), (double)package->bytes);
 	if (many || package->bytes > MOST_BYTES)
 		return error_set(err,
 				 "directory '%s' is too large to upload: %s in %s%zu files, mostly "
 				 "in '%s'; name data in the recipe key inputs, and add files that "
 				 "the program does not need to .dstrainignore",
-				 package->path, bytes, many ? "more than " : "",
+				 package->path, bytes.text, many ? "more than " : "",
 				 many ? (size_t)DIRECTORY_FILES : package->files, most);
 	if (package->bytes > NOTICED_BYTES)
 		log_info("the program's directory has %s, mostly in '%s', and is sent for every "
 			 "run; hosts keep the files that the recipe key inputs names",
-			 bytes, most);
+			 bytes.text, most);
 	return 0;
 }
 

@@ -1,8 +1,6 @@
 /* Claims on the slots of machines that the queues of several users share. */
 #include "lib/queue/claims.h"
 
-#include <stdlib.h>
-
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/queue/decision.h"

@@ -2,7 +2,6 @@
 #include "lib/queue/dispatch.h"
 
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -12,7 +11,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/config/setting.h"
 #include "lib/hosts/hosts_load.h"
 #include "lib/queue/decision.h"
 #include "lib/queue/gpus.h"
@@ -80,12 +78,11 @@ static char *choose_dir(const struct job_queue *queue, const struct queue_job *j
 	if (job->run_dir || given)
 		return xstrdup(job->run_dir ? job->run_dir : given);
 	for (unsigned i = 1; i < NAMES; i++) {
-		char *dir = i == 1 ? xasprintf("%s/runs/%s", from, job->name)
-				   : xasprintf("%s/runs/%s-%u", from, job->name, i);
+		SCOPED_FREE char *dir = i == 1 ? xasprintf("%s/runs/%s", from, job->name)
+					       : xasprintf("%s/runs/%s-%u", from, job->name, i);
 
 		if (!file_exists(dir) && !is_taken(queue, dir))
-			return dir;
-		free(dir);
+			return TAKE(dir);
 	}
 	return xasprintf("%s/runs/%s-job-%u", from, job->name, job->id);
 }
@@ -94,21 +91,20 @@ static struct json *new_event(const struct queue_decision *decision, size_t i, c
 {
 	const struct queue_job *job = &decision->queue->jobs[i];
 	struct json *event = journal_event(name, job->id);
-	struct json *slots = json_object_new(), *gpus = json_object_new();
+	struct json *slots = json_add_object(event, "slots"), *gpus = json_object_new();
 
 	for (size_t k = 0; k < job->host_count; k++) {
 		const struct machine *machine =
 			machines_find(decision->machines, job->hosts[k].machine);
 		size_t given = decision->jobs[i].slots[k];
-		char *list = given ? gpus_choose(decision->queue, machine, job, k, given) : NULL;
+		SCOPED_FREE char *list =
+			given ? gpus_choose(decision->queue, machine, job, k, given) : NULL;
 
 		if (given)
 			json_add_count(slots, job->hosts[k].name, given);
 		if (list)
 			json_add_text(gpus, job->hosts[k].name, list);
-		free(list);
 	}
-	json_add(event, "slots", slots);
 	if (json_size(gpus))
 		json_add(event, "gpus", gpus);
 	else
@@ -153,10 +149,9 @@ static void dispatch_start(const struct dispatch_env *env, const struct queue_de
 	SCOPED_FREE char *hosts = NULL;
 
 	if (!queue_job_command(job)) {
-		char *dir = choose_dir(env->queue, job);
+		SCOPED_FREE char *dir = choose_dir(env->queue, job);
 
 		json_add_text(event, "run_dir", dir);
-		free(dir);
 	}
 	job = note(env, i, event);
 	if (!job)

@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/job_queue.h"
 
 /* Returns the text after the ID; NULL if there is no ID. */
@@ -60,10 +61,9 @@ int job_ids_parse(struct job_ids *ids, const struct job_queue *queue, const char
 {
 	for (;;) {
 		size_t length = strcspn(text, ",");
-		char *item = xstrndup(text, length);
+		SCOPED_FREE char *item = xstrndup(text, length);
 		int status = add_item(ids, queue, item, err);
 
-		free(item);
 		if (status < 0 || !text[length])
 			return status;
 		text += length + 1;

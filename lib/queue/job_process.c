@@ -24,7 +24,6 @@
 #include "lib/queue/queue_lock.h"
 #include "lib/rundir/notify.h"
 #include "lib/rundir/rundir.h"
-#include "lib/rundir/runs.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
@@ -262,7 +261,7 @@ void job_process_recover(struct job_queue *queue, unsigned id)
 	if (lock && job_queue_read(queue, &err) >= 0)
 		job = job_queue_find(queue, id);
 	if (job && (job->state == QUEUE_RUNNING || job->stops)) {
-		struct json *end = read_job_file(queue, id, END_FILE);
+		SCOPED_JSON struct json *end = read_job_file(queue, id, END_FILE);
 		int status =
 			json_get_count(end, "attempt", 0) == job->starts
 				? journal_add(&queue->journal, end, &err)
@@ -271,7 +270,6 @@ void job_process_recover(struct job_queue *queue, unsigned id)
 
 		if (status < 0)
 			log_error("%s", err.text);
-		json_free(end);
 	}
 	lock_release(lock);
 }

@@ -1,7 +1,6 @@
 /* The run of a job, and the command line that starts or resumes it. */
 #include "lib/queue/job_run.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -11,7 +10,6 @@
 #include "lib/elastic/orphans.h"
 #include "lib/queue/job_queue.h"
 #include "lib/rundir/rundir.h"
-#include "lib/rundir/runs.h"
 
 struct words {
 	char **list; /* NULL-terminated */

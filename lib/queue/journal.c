@@ -14,7 +14,6 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -116,10 +115,9 @@ int journal_add(struct journal *journal, const struct json *event, struct error 
 static struct json *parse_line(const char *line, size_t length, const char *filter)
 {
 	struct json *event = NULL;
-	struct error ignored;
 
 	if (memmem(line, length, filter, strlen(filter)))
-		event = json_parse(line, length, &ignored);
+		event = json_parse(line, length, IGNORE_ERROR);
 	if (event && json_get_text(event, "event"))
 		return event;
 	json_free(event);
@@ -188,11 +186,11 @@ int journal_last_job(const struct journal *journal, unsigned *id, struct error *
 	for (size_t end = text.length; status == 0 && end > 0 && !*id;) {
 		const char *newline = memrchr(text.data, '\n', end);
 		size_t start = newline ? (size_t)(newline - text.data) + 1 : 0;
-		struct json *event = parse_line(text.data + start, end - start, "\"add\"");
+		SCOPED_JSON struct json *event =
+			parse_line(text.data + start, end - start, "\"add\"");
 
 		if (event && strcmp(json_get_text(event, "event"), "add") == 0)
 			*id = (unsigned)json_get_count(event, "job", 0);
-		json_free(event);
 		end = start ? start - 1 : 0;
 	}
 	return status;

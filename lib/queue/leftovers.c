@@ -9,7 +9,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -36,12 +35,11 @@ static bool has_variable(int pid, const char *variable)
 {
 	SCOPED_FREE char *path = xasprintf("/proc/%d/environ", pid);
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 	struct stat file;
 	bool found = false;
 
 	if (stat(path, &file) == 0 && file.st_uid == geteuid() &&
-	    file_read(&text, path, SIZE_MAX / 2, &ignored) == 0) {
+	    file_read(&text, path, SIZE_MAX / 2, IGNORE_ERROR) == 0) {
 		const char *all = buf_text(&text);
 
 		for (size_t at = 0; at < text.length && !found; at += strlen(all + at) + 1)
@@ -69,7 +67,7 @@ static void kill_and_wait(int pid, const char *variable)
 void leftovers_kill(const char *variable)
 {
 	for (bool found = true; found;) { /* again, as they may have forked */
-		DIR *proc = opendir("/proc");
+		SCOPED_DIR DIR *proc = opendir("/proc");
 		const struct dirent *entry;
 
 		found = false;
@@ -82,8 +80,6 @@ void leftovers_kill(const char *variable)
 			kill_and_wait(pid, variable);
 			found = true;
 		}
-		if (proc)
-			closedir(proc);
 	}
 }
 
@@ -92,10 +88,9 @@ static double lease_left_s(const struct queue_job *job)
 {
 	const char *given = json_get_text(job->facts, "patience");
 	double patience_s = PATIENCE_S;
-	struct error ignored;
 
 	if (given)
-		units_seconds(&patience_s, given, &ignored);
+		units_seconds(&patience_s, given, IGNORE_ERROR);
 	return job->changed + sock_silence(patience_s) + MARGIN_S - clock_wall();
 }
 

@@ -64,7 +64,7 @@ bool live_changes(const struct live *live)
 
 static void put_times(struct json *to, const char *key, const double *step_s, size_t most)
 {
-	struct json *times = json_object_new();
+	struct json *times = json_add_object(to, key);
 
 	for (size_t i = 1; step_s && i <= most; i++) {
 		char ranks[24];
@@ -73,7 +73,6 @@ static void put_times(struct json *to, const char *key, const double *step_s, si
 		if (step_s[i] > 0)
 			json_add_real(times, ranks, step_s[i]);
 	}
-	json_add(to, key, times);
 }
 
 void live_put(const struct live *live, struct json *to)
@@ -92,10 +91,9 @@ static void take_times(struct step_times *out, const struct json *times)
 {
 	for (size_t i = 0; i < json_size(times); i++) {
 		double step_s = json_number(json_at(times, i), 0);
-		struct error ignored;
 		uint64_t ranks;
 
-		if (units_count(&ranks, json_key_at(times, i), &ignored) == 0 && ranks > 0 &&
+		if (units_count(&ranks, json_key_at(times, i), IGNORE_ERROR) == 0 && ranks > 0 &&
 		    ranks <= UINT16_MAX && step_s > 0)
 			step_times_note(out, (size_t)ranks, step_s);
 	}
@@ -219,7 +217,7 @@ void lives_poll(struct lives *lives, const struct job_queue *queue)
 {
 	for (size_t i = 0; i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
-		struct json *status;
+		SCOPED_JSON struct json *status = NULL;
 		struct live *live;
 
 		if (job->state != QUEUE_RUNNING || !job->run_dir)
@@ -231,7 +229,6 @@ void lives_poll(struct lives *lives, const struct job_queue *queue)
 		status = ask(job, control_client_request("status"), ANSWER_S);
 		if (status)
 			take_status(live, job, status);
-		json_free(status);
 	}
 }
 

@@ -188,7 +188,7 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 {
 	const struct queue_job *job = job_queue_find(queue, machine->job);
 	SCOPED_FREE char *path = job_queue_file(queue, machine->job, "all-hosts.yaml");
-	struct hosts hosts = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	int status = hosts_load_stored(&hosts, path, &query->err);
 
 	for (size_t i = 0; job && status == 0 && i < hosts.count && i < job->host_count; i++)
@@ -201,7 +201,6 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 		status = error_set(&query->err,
 				   "the hosts file '%s' has changed; add job %u to the queue again",
 				   path, machine->job);
-	hosts_release(&hosts);
 	return status;
 }
 
@@ -383,7 +382,7 @@ static char *owner_error(const struct machine_query *query)
 	const char *clock = strstr(buf_text(&query->answer), "clock ");
 	struct owner_sample sample = { .input_s = INFINITY };
 	struct owner_load load = { 0 };
-	struct buf why = { 0 };
+	SCOPED_BUF struct buf why = { 0 };
 	int missing, hour, minute;
 
 	if (!owner->given || !clock ||
@@ -392,10 +391,7 @@ static char *owner_error(const struct machine_query *query)
 	sample.busy = missing == 0;
 	sample.minute = hour * 60 + minute;
 	buf_addf(&why, "host '%s' is reserved for its local user: ", query->host.name);
-	if (owner_needs(owner, &load, &sample, &why))
-		return buf_take(&why);
-	buf_release(&why);
-	return NULL;
+	return owner_needs(owner, &load, &sample, &why) ? buf_take(&why) : NULL;
 }
 
 /* Waits for the thread, if there is one. */

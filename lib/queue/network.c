@@ -2,9 +2,7 @@
 #include "lib/queue/network.h"
 
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -107,24 +105,21 @@ static void read_links(struct network *out, const struct queue_job *job, const c
 {
 	struct known_hosts known = { xcalloc(job->host_count, sizeof(*known.hosts)),
 				     xcalloc(job->host_count, sizeof(*known.names)), 0 };
-	struct problems problems = { 0 };
-	struct links all = { 0 };
-	struct error ignored;
+	SCOPED(problems_release) struct problems problems = { 0 };
+	SCOPED(links_release) struct links all = { 0 };
 
-	if (links_load(&all, NULL, path, NULL, &problems, &ignored) == 0 &&
+	if (links_load(&all, NULL, path, NULL, &problems, IGNORE_ERROR) == 0 &&
 	    add_hosts(&known, job, &all, true) == 0)
 		add_hosts(&known, job, &all, false);
 	else
 		known.count = 0;
 	if (known.count > 1 &&
-	    links_select(&out->links, &all, known.names, known.count, &ignored) == 0) {
+	    links_select(&out->links, &all, known.names, known.count, IGNORE_ERROR) == 0) {
 		for (size_t i = 0; i < known.count; i++)
 			add_ranks(out, i, known.hosts[i]->has);
 		for (size_t i = 0; i < known.count; i++)
 			add_ranks(out, i, known.hosts[i]->slots - known.hosts[i]->has);
 	}
-	links_release(&all);
-	problems_release(&problems);
 	free(known.hosts);
 	free(known.names);
 }

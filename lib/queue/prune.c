@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/queue/job_queue.h"
 #include "lib/system/log.h"
 
@@ -59,11 +60,10 @@ void queue_prune(struct job_queue *queue, double before)
 	choose_kept(&pruning, before);
 	for (size_t i = 0; i < queue->count; i++) {
 		const struct queue_job *job = &queue->jobs[i];
-		char *environment = job_queue_file(queue, job->id, "environment");
+		SCOPED_FREE char *environment = job_queue_file(queue, job->id, "environment");
 
 		if (!may_start(job)) /* it may contain passwords */
 			unlink(environment);
-		free(environment);
 		if (!pruning.kept[i] && job_queue_remove_files(queue, job->id, &err) != 0)
 			log_warn("%s", err.text);
 		old |= !pruning.kept[i];

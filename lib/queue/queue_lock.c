@@ -2,7 +2,6 @@
 #include "lib/queue/queue_lock.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 

@@ -35,11 +35,10 @@ struct spawn {
 static char **read_environment(struct buf *text, const char *path)
 {
 	static const char mark[] = RUNDIR_CREATOR "=";
-	struct error ignored;
 	char **variables;
 	size_t count = 0;
 
-	if (!path || file_read(text, path, SIZE_MAX / 2, &ignored) < 0)
+	if (!path || file_read(text, path, SIZE_MAX / 2, IGNORE_ERROR) < 0)
 		for (char **variable = environ; *variable; variable++)
 			buf_add(text, *variable, strlen(*variable) + 1);
 	for (size_t i = 0; i < text->length; i++)

@@ -42,9 +42,8 @@ static char *literal_pattern(const char *name)
 /* Patterns for owned_remove; free them with names_free. */
 static char **names_new(const char *dir)
 {
-	struct manifest manifest = { 0 };
-	struct error ignored;
-	bool listed = manifest_parse(&manifest, dir, &ignored) == 0;
+	SCOPED(manifest_release) struct manifest manifest = { 0 };
+	bool listed = manifest_parse(&manifest, dir, IGNORE_ERROR) == 0;
 	size_t count = listed ? manifest.file_count : ARRAY_SIZE(usual_names);
 	char **names = xcalloc(count + 2, sizeof(*names));
 
@@ -52,28 +51,17 @@ static char **names_new(const char *dir)
 		names[i] =
 			listed ? literal_pattern(manifest.files[i].name) : xstrdup(usual_names[i]);
 	names[count] = xstrdup(CHECKPOINT_MANIFEST);
-	manifest_release(&manifest);
 	return names;
-}
-
-static void names_free(char **names)
-{
-	for (size_t i = 0; names[i]; i++)
-		free(names[i]);
-	free(names);
 }
 
 bool checkpoint_is_owned(const char *dir)
 {
-	struct manifest manifest = { 0 };
-	struct error ignored;
+	SCOPED(manifest_release) struct manifest manifest = { 0 };
 	struct stat about;
-	bool owned = owned_is_marked(dir, CHECKPOINT_KIND) ||
-		     (lstat(dir, &about) == 0 && S_ISDIR(about.st_mode) &&
-		      manifest_parse(&manifest, dir, &ignored) == 0);
 
-	manifest_release(&manifest);
-	return owned;
+	return owned_is_marked(dir, CHECKPOINT_KIND) ||
+	       (lstat(dir, &about) == 0 && S_ISDIR(about.st_mode) &&
+		manifest_parse(&manifest, dir, IGNORE_ERROR) == 0);
 }
 
 bool checkpoint_is_pruned(const char *dir)
@@ -89,7 +77,7 @@ int checkpoint_remove(const char *dir, struct error *err)
 	char **names = names_new(dir);
 	int status = owned_remove(dir, kind, (const char *const *)names, err);
 
-	names_free(names);
+	argv_free(names);
 	return status;
 }
 
@@ -117,7 +105,7 @@ int checkpoint_prune(const char *dir, const char *temporary, struct error *err)
 				  "removed the checkpoint in '%s', and kept the other files there",
 				  dir);
 	}
-	names_free(names);
+	argv_free(names);
 	free(note);
 	return status;
 }

@@ -60,7 +60,7 @@ static struct collect_pending *collect_begin(struct collect *collect, uint64_t s
 					     struct error *err)
 {
 	struct collect_pending *pending = collect_find(collect, step);
-	char *dir;
+	SCOPED_FREE char *dir = NULL;
 
 	if (pending)
 		return pending;
@@ -68,13 +68,12 @@ static struct collect_pending *collect_begin(struct collect *collect, uint64_t s
 	/* Creates no parents: a run directory that was removed is not created again. */
 	if (checkpoint_remove(dir, err) < 0 || owned_create(dir, CHECKPOINT_KIND, err) < 0) {
 		allow_retry(collect->dir, err);
-		free(dir);
 		return NULL;
 	}
 	collect->pending =
 		xrealloc(collect->pending, collect->pending_count + 1, sizeof(*collect->pending));
 	pending = &collect->pending[collect->pending_count++];
-	*pending = (struct collect_pending){ .step = step, .dir = dir };
+	*pending = (struct collect_pending){ .step = step, .dir = TAKE(dir) };
 	return pending;
 }
 
@@ -122,27 +121,23 @@ static uint64_t step_of(const char *name, char *to_name(const char *dir, uint64_
 static uint64_t *list_steps(const char *dir, char *to_name(const char *dir, uint64_t step),
 			    size_t *count)
 {
-	DIR *open = opendir(dir);
+	SCOPED_DIR DIR *open = opendir(dir);
 	uint64_t *steps = NULL;
 	struct dirent *entry;
 
 	*count = 0;
 	while (open && (entry = readdir(open))) {
 		uint64_t step = step_of(entry->d_name, to_name);
-		char *path = path_join(dir, entry->d_name);
-		bool listed = step && !checkpoint_is_pruned(path);
+		SCOPED_FREE char *path = path_join(dir, entry->d_name);
 		size_t at = *count;
 
-		free(path);
-		if (!listed)
+		if (!step || checkpoint_is_pruned(path))
 			continue;
 		steps = xrealloc(steps, ++*count, sizeof(*steps));
 		for (; at > 0 && steps[at - 1] < step; at--)
 			steps[at] = steps[at - 1];
 		steps[at] = step;
 	}
-	if (open)
-		closedir(open);
 	return steps;
 }
 
@@ -185,9 +180,8 @@ static void make_room(const struct collect *collect)
 	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, step_dir, &count);
 	SCOPED_FREE char *dir = step_dir(collect->dir, collect->last_step);
 	SCOPED(manifest_release) struct manifest newest = { 0 };
-	struct error ignored;
 
-	if (manifest_parse(&newest, dir, &ignored) < 0)
+	if (manifest_parse(&newest, dir, IGNORE_ERROR) < 0)
 		return;
 	while (count-- > 0 && steps[count] < newest.step)
 		if (steps[count] != newest.best.step && prune_step(collect, steps[count])) {
@@ -305,20 +299,19 @@ int collect_check_space(const struct collect *collect, uint64_t bytes, struct er
 	size_t count, most = collect->keep + 1; /* the oldest stays until the newest is complete */
 	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, step_dir, &count);
 	uint64_t available = free_bytes(collect->dir);
-	char size[32], room[32];
+	struct units_text size = units_show_bytes((double)bytes);
+	struct units_text room = units_show_bytes((double)available);
 
-	units_show_bytes(size, sizeof(size), (double)bytes);
-	units_show_bytes(room, sizeof(room), (double)available);
 	if (available < bytes)
 		return error_set(
 			err,
 			"a checkpoint needs at least %s, but only %s is free in '%s'; free "
 			"some disk space, or put the run directory on another disk",
-			size, room, collect->dir);
+			size.text, room.text, collect->dir);
 	if (bytes && count + available / bytes < most)
 		log_warn("the run may need space for %zu checkpoints of at least %s each, but only "
 			 "%s is free in '%s'; free some disk space%s",
-			 most, size, room, collect->dir,
+			 most, size.text, room.text, collect->dir,
 			 collect->keep > 1 ? ", or lower checkpoint.keep" : "");
 	return 0;
 }
@@ -330,11 +323,10 @@ void collect_remove_stale(struct collect *collect)
 	struct error err;
 
 	for (size_t i = 0; i < count; i++) {
-		char *dir = temporary_dir(collect->dir, steps[i]);
+		SCOPED_FREE char *dir = temporary_dir(collect->dir, steps[i]);
 
 		if (!collect_find(collect, steps[i]) && checkpoint_remove(dir, &err) < 0)
 			log_warn("%s", err.text);
-		free(dir);
 	}
 }
 
@@ -395,12 +387,10 @@ int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct
 
 void collect_abandon(struct collect *collect)
 {
-	struct error ignored;
-
 	while (collect->pending_count > 0) {
 		struct collect_pending *pending = &collect->pending[--collect->pending_count];
 
-		checkpoint_remove(pending->dir, &ignored);
+		checkpoint_remove(pending->dir, IGNORE_ERROR);
 		pending_release(pending);
 	}
 }
@@ -470,9 +460,8 @@ void collect_prune(const char *run_dir, uint64_t newest_step, size_t keep)
 				   .last_step = newest_step,
 				   .reported_step = UINT64_MAX };
 	SCOPED_FREE char *newest = step_dir(collect.dir, newest_step);
-	struct error ignored;
 
-	if (manifest_parse(&collect.likeness, newest, &ignored) == 0)
+	if (manifest_parse(&collect.likeness, newest, IGNORE_ERROR) == 0)
 		prune(&collect);
 }
 
@@ -488,40 +477,33 @@ char *collect_newest(const char *dir, struct manifest *manifest, struct error *e
 {
 	size_t count;
 	SCOPED_FREE uint64_t *steps = list_steps(dir, step_dir, &count);
-	char *found = NULL;
 
-	for (size_t i = 0; i < count && !found; i++) {
-		char *candidate = step_dir(dir, steps[i]);
+	for (size_t i = 0; i < count; i++) {
+		SCOPED_FREE char *candidate = step_dir(dir, steps[i]);
 
-		if (read_checkpoint(manifest, candidate, steps[i], err) == 0) {
-			found = candidate;
-		} else {
-			log_warn("skipping checkpoint step-%llu: %s", (unsigned long long)steps[i],
-				 err->text);
-			free(candidate);
-		}
+		if (read_checkpoint(manifest, candidate, steps[i], err) == 0)
+			return TAKE(candidate);
+		log_warn("skipping checkpoint step-%llu: %s", (unsigned long long)steps[i],
+			 err->text);
 	}
-	if (!found)
-		error_set(err, "no valid checkpoint in '%s'", dir);
-	return found;
+	error_set(err, "no valid checkpoint in '%s'", dir);
+	return NULL;
 }
 
 char *collect_best(const char *dir, struct manifest *manifest, struct error *err)
 {
 	struct manifest newest = { 0 };
-	char *found = collect_newest(dir, &newest, err), *best;
+	SCOPED_FREE char *found = collect_newest(dir, &newest, err), *best = NULL;
 
 	if (found && newest.best.step && newest.best.step != newest.step) {
 		best = step_dir(dir, newest.best.step);
 		if (read_checkpoint(manifest, best, newest.best.step, err) == 0) {
 			manifest_release(&newest);
-			free(found);
-			return best;
+			return TAKE(best);
 		}
 		log_warn("the best checkpoint, step-%llu, is not valid: %s; using the newest one",
 			 (unsigned long long)newest.best.step, err->text);
-		free(best);
 	}
 	*manifest = newest;
-	return found;
+	return TAKE(found);
 }

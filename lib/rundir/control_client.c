@@ -9,7 +9,6 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -94,12 +93,11 @@ void control_client_close(struct control_client *client)
 bool control_client_ask(const char *dir, struct json *request, double seconds, struct json **reply)
 {
 	struct control_client client;
-	struct error ignored;
-	bool reached = control_client_open(&client, dir, request, &ignored) == 0;
+	bool reached = control_client_open(&client, dir, request, IGNORE_ERROR) == 0;
 
 	*reply = NULL;
 	if (reached)
-		control_client_next(&client, clock_now() + seconds, reply, &ignored);
+		control_client_next(&client, clock_now() + seconds, reply, IGNORE_ERROR);
 	control_client_close(&client);
 	json_free(request);
 	return reached;

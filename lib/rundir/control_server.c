@@ -1,7 +1,6 @@
 /* Control server of a running orchestrator, on a socket in its run directory. */
 #include "lib/rundir/control_server.h"
 
-#include <errno.h>
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
@@ -187,8 +186,8 @@ static void control_server_answer(struct control_server *server, struct client *
 /* Returns false for a client to be dropped. */
 static bool read_question(struct control_server *server, struct client *client)
 {
-	struct error ignored;
-	long got = sock_read(client->fd, buf_reserve(&client->in, QUESTION), QUESTION, &ignored);
+	long got =
+		sock_read(client->fd, buf_reserve(&client->in, QUESTION), QUESTION, IGNORE_ERROR);
 	SCOPED_JSON struct json *question = NULL;
 	char *end;
 
@@ -198,7 +197,7 @@ static bool read_question(struct control_server *server, struct client *client)
 	end = memchr(client->in.data, '\n', client->in.length);
 	if (!end)
 		return client->in.length <= QUESTION;
-	question = json_parse(client->in.data, (size_t)(end - client->in.data), &ignored);
+	question = json_parse(client->in.data, (size_t)(end - client->in.data), IGNORE_ERROR);
 	client->asked = true;
 	buf_release(&client->in);
 	control_server_answer(server, client, question);
@@ -208,8 +207,7 @@ static bool read_question(struct control_server *server, struct client *client)
 static bool write_answer(struct client *client)
 {
 	const struct iovec part = { client->out.data, client->out.length };
-	struct error ignored;
-	long sent = client->out.length ? sock_write(client->fd, &part, 1, &ignored) : 0;
+	long sent = client->out.length ? sock_write(client->fd, &part, 1, IGNORE_ERROR) : 0;
 
 	if (sent < 0)
 		return false;

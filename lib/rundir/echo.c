@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/control_server.h"

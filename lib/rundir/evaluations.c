@@ -15,10 +15,8 @@
 
 void evaluations_name(struct evaluations *evals, const struct control_ready *ready)
 {
-	struct error ignored;
-
 	json_free(evals->names);
-	evals->names = json_parse(ready->classes, strlen(ready->classes), &ignored);
+	evals->names = json_parse(ready->classes, strlen(ready->classes), IGNORE_ERROR);
 }
 
 void evaluations_begin(struct evaluations *evals, const struct control_ready *ready,

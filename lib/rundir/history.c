@@ -23,7 +23,6 @@ struct history history_read(const char *dir, uint64_t best_step)
 	struct metrics_scan scan = metrics_scan_open(dir);
 	struct history history = { 0 };
 	SCOPED_BUF struct buf step = { 0 };
-	struct error ignored;
 
 	while (metrics_scan_next(&scan, NULL)) {
 		if (metrics_scan_has(&scan, "kind", "step")) {
@@ -35,7 +34,7 @@ struct history history_read(const char *dir, uint64_t best_step)
 	}
 	metrics_scan_close(&scan);
 	if (step.length)
-		history.last_step = json_parse(step.data, step.length, &ignored);
+		history.last_step = json_parse(step.data, step.length, IGNORE_ERROR);
 	return history;
 }
 

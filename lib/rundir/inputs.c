@@ -165,18 +165,14 @@ bool inputs_holdout_differs(const struct inputs *before, const struct inputs *no
 
 static bool train_differs(const struct inputs *before, const struct inputs *now)
 {
-	struct error ignored;
-
-	return inputs_differ(before, now, "data.train", &ignored) ||
-	       inputs_holdout_differs(before, now, &ignored);
+	return inputs_differ(before, now, "data.train", IGNORE_ERROR) ||
+	       inputs_holdout_differs(before, now, IGNORE_ERROR);
 }
 
 bool inputs_test_differs(const struct inputs *before, const struct inputs *now)
 {
-	struct error ignored;
-
-	return inputs_differ(before, now, "data.test", &ignored) ||
-	       inputs_differ(before, now, "data.tokenizer", &ignored) ||
+	return inputs_differ(before, now, "data.test", IGNORE_ERROR) ||
+	       inputs_differ(before, now, "data.tokenizer", IGNORE_ERROR) ||
 	       (!inputs_have(now, "data.test", NULL) && train_differs(before, now));
 }
 
@@ -277,10 +273,9 @@ void input_history_add(struct input_history *history, const struct inputs *input
 	const struct inputs *last = input_history_last(history);
 	uint64_t from_step = inputs->from_step;
 	struct inputs *copy;
-	struct error ignored;
 
-	if (last && !inputs_differ(last, inputs, "", &ignored) &&
-	    !inputs_differ(last, inputs, INPUTS_SNAPSHOT, &ignored) &&
+	if (last && !inputs_differ(last, inputs, "", IGNORE_ERROR) &&
+	    !inputs_differ(last, inputs, INPUTS_SNAPSHOT, IGNORE_ERROR) &&
 	    !train_differs(last, inputs)) {
 		from_step = last->from_step;
 		inputs_release(&history->versions[--history->count]);
@@ -292,11 +287,9 @@ void input_history_add(struct input_history *history, const struct inputs *input
 
 bool input_history_varies(const struct input_history *history, const struct inputs *now)
 {
-	struct error ignored;
-
 	for (size_t i = 0; i < history->count; i++)
 		if (train_differs(&history->versions[i], now) ||
-		    inputs_differ(&history->versions[i], now, "data.tokenizer", &ignored))
+		    inputs_differ(&history->versions[i], now, "data.tokenizer", IGNORE_ERROR))
 			return true;
 	return false;
 }

@@ -50,9 +50,7 @@ bool metrics_scan_has(const struct metrics_scan *scan, const char *key, const ch
 
 struct json *metrics_scan_row(const struct metrics_scan *scan)
 {
-	struct error ignored;
-
-	return json_parse(scan->line, scan->length, &ignored);
+	return json_parse(scan->line, scan->length, IGNORE_ERROR);
 }
 
 void metrics_scan_close(struct metrics_scan *scan)

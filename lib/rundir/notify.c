@@ -5,7 +5,6 @@
 #include <math.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -170,11 +169,10 @@ void alert_pause(struct alerts *alerts, enum alert_event event, double seconds, 
 {
 	bool is_long = seconds >= (alerts->after_s > 0 ? alerts->after_s : AFTER_S);
 	struct error message;
-	char time[32];
 
 	if (is_long && !alerts->pause_raised) {
 		error_set(&message, "no progress for %s: %s",
-			  units_show_seconds(time, sizeof(time), round(seconds)), why);
+			  units_show_seconds(round(seconds)).text, why);
 		alert_raise(alerts, event, message.text);
 	}
 	alerts->pause_raised = is_long;

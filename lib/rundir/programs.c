@@ -2,14 +2,12 @@
 #include "lib/rundir/programs.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
@@ -77,22 +75,20 @@ static void keep_output(struct programs *programs, const char *output)
 static void add_steps(const struct progress_totals *t, const char *gap, struct buf *line)
 {
 	double step_s = t->recent_steps_per_s > 0 ? 1 / t->recent_steps_per_s : NAN;
-	char text[32];
 
 	buf_addf(line, "step %llu", (unsigned long long)t->step);
 	if (t->steps >= t->step)
 		buf_addf(line, "/%llu", (unsigned long long)t->steps);
 	if (t->epoch_targets)
-		buf_addf(line, "%sloss %s", gap, units_show_loss(text, sizeof(text), t->last_loss));
+		buf_addf(line, "%sloss %s", gap, units_show_loss(t->last_loss).text);
 	if (step_s > 0)
 		buf_addf(line, "%s%.3g s/step", gap, step_s);
 	if (step_s > 0 && t->steps >= t->step)
-		buf_addf(line, "%sleft %s", gap, units_show_seconds(text, sizeof(text), t->left_s));
+		buf_addf(line, "%sleft %s", gap, units_show_seconds(t->left_s).text);
 	if (t->times.step_s > 0)
 		buf_addf(line, "%swaiting %.0f %%", gap,
 			 100 * t->times.exposed_comm_s / t->times.step_s);
-	buf_addf(line, "%ssent %s", gap,
-		 units_show_bytes(text, sizeof(text), (double)traffic_sent(&t->traffic)));
+	buf_addf(line, "%ssent %s", gap, units_show_bytes((double)traffic_sent(&t->traffic)).text);
 }
 
 /* `gap` separates the fields that a narrow terminal may drop. */
@@ -100,13 +96,12 @@ static char *draw(const struct programs *programs, const char *gap)
 {
 	struct progress_totals totals = programs_totals(programs);
 	struct buf line = { 0 };
-	char ran[32];
 
 	if (totals.step_count)
 		add_steps(&totals, gap, &line);
 	else
 		buf_addf(&line, "running for %s",
-			 units_show_seconds(ran, sizeof(ran), programs_elapsed(programs)));
+			 units_show_seconds(programs_elapsed(programs)).text);
 	if (programs->output && programs->output[0])
 		buf_addf(&line, "%s%s", totals.step_count ? gap : "  ", programs->output);
 	return buf_take(&line);

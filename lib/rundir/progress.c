@@ -1,9 +1,7 @@
 /* Aggregates the reports of the ranks. */
 #include "lib/rundir/progress.h"
 
-#include <errno.h>
 #include <math.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -242,13 +240,12 @@ static uint64_t epochs(const struct progress *progress)
 static void add_common(const struct progress *progress, const char *gap, struct buf *line)
 {
 	const struct progress_totals *t = &progress->totals;
-	char loss[32];
 
 	buf_addf(line, "epoch %llu/%llu%sstep %llu/%llu%sloss %s",
 		 (unsigned long long)epoch_of(progress, t->step),
 		 (unsigned long long)epochs(progress), gap, (unsigned long long)t->step,
 		 (unsigned long long)t->steps, gap,
-		 isnan(t->last_loss) ? "-" : units_show_loss(loss, sizeof(loss), t->last_loss));
+		 isnan(t->last_loss) ? "-" : units_show_loss(t->last_loss).text);
 }
 
 static void measure_rate(struct progress *progress)
@@ -276,22 +273,22 @@ static double time_left(const struct progress *progress)
 static void progress_draw(const struct progress *progress, struct buf *full, struct buf *narrow)
 {
 	const struct progress_totals *t = &progress->totals;
-	char rate_text[32], left_text[32], ratio_text[32], drift_text[112], speed[PROGRESS_SPEED];
+	char ratio_text[32], drift_text[112], speed[PROGRESS_SPEED];
+	struct units_text rate = units_show_rate(progress->rate_bytes_per_s);
+	struct units_text left = units_show_seconds(time_left(progress));
 
 	progress_show_speed(speed, t, speed_samples_per_s(progress->speed));
 	traffic_show_ratio(ratio_text, sizeof(ratio_text), &t->traffic);
-	units_show_rate(rate_text, sizeof(rate_text), progress->rate_bytes_per_s);
-	units_show_seconds(left_text, sizeof(left_text), time_left(progress));
 	add_common(progress, "  ", full);
 	add_common(progress, "\t", narrow); /* the least important fields come last */
-	buf_addf(narrow, "\tleft %s\t%s", left_text, speed);
+	buf_addf(narrow, "\tleft %s\t%s", left.text, speed);
 	progress_add_score(t, full, narrow);
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
-	buf_addf(full, "  %s  %s%s%s  left %s", speed, rate_text, ratio_text[0] ? "  " : "",
-		 ratio_text, left_text);
+	buf_addf(full, "  %s  %s%s%s  left %s", speed, rate.text, ratio_text[0] ? "  " : "",
+		 ratio_text, left.text);
 	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
-	buf_addf(narrow, "\t%s\t%s", rate_text, ratio_text);
+	buf_addf(narrow, "\t%s\t%s", rate.text, ratio_text);
 }
 
 void progress_server(const struct progress *progress, struct control_server *server)
@@ -316,7 +313,7 @@ static void show_live(struct progress *progress)
 static void show_step(struct progress *progress)
 {
 	double since = clock_now() - progress->shown;
-	char loss[32], speed[PROGRESS_SPEED];
+	char speed[PROGRESS_SPEED];
 
 	if (progress->env.quiet)
 		return;
@@ -329,7 +326,7 @@ static void show_step(struct progress *progress)
 			     (unsigned long long)epochs(progress),
 			     (unsigned long long)progress->totals.step,
 			     (unsigned long long)progress->totals.steps,
-			     units_show_loss(loss, sizeof(loss), progress->totals.last_loss),
+			     units_show_loss(progress->totals.last_loss).text,
 			     progress_show_speed(speed, &progress->totals,
 						 speed_samples_per_s(progress->speed)));
 		progress->shown = clock_now();
@@ -409,8 +406,7 @@ static int progress_finish_step(struct progress *progress, const struct record *
 		quality_add(&progress->quality, &sum, record->parts, record->reported, t->steps);
 	t->step_factor = quality_factor(&progress->quality);
 	speed_step(progress->speed, step_samples(&sum, t), clock_now());
-	progress->step_s = xgrow(progress->step_s, t->step_count, sizeof(*progress->step_s));
-	progress->step_s[t->step_count++] = sum.step_s;
+	ARRAY_APPEND(progress->step_s, t->step_count, sum.step_s);
 	t->step_s = progress->step_s;
 	if (progress->rank_times)
 		rank_times_pass(progress->rank_times, sum.step, progress_elapsed(progress));

@@ -95,16 +95,16 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 			double samples_per_s)
 {
 	SCOPED_BUF struct buf line = { 0 };
-	char loss[32], speed[PROGRESS_SPEED];
+	char speed[PROGRESS_SPEED];
 
 	buf_addf(&line, "epoch %llu/%llu", (unsigned long long)eval->epoch,
 		 (unsigned long long)((totals->steps - 1) / totals->steps_per_epoch + 1));
 	if (eval->step % totals->steps_per_epoch && eval->step < totals->steps)
 		buf_addf(&line, ", step %llu", (unsigned long long)eval->step);
-	buf_addf(&line, ": loss %s", units_show_loss(loss, sizeof(loss), eval->train_loss));
+	buf_addf(&line, ": loss %s", units_show_loss(eval->train_loss).text);
 	if (totals->eval_count)
 		buf_addf(&line, ", %s loss %s", eval_split(totals->validation),
-			 units_show_loss(loss, sizeof(loss), eval->loss));
+			 units_show_loss(eval->loss).text);
 	if (totals->eval_count && totals->perplexity)
 		buf_addf(&line, ", perplexity %.2f", exp(eval->loss));
 	if (!isnan(eval->accuracy))

@@ -2,7 +2,6 @@
 #include "lib/rundir/run_file.h"
 
 #include <stdint.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -53,13 +52,12 @@ int run_file_write_json(const char *dir, const char *name, const struct json *js
 void run_file_recipe(struct settings *out, const char *dir)
 {
 	SCOPED_FREE char *path = path_join(dir, RUNDIR_RECIPE);
-	struct problems problems = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	if (decode_file(&text, path, YAML_BYTES, &ignored) == 0) /* locations borrow the name */
-		recipe_parse(out, buf_text(&text), text.length, RUNDIR_RECIPE, &problems, &ignored);
-	problems_release(&problems);
+	if (decode_file(&text, path, YAML_BYTES, IGNORE_ERROR) == 0) /* locations borrow the name */
+		recipe_parse(out, buf_text(&text), text.length, RUNDIR_RECIPE, &problems,
+			     IGNORE_ERROR);
 }
 
 int run_file_hosts(struct hosts *out, const char *dir, const char *name, struct error *err)

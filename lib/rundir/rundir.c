@@ -96,11 +96,10 @@ int rundir_advise_restart(const char *path, struct error *err)
 
 int rundir_check_resumable(const char *path, struct error *err)
 {
-	struct manifest manifest = { 0 };
+	SCOPED(manifest_release) struct manifest manifest = { 0 };
 	SCOPED_FREE char *newest = rundir_newest_checkpoint(path, &manifest, err);
 	bool resumable = newest || rundir_launches(path);
 
-	manifest_release(&manifest);
 	return resumable ? 0 : rundir_advise_restart(path, err);
 }
 
@@ -118,11 +117,10 @@ static bool untrained(const char *path)
 	SCOPED_FREE char *recipe = path_join(path, RUNDIR_RECIPE);
 	SCOPED_FREE char *metrics = path_join(path, RUNDIR_METRICS);
 	SCOPED_FREE char *lock_file = path_join(path, RUNDIR_LOCK);
-	struct error ignored;
 	uint64_t bytes = 0;
 
 	return file_exists(recipe) && file_exists(lock_file) &&
-	       (file_size(&bytes, metrics, &ignored) < 0 || bytes == 0) &&
+	       (file_size(&bytes, metrics, IGNORE_ERROR) < 0 || bytes == 0) &&
 	       !rundir_has_checkpoint(path) && !run_file_exists(path, RUNDIR_UNATTENDED);
 }
 
@@ -155,10 +153,10 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 	if (dir_make("runs", err) < 0)
 		return -1;
 	for (unsigned i = 1; i < 100000; i++) {
-		char *path = i == 1 ? xasprintf("runs/%s", name) : xasprintf("runs/%s-%u", name, i);
+		SCOPED_FREE char *path =
+			i == 1 ? xasprintf("runs/%s", name) : xasprintf("runs/%s-%u", name, i);
 		int status = take_dir(rundir, path, err);
 
-		free(path);
 		if (status <= 0)
 			return status;
 	}
@@ -170,36 +168,30 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 static void read_recipe(struct settings *recipe, const char *path)
 {
 	SCOPED_FREE char *file = path_join(path, RUNDIR_RECIPE);
-	struct problems problems = { 0 };
-	struct error ignored;
+	SCOPED(problems_release) struct problems problems = { 0 };
 
-	if (recipe_load(recipe, file, &problems, &ignored) < 0)
+	if (recipe_load(recipe, file, &problems, IGNORE_ERROR) < 0)
 		settings_release(recipe);
-	problems_release(&problems);
 }
 
 char *rundir_name(const char *path)
 {
-	struct settings recipe = { 0 };
+	SCOPED(settings_release) struct settings recipe = { 0 };
 	const struct setting *setting;
 	char *name;
 
 	read_recipe(&recipe, path);
 	setting = settings_find(&recipe, "name");
 	name = setting && setting->count == 1 ? xstrdup(setting->values[0]) : NULL;
-	settings_release(&recipe);
 	return name;
 }
 
 bool rundir_launches(const char *path)
 {
-	struct settings recipe = { 0 };
-	bool launches;
+	SCOPED(settings_release) struct settings recipe = { 0 };
 
 	read_recipe(&recipe, path);
-	launches = settings_has(&recipe, "launch") || settings_has(&recipe, "model.command");
-	settings_release(&recipe);
-	return launches;
+	return settings_has(&recipe, "launch") || settings_has(&recipe, "model.command");
 }
 
 /* Sets the reason why a new run cannot use the directory. Returns -1. */
@@ -256,9 +248,8 @@ bool rundir_created_by(const char *path, const char *creator)
 {
 	SCOPED_FREE char *lock_file = path_join(path, RUNDIR_LOCK);
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	return file_read(&text, lock_file, strlen(creator) + 1, &ignored) == 0 &&
+	return file_read(&text, lock_file, strlen(creator) + 1, IGNORE_ERROR) == 0 &&
 	       strcmp(buf_text(&text), creator) == 0;
 }
 
@@ -272,15 +263,13 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 	if (status == 0)
 		status = record_creator(&rundir, err);
 	if (status == 0) {
-		char *logs = rundir_file(&rundir, RUNDIR_LOGS);
-		char *checkpoints = rundir_file(&rundir, RUNDIR_CHECKPOINTS);
+		SCOPED_FREE char *logs = rundir_file(&rundir, RUNDIR_LOGS);
+		SCOPED_FREE char *checkpoints = rundir_file(&rundir, RUNDIR_CHECKPOINTS);
 
 		status = owned_remove(logs, NULL, old_logs, err) < 0 || dir_make(logs, err) < 0 ||
 					 dir_make(checkpoints, err) < 0
 				 ? -1
 				 : 0;
-		free(logs);
-		free(checkpoints);
 	}
 	if (status < 0)
 		rundir_release(&rundir);
@@ -322,10 +311,9 @@ int rundir_reset(const char *path, struct error *err)
 	int status = locked && owned_remove(inside, NULL, results, err) >= 0 ? 0 : -1;
 
 	for (size_t i = 0; locked && i < ARRAY_SIZE(folders); i++) {
-		char *folder = path_join(path, folders[i]);
+		SCOPED_FREE char *folder = path_join(path, folders[i]);
 
 		rmdir(folder); /* only if it is empty */
-		free(folder);
 	}
 	rundir_release(&rundir);
 	return status;
@@ -408,10 +396,9 @@ int rundir_sync(const struct rundir *rundir, struct error *err)
 	int status = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(names) && status == 0; i++) {
-		char *path = rundir_file(rundir, names[i]);
+		SCOPED_FREE char *path = rundir_file(rundir, names[i]);
 
 		status = file_sync(path, err);
-		free(path);
 	}
 	return status;
 }

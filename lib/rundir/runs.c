@@ -20,8 +20,6 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
-#include "lib/checkpoint/manifest.h"
-#include "lib/rundir/collect.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/rundir.h"
@@ -79,30 +77,24 @@ int runs_enter(const char *dir, const struct json *result, struct error *err)
 {
 	static const char *const kept[] = { "state", "error" };
 	SCOPED_FREE char *registry = registry_dir(err), *real = realpath(dir, NULL);
-	char *path, *host;
-	struct json *json;
-	struct buf text = { 0 };
-	int status = -1;
+	SCOPED_FREE char *path = NULL, *host = NULL;
+	SCOPED_JSON struct json *json = NULL;
+	SCOPED_BUF struct buf text = { 0 };
 
-	if (registry && real && dir_make(registry, err) == 0) {
-		json = json_object_new();
-		host = host_name();
-		path = entry_path(registry, real);
-		json_add_text(json, "run_dir", real);
-		json_add_text(json, "machine", host);
-		json_add_count(json, "pid", (uint64_t)getpid());
-		json_add_real(json, "started", clock_wall());
-		for (size_t i = 0; result && i < ARRAY_SIZE(kept); i++)
-			if (json_get_text(result, kept[i]))
-				json_add_text(json, kept[i], json_get_text(result, kept[i]));
-		json_print(json, 2, &text);
-		status = file_write_unsynced(path, text.data, text.length, err);
-		buf_release(&text);
-		json_free(json);
-		free(path);
-		free(host);
-	}
-	return status;
+	if (!registry || !real || dir_make(registry, err) < 0)
+		return -1;
+	json = json_object_new();
+	host = host_name();
+	path = entry_path(registry, real);
+	json_add_text(json, "run_dir", real);
+	json_add_text(json, "machine", host);
+	json_add_count(json, "pid", (uint64_t)getpid());
+	json_add_real(json, "started", clock_wall());
+	for (size_t i = 0; result && i < ARRAY_SIZE(kept); i++)
+		if (json_get_text(result, kept[i]))
+			json_add_text(json, kept[i], json_get_text(result, kept[i]));
+	json_print(json, 2, &text);
+	return file_write_unsynced(path, text.data, text.length, err);
 }
 
 /* Facts from the registry, for a run directory without a result. */
@@ -119,13 +111,13 @@ static struct json *entry_of(const char *dir)
 /* Unix sockets do not cross machines. The pid is left out: here it would name another process. */
 static struct json *remote_status(const char *dir, const struct lock_holder *holder)
 {
-	struct json *entry = entry_of(dir), *status = json_object_new();
+	SCOPED_JSON struct json *entry = entry_of(dir);
+	struct json *status = json_object_new();
 
 	json_add_text(status, "state", "remote");
 	json_add_text(status, "machine", holder->host);
 	if (json_get(entry, "started"))
 		json_add_real(status, "started", json_get_real(entry, "started", 0));
-	json_free(entry);
 	return status;
 }
 
@@ -303,28 +295,23 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 {
 	SCOPED_FREE char *registry = registry_dir(err), *host = NULL;
 	struct dirent *file;
-	DIR *dir;
+	SCOPED_DIR DIR *dir = NULL;
 
 	*out = NULL;
 	*count = 0;
 	if (!registry)
 		return -1;
 	dir = opendir(registry);
-	if (!dir && errno != ENOENT) {
-		error_set(err, "cannot read '%s': %s", registry, strerror(errno));
-		return -1;
-	}
+	if (!dir && errno != ENOENT)
+		return error_set(err, "cannot read '%s': %s", registry, strerror(errno));
 	host = host_name();
 	while (dir && (file = readdir(dir))) {
 		size_t digits = strspn(file->d_name, "0123456789abcdef");
-		char *path = path_join(registry, file->d_name);
+		SCOPED_FREE char *path = path_join(registry, file->d_name);
 
 		if (digits == NAME_BYTES && strcmp(file->d_name + digits, ".json") == 0)
 			list_file(path, host, out, count);
-		free(path);
 	}
-	if (dir)
-		closedir(dir);
 	if (*count)
 		qsort(*out, *count, sizeof(**out), compare_runs);
 	return 0;
@@ -354,13 +341,13 @@ static unsigned sequence_number(const char *entry, const char *name)
  * The recipe's name is checked, because "gpt-2" need not be a second run of "gpt". */
 static unsigned find_newer(const char *parent, const char *name, double since)
 {
-	DIR *dir = opendir(parent);
+	SCOPED_DIR DIR *dir = opendir(parent);
 	const struct dirent *entry;
 	unsigned newest = 0;
 
 	while (dir && (entry = readdir(dir))) {
 		unsigned number = sequence_number(entry->d_name, name);
-		char *path = path_join(parent, entry->d_name), *its_name = NULL;
+		SCOPED_FREE char *path = path_join(parent, entry->d_name), *its_name = NULL;
 		double created = number ? file_time(path, RUNDIR_LOCK) : 0;
 
 		if (created > since || (created == since && number > newest))
@@ -369,11 +356,7 @@ static unsigned find_newer(const char *parent, const char *name, double since)
 			newest = number;
 			since = created;
 		}
-		free(its_name);
-		free(path);
 	}
-	if (dir)
-		closedir(dir);
 	return newest;
 }
 
@@ -457,16 +440,12 @@ int run_find(struct run *out, const char *word, struct error *err)
 
 char *run_path(const char *word, struct error *err)
 {
-	char *recipe = path_join(word, RUNDIR_RECIPE), *path = NULL;
-	struct run run = { 0 };
+	SCOPED_FREE char *recipe = path_join(word, RUNDIR_RECIPE);
+	SCOPED(run_release) struct run run = { 0 };
 
 	if (file_exists(recipe))
-		path = xstrdup(word);
-	else if (find_by_name(&run, word, err) == 0)
-		path = xstrdup(run.dir);
-	run_release(&run);
-	free(recipe);
-	return path;
+		return xstrdup(word);
+	return find_by_name(&run, word, err) == 0 ? xstrdup(run.dir) : NULL;
 }
 
 void run_release(struct run *run)

@@ -82,9 +82,7 @@ void speed_free(struct speed *speed)
 {
 	if (!speed)
 		return;
-	for (uint32_t i = 0; i < speed->world; i++)
-		free(speed->hosts[i]);
-	free(speed->hosts);
+	texts_free(speed->hosts, speed->world);
 	free(speed->ranks);
 	free(speed->warning);
 	free(speed);

@@ -151,7 +151,7 @@ static double *compute_times(const struct waiting *waiting)
 static void search(struct choices *out, const struct waiting *waiting, struct choice_env env)
 {
 	SCOPED_FREE double *compute_s = compute_times(waiting);
-	struct links equal = { 0 };
+	SCOPED(links_release) struct links equal = { 0 };
 
 	if (!env.links) {
 		init_equal_links(&equal, (size_t)env.host_of[env.world - 1] + 1,
@@ -160,7 +160,6 @@ static void search(struct choices *out, const struct waiting *waiting, struct ch
 	}
 	env.compute_s = compute_s;
 	choice_search(out, &env);
-	links_release(&equal);
 }
 
 char *waiting_advice(const struct waiting *waiting, const struct choice_env *env)
@@ -168,7 +167,8 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 	double total_s = shortest_s(waiting), step_s = total_s / waiting->steps;
 	double network = 1 - waiting->slowest_s / total_s, idle = 1;
 	bool slow_links = network > MOSTLY;
-	char *gain = NULL, *advice = NULL;
+	SCOPED_FREE char *gain = NULL;
+	char *advice = NULL;
 	struct choices choices;
 
 	for (uint32_t i = 0; i < waiting->world; i++)
@@ -192,6 +192,5 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 				   "more slowly; %s by giving those smaller shares of the batch",
 				   100 * idle, gain);
 	choices_release(&choices);
-	free(gain);
 	return advice;
 }

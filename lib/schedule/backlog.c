@@ -68,8 +68,7 @@ void backlog_add(struct backlog *backlog, struct backlog_job *job, double now)
 	job->since = now;
 	job->waits = true;
 	backlog->needs += job->job.least;
-	backlog->waits = xgrow(backlog->waits, backlog->wait_count, sizeof(*backlog->waits));
-	backlog->waits[backlog->wait_count++] = (struct backlog_wait){ job, now };
+	ARRAY_APPEND(backlog->waits, backlog->wait_count, (struct backlog_wait){ job, now });
 }
 
 void backlog_remove(struct backlog *backlog, struct backlog_job *job)

@@ -67,8 +67,7 @@ static void add_part(struct loans_share *share, size_t host, size_t slots)
 			return;
 		}
 	}
-	share->parts = xgrow(share->parts, share->count, sizeof(*share->parts));
-	share->parts[share->count++] = (struct loans_part){ host, slots };
+	ARRAY_APPEND(share->parts, share->count, (struct loans_part){ host, slots });
 }
 
 void loans_take(struct loans *loans, struct loans_share *share, size_t slots)

@@ -4,8 +4,6 @@
 #include "lib/schedule/order.h"
 #include "lib/schedule/stretch.h"
 
-enum { TEXT = 32 };
-
 /* The job with slots that stands closest before `job` in the policy's order, or, if there is none,
  * one in its turn; NULL: neither. */
 static const struct schedule_job *find_ahead(const size_t *slots, const struct schedule_env *env,
@@ -65,7 +63,6 @@ char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_
 {
 	const struct schedule_job *self = &env->jobs[job];
 	struct buf out = { 0 };
-	char text[TEXT];
 
 	if (self->held)
 		buf_addf(&out, "paused by the user");
@@ -74,11 +71,10 @@ char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_
 	else if (slots[job] > self->least)
 		buf_addf(&out, "%zu more than its minimum slot count, which saves %s",
 			 slots[job] - self->least,
-			 units_show_seconds(text, sizeof(text),
-					    stretch_saves(self, self->least, slots[job])));
+			 units_show_seconds(stretch_saves(self, self->least, slots[job])).text);
 	else if (order_is_aged(order_policy(env), self))
 		buf_addf(&out, "scheduled after waiting %s",
-			 units_show_seconds(text, sizeof(text), self->waited_s));
+			 units_show_seconds(self->waited_s).text);
 	else
 		buf_addf(&out, "running on its minimum number of slots");
 	return buf_take(&out);

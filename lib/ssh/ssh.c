@@ -560,11 +560,9 @@ static void report_gpus(void)
 static bool use_srun(struct ssh **out, const struct host *host, struct ssh_wait until,
 		     const struct error *failure)
 {
-	struct error ignored;
-
 	if (host->client != HOST_CLIENT_AUTO || ssh_is_stopped(until) ||
 	    !allocation_slots(host->name) ||
-	    connect_batch(out, host, HOST_CLIENT_SRUN, until, &ignored) < 0)
+	    connect_batch(out, host, HOST_CLIENT_SRUN, until, IGNORE_ERROR) < 0)
 		return false;
 	log_debug("%s", failure->text);
 	pthread_once(&srun_once, report_srun);
@@ -593,9 +591,8 @@ static bool is_hardware(const char *identity)
 	bool public = length > 4 && strcmp(identity + length - 4, ".pub") == 0;
 	SCOPED_FREE char *path = xasprintf("%s%s", identity, public ? "" : ".pub");
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	return file_exists(path) && file_read(&text, path, KEY_BYTES, &ignored) == 0 &&
+	return file_exists(path) && file_read(&text, path, KEY_BYTES, IGNORE_ERROR) == 0 &&
 	       strncmp(buf_text(&text), "sk-", 3) == 0;
 }
 

@@ -35,9 +35,7 @@ void ssh_arguments_add(struct ssh_arguments *arguments, const char *format, ...)
 
 void ssh_arguments_release(struct ssh_arguments *arguments)
 {
-	for (size_t i = 0; i < arguments->count; i++)
-		free(arguments->texts[i]);
-	free(arguments->texts);
+	texts_free(arguments->texts, arguments->count);
 	*arguments = (struct ssh_arguments){ 0 };
 }
 

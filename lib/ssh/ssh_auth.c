@@ -210,11 +210,10 @@ static int try_all(struct login *login, LIBSSH2_AGENT *agent, struct error *err)
 static char *ssh_auth_remaining(struct ssh *ssh)
 {
 	const char *user = ssh->host->user, *methods;
-	struct error ignored;
 
 	while (!(methods = libssh2_userauth_list(ssh->session, user, (unsigned)strlen(user))) &&
 	       libssh2_session_last_errno(ssh->session) == LIBSSH2_ERROR_EAGAIN)
-		if (ssh_settle(ssh, "logging in", &ignored) < 0)
+		if (ssh_settle(ssh, "logging in", IGNORE_ERROR) < 0)
 			return NULL;
 	return methods && !strstr(methods, "publickey") ? xstrdup(methods) : NULL;
 }

@@ -71,9 +71,8 @@ static int check_mpirun(char *program, double timeout_s, struct error *err)
 	char flag[] = "--version";
 	char *argv[] = { program, flag, NULL };
 	SCOPED_BUF struct buf version = { 0 };
-	struct error ignored;
 
-	if (child_run(argv, timeout_s, &version, &ignored) == 0 &&
+	if (child_run(argv, timeout_s, &version, IGNORE_ERROR) == 0 &&
 	    strstr(buf_text(&version), "(Open MPI) 5.0."))
 		return error_set(
 			err,

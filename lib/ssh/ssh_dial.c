@@ -202,12 +202,11 @@ out:
  * that answers. */
 static bool accepts_connection(const struct host *host)
 {
-	struct error ignored;
 	int fd;
 
 	if (host->proxy_command || ssh_jumps(host))
 		return true;
-	fd = ssh_dial(host, (struct ssh_wait){ .deadline = clock_now() + REPLY_S }, &ignored);
+	fd = ssh_dial(host, (struct ssh_wait){ .deadline = clock_now() + REPLY_S }, IGNORE_ERROR);
 	if (fd < 0)
 		return false;
 	close(fd);

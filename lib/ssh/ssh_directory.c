@@ -15,6 +15,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/owned.h"
@@ -35,12 +36,11 @@ static int open_directory(const char *path)
 static void remove_directory(const char *path)
 {
 	static const char *const unmarked[] = { "s", "pin", NULL };
-	struct error ignored;
 
 	if (owned_is_marked(path, KIND))
-		owned_remove(path, KIND, NULL, &ignored);
+		owned_remove(path, KIND, NULL, IGNORE_ERROR);
 	else
-		owned_remove(path, NULL, unmarked, &ignored);
+		owned_remove(path, NULL, unmarked, IGNORE_ERROR);
 }
 
 static void remove_if_left(const char *path)
@@ -56,18 +56,15 @@ static void remove_if_left(const char *path)
 
 static void remove_left(void)
 {
-	DIR *place = opendir(PLACE);
+	SCOPED_DIR DIR *place = opendir(PLACE);
 	struct dirent *entry;
 
 	while (place && (entry = readdir(place))) {
-		char *path = path_join(PLACE, entry->d_name);
+		SCOPED_FREE char *path = path_join(PLACE, entry->d_name);
 
 		if (strncmp(entry->d_name, PREFIX, strlen(PREFIX)) == 0)
 			remove_if_left(path);
-		free(path);
 	}
-	if (place)
-		closedir(place);
 }
 
 int ssh_directory_make(struct ssh_directory *out, struct error *err)

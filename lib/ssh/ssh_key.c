@@ -96,9 +96,8 @@ static void read_public_file(struct ssh_key *key)
 {
 	SCOPED_FREE char *path = xasprintf("%s.pub", key->path);
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
-	if (file_exists(path) && file_read(&text, path, KEY_BYTES, &ignored) == 0)
+	if (file_exists(path) && file_read(&text, path, KEY_BYTES, IGNORE_ERROR) == 0)
 		read_public(key, buf_text(&text));
 }
 
@@ -106,13 +105,12 @@ void ssh_key_read(struct ssh_key *out, const char *path)
 {
 	static const char own[] = "-----BEGIN OPENSSH PRIVATE KEY-----\n";
 	SCOPED_BUF struct buf text = { .secret = true };
-	struct error ignored;
 	const char *found;
 
 	*out = (struct ssh_key){ .path = path_expand(path) };
 	if (!file_exists(out->path))
 		out->state = SSH_KEY_MISSING;
-	else if (file_read(&text, out->path, KEY_BYTES, &ignored) < 0)
+	else if (file_read(&text, out->path, KEY_BYTES, IGNORE_ERROR) < 0)
 		out->state = SSH_KEY_UNREADABLE;
 	else if (read_public(out, buf_text(&text)))
 		out->state = SSH_KEY_PUBLIC;

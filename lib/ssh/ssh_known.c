@@ -335,10 +335,9 @@ static int refuse_unknown(const struct host *host, const struct shown_key *shown
 static char *hash_name(const char *name)
 {
 	unsigned char salt[DIGEST_HMAC], hash[DIGEST_HMAC];
-	struct error ignored;
 	SCOPED_FREE char *salt_text = NULL, *hash_text = NULL;
 
-	if (random_bytes(salt, sizeof(salt), &ignored) < 0 ||
+	if (random_bytes(salt, sizeof(salt), IGNORE_ERROR) < 0 ||
 	    digest_hmac(hash, salt, sizeof(salt), name) < 0)
 		return xstrdup(name);
 	salt_text = ssh_base64(salt, sizeof(salt));

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <math.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -15,7 +14,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

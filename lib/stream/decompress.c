@@ -18,7 +18,7 @@
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 
-enum { BUFFER = 1 << 17, LARGEST_READ = 1 << 22, HEAD = 18, TEXT = 32 };
+enum { BUFFER = 1 << 17, LARGEST_READ = 1 << 22, HEAD = 18 };
 /* The ratio is limited only beyond UNLIMITED_BYTES, so that small, repetitive files are read. */
 enum { DEFAULT_RATIO = 500, UNLIMITED_BYTES = 256 << 20 };
 /* Base 2 logarithms of zstd's window: the sizes of `zstd --long` and `zstd --long=31`. */
@@ -56,7 +56,6 @@ int decompress_check_ratio(const char *path, uint64_t packed, uint64_t plain, st
 {
 	const char *given = getenv("DSTRAIN_MAX_EXPANSION");
 	uint64_t ratio = DEFAULT_RATIO;
-	char text[2][TEXT];
 
 	if (plain <= UNLIMITED_BYTES)
 		return 0;
@@ -67,9 +66,8 @@ int decompress_check_ratio(const char *path, uint64_t packed, uint64_t plain, st
 	return error_set(err,
 			 "'%s' expands more than %llu times when decompressed (%s to %s); if that "
 			 "is expected, raise DSTRAIN_MAX_EXPANSION, or set it to 0 for no limit",
-			 path, (unsigned long long)ratio,
-			 units_show_bytes(text[0], TEXT, (double)packed),
-			 units_show_bytes(text[1], TEXT, (double)plain));
+			 path, (unsigned long long)ratio, units_show_bytes((double)packed).text,
+			 units_show_bytes((double)plain).text);
 }
 
 static int refuse_read(const struct decompress *file, struct error *err)
@@ -160,8 +158,6 @@ static ssize_t read_gzip(struct decompress *file, void *out, size_t length, stru
 
 static int refuse_zstd(const struct decompress *file, size_t result, struct error *err)
 {
-	char text[TEXT];
-
 	if (ZSTD_getErrorCode(result) == ZSTD_error_dictionary_wrong)
 		return error_set(err, "'%s' needs a zstd dictionary; decompress it with zstd -d -D",
 				 file->path);
@@ -172,7 +168,7 @@ static int refuse_zstd(const struct decompress *file, size_t result, struct erro
 			 "'%s' needs too much memory for its zstd window (the limit is %s); "
 			 "compress it without --long, or decompress it",
 			 file->path,
-			 units_show_bytes(text, TEXT, (double)(UINT64_C(1) << file->window_log)));
+			 units_show_bytes((double)(UINT64_C(1) << file->window_log)).text);
 }
 
 static ssize_t read_zstd(struct decompress *file, void *out, size_t length, struct error *err)

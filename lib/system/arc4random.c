@@ -14,9 +14,7 @@ __attribute__((visibility("hidden"))) uint32_t arc4random(void);
 
 void arc4random_buf(void *out, size_t length)
 {
-	struct error ignored;
-
-	if (random_bytes(out, length, &ignored) < 0)
+	if (random_bytes(out, length, IGNORE_ERROR) < 0)
 		abort(); /* as glibc does: the interface cannot report a failure */
 }
 

@@ -32,7 +32,7 @@
 #include "lib/system/spool.h"
 #include "lib/system/stop.h"
 
-enum { END_BYTES = 1 << 16, SEAL_BYTES = 192, TEXT = 32 };
+enum { END_BYTES = 1 << 16, SEAL_BYTES = 192 };
 enum { UNCHECKED_BYTES = 1 << 20 }; /* measuring the free memory costs more than writing these */
 enum { FORECAST_BYTES = 16 << 20 }; /* input between two extrapolations of the final size */
 
@@ -108,28 +108,26 @@ static int check_space(struct cache_writer *writer, uint64_t bytes, struct error
 {
 	uint64_t written = cache_written(writer), more = bytes > written ? bytes - written : 0;
 	struct cache_space space;
-	char needed[TEXT], available[TEXT];
 	struct rlimit limit;
+	struct units_text needed = units_show_bytes((double)bytes);
 
-	units_show_bytes(needed, TEXT, (double)bytes);
 	if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < bytes / writer->spool_count)
 		return error_set(err,
 				 "converting '%s' needs about %s, but the file size limit is %s; "
 				 "raise it with ulimit -f",
-				 writer->name, needed,
-				 units_show_bytes(available, TEXT, (double)limit.rlim_cur));
+				 writer->name, needed.text,
+				 units_show_bytes((double)limit.rlim_cur).text);
 	if (!writer->dir && bytes < UNCHECKED_BYTES)
 		return 0;
 	space = cache_space_claim(spool_fd(cache_output(writer)),
 				  writer->dir == writer->cache ? writer->cache : NULL, more);
 	if (space.available >= more)
 		return 0;
-	return error_set(err,
-			 "converting '%s' needs about %s in %s%s, but only %s is available; %s",
-			 writer->name, needed, writer->place,
-			 space.memory && writer->dir ? ", which is in memory (tmpfs)" : "",
-			 units_show_bytes(available, TEXT, (double)(space.available + written)),
-			 CACHE_SPACE_ADVICE);
+	return error_set(
+		err, "converting '%s' needs about %s in %s%s, but only %s is available; %s",
+		writer->name, needed.text, writer->place,
+		space.memory && writer->dir ? ", which is in memory (tmpfs)" : "",
+		units_show_bytes((double)(space.available + written)).text, CACHE_SPACE_ADVICE);
 }
 
 int cache_expect(struct cache_writer *writer, uint64_t bytes, struct error *err)
@@ -164,12 +162,11 @@ static void show_progress(struct cache_writer *writer)
 	double total = (double)writer->total, done = fmin((double)writer->done, total);
 	double rate =
 		(double)(writer->done - writer->pass_start) / (clock_now() - writer->pass_began);
-	char text[4][TEXT], figures[5 * TEXT];
+	char figures[5 * sizeof(struct units_text)];
 
-	snprintf(figures, sizeof(figures), ": %s of %s, %s, %s left",
-		 units_show_bytes(text[0], TEXT, done), units_show_bytes(text[1], TEXT, total),
-		 units_show_rate(text[2], TEXT, rate),
-		 units_show_seconds(text[3], TEXT, (total - done) / rate));
+	snprintf(figures, sizeof(figures), ": %s of %s, %s, %s left", units_show_bytes(done).text,
+		 units_show_bytes(total).text, units_show_rate(rate).text,
+		 units_show_seconds((total - done) / rate).text);
 	show_status(writer, done / fmax(total, 1), "converting", done < total ? figures : WRITING);
 }
 
@@ -459,7 +456,6 @@ static int open_cached(struct cache_file **out, struct cache_writer *writer, str
 static int open_any(struct cache_file **out, struct cache_writer *writer, struct error *err)
 {
 	const struct cache_request *request = writer->request;
-	struct error ignored;
 	int status = 1;
 	bool large;
 
@@ -469,7 +465,7 @@ static int open_any(struct cache_file **out, struct cache_writer *writer, struct
 		writer->total += writer->stamps[i].bytes;
 	}
 	large = request->keep || writer->total >= CACHE_SMALL_BYTES;
-	if (large && writer->cache && dir_make(writer->cache, &ignored) == 0 && request->key)
+	if (large && writer->cache && dir_make(writer->cache, IGNORE_ERROR) == 0 && request->key)
 		status = open_cached(out, writer, err);
 	return status == 1 ? open_anonymous(out, writer, large, err) : status;
 }
@@ -483,10 +479,9 @@ int cache_file_open(struct cache_file **out, const struct cache_request *request
 						: "data",
 		.stamps = xcalloc(request->source_count + 1, sizeof(*writer.stamps)),
 	};
-	struct error ignored;
 	int status;
 
-	writer.cache = cache_path("data", "", &ignored);
+	writer.cache = cache_path("data", "", IGNORE_ERROR);
 	if (writer.cache)
 		*strrchr(writer.cache, '/') = '\0';
 	restart_status(&writer);

@@ -105,27 +105,23 @@ static struct cache_entries list_entries(const char *dir)
 {
 	size_t prefix = strlen(CACHE_PREFIX), length = prefix + DIGEST_HEX - 1;
 	struct cache_entries list = { 0 };
-	DIR *stream = opendir(dir);
+	SCOPED_DIR DIR *stream = opendir(dir);
 	const struct dirent *found;
 
 	while (stream && (found = readdir(stream))) {
 		const char *name = found->d_name;
-		char *path;
+		SCOPED_FREE char *path = NULL;
 
 		if (strncmp(name, CACHE_PREFIX, prefix) != 0 ||
 		    prefix + strspn(name + prefix, "0123456789abcdef") != length)
 			continue;
 		path = xasprintf("%s/%.*s", dir, (int)length, name);
-		if (name[length] && file_exists(path)) {
-			free(path);
+		if (name[length] && file_exists(path))
 			continue;
-		}
 		list.items = xgrow(list.items, list.count, sizeof(*list.items));
-		list.items[list.count] = describe_entry(path);
+		list.items[list.count] = describe_entry(TAKE(path));
 		list.bytes += list.items[list.count++].bytes;
 	}
-	if (stream)
-		closedir(stream);
 	if (list.count)
 		qsort(list.items, list.count, sizeof(*list.items), compare_use);
 	return list;

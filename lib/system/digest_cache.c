@@ -98,9 +98,8 @@ void file_stamp_settle(const struct file_stamp *stamp)
 static char *entry_path(const struct file_stamp *stamp)
 {
 	SCOPED_FREE char *name = xasprintf("%" PRIx64 "-%" PRIx64, stamp->device, stamp->inode);
-	struct error ignored;
 
-	return stamp->bytes < CACHED_BYTES ? NULL : cache_path("digests", name, &ignored);
+	return stamp->bytes < CACHED_BYTES ? NULL : cache_path("digests", name, IGNORE_ERROR);
 }
 
 /* An entry is this text followed by the digest. */
@@ -116,9 +115,8 @@ bool digest_cache_read(char hex[DIGEST_HEX], const struct file_stamp *stamp)
 	SCOPED_FREE char *key = entry_key(stamp);
 	size_t length = strlen(key);
 	SCOPED_BUF struct buf entry = { 0 };
-	struct error ignored;
 
-	if (!path || file_read(&entry, path, ENTRY_BYTES, &ignored) < 0 ||
+	if (!path || file_read(&entry, path, ENTRY_BYTES, IGNORE_ERROR) < 0 ||
 	    entry.length != length + DIGEST_HEX - 1 || strncmp(buf_text(&entry), key, length) != 0)
 		return false;
 	memcpy(hex, buf_text(&entry) + length, DIGEST_HEX);
@@ -132,10 +130,9 @@ void digest_cache_write(const char hex[DIGEST_HEX], const struct file_stamp *sta
 	SCOPED_FREE char *entry = xasprintf("%s%s", key, hex);
 	SCOPED_FREE char *folder =
 		path ? xstrndup(path, (size_t)(strrchr(path, '/') - path)) : NULL;
-	struct error ignored;
 
-	if (path && dir_make(folder, &ignored) == 0)
-		file_write_unsynced(path, entry, strlen(entry), &ignored);
+	if (path && dir_make(folder, IGNORE_ERROR) == 0)
+		file_write_unsynced(path, entry, strlen(entry), IGNORE_ERROR);
 }
 
 static int digest_folder(char hex[DIGEST_HEX], const char *path, struct error *err)

@@ -63,10 +63,10 @@ size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int 
 			   .count = count };
 	size_t wanted = width < count ? width : count, started = 0;
 	SCOPED_FREE pthread_t *threads = xcalloc(wanted, sizeof(*threads));
-	struct error ignored;
 
 	pthread_mutex_init(&fan.lock, NULL);
-	while (started < wanted && thread_start(&threads[started], take_items, &fan, &ignored) == 0)
+	while (started < wanted &&
+	       thread_start(&threads[started], take_items, &fan, IGNORE_ERROR) == 0)
 		started++;
 	if (started == 0)
 		take_items(&fan);

@@ -85,10 +85,9 @@ struct json *file_read_json(const char *path, size_t limit)
 {
 	SCOPED_BUF struct buf text = { 0 };
 	struct json *json = NULL;
-	struct error ignored;
 
-	if (file_read(&text, path, limit, &ignored) == 0)
-		json = json_parse(buf_text(&text), text.length, &ignored);
+	if (file_read(&text, path, limit, IGNORE_ERROR) == 0)
+		json = json_parse(buf_text(&text), text.length, IGNORE_ERROR);
 	return json;
 }
 
@@ -96,10 +95,9 @@ uint64_t file_number(const char *path, const char *key)
 {
 	unsigned long long value = UINT64_MAX;
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 	const char *at;
 
-	if (file_exists(path) && file_read(&text, path, SMALL_BYTES, &ignored) == 0) {
+	if (file_exists(path) && file_read(&text, path, SMALL_BYTES, IGNORE_ERROR) == 0) {
 		at = strstr(buf_text(&text), key);
 		if (at)
 			sscanf(at + strlen(key), "%llu", &value);

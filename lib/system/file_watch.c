@@ -53,8 +53,7 @@ int file_watch_add(struct file_watch *watch, const char *path, const char *diges
 		return error_set(err, FILE_CHANGED, path);
 	file.path = xstrdup(path);
 	file.bytes = file.stamp.bytes;
-	watch->files = xgrow(watch->files, watch->count, sizeof(*watch->files));
-	watch->files[watch->count++] = file;
+	ARRAY_APPEND(watch->files, watch->count, file);
 	return 0;
 }
 
@@ -68,11 +67,10 @@ int file_watch_verify(struct file_watch *watch, const char *path, struct error *
 	for (size_t i = 0; i < watch->count && status == 0; i++) {
 		const struct watched *file = &watch->files[i];
 		struct file_stamp now;
-		struct error ignored;
 
 		if (path && strcmp(path, file->path) != 0)
 			continue;
-		if (file_stamp_read(&now, file->path, &ignored) < 0 ||
+		if (file_stamp_read(&now, file->path, IGNORE_ERROR) < 0 ||
 		    !file_stamp_equal(&now, &file->stamp))
 			status = error_set(err, FILE_CHANGED, file->path);
 	}
@@ -90,9 +88,8 @@ static int check_mapping(struct watched *file, struct error *err)
 {
 	char digest[DIGEST_HEX];
 	struct file_stamp now;
-	struct error ignored;
 
-	if (file_stamp_read(&now, file->path, &ignored) < 0 || now.inode != file->stamp.inode ||
+	if (file_stamp_read(&now, file->path, IGNORE_ERROR) < 0 || now.inode != file->stamp.inode ||
 	    file_stamp_equal(&now, &file->stamp))
 		return 0;
 	if (digest_prefix(digest, file->path, file->bytes, err) < 0)

@@ -25,8 +25,7 @@ static int add_entry(struct folder *folder, const char *path, const struct ances
 
 static void add_file(struct folder *folder, const char *path)
 {
-	folder->paths = xgrow(folder->paths, folder->count, sizeof(*folder->paths));
-	folder->paths[folder->count++] = xstrdup(path);
+	ARRAY_APPEND(folder->paths, folder->count, xstrdup(path));
 }
 
 /* ZIP archives from macOS have a folder of metadata. */
@@ -38,7 +37,7 @@ static bool is_hidden(const char *name)
 static int add_entries(struct folder *folder, const char *path, const struct ancestor *self,
 		       struct error *err)
 {
-	DIR *dir = opendir(path);
+	SCOPED_DIR DIR *dir = opendir(path);
 	const struct dirent *entry;
 	int status = 0;
 
@@ -56,8 +55,7 @@ static int add_entries(struct folder *folder, const char *path, const struct anc
 			status = add_entry(folder, inner, self, err);
 	}
 	if (status == 0 && errno)
-		status = error_set(err, "cannot read '%s': %s", path, strerror(errno));
-	closedir(dir);
+		return error_set(err, "cannot read '%s': %s", path, strerror(errno));
 	return status;
 }
 
@@ -120,7 +118,7 @@ struct folder folder_subfolders(const char *root)
 {
 	const char *slash = !root[0] || root[strlen(root) - 1] == '/' ? "" : "/";
 	struct folder folder = { .root_length = strlen(root) + strlen(slash) };
-	DIR *dir = opendir(root[0] ? root : ".");
+	SCOPED_DIR DIR *dir = opendir(root[0] ? root : ".");
 
 	for (const struct dirent *entry; dir && (entry = readdir(dir));) {
 		SCOPED_FREE char *path = NULL;
@@ -131,17 +129,13 @@ struct folder folder_subfolders(const char *root)
 		if (folder_is(path))
 			add_file(&folder, path);
 	}
-	if (dir)
-		closedir(dir);
 	folder_sort(folder.paths, folder.count);
 	return folder;
 }
 
 void folder_release(struct folder *folder)
 {
-	for (size_t i = 0; i < folder->count; i++)
-		free(folder->paths[i]);
-	free(folder->paths);
+	texts_free(folder->paths, folder->count);
 	*folder = (struct folder){ 0 };
 }
 

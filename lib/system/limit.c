@@ -137,9 +137,8 @@ static void apply_groups(const struct hierarchy *kind, const char *groups, apply
 static void apply_all(const struct hierarchy *kinds, size_t count, apply *to, void *limit)
 {
 	SCOPED_BUF struct buf groups = { 0 };
-	struct error ignored;
 
-	if (file_read(&groups, "/proc/self/cgroup", FILE_BYTES, &ignored) == 0)
+	if (file_read(&groups, "/proc/self/cgroup", FILE_BYTES, IGNORE_ERROR) == 0)
 		for (size_t i = 0; i < count; i++)
 			apply_groups(&kinds[i], buf_text(&groups), to, limit);
 }

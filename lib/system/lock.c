@@ -206,11 +206,9 @@ static void *renew_lease(void *arg)
 
 static void start_renewing(struct lock *lock)
 {
-	struct error ignored;
-
 	pthread_mutex_init(&lock->mutex, NULL);
 	clock_cond_init(&lock->wake);
-	lock->renewing = thread_start(&lock->thread, renew_lease, lock, &ignored) == 0;
+	lock->renewing = thread_start(&lock->thread, renew_lease, lock, IGNORE_ERROR) == 0;
 }
 
 /* Returns 0, or an errno value: EEXIST if another process was faster. */

@@ -152,14 +152,13 @@ void log_status_relay(const char *host, const char *report, size_t length)
 	static double until;
 	char copy[STATUS_BYTES], text[2 * STATUS_BYTES], *rest;
 	const char *name = host ? host : "";
-	struct error ignored;
 	uint64_t percent;
 
 	snprintf(copy, sizeof(copy), "%.*s", (int)length, length ? report : "");
 	rest = strchr(copy, ' ');
 	if (rest)
 		*rest++ = '\0';
-	if (!rest || units_count(&percent, copy, &ignored) < 0)
+	if (!rest || units_count(&percent, copy, IGNORE_ERROR) < 0)
 		return;
 	snprintf(text, sizeof(text), "%s%s%s", name, host ? ": " : "", rest);
 	pthread_mutex_lock(&lock);

@@ -124,7 +124,7 @@ static void remove_entries(struct removal *removal, DIR *dir, const char *prefix
 
 int owned_create(const char *path, const char *kind, struct error *err)
 {
-	DIR *dir =
+	SCOPED_DIR DIR *dir =
 		mkdir(path, 0700) == 0 || errno == EEXIST ? open_directory(AT_FDCWD, path) : NULL;
 	SCOPED_FREE char *mark = NULL;
 	int fd = -1, status = 0;
@@ -138,19 +138,15 @@ int owned_create(const char *path, const char *kind, struct error *err)
 	else if ((fd = openat(dirfd(dir), mark, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) < 0)
 		status = error_set(err, "cannot write '%s/%s': %s", path, mark, strerror(errno));
 	file_close(&fd);
-	closedir(dir);
 	return status;
 }
 
 bool owned_is_marked(const char *path, const char *kind)
 {
 	SCOPED_FREE char *mark = xasprintf(OWNED_MARK "%s", kind);
-	DIR *dir = open_directory(AT_FDCWD, path);
-	bool marked = dir && has_mark(dir, mark);
+	SCOPED_DIR DIR *dir = open_directory(AT_FDCWD, path);
 
-	if (dir)
-		closedir(dir);
-	return marked;
+	return dir && has_mark(dir, mark);
 }
 
 bool owned_has_others(const char *path, const char *const *names)

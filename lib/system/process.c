@@ -243,10 +243,9 @@ static bool spawned_is_stopped(const void *state)
 	const struct spawned *child = state;
 	SCOPED_FREE char *path = xasprintf("/proc/%d/stat", (int)child->pid);
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 	bool stopped = false;
 
-	if (!child->reaped && file_read(&text, path, PROC_BYTES, &ignored) == 0) {
+	if (!child->reaped && file_read(&text, path, PROC_BYTES, IGNORE_ERROR) == 0) {
 		const char *name_end = strrchr(buf_text(&text), ')');
 
 		stopped = name_end && strlen(name_end) > 2 && strchr("Tt", name_end[2]);

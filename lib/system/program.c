@@ -272,11 +272,9 @@ static int look_into(struct dl_phdr_info *object, size_t size, void *hex)
 /* The linker's note is the cheapest to read. */
 void program_build_id(char hex[DIGEST_HEX])
 {
-	struct error ignored;
-
 	hex[0] = '\0';
 	dl_iterate_phdr(look_into, hex);
-	if (!hex[0] && digest_file(hex, path, &ignored) < 0)
+	if (!hex[0] && digest_file(hex, path, IGNORE_ERROR) < 0)
 		hex[0] = '\0';
 }
 

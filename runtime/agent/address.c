@@ -139,11 +139,10 @@ static bool is_private(const char *address)
 
 static bool can_bind(const char *address)
 {
-	struct error ignored;
 	uint16_t port = 0;
 	int fd;
 
-	return sock_listen(&fd, address, &port, &ignored) == 0 && close(fd) == 0;
+	return sock_listen(&fd, address, &port, IGNORE_ERROR) == 0 && close(fd) == 0;
 }
 
 /* The IPv4 address of the first interface that is up and not the loopback; else 127.0.0.1. */

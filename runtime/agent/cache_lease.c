@@ -86,8 +86,7 @@ static void take_lease(const char *leases, const char *run)
 
 void cache_lease_take(const char *run)
 {
-	struct error ignored;
-	SCOPED_FREE char *leases = run && *run ? cache_path("leases", ".", &ignored) : NULL;
+	SCOPED_FREE char *leases = run && *run ? cache_path("leases", ".", IGNORE_ERROR) : NULL;
 
 	if (leases)
 		take_lease(leases, run);
@@ -117,10 +116,9 @@ bool cache_lease_covers(const char *cache, const char *digest)
 
 	for (char *path; (path = next_lease(dir, leases, "")); free(path)) {
 		SCOPED_BUF struct buf digests = { 0 };
-		struct error ignored;
 
 		covered =
-			covered || (file_read(&digests, path, SIZE_MAX, &ignored) == 0 &&
+			covered || (file_read(&digests, path, SIZE_MAX, IGNORE_ERROR) == 0 &&
 				    strstr(buf_text(&digests), digest) && lock_is_held(path, NULL));
 	}
 	return covered;

@@ -64,7 +64,6 @@ static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint6
 		       const struct store_file *file, uint64_t end)
 {
 	double began = clock_now(), signalled = began;
-	struct error ignored;
 
 	for (;;) {
 		bool over = peers->ended >= round ||
@@ -76,7 +75,7 @@ static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint6
 			return -1;
 		if (clock_now() > signalled + 1) {
 			signalled = clock_now();
-			if (cache_link_send(link, json_object_new(), &ignored) < 0)
+			if (cache_link_send(link, json_object_new(), IGNORE_ERROR) < 0)
 				return -1;
 		}
 		clock_sleep(look_s);
@@ -102,7 +101,6 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 	const struct store_file *file = &peers->store->files[block.file];
 	SCOPED_FREE char *bytes = xmalloc(BLOCK_BYTES);
 	SCOPED_BUF struct buf out = { 0 };
-	struct error ignored;
 	int fd = -1;
 
 	for (block.payload = bytes; block.offset < file->bytes; block.offset += block.length) {
@@ -117,7 +115,7 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 		out.length = 0;
 		block_put(&out, packer, &block);
 		began = clock_now();
-		if (cache_link_write(link, &out, &ignored) < 0)
+		if (cache_link_write(link, &out, IGNORE_ERROR) < 0)
 			break;
 		block_packer_waited(packer, clock_now() - began);
 	}
@@ -128,8 +126,7 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 /* The receiver notices and reports every failure. */
 static void serve(struct cache_peers *peers, struct cache_link *link, uint64_t round)
 {
-	struct error ignored;
-	struct json *request = cache_link_receive(link, clock_now() + BLOCK_STALL_S, &ignored);
+	struct json *request = cache_link_receive(link, clock_now() + BLOCK_STALL_S, IGNORE_ERROR);
 	const struct json *files = json_get(request, "files");
 	struct block_packer packer = { 0 };
 
@@ -290,9 +287,7 @@ static void *accept_main(void *arg)
 /* A host that cannot listen can still dial. */
 static void try_to_listen(struct cache_peers *peers, const struct json *request, struct json *reply)
 {
-	struct error ignored;
-
-	if (address_listen(&peers->listener, request, reply, &ignored) == 0 &&
+	if (address_listen(&peers->listener, request, reply, IGNORE_ERROR) == 0 &&
 	    pthread_create(&peers->acceptor, NULL, accept_main, peers) != 0) {
 		file_close(&peers->listener);
 		json_remove(reply, "port");

@@ -264,10 +264,9 @@ static struct json *version_new(const struct cache_store *store, size_t file, co
 {
 	SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, digest);
 	struct json *version = json_object_new();
-	struct error ignored;
 	uint64_t bytes = 0;
 
-	file_size(&bytes, path, &ignored);
+	file_size(&bytes, path, IGNORE_ERROR);
 	json_add_count(version, "file", file);
 	json_add_text(version, "digest", digest);
 	json_add_count(version, "bytes", bytes);

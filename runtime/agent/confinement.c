@@ -34,10 +34,9 @@ static bool take_mark(struct fd_socket *mark, uint16_t port)
 {
 	const char *text = getenv("DSTRAIN_RUN");
 	unsigned long long run = 0;
-	struct error ignored;
 
 	sscanf(text ? text : "", "%llx", &run);
-	return fd_socket_open_named(mark, run, FIRST_PORT + port, &ignored) == 0;
+	return fd_socket_open_named(mark, run, FIRST_PORT + port, IGNORE_ERROR) == 0;
 }
 
 void confinement_open_port(uint16_t port)

@@ -54,15 +54,14 @@ static void mark_received(struct output_files *files, const char *root)
 {
 	SCOPED_FREE char *path = path_join(root, OUTPUT_RECEIVED_LIST);
 	SCOPED_BUF struct buf list = { 0 };
-	struct error ignored;
 
-	file_read(&list, path, SIZE_MAX / 2, &ignored);
+	file_read(&list, path, SIZE_MAX / 2, IGNORE_ERROR);
 	for (char *rest = list.data, *name; (name = strsep(&rest, "\n"));) {
 		const char *time = strsep(&name, " ");
 		struct output_file *file = name ? output_files_find(files, name) : NULL;
 		uint64_t modified_ns;
 
-		if (file && units_count(&modified_ns, time, &ignored) == 0)
+		if (file && units_count(&modified_ns, time, IGNORE_ERROR) == 0)
 			file->flags |= OUTPUT_SHARED |
 				       (file->modified_ns == modified_ns ? OUTPUT_RECEIVED : 0);
 	}
@@ -93,7 +92,6 @@ static uint32_t check_safetensors(int fd, uint64_t size)
 	struct wire wire = wire_reader(start, sizeof(start));
 	uint64_t length = pread(fd, start, sizeof(start), 0) < 0 ? 0 : wire_get_u64(&wire);
 	SCOPED_JSON struct json *header = NULL;
-	struct error ignored;
 	uint32_t state;
 
 	if (length > HEADER_MOST)
@@ -102,7 +100,7 @@ static uint32_t check_safetensors(int fd, uint64_t size)
 		return OUTPUT_TRUNCATED;
 	text = xmalloc(length + 1);
 	if (pread(fd, text, length, sizeof(start)) == (ssize_t)length)
-		header = json_parse(text, length, &ignored);
+		header = json_parse(text, length, IGNORE_ERROR);
 	state = header ? OUTPUT_COMPLETE : 0;
 	for (size_t i = 0; header && i < json_size(header); i++) {
 		const struct json *offsets = json_get(json_at(header, i), "data_offsets");

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -33,7 +34,7 @@ static double ticks(unsigned long long count)
 /* Kernel CPU time of programs at the lowest priority, such as ours. */
 static double polite_system_s(void)
 {
-	DIR *processes = opendir("/proc");
+	SCOPED_DIR DIR *processes = opendir("/proc");
 	unsigned long long sum = 0;
 	struct dirent *entry;
 
@@ -59,8 +60,6 @@ static double polite_system_s(void)
 		if (file)
 			fclose(file);
 	}
-	if (processes)
-		closedir(processes);
 	return ticks(sum);
 }
 
@@ -80,7 +79,7 @@ static double used_s(void)
 /* Time since the last input at the terminals of a directory, as `w` has it. */
 static double input_s(const char *directory, const char *prefix)
 {
-	DIR *terminals = opendir(directory);
+	SCOPED_DIR DIR *terminals = opendir(directory);
 	double least = INFINITY;
 	struct dirent *entry;
 	struct stat terminal;
@@ -93,8 +92,6 @@ static double input_s(const char *directory, const char *prefix)
 		    fstatat(dirfd(terminals), entry->d_name, &terminal, 0) == 0)
 			least = fmin(least, clock_wall() - (double)terminal.st_atime);
 	}
-	if (terminals)
-		closedir(terminals);
 	return least;
 }
 

@@ -16,9 +16,8 @@ struct json *service_receive(void)
 	SCOPED_FREE char *line = NULL;
 	size_t size = 0;
 	ssize_t length = getline(&line, &size, stdin);
-	struct error ignored;
 
-	return length > 0 ? json_parse(line, (size_t)length, &ignored) : NULL;
+	return length > 0 ? json_parse(line, (size_t)length, IGNORE_ERROR) : NULL;
 }
 
 int service_send(int out, struct json *message)

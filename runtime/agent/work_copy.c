@@ -163,7 +163,6 @@ static int write_entry(struct update *update, const char *path, const struct sen
 static bool is_unchanged(const char *path, const char *digest)
 {
 	char target[4096], found[DIGEST_HEX] = "";
-	struct error ignored;
 	struct stat about;
 	ssize_t length;
 
@@ -172,7 +171,7 @@ static bool is_unchanged(const char *path, const char *digest)
 	if (S_ISREG(about.st_mode) && about.st_mtime == snapshot_time(digest))
 		return true;
 	if (S_ISREG(about.st_mode) && about.st_size < HASHED_BYTES)
-		digest_file(found, path, &ignored);
+		digest_file(found, path, IGNORE_ERROR);
 	else if ((length = readlink(path, target, sizeof(target))) >= 0)
 		digest_bytes(found, target, (size_t)length);
 	return strcmp(found, digest) == 0;
@@ -362,10 +361,9 @@ void work_copy_omit_installed(struct output_files *files, const char *copy)
 {
 	SCOPED_FREE char *list_path = path_join(copy, INSTALLED);
 	SCOPED(checksums_release) struct checksums installed = { 0 };
-	struct error ignored;
 	size_t kept = 0;
 
-	checksums_read(&installed, list_path, &ignored);
+	checksums_read(&installed, list_path, IGNORE_ERROR);
 	for (size_t i = 0; i < files->count; i++) {
 		const char *sent = checksums_find(&installed, files->entries[i].name);
 		SCOPED_FREE char *path = path_join(copy, files->entries[i].name);

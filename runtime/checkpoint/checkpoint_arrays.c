@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "runtime/checkpoint/checkpoint_parts.h"
@@ -59,10 +60,9 @@ void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct back
 	for (size_t i = 0; i < slots; i++) {
 		const char *name;
 		const float *slot = backend->ops->slot(backend, i, &name);
-		char *prefix = xasprintf("%s.", name);
+		SCOPED_FREE char *prefix = xasprintf("%s.", name);
 
 		checkpoint_arrays_add(arrays, prefix, model, slot);
-		free(prefix);
 	}
 }
 

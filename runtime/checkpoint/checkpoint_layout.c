@@ -102,12 +102,11 @@ static void list_tensors(struct listing *listing, const char *prefix, const floa
 	checkpoint_arrays_add(&listing->whole, prefix, backend_undivided(listing->parts->backend),
 			      NULL);
 	for (size_t i = 0; i < count; i++) {
-		char *name = xasprintf("%s%s", prefix, tensors[i].name);
+		SCOPED_FREE char *name = xasprintf("%s%s", prefix, tensors[i].name);
 
 		if (select_tensor(listing, &tensors[i], &item))
 			add_item(listing, name, name,
 				 x + (tensors[i].offset + item.skip - listing->begin), &item);
-		free(name);
 	}
 }
 
@@ -119,10 +118,9 @@ static void list_slots(struct listing *listing)
 	for (size_t i = 0; i < slots; i++) {
 		const char *name;
 		const float *slot = backend->ops->slot(backend, i, &name);
-		char *prefix = xasprintf("%s.", name);
+		SCOPED_FREE char *prefix = xasprintf("%s.", name);
 
 		list_tensors(listing, prefix, slot);
-		free(prefix);
 	}
 }
 

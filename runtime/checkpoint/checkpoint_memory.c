@@ -107,20 +107,20 @@ int checkpoint_memory_write(struct checkpoint_memory *memory, const struct check
 	struct checkpoint_file files[FILES] = { 0 };
 	int status = collect_parts(files, parts, memory->about.common, weight, err), fd = -1;
 	size_t bytes = 0;
-	char size[32];
 
 	memory->about.owner = collect_local(&files[PRIVATE], parts->backend);
 	for (size_t i = 0; i < FILES; i++)
 		bytes += checkpoint_file_bytes(&files[i]);
-	units_show_bytes(size, sizeof(size), (double)bytes);
 	if (status == 0) {
+		struct units_text size = units_show_bytes((double)bytes);
+
 		fd = limit_memory().available_bytes >= bytes ? memfd_create(NAME, MFD_CLOEXEC)
 							     : state_spool_open_on_disk(NAME);
 		if (fd < 0 || write_parts(fd, memory, files) < 0)
 			status = error_set(err,
 					   "cannot save the weights and optimizer state (%s) for "
 					   "failure recovery: %s",
-					   size, strerror(errno));
+					   size.text, strerror(errno));
 	}
 	for (size_t i = 0; i < FILES; i++)
 		checkpoint_file_release(&files[i]);
@@ -191,7 +191,7 @@ void checkpoint_memory_release(struct checkpoint_memory *memory)
 /* Calls `visit` for each open descriptor above stderr, with its target. */
 static void each_descriptor(void (*visit)(void *arg, int fd, const char *target), void *arg)
 {
-	DIR *open = opendir("/proc/self/fd");
+	SCOPED_DIR DIR *open = opendir("/proc/self/fd");
 	struct dirent *entry;
 
 	while (open && (entry = readdir(open))) {
@@ -204,8 +204,6 @@ static void each_descriptor(void (*visit)(void *arg, int fd, const char *target)
 			continue;
 		visit(arg, fd, target);
 	}
-	if (open)
-		closedir(open);
 }
 
 struct inheritance {
@@ -227,8 +225,7 @@ static void inherit_one(void *arg, int fd, const char *target)
 	if (got <= 0 || !read_about(&memory, head, (size_t)got, sizes))
 		return;
 	fcntl(fd, F_SETFD, FD_CLOEXEC);
-	found->memories = xgrow(found->memories, found->count, sizeof(*found->memories));
-	found->memories[found->count++] = memory;
+	ARRAY_APPEND(found->memories, found->count, memory);
 }
 
 static int by_rank(const void *a, const void *b)

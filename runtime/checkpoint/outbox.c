@@ -147,11 +147,10 @@ void outbox_drop_files(struct outbox *outbox)
 	struct control_reader reader = { 0 };
 	struct control_frame frame;
 	struct buf rest = { 0 };
-	struct error ignored;
 
 	pthread_mutex_lock(&outbox->lock);
 	reader.in = outbox->queue;
-	while (control_next(&reader, &frame, &ignored) > 0)
+	while (control_next(&reader, &frame, IGNORE_ERROR) > 0)
 		if (frame.type != CONTROL_FILE && frame.type != CONTROL_FILES_END)
 			control_put(&rest, frame.type, frame.rank, frame.payload, frame.length);
 	outbox->queue = rest;

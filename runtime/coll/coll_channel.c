@@ -133,15 +133,13 @@ static int report_timeout(const struct awaited *awaited, double waited, struct e
 {
 	struct net *net = awaited->channel->net;
 	int last = 0;
-	char seconds[32];
 
 	for (int i = 1; i < awaited->count; i++)
 		if (missing(awaited, i) > missing(awaited, last))
 			last = i;
-	units_show_seconds(seconds, sizeof(seconds), waited);
 	return error_peer(err, "rank %d (%s) made no progress within %s",
 			  awaited_rank(awaited, last), net_host(net, awaited_rank(awaited, last)),
-			  seconds);
+			  units_show_seconds(waited).text);
 }
 
 /* -1 once a late member is lost. */

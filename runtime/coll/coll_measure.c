@@ -241,15 +241,13 @@ static size_t limit(const struct coll_cost *cost, int n, enum coll_algorithm alg
 
 static void coll_measure_report(const struct coll_cost *cost, int n)
 {
-	char rate[32], flat[32], direct[32];
-
-	units_show_rate(rate, sizeof(rate), 1 / cost->beta_s);
-	units_show_bytes(flat, sizeof(flat), (double)limit(cost, n, COLL_FLAT));
-	units_show_bytes(direct, sizeof(direct), (double)limit(cost, n, COLL_DIRECT));
 	log_debug(
 		"latency %.0f us, bandwidth %s; allreduce algorithm: flat up to %s, direct %s%s%s",
-		cost->alpha_s * 1e6, rate, flat, cost->one_host ? "above that" : "up to ",
-		cost->one_host ? "" : direct, cost->one_host ? "" : ", then ring");
+		cost->alpha_s * 1e6, units_show_rate(1 / cost->beta_s).text,
+		units_show_bytes((double)limit(cost, n, COLL_FLAT)).text,
+		cost->one_host ? "above that" : "up to ",
+		cost->one_host ? "" : units_show_bytes((double)limit(cost, n, COLL_DIRECT)).text,
+		cost->one_host ? "" : ", then ring");
 }
 
 int coll_measure(struct net *net, struct group *group, size_t most, struct coll_cost *cost,

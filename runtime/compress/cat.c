@@ -97,8 +97,6 @@ static bool cat_wants_links(const void *params)
 static void cat_derive(void *params, const struct compress_network *network, int rank,
 		       struct buf *note)
 {
-	char text[32];
-
 	(void)rank;
 	if (!cat_wants_links(params))
 		return;
@@ -110,8 +108,7 @@ static void cat_derive(void *params, const struct compress_network *network, int
 		struct compress_link link = compress_network_link(network, i);
 		struct cutoff_cost cost = cost_of(params, link.bytes_per_s > 0 ? &link : NULL);
 
-		buf_addf(note, "%s %s", i ? "," : ":",
-			 units_show_bytes(text, sizeof(text), cost.fixed));
+		buf_addf(note, "%s %s", i ? "," : ":", units_show_bytes(cost.fixed).text);
 	}
 }
 

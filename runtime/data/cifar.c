@@ -229,11 +229,10 @@ static int load_new(const char *path, struct layout layout, struct dataset *out,
 		    struct error *err)
 {
 	const struct layout bare = { .classes = layout.classes };
-	struct error ignored;
 	struct mapped file;
 
 	*labelled = open_file(&file, path, &layout, err) == 0;
-	if (!*labelled && open_file(&file, path, &bare, &ignored) < 0)
+	if (!*labelled && open_file(&file, path, &bare, IGNORE_ERROR) < 0)
 		return -1;
 	*out = empty_dataset(*labelled ? &layout : &bare);
 	out->count = file.length / out->stride;

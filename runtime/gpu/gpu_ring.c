@@ -224,7 +224,6 @@ static bool await(struct gpu_ring *ring, struct CUevent_st *event, const char *a
 {
 	double before = clock_now(), waited_s = 0;
 	struct error why;
-	char limit[32];
 	int status;
 
 	while ((status = poll_once(ring, event, action)) == 0 && waited_s < ring->timeout_s) {
@@ -243,7 +242,7 @@ static bool await(struct gpu_ring *ring, struct CUevent_st *event, const char *a
 	if (status != 0)
 		return status > 0;
 	error_set(&why, "NCCL did not %s within %s", action,
-		  units_show_seconds(limit, sizeof(limit), ring->timeout_s));
+		  units_show_seconds(ring->timeout_s).text);
 	return fail(ring, &why);
 }
 

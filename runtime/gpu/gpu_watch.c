@@ -55,7 +55,6 @@ int gpu_watch_check(struct gpu_watch *watch, struct error *err)
 	double now = clock_now(), nccl_s = watch->nccl_s;
 	double limit_s = nccl_s > 0 ? nccl_s : watch->timeout_s;
 	unsigned calls = watch->calls;
-	char limit[32];
 
 	if (calls % 2 && calls == watch->seen)
 		watch->waited_s += fmin(now - watch->looked, 1); /* a suspension does not count */
@@ -65,17 +64,16 @@ int gpu_watch_check(struct gpu_watch *watch, struct error *err)
 	watch->looked = now;
 	if (watch->waited_s == 0 || watch->waited_s < limit_s)
 		return 0;
-	units_show_seconds(limit, sizeof(limit), limit_s);
 	if (nccl_s > 0)
 		return error_set(err,
 				 "a call to NCCL did not return within %s; set DSTRAIN_NCCL=no to "
 				 "train without NCCL, or try NCCL_P2P_DISABLE=1",
-				 limit);
+				 units_show_seconds(limit_s).text);
 	return error_set(
 		err,
 		"GPU %d did not respond within %s; check nvidia-smi and the kernel log, or "
 		"increase " TIMEOUT_VARIABLE " if a step takes that long",
-		watch->gpu, limit);
+		watch->gpu, units_show_seconds(limit_s).text);
 }
 
 bool gpu_watch_is_late(const struct gpu_watch *watch)

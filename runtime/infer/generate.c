@@ -67,10 +67,9 @@ static int generate_load(struct writer *w, const struct job *job, struct error *
 static bool has_memory_for_copy(const char *path)
 {
 	struct limit_memory memory = limit_memory();
-	struct error ignored;
 	uint64_t bytes;
 
-	return file_size(&bytes, path, &ignored) < 0 ||
+	return file_size(&bytes, path, IGNORE_ERROR) < 0 ||
 	       (bytes < memory.available_bytes / 4 && bytes < memory.process_available_bytes / 4);
 }
 
@@ -123,8 +122,7 @@ static bool find_word(const struct writer *w, const char *text, uint32_t *word)
 
 static void add_token(struct writer *w, uint32_t token)
 {
-	w->prompt = xgrow(w->prompt, w->prompt_count, sizeof(*w->prompt));
-	w->prompt[w->prompt_count++] = token;
+	ARRAY_APPEND(w->prompt, w->prompt_count, token);
 }
 
 /* Adds the longest words that the prompt consists of. */

@@ -155,14 +155,13 @@ static void discard(const struct staging *staging, const char *path)
 static int replace_earlier(const struct staging *staging, struct error *err)
 {
 	SCOPED_FREE char *old = xasprintf("%s.old" FILE_TEMPORARY, staging->target);
-	struct error ignored;
 
 	log_info("replacing the earlier export in '%s'", staging->target);
 	discard(staging, old);
 	if (move(staging->target, old, err) < 0)
 		return -1;
 	if (move(staging->path, staging->target, err) < 0) {
-		move(old, staging->target, &ignored);
+		move(old, staging->target, IGNORE_ERROR);
 		return -1;
 	}
 	discard(staging, old);

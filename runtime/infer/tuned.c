@@ -285,8 +285,7 @@ static int put_file(struct output *out, struct safetensors *file, struct error *
 static void add_entry(struct safetensors *file, struct safetensor tensor, char *name)
 {
 	tensor.name = name;
-	file->entries = xgrow(file->entries, file->count, sizeof(*file->entries));
-	file->entries[file->count++] = tensor;
+	ARRAY_APPEND(file->entries, file->count, tensor);
 }
 
 int tuned_write_model(const struct tuned *tuned, enum tuned_dtype dtype, const char *path,

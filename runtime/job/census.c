@@ -49,10 +49,9 @@ static void census_use_row(void *arg, const char *prefix, const struct opt *row,
 
 bool census_has_grown(const struct json *file)
 {
-	struct error ignored;
 	uint64_t bytes;
 
-	return file_size(&bytes, json_get_text(file, "path"), &ignored) == 0 &&
+	return file_size(&bytes, json_get_text(file, "path"), IGNORE_ERROR) == 0 &&
 	       bytes > json_get_count(file, "bytes", UINT64_MAX);
 }
 

@@ -115,15 +115,14 @@ static int refuse_class(const struct dataset *train, const struct json *names, c
 static size_t weighted_class(const struct json *names, size_t classes, const char *name)
 {
 	size_t found = classes, equal = 0;
-	struct error ignored;
 	double wanted, value;
 
 	for (size_t i = 0; i < classes; i++) {
 		SCOPED_FREE char *known = class_name(names, i);
 		bool same = strcmp(known, name) == 0;
 
-		if (units_real(&wanted, name, &ignored) == 0 &&
-		    units_real(&value, known, &ignored) == 0 && value == wanted &&
+		if (units_real(&wanted, name, IGNORE_ERROR) == 0 &&
+		    units_real(&value, known, IGNORE_ERROR) == 0 && value == wanted &&
 		    fabs(value) < 1e15)
 			found = equal++ ? classes : i;
 		if (same)

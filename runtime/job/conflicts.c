@@ -640,7 +640,5 @@ int conflicts_check(const struct job *job, uint64_t added, struct error *err)
 
 bool job_allows(const struct job *job, uint64_t added)
 {
-	struct error ignored;
-
-	return conflicts_check(job, added, &ignored) == 0;
+	return conflicts_check(job, added, IGNORE_ERROR) == 0;
 }

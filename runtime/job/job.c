@@ -187,10 +187,8 @@ static void add_files(void *arg, const char *prefix, const struct opt *row, void
 
 	if (files->without_data && strcmp(prefix, "data") == 0)
 		return;
-	for (size_t i = 0; paths && i < count; i++) {
-		files->fields = xgrow(files->fields, files->count, sizeof(*files->fields));
-		files->fields[files->count++] = &paths[i];
-	}
+	for (size_t i = 0; paths && i < count; i++)
+		ARRAY_APPEND(files->fields, files->count, &paths[i]);
 }
 
 char ***job_files(struct job *job, size_t *count)

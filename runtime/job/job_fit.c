@@ -71,7 +71,6 @@ static bool add_up(struct need *need, const struct trial *trial)
 	size_t parts = host->world / job_replicas(job, host->world);
 	struct memory_env env = { .gpu = host->gpu, .elastic = host->elastic };
 	struct job_memory memory = { 0 };
-	struct error ignored;
 
 	*need = (struct need){ 0 };
 	for (size_t i = 0; i < host->count; i++) {
@@ -79,7 +78,7 @@ static bool add_up(struct need *need, const struct trial *trial)
 
 		env.position = job_position(job, host->first + i, host->world);
 		if ((i == 0 || parts > 1) &&
-		    job_memory_at(&memory, job, &trial->model, &env, &ignored) < 0)
+		    job_memory_at(&memory, job, &trial->model, &env, IGNORE_ERROR) < 0)
 			return false;
 		frozen = i < parts && !host->gpu ? memory.frozen : 0;
 		least = memory.host - memory.messages - memory.process;
@@ -272,7 +271,7 @@ int job_fit(const struct job *job, const struct model_env *whole, const struct f
 {
 	struct trial trial = { *job, *whole, *host };
 	SCOPED_BUF struct buf advice = { 0 };
-	char wanted[TEXT], limit[TEXT], ranks[TEXT] = "a rank needs";
+	char ranks[TEXT] = "a rank needs";
 	struct need need;
 	bool fails, each;
 
@@ -286,10 +285,10 @@ int job_fit(const struct job *job, const struct model_env *whole, const struct f
 			 each ? " in one process" : "");
 	advise(&advice, &trial);
 	error_set(err, "%s: %s %s, %s %s is %s%s", fails ? "out of memory" : "memory may run out",
-		  ranks, units_show_bytes(wanted, TEXT, each ? need.process_bytes : need.bytes),
+		  ranks, units_show_bytes(each ? need.process_bytes : need.bytes).text,
 		  fails ? "but" : "and",
 		  each ? "the memory limit of a process (ulimit)" : "the host's memory limit",
-		  units_show_bytes(limit, TEXT, each ? host->process_bytes : host->bytes),
+		  units_show_bytes(each ? host->process_bytes : host->bytes).text,
 		  buf_text(&advice));
 	return fails ? -1 : 1;
 }
@@ -301,7 +300,6 @@ int job_fit_total(const struct job *job, const struct model_env *whole, size_t w
 	struct memory_env env = { .position.count = { replicas, 1, 1 } };
 	struct job undivided = *job;
 	struct job_memory memory;
-	char wanted[TEXT], limit[TEXT];
 	double least;
 
 	undivided.parallel = (struct parallel_params){ .shard = job->parallel.shard };
@@ -313,8 +311,7 @@ int job_fit_total(const struct job *job, const struct model_env *whole, size_t w
 	return error_set(err,
 			 "out of memory: the stages need at least %s, but the hosts' memory limits "
 			 "add up to %s; %s",
-			 units_show_bytes(wanted, TEXT, least),
-			 units_show_bytes(limit, TEXT, bytes),
+			 units_show_bytes(least).text, units_show_bytes(bytes).text,
 			 replicas > 1 ? "set parallel.stages=auto to train fewer replicas"
 				      : "add hosts, and set parallel.stages=auto");
 }

@@ -35,12 +35,11 @@ const struct opt parallel_options[] = {
 
 size_t job_stages(const struct job *job)
 {
-	struct error ignored;
 	uint64_t stages;
 
 	if (!job->parallel.stages)
 		return 1;
-	return units_count(&stages, job->parallel.stages, &ignored) < 0 ? 0 : (size_t)stages;
+	return units_count(&stages, job->parallel.stages, IGNORE_ERROR) < 0 ? 0 : (size_t)stages;
 }
 
 size_t job_part_batch(const struct job *job, size_t samples)

@@ -30,8 +30,7 @@ void *graph_memory(struct graph *graph, size_t bytes)
 {
 	void *block = xcalloc(1, bytes);
 
-	graph->memory = xgrow(graph->memory, graph->blocks, sizeof(*graph->memory));
-	graph->memory[graph->blocks++] = block;
+	ARRAY_APPEND(graph->memory, graph->blocks, block);
 	return block;
 }
 
@@ -131,8 +130,7 @@ const char *graph_input(struct graph *graph, const char *name, const struct shap
 			  integers ? ONNX__TENSOR__TYPE__INT64 : ONNX__TENSOR__TYPE__FLOAT);
 	Onnx__Graph *to = &graph->graph;
 
-	to->input = xgrow(to->input, to->n_input, sizeof(*to->input));
-	to->input[to->n_input++] = value;
+	ARRAY_APPEND(to->input, to->n_input, value);
 	return value->name;
 }
 
@@ -143,8 +141,8 @@ void graph_output(struct graph *graph, const char *name, const char *value,
 
 	graph_node(graph, "Identity", value, NULL, NULL);
 	graph->last->output[0] = graph_text(graph, name);
-	to->output = xgrow(to->output, to->n_output, sizeof(*to->output));
-	to->output[to->n_output++] = new_value(graph, name, shape, ONNX__TENSOR__TYPE__FLOAT);
+	ARRAY_APPEND(to->output, to->n_output,
+		     new_value(graph, name, shape, ONNX__TENSOR__TYPE__FLOAT));
 }
 
 static Onnx__Tensor *new_tensor(struct graph *graph, const char *name, const void *x, size_t bytes)
@@ -156,8 +154,7 @@ static Onnx__Tensor *new_tensor(struct graph *graph, const char *name, const voi
 	tensor->name = name ? graph_text(graph, name) : new_name(graph, "constant");
 	tensor->raw_data.data = (uint8_t *)(uintptr_t)x; /* only read */
 	tensor->raw_data.len = bytes;
-	to->initializer = xgrow(to->initializer, to->n_initializer, sizeof(*to->initializer));
-	to->initializer[to->n_initializer++] = tensor;
+	ARRAY_APPEND(to->initializer, to->n_initializer, tensor);
 	return tensor;
 }
 
@@ -207,8 +204,7 @@ const char *graph_node_of(struct graph *graph, const char *operator, const char 
 		node->input[node->n_input] = graph_text(graph, inputs[node->n_input]);
 	node->output = graph_memory(graph, sizeof(*node->output));
 	node->output[node->n_output++] = node->name = new_name(graph, operator);
-	to->node = xgrow(to->node, to->n_node, sizeof(*to->node));
-	to->node[to->n_node++] = graph->last = node;
+	ARRAY_APPEND(to->node, to->n_node, graph->last = node);
 	return node->output[0];
 }
 
@@ -229,8 +225,7 @@ static Onnx__Attribute *new_attribute(struct graph *graph, const char *name,
 	onnx__attribute__init(attribute);
 	attribute->name = graph_text(graph, name);
 	attribute->type = type;
-	node->attribute = xgrow(node->attribute, node->n_attribute, sizeof(*node->attribute));
-	node->attribute[node->n_attribute++] = attribute;
+	ARRAY_APPEND(node->attribute, node->n_attribute, attribute);
 	return attribute;
 }
 
@@ -267,9 +262,7 @@ void graph_set_property(struct graph *graph, const char *key, const char *value)
 	onnx__property__init(property);
 	property->key = graph_text(graph, key);
 	property->value = graph_text(graph, value);
-	to->metadata_props =
-		xgrow(to->metadata_props, to->n_metadata_props, sizeof(*to->metadata_props));
-	to->metadata_props[to->n_metadata_props++] = property;
+	ARRAY_APPEND(to->metadata_props, to->n_metadata_props, property);
 }
 
 /* Writes the message as it is made: weights need no second copy. */

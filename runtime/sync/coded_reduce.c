@@ -126,7 +126,6 @@ static void coded_serve(void *memory, int peer, uint64_t tag, const void *bytes,
 {
 	struct state *state = memory;
 	size_t child = (size_t)peer - state->node->first;
-	struct error ignored;
 	uint64_t step;
 
 	if (length != (tag == TAG_TAKEN ? sizeof(step) : state->bytes) ||
@@ -136,10 +135,10 @@ static void coded_serve(void *memory, int peer, uint64_t tag, const void *bytes,
 	}
 	memcpy(&step, bytes, sizeof(step));
 	if (tag == TAG_RESULT) {
-		add_result(state, bytes, &ignored);
+		add_result(state, bytes, IGNORE_ERROR);
 	} else if (tag == TAG_TAKEN && step > state->taken_below[child]) {
 		state->taken_below[child] = step;
-		report_taken(state, &ignored);
+		report_taken(state, IGNORE_ERROR);
 	} else if (tag == TAG_SUM && step == state->known && state->received < needed(state)) {
 		state->sums[child] = copy_sum(state, bytes);
 		state->received++;

@@ -442,9 +442,9 @@ static void note_initial_weights(const struct backend_env *env, struct buf *note
 {
 	const char *path = env->job->model_params.init_from, *difference;
 	struct json *schema = NULL;
-	struct error ignored;
 
-	if (!path || env->rank != 0 || env->resumes || predict_schema(&schema, path, &ignored) < 0)
+	if (!path || env->rank != 0 || env->resumes ||
+	    predict_schema(&schema, path, IGNORE_ERROR) < 0)
 		return;
 	difference = stored_difference(schema, env->train->schema);
 	if (difference)

@@ -351,9 +351,7 @@ int gpu_group_check(struct gpu_group *group, struct error *err)
 
 void gpu_group_release(struct gpu_group *group)
 {
-	struct error ignored;
-
-	gpu_ring_leave(group->ring, &ignored);
+	gpu_ring_leave(group->ring, IGNORE_ERROR);
 	coll_parts_free(group->rest.parts);
 	partition_release(&group->rest_by_host);
 	free(group->note);

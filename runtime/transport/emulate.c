@@ -387,15 +387,12 @@ static void withdraw(struct emulator *emulator, struct port *port, struct net_re
 static int wait_problem(const struct emulator *emulator, const struct port *port,
 			const struct net_request *request, double waited, struct error *err)
 {
-	char seconds[32];
-
 	if (port->why)
 		return error_peer(err, "%s", port->why);
 	if (request->done)
 		return error_peer(err, "%s", request->problem);
-	units_show_seconds(seconds, sizeof(seconds), waited);
 	return error_peer(err, "could not send to rank %d (%s) within %s", request->peer,
-			  emulator->hosts[request->peer], seconds);
+			  emulator->hosts[request->peer], units_show_seconds(waited).text);
 }
 
 int emulator_wait(struct emulator *emulator, int rank, struct net_request *request, double deadline,

@@ -515,17 +515,15 @@ static void withdraw_send(struct mailbox *box, struct net_request *request)
 static int wait_problem(const struct mailbox *box, const struct net_request *request, double waited,
 			struct error *err)
 {
-	char seconds[32];
-
 	if (box->why)
 		return error_peer(err, "%s", box->why);
 	if (request->done)
 		return error_peer(err, "%s", request->problem);
-	units_show_seconds(seconds, sizeof(seconds), waited);
 	return error_peer(err,
 			  request->receive ? "no message from rank %d (%s) within %s"
 					   : "could not send to rank %d (%s) within %s",
-			  request->peer, box->env.peers[request->peer].host, seconds);
+			  request->peer, box->env.peers[request->peer].host,
+			  units_show_seconds(waited).text);
 }
 
 static bool take_lead(struct mailbox *box, const struct net_request *awaited)

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"

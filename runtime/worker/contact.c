@@ -53,12 +53,11 @@ void contact_read(struct contact *contact, struct buf *input, double deadline)
 {
 	struct pollfd polls[] = { { .fd = contact->lost ? -1 : contact->in, .events = POLLIN },
 				  { .fd = contact->adopters.fd, .events = POLLIN } };
-	struct error ignored;
 	ssize_t got;
 
 	if (poll(polls, 2, clock_poll_ms(deadline)) <= 0)
 		return;
-	if (polls[1].revents && orphan_accept(&contact->adopters, &ignored) == 0) {
+	if (polls[1].revents && orphan_accept(&contact->adopters, IGNORE_ERROR) == 0) {
 		outbox_close(contact->outbox);
 		contact->heard = clock_now();
 		contact->replaced = true;

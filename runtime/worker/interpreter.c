@@ -57,18 +57,17 @@ static int write_script(const char *dir, const char *name, const char *text, str
 static char *make_scripts(const char *text, const char *first, const char *second,
 			  struct error *err)
 {
-	char digest[DIGEST_HEX], *dir;
+	char digest[DIGEST_HEX];
+	SCOPED_FREE char *dir = NULL;
 
 	digest_bytes(digest, text, strlen(text));
 	digest[NAME_DIGITS] = '\0';
 	dir = cache_path("environments", digest, err);
-	if (dir &&
-	    (dir_make(dir, err) < 0 || write_script(dir, OWNED_MARK "environment", "", err) < 0 ||
-	     write_script(dir, first, text, err) < 0 || write_script(dir, second, text, err) < 0)) {
-		free(dir);
-		dir = NULL;
-	}
-	return dir;
+	if (!dir || dir_make(dir, err) < 0 ||
+	    write_script(dir, OWNED_MARK "environment", "", err) < 0 ||
+	    write_script(dir, first, text, err) < 0 || write_script(dir, second, text, err) < 0)
+		return NULL;
+	return TAKE(dir);
 }
 
 /* Returns a directory whose `python` and `python3` start `python`, or NULL. Caller frees. */

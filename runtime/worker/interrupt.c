@@ -33,8 +33,7 @@ struct interrupted {
 static const char *read_proc(struct buf *text, int pid, const char *file, const char *key)
 {
 	SCOPED_FREE char *path = xasprintf("/proc/%d/%s", pid, file);
-	struct error ignored;
-	const char *at = file_read(text, path, PROC_BYTES, &ignored) == 0
+	const char *at = file_read(text, path, PROC_BYTES, IGNORE_ERROR) == 0
 				 ? strstr(buf_text(text), key)
 				 : NULL;
 

@@ -152,11 +152,11 @@ static void add_interface(struct environment *environment, const struct rank *ra
 	SCOPED_FREE char *interface = address_interface(rank->env->peers[rank->rank].address);
 
 	if (interface && !rank->env->plan->loopback_allowed) {
-		char *exact = xasprintf("=%s", interface); /* NCCL would otherwise match a prefix */
+		/* NCCL would otherwise match a prefix. */
+		SCOPED_FREE char *exact = xasprintf("=%s", interface);
 
 		add_unless_set(environment, "GLOO_SOCKET_IFNAME", interface);
 		add_unless_set(environment, "NCCL_SOCKET_IFNAME", exact);
-		free(exact);
 	}
 }
 
@@ -180,7 +180,7 @@ static bool has_accelerator(void)
 static int add_modules(struct environment *environment, const struct rank *rank, struct error *err)
 {
 	char *variables[MODULES_VARIABLES] = { 0 };
-	char *modules = modules_install(rank->rank, err);
+	SCOPED_FREE char *modules = modules_install(rank->rank, err);
 
 	if (!modules && job_kind(rank->env->job)->runs_python)
 		return -1;
@@ -195,7 +195,6 @@ static int add_modules(struct environment *environment, const struct rank *rank,
 		add(environment, variables[i]);
 	if (job_adopts(rank->env->job)) /* for the scripts of interpreter.c */
 		add(environment, xasprintf("DSTRAIN_STARTUP=%s/startup", modules));
-	free(modules);
 	return 0;
 }
 
@@ -295,9 +294,7 @@ static int start(struct launched *launched, struct error *err)
 	}
 	if (status == 0)
 		status = process_start_joining(&launched->process, &program, err);
-	for (size_t i = 0; i < environment.count; i++)
-		free(environment.entries[i]);
-	free(environment.entries);
+	texts_free(environment.entries, environment.count);
 	return status;
 }
 

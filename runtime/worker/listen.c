@@ -1,8 +1,6 @@
 /* Listening sockets of a worker's ranks. */
 #include "runtime/worker/listen.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

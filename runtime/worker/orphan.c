@@ -2,13 +2,10 @@
 #define _GNU_SOURCE /* struct ucred */
 #include "runtime/worker/orphan.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -28,10 +25,8 @@ enum { ORPHANS = 1024, STREAMS = 3 }; /* ORPHANS: most on a host */
 
 void orphan_listen(struct fd_socket *out, uint64_t run)
 {
-	struct error ignored;
-
 	for (uint32_t number = 0; number < ORPHANS; number++)
-		if (fd_socket_open_named(out, run, number, &ignored) == 0)
+		if (fd_socket_open_named(out, run, number, IGNORE_ERROR) == 0)
 			return;
 	*out = (struct fd_socket){ .fd = -1 };
 }

@@ -106,7 +106,7 @@ static void probe_report(struct probe *probe, const char *why)
 	bool links = !why || now >= probe->links_due;
 	struct outbox *outbox = probe->rank->env->outbox;
 	struct buf text = { 0 }, frame = { 0 };
-	struct links known = { 0 };
+	SCOPED(links_release) struct links known = { 0 };
 
 	report->why = why ? xstrdup(why) : NULL;
 	report->done_s = now - probe->began;
@@ -127,7 +127,6 @@ static void probe_report(struct probe *probe, const char *why)
 	outbox_wait(outbox, 0, now + OUTBOX_S);
 	free(report->why);
 	report->why = NULL;
-	links_release(&known);
 	buf_release(&text);
 }
 
@@ -138,7 +137,7 @@ static int run_survey(struct probe *probe, struct error *err)
 
 	probe->began = clock_now();
 	while (status == 0 && survey_next(probe->survey, &step)) {
-		struct survey_result *results = xcalloc(step.count, sizeof(*results));
+		SCOPED_FREE struct survey_result *results = xcalloc(step.count, sizeof(*results));
 
 		probe_report(probe, step.why);
 		status = probe_team_lead(&probe->team, &step, results, err);
@@ -148,7 +147,6 @@ static int run_survey(struct probe *probe, struct error *err)
 			survey_take(probe->survey, results);
 			survey_clock(probe->survey, clock_now() - probe->began, probe->team.bytes);
 		}
-		free(results);
 	}
 	if (status < 0)
 		return -1;

@@ -58,12 +58,11 @@ static bool find_offer(struct offer *offer, int pid, unsigned rank)
 static void await_dump(const struct offer *offer, double seconds, struct buf *stack)
 {
 	double deadline = clock_now() + seconds;
-	struct error ignored;
 
 	do {
 		clock_sleep(LOOK_S);
 		buf_release(stack);
-	} while (file_read(stack, offer->dump, STACK_BYTES, &ignored) == 0 &&
+	} while (file_read(stack, offer->dump, STACK_BYTES, IGNORE_ERROR) == 0 &&
 		 strlen(buf_text(stack)) == stack->length && clock_now() < deadline);
 }
 
@@ -83,7 +82,7 @@ static void request(const struct offer *offer, struct buf *stack)
 char *python_stack_take(unsigned rank)
 {
 	size_t count, i = 1;
-	int *pids = process_tree(&count);
+	SCOPED_FREE int *pids = process_tree(&count);
 	struct buf stack = { 0 };
 	struct offer offer;
 
@@ -91,7 +90,6 @@ char *python_stack_take(unsigned rank)
 		i++;
 	if (i < count)
 		request(&offer, &stack);
-	free(pids);
 	return buf_take(&stack);
 }
 

@@ -1,7 +1,6 @@
 /* Requests relays from the orchestrator for peers that a rank cannot reach directly. */
 #include "runtime/worker/relay_client.h"
 
-#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "runtime/checkpoint/outbox.h"

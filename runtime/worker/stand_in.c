@@ -31,10 +31,9 @@ static bool needs_stand_in(const char *word, const char *name, bool is_command)
 static bool has_content(const char *path, const struct buf *content)
 {
 	char wanted[DIGEST_HEX], found[DIGEST_HEX];
-	struct error ignored;
 
 	digest_bytes(wanted, buf_text(content), content->length);
-	return digest_file(found, path, &ignored) == 0 && strcmp(found, wanted) == 0;
+	return digest_file(found, path, IGNORE_ERROR) == 0 && strcmp(found, wanted) == 0;
 }
 
 static int write_stand_in(struct stand_ins *stand_ins, const char *original,
@@ -67,9 +66,8 @@ static int replace_word(struct stand_ins *stand_ins, char **word, const char *na
 	SCOPED_FREE char *saved = path_join(job->snapshot, name);
 	SCOPED_FREE char *original = path_join(job->launch.directory, name);
 	SCOPED_BUF struct buf content = { 0 };
-	struct error ignored;
 
-	if (file_read(&content, saved, SIZE_MAX / 2, &ignored) < 0 ||
+	if (file_read(&content, saved, SIZE_MAX / 2, IGNORE_ERROR) < 0 ||
 	    has_content(original, &content))
 		return 0;
 	if (write_stand_in(stand_ins, original, &content, err) < 0)

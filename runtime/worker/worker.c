@@ -131,10 +131,9 @@ static bool has_rank_plan(const struct control_plan *plan)
 
 static bool computes(const struct control_plan *plan)
 {
-	size_t *slots = survey_slots_parse(plan->probe, plan->world);
+	SCOPED_FREE size_t *slots = survey_slots_parse(plan->probe, plan->world);
 	bool tries = slots;
 
-	free(slots);
 	return tries || (!plan->bench.collective[0] && !plan->probe[0]);
 }
 

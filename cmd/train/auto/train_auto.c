@@ -1,6 +1,5 @@
 /* The planner of a run with `--auto`. The ranks make the decisions; this passes them the links and
  * the earlier decisions, records the new ones, and carries out those that need a restart. */
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -186,11 +185,10 @@ static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 /* Adds a decision for the hosts that train. */
 static struct decision *add_decision(struct train *train, const struct choice *choice)
 {
-	struct opt_texts hosts = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
 	struct decision *added =
 		decisions_add(&train_auto_of(train)->decisions, choice, hosts.values);
 
-	opt_texts_release(&hosts);
 	return added;
 }
 
@@ -208,11 +206,10 @@ static bool has_memory(const struct train *train, size_t ranks)
 	struct memory_env env = { .position.count = { ranks, 1, 1 },
 				  .elastic = train->elastic != NULL };
 	struct job_memory memory;
-	struct error ignored;
 	size_t slots = 1;
 
 	if (!load->model_env.plan_only ||
-	    job_memory_at(&memory, &load->job, &load->model_env, &env, &ignored) < 0)
+	    job_memory_at(&memory, &load->job, &load->model_env, &env, IGNORE_ERROR) < 0)
 		return true;
 	for (size_t i = 0; i < train->hosts.count; i++)
 		slots = train->hosts.entries[i].slots > slots ? train->hosts.entries[i].slots
@@ -299,7 +296,7 @@ static void fill_plan(struct train *train, uint64_t step)
 {
 	struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	struct opt_texts hosts = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
 
 	state->plain = rank_plan->world == 0;
 	rank_plan->fewest = fewest_ranks(train);
@@ -316,7 +313,6 @@ static void fill_plan(struct train *train, uint64_t step)
 	if (train->hooks.launch) /* a coordinator cannot restart on other hosts */
 		state->until = rank_plan->fewest = 0;
 	state->replans = false;
-	opt_texts_release(&hosts);
 }
 
 /* Discards the link rates if a host joins, because they may be the reason why it was left out.

@@ -12,7 +12,6 @@
 #include "cmd/train/auto/train_return.h"
 #include "cmd/train/command.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/rundir/layout.h"
@@ -127,7 +126,7 @@ static int read_replay(struct train *train, const char *path, struct error *err)
 static void start_alike(struct train *train)
 {
 	const struct decision *first = &train_auto_of(train)->replay.entries[0];
-	struct opt_texts ranks = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts ranks = train_rank_hosts(train);
 	size_t world = (size_t)first->choice.world, found = 0;
 
 	for (size_t rank = 0; rank < world; rank++)
@@ -135,7 +134,6 @@ static void start_alike(struct train *train)
 	if (found == world)
 		train_subset_store(&train->subset, first->hosts, NULL,
 				   world < ranks.count ? world : 0);
-	opt_texts_release(&ranks);
 }
 
 int train_replay_open(struct train *train, struct error *err)
@@ -193,7 +191,7 @@ int train_replay_check(const struct train *train, struct error *err)
 	const struct train_auto *state = train_auto_of(train);
 	size_t world = hosts_slots(&train->hosts), at = part_start(state), other;
 	const struct decision *first;
-	struct opt_texts hosts;
+	SCOPED(opt_texts_release) struct opt_texts hosts = { 0 };
 	bool alike;
 
 	if (at == state->replay.count || state->replay.entries[at].returns)
@@ -211,7 +209,6 @@ int train_replay_check(const struct train *train, struct error *err)
 			  "has %zu on %zu; use hosts with the same slots, or --emulate",
 			  other, count_hosts(first->hosts, other), world,
 			  count_hosts(hosts.values, world));
-	opt_texts_release(&hosts);
 	return alike ? 0 : -1;
 }
 
@@ -219,7 +216,7 @@ int train_replay_check(const struct train *train, struct error *err)
 static void add_initial(struct train *train, const struct decision *next, uint64_t step)
 {
 	struct train_auto *state = train_auto_of(train);
-	struct opt_texts hosts = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
 	size_t world = hosts_slots(&train->hosts);
 
 	if (step > 0 && next <= decisions_last(&state->replay) && next->choice.step == step &&
@@ -227,7 +224,6 @@ static void add_initial(struct train *train, const struct decision *next, uint64
 		decisions_add(&state->decisions, &next->choice, hosts.values);
 		decisions_log(&state->decisions);
 	}
-	opt_texts_release(&hosts);
 }
 
 static void repeat_restart(struct train *train, const struct decision *due, uint64_t step)
@@ -236,7 +232,7 @@ static void repeat_restart(struct train *train, const struct decision *due, uint
 	size_t world = hosts_slots(&train->hosts);
 	bool applies = world == (size_t)due->choice.world; /* else it was, before a resume */
 	const struct decision *last = decisions_last(decisions);
-	struct opt_texts hosts = train_rank_hosts(train);
+	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
 	struct choice choice = due->choice;
 	struct decision *added;
 
@@ -250,7 +246,6 @@ static void repeat_restart(struct train *train, const struct decision *due, uint
 		train_subset_store(&train->subset, hosts.values, choice.keeps, world);
 		train_subset_apply(&train->subset);
 	}
-	opt_texts_release(&hosts);
 }
 
 void train_replay_advance(struct train *train, uint64_t step)

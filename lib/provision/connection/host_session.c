@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -112,10 +111,9 @@ void host_session_release(struct host_session *session)
 static bool is_replaced(const struct host_session *session, const char *variable)
 {
 	const struct host *host = session->host;
-	char *name = xstrndup(variable, strcspn(variable, "="));
+	SCOPED_FREE char *name = xstrndup(variable, strcspn(variable, "="));
 	bool activates = host->local && json_get(json_get(session->environment, "variables"), name);
 
-	free(name);
 	return activates || (host->python && strncmp(variable, "DSTRAIN_PYTHON=", 15) == 0) ||
 	       (host->gpus && strncmp(variable, "CUDA_VISIBLE_DEVICES=", 21) == 0);
 }
@@ -173,13 +171,6 @@ static char **variables_new(const struct host_session *session, const char *home
 	return variables;
 }
 
-static void variables_free(char **variables)
-{
-	for (size_t i = 0; variables[i]; i++)
-		free(variables[i]);
-	free(variables);
-}
-
 /* `command` has up to two arguments; NULL starts a shell instead of dstrain. */
 static int start_local(const struct host_session *session, const char *command, struct process *out,
 		       struct error *err)
@@ -192,7 +183,7 @@ static int start_local(const struct host_session *session, const char *command, 
 	char **variables = variables_new(session, home, &given);
 	int status = process_start(out, argv, variables, err);
 
-	variables_free(variables);
+	argv_free(variables);
 	return status;
 }
 
@@ -240,7 +231,7 @@ static char *remote_command(const struct host_session *session, const char *comm
 		buf_addf(&text, "exec \"%s\" %s", session->binary, command);
 	else
 		buf_addf(&text, "exec /bin/sh");
-	variables_free(variables);
+	argv_free(variables);
 	return buf_take(&text);
 }
 

@@ -59,14 +59,13 @@ static void read_record(struct workdir *workdir, const char *name)
 	const char *suffix = strrchr(name, '.');
 	SCOPED_FREE char *path = path_join(workdir->records, name);
 	SCOPED_BUF struct buf text = { 0 };
-	struct error ignored;
 
 	if (suffix && strcmp(suffix, SUFFIX) == 0 &&
-	    file_read(&text, path, RECORD_BYTES, &ignored) == 0) {
-		workdir->before = xgrow(workdir->before, workdir->count, sizeof(*workdir->before));
-		workdir->before[workdir->count++] =
+	    file_read(&text, path, RECORD_BYTES, IGNORE_ERROR) == 0) {
+		ARRAY_APPEND(
+			workdir->before, workdir->count,
 			(struct workdir_record){ .host = xstrndup(name, (size_t)(suffix - name)),
-						 .path = buf_take(&text) };
+						 .path = buf_take(&text) });
 	}
 }
 
@@ -74,7 +73,7 @@ int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct 
 {
 	struct workdir workdir = { .records = path_join(run_dir, RUNDIR_WORK) };
 	struct dirent *entry;
-	DIR *dir;
+	SCOPED_DIR DIR *dir = NULL;
 
 	if (dir_make(workdir.records, err) < 0 || derive_id(&workdir, resumes, err) < 0) {
 		workdir_release(&workdir);
@@ -83,8 +82,6 @@ int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct 
 	dir = resumes ? opendir(workdir.records) : NULL;
 	while (dir && (entry = readdir(dir)))
 		read_record(&workdir, entry->d_name);
-	if (dir)
-		closedir(dir);
 	*out = workdir;
 	return 0;
 }

@@ -161,13 +161,12 @@ int output_host_fetch(struct output_host *host, const char *run_dir, struct erro
 		deferred |= status > 0;
 	}
 	for (size_t i = 0; i < listed->count; i++) {
-		char *name = staged_name(host, i);
+		SCOPED_FREE char *name = staged_name(host, i);
 
 		if (listed->entries[i].flags & OUTPUT_WANTED && status >= 0)
 			status = commit(host, run_dir, i, err);
 		if (listed->entries[i].flags & OUTPUT_WANTED && status < 0)
 			output_remove(run_dir, name);
-		free(name);
 	}
 	return status < 0 ? -1 : deferred;
 }

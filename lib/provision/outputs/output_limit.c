@@ -107,7 +107,6 @@ static void report_host(const struct output_round *round, const struct output_ho
 			struct buf *list)
 {
 	const struct output_file *largest = NULL;
-	char size[32], limit[32];
 	uint64_t bytes = 0;
 	size_t count = 0;
 
@@ -127,8 +126,8 @@ static void report_host(const struct output_round *round, const struct output_ho
 			 "files) and remain%s in '%s'; copy what you need with scp before `dstrain "
 			 "clean`; '%s/" RUNDIR_LEFT "' has the list",
 			 host->name, count, count == 1 ? "" : "s",
-			 units_show_bytes(size, sizeof(size), (double)bytes), largest->name,
-			 units_show_bytes(limit, sizeof(limit), (double)round->limit), MOST_FILES,
+			 units_show_bytes((double)bytes).text, largest->name,
+			 units_show_bytes((double)round->limit).text, MOST_FILES,
 			 count == 1 ? "s" : "", host->root, round->run_dir);
 }
 
@@ -193,9 +192,8 @@ static const char *find_obstacle(const struct output_round *before, const struct
 	SCOPED_FREE char *home = path_join(before->run_dir, RUNDIR_OUTPUTS);
 	struct output_files copies = { 0 }, models = { 0 };
 	const char *obstacle = NULL;
-	struct error ignored;
 
-	output_files_list(&copies, home, before->patterns, &ignored);
+	output_files_list(&copies, home, before->patterns, IGNORE_ERROR);
 	for (size_t i = 0; i < copies.count; i++)
 		if (output_is_model(copies.entries[i].name))
 			output_files_add(&models, &copies.entries[i]);

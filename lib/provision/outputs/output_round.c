@@ -59,10 +59,8 @@ static int act(void *arg, size_t i, struct error *err)
 
 static void for_all(struct pass *pass, int (*action)(const struct pass *, struct output_host *))
 {
-	struct error ignored;
-
 	pass->action = action;
-	fanout_all(pass->round->count, pass->round->width, act, pass, NULL, &ignored);
+	fanout_all(pass->round->count, pass->round->width, act, pass, NULL, IGNORE_ERROR);
 }
 
 /* The program has ended, so an open file is another's, such as a log of this terminal. A model that
@@ -380,7 +378,6 @@ static void log_omissions(const struct pass *pass, const struct output_host *hos
 void output_round_collect(const struct output_round *round, enum output_moment moment)
 {
 	struct pass pass = { .round = round, .moment = moment };
-	struct error ignored;
 
 	pass_begin(&pass);
 	for (size_t i = 0; i < round->count; i++)
@@ -394,7 +391,7 @@ void output_round_collect(const struct output_round *round, enum output_moment m
 		output_limit_apply(round, &pass.copies);
 	for_all(&pass, fetch_host);
 	output_files_release(&pass.copies);
-	output_files_list(&pass.copies, pass.home, round->patterns, &ignored);
+	output_files_list(&pass.copies, pass.home, round->patterns, IGNORE_ERROR);
 	for (size_t i = 0; i < round->count; i++) {
 		struct output_host *host = &round->hosts[i];
 		const char *name;
@@ -458,7 +455,6 @@ static int restore_host(const struct pass *pass, struct output_host *host)
 {
 	struct output_files aside = { 0 }, files = { 0 };
 	uint64_t bytes = 0;
-	char size[32];
 	int status;
 
 	choose_aside(pass, host, &aside);
@@ -472,8 +468,7 @@ static int restore_host(const struct pass *pass, struct output_host *host)
 	}
 	if (files.count)
 		log_info("%s: restoring %zu output file%s (%s)", host->name, files.count,
-			 files.count == 1 ? "" : "s",
-			 units_show_bytes(size, sizeof(size), (double)bytes));
+			 files.count == 1 ? "" : "s", units_show_bytes((double)bytes).text);
 	if (aside.count && !host->session->ssh)
 		log_warn("moving %zu file%s, such as '%s', to '%s/%s' to restore the run's outputs",
 			 aside.count, aside.count == 1 ? "" : "s", aside.entries[0].name,

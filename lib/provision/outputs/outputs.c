@@ -87,13 +87,12 @@ static char *joined_patterns(const struct outputs *outputs)
 
 static void save_record(const struct outputs *outputs)
 {
-	char *patterns = joined_patterns(outputs);
+	SCOPED_FREE char *patterns = joined_patterns(outputs);
 	SCOPED_BUF struct buf bytes = { 0 };
 	struct error err;
 
 	wire_put_u32(&bytes, RECORD_VERSION);
 	wire_put_text(&bytes, outputs->round.complete ? patterns : "");
-	free(patterns);
 	wire_put_u64(&bytes, outputs->round.local.since_ns);
 	wire_put_u64(&bytes, outputs->round.local.until_ns);
 	for (size_t i = 0; i < outputs->round.count; i++) {
@@ -112,11 +111,10 @@ static void load_record(struct outputs *outputs)
 {
 	SCOPED_FREE char *patterns = joined_patterns(outputs), *collected = NULL;
 	SCOPED_BUF struct buf bytes = { 0 };
-	struct error ignored;
 	struct wire wire;
 	uint32_t version;
 
-	file_read(&bytes, outputs->record, SIZE_MAX / 2, &ignored);
+	file_read(&bytes, outputs->record, SIZE_MAX / 2, IGNORE_ERROR);
 	wire = wire_reader(buf_text(&bytes), bytes.length);
 	version = wire_get_u32(&wire);
 	wire.failed |= version < 2 || version > RECORD_VERSION;
@@ -288,7 +286,6 @@ static void collect_when_possible(struct outputs *outputs)
 static void collect_last(struct outputs *outputs)
 {
 	struct output_round *round = &outputs->round;
-	struct error ignored;
 
 	round->local.until_ns = file_clock(outputs);
 	collect_when_possible(outputs);
@@ -296,7 +293,7 @@ static void collect_last(struct outputs *outputs)
 	for (size_t i = 0; i < round->count; i++)
 		round->complete &= !round->hosts[i].failed;
 	save_record(outputs);
-	fanout_all(round->count, round->width, warn_outside, outputs, NULL, &ignored);
+	fanout_all(round->count, round->width, warn_outside, outputs, NULL, IGNORE_ERROR);
 }
 
 /* Thread function. */
@@ -496,7 +493,6 @@ int outputs_report(const struct outputs *outputs, struct error *err)
 {
 	const struct opt_texts *patterns = outputs->env.patterns;
 	const char *home = outputs->home;
-	char size[32];
 	struct output_files copies = { 0 };
 	uint64_t bytes = 0;
 
@@ -515,8 +511,7 @@ int outputs_report(const struct outputs *outputs, struct error *err)
 		bytes += copies.entries[i].size;
 	if (copies.count)
 		log_info("outputs: %zu file%s (%s) in '%s'", copies.count,
-			 copies.count == 1 ? "" : "s",
-			 units_show_bytes(size, sizeof(size), (double)bytes), home);
+			 copies.count == 1 ? "" : "s", units_show_bytes((double)bytes).text, home);
 	output_files_release(&copies);
 	*err = outputs->missed;
 	return err->text[0] ? -1 : 0;
@@ -546,9 +541,8 @@ void outputs_add_result(const struct outputs *outputs, struct json *result)
 {
 	struct output_files copies = { 0 };
 	struct json *json, *models;
-	struct error ignored;
 
-	output_files_list(&copies, outputs->home, outputs->env.patterns, &ignored);
+	output_files_list(&copies, outputs->home, outputs->env.patterns, IGNORE_ERROR);
 	if (copies.count == 0)
 		return;
 	qsort(copies.entries, copies.count, sizeof(*copies.entries), compare_newest);

@@ -34,8 +34,7 @@ void pack_add(struct pack *pack, const struct pack_file *file)
 	copy.path = xstrdup(file->path);
 	copy.name = xstrdup(file->name);
 	copy.end = pack->bytes += head.length + file->stamp.bytes;
-	pack->files = xgrow(pack->files, pack->count, sizeof(*pack->files));
-	pack->files[pack->count++] = copy;
+	ARRAY_APPEND(pack->files, pack->count, copy);
 }
 
 /* `offset` counts from the start of the file's entry. */

@@ -106,8 +106,8 @@ int provision_add_pack(struct provision_files *files, const char *path, struct p
 
 void provision_list(struct provision_files *files, const char *name, enum secrecy secrecy)
 {
-	files->listed = xgrow(files->listed, files->listed_count, sizeof(*files->listed));
-	files->listed[files->listed_count++] = (struct listed_file){ xstrdup(name), secrecy };
+	ARRAY_APPEND(files->listed, files->listed_count,
+		     (struct listed_file){ xstrdup(name), secrecy });
 }
 
 /* Hosts get the program without debug information. */

@@ -128,9 +128,8 @@ void secret_files_add(struct secret_files *files, const char *path, enum secrecy
 
 	if (!path || stat(path, &about) < 0 || !S_ISREG(about.st_mode) || find_file(files, &about))
 		return;
-	files->entries = xgrow(files->entries, files->count, sizeof(*files->entries));
-	files->entries[files->count++] =
-		(struct secret_file){ about.st_dev, about.st_ino, secrecy };
+	ARRAY_APPEND(files->entries, files->count,
+		     (struct secret_file){ about.st_dev, about.st_ino, secrecy });
 }
 
 void secret_files_add_hosts(struct secret_files *files, const struct hosts *hosts)

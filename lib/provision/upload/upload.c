@@ -65,14 +65,11 @@ const char *upload_ports(const struct upload *upload, size_t host)
 void upload_show(struct upload *upload, size_t host, const char *from, uint64_t done,
 		 uint64_t bytes)
 {
-	char done_text[32], bytes_text[32];
-
 	if (done < bytes && (from || clock_now() < upload->shown + 1))
 		return;
 	upload->shown = clock_now();
 	log_info("%s: %s of %s %s%s", upload->sessions[host].host->name,
-		 units_show_bytes(done_text, sizeof(done_text), (double)done),
-		 units_show_bytes(bytes_text, sizeof(bytes_text), (double)bytes),
+		 units_show_bytes((double)done).text, units_show_bytes((double)bytes).text,
 		 from ? "received from " : "sent", from ? from : "");
 }
 
@@ -132,7 +129,7 @@ static struct json *files_new(const struct provision_files *files)
 	struct json *list = json_array_new();
 
 	for (size_t i = 1; i < files->count; i++) {
-		struct json *entry = json_object_new();
+		struct json *entry = json_add_object(list, NULL);
 		char origin[DIGEST_HEX];
 
 		upload_origin(origin, files->entries[i].path);
@@ -140,7 +137,6 @@ static struct json *files_new(const struct provision_files *files)
 		json_add_text(entry, "origin", origin);
 		json_add_count(entry, "bytes", files->entries[i].bytes);
 		json_add_bool(entry, "dated", files->entries[i].input != NULL);
-		json_add(list, NULL, entry);
 	}
 	return list;
 }
@@ -272,7 +268,7 @@ static int transfer(void *arg, size_t host, struct error *err)
 	struct rounds *rounds = arg;
 	struct target *target = &rounds->targets[host];
 	size_t parent = rounds->tree.nodes[host].parent;
-	struct json *request;
+	SCOPED_JSON struct json *request = NULL;
 	int status;
 
 	if (!target->agent.peer)
@@ -288,7 +284,6 @@ static int transfer(void *arg, size_t host, struct error *err)
 	if (target->feed)
 		target->agent.session->sent += upload_feed_end(target->feed, status < 0);
 	target->feed = NULL;
-	json_free(request);
 	if (status < 0)
 		return error_prefix(err, "%s", name_of(rounds, host));
 	if (parent != UPLOAD_NONE && !json_get(target->agent.reply, "problem"))
@@ -304,14 +299,14 @@ static void find_changed(struct rounds *rounds)
 			&rounds->upload->files
 				 ->entries[1 + json_count(json_at(rounds->batch, k), 0)];
 		char digest[DIGEST_HEX] = "";
-		struct error ignored;
 
 		if (file->content.length)
 			continue;
 		if (file->pack.count)
-			pack_digest(digest, &file->pack, &ignored);
+			pack_digest(digest, &file->pack, IGNORE_ERROR);
 		else
-			digest_prefix(digest, provision_file_source(file), file->bytes, &ignored);
+			digest_prefix(digest, provision_file_source(file), file->bytes,
+				      IGNORE_ERROR);
 		if (strcmp(digest, file->digest) != 0)
 			rounds->changed = file;
 	}
@@ -365,7 +360,6 @@ static void announce(const struct rounds *rounds)
 {
 	const struct provision_files *files = rounds->upload->files;
 	const double noticeable = 64 << 20, gigabit = 125e6;
-	char bytes_text[32], time_text[32];
 	uint64_t most = 0;
 	size_t hosts = 0;
 
@@ -382,9 +376,8 @@ static void announce(const struct rounds *rounds)
 	}
 	if ((double)most >= noticeable)
 		log_info("uploading %s to %zu host%s, which takes at least %s at 1 Gbit/s",
-			 units_show_bytes(bytes_text, sizeof(bytes_text), (double)most), hosts,
-			 hosts == 1 ? "" : "s",
-			 units_show_seconds(time_text, sizeof(time_text), (double)most / gigabit));
+			 units_show_bytes((double)most).text, hosts, hosts == 1 ? "" : "s",
+			 units_show_seconds((double)most / gigabit).text);
 }
 
 static void run_rounds(struct rounds *rounds)

@@ -54,13 +54,11 @@ int upload_write(int fd, const struct buf *bytes, const volatile int *stop, stru
 /* The agent may have ended; the wait for its reply then reports why. */
 void upload_agent_send(struct upload_agent *agent, struct json *request)
 {
-	struct buf bytes = { .secret = true };
-	struct error ignored;
+	SCOPED_BUF struct buf bytes = { .secret = true };
 
 	block_put_message(&bytes, request);
-	if (upload_write(agent->link.child.process.in, &bytes, agent->stop, &ignored) < 0)
+	if (upload_write(agent->link.child.process.in, &bytes, agent->stop, IGNORE_ERROR) < 0)
 		file_close(&agent->link.child.process.in);
-	buf_release(&bytes);
 }
 
 static int explain_failure(struct agent *link, struct error *err)
@@ -181,14 +179,13 @@ int upload_agent_open(struct upload_agent *agent, struct json *request, struct e
 void upload_agent_free_port(struct upload_agent *agent)
 {
 	struct json *request;
-	struct error ignored;
 
 	if (!agent->holds_port)
 		return;
 	request = json_object_new();
 	json_add_text(request, "do", "close");
 	upload_agent_send(agent, request);
-	upload_agent_await(agent, NULL, NULL, &ignored);
+	upload_agent_await(agent, NULL, NULL, IGNORE_ERROR);
 }
 
 void upload_agent_release(struct upload_agent *agent)

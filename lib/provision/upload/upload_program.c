@@ -173,12 +173,11 @@ static size_t choose_seed(const struct sharing *sharing)
 /* Returns the seconds that the transfer took. */
 static double send_first(struct sharing *sharing, size_t seed)
 {
-	struct error ignored;
 	double began;
 
-	provision_program_packed(sharing->program, &ignored);
+	provision_program_packed(sharing->program, IGNORE_ERROR);
 	began = clock_now();
-	provide(sharing, seed, &ignored);
+	provide(sharing, seed, IGNORE_ERROR);
 	return clock_now() - began;
 }
 
@@ -221,7 +220,6 @@ void upload_program(struct upload *upload)
 		struct sharing sharing = { .upload = upload,
 					   .program = &programs->entries[k],
 					   .seed = { .stop = upload->stop } };
-		struct error ignored;
 		bool needed = false;
 
 		for (size_t i = 0; i < upload->count; i++)
@@ -229,7 +227,7 @@ void upload_program(struct upload *upload)
 		if (!needed)
 			continue;
 		open_seed(&sharing);
-		fanout_all(upload->count, upload->width, provide, &sharing, NULL, &ignored);
+		fanout_all(upload->count, upload->width, provide, &sharing, NULL, IGNORE_ERROR);
 		upload_agent_free_port(&sharing.seed);
 		upload_agent_release(&sharing.seed);
 	}

@@ -33,8 +33,8 @@ static bool is_prefix(struct upload_versions *versions, size_t index, uint64_t b
 		      const char *digest)
 {
 	const struct provision_file *file = &versions->files->entries[1 + index];
-	char *key, prefix[DIGEST_HEX] = "";
-	struct error ignored;
+	SCOPED_FREE char *key = NULL;
+	char prefix[DIGEST_HEX] = "";
 	bool equal;
 
 	if (file->content.length || file->pack.count || bytes >= file->bytes)
@@ -42,12 +42,11 @@ static bool is_prefix(struct upload_versions *versions, size_t index, uint64_t b
 	key = xasprintf("%zu %llu", index, (unsigned long long)bytes);
 	pthread_mutex_lock(&versions->lock);
 	if (!json_get(versions->prefixes, key)) {
-		digest_prefix(prefix, provision_file_source(file), bytes, &ignored);
+		digest_prefix(prefix, provision_file_source(file), bytes, IGNORE_ERROR);
 		json_add_text(versions->prefixes, key, prefix);
 	}
 	equal = strcmp(json_get_text(versions->prefixes, key), digest) == 0;
 	pthread_mutex_unlock(&versions->lock);
-	free(key);
 	return equal;
 }
 

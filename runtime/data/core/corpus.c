@@ -161,9 +161,8 @@ static struct json *first_record(const struct corpus *c)
 {
 	struct json_lines lines = corpus_lines(c);
 	struct json *record;
-	struct error ignored;
 
-	json_lines_next(&lines, &record, &ignored);
+	json_lines_next(&lines, &record, IGNORE_ERROR);
 	return record;
 }
 

@@ -129,10 +129,8 @@ void dataset_release(struct dataset *dataset)
 void dataset_add_file(struct dataset *dataset, const struct mapped *file, const uint8_t *start,
 		      size_t first)
 {
-	dataset->files = xgrow(dataset->files, dataset->file_count, sizeof(*dataset->files));
-	dataset->files[dataset->file_count++] = *file;
-	dataset->pieces = xgrow(dataset->pieces, dataset->piece_count, sizeof(*dataset->pieces));
-	dataset->pieces[dataset->piece_count++] = (struct piece){ start, first };
+	ARRAY_APPEND(dataset->files, dataset->file_count, *file);
+	ARRAY_APPEND(dataset->pieces, dataset->piece_count, (struct piece){ start, first });
 }
 
 void dataset_forget(const struct dataset *dataset)

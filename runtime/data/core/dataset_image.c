@@ -160,7 +160,6 @@ int dataset_image_write(struct cache_writer *writer, const struct dataset *split
 
 static void get_fields(struct wire *wire, struct dataset *out)
 {
-	struct error ignored;
 	const char *schema;
 	size_t length;
 
@@ -177,7 +176,7 @@ static void get_fields(struct wire *wire, struct dataset *out)
 	out->target_scale = wire_get_f64(wire);
 	out->notes = wire_get_text(wire);
 	schema = wire_get_bytes(wire, &length);
-	out->schema = length ? json_parse(schema, length, &ignored) : NULL;
+	out->schema = length ? json_parse(schema, length, IGNORE_ERROR) : NULL;
 	wire->failed |= (length && !out->schema) || out->shape.rank > SHAPE_DIMS;
 	if (!wire_get_u8(wire) || out->vocabulary > wire->left)
 		return;

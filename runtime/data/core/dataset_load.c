@@ -38,16 +38,14 @@ static void add_paths(struct conversion *c, const struct opt *row)
 
 	for (size_t i = 0; paths && i < count; i++) {
 		struct file_stamp stamp;
-		struct error ignored;
-		bool found = file_stamp_read(&stamp, paths[i], &ignored) == 0;
+		bool found = file_stamp_read(&stamp, paths[i], IGNORE_ERROR) == 0;
 
 		buf_addf(&c->key, " %s", found ? "file" : "missing");
 		c->missing |= !found;
 		c->uncached |= !found && file_exists(paths[i]);
 		if (!found)
 			continue;
-		c->paths.values = xgrow(c->paths.values, c->paths.count, sizeof(*c->paths.values));
-		c->paths.values[c->paths.count++] = paths[i];
+		ARRAY_APPEND(c->paths.values, c->paths.count, paths[i]);
 		c->bytes += stamp.bytes;
 		if (strcmp(row->key, "tokenizer") == 0)
 			c->tokenizer = paths[i];

@@ -98,8 +98,7 @@ static int list_entry(struct npz_file *file, unzFile zip, int fd, uint64_t file_
 	if (!read_extent(fd, unzGetOffset64(zip), &array) || array.packed > file_bytes)
 		return UNZ_BADZIPFILE;
 	array.name = xstrndup(name, length - 4);
-	file->arrays = xgrow(file->arrays, file->count, sizeof(*file->arrays));
-	file->arrays[file->count++] = array;
+	ARRAY_APPEND(file->arrays, file->count, array);
 	return UNZ_OK;
 }
 

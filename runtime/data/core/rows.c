@@ -22,8 +22,7 @@ void rows_release(struct rows *rows)
 
 void rows_add_bad(struct rows *rows, size_t samples)
 {
-	rows->bad = xgrow(rows->bad, rows->bad_count, sizeof(*rows->bad));
-	rows->bad[rows->bad_count++] = samples;
+	ARRAY_APPEND(rows->bad, rows->bad_count, samples);
 	if (!rows->why)
 		rows->why = xstrdup(rows->err.text);
 }

@@ -81,9 +81,7 @@ const char *image_folder_name(const struct image_folder *folder, size_t i)
 
 void image_folder_release(struct image_folder *folder)
 {
-	for (size_t i = 0; i < folder->class_count; i++)
-		free(folder->classes[i]);
-	free(folder->classes);
+	texts_free(folder->classes, folder->class_count);
 	free(folder->labels);
 	folder_release(&folder->files);
 	*folder = (struct image_folder){ 0 };

@@ -216,9 +216,7 @@ size_t image_pack_label(const struct image_pack *pack, size_t sample)
 
 void image_pack_release(struct image_pack *pack)
 {
-	for (size_t i = 0; i < pack->class_count; i++)
-		free(pack->classes[i]);
-	free(pack->classes);
+	texts_free(pack->classes, pack->class_count);
 	free(pack->notes);
 	*pack = (struct image_pack){ 0 };
 }

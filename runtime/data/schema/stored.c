@@ -1,7 +1,6 @@
 /* Loads data with the schema stored in a trained model. */
 #include "runtime/data/schema/stored.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -124,9 +123,7 @@ int stored_labels_classes(const struct stored_labels *labels, struct label_rules
 
 void stored_labels_release(struct stored_labels *labels)
 {
-	for (size_t i = 0; i < labels->count; i++)
-		free(labels->texts[i]);
-	free(labels->texts);
+	texts_free(labels->texts, labels->count);
 	*labels = (struct stored_labels){ 0 };
 }
 

@@ -283,8 +283,7 @@ static int count_label(void *arg, double id, struct error *err)
 	label->times++;
 	if (!list || (label->times > 1 && list->count >= LABEL_LOOKED))
 		return 0;
-	list->texts = xgrow(list->texts, list->count, sizeof(*list->texts));
-	list->texts[list->count++] = label->text;
+	ARRAY_APPEND(list->texts, list->count, label->text);
 	return 0;
 }
 

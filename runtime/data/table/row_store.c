@@ -129,12 +129,11 @@ static void unpack_field(double *x, const char *from, size_t count, char encodin
 int row_store_add(struct row_store *store, const struct row_block *block, const struct buf *packed,
 		  struct error *err)
 {
-	store->blocks = xgrow(store->blocks, store->block_count, sizeof(*store->blocks));
-	store->blocks[store->block_count++] =
-		(struct row_extent){ .at = spool_length(store->spool),
-				     .first = store->count,
-				     .count = block->count,
-				     .word_count = block->word_count };
+	ARRAY_APPEND(store->blocks, store->block_count,
+		     (struct row_extent){ .at = spool_length(store->spool),
+					  .first = store->count,
+					  .count = block->count,
+					  .word_count = block->word_count });
 	store->count += block->count;
 	store->word_count += block->word_count;
 	if (spool_append(store->spool, packed->data, packed->length, err) < 0)

@@ -48,14 +48,14 @@ static const struct added_token *longest_at(const struct added_tokens *tokens, c
 void added_tokens_add(struct added_tokens *tokens, uint32_t id, const char *text,
 		      const struct json *entry)
 {
-	tokens->items = xgrow(tokens->items, tokens->count, sizeof(*tokens->items));
-	tokens->items[tokens->count++] =
+	ARRAY_APPEND(
+		tokens->items, tokens->count,
 		(struct added_token){ .text = xstrdup(text),
 				      .length = strlen(text),
 				      .id = id,
 				      .single_word = json_get_bool(entry, "single_word", false),
 				      .lstrip = json_get_bool(entry, "lstrip", false),
-				      .rstrip = json_get_bool(entry, "rstrip", false) };
+				      .rstrip = json_get_bool(entry, "rstrip", false) });
 	tokens->starts[(unsigned char)text[0]] = true;
 	if (tokens->longest < strlen(text))
 		tokens->longest = strlen(text);

@@ -45,10 +45,9 @@ enum arrow_form arrow_sample_form(size_t bytes)
 bool arrow_file_is(const char *path)
 {
 	char head[SIGNATURE_BYTES];
-	struct error ignored;
 	enum file_kind kind;
 	uint64_t bytes;
-	int fd = file_size(&bytes, path, &ignored) < 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+	int fd = file_size(&bytes, path, IGNORE_ERROR) < 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
 	ssize_t length = fd < 0 ? 0 : read(fd, head, sizeof(head));
 
 	file_close(&fd);

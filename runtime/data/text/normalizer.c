@@ -59,9 +59,8 @@ static size_t cluster_length(const unsigned char *text, size_t left)
 
 static void add_change(struct normalizer_output *out, size_t from, size_t from_end, size_t to)
 {
-	out->changes = xgrow(out->changes, out->count, sizeof(*out->changes));
-	out->changes[out->count++] =
-		(struct normalizer_change){ from, from_end, to, out->text.length };
+	ARRAY_APPEND(out->changes, out->count,
+		     (struct normalizer_change){ from, from_end, to, out->text.length });
 }
 
 /* Returns the last change that starts before the normalised offset `limit`, or an empty one. */

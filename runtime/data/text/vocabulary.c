@@ -54,9 +54,8 @@ uint32_t vocabulary_add(struct vocabulary *v, const char *text, size_t length)
 	vocabulary_grow(v);
 	slot = slot_of(v, text, length);
 	if (!*slot) {
-		v->words = xgrow(v->words, v->count, sizeof(*v->words));
-		v->words[v->count++] =
-			(struct word){ .text = xstrndup(text, length), .length = length };
+		ARRAY_APPEND(v->words, v->count,
+			     (struct word){ .text = xstrndup(text, length), .length = length });
 		*slot = (uint32_t)v->count;
 	}
 	v->words[*slot - 1].times++;

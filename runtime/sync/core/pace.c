@@ -107,12 +107,10 @@ void pace_served(struct pace *pace)
 /* Sends to all other ranks. A lost peer is detected by the ranks that wait for it. */
 static void pace_broadcast(struct pace *pace, uint64_t kind, struct buf *message)
 {
-	struct error ignored;
-
 	for (int i = 0; i < net_world(pace->net); i++)
 		if (i != net_rank(pace->net))
 			net_notify(pace->net, i, NET_TAG_UNSOLICITED | SYNC_TAG_END | kind,
-				   message->data, message->length, &ignored);
+				   message->data, message->length, IGNORE_ERROR);
 	buf_release(message);
 }
 
@@ -133,14 +131,13 @@ static void send_progress(struct pace *pace, int peer)
 {
 	struct credit *credit = &pace->credits[peer];
 	SCOPED_BUF struct buf message = { 0 };
-	struct error ignored;
 
 	credit->counted = credit->done;
 	credit->progress = pace->progress;
 	wire_put_u64(&message, credit->progress);
 	wire_put_u64(&message, credit->counted);
 	net_notify(pace->net, peer, NET_TAG_UNSOLICITED | SYNC_TAG_END | PROGRESS, message.data,
-		   message.length, &ignored);
+		   message.length, IGNORE_ERROR);
 }
 
 /* The first multiple of `every` in (done, now]; 0: none. */

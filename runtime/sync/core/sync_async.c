@@ -58,7 +58,6 @@ int sync_check(struct sync *sync, struct error *err)
 void sync_deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
 {
 	struct sync *sync = arg;
-	struct error ignored;
 
 	tag &= ~NET_TAG_UNSOLICITED;
 	if (sync->pace && tag >= SYNC_TAG_END) {
@@ -66,7 +65,7 @@ void sync_deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t l
 		return;
 	}
 	sync_lock(sync);
-	if (sync_check(sync, &ignored) == 0)
+	if (sync_check(sync, IGNORE_ERROR) == 0)
 		sync->strategy->serve(sync->state, peer, tag, bytes, length);
 	sync_unlock(sync);
 	if (sync->pace)

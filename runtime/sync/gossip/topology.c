@@ -186,11 +186,10 @@ static int most_ends(struct graph *graph)
 int topology_most_neighbours(const struct topology_params *params, size_t ranks)
 {
 	struct sync_env env = { .world = &(struct group){ .count = (int)ranks } };
-	struct error ignored;
 	struct graph graph;
 
 	if (topology_undirected_wants_links(params) ||
-	    topology_undirected(&graph, params, &env, &ignored) < 0)
+	    topology_undirected(&graph, params, &env, IGNORE_ERROR) < 0)
 		return (int)numbers_min(params->degree, ranks - 1);
 	return most_ends(&graph);
 }

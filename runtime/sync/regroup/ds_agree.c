@@ -177,14 +177,13 @@ bool ds_agree_was_refused(struct ds_agree *agree)
 static void send_decision(struct ds_agree *agree, int peer, uint64_t tag, uint32_t number, bool yes)
 {
 	SCOPED_BUF struct buf message = { 0 };
-	struct error ignored;
 
 	wire_put_u32(&message, number);
 	wire_put_u8(&message, yes);
 	if (peer >= 0)
-		net_notify(agree->net, peer, tag, message.data, message.length, &ignored);
+		net_notify(agree->net, peer, tag, message.data, message.length, IGNORE_ERROR);
 	else
-		broadcast(agree, tag, &message, &ignored);
+		broadcast(agree, tag, &message, IGNORE_ERROR);
 }
 
 static void receive_proposal(struct ds_agree *agree, int peer, struct wire *wire)
@@ -193,7 +192,6 @@ static void receive_proposal(struct ds_agree *agree, int peer, struct wire *wire
 	uint64_t from = wire_get_u64(wire);
 	size_t world = (size_t)agree->world->count, count;
 	struct schedule schedule;
-	struct error ignored;
 	bool in_time;
 
 	phases = wire_get_u32(wire);
@@ -203,7 +201,7 @@ static void receive_proposal(struct ds_agree *agree, int peer, struct wire *wire
 	codes = xcalloc(count, sizeof(*codes));
 	for (size_t i = 0; i < count; i++)
 		codes[i] = wire_get_u32(wire);
-	if (ds_agree_decode(&schedule, (int)world, phases, codes, &ignored) == 0) {
+	if (ds_agree_decode(&schedule, (int)world, phases, codes, IGNORE_ERROR) == 0) {
 		pthread_mutex_lock(&agree->lock);
 		in_time = from >= agree->next && agree->stage != AGREED;
 		agree->number = in_time ? number : agree->number;

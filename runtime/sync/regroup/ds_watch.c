@@ -318,7 +318,6 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 	};
 	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	const struct plan *plan = NULL;
-	struct error ignored;
 	double before, after = INFINITY;
 
 	links_copy(&now, watch->env.links);
@@ -326,7 +325,7 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 		now.segments[i].bytes_per_s *= (double)watch->parts[i];
 	cost.net = flow_net_new(&now);
 	before = mean_seconds(&cost, schedule);
-	if (plan_build(&list, &env, &ignored) == 0 &&
+	if (plan_build(&list, &env, IGNORE_ERROR) == 0 &&
 	    (plan = ds_watch_choose(&list, watch->env.most_phases)))
 		after = mean_seconds(&cost, &plan->schedule);
 	if (after < WORTH * before) {

@@ -160,7 +160,6 @@ static void take_reply(struct server *server, size_t rank, uint64_t clock, uint6
 static void server_reply(struct server *server, size_t worker, uint64_t clock)
 {
 	const struct param_shard *shard = &server->shard;
-	struct error ignored;
 
 	if (shard->judge)
 		shard->judge->replied(shard->judge->arg, worker, shard->values);
@@ -173,7 +172,7 @@ static void server_reply(struct server *server, size_t worker, uint64_t clock)
 	wire_put_u64(&server->reply, *shard->version);
 	buf_add(&server->reply, shard->values, shard->count * sizeof(float));
 	sync_send_payload(server->env.sync, (int)worker, TAG_REPLY, server->reply.data,
-			  server->reply.length, &ignored);
+			  server->reply.length, IGNORE_ERROR);
 }
 
 /* Caller holds the lock. */

@@ -134,13 +134,12 @@ static bool split_comment(struct look *look, const char *text, char delimiter)
 	struct record_reader reader = { .delimiter = delimiter,
 					.plain_quotes = !layout->params->quote };
 	SCOPED_FREE char *line = xasprintf("%.*s", (int)strcspn(text, "\n"), text);
-	struct error ignored;
 	struct record names;
 	bool fits;
 
 	reader.next = line;
 	reader.end = line + strlen(line);
-	fits = record_next(&reader, &ignored) > 0 && reader.count == layout->width;
+	fits = record_next(&reader, IGNORE_ERROR) > 0 && reader.count == layout->width;
 	names = (struct record){ .fields = reader.fields, .count = reader.count };
 	fits = fits && header_has_words(&names) &&
 	       (delimiter == layout->delimiter || !header_has_numbers(&names));
