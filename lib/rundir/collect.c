@@ -297,11 +297,11 @@ int collect_chunk(struct collect *collect, const struct control_chunk *chunk, st
 int collect_check_space(const struct collect *collect, uint64_t bytes, struct error *err)
 {
 	size_t count, most = collect->keep + 1; /* the oldest stays until the newest is complete */
-	SCOPED_FREE uint64_t *steps = list_steps(collect->dir, step_dir, &count);
 	uint64_t available = free_bytes(collect->dir);
 	struct units_text size = units_show_bytes((double)bytes);
 	struct units_text room = units_show_bytes((double)available);
 
+	free(list_steps(collect->dir, step_dir, &count));
 	if (available < bytes)
 		return error_set(
 			err,
