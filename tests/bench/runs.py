@@ -18,6 +18,7 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 DSTRAIN = os.path.abspath(os.environ.get("DSTRAIN", ROOT / "dstrain"))
+BASELINE = os.environ.get("BASELINE") and os.path.abspath(os.environ["BASELINE"])  # a checkout
 FASHION = "/usr/share/datasets/fashion-mnist"
 POLL_S = 0.02
 STOP_S = 60
@@ -27,6 +28,17 @@ Record = dict[str, Any]
 
 def sets(*settings: str) -> list[str]:
     return [f"--set={setting}" for setting in settings]
+
+
+def builds() -> list[str]:
+    """Returns this dstrain, and the baseline's if there is one."""
+    return [DSTRAIN, *([f"{BASELINE}/dstrain"] if BASELINE else [])]
+
+
+def compare(what: str, values: list[float]) -> None:
+    """Prints a figure for each of builds(). It goes to standard error, which is not published."""
+    if len(values) > 1:
+        print(f"{what}: {values[0]:.3g}, baseline {values[1]:.3g}", file=sys.stderr, flush=True)
 
 
 def dataset(name: str) -> str:

@@ -115,13 +115,14 @@ def dstrain(
     words: list[str],
     keys: list[str],
     keep: pathlib.Path | None = None,
+    program: str = DSTRAIN,
 ) -> Run:
     """`keys` are settings or flags. The cache is empty, because labs reuse their addresses."""
     flags = ["--run-dir", "../run", "--hosts", lab.hosts_file if lab else "local:2"]
     flags += [key if key.startswith("--") else f"--set={key}" for key in keys]
     with project(script) as directory:
         command = [*(lab.on_client if lab else []), "env", f"XDG_CACHE_HOME={directory.parent}"]
-        command += [DSTRAIN, "run", *flags, "--", *ENVIRONMENT, python, "train.py", *words]
+        command += [program, "run", *flags, "--", *ENVIRONMENT, python, "train.py", *words]
         run = execute([command], directory, "run/logs/rank-0.log")
         if keep:
             shutil.copytree(directory.parent / "run", keep, dirs_exist_ok=True)
