@@ -3,10 +3,12 @@ each passes one slice of the model to its worker; see runtime/worker/rank_slices
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import time
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from . import _process_group
+from ._connection import SIGNAL_S
 
 GRAIN = 8  # a tensor stays whole if so many of its size fit in a slice
 
@@ -54,28 +56,30 @@ class Slices:
         their indices in its slice."""
         return [(self._places[i], tensor[self.rows[i]]) for i, tensor in tensors if i in self.rows]
 
-    def _connect(self) -> Any:
+    def _on_host(self, action: Callable[[Any], Any]) -> None:
         """The script may have replaced its process group, which destroys all NCCL groups."""
+        if self.ranks == 1:
+            return
         self._island.local = _process_group.host_group(self._device)
-        if not self._island.local:
-            raise RuntimeError("cannot reach the other ranks of this host, because the script no "
-                               "longer has a process group with the nccl backend")
-        return self._island
+        try:
+            if not self._island.local:
+                raise RuntimeError("the script no longer has a process group with the nccl backend")
+            action(self._island)
+        except RuntimeError:
+            time.sleep(SIGNAL_S)  # in a stop, the script must get its KeyboardInterrupt first
+            raise
 
     def average(self, buffer: Any) -> None:
-        if self.ranks > 1:
-            self._connect().local.allreduce([buffer.div_(self.ranks)]).wait()
+        self._on_host(lambda host: host.local.allreduce([buffer.div_(self.ranks)]).wait())
 
     def share(self, tensors: Sequence[tuple[int, Any]]) -> None:
         """Completes tensors of which each rank has its own parts."""
-        if self.ranks > 1:
-            self._connect().share(None, [[tensor[rows[i]] for i, tensor in tensors if i in rows]
-                                         for rows in self._slices])
+        self._on_host(lambda host: host.share(
+            None, [[t[rows[i]] for i, t in tensors if i in rows] for rows in self._slices]))
 
     def copy_first(self, tensors: Sequence[Any]) -> None:
         """Gives all ranks of the host the values of its first."""
-        if self.ranks > 1:
-            self._connect().share(None, [tensors])
+        self._on_host(lambda host: host.share(None, [tensors]))
 
     def tell(self, *numbers: int) -> Sequence[int]:
         """Returns the first rank's numbers, if the host has ranks that carry no slice."""

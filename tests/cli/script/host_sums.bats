@@ -1,16 +1,18 @@
 #!/usr/bin/env bats
 # Unchanged scripts on hosts with several ranks, with gloo in place of NCCL.
+# shellcheck disable=SC2154 # names of unchanged.bash
 # bats file_tags=long,extended
 
 load ../../support/dstrain
 load ../../support/lean
+load ../../support/unchanged
 
 setup_file() {
 	lean_torch
 }
 
 setup() {
-	dstrain_setup
+	unchanged_setup unchanged_uses.py
 }
 
 @test "a host with four ranks sends no more than a host with one, and trains the same model" {
@@ -26,4 +28,15 @@ setup() {
 		    assert abs(four["loss"][title] - one["loss"][title]) < tolerance, (four, one)
 		assert four["loss"]["`--auto`"] < 1.1 * four["loss"]["`bsp`"], four
 	END
+}
+
+@test "a script that is interrupted saves the average of unequal hosts, and so does the run" {
+	printf 'nic: 10gbit\nhosts: 2\noverrides: {h1: {slots: 2}}\n' >net.yaml
+	DSTRAIN_NCCL=gloo ./dstrain run --emulate net.yaml --run-dir run --grace 120 --set sync=diloco \
+		--set sync.period=7 -- "$python" "$script" endless slow evaluates >out 2>said 3>&- &
+	wait_for 120 grep -qx "step 20" out
+	kill -INT $!
+	wait $! || assert_equal $? 130
+	refute grep "could not average" said
+	same_weights final.pt run/checkpoints/step-*/model.safetensors
 }
