@@ -25,7 +25,7 @@ LEVELS = {  # title: level, settings
     "`--auto`, `sparseloco`": ("sparse", f"sync=sparseloco {PERIOD} compress=topk "
                                "compress.share=0.03 compress.chunk=4096 compress.bits=2"),
 }
-STEPS = 8  # at each level; no background average is under way at a switch
+STEPS = 8  # at each level; no background average is under way at a switch, or two steps later
 
 
 def train(dstrain: Path, scratch: Path, name: str, flags: list[str], *steps: int) -> dict[str, Any]:
@@ -71,9 +71,10 @@ def measure(dstrain: Path, slots: list[int]) -> dict[str, Any]:
     bsp = statistics.median(plain["steps"][:total])
     steps = {"`bsp`": [bsp],
              "FSDP's gather and reduce-scatter": [(sum(plain["steps"]) - total * bsp) / STEPS],
-             **{title: auto["steps"][i * STEPS + 1 :][: STEPS - 1]
+             **{title: auto["steps"][i * STEPS + 2 :][: STEPS - 2]
                 for i, title in enumerate(LEVELS)},
-             "`--auto`, a step with a switch": auto["steps"][STEPS::STEPS]}
+             "`--auto`, a switch and two steps": [sum(auto["steps"][start : start + 2])
+                                                  for start in range(STEPS, total, STEPS)]}
     return {"bytes": {title: sum(sent) / len(sent) / len(slots) for title, sent in steps.items()},
             "ranks": {"`bsp` and FSDP": plain["ranks"], "`--auto`": auto["ranks"]},
             "loss": {"`bsp`": plain["replicated-loss"], "FSDP": plain["sharded-loss"],
