@@ -120,13 +120,25 @@ static int wire_read(BIO *bio, char *bytes, int length)
 	return (int)got;
 }
 
+/* Reads the option back: a sandbox such as gVisor accepts options that it does not know, including
+ * the key, and would then send plaintext. */
+static bool attach_kernel(int fd)
+{
+	char name[16] = "";
+	socklen_t length = sizeof(name) - 1;
+
+	return setsockopt(fd, IPPROTO_TCP, TCP_ULP, "tls", sizeof("tls")) == 0 &&
+	       getsockopt(fd, IPPROTO_TCP, TCP_ULP, name, &length) == 0 && strcmp(name, "tls") == 0;
+}
+
 /* Lets OpenSSL's socket BIO hand the sending key to the kernel, after all earlier records. */
 static bool start_kernel(struct tls *tls, long direction, void *key)
 {
 	struct error ignored; /* the next write fails as well */
 	BIO *socket;
 
-	if (tls_flush(tls, &ignored) <= 0 || !(socket = BIO_new_socket(tls->fd, BIO_NOCLOSE)))
+	if (tls_flush(tls, &ignored) <= 0 || !attach_kernel(tls->fd) ||
+	    !(socket = BIO_new_socket(tls->fd, BIO_NOCLOSE)))
 		return false;
 	tls->in_kernel = BIO_ctrl(socket, CONTROL_SET_KTLS, direction, key) > 0;
 	BIO_free(socket);
@@ -334,6 +346,8 @@ int tls_handshake(struct tls *tls, struct error *err)
 		return -1;
 	if (result == 1) {
 		forget_key(tls);
+		/* OpenSSL 3.2 would try again at a key update, in the middle of tls_write. */
+		SSL_clear_options(tls->ssl, SSL_OP_ENABLE_KTLS);
 		return 1; /* the other side has nothing left to send */
 	}
 	flushed = tls_flush(tls, err);

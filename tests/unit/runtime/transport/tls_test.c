@@ -1,7 +1,11 @@
 /* Connections whose keys are used up: OpenSSL updates the key, and a connection with kernel TLS is
  * replaced. The kernel takes part only where its `tls` module is loaded. */
 /* tags: threads */
+#define _GNU_SOURCE /* syscall */
 #include "tests/support/unit.h"
+
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "tests/support/cluster.h"
 
@@ -9,6 +13,16 @@
 #include "runtime/transport/tls.c" /* replaces the library's */
 
 enum { WORDS = (3 << 20) + 1 }; /* more than the sockets hold */
+
+static bool ignores_options;
+
+/* Replaces the C library's function, for OpenSSL too. */
+int setsockopt(int fd, int level, int name, const void *value, socklen_t length)
+{
+	if (ignores_options && (level == SOL_TLS || (level == IPPROTO_TCP && name == TCP_ULP)))
+		return 0;
+	return (int)syscall(SYS_setsockopt, fd, level, name, value, length);
+}
 
 static uint32_t *message_of(int rank)
 {
@@ -37,28 +51,37 @@ static void exchange(int rank, struct net *net, void *arg)
 	free(expected);
 }
 
-static void exchange_over(const char *spec, double silence_s)
+static void run_pair(const char *spec, double silence_s, cluster_body *body)
 {
 	struct cluster c = { .spec = spec, .world = 2 };
 
 	cluster_prepare(&c);
 	c.env[0].silence_s = c.env[1].silence_s = silence_s;
-	cluster_start(&c, exchange, NULL);
+	cluster_start(&c, body, NULL);
 	cluster_release(&c);
 }
 
 static void messages_outlast_their_keys(void **state)
 {
 	(void)state;
-	exchange_over("tcp", 60);
-	exchange_over("tcp streams=2", 60);
-	exchange_over("tcp kernel_tls=no", 60);
+	run_pair("tcp", 60, exchange);
+	run_pair("tcp streams=2", 60, exchange);
+	run_pair("tcp kernel_tls=no", 60, exchange);
 }
 
 static void a_connection_that_cannot_be_resumed_updates_its_keys(void **state)
 {
 	(void)state;
-	exchange_over("tcp", 0);
+	run_pair("tcp", 0, exchange);
+}
+
+/* A sandbox such as gVisor reports success for socket options that it does not know. */
+static void a_kernel_that_ignores_the_key_gets_no_plaintext(void **state)
+{
+	(void)state;
+	ignores_options = true;
+	run_pair("tcp", 60, exchange);
+	ignores_options = false;
 }
 
 /* Each stream has its own thread, which may still be encrypting. */
@@ -80,7 +103,8 @@ static void abort_sends(int rank, struct net *net, void *arg)
 static void aborted_sends_return_their_buffers(void **state)
 {
 	(void)state;
-	cluster_run("tcp streams=2", 2, abort_sends, NULL);
+	run_pair("tcp streams=2", 0, abort_sends);
+	run_pair("tcp streams=2", 60, abort_sends);
 }
 
 int main(void)
@@ -88,6 +112,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(messages_outlast_their_keys),
 		cmocka_unit_test(a_connection_that_cannot_be_resumed_updates_its_keys),
+		cmocka_unit_test(a_kernel_that_ignores_the_key_gets_no_plaintext),
 		cmocka_unit_test(aborted_sends_return_their_buffers),
 	};
 
