@@ -72,17 +72,25 @@ static void lock_peer(const struct engine *engine, struct peer *peer)
 		pthread_mutex_lock(&peer->locks[shard]);
 }
 
-static void unlock_peer(const struct engine *engine, struct peer *peer)
-{
-	for (int shard = 0; shard < engine->shard_count; shard++)
-		pthread_mutex_unlock(&peer->locks[shard]);
-}
-
 static void wake_shard(struct engine *engine, int shard)
 {
 	wakeup_signal(shard ? &engine->shards[shard].wakeup : &engine->leader);
 	if (shard == 0)
 		wakeup_signal(&engine->progress);
+}
+
+/* For callers that do not write afterwards: a sender that found the lock taken relies on them. */
+static void unlock_shard(struct engine *engine, struct peer *peer, int shard)
+{
+	pthread_mutex_unlock(&peer->locks[shard]);
+	if (atomic_load(&peer->pending[shard]))
+		wake_shard(engine, shard);
+}
+
+static void unlock_peer(struct engine *engine, struct peer *peer)
+{
+	for (int shard = 0; shard < engine->shard_count; shard++)
+		unlock_shard(engine, peer, shard);
 }
 
 static void wake_all(struct engine *engine)
@@ -168,7 +176,7 @@ static void break_in_shard(struct engine *engine, int rank, int number, const st
 		handle_break(engine, rank, number, why);
 	for (int shard = 0; shard < engine->shard_count; shard++)
 		if (shard != own)
-			pthread_mutex_unlock(&peer->locks[shard]);
+			unlock_shard(engine, peer, shard);
 }
 
 /* Writes pending messages, unless another thread of shard 0 does: that one will see the request. */
@@ -542,13 +550,13 @@ void engine_await(struct engine *engine, struct net_request *request)
 {
 	struct peer *peer = &engine->peers[request->peer];
 	int number = NET_STREAM(request->tag) % engine->streams[request->peer];
-	pthread_mutex_t *lock = &peer->locks[number % engine->shard_count];
+	int shard = number % engine->shard_count;
 
 	if (atomic_exchange(&request->loan, NET_AWAITED) != NET_LENT)
 		return;
-	pthread_mutex_lock(lock);
+	pthread_mutex_lock(&peer->locks[shard]);
 	conn_settle(peer->conns[number], request);
-	pthread_mutex_unlock(lock);
+	unlock_shard(engine, peer, shard);
 }
 
 void engine_trim(struct engine *engine)
@@ -557,13 +565,13 @@ void engine_trim(struct engine *engine)
 		struct peer *peer = &engine->peers[rank];
 
 		for (int number = 0; number < engine->streams[rank]; number++) {
-			pthread_mutex_t *lock = &peer->locks[number % engine->shard_count];
+			int shard = number % engine->shard_count;
 
-			if (pthread_mutex_trylock(lock) != 0)
+			if (pthread_mutex_trylock(&peer->locks[shard]) != 0)
 				continue; /* a busy connection trims by itself */
 			if (peer->conns[number])
 				conn_trim(peer->conns[number]);
-			pthread_mutex_unlock(lock);
+			unlock_shard(engine, peer, shard);
 		}
 	}
 }

@@ -333,9 +333,9 @@ static void tcp_close(void *state)
 		engine_wake(self->engine);
 		pthread_join(self->progress, NULL);
 	}
-	connector_free(self->connector);
 	if (self->engine)
-		engine_stop(self->engine);
+		engine_stop(self->engine); /* its threads report breaks to the connector */
+	connector_free(self->connector);
 	mailbox_free(self->box); /* first, as the connections own the arrivals */
 	engine_free(self->engine);
 	host_free(self->host);

@@ -1,4 +1,5 @@
 /* The ranks of a host meet: all of them share memory, or none does. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #undef NDEBUG

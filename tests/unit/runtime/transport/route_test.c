@@ -1,4 +1,5 @@
 /* Ranks that dial each other at two addresses at once agree on one set of connections. */
+/* tags: threads */
 #include "tests/support/unit.h"
 
 #include "lib/system/clock.h"
