@@ -41,6 +41,7 @@ _arenas: list[weakref.ref[Arena]] = []
 def _new_arena(parent: Channel, size: int) -> Arena:
     channel = parent.open(ticks=True)
     descriptor = channel.allocate(size)
+    os.set_inheritable(descriptor, False)
     weakref.finalize(channel, os.close, descriptor).atexit = False
     arena = Arena(descriptor, 0)
     arena.channel, arena.lock, arena.descriptor = channel, threading.Lock(), descriptor
