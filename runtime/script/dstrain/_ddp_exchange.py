@@ -181,7 +181,7 @@ class Exchange:
         if self._stream and mode & Mode.EXCHANGES:
             used = (WEIGHT, GRADIENT) if mode & Mode.GRADIENTS else (WEIGHT,)
             for which in used[bool(mode & Mode.REPLICATED) :]:
-                pin(floats[which * block :][:block])
+                pin(floats[which * block :][:block], tensors.device)
         self._device, self._other = tensors.device, floats[OTHER * block :][:block]
         self._codes: Any = None  # replaces the gradient's views if the device quantises it
         self.open = False  # a backward pass has been exchanged, and its step has not ended
@@ -332,7 +332,7 @@ class Exchange:
         if self._step.text:
             self._codes = Codes(self._other, self._step, self.views[GRADIENT], self._device)
             if self._stream:
-                pin(self._codes.memory, self._codes)
+                pin(self._codes.memory, self._device, self._codes)
 
     def _send_ready(self, wait: bool) -> None:
         while self._copying:

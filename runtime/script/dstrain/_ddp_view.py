@@ -242,7 +242,10 @@ class View:
                 copies[i].copy_(tensor)
             return len(kept) == len(copies)
         # The script's stream may hold a collective that waits for the rank that asked.
-        with self._torch.cuda.stream(self._stream) if self._stream else contextlib.nullcontext():
+        with contextlib.ExitStack() as stack:
+            if self._stream:  # leaving a stream selects the previous device, and initialises it
+                stack.enter_context(self._torch.cuda.device(self._stream.device))
+                stack.enter_context(self._torch.cuda.stream(self._stream))
             if self._stepped:
                 self._stepped.synchronize()
             copied = [copies[i].copy_(tensor) for i, tensor in self._tensors()]

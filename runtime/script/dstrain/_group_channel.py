@@ -81,7 +81,7 @@ class Buffer:
             return torch.empty(like.shape, dtype=like.dtype, device="cpu")
         if like.is_cuda and self._may_pin:
             self._may_pin = False
-            pin(torch.frombuffer(self._memory, dtype=torch.uint8), self)
+            pin(torch.frombuffer(self._memory, dtype=torch.uint8), like.device, self)
         return torch.frombuffer(self._memory, dtype=like.dtype, count=like.numel(),
                                 offset=offset).view(like.shape)
 

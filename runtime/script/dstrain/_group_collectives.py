@@ -40,7 +40,7 @@ Places = list[tuple[Buffer, int]]  # a buffer and an offset for each member
 @contextlib.contextmanager
 def flattened(tensor: Any) -> Iterator[Any]:
     """Yields the tensor as a vector, and copies changes back if that is not a view."""
-    flat = tensor.detach().contiguous().view(-1)
+    flat = tensor.detach().contiguous().as_strided([tensor.numel()], [1])  # even for one element
     yield flat
     if not tensor.is_contiguous():
         assign(tensor, flat.view(tensor.shape))

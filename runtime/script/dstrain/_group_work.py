@@ -55,13 +55,12 @@ class Pool:
 
 
 pool = Pool()
-_streams: dict[Any, Any] = {}  # by device
 
 
 class Job:
     """An operation, with the methods of torch.distributed.Work.
 
-    An operation on CUDA tensors runs on a separate stream, after the kernels that the caller had
+    An operation on CUDA tensors runs on its lane's stream, after the kernels that the caller had
     queued, and completes only when that stream is idle. Any stream may then use its results.
     """
 
@@ -82,23 +81,23 @@ class Job:
         self._running.acquire()
 
     @contextlib.contextmanager
-    def _on_streams(self) -> Iterator[None]:
+    def _on_streams(self, streams: dict[Any, Any]) -> Iterator[None]:
         with contextlib.ExitStack() as stack:
             for device, event in self._events.items():
-                if device not in _streams:
-                    _streams[device] = torch.cuda.Stream(device, priority=-1)
+                if device not in streams:
+                    streams[device] = torch.cuda.Stream(device, priority=-1)
                 stack.enter_context(torch.cuda.device(device))
-                stack.enter_context(torch.cuda.stream(_streams[device]))
-                _streams[device].wait_event(event)
+                stack.enter_context(torch.cuda.stream(streams[device]))
+                streams[device].wait_event(event)
             yield
             for device in self._events:
-                _streams[device].synchronize()
+                streams[device].synchronize()
 
-    def run(self) -> None:
+    def run(self, streams: dict[Any, Any]) -> None:
         assert self.action
         try:
             if self._events:
-                with self._on_streams():
+                with self._on_streams(streams):
                     self.action()
             else:
                 self.action()
@@ -198,6 +197,9 @@ class Lane:
     def __init__(self) -> None:
         self._jobs: collections.deque[Job] = collections.deque()
         self._lock = threading.Lock()
+        # By device. On a shared stream, the NCCL calls of two groups would wait for each other, in
+        # an order that differs between ranks.
+        self._streams: dict[Any, Any] = {}
 
     def submit(self, job: Job, inline: bool = False) -> None:
         """With `inline`, an idle lane runs the job on the calling thread, which is faster."""
@@ -213,7 +215,7 @@ class Lane:
     def _step(self) -> None:
         job = self._jobs[0]
         try:
-            job.run()
+            job.run(self._streams)
         finally:
             with self._lock:
                 self._jobs.popleft()

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from ._group_messages import Mail
 
 NCCL = "nccl"  # the backend for CUDA tensors
+# A host's ranks wait in NCCL for an exchange or for a rank that evaluates, which have no limit.
+HOST_TIMEOUT = timedelta(days=7)
 
 
 class Session:
@@ -282,14 +284,12 @@ def nccl_devices() -> tuple[str, ...]:
 def host_group(device: Any) -> Any:
     """Returns an NCCL group of this host's ranks, which the script's own groups do not use. Returns
     None if this rank is alone on its host, or if the default group does not use NCCL."""
-    import torch.distributed as dist
-
     session = _connected()
     here = session.on_host(range(session.world))
     if len(here) < 2 or not nccl_devices():
         return None
     if not session.host_group:
-        session.host_group = _nccl_group(here, "host", device, timeout=dist.default_pg_timeout)
+        session.host_group = _nccl_group(here, "host", device, timeout=HOST_TIMEOUT)
     return session.host_group
 
 

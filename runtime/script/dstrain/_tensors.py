@@ -17,21 +17,23 @@ TOLERANCE = 1e-4  # relative distance between ranks with the same hardware and s
 MIXED_TOLERANCE = 2e-2  # otherwise; some optimizers compute their updates in bfloat16
 
 
-def pin(tensor: Any, owner: object = None) -> bool:
-    """Page-locks a CPU tensor for faster GPU copies, until `owner` is freed, or else for good.
-    Returns False if the driver refuses."""
+def pin(tensor: Any, device: Any = None, owner: object = None) -> bool:
+    """Page-locks a CPU tensor for faster copies to and from a GPU, until `owner` is freed, or else
+    for good. Returns False if the driver refuses."""
     import torch
 
-    size, runtime = tensor.numel() * tensor.element_size(), torch.cuda.cudart()
-    if int(runtime.cudaHostRegister(tensor.data_ptr(), size, 0)) == 0:
+    def call(name: str, *args: int) -> int:
+        with torch.cuda.device(device):  # CUDA would create a context on the thread's device
+            return int(getattr(torch.cuda.cudart(), name)(tensor.data_ptr(), *args))
+
+    if call("cudaHostRegister", tensor.numel() * tensor.element_size(), 0) == 0:
         if owner:  # the function keeps the tensor, so its memory is not unmapped first
-            unpin = weakref.finalize(owner, lambda: runtime.cudaHostUnregister(tensor.data_ptr()))
-            unpin.atexit = False
+            weakref.finalize(owner, call, "cudaHostUnregister").atexit = False
         return True
     # CUDA reports the error again after the next kernel launch, and PyTorch does not expose
     # cudaGetLastError. Launch a kernel here, so that the error does not reach the script.
     with contextlib.suppress(RuntimeError):
-        torch.ones(1, device="cuda")
+        torch.ones(1, device=device or "cuda")
     return False
 
 

@@ -67,14 +67,14 @@ copied() { # DIR COLUMN FIRST LAST
 		from dstrain._group_channel import Buffer
 		calls = []
 		torch.cuda.cudart = lambda: types.SimpleNamespace(
-		    cudaHostRegister=lambda address, size, _: calls.append(size) or 0, cudaHostUnregister=calls.append)
+		    cudaHostRegister=lambda address, size, _: calls.append(size) or 0, cudaHostUnregister=lambda at: calls.append(at) or 0)
 		descriptor = os.memfd_create("buffer")
 		os.ftruncate(descriptor, 8192)
 		buffer = Buffer(descriptor)
 		address = buffer.view(0, torch.ones(2)).data_ptr()
 		assert not calls
 		for offset in 0, 8:
-		    buffer.view(offset, types.SimpleNamespace(is_cuda=True, numel=lambda: 2, dtype=torch.float32, shape=[2]))
+		    buffer.view(offset, types.SimpleNamespace(is_cuda=True, device=-1, numel=lambda: 2, dtype=torch.float32, shape=[2]))
 		assert calls == [8192]
 		del buffer
 		assert calls == [8192, address]
