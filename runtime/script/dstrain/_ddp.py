@@ -48,7 +48,8 @@ def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
             dense = collective.gather_values(
                 [w.grad is not None and not w.grad.is_sparse for w in weights])
             for grad in (real(w.grad) for w, *present in zip(weights, *dense) if all(present)):
-                grad.copy_(add_up(grad.float()) / len(counts))
+                scale = _scaler.current_scale() or 1
+                grad.copy_(add_up(grad.float() / scale) * (scale / len(counts)))
 
     waits, group = usage.waits.copy(), _process_group.private_group()
     group.island.devices = _process_group.nccl_devices()

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import _process_group
+from . import _process_group, _scaler
 
 BLOCK = 128  # values with a common scale
 LEVELS = 127
@@ -28,8 +28,10 @@ class Sums:
 
     def reduce(self, group: Any, buffer: Any) -> Any:
         """DDP's communication hook. Returns a future of the mean."""
-        buffer /= group.size()
-        return self.start(group, buffer).get_future().then(lambda done: done.value()[0])
+        scale = _scaler.current_scale()  # local steps may have left the ranks with different ones
+        buffer /= group.size() * (scale or 1)
+        return self.start(group, buffer).get_future().then(
+            lambda done: done.value()[0].mul_(scale) if scale else done.value()[0])
 
     def _sum(self, group: Any, collective: Any, buffer: Any) -> None:
         """The ranks of a host sum exactly."""
