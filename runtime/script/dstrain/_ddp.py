@@ -419,6 +419,7 @@ class Training:
         self.stepped = {id(optimizer)}
         self._read_lr(optimizer)
         self._end_step()
+        _scaler.forget()
         if self.view:
             self.view.updates += 1
 

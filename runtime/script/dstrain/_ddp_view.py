@@ -249,7 +249,8 @@ class View:
             if self._stepped:
                 self._stepped.synchronize()
             copied = [copies[i].copy_(tensor) for i, tensor in self._tensors()]
-            return len(copied) == len(copies) and not self._is_replaced()
+            counts = len(copied) == len(copies) and not self._is_replaced()
+        return counts
 
     def leave(self) -> None:
         """Gives the final average to the worker."""

@@ -58,6 +58,12 @@ def watch(on_step: Callable[[Any], None] | None = None) -> None:
     _watcher.on_step = on_step
 
 
+def forget() -> None:
+    """Ends a step. The next one may train another model without a scaler."""
+    if _watcher:
+        _watcher.scale = None
+
+
 def current_scale() -> float:
     """Returns the factor by which a scaler last multiplied a loss, or 0 if none has.
 
