@@ -17,13 +17,16 @@
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
 
-#define EMBED(name) ".asciz \"" name "\"\n.incbin \"runtime/script/" name "\"\n.byte 0\n"
+#define EMBED(name) "embed " name "\n"
 
 /* Pairs of strings, a file's name and its contents, ended by an empty name. `dstrain clean` must
  * recognise every name: see lib/provision/connection/clean.c. */
 extern const char script_files[];
 /* clang-format off */
-__asm__(".section .rodata\n.globl script_files\nscript_files:\n"
+__asm__(".macro embed name\n"
+	".asciz \"\\name\"\n.incbin \"runtime/script/\\name\"\n.byte 0\n"
+	".endm\n"
+	".section .rodata\n.globl script_files\nscript_files:\n"
 	EMBED("dstrain/__init__.py")
 	EMBED("dstrain/__main__.py")
 	EMBED("dstrain/_arrays.py")

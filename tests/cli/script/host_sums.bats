@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Unchanged scripts on hosts with several ranks, with gloo in place of NCCL.
 # shellcheck disable=SC2154 # names of unchanged.bash
-# bats file_tags=long,extended
+# bats file_tags=long
 
 load ../../support/dstrain
 load ../../support/lean
@@ -30,6 +30,7 @@ setup() {
 	END
 }
 
+# bats test_tags=extended
 @test "a script that is interrupted saves the average of unequal hosts, and so does the run" {
 	printf 'nic: 10gbit\nhosts: 2\noverrides: {h1: {slots: 2}}\n' >net.yaml
 	DSTRAIN_NCCL=gloo ./dstrain run --emulate net.yaml --run-dir run --grace 120 --set sync=diloco \
