@@ -20,7 +20,8 @@ load ../../support/dstrain
 	is_state run 'done'
 	./dstrain stop run
 	python3 -c 'import json
-assert len(json.load(open("attached"))["evaluations"]) == 8000'
+result = json.load(open("attached"))  # the stored one, if the run had already ended
+assert result.get("evaluation_count", len(result["evaluations"])) == 8000'
 	[ "$(grep -c '"kind":"eval"' run/metrics.jsonl)" = 8000 ]
 	[ "$(grep -cE '^ *[0-9]+ +[0-9]+ ' out)" = 100 ]
 	grep -qE '^ *8000 +8000 ' out
