@@ -24,7 +24,8 @@
 #include "runtime/transport/transport.h"
 
 enum {
-	TRIES = 2,	   /* the fastest counts: others may have been disturbed */
+	TRIES = 2, /* the fastest counts: others may have been disturbed */
+	DOUBTFUL_TRIES = 8,
 	BURST = 8,	   /* simultaneous messages */
 	CHAIN = 8,	   /* successive ones: each waits for the neighbour's last one */
 	FIRST = 4 << 10,   /* bytes of the first large message */
@@ -33,8 +34,9 @@ enum {
 	FAR_FIRST = 16 << 10, /* bytes that a member sends in the first round on long paths */
 	FAR_LARGEST = COST_WINDOW_MAX / 4
 };
-static const double ENOUGH_S = 10e-3; /* duration of a message that shows the bandwidth */
-static const double QUICK_S = 1e-3;   /* latency above which chains are shorter */
+static const double ENOUGH_S = 10e-3;	/* duration of a message that shows the bandwidth */
+static const double DOUBTFUL_S = 12e-3; /* latency below which a busy CPU may be the cause */
+static const double QUICK_S = 1e-3;	/* latency above which chains are shorter */
 
 struct measurement {
 	struct net *net;
@@ -134,6 +136,21 @@ static int time_fanout(struct measurement *m, int peers, size_t bytes, double al
 	return status;
 }
 
+/* A busy CPU can look like a long path, so doubtful latencies get more tries. Each exchange aligns
+ * the members for the next. */
+static int time_far_latency(struct measurement *m, double *seconds, struct error *err)
+{
+	*seconds = INFINITY;
+	for (int i = 0; i < TRIES || (i < DOUBTFUL_TRIES && *seconds < DOUBTFUL_S); i++) {
+		double took;
+
+		if (time_fanout(m, m->group->count - 1, 0, INFINITY, &took, err) < 0)
+			return -1;
+		*seconds = fmin(*seconds, took);
+	}
+	return 0;
+}
+
 /*
  * Sends more in each round, until the transfer takes two round trips or has the size of the longest
  * vector. A round that waits for TCP's window or for a retransmission looks slow, so the fastest
@@ -149,11 +166,6 @@ static int measure_far(struct measurement *m, struct coll_cost *cost, struct err
 	if (group_max(m, &per_byte, err) < 0)
 		return -1;
 	cost->stream_bytes = 1 / per_byte;
-	/* The first exchange aligns the members for the second. */
-	if (time_fanout(m, peers, 0, INFINITY, &took, err) < 0 ||
-	    time_fanout(m, peers, 0, INFINITY, &cost->alpha_s, err) < 0)
-		return -1;
-	cost->alpha_s = fmin(cost->alpha_s, took);
 	cost->beta_s = INFINITY;
 	for (;; bytes = numbers_min(bytes * (busy < cost->alpha_s ? 4 : 2), most)) {
 		if (time_fanout(m, peers, bytes, cost->alpha_s, &took, err) < 0)
@@ -196,10 +208,10 @@ static int coll_measure_cost(struct measurement *m, struct coll_cost *cost, stru
 	if (time_chains(m, 1, sizeof(float), 1, 1, &one, err) < 0 ||
 	    time_chains(m, 1, sizeof(float), 1, 1, &one, err) < 0)
 		return -1;
-	if (one >= COST_FAR_S && !cost->one_host) { /* unless that was a busy CPU */
-		if (time_chains(m, 1, sizeof(float), 1, 2, &many, err) < 0)
+	if (one >= COST_FAR_S && !cost->one_host) {
+		if (time_far_latency(m, &cost->alpha_s, err) < 0)
 			return -1;
-		if (many >= COST_FAR_S)
+		if (cost->alpha_s >= COST_FAR_S)
 			return measure_far(m, cost, err);
 	}
 	chain = one < QUICK_S ? CHAIN : CHAIN / 2;
