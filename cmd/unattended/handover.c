@@ -1,4 +1,5 @@
 /* Hands an attempt over to a coordinator on one of its hosts. */
+#define _DEFAULT_SOURCE /* realpath */
 #include "cmd/unattended/handover.h"
 
 #include <inttypes.h>

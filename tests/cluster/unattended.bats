@@ -65,7 +65,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_line --partial "this machine may now sleep: 'h1' coordinates the run, and 'h2' keeps a copy"
 	refute_output --partial /root/.cache
 	assert_equal "$(cat told) $(member_of run run_dir)" 'done run'
-	assert_equal "$(ls run/checkpoints | wc -l)" 2
+	assert_equal "$(find run/checkpoints -mindepth 1 -maxdepth 1 -name "[!.]*" | wc -l)" 2
 	assert_undisturbed run
 	assert_hosts_clean
 	run user resume run --set train.epochs=3
@@ -228,7 +228,7 @@ has_output() { # HOST FILE
 		until [ -e /root/go ]; do sleep 0.1; done
 		echo $RANK >new-$RANK.out && rm old-$RANK.out && ln -s new-$RANK.out last-$RANK
 	END
-	cd project
+	cd project || return
 	TOKEN=secret-value user run --launch --hosts ../hosts.yaml --run-dir ../run --unattended --env TOKEN \
 		--notify ': secret-hook' --set outputs_every=1s -- sh work.sh >../run.out 2>&1 3>&- &
 	cd ..
