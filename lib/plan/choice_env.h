@@ -24,7 +24,7 @@ struct choice_env {
 	double averages; /* evaluations and checkpoints per step */
 	int fewest;	 /* fewest ranks that may train; 0: no host may be left out */
 	bool adam;	 /* the optimizer normalises its updates, or is unknown */
-	int gpus;	 /* ranks of a script whose GPU can quantise its gradients */
+	int gpus;	 /* ranks of a script whose GPU can quantise its messages */
 	int slices;	 /* workers that share the copies and the encoding of a rank; 0: one */
 	enum choice_level most;
 	const struct choice

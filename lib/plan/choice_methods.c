@@ -54,7 +54,7 @@ struct offer {
 	enum cost_method way; /* COST_CHOSEN: the settings name no collective */
 	struct cost cost;     /* of one exchange */
 	double exposed_s;     /* per step */
-	size_t copies;	      /* of the floats from a GPU and back, per period */
+	size_t copies;	      /* of the floats from a GPU and back per period, unless offloaded */
 	const struct plan *plan;
 	bool islands;
 };
@@ -144,6 +144,22 @@ static struct plan plan_of_islands(const struct partition *islands, int world)
 	return plan;
 }
 
+/* Returns pricing_local for weights that stay on GPUs. Each average uploads the change, and either
+ * downloads floats, or uploads the reference and downloads codes. The host decodes. */
+static double pricing_offloaded(const struct pricing *pricing, const struct offer *offer)
+{
+	const struct choice_env *env = pricing->env;
+	double host_s = offer->cost.codec_s, byte_s = 2 * COPY_S + MOVE_S;
+	double own = offer->way == COST_OWNERS ? 1 - 1.0 / env->world : 1; /* of the encoding */
+
+	if (!offer->method.bits)
+		return host_s + env->bytes * byte_s;
+	byte_s += MOVE_S + GPU_CODING_S +
+		  pricing_quantised(pricing, offer->method.bits).codec.ratio * (COPY_S + MOVE_S);
+	return fmax(fmax(host_s - own * env->bytes * ENCODE_S, 0) + env->bytes * byte_s,
+		    env->gpus < env->world ? host_s : 0);
+}
+
 /* Returns the time per period for encoding, decoding and copies between GPUs and their hosts. */
 static double pricing_local(const struct pricing *pricing, const struct offer *offer)
 {
@@ -156,8 +172,9 @@ static double pricing_local(const struct pricing *pricing, const struct offer *o
 	double gpu_s = (1 + terms) * GPU_CODING_S + copied * (COPY_S + MOVE_S) +
 		       (gathers ? 0 : ENCODE_S / env->world + DECODE_S);
 
-	/* GPUs encode some sums themselves (runtime/exchange/offload.h); other ranks take longer.
-	 */
+	if (env->gpus && method->level > CHOICE_QUANTISED && !offer->islands)
+		return pricing_offloaded(pricing, offer);
+	/* GPUs encode some sums too (runtime/exchange/offload.h); other ranks take longer. */
 	if (env->gpus && method->level == CHOICE_QUANTISED && method->bits >= PRICING_BITS &&
 	    !offer->islands && copied < 1)
 		return fmax(env->bytes * gpu_s, env->gpus < env->world ? offer->cost.codec_s : 0);
@@ -303,7 +320,6 @@ static void offer_overlap(struct pricing *pricing)
 				    .replicas = pricing->env->world },
 			.cost = { .seconds = plan->comm_s, .codec_s = plan->codec_s },
 			.exposed_s = slowdown * (plan->step_s - plan->compute_s - plan->codec_s),
-			.copies = 1,
 			.plan = plan,
 		};
 
@@ -386,9 +402,8 @@ static double offer_stream(struct pricing *pricing, const struct stream *stream,
 		.way = stream->way,
 		.cost = stream->fragment,
 		.exposed_s = within_s + wait_s,
-		/* All weights are copied to send or merge a fragment; islands sum gradients. */
-		.copies =
-			numbers_min(2 * stream->fragments, period) + (stream->islands ? period : 0),
+		/* Islands sum gradients, and copy all weights to send or merge a fragment. */
+		.copies = numbers_min(2 * stream->fragments, period) + period,
 		.islands = stream->islands,
 	};
 	const char *strategy = stream_strategy(&offer.method, env->adam);

@@ -95,7 +95,8 @@ struct exchange_differences {
 };
 int exchange_differences(struct exchange *exchange, const struct group *group, size_t step,
 			 const struct exchange_differences *differences, struct error *err);
-/* Returns the offset nearest to `offset` that does not divide a matrix with low-rank factors. */
+/* Returns an offset near `offset` that divides neither a matrix with low-rank factors nor a block
+ * that a GPU may encode. */
 size_t exchange_boundary(const struct exchange *exchange, size_t offset);
 /* Declares whether another thread calls exchange_differences. If so, exchange_report and
  * exchange_saved return the totals of the completed calls. Call it while no exchange runs. */

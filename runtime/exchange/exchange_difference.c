@@ -10,6 +10,7 @@
 #include "lib/base/scoped.h"
 #include "runtime/coll/coll_volume.h"
 #include "runtime/device/cpu.h"
+#include "runtime/exchange/offload.h"
 
 /* The factor by which `sent` is nearest to x, so that differences never grow: unbiased payloads may
  * exceed their input. */
@@ -68,25 +69,27 @@ int exchange_decode_difference(const struct exchange *exchange, const struct vec
 	return 0;
 }
 
-/* Encodes the difference, and subtracts the payload from the weights. */
+/* Encodes the difference, and subtracts the payload from the weights. A GPU's norms include the
+ * factor. */
 static size_t send_off(struct exchange *exchange, const struct vector *difference, void *weights,
 		       unsigned char *message, struct error *err)
 {
 	float *sent = exchange_scratch(exchange);
 	float *x = (float *)weights + difference->offset;
-	size_t length = exchange_encode_difference(exchange, difference, true, sent, message, err);
+	size_t length = exchange_encode_difference(exchange, difference, !offload_encodes(exchange),
+						   sent, message, err);
 
 	for (size_t i = 0; i < difference->count && length; i++)
 		x[i] -= sent[i];
 	return length;
 }
 
-/* An owner contributes its own difference exactly. */
+/* An owner contributes its own difference exactly, unless it has only a GPU's codes. */
 static int keep_own(struct exchange *exchange, const struct vector *own, void *weights,
 		    struct error *err)
 {
-	(void)exchange;
-	(void)err;
+	if (offload_encodes(exchange) && exchange_plain_codec.keep(exchange, own, NULL, err) < 0)
+		return -1;
 	cpu_axpy((float *)weights + own->offset, -1, own->x, own->count);
 	return 0;
 }
@@ -128,6 +131,7 @@ static int sum_differences(struct exchange *exchange, const struct vector *diffe
 	for (size_t span = 0; exchange_next_opaque(exchange, difference, &span, &run); count++) {
 		transfers = xgrow(transfers, count, sizeof(*transfers));
 		transfers[count] = (struct transfer){ .sum = run, .due = run };
+		transfers[count].grid = exchange->on_grid ? exchange->coder : NULL;
 		(owners ? exchange_owners : exchange_gather)(exchange, &codec, &transfers[count]);
 	}
 	if (pipeline_start(exchange->pipeline, transfers, count, false, err) < 0 ||
@@ -220,8 +224,11 @@ size_t exchange_boundary(const struct exchange *exchange, size_t offset)
 	struct coder_piece piece;
 	size_t span = 0, start, end;
 
-	if (!coder_next(exchange->coder, offset, 1, &span, &piece) ||
-	    piece.compressor->payload != PAYLOAD_FACTORS || piece.span->rows == 0)
+	if (!coder_next(exchange->coder, offset, 1, &span, &piece))
+		return offset;
+	if (exchange->on_grid)
+		return offset - piece.padded % CODER_GRID;
+	if (piece.compressor->payload != PAYLOAD_FACTORS || piece.span->rows == 0)
 		return offset;
 	start = piece.span->offset;
 	end = start + piece.span->count;

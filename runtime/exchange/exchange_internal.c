@@ -9,6 +9,9 @@
 #include "lib/base/slice.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_volume.h"
+#include "runtime/compress/core/codes.h"
+#include "runtime/compress/core/levels.h"
+#include "runtime/exchange/payloads.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/transport/transport.h"
 
@@ -37,7 +40,7 @@ struct vector exchange_part(const struct vector *of, size_t start, size_t count)
 
 static size_t cut_on_grid(const struct coder *coder, const struct vector *vector, size_t at)
 {
-	struct coder_piece piece;
+	struct coder_piece piece = { 0 };
 
 	if (!coder || at == vector->count)
 		return at;
@@ -61,6 +64,35 @@ struct vector exchange_segment(const struct vector *vector, const struct pipelin
 			      segment->index);
 }
 
+/* Checks a message for `sum`, and stores it in a term for the GPU. */
+static int store_term(const struct exchange *exchange, const struct vector *sum, int term,
+		      const unsigned char *message, size_t length, struct error *err)
+{
+	const struct offload *offload = &exchange->offload;
+	struct levels levels = { offload->layout.term_width, offload->layout.term_block };
+	struct payloads rest = payloads_of(message, length);
+	struct coder_piece piece;
+	struct coded payload;
+	size_t span = 0;
+
+	while (coder_next(exchange->coder, sum->offset, sum->count, &span, &piece)) {
+		size_t bytes = levels_length(&levels, piece.count);
+		size_t at = levels_length(&levels, (size_t)term * offload->padded + piece.padded);
+
+		if (payloads_next(&rest, &payload, err) < 0)
+			return -1;
+		if (!piece.encoded)
+			continue;
+		if (codes_check_length(payload.length, payload.as_sum + bytes, err) < 0)
+			return -1;
+		/* A sum begins with its width. */
+		memcpy(offload->terms + at, payload.bytes + payload.as_sum, bytes);
+		if (!levels_scale(&levels, offload->terms + at, piece.count, 1))
+			return error_set(err, "invalid compressed payload: bad scale");
+	}
+	return payloads_end(&rest, err);
+}
+
 int exchange_take(struct exchange *exchange, const struct pipeline_segment *segment,
 		  const struct vector *sum, int from, int term, struct error *err)
 {
@@ -71,7 +103,7 @@ int exchange_take(struct exchange *exchange, const struct pipeline_segment *segm
 	if (!message)
 		return -1;
 	if (term != EXCHANGE_OWN_SLICE && exchange->offload.terms)
-		return offload_store(exchange, sum, term, message, length, err);
+		return store_term(exchange, sum, term, message, length, err);
 	if (term == 0)
 		memset(sum->x, 0, sum->count * sizeof(*sum->x));
 	return codec->decode(exchange, sum, sum->group->ranks[from], message, length, err);
@@ -108,8 +140,8 @@ void exchange_reserve(struct exchange *exchange, size_t bytes)
 
 float *exchange_scratch(struct exchange *exchange)
 {
-	if (!exchange->sent)
-		exchange->sent = xaligned(EXCHANGE_SEGMENT * sizeof(*exchange->sent));
+	if (!exchange->sent) /* the grid may lengthen an owner's slice, and then its segment */
+		exchange->sent = xaligned((EXCHANGE_SEGMENT + 2 * CODER_GRID) * sizeof(float));
 	return exchange->sent;
 }
 

@@ -6,7 +6,7 @@
 
 #include "runtime/coll/sparse_vector.h"
 #include "runtime/exchange/exchange_env.h"
-#include "runtime/exchange/offload.h"
+#include "runtime/exchange/offload_types.h"
 #include "runtime/exchange/pipeline.h"
 #include "runtime/exchange/state_array.h"
 
@@ -29,7 +29,7 @@ struct exchange {
 	struct residual *residual;
 	struct factors *factors; /* NULL: no scheme has factors */
 	float *difference;	 /* [env.count] exchange_average's difference */
-	float *sent;		 /* [EXCHANGE_SEGMENT], decoded for one peer; NULL until needed */
+	float *sent;		 /* a segment, decoded for one peer; NULL until needed */
 	unsigned char *message;	 /* grows to the longest message so far */
 	size_t capacity;
 	size_t *numbers;	    /* [4 * world]: bounds, or starts and lengths */

@@ -1,32 +1,34 @@
-/* Sums of gradients that a GPU encodes and decodes. */
+/* Gradients and weights that a GPU quantises. */
 #include "runtime/exchange/offload.h"
 
 #include <string.h>
 
-#include "lib/base/error.h"
 #include "lib/config/registry.h"
-#include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/levels.h"
 #include "runtime/compress/core/rules.h"
 #include "runtime/compress/core/sums.h"
 #include "runtime/exchange/exchange_internal.h"
-#include "runtime/exchange/payloads.h"
 
 /* Fewer than 4 bits cost steps, which runtime/train/sketcher.c measures from the floats. */
-static bool only_sums_levels(const struct exchange_env *env, const struct part *scheme)
+static bool sends_levels(const struct exchange_env *env)
 {
-	const struct levels *levels = scheme->params;
+	const struct levels *levels = env->coder.compressor->params;
 
-	return PART_AS(scheme, struct compressor)->sends_levels && levels->norm == LEVELS_INF &&
-	       levels->width >= 4 && levels->block >= 8 && CODER_GRID % levels->block == 0 &&
-	       !env->coder.rules->count && env->algorithm != COLL_HIERARCHICAL &&
-	       exchange_feedback(&env->params, scheme) == FEEDBACK_NONE &&
+	return PART_AS(env->coder.compressor, struct compressor)->sends_levels &&
+	       levels->norm == LEVELS_INF && levels->width >= 4 && levels->block >= 8 &&
+	       CODER_GRID % levels->block == 0 && !env->coder.rules->count;
+}
+
+static bool only_sums_levels(const struct exchange_env *env)
+{
+	return sends_levels(env) && env->algorithm != COLL_HIERARCHICAL &&
+	       exchange_feedback(&env->params, env->coder.compressor) == FEEDBACK_NONE &&
 	       (env->params.collective == EXCHANGE_GATHER ||
 		env->params.collective == EXCHANGE_OWNERS);
 }
 
-const struct offload *offload_begin(struct exchange *exchange, const struct group *group,
-				    unsigned char *memory, size_t bytes)
+const struct offload *offload_gradients(struct exchange *exchange, const struct group *group,
+					const struct offload_device *device)
 {
 	const struct part *scheme = exchange->env.coder.compressor;
 	const struct levels *own = scheme->params;
@@ -34,47 +36,71 @@ const struct offload *offload_begin(struct exchange *exchange, const struct grou
 	size_t terms = gathers ? (size_t)group->count : 1, padded = coder_padded(exchange->coder);
 	struct levels term = { .block = SUMS_BLOCK };
 
-	exchange->on_grid = group->count > 1 && only_sums_levels(&exchange->env, scheme);
-	if (!exchange->on_grid)
+	exchange->on_grid = group->count > 1 && only_sums_levels(&exchange->env);
+	if (!exchange->on_grid || !device)
 		return NULL;
 	term.width = (size_t)sums_of(PART_AS(scheme, struct compressor), own, NULL, 0).width;
 	if (gathers || !term.width)
 		term = *own;
-	if (levels_length(own, padded) + levels_length(&term, terms * padded) > bytes)
+	if (levels_length(own, padded) + levels_length(&term, terms * padded) > device->bytes)
 		return NULL;
-	coder_offload(exchange->coder, memory);
+	coder_offload(exchange->coder, device->memory);
 	exchange->offload =
 		(struct offload){ { own->width, own->block, term.width, term.block, terms },
 				  .factor = 1,
-				  .terms = memory + levels_length(own, padded),
+				  .terms = device->memory + levels_length(own, padded),
 				  .padded = padded };
 	return &exchange->offload;
 }
 
-int offload_store(const struct exchange *exchange, const struct vector *sum, int term,
-		  const unsigned char *message, size_t length, struct error *err)
+/* Only the first call writes, because averages may be running during later ones. */
+const struct offload *offload_weights(struct exchange *exchange, bool encodes,
+				      const struct offload_device *device)
 {
-	const struct offload *offload = &exchange->offload;
-	struct levels levels = { offload->layout.term_width, offload->layout.term_block };
-	struct payloads rest = payloads_of(message, length);
-	struct coder_piece piece;
-	struct coded payload;
-	size_t span = 0;
+	const struct levels *own = exchange->env.coder.compressor->params;
+	size_t padded = coder_padded(exchange->coder);
 
-	while (coder_next(exchange->coder, sum->offset, sum->count, &span, &piece)) {
-		size_t bytes = levels_length(&levels, piece.count);
-		size_t at = levels_length(&levels, (size_t)term * offload->padded + piece.padded);
-
-		if (payloads_next(&rest, &payload, err) < 0)
-			return -1;
-		if (!piece.encoded)
-			continue;
-		if (codes_check_length(payload.length, payload.as_sum + bytes, err) < 0)
-			return -1;
-		/* A sum begins with its width. */
-		memcpy(offload->terms + at, payload.bytes + payload.as_sum, bytes);
-		if (!levels_scale(&levels, offload->terms + at, piece.count, 1))
-			return error_set(err, "invalid compressed payload: bad scale");
+	if (offload_has_weights(exchange))
+		return &exchange->offload;
+	if (!exchange->on_grid && encodes && sends_levels(&exchange->env))
+		exchange->on_grid = true;
+	if (!device || !coder_is_lossy(exchange->coder, 0, exchange->env.count))
+		return NULL;
+	if (exchange->on_grid && levels_length(own, padded) <= device->bytes) {
+		coder_offload(exchange->coder,
+			      memset(device->memory, 0, levels_length(own, padded)));
+		exchange->offload = (struct offload){ .layout = { own->width, own->block,
+								  own->width, own->block } };
 	}
-	return payloads_end(&rest, err);
+	exchange->offload.device = *device;
+	return &exchange->offload;
+}
+
+bool offload_has_weights(const struct exchange *exchange)
+{
+	return exchange->offload.device.request;
+}
+
+bool offload_encodes(const struct exchange *exchange)
+{
+	return exchange->offload.layout.width;
+}
+
+int offload_send(const struct exchange *exchange, size_t offset, size_t count,
+		 const float *reference, float factor, struct error *err)
+{
+	const struct offload_device *device = &exchange->offload.device;
+	enum offload_action action = offload_encodes(exchange) ? OFFLOAD_ENCODE : OFFLOAD_FETCH;
+	struct offload_request request = { offset, count, (double)factor, action, reference };
+
+	return device->request ? device->request(device->arg, &request, err) : 0;
+}
+
+int offload_add(const struct exchange *exchange, size_t offset, size_t count, const float *change,
+		struct error *err)
+{
+	const struct offload_device *device = &exchange->offload.device;
+	struct offload_request request = { offset, count, 1, OFFLOAD_ADD, change };
+
+	return device->request(device->arg, &request, err);
 }

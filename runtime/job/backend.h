@@ -202,8 +202,8 @@ struct backend {
 	 * gradient. An overflow then returns a gradient of NaNs instead of ending the run. 0: no
 	 * scaler. */
 	double gradient_scale;
-	bool offloads;		       /* a script can quantise its gradient on its device */
-	const struct offload *offload; /* set by load if it does so, and leaves `grad` unused */
+	bool offloads; /* a script can quantise gradients and weights on its device */
+	const struct offload *offload; /* set by load if those that are exchanged stay there */
 
 	/* An owned, shallow copy of the job, with the strategy and the error feedback that suit a
 	 * script's optimizer. NULL: the job applies as it is. */

@@ -129,24 +129,42 @@ int ddp_take_slice(struct ddp *ddp, int index, double share, struct error *err)
 	return json ? outline_model(&backend->model, json_get(json, "slice"), err) : -1;
 }
 
+/* The script serves requests while it waits for its next step, when its gradient is unused. */
+static int request_range(void *arg, const struct offload_request *request, struct error *err)
+{
+	struct ddp *ddp = arg;
+	struct link_message message = { .type = MESSAGE_RANGE,
+					.ddp_range = { request->offset, request->count,
+						       request->factor, request->action } };
+
+	if (request->action != OFFLOAD_FETCH)
+		memcpy(ddp->backend.grad + request->offset, request->operand + request->offset,
+		       request->count * sizeof(float));
+	link_send(&ddp->link, &message, NULL, err);
+	return ddp_receive(ddp, MESSAGE_FETCHED, &message, err);
+}
+
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
 	struct link_message message = { .type = MESSAGE_STEP, .ddp_step = { .index = ddp->steps } };
+	struct offload_device device = { (unsigned char *)link_block(&ddp->link, SCRIPT_OTHER),
+					 ddp->link.block * sizeof(float), request_range, ddp };
+	const struct offload *offload = sync_offload(ddp->sync, backend->offloads ? &device : NULL);
 	bool keeps = !sync_uses_gradients(ddp->sync);
+	bool stays = offload && offload->device.request && !sync_expects_replace(ddp->sync, step);
 
 	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state) |
-				 (keeps ? STEP_KEEPS_GRADIENT : 0);
+				 (keeps ? STEP_KEEPS_GRADIENT : 0) |
+				 (stays ? STEP_KEEPS_WEIGHTS : 0);
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
 	message.ddp_step.sends_weights = ddp->reads;
 	message.ddp_step.fraction = *part =
 		keeps || job_strategy(ddp->job)->own_samples ? 1 : ddp->share;
-	backend->offload = sync_offload(ddp->sync, link_block(&ddp->link, SCRIPT_OTHER),
-					backend->offloads ? ddp->link.block * sizeof(float) : 0);
-	message.length = backend->offload ? sizeof(backend->offload->layout) : 0;
-	link_send(&ddp->link, &message, backend->offload,
-		  err); /* the next receive reports a failure */
+	backend->offload = offload;
+	message.length = offload && offload->layout.width ? sizeof(offload->layout) : 0;
+	link_send(&ddp->link, &message, offload, err); /* the next receive reports a failure */
 	return 0;
 }
 

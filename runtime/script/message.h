@@ -45,12 +45,14 @@ enum link_message_type {
 	MESSAGE_GATHERED, /* text: each rank's part, after its length as a u64 */
 	MESSAGE_MEET,	  /* see backend_ops.meet */
 	MESSAGE_FELL_BACK,
+	MESSAGE_RANGE, /* precedes MESSAGE_STEP; the reply is MESSAGE_FETCHED */
 };
 
 enum step_flags {
-	STEP_CHANGED = 1,	/* the weights have changed */
-	STEP_SHARES_STATE = 2,	/* the ranks must average their optimizer states */
-	STEP_KEEPS_GRADIENT = 4 /* for an unchanged script: the strategy does not need it */
+	STEP_CHANGED = 1,	 /* the weights have changed */
+	STEP_SHARES_STATE = 2,	 /* the ranks must average their optimizer states */
+	STEP_KEEPS_GRADIENT = 4, /* for an unchanged script: the strategy does not need it */
+	STEP_KEEPS_WEIGHTS = 8 /* it sends only running statistics and samples; see MESSAGE_RANGE */
 };
 
 /* The body is the member that is named after the type. */
@@ -161,6 +163,10 @@ struct link_message {
 			double fraction;	/* factor for this rank's gradient */
 			double flags;		/* enum step_flags */
 		} ddp_step;
+		struct {
+			uint64_t offset, count; /* the operand is in SCRIPT_GRADIENT */
+			double factor, action;	/* see struct offload_request */
+		} ddp_range;
 	};
 };
 _Static_assert(sizeof(struct link_message) == 56, "dstrain/_messages.py expects this size");

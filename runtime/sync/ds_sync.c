@@ -24,6 +24,7 @@
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/exchange/offload.h"
 #include "runtime/sync/regroup/ds_adapt.h"
 #include "runtime/sync/regroup/ds_schedule.h"
 #include "runtime/sync/rounds/reference.h"
@@ -192,6 +193,8 @@ static int ds_sync_init(void *memory, const void *params, const struct sync_env 
 		return -1;
 	if (state->blocks > 1 || state->variant == OVERLAP)
 		state->fused = sync_own(env, xaligned(state->blocks * env->count * sizeof(float)));
+	if (state->variant == OVERLAP && env->common) /* or first averages would need floats */
+		sync_allow_offload(env, true);
 	return start_adapting(state, given, err);
 }
 
@@ -274,6 +277,18 @@ static void add_average(struct state *state, float *weight)
 		cpu_add(state->env.slots[i - 1], state->fused + i * count, count);
 }
 
+/* Has the GPU add the average, and prepare the weights for that of step `next`. */
+static int add_on_device(const struct state *state, size_t next, struct error *err)
+{
+	const struct references *references = &state->references;
+	size_t count = state->env.count;
+
+	if (offload_add(state->env.exchange, 0, count, state->fused, err) < 0)
+		return -1;
+	return offload_send(state->env.exchange, 0, count,
+			    references->x + next % references->groups * count, 1, err);
+}
+
 static int average_now(struct state *state, size_t step, float *weight, struct error *err)
 {
 	size_t count = state->env.count;
@@ -299,6 +314,8 @@ static int ds_sync_weights(void *memory, size_t step, float *weight, struct erro
 	if (state->variant != OVERLAP)
 		return average_now(state, step + (state->variant == AVERAGE_THEN_STEP), weight,
 				   err);
+	if (offload_has_weights(state->env.exchange))
+		return add_on_device(state, step + 1, err);
 	add_average(state, weight);
 	return 0;
 }

@@ -164,8 +164,9 @@ static bool add_squares(struct sketcher *sketcher)
 {
 	float share = fmaxf(1 - SQUARE_DECAY, 1 / (float)(sketcher->gradients + 1)), sum = 0;
 
-	if (sketcher->backend->offload || (is_on_gpu(sketcher) && sketcher->backend->ops->lend &&
-					   sync_leaves_gradient(sketcher->sync)))
+	if ((sketcher->backend->offload && sketcher->replicated) ||
+	    (is_on_gpu(sketcher) && sketcher->backend->ops->lend &&
+	     sync_leaves_gradient(sketcher->sync)))
 		return false;
 	for (size_t i = 0; i < sketcher->count; i++)
 		sum += fabsf(sketcher->x[SKETCH_GRADIENT][i] = gradient_at(sketcher, i));

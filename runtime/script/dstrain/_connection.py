@@ -64,9 +64,9 @@ class Link:
             length -= len(part)
         return b"".join(parts)
 
-    def receive(self) -> Message:
+    def receive(self, types: dict[int, type[Message]] = TYPES) -> Message:
         number, length, body = HEAD.unpack(self._read(HEAD.size))
-        return TYPES[number].decode(body, self._read(length))
+        return types[number].decode(body, self._read(length))
 
     def expect(self, kind: type[M]) -> M:
         """Receives a message whose type the protocol determines."""

@@ -7,7 +7,7 @@ import enum
 import os
 import weakref
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 from . import _scaler
 from ._connection import BLOCKS, GRADIENT, OTHER, WEIGHT, Link, warn
@@ -15,13 +15,16 @@ from ._ddp_slices import Slices
 from ._messages import (
     CHANGED,
     KEEPS_GRADIENT,
+    KEEPS_WEIGHTS,
     SHARES_STATE,
     DdpFallBack,
     DdpFellBack,
     DdpMemory,
+    DdpRange,
     DdpReady,
     DdpStep,
     DdpUpdated,
+    Fetched,
     Summed,
 )
 from ._tensors import digests, first_difference, pin
@@ -29,6 +32,7 @@ from ._weights import clean
 
 JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
 FINAL_STEPS, STOPPING, STATUS_FLOATS = 0, 1, 16  # struct ddp_status in runtime/script/ddp.h
+BETWEEN_STEPS: dict[int, Any] = {DdpRange.number: DdpRange, DdpStep.number: DdpStep}
 
 
 class Mode(enum.IntFlag):
@@ -174,16 +178,18 @@ class Exchange:
         self.means = split(BLOCKS * block + STATUS_FLOATS,
                            [] if mode & Mode.REPLICATED else tensors.shapes())
         self._status = memoryview(memory)[4 * BLOCKS * block :][: 4 * STATUS_FLOATS].cast("Q")
-        trained = floats[GRADIENT * block :][sum(sizes[: self._first]) : sum(sizes)]
-        self._samples = trained[(len(trained) - 1) % self._spacing :: self._spacing]
+        skipped, total = sum(sizes[: self._first]), sum(sizes)
+        self._samples = {which: floats[which * block :][
+            skipped + (total - skipped - 1) % self._spacing : total : self._spacing]
+            for which in self.views}  # the places that runtime/train/sketcher.c reads
         self._sampled = 0  # in this backward pass
         self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
         if self._stream and mode & Mode.EXCHANGES:
-            used = (WEIGHT, GRADIENT) if mode & Mode.GRADIENTS else (WEIGHT,)
+            used = (WEIGHT, GRADIENT) if mode & (Mode.GRADIENTS | Mode.COMPRESSES) else (WEIGHT,)
             for which in used[bool(mode & Mode.REPLICATED) :]:
                 pin(floats[which * block :][:block], tensors.device)
         self._device, self._other = tensors.device, floats[OTHER * block :][:block]
-        self._codes: Any = None  # replaces the gradient's views if the device quantises it
+        self._codes: Any = None  # set while the device quantises gradients or weights
         self.open = False  # a backward pass has been exchanged, and its step has not ended
         self._step = DdpStep()  # the worker's latest
         self._updated: set[int] = set()  # parameters whose optimizer has stepped
@@ -264,17 +270,17 @@ class Exchange:
         return future
 
     def _sample(self, buffer: Any, last: bool) -> None:
-        """Fills the places that runtime/train/sketcher.c reads, in an order that all ranks share.
+        """Fills the gradient's samples, in an order that all ranks share.
         A copy from a GPU would stall the backward pass."""
         if not buffer.is_cuda and not buffer.is_sparse:
-            room = self._samples[self._sampled :]
+            room = self._samples[GRADIENT][self._sampled :]
             part = real(buffer.detach()).view(-1)[:: self._spacing][: len(room)]
             room[: len(part)] = part
             self._sampled = 0 if last else self._sampled + len(part)
         elif last:
             self._sampled = 0
         if last and buffer.is_cuda:
-            self._samples.zero_()  # an earlier strategy may have left its gradient there
+            self._samples[GRADIENT].zero_()  # an earlier strategy may have left its gradient there
 
     def _finish_pass(self) -> None:
         views = self.views[GRADIENT]
@@ -285,7 +291,7 @@ class Exchange:
         elif self._mode & Mode.EXCHANGES:
             scale = self._link.expect(Summed).scale
         for future, buffer, gradients in self._buckets:
-            if self._codes:
+            if self._codes and gradients:
                 self._codes.receive(self._slices.own(gradients), scale)
             for i, gradient in [] if self._codes else self._slices.own(gradients):
                 gradient.copy_(views[i], non_blocking=True)
@@ -363,22 +369,52 @@ class Exchange:
             self._torch.cuda.current_stream(self._stream.device).synchronize()
 
     def _copy_out(self) -> None:
+        """If the weights stay on the device, copies only running statistics and samples."""
         assert self._tensors
-        for i, part in self._slices.own(self._tensors.data()):
+        parts = self._slices.own(self._tensors.data())
+        if self._step.flags & KEEPS_WEIGHTS:
+            from ._ddp_codes import sample
+
+            sample(parts[self._first :], self._spacing, self._samples[WEIGHT])
+            del parts[self._first :]
+        for i, part in parts:
             self.views[WEIGHT][i].copy_(part, non_blocking=True)
         self._synchronize()
 
+    def _serve(self, request: DdpRange, alone: bool) -> None:
+        from ._ddp_codes import ADD, ENCODE, add, spans_of
+
+        assert self._tensors
+        spans, operand = spans_of(request, self.views[WEIGHT]), self.views[GRADIENT]
+        parts = [item for item in self._slices.own(self._tensors.data()) if item[0] in spans]
+        if request.action == ENCODE:
+            self._codes.send(parts, request.factor, spans)
+        elif request.action != ADD:
+            for i, part in parts:
+                self.views[WEIGHT][i].view(-1)[spans[i]].copy_(
+                    part.reshape(-1)[spans[i]], non_blocking=True)
+        elif not alone:
+            for i, part in parts:
+                add(part, operand[i], spans[i])
+            self._copy_out()
+        self._synchronize()
+        self._link.send(Fetched())
+
     def begin_step(self, alone: bool = False) -> None:
         """With `alone`, leaves the weights as they are, and the host's other ranks too."""
+        last = self._step
         if self._mode & Mode.EXCHANGES:
-            layout, self._step = self._step.text, self._link.expect(DdpStep)
-            if self._step.text != layout:
+            while isinstance(message := self._link.receive(BETWEEN_STEPS), DdpRange):
+                self._serve(message, alone)
+            self._step = cast(DdpStep, message)
+            if self._step.text != last.text:
                 self._offload()
-        self._step.flags = 0 if alone else self._slices.tell(self._step.flags)[0]
+        own = self._step.flags & KEEPS_WEIGHTS  # the ranks of a host may differ in this
+        self._step.flags = 0 if alone else self._slices.tell(self._step.flags - own)[0] | own
         if self._step.flags & CHANGED:
             assert self._tensors
             tensors = self._tensors.data()
-            for i, part in self._slices.own(tensors):
+            for i, part in [] if last.flags & KEEPS_WEIGHTS else self._slices.own(tensors):
                 part.copy_(self.views[WEIGHT][i], non_blocking=True)
             self._slices.share(tensors)
             self._synchronize()

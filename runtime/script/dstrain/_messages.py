@@ -6,7 +6,7 @@ from dataclasses import dataclass, fields
 from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
-CHANGED, SHARES_STATE, KEEPS_GRADIENT = 1, 2, 4  # enum step_flags
+CHANGED, SHARES_STATE, KEEPS_GRADIENT, KEEPS_WEIGHTS = 1, 2, 4, 8  # enum step_flags
 
 M = TypeVar("M", bound="Message")
 TYPES: dict[int, type["Message"]] = {}  # the first class with each number
@@ -250,3 +250,11 @@ class DdpStep(Message, number=Step.number, body="QQdd"):
     fraction: float = 0.0
     flags: int = 0
     text: bytes = b""
+
+
+@dataclass
+class DdpRange(Message, number=135, body="QQdd"):
+    offset: int
+    count: int
+    factor: float
+    action: int

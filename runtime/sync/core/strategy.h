@@ -336,6 +336,9 @@ void sync_overlapped(struct sync *sync, double seconds);
 void *sync_own(const struct sync_env *env, void *block);
 /* Declares that gradients() does nothing on this rank. Call it from init. */
 void sync_skip_gradients(const struct sync_env *env);
+/* Declares that the weights may stay on a script's GPU, which also `encodes` them; see
+ * runtime/exchange/offload.h. Call it from init, on all ranks alike. */
+void sync_allow_offload(const struct sync_env *env, bool encodes);
 /* Makes a range of the state accessible until the next call or step. Call it on the training
  * thread. */
 int sync_borrow(const struct sync_env *env, const struct sync_range *range, struct error *err);

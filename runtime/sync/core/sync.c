@@ -254,6 +254,11 @@ void sync_expect_replace(struct sync *sync, size_t completed)
 	sync->replace_at = completed;
 }
 
+bool sync_expects_replace(const struct sync *sync, size_t step)
+{
+	return step + 1 == sync->replace_at;
+}
+
 bool sync_is_replicated(const struct sync *sync)
 {
 	return sync->strategy->replicated;
@@ -402,7 +407,7 @@ static bool hooks_use_weights(const struct sync *sync, size_t step)
 
 bool sync_reads_weights(const struct sync *sync, size_t step)
 {
-	return step + 1 == sync->replace_at || hooks_use_weights(sync, step);
+	return sync_expects_replace(sync, step) || hooks_use_weights(sync, step);
 }
 
 struct sync_range sync_needs(const struct sync *sync, size_t step)
@@ -431,11 +436,21 @@ bool sync_leaves_gradient(const struct sync *sync)
 		exchange_is_plain(sync->env.exchange));
 }
 
-const struct offload *sync_offload(struct sync *sync, void *memory, size_t bytes)
+void sync_allow_offload(const struct sync_env *env, bool encodes)
 {
-	return sync->strategy->only_sums
-		       ? offload_begin(sync->env.exchange, sync->env.summing, memory, bytes)
-		       : NULL;
+	env->sync->offloads = env->world->count > 1;
+	env->sync->encodes = encodes;
+}
+
+/* The host needs all weights to scale an update, or to derive a velocity from it. */
+const struct offload *sync_offload(struct sync *sync, const struct offload_device *device)
+{
+	if (sync->strategy->only_sums)
+		return offload_gradients(sync->env.exchange, sync->env.summing, device);
+	if (!sync->offloads)
+		return NULL;
+	return offload_weights(sync->env.exchange, sync->encodes,
+			       sync->before || sync->env.velocity ? NULL : device);
 }
 
 float sync_take_scale(struct sync *sync)

@@ -9,6 +9,8 @@
 #include "runtime/sync/core/strategy.h"
 #include "runtime/sync/core/sync_times.h"
 
+struct offload_device;
+
 int sync_new(struct sync **out, const struct part *strategy, const struct sync_params *params,
 	     const struct sync_env *env, struct error *err);
 /* Between steps, after sync_mean. Runs another synchronous strategy from now on. After a failure,
@@ -17,6 +19,7 @@ int sync_replace(struct sync *sync, const struct part *strategy, const struct sy
 		 const struct sync_env *env, struct error *err);
 /* Makes sync_reads_weights true for the step that brings the number of steps to `completed`. */
 void sync_expect_replace(struct sync *sync, size_t completed);
+bool sync_expects_replace(const struct sync *sync, size_t step); /* true for that step */
 bool sync_is_replicated(const struct sync *sync);
 bool sync_pools(const struct sync *sync);	   /* see sync_strategy.pools */
 bool sync_uses_gradients(const struct sync *sync); /* the strategy has gradients() */
@@ -53,8 +56,8 @@ bool sync_reads_weights(const struct sync *sync, size_t step);
 struct sync_range sync_needs(const struct sync *sync, size_t step);
 /* Returns true if no hook accesses the gradient, so that it need not be in host memory. */
 bool sync_leaves_gradient(const struct sync *sync);
-/* Before a step, on all ranks: offload_begin, if the strategy only sums gradients. */
-const struct offload *sync_offload(struct sync *sync, void *memory, size_t bytes);
+/* Before a step, on all ranks: offload_gradients or offload_weights, if the strategy allows it. */
+const struct offload *sync_offload(struct sync *sync, const struct offload_device *device);
 /* Returns the factor that sync_ready would apply to this step's gradient, for the caller to apply
  * instead. Call it after sync_share. */
 float sync_take_scale(struct sync *sync);

@@ -24,7 +24,8 @@ struct sync {
 	struct velocity *velocity; /* NULL: momentum is left to the optimizer */
 	pthread_t thread;
 	bool threaded;
-	size_t replace_at; /* see sync_expect_replace; 0: never */
+	size_t replace_at;	/* see sync_expect_replace; 0: never */
+	bool offloads, encodes; /* see sync_allow_offload */
 
 	struct pace *pace;	    /* NULL unless ranks are asynchronous */
 	pthread_mutex_t state_lock; /* see sync_lock; taken before `lock` */

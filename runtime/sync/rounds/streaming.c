@@ -15,6 +15,7 @@
 #include "lib/base/slice.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
+#include "runtime/exchange/offload.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/sync/rounds/background.h"
 
@@ -159,14 +160,16 @@ static int send_fragment(struct stream *stream, size_t which, size_t step, const
 	if (which == stream->count)
 		return 0;
 	fragment = &stream->fragments[which];
-	if (borrow_fragment(stream, fragment, false, err) < 0)
+	fragment->part = (float)islands_part(&stream->islands, &stream->env);
+	if (borrow_fragment(stream, fragment, false, err) < 0 ||
+	    offload_send(stream->env.exchange, fragment->offset, fragment->count, stream->model,
+			 fragment->part, err) < 0)
 		return -1;
 	memcpy(stream->sent + fragment->offset, weight + fragment->offset,
 	       fragment->count * sizeof(*weight));
 	stream->flags[which] = 1;
 	stream->queue[stream->jobs++ % stream->count] = which;
 	fragment->step = step;
-	fragment->part = (float)islands_part(&stream->islands, &stream->env);
 	fragment->jobs = stream->jobs;
 	background_add(stream->background);
 	return 0;
@@ -181,6 +184,17 @@ static void follow_mean(const struct stream *stream, const struct fragment *frag
 		stream->env.velocity[i] = rates > 0 ? -stream->mean[i] / rates : 0;
 }
 
+/* Has the GPU add the change to its weights. The merge is the last use of `sent`. */
+static int merge_on_device(struct stream *stream, const struct fragment *fragment,
+			   struct error *err)
+{
+	float *change = stream->sent, kept = stream->rule.keeps_error;
+
+	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
+		change[i] = stream->model[i] - stream->sent[i] + kept * stream->error[i];
+	return offload_add(stream->env.exchange, fragment->offset, fragment->count, change, err);
+}
+
 static int merge_fragment(struct stream *stream, size_t which, size_t step, float *weight,
 			  struct error *err)
 {
@@ -192,6 +206,10 @@ static int merge_fragment(struct stream *stream, size_t which, size_t step, floa
 	if (background_wait(stream->background, fragment->jobs, err) < 0 ||
 	    borrow_fragment(stream, fragment, true, err) < 0)
 		return -1;
+	stream->flags[which] = 0;
+	stream->merged = true;
+	if (offload_has_weights(stream->env.exchange))
+		return merge_on_device(stream, fragment, err);
 	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
 		weight[i] = stream->model[i] + (weight[i] - stream->sent[i]);
 	if (stream->error && stream->rule.keeps_error)
@@ -199,8 +217,6 @@ static int merge_fragment(struct stream *stream, size_t which, size_t step, floa
 			fragment->count);
 	if (stream->env.velocity)
 		follow_mean(stream, fragment, step - stream->delay);
-	stream->flags[which] = 0;
-	stream->merged = true;
 	return 0;
 }
 
@@ -221,6 +237,19 @@ static int streaming_weights(void *state, size_t step, float *weight, struct err
 	return 0;
 }
 
+static void cut_fragments(struct stream *stream)
+{
+	size_t offset = 0;
+
+	for (size_t i = 0; i < stream->count; i++) {
+		size_t count, start = slice_start(stream->env.count, stream->count, i, &count);
+		size_t end = exchange_boundary(stream->env.exchange, start + count);
+
+		stream->fragments[i] = (struct fragment){ .offset = offset, .count = end - offset };
+		offset = end;
+	}
+}
+
 /* All ranks start from the same weights, so the first difference is already small. */
 static int streaming_begin(void *state, size_t step, const float *weight, struct error *err)
 {
@@ -228,8 +257,14 @@ static int streaming_begin(void *state, size_t step, const float *weight, struct
 
 	(void)step;
 	(void)err;
-	if (stream->flags[stream->count] == 0)
-		memcpy(stream->model, weight, stream->env.count * sizeof(*weight));
+	if (stream->flags[stream->count] != 0)
+		return 0;
+	memcpy(stream->model, weight, stream->env.count * sizeof(*weight));
+	cut_fragments(stream); /* sync_offload may have changed the boundaries since init */
+	if (offload_encodes(stream->env.exchange)) { /* a residual would take memory on the GPU */
+		stream->rule.feedback = 0;
+		stream->rule.keeps_error = true;
+	}
 	stream->flags[stream->count] = 1;
 	return 0;
 }
@@ -316,21 +351,6 @@ static void streaming_fini(void *state)
 	islands_release(&stream->islands);
 }
 
-static void cut_fragments(struct stream *stream)
-{
-	size_t offset = 0;
-
-	stream->fragments =
-		sync_own(&stream->env, xcalloc(stream->count, sizeof(*stream->fragments)));
-	for (size_t i = 0; i < stream->count; i++) {
-		size_t count, start = slice_start(stream->env.count, stream->count, i, &count);
-		size_t end = exchange_boundary(stream->env.exchange, start + count);
-
-		stream->fragments[i] = (struct fragment){ .offset = offset, .count = end - offset };
-		offset = end;
-	}
-}
-
 static int check_delay(size_t delay, size_t period, struct error *err)
 {
 	if (delay <= period)
@@ -367,12 +387,16 @@ int streaming_init(void *state, const struct streaming_params *params,
 	if (check_delay(stream->delay, stream->period, err) < 0)
 		return -1;
 	stream->count = numbers_min(numbers_min(params->fragments, stream->period), env->count);
+	stream->fragments = sync_own(env, xcalloc(stream->count, sizeof(*stream->fragments)));
 	cut_fragments(stream);
 	stream->queue = sync_own(env, xcalloc(stream->count, sizeof(*stream->queue)));
 	stream->flags = sync_own(env, xcalloc(stream->count + 1, sizeof(*stream->flags)));
 	stream->islands = islands_new((enum islands_kind)params->islands, env);
 	if (stream->islands.own.count == 1)
 		sync_skip_gradients(env);
+	/* An island's ranks must merge alike. An error that decays cannot stay in the weights. */
+	if (params->islands == ISLANDS_NONE)
+		sync_allow_offload(env, rule->keeps_error || rule->feedback == 1);
 	stream->background = background_new(average_fragment, stream, err);
 	if (!stream->background)
 		return -1;

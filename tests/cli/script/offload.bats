@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Unchanged scripts whose device quantises their gradients, with CPU tensors and mock CUDA calls.
+# Unchanged scripts whose device quantises gradients and weights, with CPU tensors and mock CUDA calls.
 # shellcheck disable=SC2154 # names of unchanged.bash
 # bats file_tags=long
 
@@ -45,16 +45,32 @@ copied() { # DIR COLUMN FIRST LAST
 	assert_true "$(copied eight 3 1 99) < 0.26 && $(copied eight 4 1 99) < 0.26"
 }
 
+@test "averages of weights between ranks with and without a device converge to the exact mean" {
+	local bits=compress=qsgd,compress.block=256,compress.bits=4
+	local stream=sync=local_sgd,sync.period=3,sync.fragments=3,sync.delay=1,$bits
+
+	printf 'nic: 10gbit\nhosts: 4\n' >net.yaml
+	decide "0 1234 overlap sync=ds_sync,sync.variant=overlap,$bits" "20 1234 stream $stream,compress.collective=owners" \
+		"50 1234 stream $stream,compress.collective=gather,sync.delay=3"
+	CPU_RANKS=1 adopt run "--hosts local:4 --emulate net.yaml --auto --set plan.replay=replay.json" unchanged_weights.py 20 50 100
+	assert_true "$(copied run 3 2 20) <= 1 / 6 && $(copied run 3 22 50) < 0.07"
+}
+
 @test "the levels of --auto copy only what they need, and train as with the worker's encoder" {
 	local sums=sync=bsp,compress=qsgd,compress.block=256,compress.collective=gather
-	local flags="--emulate net.yaml --auto --set plan.replay=replay.json" model=(unchanged_hosts.py 32 0)
+	local flags="--emulate net.yaml --auto --set plan.replay=replay.json" model=(unchanged_hosts.py 52 0)
+	local halves=sync.period=4,sync.fragments=2,sync.delay=1
 
 	printf 'nic: 10gbit\nhosts: 2\n' >net.yaml
 	decide "0 12 quantised $sums,compress.bits=4" '16 12 exact sync=bsp,compress=none' \
-		'18 12 stream sync=local_sgd,sync.period=6,sync.delay=1,compress=qsgd' "24 12 quantised $sums,compress.bits=8"
+		'18 12 stream sync=local_sgd,sync.period=6,sync.delay=1,compress=qsgd' "24 12 quantised $sums,compress.bits=8" \
+		"32 12 overlap sync=ds_sync,sync.variant=overlap,compress=qsgd,compress.block=256" \
+		"36 12 stream sync=diloco,$halves,compress=qsgd,compress.block=256" "44 12 sparse sync=sparseloco,$halves,compress=topk"
 	adopt device "$flags" "${model[@]}"
 	assert_true "$(copied device 3 2 15) <= 1 / 6 && $(copied device 3 26 32) < 0.3"
 	assert_true "$(copied device 3 21 24) == 0"
+	assert_true "$(copied device 3 34 36) <= 1 / 6 && $(copied device 3 38 44) <= 1 / 12"
+	assert_true "$(copied device 3 46 52) < 0.51"
 	assert_equal "$(printed device replicated | sort -u | wc -l)" 1
 	DSTRAIN_OFFLOAD=0 adopt worker "$flags" "${model[@]}"
 	assert_true "$(copied worker 3 2 15) > 0.99"

@@ -125,6 +125,16 @@ static void copies_and_encoding_count_where_they_happen(void **state)
 	assert_true(large_choice(1000 * MBIT, 4, 8, CHOICE_QUANTISED).step_s < gpus_s - 0.3);
 }
 
+static void gpus_take_the_encoding_of_averages_from_their_hosts(void **state)
+{
+	double cpus_s = large_choice(1000 * MBIT, 0, 0, CHOICE_OVERLAP).step_s;
+	double gpus_s = large_choice(1000 * MBIT, 4, 0, CHOICE_OVERLAP).step_s;
+
+	(void)state;
+	assert_true(gpus_s < cpus_s - 0.1 && gpus_s > cpus_s - 0.3); /* less two uploads */
+	assert_true(large_choice(1000 * MBIT, 3, 0, CHOICE_OVERLAP).step_s == cpus_s);
+}
+
 static void no_level_costs_more_in_copies_and_encoding_than_it_saves(void **state)
 {
 	(void)state;
@@ -132,9 +142,9 @@ static void no_level_costs_more_in_copies_and_encoding_than_it_saves(void **stat
 		for (int gpus = 0; gpus <= 4; gpus += 2)
 			assert_true(large_choice(rate, gpus, 0, CHOICE_LEVELS).step_s <=
 				    large_choice(rate, gpus, 0, CHOICE_EXACT).step_s);
-	/* At 32 Gbit/s, codes pay only if GPUs make them. */
+	/* At 32 Gbit/s, quantised sums pay only if GPUs encode them. */
 	assert_int_equal(large_choice(32e3 * MBIT, 4, 0, CHOICE_LEVELS).level, CHOICE_QUANTISED);
-	assert_int_equal(large_choice(32e3 * MBIT, 2, 0, CHOICE_LEVELS).level, CHOICE_EXACT);
+	assert_true(large_choice(32e3 * MBIT, 2, 0, CHOICE_LEVELS).level != CHOICE_QUANTISED);
 	assert_int_equal(large_choice(400e3 * MBIT, 4, 8, CHOICE_LEVELS).level, CHOICE_EXACT);
 }
 
@@ -493,6 +503,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(slower_links_get_more_relaxed_methods_within_the_limit),
 		cmocka_unit_test(copies_and_encoding_count_where_they_happen),
+		cmocka_unit_test(gpus_take_the_encoding_of_averages_from_their_hosts),
 		cmocka_unit_test(no_level_costs_more_in_copies_and_encoding_than_it_saves),
 		cmocka_unit_test(weights_are_not_averaged_before_steps_are_timed),
 		cmocka_unit_test(a_short_step_goes_to_the_fastest_host_if_that_is_allowed),
