@@ -125,6 +125,7 @@ copies() {
 @test "a host keeps its directory if it has results that were not copied" {
 	cat >work.sh <<-'END'
 		yes $RANK | head -c 1048576 >shard
+		touch -d @$((2000000000 + RANK)) shard # lab hosts share a clock, and equal times mean one file
 		[ $RANK = 1 ] || { mkdir .cache; touch .cache/own.pt .cache/other; cp -p work.sh copied; }
 	END
 	umask 022

@@ -250,7 +250,7 @@ class View:
                 self._stepped.synchronize()
             copied = [copies[i].copy_(tensor) for i, tensor in self._tensors()]
             counts = len(copied) == len(copies) and not self._is_replaced()
-        return counts
+        return counts  # noqa: RET504, as mypy assumes that an ExitStack may suppress errors
 
     def leave(self) -> None:
         """Gives the final average to the worker."""
