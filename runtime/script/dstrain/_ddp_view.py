@@ -195,8 +195,10 @@ class View:
             return
         began = time.monotonic()
         with self._averages.current() as known:
-            differing = set(self._averages.differing if known else ())
-            tensors = [(i, tensor) for i, tensor in self._tensors() if i in differing]
+            # In a stop, this rank may have trained on since it took part in the average.
+            differing, stops = set(self._averages.differing), self._exchange.is_stopping()
+            tensors = [(i, tensor) for i, tensor in self._tensors()
+                       if known and (stops or i in differing)]
             self._own = {i: tensor.to("cpu", copy=True) for i, tensor in tensors}
             for i, tensor in tensors:
                 tensor.copy_(self._exchange.means[i])
