@@ -45,7 +45,7 @@ agree() { # DIR WORD RANKS
 @test "a script that is interrupted between two averages saves the average, and so does the run" {
 	./dstrain run --hosts local:2 --run-dir run --grace 120 --set sync=diloco --set sync.period=7 \
 		-- "$python" "$script" endless slow >out 2>said 3>&- &
-	wait_for 120 grep -qx "step 10" out
+	wait_for 120 grep -qx "step 20" out
 	kill -INT $!
 	wait $! || assert_equal $? 130
 	refute grep "could not average" said
