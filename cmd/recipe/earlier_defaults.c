@@ -34,6 +34,7 @@ void keep_earlier_defaults(struct settings *recorded, const char *path)
 		{ recipe_is(recorded, "sync.strategy", "ds_sync"), "sync.islands", "none" },
 		{ job_kind_of(recorded) != JOB_KIND_BUILTIN, "outputs_limit", "0" },
 		{ job_kind_of(recorded) == JOB_KIND_COMMAND, "sync.by_host", "no" },
+		{ job_kind_of(recorded) == JOB_KIND_COMMAND, "train.share", "equal" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(added); i++)

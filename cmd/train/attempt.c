@@ -32,6 +32,7 @@
 #include "lib/system/terminal.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
+#include "runtime/job/share_rule.h"
 #include "runtime/transport/transport.h"
 
 /* True if progress is a line on the terminal that is rewritten. */
@@ -217,6 +218,18 @@ static void log_derived(const struct train *train)
 		log_info("%s", buf_text(&text));
 }
 
+static void log_unused_shares(const struct train *train)
+{
+	const struct job *job = &train->load->job;
+	SCOPED_FREE char *shares = hosts_shares(&train->hosts);
+
+	if (shares && !job_adopts(job))
+		log_warn("the hosts' shares apply only to commands%s",
+			 job_kind(job)->divides_batch ? "; use train.share=measured" : "");
+	else if (shares && !job_takes_shares(job) && job->params.share != SHARE_EQUAL)
+		log_warn("the hosts' shares have no effect, because they need bsp or --auto");
+}
+
 static void log_choices(const struct train *train)
 {
 	SCOPED_FREE char *layout = train_layout_describe(train);
@@ -230,6 +243,7 @@ static void log_choices(const struct train *train)
 		return;
 	log_compression(&train->plan.result);
 	log_faults(train);
+	log_unused_shares(train);
 	job_load_advise(train->load, hosts_slots(&train->hosts));
 }
 
@@ -393,6 +407,7 @@ void attempt_release(struct attempt *attempt)
 	progress_close(attempt->launched.supervise.progress);
 	programs_release(&attempt->programs);
 	buf_release(&attempt->launched.supervise.report);
+	free(attempt->launched.supervise.script.shares);
 	collect_release(&attempt->collect);
 	buf_release(&attempt->recipe);
 	buf_release(&attempt->plan);

@@ -18,6 +18,7 @@
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/job/share_rule.h"
 
 static bool is_command(const struct train *train)
 {
@@ -79,9 +80,25 @@ void command_read_totals(struct train *train)
 	result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	train->totals.elapsed_s = json_get_real(result, "elapsed_s", 0);
 	train->totals.parameters = json_get_count(result, "parameters", 0);
+	train->skipped = json_get_count(result, "skipped_samples", 0);
 	add_steps(&train->totals, train->rundir.path);
 	if (json_get(result, "bytes_sent")) /* includes the traffic after the last step */
 		train->totals.traffic = traffic_of(result);
+}
+
+/* A replayed run must have the same batches. */
+static char *share_rule(const struct train *train)
+{
+	const struct job *job = &train->load->job;
+	SCOPED_FREE char *given = hosts_shares(&train->hosts);
+	const char *rule = job->params.share == SHARE_MEASURED ? "measured"
+			   : given			       ? "given"
+							       : "auto";
+
+	if (!job_takes_shares(job) ||
+	    (strcmp(rule, "auto") == 0 && (!job_adapts(job) || job->plan.replay)))
+		return NULL;
+	return xasprintf("%s %g %s", rule, job->params.max_share, given ? given : "");
 }
 
 void command_adjust_launch(const struct train *train, struct launch *launch)
@@ -91,6 +108,9 @@ void command_adjust_launch(const struct train *train, struct launch *launch)
 	launch->resumes |= train->begun;
 	launch->restarts = command_restarts(train);
 	launch->supervise.script.restarts = train->elastic;
+	launch->supervise.script.continues = job_continues(&train->load->job);
+	launch->supervise.script.restores = train->restores;
+	launch->supervise.script.shares = share_rule(train);
 	launch->supervise.steps_before = command_steps_before(train);
 }
 
@@ -118,6 +138,17 @@ void command_watch(const struct train *train, struct programs *programs, struct 
 	programs->echo.prints = !flags->common.quiet && !flags->detach;
 	programs->echo.json = flags->common.json;
 	programs->live &= flags->common.json || !echo_is_piped();
+}
+
+void command_conclude(struct train *train, const struct supervise *supervise, bool stopped)
+{
+	uint64_t skipped = supervise->script.skipped;
+
+	if (supervise->stepped > 0)
+		train->restores = stopped && supervise->script.has_checkpoint;
+	train->skipped += skipped;
+	if (skipped)
+		log_info("skipped %llu samples of lost ranks", (unsigned long long)skipped);
 }
 
 uint64_t command_saved_step(const struct train *train, uint64_t step)

@@ -6,12 +6,14 @@
 #ifndef DSTRAIN_CMD_TRAIN_COMMAND_H
 #define DSTRAIN_CMD_TRAIN_COMMAND_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct launch;
 struct programs;
 struct progress;
 struct progress_env;
+struct supervise;
 struct train;
 
 /* Returns the number of earlier starts, for TORCHELASTIC_RESTART_COUNT. */
@@ -26,6 +28,8 @@ void command_adjust_launch(const struct train *train, struct launch *launch);
 void command_adjust_progress(const struct train *train, struct progress_env *env);
 /* Makes `programs` show the command's output with `progress`, which it borrows. */
 void command_watch(const struct train *train, struct programs *programs, struct progress *progress);
+/* Takes what an attempt has skipped and saved. `stopped`: it ended in an orderly way. */
+void command_conclude(struct train *train, const struct supervise *supervise, bool stopped);
 
 void command_log_restart(const struct train *train);
 void command_record_start(const struct train *train);

@@ -153,6 +153,7 @@ static void drive_report(struct drive *drive)
 	if (attempt->end == SUPERVISE_LOST && !train->elastic && !train->is_adopted)
 		alert_raise(&train->alerts, ALERT_LOST, attempt->err.text);
 	train->saved_step = report.saved;
+	command_conclude(train, &attempt->launched.supervise, attempt->end == SUPERVISE_STOPPED);
 	if (totals.command && report.began) /* `totals` includes the earlier starts */
 		train->totals.traffic = (struct traffic){ 0 };
 	progress_totals_merge(&train->totals, &totals);
@@ -227,6 +228,8 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	train_inputs_add_result(train, json);
 	if (train->outputs)
 		outputs_add_result(train->outputs, json);
+	if (train->skipped || job_continues(&train->load->job))
+		json_add_count(json, "skipped_samples", train->skipped);
 	if (train->amended)
 		json_add_bool(json, "amended", true);
 	if (decisions)

@@ -37,8 +37,9 @@
 #include "runtime/job/feedback.h"
 #include "runtime/job/job_parallel.h"
 
-#define SETTLE_S  5.0  /* hosts join no sooner after the last change, as several may come back */
-#define PREPARE_S 10.0 /* longest wait of a resize for its new hosts */
+#define SETTLE_S  5.0	/* hosts join no sooner after the last change, as several may come back */
+#define PREPARE_S 10.0	/* longest wait of a resize for its new hosts */
+#define ABSENT_S  120.0 /* a command restarts without a dropped host no sooner than this */
 
 enum { CHANGES_SHOWN = 100 };
 
@@ -49,9 +50,11 @@ struct elastic {
 	/* Step and best score at the resume; changed test data reset the score. */
 	uint64_t first_step;
 	struct best first_best;
-	struct hosts next;    /* of the next attempt, as last observed */
-	struct hosts unasked; /* as in struct driver_facts */
-	struct json *changes; /* array of the membership changes */
+	struct hosts next;	/* of the next attempt, as last observed */
+	struct hosts unasked;	/* as in struct driver_facts */
+	struct hosts remaining; /* of the attempt, once it has dropped a host; else empty */
+	double dropped;		/* clock_now when it first did so */
+	struct json *changes;	/* array of the membership changes */
 	size_t offered;	 /* ranks chosen for the attempt, of which a layout may leave some out */
 	char *why;	 /* reason of the change under way; NULL: the run starts */
 	bool takes_over; /* workers of the last orchestrator may wait, until the first attempt */
@@ -73,12 +76,13 @@ static struct views_run run_state_of(const struct train *train)
 				   .server = train->server };
 }
 
-/* True while further hosts may soon be ready. */
-static bool settles(const struct elastic *elastic)
+/* True while further hosts may soon be ready. A command that lacks a host takes any checkpoint. */
+static bool settles(const struct elastic *elastic, bool defers)
 {
-	return elastic->resized > 0 ? clock_now() < elastic->resized + PREPARE_S &&
-					      members_prepare(&elastic->pool.members)
-				    : clock_now() < elastic->began + SETTLE_S;
+	if (elastic->resized > 0)
+		return clock_now() < elastic->resized + PREPARE_S &&
+		       members_prepare(&elastic->pool.members);
+	return defers || (!elastic->remaining.count && clock_now() < elastic->began + SETTLE_S);
 }
 
 static void set_why(struct elastic *elastic, char *why)
@@ -87,17 +91,24 @@ static void set_why(struct elastic *elastic, char *why)
 	elastic->why = why;
 }
 
-static enum supervise_pause elastic_pauses(void *arg)
+static const struct hosts *training_hosts(const struct elastic *elastic)
+{
+	return elastic->remaining.count ? &elastic->remaining : &elastic->train->hosts;
+}
+
+static enum supervise_pause elastic_pauses(void *arg, bool defers)
 {
 	struct elastic *elastic = arg;
 	struct train *train = elastic->train;
-	const char *owner = owners_reason(&elastic->pool.members, &train->hosts);
+	const struct hosts *training = training_hosts(elastic);
+	const char *owner = owners_reason(&elastic->pool.members, training);
 	struct driver_change change = {
-		.ranks = elastic->offered,
+		.ranks = elastic->remaining.count ? hosts_slots(training) : elastic->offered,
 		.next_ranks = members_ranks(&elastic->pool.members, IGNORE_ERROR),
 		.evicted = owner,
-		.removed = members_miss(&elastic->pool.members, &train->hosts),
-		.settling = settles(elastic),
+		.removed = members_miss(&elastic->pool.members, training),
+		.settling = settles(elastic, defers),
+		.skips = elastic->remaining.count && clock_now() > elastic->dropped + ABSENT_S,
 		.identical = run_state_of(train).replicated &&
 			     (train_plan_is_plain(train) || !job_compresses(&train->load->job)),
 	};
@@ -105,7 +116,7 @@ static enum supervise_pause elastic_pauses(void *arg)
 	enum supervise_pause pause;
 
 	members_announce(&elastic->pool.members);
-	change.staying = members_staying(&train->hosts, &next);
+	change.staying = members_staying(training, &next);
 	free(next.entries);
 	pause = driver_pause(&change);
 	if (pause == SUPERVISE_CONTINUE)
@@ -221,6 +232,37 @@ static void elastic_yield(void *arg, const struct host *host, const char *why)
 	owners_yield(&elastic->pool.members, host->name, why);
 }
 
+static void record_change(struct elastic *elastic, const struct change *change)
+{
+	struct json *line = change_json(change);
+
+	metrics_write(elastic->train->metrics, line);
+	json_add(elastic->changes, NULL, line);
+}
+
+static void elastic_drop(void *arg, const struct host *host, const char *why, uint64_t step)
+{
+	struct elastic *elastic = arg;
+	const struct hosts *before = training_hosts(elastic);
+	struct hosts left = { .entries = xcalloc(before->count, sizeof(*left.entries)) };
+
+	why = why ? why : owners_reason(&elastic->pool.members, before);
+	for (size_t i = 0; i < before->count; i++)
+		if (strcmp(before->entries[i].name, host->name) != 0)
+			left.entries[left.count++] = before->entries[i];
+	if (!elastic->remaining.count)
+		elastic->dropped = clock_now();
+	free(elastic->remaining.entries);
+	elastic->remaining = left;
+	log_warn("%s", why);
+	log_info(
+		"continuing after step %llu with %zu of %zu ranks; the samples of '%s' are skipped "
+		"until a restart at one of the script's checkpoints",
+		(unsigned long long)step, hosts_slots(&left), hosts_slots(&elastic->train->hosts),
+		host->name);
+	record_change(elastic, &(struct change){ step, &left, why, NAN, .of_command = true });
+}
+
 void elastic_add_status(const struct elastic *elastic, struct json *to)
 {
 	size_t count = json_size(elastic->changes);
@@ -247,6 +289,7 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 	struct views_run run = run_state_of(elastic->train);
 
 	launch->supervise.elastic = &elastic->pool.hooks;
+	launch->supervise.script.fewest = elastic->pool.members.least;
 	if (elastic->restarts)
 		return;
 	views_launch(&elastic->views, &run, launch);
@@ -260,6 +303,7 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 static void elastic_choose(struct elastic *elastic)
 {
 	elastic->resized = 0;
+	elastic->remaining.count = 0;
 	elastic->offered = hosts_slots(&elastic->next);
 	views_keep_hosts(&elastic->views, &elastic->train->hosts);
 	members_choose(&elastic->pool.members, &elastic->next);
@@ -282,15 +326,12 @@ static void elastic_begun(void *arg, bool alone)
 		.repeated = train->totals.step > step ? train->totals.step - step : 0,
 		.of_command = elastic->restarts,
 	};
-	struct json *line;
 
 	if (change.repeated)
 		log_warn("resuming from the last checkpoint, because no worker has newer weights; "
 			 "repeating %llu step%s",
 			 (unsigned long long)change.repeated, change.repeated == 1 ? "" : "s");
-	line = change_json(&change);
-	metrics_write(train->metrics, line);
-	json_add(elastic->changes, NULL, line);
+	record_change(elastic, &change);
 	elastic->began = now;
 	elastic->alone = alone && !elastic->restarts;
 	if (elastic->alone)
@@ -322,6 +363,7 @@ int elastic_open(struct train *train, struct error *err)
 				.lost = elastic_lose,
 				.rejected = elastic_reject,
 				.lost_gpu = elastic_lose_gpu,
+				.dropped = elastic_drop,
 				.owned = elastic_yield },
 	};
 	elastic->pool.hooks.arg = elastic;
@@ -459,7 +501,7 @@ void elastic_prepare(struct elastic *elastic, bool inherits)
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why)
 {
 	struct supervise *supervise = &attempt->launched.supervise;
-	const char *owner = owners_reason(&elastic->pool.members, &elastic->train->hosts);
+	const char *owner = owners_reason(&elastic->pool.members, training_hosts(elastic));
 
 	if (supervise->stepped > 0)
 		elastic->stepped = supervise->stepped;
@@ -565,6 +607,7 @@ void elastic_free(struct elastic *elastic)
 	json_free(elastic->changes);
 	hosts_release(&elastic->pool.former);
 	free(elastic->next.entries);
+	free(elastic->remaining.entries);
 	free(elastic->unasked.entries);
 	free(elastic->why);
 	free(elastic);

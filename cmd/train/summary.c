@@ -287,6 +287,9 @@ static void print_command(const struct json *result)
 		       world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
 		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text);
 	summary_add_steps(&table, result);
+	if (json_get_count(result, "skipped_samples", 0))
+		table_add_pair(&table, "skipped", "%llu samples of lost ranks",
+			       json_get_count(result, "skipped_samples", 0));
 	print_plan(&table, result);
 	print_decision(&table, result);
 	print_quality(&table, result);

@@ -88,6 +88,7 @@ struct train {
 	struct outputs *outputs;       /* during train_launch; NULL: the recipe names none */
 	struct error gone;	       /* set if the run directory is no longer usable */
 	struct progress_totals totals; /* summed over all attempts */
+	uint64_t skipped;	       /* samples of a command's dropped ranks, over all resumes */
 	enum supervise_end gave_up;    /* how the run ends if no attempt can be launched */
 	struct error reason;	       /* see train_give_up */
 	struct train_advice advice;
@@ -97,6 +98,7 @@ struct train {
 	bool is_adopted;
 	bool is_handed_over; /* out: a host supervises the attempt, so there is no result yet */
 	bool amended;	     /* `resume` has changed the command, now or earlier */
+	bool restores;	     /* as in struct control_plan */
 	bool begun;	     /* training has started */
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
 };

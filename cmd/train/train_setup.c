@@ -75,6 +75,10 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	if (train->flags->orphans_s > 0 && !train->flags->job.ranks)
 		return error_set(err, "--orphans requires an elastic run; add --ranks 1..%zu",
 				 hosts_slots(&train->hosts));
+	if (job_continues(&train->load->job) && !train->flags->job.ranks)
+		return error_set(err,
+				 "on_failure=continue requires an elastic run; add --ranks 1..%zu",
+				 hosts_slots(&train->hosts));
 	if ((train->flags->unattended &&
 	     conflicts_check(&train->load->job, FEATURE(UNATTENDED), err) < 0) ||
 	    (!train->flags->job.ranks &&

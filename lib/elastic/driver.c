@@ -159,8 +159,9 @@ void driver_report(struct driver *driver, const struct driver_attempt *attempt)
 
 enum supervise_pause driver_pause(const struct driver_change *change)
 {
-	if (!change->evicted && (change->settling || change->next_ranks == 0 ||
-				 (change->next_ranks == change->ranks && !change->removed)))
+	if (!change->evicted &&
+	    (change->settling || change->next_ranks == 0 ||
+	     (change->next_ranks == change->ranks && !change->removed && !change->skips)))
 		return SUPERVISE_CONTINUE;
 	if (change->staying == change->ranks || (change->staying > 0 && change->identical))
 		return SUPERVISE_LEAVE;

@@ -85,6 +85,7 @@ struct driver_change {
 	bool evicted;		  /* an owner needs one of the hosts */
 	bool removed;		  /* the user has removed one of the ranks */
 	bool settling;		  /* more hosts may be ready soon */
+	bool skips;		  /* the attempt has long been skipping the samples of lost ranks */
 	bool identical;		  /* every rank has the whole state of the run */
 };
 

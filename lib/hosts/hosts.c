@@ -61,8 +61,9 @@ static void print_list(struct buf *out, const char *key, char *const *texts, siz
 
 char *host_print_written(const struct settings *given)
 {
-	static const char others[] = " local slots network data_addr public_ports group python "
-				     "data_dir gpus owner env "; /* print_hosts writes these */
+	static const char others[] =
+		" local slots network data_addr public_ports group python "
+		"share data_dir gpus owner env "; /* print_hosts writes these */
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < given->count; i++) {
@@ -147,6 +148,8 @@ static void print_hosts(const struct hosts *hosts, bool resolved, struct buf *ou
 		else
 			buf_addf(out, "%s", host->written);
 		buf_addf(out, "    slots: %zu\n", host->slots);
+		if (host->share > 0)
+			buf_addf(out, "    share: %.15g\n", host->share);
 		hosts_print_text(out, "network", host->network);
 		hosts_print_text(out, "data_addr", host->data_addr);
 		for (size_t j = 0; j < json_size(host->public_ports); j++)
@@ -179,6 +182,20 @@ void hosts_print(const struct hosts *hosts, struct buf *out)
 void hosts_print_resolved(const struct hosts *hosts, struct buf *out)
 {
 	print_hosts(hosts, true, out);
+}
+
+char *hosts_shares(const struct hosts *hosts)
+{
+	SCOPED_BUF struct buf text = { 0 };
+	bool given = false;
+
+	for (const struct host *host = hosts->entries; host < hosts->entries + hosts->count;
+	     host++) {
+		given |= host->share > 0;
+		for (size_t slot = 0; slot < host->slots; slot++)
+			buf_addf(&text, "%g ", host->share > 0 ? host->share : 1);
+	}
+	return given ? buf_take(&text) : NULL;
 }
 
 bool hosts_remote(const struct hosts *hosts)

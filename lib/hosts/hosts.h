@@ -81,10 +81,11 @@ struct host {
 	double connect_timeout_s;
 	double patience_s; /* longest outage that a run tolerates; 0: none. Set by commands */
 
-	size_t slots;		   /* workers to start; at least 1 */
-	bool one_slot;		   /* slots was not configured and defaults to one worker */
-	char *network;		   /* CIDR subnet in which the worker binds an address */
-	char *data_addr;	   /* exact address to bind instead */
+	size_t slots;	 /* workers to start; at least 1 */
+	bool one_slot;	 /* slots was not configured and defaults to one worker */
+	double share;	 /* of each slot in a command's batches, relative to others; 0: unset */
+	char *network;	 /* CIDR subnet in which the worker binds an address */
+	char *data_addr; /* exact address to bind instead */
 	struct json *public_ports; /* object from each local port to its public number */
 	char *ports;		   /* those local ports, as a list for sock_ports */
 	char **env;		   /* "NAME=value" */
@@ -110,6 +111,8 @@ struct hosts {
 
 size_t hosts_slots(const struct hosts *hosts); /* the world size */
 bool hosts_remote(const struct hosts *hosts);  /* true if any host is remote */
+/* Returns the share of each rank, separated by spaces, or NULL if no host has one. Caller frees. */
+char *hosts_shares(const struct hosts *hosts);
 /* Prints native YAML to be stored. It has only the SSH settings that the user gave, so loading it
  * applies the SSH configuration of that time. */
 void hosts_print(const struct hosts *hosts, struct buf *out);

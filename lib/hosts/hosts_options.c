@@ -29,7 +29,7 @@ struct host_options {
 	struct opt_counts gpus;
 	size_t port, slots;
 	int host_key_check, address_family, client;
-	double connect_timeout_s, owner_idle_s;
+	double connect_timeout_s, owner_idle_s, share;
 };
 
 const char *const host_check_words[] = {
@@ -58,6 +58,8 @@ static const struct opt host_table[] = {
 	{ "user", OPT_TEXT, AT(user), "", "SSH user name; defaults to the local user" },
 	{ "slots", OPT_COUNT, AT(slots), "1", "number of workers to start on the host", .min = 1,
 	  .max = HOST_SLOTS },
+	{ "share", OPT_REAL, AT(share), "1",
+	  "relative part of a command's batches that each slot takes", .min = 1e-3, .max = 1e6 },
 	{ "network", OPT_TEXT, AT(network), "",
 	  "subnet for training traffic, such as 10.0.0.0/24" },
 	{ "data_addr", OPT_TEXT, AT(data_addr), "", "IP address for training traffic" },
@@ -413,6 +415,7 @@ void hosts_options_read(struct host *host, struct settings *given, struct proble
 				     options.data_addr);
 	host->local = options.local;
 	host->one_slot = !settings_find(given, "slots");
+	host->share = settings_find(given, "share") ? options.share : 0;
 	host->network = take_text(&options.network);
 	host->data_addr = take_text(&options.data_addr);
 	host->group = take_text(&options.group);

@@ -52,6 +52,7 @@ struct channel {
 	struct view_kept *kept; /* [kept_count] state retained by its ranks; owned */
 	uint32_t kept_count;
 	bool detached; /* it was ordered to wait as an orphan and must not be killed */
+	bool dropped;  /* the run continues without it; it counts as ended and failed */
 	bool fetched;  /* its hello was skipped to fetch its state; it cannot join another view */
 };
 

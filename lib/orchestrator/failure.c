@@ -43,6 +43,8 @@ static bool is_own_outage(const struct watch *w)
 		const struct channel *channel = &w->s->channels[i];
 		double silent_s = w->polled - channel->last_received;
 
+		if (channel->dropped)
+			continue;
 		if (!channel->ssh || channel->ended || silent_s < QUIET_S || silent_s > ALONE_S)
 			return false;
 		hosts += i == 0 || channel->host != w->s->channels[i - 1].host;
@@ -150,7 +152,7 @@ static void report_lost(struct watch *w, const struct channel *first)
 			(failure_is_silent(w, channel) ||
 			 (channel->hello.digest && w->polled > channel->last_received + QUIET_S));
 
-		if (quiet || (channel->failed && channel->ended))
+		if (quiet || (channel->failed && channel->ended && !channel->dropped))
 			failure_lose(w, channel);
 	}
 	if (elastic && !first && w->failing)
@@ -167,6 +169,8 @@ enum supervise_end failure_blame(struct watch *w, struct error *err)
 	for (size_t i = 0; i < w->s->count; i++) {
 		struct channel *channel = &w->s->channels[i];
 
+		if (channel->dropped)
+			continue;
 		if (channel->ended)
 			channel_reap(channel, clock_now() + FAILURE_REAP_S);
 		if (!lost && channel->failed && (channel->ended || failure_is_silent(w, channel)))
@@ -211,11 +215,12 @@ static bool has_recovered(struct watch *w)
 	for (size_t i = 0; i < w->s->count; i++) {
 		const struct channel *channel = &w->s->channels[i];
 
-		if (channel->failed && (channel->ended || failure_is_silent(w, channel)))
+		if (channel->failed && !channel->dropped &&
+		    (channel->ended || failure_is_silent(w, channel)))
 			return false;
 	}
 	for (size_t i = 0; i < w->s->count; i++)
-		w->s->channels[i].failed = false;
+		w->s->channels[i].failed = w->s->channels[i].dropped;
 	w->failed = 0;
 	return true;
 }

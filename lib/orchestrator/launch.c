@@ -420,6 +420,11 @@ static struct host_session *session_of(struct start *start, const struct channel
 	return &start->sessions.entries[channel->host - start->launch->hosts->entries];
 }
 
+static void abandon_host(void *arg, const struct channel *channel)
+{
+	session_of(arg, channel)->is_dropped = true;
+}
+
 static int open_relay(void *arg, const struct channel *from, const struct channel *to,
 		      const struct control_address *address, unsigned lost_mtu, uint16_t *port,
 		      struct error *err)
@@ -483,7 +488,9 @@ static int make_plan(struct start *start, struct error *err)
 	sscanf(start->mark, "%" SCNx64, &plan->run);
 	plan->orphans_s = launch->orphans_s;
 	plan->outlives = launch->outlives;
+	plan->shares = launch->supervise.script.shares;
 	plan->restarts = launch->restarts;
+	plan->restores = launch->supervise.script.restores;
 	plan->restartable = launch->supervise.script.restarts;
 	return random_bytes(&plan->job, sizeof(plan->job), err);
 }
@@ -533,6 +540,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		supervision->plan_of = launch->coordinator ? NULL : send_plan_of;
 		supervision->arg = start;
 		supervision->open_relay = open_relay;
+		supervision->abandon = abandon_host;
 		supervision->world = start->plan.world;
 		supervision->heartbeat = start->heartbeat;
 		supervision->channels = start->channels;

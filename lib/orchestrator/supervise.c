@@ -15,6 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/orchestrator/channel.h"
+#include "lib/orchestrator/drop.h"
 #include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/failure.h"
 #include "lib/orchestrator/halt.h"
@@ -54,7 +55,7 @@ static void take_all(struct watch *w, struct channel *channel)
 	int status = 0;
 
 	channel->behind = false;
-	if (channel->left && w->breaking) /* the next view takes its hello */
+	if (channel->dropped || (channel->left && w->breaking)) /* the next view takes its hello */
 		return;
 	while (!w->broken && !(channel->left && channel->hello.digest) && !channel->behind &&
 	       (status = control_next(&channel->reader, &frame, &err)) > 0) {
@@ -92,7 +93,8 @@ static void apply_changes(struct watch *w)
 	w->complete = collect->last_step;
 	if (sends)
 		return;
-	pause = elastic->pauses(elastic->arg);
+	pause = elastic->pauses(elastic->arg, drop_defers_restart(w));
+	w->checkpointed = false;
 	w->leaving = pause == SUPERVISE_LEAVE;
 	if (pause != SUPERVISE_CONTINUE)
 		halt_pause(&w->halt, w->halt.usual_s);
@@ -429,6 +431,7 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		poll_once(w);
 		watch_restore(w);
 		failure_detect(w);
+		drop_reclaimed(w);
 		eviction_insist(w->s->channels, w->s->count);
 		handle_halt(w);
 		retry_writes(w);
@@ -438,7 +441,7 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 			stall_explain(w, err);
 			return SUPERVISE_ABORTED;
 		}
-		if (failure_is_certain(w))
+		if (failure_is_certain(w) && !drop_lost(w))
 			return failure_blame(w, err);
 	}
 	if (w->s->programs && w->s->progress &&

@@ -44,7 +44,8 @@ enum supervise_pause {
 /* Callbacks of an elastic run. When a worker is lost, the remaining workers leave the view.
  * Only `lost` and `owned` are required. */
 struct supervise_elastic {
-	enum supervise_pause (*pauses)(void *arg);
+	/* With `defers`, only a request of the user or of an owner may end the view. */
+	enum supervise_pause (*pauses)(void *arg, bool defers);
 	/* Called when training begins. `alone`: a script runs its own loop, without checkpoints. */
 	void (*begun)(void *arg, bool alone);
 	void (*add_status)(void *arg, struct json *status); /* membership, such as lost hosts */
@@ -58,15 +59,23 @@ struct supervise_elastic {
 	void (*lost_gpu)(void *arg, const struct host *host);
 	/* The owner has reclaimed a host, so its workers must leave. */
 	void (*owned)(void *arg, const struct host *host, const char *why);
+	/* A command continues without a host after `step`. `why` is NULL if its owner needs it. */
+	void (*dropped)(void *arg, const struct host *host, const char *why, uint64_t step);
 	bool (*waits)(void *arg); /* true to wait for unreachable hosts, as a fixed run does */
 	void *arg;
 };
 
 /* Settings of a run of a script or command. */
 struct supervise_script {
-	bool has_stacks; /* ranks can log their Python stacks */
-	double stall_s;	 /* train.stall_timeout */
-	bool restarts;	 /* the run is elastic, but its workers keep no state */
+	bool has_stacks;     /* ranks can log their Python stacks */
+	double stall_s;	     /* train.stall_timeout */
+	bool restarts;	     /* the run is elastic, but its workers keep no state */
+	bool continues;	     /* on_failure is `continue` */
+	size_t fewest;	     /* ranks that may continue */
+	bool restores;	     /* as in struct control_plan, like the next member */
+	char *shares;	     /* owned by the caller; may be NULL */
+	bool has_checkpoint; /* out: the command has saved one */
+	uint64_t skipped;    /* out: samples that dropped ranks would have trained on */
 };
 
 /* Times checkpoints in seconds of training, across the attempts of a run. Zeroed at its start. */
@@ -120,6 +129,7 @@ struct supervise {
 	int (*open_relay)(void *arg, const struct channel *from, const struct channel *to,
 			  const struct control_address *address, unsigned lost_mtu, uint16_t *port,
 			  struct error *err);
+	void (*abandon)(void *arg, const struct channel *channel); /* its host has been dropped */
 	const struct supervise_elastic *elastic; /* NULL: the run ends with the first lost host */
 	struct supervise_script script;
 	struct buf report;     /* out: details of a failure, for the user */

@@ -69,6 +69,8 @@ static void watch_record(struct watch *w, struct channel *channel, uint32_t rank
 	}
 	if (failure->lost_gpu && w->s->elastic && w->s->elastic->lost_gpu)
 		w->s->elastic->lost_gpu(w->s->elastic->arg, channel->host);
+	w->rank_states[rank].failed = true;
+	w->rank_states[rank].killed |= failure->killed;
 	w->rejected |= rejected;
 	w->s->diverged |= failure->diverged || (failure->unsendable && w->s->decided);
 	w->explained |= failure->killed || failure->explains;
@@ -286,6 +288,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_CLASSES:
 	case CONTROL_FILE:
 	case CONTROL_FILES_END: return w->s->progress && w->started;
+	case CONTROL_REPORT:
 	case CONTROL_OUTLINE: return w->s->outlined && w->started;
 	case CONTROL_DECISION: return w->s->decided && w->started;
 	case CONTROL_STDOUT:
@@ -470,6 +473,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_STDERR: watch_take_output(w, channel, frame); return 0;
 	case CONTROL_STATUS: take_status(w, channel, frame); return 0;
 	case CONTROL_OUTLINE: return watch_take_outline(w, frame, err);
+	case CONTROL_REPORT: return watch_take_report(w, frame, err);
 	case CONTROL_DECISION: return take_decision(w, frame, err);
 	case CONTROL_PLACE: watch_take_place(w, frame); return 0;
 	case CONTROL_FINISH: w->halt.ends = clock_now(); return 0;

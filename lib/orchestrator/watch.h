@@ -19,7 +19,9 @@ struct supervise;
 struct watch_rank {
 	struct control_address address;
 	bool listening, ready, held, done;
-	bool suspended; /* its launched program is suspended */
+	bool suspended;	     /* its launched program is suspended */
+	bool survives;	     /* its script can continue without other ranks */
+	bool failed, killed; /* it has reported a failure; that its program was killed */
 	uint64_t held_step;
 	bool asked;	 /* for its Python stack */
 	char place[160]; /* its answer, as in CONTROL_PLACE */
@@ -57,7 +59,7 @@ struct watch {
 	struct supervise *s;
 	struct watch_rank *rank_states; /* [world] */
 	struct pollfd *polls;
-	uint32_t listening, ready, held, done;
+	uint32_t listening, ready, held, done, dropped;
 	struct restore_rank *restore_ranks; /* [world]; NULL until a rank is ready */
 	struct restore *restore;	    /* a checkpoint that is being sent; NULL: none */
 	bool started, holding;		    /* START was sent; HOLD was sent, to stop */
@@ -78,18 +80,21 @@ struct watch {
 	struct straggler straggler;
 	double converting; /* until this time, a worker counts as converting data */
 	struct stall stall;
-	double cut;		 /* time of the last message from a now unreachable host; 0: none */
-	double failed;		 /* time of the first failure; 0: none */
-	bool asynchronous;	 /* ranks do not step in lockstep */
-	bool kernels_differ;	 /* the warning has been logged */
-	bool own_failure;	 /* a rank reported a local error */
-	bool rejected;		 /* a host cannot join, and the run continues without it */
-	bool broken;		 /* the orchestrator itself failed: it handles no more messages */
-	bool peer_failure;	 /* a rank reported that a peer is lost */
-	bool explained;		 /* a rank was killed, or reported why it left */
-	bool outlined;		 /* a rank has reported the model of its command */
-	struct buf warned;	 /* warnings of scripts that were shown, each between newlines */
-	struct error failure;	 /* the failure to report */
+	double cut;	      /* time of the last message from a now unreachable host; 0: none */
+	double failed;	      /* time of the first failure; 0: none */
+	bool asynchronous;    /* ranks do not step in lockstep */
+	bool kernels_differ;  /* the warning has been logged */
+	bool own_failure;     /* a rank reported a local error */
+	bool rejected;	      /* a host cannot join, and the run continues without it */
+	bool broken;	      /* the orchestrator itself failed: it handles no more messages */
+	bool peer_failure;    /* a rank reported that a peer is lost */
+	bool explained;	      /* a rank was killed, or reported why it left */
+	bool outlined;	      /* a rank has reported the model of its command */
+	bool checkpointed;    /* the command has saved since changes of hosts were last applied */
+	bool saves_on_signal; /* its script handles SIGTERM */
+	double shares_logged; /* time at which its batch sizes were last logged; 0: never */
+	struct buf warned;    /* warnings of scripts that were shown, each between newlines */
+	struct error failure; /* the failure to report */
 	struct channel *failing; /* the reporting worker; NULL: the orchestrator failed */
 };
 
@@ -118,7 +123,8 @@ int watch_take_ready(struct watch *w, struct watch_rank *state, const struct con
 /* Sends more of the checkpoint being restored, if any, and then START. */
 void watch_restore(struct watch *w);
 
-/* Scripts (watch_script.c): handlers for WARNING, PLACE, OUTLINE, STDOUT and STDERR. */
+/* Scripts (watch_script.c): handlers for WARNING, PLACE, OUTLINE, REPORT, STDOUT and STDERR. */
+int watch_take_report(struct watch *w, const struct control_frame *frame, struct error *err);
 void watch_take_place(struct watch *w, const struct control_frame *frame);
 void watch_take_warning(struct watch *w, const struct control_frame *frame);
 int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err);

@@ -9,12 +9,16 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/metrics/metrics.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/rundir/programs.h"
 #include "lib/rundir/progress.h"
+#include "lib/system/clock.h"
 #include "lib/system/log.h"
+
+#define SHARES_S 60.0 /* least time between two lines about batch sizes */
 
 enum { WARNED_BYTES = 1 << 16 }; /* later warnings are not remembered, and may be repeated */
 
@@ -66,6 +70,41 @@ int watch_take_outline(struct watch *w, const struct control_frame *frame, struc
 	if (!w->outlined)
 		answer_outline(w, frame);
 	w->outlined = true;
+	return 0;
+}
+
+static void record_shares(struct watch *w, const struct json *sizes)
+{
+	SCOPED_JSON struct json *row = json_object_new();
+	SCOPED_BUF struct buf text = { 0 };
+
+	json_add_text(row, "kind", "shares");
+	json_add_count(row, "step", progress_totals(w->s->progress).step);
+	json_add(row, "samples", json_clone(sizes));
+	metrics_write(w->s->programs->metrics, row);
+	if (w->shares_logged > 0 && clock_now() < w->shares_logged + SHARES_S)
+		return;
+	w->shares_logged = clock_now();
+	for (size_t i = 0; i < json_size(sizes); i++)
+		buf_addf(&text, " %llu", (unsigned long long)json_count(json_at(sizes, i), 0));
+	log_info("batch size per rank:%s", buf_text(&text));
+}
+
+/* All keys are optional; dstrain/_shares.py and dstrain/_ddp_recovery.py send them. */
+int watch_take_report(struct watch *w, const struct control_frame *frame, struct error *err)
+{
+	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);
+	struct watch_rank *state = &w->rank_states[frame->rank];
+
+	if (!json)
+		return error_prefix(err, "malformed report of the script (protocol error)");
+	state->survives = json_get_bool(json, "survives", state->survives);
+	w->saves_on_signal = json_get_bool(json, "saves_on_signal", w->saves_on_signal);
+	w->checkpointed |= json_get_bool(json, "checkpointed", false);
+	w->s->script.has_checkpoint |= w->checkpointed;
+	w->s->script.skipped += json_get_count(json, "skipped", 0);
+	if (json_get(json, "shares"))
+		record_shares(w, json_get(json, "shares"));
 	return 0;
 }
 

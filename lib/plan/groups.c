@@ -38,6 +38,11 @@ static struct partition groups_cut(int world, const int *order, int size)
 	return partition;
 }
 
+struct partition partition_blocks(int world, int size)
+{
+	return groups_cut(world, NULL, size);
+}
+
 struct partition partition_flat(int world, const int *order)
 {
 	return groups_cut(world, order, world);

@@ -32,7 +32,8 @@ struct schedule {
 
 /* One group of all ranks, in the order `order` [world] (NULL: 0, 1, ...). */
 struct partition partition_flat(int world, const int *order);
-struct partition partition_alone(int world); /* one group per rank */
+struct partition partition_blocks(int world, int size); /* groups of consecutive ranks */
+struct partition partition_alone(int world);		/* one group per rank */
 /* The first rank of each island, as one group; the other ranks are alone. */
 struct partition partition_leaders(const struct partition *islands, int world);
 /* Groups of `size` from a random permutation of (seed, step); sizes differ by at most one. */

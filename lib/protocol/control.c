@@ -67,6 +67,8 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, umask),
 	FIELD(control_plan, restarts),
 	FIELD(control_plan, restartable),
+	FIELD(control_plan, restores),
+	FIELD(control_plan, shares),
 	{ 0 },
 };
 

@@ -93,6 +93,8 @@ enum control_type {
 	CONTROL_STATUS, /* text, from a worker: progress of a conversion; see log_status_relay */
 	CONTROL_STDOUT, /* bytes that the command of rank 0 has written, like the next one */
 	CONTROL_STDERR,
+	CONTROL_REPORT, /* text: JSON from the rank's command; see watch_take_report */
+	CONTROL_DROP,	/* u64 rank, to a worker: that rank is lost, and the others continue */
 	CONTROL_TYPES
 };
 
@@ -160,6 +162,8 @@ struct control_plan {
 	uint32_t umask;	   /* the user's, for programs */
 	uint32_t restarts; /* earlier starts of the command */
 	bool restartable;  /* it starts again after a failure */
+	bool restores;	   /* it was stopped at a checkpoint, which it must load */
+	char *shares;	   /* "RULE MAX_SHARE [SHARE...]" for a command's batches; "": equal */
 	struct view_state_source state_source;
 };
 

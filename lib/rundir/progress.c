@@ -46,6 +46,7 @@ struct progress {
 	struct speed *speed;
 	struct record *records;
 	size_t record_count;
+	bool *dropped; /* [world]; NULL: no rank is */
 	struct progress_totals totals;
 	struct progress_eval *evals;
 	double *step_s;
@@ -471,12 +472,42 @@ static struct record *find_record(struct progress *progress, bool eval, uint64_t
 
 static int finish_record(struct progress *progress, struct record *record, struct error *err)
 {
-	int status = record->eval ? finish_eval(progress, record, err)
-				  : progress_finish_step(progress, record, err);
+	int status;
 
+	for (uint32_t i = 0, count = 0; i < progress->env.world; i++)
+		if (record->parts[i].step)
+			record->parts[count++] = record->parts[i];
+	if (progress->dropped) /* the ranks cannot be compared */
+		speed_exempt(progress->speed);
+	status = record->eval ? finish_eval(progress, record, err)
+			      : progress_finish_step(progress, record, err);
 	free(record->parts);
 	*record = progress->records[--progress->record_count];
 	return status;
+}
+
+static bool is_complete(const struct progress *progress, const struct record *record)
+{
+	uint32_t count = record->reported;
+
+	for (uint32_t i = 0; progress->dropped && i < progress->env.world; i++)
+		count += progress->dropped[i] && !record->parts[i].step;
+	return count == progress->env.world;
+}
+
+int progress_drop(struct progress *progress, unsigned rank, struct error *err)
+{
+	if (!progress->dropped)
+		progress->dropped = xcalloc(progress->env.world, sizeof(*progress->dropped));
+	progress->dropped[rank] = true;
+	for (;;) {
+		struct record *record = find_record(progress, false, progress->totals.step + 1);
+
+		if (!is_complete(progress, record))
+			return 0;
+		if (finish_record(progress, record, err) < 0)
+			return -1;
+	}
 }
 
 static int progress_report(struct progress *progress, bool eval, unsigned rank,
@@ -493,7 +524,8 @@ static int progress_report(struct progress *progress, bool eval, unsigned rank,
 		return error_set(err, "rank %u reported step %llu twice (protocol error)", rank,
 				 (unsigned long long)step->step);
 	record->parts[rank] = *step;
-	return ++record->reported < progress->env.world ? 0 : finish_record(progress, record, err);
+	record->reported++;
+	return is_complete(progress, record) ? finish_record(progress, record, err) : 0;
 }
 
 int progress_settle(struct progress *progress, uint64_t step, struct error *err)
@@ -504,9 +536,6 @@ int progress_settle(struct progress *progress, uint64_t step, struct error *err)
 
 		if (record->reported == 0) /* nor is any later one */
 			return 0;
-		for (uint32_t i = 0, count = 0; i < progress->env.world; i++)
-			if (record->parts[i].step)
-				record->parts[count++] = record->parts[i];
 		if (finish_record(progress, record, err) < 0)
 			return -1;
 	}
@@ -577,6 +606,7 @@ void progress_close(struct progress *progress)
 	for (size_t i = 0; i < progress->record_count; i++)
 		free(progress->records[i].parts);
 	free(progress->records);
+	free(progress->dropped);
 	free(progress->evals);
 	evaluations_release(&progress->evaluations);
 	free(progress->step_s);

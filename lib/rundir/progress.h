@@ -69,6 +69,8 @@ int progress_eval(struct progress *progress, unsigned rank, const struct control
 /* Completes all steps up to `step` from the reports received, although some ranks were lost or
  * have taken fewer steps. */
 int progress_settle(struct progress *progress, uint64_t step, struct error *err);
+/* Completes the steps, from now on, without waiting for this rank's reports. */
+int progress_drop(struct progress *progress, unsigned rank, struct error *err);
 /* Adds a rank's per-class scores. Call it before that rank's progress_eval. */
 int progress_classes(struct progress *progress, uint64_t step, const struct class_scores *part,
 		     struct error *err);

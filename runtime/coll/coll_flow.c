@@ -54,7 +54,7 @@ int coll_wait(struct net *net, struct net_request *requests, size_t count, struc
 		if (net_wait(net, &requests[i], status ? &later : err) == 0 || status < 0)
 			continue;
 		status = -1;
-		net_abort(net, err->text);
+		net_revoke(net, err->text);
 	}
 	return status;
 }
@@ -105,7 +105,7 @@ int coll_lanes_end(struct net *net, struct coll_lane *lanes, size_t count, int s
 	for (size_t i = 0; i < count && status == 0; i++)
 		status = coll_lane_wait(net, &lanes[i], SIZE_MAX, err);
 	if (status < 0)
-		net_abort(net, err->text);
+		net_revoke(net, err->text);
 	for (size_t i = 0; i < count; i++) {
 		while (coll_lane_wait(net, &lanes[i], SIZE_MAX, &ignored) < 0)
 			;

@@ -222,7 +222,7 @@ static int coll_sparse_give_up(struct traffic *traffic, struct trade *trades, in
 {
 	struct error ignored;
 
-	net_abort(traffic->call.net, err->text);
+	net_revoke(traffic->call.net, err->text);
 	for (int i = 0; i < count; i++)
 		for (int which = 0; which < REQUESTS; which++)
 			coll_sparse_finish(traffic, &trades[i], which, &ignored);
@@ -440,6 +440,6 @@ int coll_sparse_allreduce(struct coll_sparse *sparse, struct net *net, const str
 	status = algorithm == COLL_SPARSE_SPLIT_ALLGATHER ? split_and_gather(&traffic, err)
 							  : double_recursively(&traffic, err);
 	if (status < 0)
-		net_abort(net, err->text);
+		net_revoke(net, err->text);
 	return status;
 }

@@ -123,7 +123,7 @@ enum coll_pattern exchange_gather_algorithm(const struct exchange *exchange,
 
 int exchange_abort(struct exchange *exchange, const struct error *err)
 {
-	net_abort(exchange->env.net, err->text);
+	net_revoke(exchange->env.net, err->text);
 	pipeline_abandon(exchange->pipeline);
 	coll_round_abandon(exchange->agreement);
 	return -1;

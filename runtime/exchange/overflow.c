@@ -158,7 +158,7 @@ int overflow_rescale(struct exchange *exchange, double scale, const struct bucke
 	if (!overflow || buckets_start(batch) > 0)
 		return status;
 	if (overflow->group.count && (status < 0 || receive_flags(overflow, err) < 0)) {
-		net_abort(exchange->env.net, err->text);
+		net_revoke(exchange->env.net, err->text);
 		coll_round_abandon(overflow->round);
 		return -1;
 	}

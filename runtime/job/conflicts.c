@@ -20,6 +20,7 @@
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/layer.h"
+#include "runtime/transport/transport_ops.h"
 
 /* No feature of `these` can be used with a feature of `others`. The message is at the key of the
  * first. */
@@ -127,7 +128,12 @@ static bool has_class_weights(const struct job *job)
 
 static bool measures_shares(const struct job *job)
 {
-	return job->params.share != SHARE_EQUAL;
+	return job->params.share == SHARE_MEASURED && !job_adopts(job);
+}
+
+static bool measures_command(const struct job *job)
+{
+	return job->params.share == SHARE_MEASURED && job_adopts(job);
 }
 
 static bool keeps_best(const struct job *job)
@@ -177,6 +183,12 @@ static bool is_low_rank(const struct job *job, const struct part *scheme)
 	return PART_AS(scheme, struct compressor)->payload == PAYLOAD_FACTORS;
 }
 
+static bool is_private(const struct job *job, const struct part *scheme)
+{
+	(void)job;
+	return PART_AS(scheme, struct compressor)->spent;
+}
+
 static bool lacks_steps(const struct job *job, const struct part *scheme)
 {
 	const struct compressor *compressor = PART_AS(scheme, struct compressor);
@@ -203,6 +215,11 @@ static bool replays(const struct job *job)
 static bool emulates(const struct job *job)
 {
 	return job->params.emulate;
+}
+
+static bool uses_nccl(const struct job *job)
+{
+	return job->transport.entry && PART_AS(&job->transport, struct transport)->nccl;
 }
 
 static bool corrupts(const struct job *job)
@@ -253,6 +270,10 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 				    "remove train.class_weights", has_class_weights },
 	[FEATURE_MEASURED_SHARES] = { "train.share", "measured batch shares",
 				      "set train.share to equal", measures_shares },
+	[FEATURE_COMMAND_SHARES] = { "train.share", "measured shares of a command's batches",
+				     "remove train.share", measures_command },
+	[FEATURE_CONTINUE] = { "on_failure", "continuing without lost hosts", "remove on_failure",
+			       job_continues },
 	[FEATURE_BEST] = { "checkpoint.best", "best checkpoints", "set checkpoint.best to none",
 			   keeps_best },
 	[FEATURE_STAGES] = { "parallel.stages", "pipeline stages", "remove parallel.stages",
@@ -273,6 +294,8 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 				  .is_scheme = is_lossy, .owns_message = true },
 	[FEATURE_LOW_RANK] = { "compress.scheme", "low-rank compression", "choose another scheme",
 			       .is_scheme = is_low_rank, .owns_message = true },
+	[FEATURE_PRIVATE_SCHEME] = { "compress.scheme", "differential privacy",
+				     "choose another scheme", .is_scheme = is_private },
 	[FEATURE_OPEN_SCHEDULE] = { "compress.scheme",
 				    "a scheme that adapts to the length of the run",
 				    "choose another scheme", .is_scheme = lacks_steps },
@@ -287,6 +310,7 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 				   "which would put the whole model and all columns on each rank" },
 	[FEATURE_REPLAY] = { "plan.replay", "replayed decisions", "remove plan.replay", replays },
 	[FEATURE_EMULATE] = { "--emulate", "an emulated network", "remove --emulate", emulates },
+	[FEATURE_NCCL] = { "transport.name", "NCCL between hosts", "set transport=tcp", uses_nccl },
 	[FEATURE_CORRUPTION] = { "fault.kind", "corrupted gradients", "remove fault.kind",
 				 corrupts },
 	[FEATURE_NOISE] = { "fault.aggregate.scale", "noise on the aggregate",
@@ -354,6 +378,14 @@ static const struct conflict conflicts[] = {
 	  "because one site would receive the statistics and private tensors of all others",
 	  "remove --unattended" },
 
+	{ FEATURE(CONTINUE), FEATURE(NCCL), "whose collectives cannot be repeated" },
+	{ FEATURE(CONTINUE), FEATURE(PRIVATE_SCHEME),
+	  "because the remaining ranks would exchange their weights without noise",
+	  "remove on_failure" },
+	{ FEATURE(CONTINUE), FEATURE(UNATTENDED), "in which hosts cannot return",
+	  "remove on_failure, or use --detach" },
+	{ FEATURE(CONTINUE), FEATURE(EMULATE), "which has no hosts to lose" },
+
 	{ FEATURE(ADANET), FEATURES_PROGRAM | FEATURE(LAUNCH), NULL,
 	  "use a model.preset or model.layers, or a sweep without --adanet" },
 	{ FEATURE(ADANET), FEATURE(ON_HOSTS), "because it needs the training data on this machine",
@@ -402,6 +434,11 @@ static bool does_more_than_sum(const struct job *job)
 	return !job_strategy(job)->only_sums;
 }
 
+static bool is_relaxed(const struct job *job)
+{
+	return does_more_than_sum(job) && !job_adapts(job);
+}
+
 static bool lacks_aggregate(const struct job *job)
 {
 	return does_more_than_sum(job) && !job_strategy(job)->aggregate;
@@ -438,6 +475,8 @@ static const struct limit limits[] = {
 	  "use bsp, or diloco on slow links" },
 	{ is_async, FEATURES_LAYOUT, "because it is asynchronous",
 	  "use bsp, or diloco on slow links" },
+	{ is_async, FEATURE(CONTINUE), "because the ranks have no common steps",
+	  "use bsp, or diloco on slow links" },
 	{ uses_head, FEATURES_PROGRAM,
 	  "because it needs the last layer and the labels of a built-in classifier",
 	  "use 'scaffold' or 'fedprox'" },
@@ -454,12 +493,18 @@ static const struct limit limits[] = {
 	{ targets_updates, FEATURE(SHARDED_STATE) | FEATURE(NOISE),
 	  "because each rank runs its own optimizer", "set compress.target=gradients",
 	  "compressed updates" },
+	{ targets_updates, FEATURE(COMMAND_SHARES), "because each rank runs its own optimizer",
+	  "set compress.target=gradients", "compressed updates" },
 	{ does_more_than_sum, FEATURE(SHARDED_STATE), NULL, "use bsp" },
+	{ is_relaxed, FEATURE(COMMAND_SHARES),
+	  "because only a sum of gradients can equal that of equal batches", "use bsp or --auto" },
 	{ lacks_aggregate, FEATURE(NOISE), NULL, "use bsp, fedavg, fedprox, scaffold or fedgen" },
 	{ sends_raw_weights, FEATURE(COMPRESSION), NULL, "use 'choco' or 'push_sum_compressed'" },
 	{ uses_aggregators, FEATURE(COMPRESSION), NULL, "use sync.aggregation=allreduce alone",
 	  "aggregators, a quorum or a deadline" },
 	{ sends_raw_gradients, FEATURE(COMPRESSION) },
+	{ sends_raw_gradients, FEATURE(CONTINUE),
+	  "because the remaining ranks would use a plain average" },
 	{ sends_to_single_ranks, FEATURE(LOW_RANK), "which requires an allreduce" },
 };
 

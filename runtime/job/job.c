@@ -45,6 +45,17 @@ bool job_adapts(const struct job *job)
 }
 
 /* A script loads its samples many steps ahead. */
+bool job_takes_shares(const struct job *job)
+{
+	return job_adopts(job) && job->params.share != SHARE_EQUAL &&
+	       (job_adapts(job) || job_strategy(job)->only_sums);
+}
+
+bool job_continues(const struct job *job)
+{
+	return job->params.on_failure == ON_FAILURE_CONTINUE;
+}
+
 bool job_changes_shares(const struct job *job)
 {
 	return job->data.entry && job->shard.kind == SHARD_IID && job->params.share == SHARE_EQUAL;

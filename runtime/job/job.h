@@ -30,6 +30,9 @@ struct settings;
 /* When to evaluate each rank's own weights on all test data, if the ranks' weights differ. */
 enum eval_ranks { EVAL_RANKS_END, EVAL_RANKS_NO, EVAL_RANKS_ALWAYS };
 
+/* What a command's other ranks do when a host is lost. */
+enum on_failure { ON_FAILURE_RESTART, ON_FAILURE_CONTINUE };
+
 /* Top-level and training options that no implementation owns. */
 struct job_params {
 	char *name;
@@ -44,6 +47,7 @@ struct job_params {
 	size_t batch;		    /* global batch size */
 	size_t micro_batch;	    /* maximum samples per pass; 0: the rank's whole share */
 	int share;		    /* enum share_rule */
+	double max_share;	    /* of a command's rank, in multiples of the script's batch */
 	int recompute;		    /* enum model_recompute */
 	double clip;		    /* maximum L2 norm of the gradient; 0: none */
 	struct opt_texts libraries; /* GPU libraries to send to hosts */
@@ -65,6 +69,7 @@ struct job_params {
 	double outputs_s;	  /* interval of collecting them; 0: only at the end */
 	double stall_s;	     /* time without progress after which a script's run fails; 0: none */
 	size_t max_restarts; /* of a command in an elastic run, after failures */
+	int on_failure;	     /* enum on_failure */
 	char *emulate, *emulate_rtt; /* network emulation files; NULL: none */
 };
 
@@ -197,6 +202,9 @@ bool job_has_environment(const struct job *job);
 bool job_adapts(const struct job *job);
 /* Returns true if `--auto` may change the batch shares of this job. */
 bool job_changes_shares(const struct job *job);
+/* Returns true if a command's batches may be divided unequally; see dstrain/_shares.py. */
+bool job_takes_shares(const struct job *job);
+bool job_continues(const struct job *job); /* on_failure is `continue` */
 bool job_data_on_hosts(const struct job *job);
 
 /* Returns true if the job's strategy or compression needs a plan. */

@@ -21,9 +21,6 @@ static const char *command_refusal(const char *key)
 						   "in the script, or use `dstrain stop`" },
 		{ "train.batch", NOT_FOR_COMMAND "which loads its own batches; set the batch size "
 						 "in the script" },
-		{ "train.share",
-		  NOT_FOR_COMMAND "which loads its own batches; to divide them by "
-				  "speed, use dstrain.attach (see dstrain-script(7))" },
 		{ "train.eval_", evaluation },
 		{ "train.patience", evaluation },
 		{ "checkpoint.", NOT_FOR_COMMAND "which writes its own checkpoints; dstrain saves "

@@ -65,6 +65,15 @@ static const struct opt restart_options[] = {
 	{ 0 }
 };
 
+static const char *const failure_rules[] = { "restart", "continue", NULL }; /* enum on_failure */
+
+static const struct opt failure_options[] = {
+	{ "on_failure", OPT_CHOICE, ROW(on_failure), "restart",
+	  "with --ranks, whether the other ranks restart or continue when a host is lost",
+	  .choices = failure_rules },
+	{ 0 }
+};
+
 #define ENVIRONMENT_HELP \
 	"Python packages to install on the hosts: auto, none, or a requirements file"
 
@@ -167,6 +176,13 @@ static const struct opt command_train_options[] = {
 	{ "steps", OPT_COUNT, ROW(steps), "0",
 	  "expected number of steps, for progress and schedules; the script decides when to end",
 	  .min = 0, .max = 1e12 },
+	{ "share", OPT_CHOICE, ROW(share), "auto",
+	  "how each global batch is split across ranks; auto: as in the hosts file, or by speed if "
+	  "--auto finds that safe and faster",
+	  .choices = command_share_rules },
+	{ "max_share", OPT_REAL, ROW(max_share), "2",
+	  "largest batch of a rank, as a multiple of the script's batch size", .min = 1,
+	  .max = 64 },
 	{ "threads", OPT_COUNT, ROW(threads), "0",
 	  "threads per rank; 0: divide the host's CPU cores among its ranks", .min = 0,
 	  .max = 1024 },
@@ -253,6 +269,7 @@ const struct job_section job_sections[] = {
 	{ JOB_SCRIPT | JOB_COMMAND | JOB_LAUNCH, "", variable_options, IN_JOB(params) },
 	{ JOB_SCRIPT | JOB_LAUNCH, "", environment_options, IN_JOB(params) },
 	{ JOB_COMMAND, "", command_environment_options, IN_JOB(params) },
+	{ JOB_COMMAND, "", failure_options, IN_JOB(params) },
 	{ JOB_LAUNCH, "launch", launch_options, IN_JOB(launch) },
 	{ JOB_BUILTIN, "data", loader_options, IN_JOB(loader_params), &data_formats, "format", NULL,
 	  IN_JOB(data) },

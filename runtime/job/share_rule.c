@@ -7,6 +7,7 @@
 enum { MOST_TIMES = 4 };
 
 const char *const share_rules[] = { "equal", "measured", NULL };
+const char *const command_share_rules[] = { "equal", "measured", "auto", NULL };
 
 size_t share_most(enum share_rule rule, size_t batch, size_t world)
 {

@@ -36,15 +36,25 @@ bool ddp_needs_exchange(const struct job *job)
 	       fault->compute_s > 0 || fault->probability > 0 || fault->permanent.count;
 }
 
+/* Handles the messages that are no part of a step. The script may send some for a strategy that
+ * has ended. */
+static bool take_other(struct ddp *ddp, const struct link_message *message)
+{
+	if (message->type != MESSAGE_ATTACH || !ddp->metrics)
+		return ddp->detached &&
+		       (message->type == MESSAGE_READY || message->type == MESSAGE_FETCHED);
+	outbox_send_text(ddp->metrics->outbox, CONTROL_OUTLINE, ddp->metrics->rank,
+			 buf_text(&ddp->link.text)); /* a further model */
+	return true;
+}
+
 int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_message *message,
 		struct error *err)
 {
 	int status;
 
-	while ((status = link_receive(&ddp->link, message, err)) == 0 &&
-	       message->type == MESSAGE_ATTACH && ddp->metrics) /* a further model */
-		outbox_send_text(ddp->metrics->outbox, CONTROL_OUTLINE, ddp->metrics->rank,
-				 buf_text(&ddp->link.text));
+	while ((status = link_receive(&ddp->link, message, err)) == 0 && take_other(ddp, message))
+		;
 	ddp->left = status == 0 ? message->type == MESSAGE_LEAVE : ddp->link.closed;
 	ddp->falls_back = status == 0 && message->type == MESSAGE_FALL_BACK && ddp->may_fall_back;
 	if (status == 0 && message->type == MESSAGE_LEAVE)
@@ -109,6 +119,7 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 		ddp->observes = true; /* there is nothing to exchange */
 	}
 	ddp->slices = (int)json_get_count(json, "slices", 0);
+	ddp->sharded = json_get_bool(json, "sharded", false);
 	backend->offloads = json_get_bool(json, "offloads", false) &&
 			    job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
 	backend->steps = job->params.steps;
@@ -156,7 +167,8 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 
 	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state) |
 				 (keeps ? STEP_KEEPS_GRADIENT : 0) |
-				 (stays ? STEP_KEEPS_WEIGHTS : 0);
+				 (stays ? STEP_KEEPS_WEIGHTS : 0) |
+				 (sync_is_replicated(ddp->sync) ? 0 : STEP_DIFFERS);
 	ddp->step = step;
 	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
 	message.ddp_step.sends_weights = ddp->reads;

@@ -47,6 +47,8 @@ struct ddp {
 	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
 	bool follows;  /* the other ranks of this host carry all slices of the model */
 	bool observes; /* this rank exchanges nothing, and only records the script's steps */
+	bool detached; /* likewise, since the loss of a rank; the script does the exchanges */
+	bool sharded;  /* by FSDP, into `slices` shards; the script keeps their average itself */
 	bool reads;    /* the strategy reads the weights after the current step */
 	bool changed;  /* the strategy may have changed the weights */
 	bool idled;    /* it averaged the weights while the script was waiting in a collective */

@@ -15,6 +15,7 @@
 #include "runtime/train/activity.h"
 #include "runtime/train/loop.h"
 #include "runtime/train/sketcher.h"
+#include "runtime/transport/transport.h"
 
 /* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
 enum {
@@ -30,6 +31,8 @@ enum {
 };
 
 #define FINISH_POLL_S 0.02
+
+enum { LONGEST_PERIOD = 32 }; /* of plain averages, which lack a strategy's corrections */
 
 static int mode_of(const struct ddp *ddp)
 {
@@ -47,7 +50,8 @@ static int mode_of(const struct ddp *ddp)
 /* True if the script keeps the average of the ranks' weights in ddp_status.mean. */
 static bool has_mean(const struct ddp *ddp)
 {
-	return (!ddp->observes || ddp->follows) && !job_strategy(ddp->job)->replicated;
+	return (!ddp->observes || ddp->follows) && !ddp->sharded &&
+	       !job_strategy(ddp->job)->replicated;
 }
 
 static int share_memory(struct ddp *ddp, struct error *err)
@@ -133,6 +137,33 @@ static int fall_back(struct ddp *ddp, struct loop *loop, struct error *err)
 	return link_send(&ddp->link, &message, NULL, err) < 0 ? -1 : observe_steps(ddp, loop, err);
 }
 
+/* Returns the period at which the script's averages send about as much as the strategy has. */
+static uint64_t average_period(const struct ddp *ddp, const struct loop *loop)
+{
+	double sent = (double)(net_payload_sent(loop->all) - loop->metrics.start);
+	double average = (double)model_count(ddp->backend.model) *
+			 (mode_of(ddp) & COMPRESSES ? 1 : sizeof(float));
+
+	return (uint64_t)fmin(ceil(average * (double)(ddp->steps + 1) / (sent + 1)),
+			      LONGEST_PERIOD);
+}
+
+/* A strategy cannot lose a rank, so the script's process group takes over. `reported` is the last
+ * step that has metrics. */
+static int detach(struct ddp *ddp, struct loop *loop, size_t reported, struct error *err)
+{
+	struct link_message message = { .type = MESSAGE_DETACHED };
+
+	abandon_step(ddp, IGNORE_ERROR);
+	if (ddp->steps > reported)
+		metrics_step(&loop->metrics, ddp->steps, &(struct score){ 0 }, ddp->lr, 0);
+	message.ddp_detached.period = sync_is_replicated(ddp->sync) ? 0 : average_period(ddp, loop);
+	ddp->detached = true;
+	ddp->may_fall_back = false;
+	link_send(&ddp->link, &message, NULL, err); /* the script may have ended meanwhile */
+	return observe_steps(ddp, loop, err);
+}
+
 /* A step begins before the script knows whether it will take it, so the last one is abandoned. */
 static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 {
@@ -140,10 +171,14 @@ static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 		if (job_strategy(ddp->job)->async &&
 		    sync_await_step(ddp->sync, ddp->backend.weight, err) < 0)
 			return -1;
+		if (net_is_dropped(loop->all, -1))
+			return detach(ddp, loop, ddp->steps, err);
 		if (train_step(loop, ddp->steps, ddp->steps, err) == 0)
 			continue;
 		if (ddp->falls_back)
 			return fall_back(ddp, loop, err);
+		if (!ddp->left && err->kind == ERROR_PEER && net_await_drop(loop->all, -1))
+			return detach(ddp, loop, loop->metrics.last.step, err);
 		return ddp->left && !ddp->stepping ? 0 : -1;
 	}
 }
@@ -186,10 +221,10 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	if (finish_send(ddp->finish, report, err) < 0)
 		return -1;
 	ddp->finished = true;
-	if (ddp->observes)
+	if (ddp->observes || ddp->detached)
 		return 0;
 	if (abandon_step(ddp, err) < 0)
-		return -1;
+		return net_await_drop(loop->all, -1) ? 0 : -1;
 	return job_strategy(ddp->job)->async ? await_last_cut(ddp, err) : 0;
 }
 

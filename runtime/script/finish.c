@@ -15,7 +15,9 @@
 #include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
-enum { FINISH_TAG = 255 << 8 | 255 }; /* no collective has this kind */
+#define FINISH_TAG  (NET_TAG_SCRIPT | 255) /* no collective has this kind */
+#define BARRIER_TAG (FINISH_TAG | 1 << 8)
+
 enum { REPORT_BYTES = 10 };
 
 struct finish {
@@ -31,6 +33,7 @@ struct finish {
 	size_t least;	      /* least progress among the finished ranks */
 	int shortest;	      /* the rank with that progress */
 	struct finish_report all;
+	bool *weights; /* [world], as each rank has reported */
 };
 
 /* Building the model counts as the first unit of progress. */
@@ -50,7 +53,7 @@ static void check_progress(struct finish *finish)
 		  "the script on rank %d ended after %zu steps while this rank continued; with "
 		  "this sync strategy, all ranks must take the same number of steps",
 		  finish->shortest, finish->least ? finish->least - 1 : 0);
-	net_abort(finish->net, why.text);
+	net_revoke(finish->net, why.text);
 }
 
 static void add_report(struct finish *finish, int rank, struct finish_report report)
@@ -59,13 +62,25 @@ static void add_report(struct finish *finish, int rank, struct finish_report rep
 	if (report.steps > finish->all.steps)
 		finish->all.steps = report.steps;
 	finish->all.trained &= report.trained;
-	finish->all.weights &= report.weights;
+	finish->weights[rank] = report.weights;
 	if (progress_of(report) < finish->least && rank != net_rank(finish->net)) {
 		finish->least = progress_of(report);
 		finish->shortest = rank;
 	}
 	check_progress(finish);
 	pthread_mutex_unlock(&finish->lock);
+}
+
+/* Waits for all requests. Those of ranks that the run has dropped may fail. */
+static int wait_all(struct net *net, struct net_request *requests, size_t count, struct error *err)
+{
+	int status = 0;
+
+	for (size_t i = 0; i < count; i++)
+		if (net_wait(net, &requests[i], status ? IGNORE_ERROR : err) < 0 &&
+		    (status || !net_await_drop(net, requests[i].peer)))
+			status = -1;
+	return status;
 }
 
 /* Starts with the preceding rank: if any ranks differ, then two neighbours do. */
@@ -82,9 +97,9 @@ static void *receive_reports(void *arg)
 		struct net_request request;
 
 		net_post_recv(finish->net, peer, FINISH_TAG, bytes, sizeof(bytes), &request);
-		finish->status = net_wait(finish->net, &request, &finish->problem);
-		if (finish->status < 0)
-			break;
+		finish->status = wait_all(finish->net, &request, 1, &finish->problem);
+		if (finish->status < 0 || net_is_dropped(finish->net, peer))
+			continue;
 		report.steps = (size_t)wire_get_u64(&message);
 		report.trained = wire_get_u8(&message) != 0;
 		report.weights = wire_get_u8(&message) != 0;
@@ -102,9 +117,11 @@ int finish_new(struct finish **out, struct net *net, struct error *err)
 	finish->net = net;
 	finish->least = SIZE_MAX;
 	finish->all = (struct finish_report){ .trained = true, .weights = true };
+	finish->weights = xcalloc((size_t)net_world(net), sizeof(*finish->weights));
 	pthread_mutex_init(&finish->lock, NULL);
 	problem = pthread_create(&finish->thread, NULL, receive_reports, finish);
 	if (problem != 0) {
+		free(finish->weights);
 		free(finish);
 		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
 				 strerror(problem));
@@ -123,7 +140,7 @@ void finish_expect(struct finish *finish, size_t steps)
 
 int finish_send(struct finish *finish, struct finish_report report, struct error *err)
 {
-	int world = net_world(finish->net), own = net_rank(finish->net), status;
+	int world = net_world(finish->net), own = net_rank(finish->net);
 	SCOPED_FREE struct net_request *requests = xcalloc((size_t)world, sizeof(*requests));
 	SCOPED_BUF struct buf message = { 0 };
 
@@ -134,8 +151,22 @@ int finish_send(struct finish *finish, struct finish_report report, struct error
 	for (int i = 1; i < world; i++)
 		net_post_send(finish->net, (own + i) % world, FINISH_TAG, message.data,
 			      message.length, &requests[i - 1]);
-	status = net_wait_all(finish->net, requests, (size_t)world - 1, err);
-	return status;
+	return wait_all(finish->net, requests, (size_t)world - 1, err);
+}
+
+int finish_barrier(struct finish *finish, struct error *err)
+{
+	struct net *net = finish->net;
+	SCOPED_FREE struct net_request *requests =
+		xcalloc(2 * (size_t)net_world(net), sizeof(*requests));
+	size_t count = 0;
+
+	for (int peer = 0; peer < net_world(net); peer++)
+		if (peer != net_rank(net)) {
+			net_post_send(net, peer, BARRIER_TAG, NULL, 0, &requests[count++]);
+			net_post_recv(net, peer, BARRIER_TAG, NULL, 0, &requests[count++]);
+		}
+	return wait_all(net, requests, count, err);
 }
 
 bool finish_is_uneven(struct finish *finish)
@@ -158,6 +189,8 @@ int finish_wait(struct finish *finish, struct finish_report *all, struct error *
 	pthread_join(finish->thread, NULL);
 	finish->joined = true;
 	*all = finish->all;
+	for (int rank = 0; rank < net_world(finish->net); rank++)
+		all->weights &= finish->weights[rank] || net_is_dropped(finish->net, rank);
 	if (finish->status < 0)
 		*err = finish->problem;
 	return finish->status;
@@ -170,5 +203,6 @@ void finish_free(struct finish *finish)
 	if (!finish->joined)
 		pthread_join(finish->thread, NULL);
 	pthread_mutex_destroy(&finish->lock);
+	free(finish->weights);
 	free(finish);
 }

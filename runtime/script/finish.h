@@ -1,7 +1,7 @@
 /*
  * Agreement on the end of a run whose length only the script knows. Each rank tells all others how
  * many steps its script took. With a synchronous strategy, a rank that takes more steps than a
- * finished one would wait forever; its net is aborted instead.
+ * finished one would wait forever; its net is revoked instead.
  */
 #ifndef DSTRAIN_RUNTIME_SCRIPT_FINISH_H
 #define DSTRAIN_RUNTIME_SCRIPT_FINISH_H
@@ -27,6 +27,7 @@ bool finish_is_uneven(struct finish *finish);	/* the net was aborted because a r
 bool finish_is_complete(struct finish *finish); /* all other ranks have reported */
 /* Waits for all ranks. *all has the most steps, and flags that are true if all ranks' are. */
 int finish_wait(struct finish *finish, struct finish_report *all, struct error *err);
+int finish_barrier(struct finish *finish, struct error *err); /* of all but dropped ranks */
 void finish_free(struct finish *finish); /* may be NULL; abort the net first unless complete */
 
 #endif

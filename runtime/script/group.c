@@ -144,7 +144,7 @@ static void count_direct(struct group_service *service, const struct group_reque
 	pthread_mutex_unlock(&service->lock);
 }
 
-static int channel_collective(struct group_channel *channel, struct error *err)
+static int channel_collective(struct group_channel *channel, struct buf *reply, struct error *err)
 {
 	struct group_service *service = channel->service;
 	double start = clock_now();
@@ -161,7 +161,7 @@ static int channel_collective(struct group_channel *channel, struct error *err)
 	pthread_mutex_unlock(&service->lock);
 	if (!channel->busy)
 		return error_set(err, "the process group has been closed");
-	status = group_coll_run(&channel->coll, err);
+	status = group_coll_run(&channel->coll, reply, err);
 	pthread_mutex_lock(&service->lock);
 	channel->busy = false;
 	service->seconds += clock_now() - start;
@@ -185,7 +185,7 @@ static int channel_run(struct group_channel *channel, struct reply *reply, struc
 		return group_mail_post(service->mail, peer, &coll->body, err);
 	case GROUP_COLLECT: return group_mail_collect(service->mail, &reply->body, err);
 	case GROUP_QUERY: return group_mail_query(service->mail, &coll->body, &reply->body, err);
-	default: return channel_collective(channel, err);
+	default: return channel_collective(channel, &reply->body, err);
 	}
 }
 

@@ -80,12 +80,13 @@ static bool take_transfer(const struct group_coll *coll, struct wire *wire, stru
 }
 
 /* Unlike the collectives of runtime/coll, a failure does not abort the net. */
-static int run_exchange(const struct group_coll *coll, struct error *err)
+static int run_exchange(const struct group_coll *coll, struct buf *reply, struct error *err)
 {
 	size_t count = coll->body.length / TRANSFER_BYTES;
 	struct wire wire = wire_reader(coll->body.data, coll->body.length);
 	SCOPED_FREE struct transfer *transfers = xcalloc(count, sizeof(*transfers));
 	SCOPED_FREE struct net_request *requests = xcalloc(count, sizeof(*requests));
+	int status = 0;
 
 	for (size_t i = 0; i < count; i++)
 		if (!take_transfer(coll, &wire, &transfers[i]))
@@ -101,7 +102,16 @@ static int run_exchange(const struct group_coll *coll, struct error *err)
 			net_post_recv(coll->net, (int)transfer->peer, request_tag(coll), bytes,
 				      transfer->length, &requests[i]);
 	}
-	return net_wait_all(coll->net, requests, count, err);
+	for (size_t i = 0; i < count; i++) {
+		if (net_wait(coll->net, &requests[i], status ? IGNORE_ERROR : err) == 0)
+			continue;
+		if (status == 0 && coll->request.total &&
+		    net_await_drop(coll->net, requests[i].peer))
+			wire_put_u32(reply, (uint32_t)requests[i].peer);
+		else
+			status = -1;
+	}
+	return status;
 }
 
 /* The root announces the size first. It does not wait for replies, so this adds no latency. */
@@ -161,7 +171,7 @@ static bool take_members(const struct group_coll *coll, struct group *group, int
 	return group->index >= 0;
 }
 
-int group_coll_run(struct group_coll *coll, struct error *err)
+int group_coll_run(struct group_coll *coll, struct buf *reply, struct error *err)
 {
 	const struct group_request *request = &coll->request;
 	struct group group = { .count = (int)(coll->body.length / sizeof(uint32_t)),
@@ -171,7 +181,7 @@ int group_coll_run(struct group_coll *coll, struct error *err)
 	SCOPED_FREE int *ranks = NULL;
 
 	if (request->kind == GROUP_EXCHANGE)
-		return run_exchange(coll, err);
+		return run_exchange(coll, reply, err);
 	group.ranks = ranks = xcalloc((size_t)group.count, sizeof(*ranks));
 	if (!take_members(coll, &group, ranks) || request->bytes > coll->memory_bytes ||
 	    request->peer >= (uint32_t)group.count || request->kind > GROUP_EXCHANGE)

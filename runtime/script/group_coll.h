@@ -25,7 +25,8 @@ enum group_request_kind {
 	GROUP_BROADCAST, /* of the first `bytes`, from member `peer` */
 	GROUP_BARRIER,
 	GROUP_EXCHANGE, /* the body lists transfers instead: sends (0 or 1), rank, offset and
-			   length, as u64 */
+			   length, as u64. If `total` is 1, transfers of dropped ranks may fail, and
+			   the reply lists those ranks, as u32 */
 };
 
 /* In the host's byte order, and followed by the body. */
@@ -64,6 +65,6 @@ struct group group_plan_world(const struct group_plan *plan, const struct net *n
 void group_plan_release(struct group_plan *plan);
 
 /* Validates and runs coll->request, and blocks until this rank's part is done. */
-int group_coll_run(struct group_coll *coll, struct error *err);
+int group_coll_run(struct group_coll *coll, struct buf *reply, struct error *err);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "lib/base/buf.h"
@@ -26,6 +27,7 @@ struct group_mail {
 	pthread_cond_t change;
 	struct buf notices, answer;
 	struct group_store store;
+	bool *dropped; /* [world] the script has had a notice of that */
 	bool closed;
 };
 
@@ -50,6 +52,19 @@ static void mail_arrived(void *arg, int peer, uint64_t tag, const void *bytes, s
 		net_notify(mail->net, peer, TAG_ANSWER, answer.data, answer.length, &ignored);
 }
 
+/* The caller holds the lock. */
+static void announce_drops(struct group_mail *mail)
+{
+	static const char notice[] = "[\"lost\"]";
+
+	for (int peer = 0; peer < net_world(mail->net); peer++)
+		if (!mail->dropped[peer] && net_is_dropped(mail->net, peer)) {
+			mail->dropped[peer] = true;
+			wire_put_u32(&mail->notices, (uint32_t)peer);
+			wire_put_bytes(&mail->notices, notice, strlen(notice));
+		}
+}
+
 /* Waits until `from` has contents, and moves them. Fails if `peer` is lost, unless it is -1. */
 static int mail_await(struct group_mail *mail, struct buf *from, int peer, struct buf *out,
 		      struct error *err)
@@ -62,10 +77,12 @@ static int mail_await(struct group_mail *mail, struct buf *from, int peer, struc
 
 		if (mail->closed)
 			status = error_set(err, "the process group has been closed");
-		else if (peer < 0)
+		else if (peer < 0 && !net_is_tolerant(mail->net))
 			pthread_cond_wait(&mail->change, &mail->lock);
-		else if ((status = net_check(mail->net, peer, err)) == 0)
+		else if (peer < 0 || (status = net_check(mail->net, peer, err)) == 0)
 			pthread_cond_timedwait(&mail->change, &mail->lock, &until);
+		if (peer < 0)
+			announce_drops(mail);
 	}
 	*out = *from;
 	*from = (struct buf){ 0 };
@@ -78,6 +95,7 @@ struct group_mail *group_mail_new(struct net *net)
 	struct group_mail *mail = xcalloc(1, sizeof(*mail));
 
 	mail->net = net;
+	mail->dropped = xcalloc((size_t)net_world(net), sizeof(*mail->dropped));
 	pthread_mutex_init(&mail->lock, NULL);
 	clock_cond_init(&mail->change);
 	net_serve_script(net, mail_arrived, mail);
@@ -100,6 +118,7 @@ void group_mail_free(struct group_mail *mail)
 	group_store_release(&mail->store);
 	pthread_cond_destroy(&mail->change);
 	pthread_mutex_destroy(&mail->lock);
+	free(mail->dropped);
 	free(mail);
 }
 

@@ -245,10 +245,12 @@ static int receive_any(struct link *link, struct link_message *message, struct e
 int link_receive(struct link *link, struct link_message *message, struct error *err)
 {
 	while (receive_any(link, message, err) == 0) {
-		if (message->type != MESSAGE_WARNING)
-			return 0;
-		if (link->warn)
+		if (message->type == MESSAGE_WARNING && link->warn)
 			link->warn(link->warn_arg, buf_text(&link->text));
+		else if (message->type == MESSAGE_REPORT && link->report)
+			link->report(link->warn_arg, buf_text(&link->text));
+		else if (message->type != MESSAGE_WARNING)
+			return 0;
 	}
 	return -1;
 }

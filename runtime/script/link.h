@@ -33,7 +33,8 @@ struct link {
 	bool (*stops)(void *arg);
 	void *stops_arg;
 	bool stop_sent;
-	void (*warn)(void *arg, const char *text); /* receives MESSAGE_WARNING; may be NULL */
+	void (*warn)(void *arg, const char *text);   /* receives MESSAGE_WARNING; may be NULL */
+	void (*report)(void *arg, const char *text); /* likewise MESSAGE_REPORT */
 	void *warn_arg;
 };
 

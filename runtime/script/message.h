@@ -25,6 +25,7 @@ enum link_message_type {
 	MESSAGE_FINISH,	     /* the script has ended early; its remaining steps are empty */
 	MESSAGE_MET,
 	MESSAGE_FALL_BACK,     /* text: why --auto cannot follow the script any further */
+	MESSAGE_REPORT,	       /* text: the payload of a CONTROL_REPORT; may arrive at any time */
 	MESSAGE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */
@@ -45,14 +46,17 @@ enum link_message_type {
 	MESSAGE_GATHERED, /* text: each rank's part, after its length as a u64 */
 	MESSAGE_MEET,	  /* see backend_ops.meet */
 	MESSAGE_FELL_BACK,
-	MESSAGE_RANGE, /* precedes MESSAGE_STEP; the reply is MESSAGE_FETCHED */
+	MESSAGE_RANGE,	  /* precedes MESSAGE_STEP; the reply is MESSAGE_FETCHED */
+	MESSAGE_DETACHED, /* replaces any other: the strategy has ended, because a rank is lost */
 };
 
 enum step_flags {
 	STEP_CHANGED = 1,	 /* the weights have changed */
 	STEP_SHARES_STATE = 2,	 /* the ranks must average their optimizer states */
 	STEP_KEEPS_GRADIENT = 4, /* for an unchanged script: the strategy does not need it */
-	STEP_KEEPS_WEIGHTS = 8 /* it sends only running statistics and samples; see MESSAGE_RANGE */
+	STEP_KEEPS_WEIGHTS =
+		8,	  /* it sends only running statistics and samples; see MESSAGE_RANGE */
+	STEP_DIFFERS = 16 /* the ranks apply different updates */
 };
 
 /* The body is the member that is named after the type. */
@@ -152,6 +156,9 @@ struct link_message {
 			uint64_t differ;    /* the ranks' weights and optimizer states */
 			uint64_t quantises; /* the script should compress its gradients */
 		} ddp_fell_back;
+		struct {
+			uint64_t period; /* steps between averages from now on; 0: sum gradients */
+		} ddp_detached;
 		struct {
 			uint64_t block_floats, order_words; /* as in `memory` */
 			double flags;			    /* see ddp_run.c */

@@ -166,7 +166,7 @@ static int robust_gradients(void *memory, size_t step, const struct buckets *bat
 	}
 	if (robust_mix(state, batch->block + start, count, err) == 0)
 		return 0;
-	net_abort(state->env.net, err->text);
+	net_revoke(state->env.net, err->text);
 	coll_round_abandon(state->round);
 	return -1;
 }

@@ -525,6 +525,16 @@ void engine_resume(struct engine *engine, int rank, int number, struct stream *s
 	wake_all(engine); /* threads poll the new socket */
 }
 
+void engine_drop(struct engine *engine, int rank)
+{
+	struct peer *peer = &engine->peers[rank];
+
+	lock_peer(engine, peer);
+	if (!peer->lost)
+		lose(engine, rank, &(struct error){ .text = "the run continues without it" });
+	unlock_peer(engine, peer);
+}
+
 void engine_give_up(struct engine *engine, int rank, int number, const struct error *why)
 {
 	struct peer *peer = &engine->peers[rank];

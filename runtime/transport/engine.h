@@ -58,6 +58,7 @@ void engine_resume(struct engine *engine, int rank, int number, struct stream *s
 		   uint64_t received);
 /* If `why` is NULL, reports the error that broke the connection. */
 void engine_give_up(struct engine *engine, int rank, int number, const struct error *why);
+void engine_drop(struct engine *engine, int rank); /* marks the peer as lost, in any state */
 bool engine_has_suspended(struct engine *engine);
 bool engine_is_tuned(struct engine *engine);		/* conn_is_tuned for all peers */
 void engine_limit(struct engine *engine, size_t bytes); /* conn_limit for all connections */

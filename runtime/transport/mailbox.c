@@ -61,8 +61,10 @@ struct mailbox {
 	const char *why;    /* reason of the abort, or NULL */
 	size_t waiting;	    /* threads that wait without leading */
 	size_t withdrawing; /* threads that wait for bytes to be unpinned */
-	bool roused, stopped;
+	bool roused, stopped, revoked;
 };
+
+static const char REVOKED[] = "the exchange was abandoned, because a rank is lost";
 
 /* Allocates memory for an unexpected message, but not yet for all of its declared length. */
 static void mailbox_begin_message(struct arrival *arrival, uint64_t tag, size_t length)
@@ -192,6 +194,8 @@ void mailbox_post_recv(struct mailbox *box, struct net_request *request)
 		mailbox_hand_over(box, message, request);
 	else if (inbox->problem)
 		mailbox_finish_request(box, request, inbox->problem);
+	else if (box->revoked && !(request->tag & NET_TAG_SCRIPT))
+		mailbox_finish_request(box, request, REVOKED);
 	else
 		queue_add(&inbox->receives, request);
 	pthread_mutex_unlock(&box->lock);
@@ -596,6 +600,23 @@ void mailbox_abort(struct mailbox *box, const char *why)
 	pthread_cond_broadcast(&box->change);
 	if (box->leader.taken)
 		box->engine.wake(box->engine.arg);
+	pthread_mutex_unlock(&box->lock);
+}
+
+void mailbox_revoke(struct mailbox *box)
+{
+	pthread_mutex_lock(&box->lock);
+	box->revoked = true;
+	for (struct inbox *inbox = box->inboxes; inbox < box->inboxes + box->env.world; inbox++) {
+		struct queue posted = inbox->receives;
+
+		inbox->receives = (struct queue){ 0 };
+		while (posted.first)
+			if (posted.first->tag & NET_TAG_SCRIPT)
+				queue_add(&inbox->receives, queue_take(&posted));
+			else
+				mailbox_finish_request(box, queue_take(&posted), REVOKED);
+	}
 	pthread_mutex_unlock(&box->lock);
 }
 

@@ -95,7 +95,8 @@ static size_t split(const struct net_request *whole, struct header header,
 		    struct net_request parts[NET_STREAMS_MAX])
 {
 	size_t count = header.parts;
-	uint64_t tag = (whole->tag & NET_TAG_UNSOLICITED) | PART_TAG | header.serial;
+	uint64_t tag =
+		(whole->tag & (NET_TAG_UNSOLICITED | NET_TAG_SCRIPT)) | PART_TAG | header.serial;
 
 	for (size_t i = 0; i < count; i++) {
 		parts[i] = (struct net_request){

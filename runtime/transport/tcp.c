@@ -323,6 +323,20 @@ static void tcp_abort(void *state, const char *why)
 	mailbox_abort(self->box, why);
 }
 
+static void tcp_revoke(void *state)
+{
+	struct tcp *self = state;
+
+	mailbox_revoke(self->box);
+}
+
+static void tcp_drop(void *state, int peer)
+{
+	struct tcp *self = state;
+
+	engine_drop(self->engine, peer);
+}
+
 static void tcp_close(void *state)
 {
 	struct tcp *self = state;
@@ -393,7 +407,7 @@ static int tcp_check(void *state, int peer, struct error *err)
 	.post_send = tcp_post_send, .post_recv = tcp_post_recv, .wait = tcp_wait,                 \
 	.abort = tcp_abort, .close = tcp_close, .overhead = tcp_overhead, .streams = tcp_streams, \
 	.stream_bytes = tcp_stream_bytes, .limit = tcp_limit, .shared = tcp_shared,               \
-	.check = tcp_check
+	.check = tcp_check, .revoke = tcp_revoke, .drop = tcp_drop
 
 const struct transport transport_tcp = {
 	.entry = { .name = "tcp",

@@ -20,6 +20,8 @@
 #include "runtime/transport/stripe.h"
 
 #define TIMESTAMP_TAG (NET_TAG_UNSOLICITED | UINT64_C(1) << 55)
+#define CONFIRM_S     20.0 /* for the orchestrator to notice a lost host */
+#define LOOK_S	      0.005
 
 struct net {
 	const struct transport *transport;
@@ -41,6 +43,7 @@ struct net {
 
 	pthread_mutex_t abort_lock; /* guards why */
 	char *why;
+	atomic_bool *dropped; /* [world + 1], with a last entry for any rank; NULL: not tolerant */
 
 	atomic_uint_fast64_t payload_sent, payload_received, control_sent, messages;
 	struct net_fault fault; /* set before the first message */
@@ -406,7 +409,7 @@ void net_serve_script(struct net *net, net_handler *handler, void *arg)
 
 const struct net_shared *net_shared(const struct net *net)
 {
-	if (net->parent || net->emulator || !net->transport->shared)
+	if (net->parent || net->emulator || net->dropped || !net->transport->shared)
 		return NULL;
 	return net->transport->shared(net->state);
 }
@@ -445,6 +448,61 @@ void net_abort(struct net *net, const char *why)
 			emulator_abort(net->emulator, net->env.rank, net->why);
 	}
 	pthread_mutex_unlock(&net->abort_lock);
+}
+
+void net_tolerate(struct net *net)
+{
+	if (net->transport->revoke)
+		net->dropped = xcalloc((size_t)net->env.world + 1, sizeof(*net->dropped));
+}
+
+bool net_is_tolerant(const struct net *net)
+{
+	return whole(net)->dropped;
+}
+
+void net_revoke(struct net *net, const char *why)
+{
+	net = whole(net);
+	if (net->dropped)
+		net->transport->revoke(net->state);
+	else
+		net_abort(net, why);
+}
+
+void net_drop(struct net *net, int peer)
+{
+	if (!net->dropped)
+		return;
+	net->dropped[peer] = true;
+	net->dropped[net->env.world] = true;
+	net->transport->revoke(net->state);
+	net->transport->drop(net->state, peer);
+}
+
+bool net_is_dropped(const struct net *net, int peer)
+{
+	return net->dropped && net->dropped[peer < 0 ? net->env.world : peer];
+}
+
+static bool is_aborted(struct net *net)
+{
+	bool aborted;
+
+	pthread_mutex_lock(&net->abort_lock);
+	aborted = net->why;
+	pthread_mutex_unlock(&net->abort_lock);
+	return aborted;
+}
+
+bool net_await_drop(struct net *net, int peer)
+{
+	double deadline = clock_now() + CONFIRM_S;
+
+	while (net->dropped && !net_is_dropped(net, peer) && !is_aborted(net) &&
+	       clock_now() < deadline)
+		clock_sleep(LOOK_S);
+	return net_is_dropped(net, peer);
 }
 
 struct net_bytes net_bytes(const struct net *net)
@@ -486,6 +544,7 @@ void net_close(struct net *net)
 	pthread_mutex_destroy(&net->abort_lock);
 	queue_delay_free(net->queue_delay);
 	free(net->why);
+	free(net->dropped);
 	free(net->state);
 	free(net);
 }

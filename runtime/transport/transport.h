@@ -96,6 +96,20 @@ void net_watch_queues(struct net *net);
 double net_queue_delay(struct net *net, int *peer);
 
 void net_abort(struct net *net, const char *why); /* `why` is copied; the first call wins */
+/*
+ * Loss of peers without an abort, for a script's process group. After net_tolerate, which must
+ * precede all traffic, the net shares no memory, and net_revoke fails only the receives without
+ * NET_TAG_SCRIPT, now and later. Before it, net_revoke is net_abort.
+ */
+void net_tolerate(struct net *net);
+bool net_is_tolerant(const struct net *net);
+void net_revoke(struct net *net, const char *why);
+/* Revokes a tolerant net, and fails all requests that involve a peer whose loss is confirmed. */
+void net_drop(struct net *net, int peer);
+bool net_is_dropped(const struct net *net, int peer); /* -1: any peer */
+/* After a failure, gives the confirmation some seconds to arrive. Returns net_is_dropped. */
+bool net_await_drop(struct net *net, int peer);
+
 struct net_bytes net_bytes(const struct net *net);
 uint64_t net_payload_sent(const struct net *net); /* as in net_bytes, but cheap */
 void net_close(struct net *net);		  /* may be NULL */

@@ -141,6 +141,9 @@ struct transport {
 	int (*wait)(void *state, struct net_request *request, double deadline, struct error *err);
 	/* Every wait, now and later, fails with `why`. May be called during any other call. */
 	void (*abort)(void *state, const char *why);
+	/* Optional, both or neither: see net_revoke and net_drop. */
+	void (*revoke)(void *state);
+	void (*drop)(void *state, int peer);
 	/* Sends posted messages (until they stall for a second), ends threads, closes sockets. Also
 	 * called after a failed open and after abort. */
 	void (*close)(void *state);

@@ -20,6 +20,7 @@
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/local.h"
+#include "runtime/checkpoint/outbox.h"
 #include "runtime/script/ddp.h"
 #include "runtime/script/door.h"
 #include "runtime/script/finish.h"
@@ -47,6 +48,13 @@ struct adopted {
 	struct error problem;
 };
 
+static void forward_report(void *arg, const char *text)
+{
+	const struct rank *rank = arg;
+
+	outbox_send_text(rank->env->outbox, CONTROL_REPORT, rank->rank, text);
+}
+
 static enum sync_stop stop_when_finished(void *arg)
 {
 	struct adopted *adopted = arg;
@@ -55,16 +63,44 @@ static enum sync_stop stop_when_finished(void *arg)
 										: SYNC_CONTINUE;
 }
 
+static int take_slice(struct adopted *adopted, struct rank *planned, struct rank_env *env,
+		      const struct partition *replicas, struct error *err)
+{
+	struct parts *parts = &adopted->parts;
+	struct rank_slices *slices = &parts->slices;
+
+	rank_slices_init(slices, parts->all, replicas, adopted->ddp.slices, env->rank_plan);
+	env->rank_plan = env->rank_plan ? &slices->plan : NULL;
+	parts_narrow_groups(planned, parts);
+	return ddp_take_slice(
+		&adopted->ddp, slices->index,
+		slices->share ? slices->share[net_rank(parts->net)] : 1.0 / replicas->groups, err);
+}
+
+/* FSDP has divided the model already: each replica consists of consecutive ranks. */
+static int take_shard(struct adopted *adopted, struct rank *planned, struct rank_env *env,
+		      struct error *err)
+{
+	const struct ddp *ddp = &adopted->ddp;
+	SCOPED(partition_release)
+	struct partition replicas = partition_blocks(adopted->parts.world.count, ddp->slices);
+
+	if (rank_slices_check_shards(ddp->job, replicas.groups, err) < 0)
+		return -1;
+	return take_slice(adopted, planned, env, &replicas, err);
+}
+
 /* Makes each host one replica if NCCL can average the gradients within all of them. */
 static int divide_model(struct adopted *adopted, struct rank *planned, struct rank_env *env,
 			struct error *err)
 {
 	struct parts *parts = &adopted->parts;
-	struct rank_slices *slices = &parts->slices;
 	struct ddp *ddp = &adopted->ddp;
 	SCOPED(partition_release) struct partition hosts = { 0 };
 	bool agree;
 
+	if (ddp->sharded && !ddp->observes)
+		return take_shard(adopted, planned, env, err);
 	group_by_host(&hosts, &parts->loop.world, parts->net);
 	if (ddp->observes || hosts.groups == parts->world.count)
 		return 0;
@@ -80,12 +116,7 @@ static int divide_model(struct adopted *adopted, struct rank *planned, struct ra
 	}
 	if (hosts.groups == 1 || !rank_slices_allowed(ddp->job, hosts.groups))
 		return 0;
-	rank_slices_init(slices, parts->all, &hosts, ddp->slices, env->rank_plan);
-	env->rank_plan = env->rank_plan ? &slices->plan : NULL;
-	parts_narrow_groups(planned, parts);
-	return ddp_take_slice(
-		ddp, slices->index,
-		slices->share ? slices->share[net_rank(parts->net)] : 1.0 / hosts.groups, err);
+	return take_slice(adopted, planned, env, &hosts, err);
 }
 
 /* Builds the strategy for the job and plan that the orchestrator has chosen for the model. */
@@ -194,7 +225,8 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 	if (!all->steps && !rank->env->plan->restarts && ddp_needs_exchange(rank->env->job))
 		rank_warn(rank, "the sync strategy and compression had no effect, because the "
 				"command never trained a DistributedDataParallel model");
-	else if (all->steps && !ddp->observes && !adopted->parts.loop.parts.replicated)
+	else if (all->steps && !ddp->observes && !ddp->sharded &&
+		 !adopted->parts.loop.parts.replicated)
 		rank_warn(rank, "the average of the ranks' weights was not saved, because the "
 				"script ended without running Python's exit handlers");
 	return 0;
@@ -263,7 +295,7 @@ static int supervise(struct adopted *adopted, struct error *err)
 		return -1;
 	}
 	/* No rank may still need this one's store or data. */
-	return status < 0 ? -1 : coll_barrier(net, &adopted->initial.world, err);
+	return status < 0 ? -1 : finish_barrier(adopted->ddp.finish, err);
 }
 
 static int prepare(struct adopted *adopted, struct error *err)
@@ -277,9 +309,12 @@ static int prepare(struct adopted *adopted, struct error *err)
 	adopted->launch.socket = adopted->door.name;
 	adopted->launch.master_port = adopted->door.master_port;
 	activity_waits(&rank->activity);
-	rank->net = adopted->parts.all = initial->all = rank_connect(rank, err);
+	adopted->parts.all = initial->all = rank_connect(rank, err);
 	if (!initial->all)
 		return -1;
+	if (job_continues(rank->env->job))
+		net_tolerate(initial->all);
+	rank->net = initial->all;
 	parts_build_groups(rank, initial);
 	return finish_new(&adopted->ddp.finish, initial->net, err);
 }
@@ -302,7 +337,9 @@ static void adopted_free(struct adopted *adopted)
 	file_close(&adopted->group_socket);
 	group_service_end(adopted->ddp.service);
 	finish_free(adopted->ddp.finish);
+	pthread_mutex_lock(&adopted->rank->net_lock);
 	adopted->rank->net = adopted->initial.all = adopted->initial.net = NULL;
+	pthread_mutex_unlock(&adopted->rank->net_lock);
 	parts_release(&adopted->parts);
 	parts_release(&adopted->initial);
 	door_release(&adopted->door);
@@ -320,7 +357,9 @@ void *adopt_main(void *arg)
 	pthread_mutex_init(&adopted->lock, NULL);
 	adopted->group_socket = -1;
 	adopted->ddp.backend.ops = &ddp_ops;
-	adopted->ddp.link = (struct link){ .socket = -1, .warn = rank_warn, .warn_arg = rank };
+	adopted->ddp.link = (struct link){
+		.socket = -1, .warn = rank_warn, .report = forward_report, .warn_arg = rank
+	};
 	adopted->parts.backend = &adopted->ddp.backend;
 	status = prepare(adopted, &err);
 	if (status == 0) {

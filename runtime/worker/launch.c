@@ -238,6 +238,16 @@ static void add_for_launchers(struct environment *environment)
 		    "PYTHONPATH instead of replacing it, as in PYTHONPATH=.:$PYTHONPATH"));
 }
 
+/* For dstrain/_shares.py and dstrain/_ddp_recovery.py. */
+static void add_rules(struct environment *environment, const struct rank_env *env)
+{
+	if (env->plan->shares[0] && env->plan->world > 1)
+		add(environment, xasprintf("DSTRAIN_SHARES=%s", env->plan->shares));
+	if (job_continues(env->job))
+		add(environment,
+		    xasprintf("DSTRAIN_CONTINUES=%s", env->plan->restores ? "restore" : "1"));
+}
+
 static struct environment environment_of(const struct launched *launched)
 {
 	const struct rank *rank = launched->rank;
@@ -246,8 +256,10 @@ static struct environment environment_of(const struct launched *launched)
 	add_ranks(&environment, rank);
 	add_interface(&environment, rank);
 	add_rendezvous(&environment, launched);
-	if (launched->adoption)
+	if (launched->adoption) {
 		add_for_launchers(&environment);
+		add_rules(&environment, rank->env);
+	}
 	add(&environment, xstrdup("ROLE_NAME=default"));
 	add(&environment, xasprintf("TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job));
 	add_count(&environment, "TORCHELASTIC_RESTART_COUNT", rank->env->plan->restarts);
@@ -342,10 +354,13 @@ static int judge_end(const struct launched *launched, const struct process_statu
 		return 0;
 	if (status->exited)
 		return error_set(err, "'%s' exited with status %d", launched->name, status->code);
-	return error_set(err, "'%s' was killed by SIG%s%s", launched->name, signal ? signal : "?",
-			 status->signal == SIGKILL && kills != launched->kills
-				 ? "; probably out of memory: the OOM killer ran at that time"
-				 : "");
+	error_set(err, "'%s' was killed by SIG%s%s", launched->name, signal ? signal : "?",
+		  status->signal == SIGKILL && kills != launched->kills
+			  ? "; probably out of memory: the OOM killer ran at that time"
+			  : "");
+	if (status->signal == SIGKILL && job_continues(launched->rank->env->job))
+		err->kind = ERROR_KILLED;
+	return -1;
 }
 
 /* Returns once the program has ended. Any hold is a request to stop: there is no step to agree

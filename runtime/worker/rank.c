@@ -168,3 +168,11 @@ void rank_abort(struct rank *rank)
 		net_abort(net, "another rank failed or disconnected");
 	gate_leave(&rank->gate, 0);
 }
+
+void rank_drop(struct rank *rank, int peer)
+{
+	pthread_mutex_lock(&rank->net_lock);
+	if (rank->net)
+		net_drop(rank->net, peer);
+	pthread_mutex_unlock(&rank->net_lock);
+}

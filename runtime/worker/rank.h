@@ -63,6 +63,7 @@ struct rank {
 	struct state_lock state;
 	struct parts *_Atomic parts; /* state to retain; NULL: not ready, or already retained */
 	struct net *_Atomic net;     /* to be aborted; NULL: none */
+	pthread_mutex_t net_lock;    /* held by a command's rank to clear `net`, and by rank_drop */
 	atomic_bool over;
 	atomic_bool done; /* it finished all steps of the run, not only of its view */
 };
@@ -74,6 +75,7 @@ int rank_watch_thread(struct rank *rank, struct error *err);
 void rank_watch(struct rank *rank, struct buf *frames);
 /* Makes the rank leave its view by failing all its waits. Call it from another thread. */
 void rank_abort(struct rank *rank);
+void rank_drop(struct rank *rank, int peer); /* net_drop, from another thread */
 
 /* Counts the ranks below `limit` that are on this rank's host. */
 size_t rank_count_local(const struct rank *rank, uint32_t limit);

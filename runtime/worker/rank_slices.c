@@ -10,19 +10,41 @@
 #include "runtime/job/job_network.h"
 #include "runtime/transport/transport.h"
 
+static bool has_private_scheme(const struct job *job)
+{
+	const struct part *scheme;
+
+	for (size_t i = 0; (scheme = job_scheme_at(job, i)); i++)
+		if (PART_AS(scheme, struct compressor)->spent)
+			return true;
+	return false;
+}
+
 /* A scheme may have options for each rank, or a privacy budget for each message. */
 bool rank_slices_allowed(const struct job *job, int hosts)
 {
 	const struct sync_strategy *strategy = job_strategy(job);
-	const struct part *scheme;
-	struct error ignored;
 
-	for (size_t i = 0; (scheme = job_scheme_at(job, i)); i++)
-		if (PART_AS(scheme, struct compressor)->spent)
-			return false;
 	return strategy->in_slices && (job->sync_params.by_host || strategy->only_sums) &&
-	       !sync_wants_groups(&job->sync) &&
-	       job_network_check(job, (size_t)hosts, &ignored) == 0;
+	       !has_private_scheme(job) && !sync_wants_groups(&job->sync) &&
+	       job_network_check(job, (size_t)hosts, IGNORE_ERROR) == 0;
+}
+
+int rank_slices_check_shards(const struct job *job, int replicas, struct error *err)
+{
+	const char *why = job_strategy(job)->async ? "it is asynchronous"
+			  : sync_wants_groups(&job->sync)
+				  ? "its groups are planned for whole models"
+			  : has_private_scheme(job) ? "its privacy budget assumes whole gradients"
+						    : NULL;
+
+	if (why)
+		return error_set(
+			err,
+			"cannot use sync=%s with compress=%s for an FSDP model, because %s; "
+			"use --auto, or bsp, local_sgd or diloco",
+			job_strategy(job)->entry.name, job_scheme(job), why);
+	return job_network_check(job, (size_t)replicas, err);
 }
 
 /* Omits the groups of the plan, which are made of ranks. */

@@ -2,7 +2,8 @@
  * Hosts as replicas, for an unchanged script whose ranks average their gradients within each host
  * (dstrain/_ddp_slices.py). The script divides its model into slices. The k-th ranks of all hosts
  * carry slice k, and run the strategy on it as if they were the only ranks. Further ranks of a host
- * carry nothing.
+ * carry nothing. The shards of an FSDP model with several replicas are such slices too
+ * (dstrain/_fsdp.py).
  */
 #ifndef DSTRAIN_RUNTIME_WORKER_RANK_SLICES_H
 #define DSTRAIN_RUNTIME_WORKER_RANK_SLICES_H
@@ -10,6 +11,7 @@
 #include "lib/protocol/rank_plan.h"
 #include "runtime/coll/coll.h"
 
+struct error;
 struct job;
 
 /* Zeroed is valid. */
@@ -24,6 +26,8 @@ struct rank_slices {
 
 /* Returns true if the job has the same effect on `hosts` replicas that are divided into slices. */
 bool rank_slices_allowed(const struct job *job, int hosts);
+/* Fails unless the job can run on each of FSDP's shards alone, which need no common schedule. */
+int rank_slices_check_shards(const struct job *job, int replicas, struct error *err);
 /* `hosts` has the ranks in ascending order, at least `count` of each. `plan` may be NULL. */
 void rank_slices_init(struct rank_slices *slices, struct net *all, const struct partition *hosts,
 		      int count, const struct rank_plan *plan);

@@ -343,6 +343,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		activity_computes(&worker->ranks[i].activity, 0);
 		gate_init(&worker->ranks[i].gate, (size_t)worker->plan.start_step);
 		state_lock_init(&worker->ranks[i].state);
+		pthread_mutex_init(&worker->ranks[i].net_lock, NULL);
 		relay_client_init(&worker->ranks[i], worker->plan.world);
 	}
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
@@ -433,6 +434,11 @@ static int take_number(struct worker *worker, const struct control_frame *frame,
 					 frame->rank);
 		relay_client_take(rank, worker->plan.world, number);
 		return 0;
+	case CONTROL_DROP:
+		if (number >= worker->plan.world || find_rank(worker, (unsigned)number))
+			return error_set(err, "cannot drop that rank (protocol error)");
+		rank_drop(worker->ranks, (int)number);
+		return 0;
 	case CONTROL_BREAK: reexec_begin(&worker->reexec, number); return 0;
 	case CONTROL_FETCH: reexec_fetch(&worker->reexec, number); return 0;
 	case CONTROL_LAST: release = gate_end; break;
@@ -459,6 +465,7 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_SAVE:
 	case CONTROL_LAST:
 	case CONTROL_RELAY:
+	case CONTROL_DROP:
 	case CONTROL_BREAK: return take_number(worker, frame, err);
 	default:
 		return error_set(err, "unexpected control message of type %d (protocol error)",

@@ -43,6 +43,7 @@ static bool is_mixed(const struct pass *pass, const struct output_host *host)
 static bool takes_part(const struct pass *pass, const struct output_host *host)
 {
 	return host->session && !host->failed &&
+	       !(host->session->is_dropped && host->session->ssh) &&
 	       (pass->moment != OUTPUT_RUNNING || !is_mixed(pass, host));
 }
 

@@ -210,7 +210,8 @@ static void connect_own(struct output_host *host)
 	struct ssh *shared = host->session->ssh;
 	struct error err;
 
-	if (shared && !host->own && ssh_is_builtin(shared) && ssh_is_reachable(shared) &&
+	if (shared && !host->own && !host->session->is_dropped && ssh_is_builtin(shared) &&
+	    ssh_is_reachable(shared) &&
 	    ssh_connect_unless(&host->own, ssh_host(shared), host->stop, &err) < 0)
 		log_debug("%s", err.text);
 }
@@ -243,7 +244,7 @@ static int warn_outside(void *arg, size_t i, struct error *err)
 	const struct output_host *host = &outputs->round.hosts[i];
 
 	(void)err;
-	if (host->session->ssh && !host->failed)
+	if (host->session->ssh && !host->failed && !host->session->is_dropped)
 		output_host_warn_outside(host, outputs->env.command);
 	return 0;
 }
@@ -291,7 +292,7 @@ static void collect_last(struct outputs *outputs)
 	collect_when_possible(outputs);
 	round->complete = true;
 	for (size_t i = 0; i < round->count; i++)
-		round->complete &= !round->hosts[i].failed;
+		round->complete &= !round->hosts[i].failed && !round->hosts[i].session->is_dropped;
 	save_record(outputs);
 	fanout_all(round->count, round->width, warn_outside, outputs, NULL, IGNORE_ERROR);
 }
@@ -475,7 +476,8 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 	for (size_t i = 0; i < outputs->round.count; i++) {
 		const struct output_host *host = &outputs->round.hosts[i];
 
-		host->session->is_collected = collected && !output_host_has(host, OUTPUT_TWIN);
+		host->session->is_collected = collected && !host->session->is_dropped &&
+					      !output_host_has(host, OUTPUT_TWIN);
 		if (!host->failed && !host->session->ssh)
 			unlink(received);
 		if (!host->failed)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Any, NoReturn, TypeVar
 
-from ._messages import HEAD, TYPES, Attach, DdpMemory, Failed, M, Memory, Message, Warn
+from ._messages import HEAD, TYPES, Attach, DdpMemory, Failed, M, Memory, Message, Report, Warn
 
 REPLICATED, SUMS, ASYNC, COMPRESSES = 1, 2, 4, 8  # enum script_mode in runtime/script/step.h
 WEIGHT, GRADIENT, OTHER, BLOCKS = range(4)  # blocks of the shared memory
@@ -45,6 +45,7 @@ class Link:
         self.lock = threading.RLock()  # data loaders may request samples from another thread
         os.register_at_fork(after_in_child=self.socket.close)  # or a child would hide our exit
         self.joined = False
+        self.waited_s = 0.0  # for messages
         self.on_join: Callable[[], None] | None = None
         self.on_exit: Callable[[], None] = lambda: None  # called if the script succeeds
 
@@ -55,13 +56,14 @@ class Link:
             _disconnected()
 
     def _read(self, length: int) -> bytes:
-        parts = []
+        parts, began = [], time.monotonic()
         while length:
             part = self.socket.recv(min(length, 1 << 30), socket.MSG_WAITALL)
             if not part:
                 _disconnected()
             parts.append(part)
             length -= len(part)
+        self.waited_s += time.monotonic() - began
         return b"".join(parts)
 
     def receive(self, types: dict[int, type[Message]] = TYPES) -> Message:
@@ -111,6 +113,12 @@ def warn(text: str) -> None:
     notify(f"warning: {text}")
     if current:
         current.send(Warn(text[:900].encode()))
+
+
+def inform(**facts: Any) -> None:
+    """Sends facts about an unchanged script to the orchestrator."""
+    if current:
+        current.send(Report(json.dumps(facts).encode()))
 
 
 def report(error: BaseException) -> None:

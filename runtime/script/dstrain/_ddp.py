@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
-import functools
 import json
 import math
 import os
-import re
 import sys
 import time
 import weakref
@@ -17,25 +14,31 @@ from typing import Any
 from . import _process_group, _scaler
 from ._connection import Link, warn
 from ._ddp_exchange import JOINS, Exchange, Mode, Tensors, real
+from ._ddp_recovery import Recovery
 from ._ddp_slices import Slices
 from ._ddp_sums import Sums
 from ._ddp_view import View
+from ._fsdp import Fsdp, Sharded, Shards
 from ._group_script import Updates
-from ._group_usage import usage
-from ._messages import Attach, DdpMemory, DdpUpdated, Initial, Leave
+from ._group_usage import CONTINUES, usage
+from ._loaders import Loaders
+from ._messages import Attach, DdpMemory, DdpUpdated, Failed, Initial, Leave
 from ._optimizer_state import share_state
+from ._patch import patch
 from ._pytorch import is_adaptive, momentum_of
+from ._shares import Shares
 from ._tensors import capturing, digests, first_difference, untraced
 
-INTERRUPTED = r"(^|: )(KeyboardInterrupt|Stopped): "
 FIRST_CHECK = 10  # step of the first comparison between ranks
 CHECK_EVERY = 200  # minimum steps between later ones
 WAIT_SHARE = 0.1  # of the training time, above which a collective of the script is reported
 VIEW_SHARE = 0.25  # likewise, for the averages that evaluating and saving need
 
 
-def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
-    """Also averages the gradients of `weights`. The script's groups may be busy, or destroyed."""
+def share_states(ranks: Sequence[int] | None, optimizers: list[Any], weights: Sequence[Any] = (),
+                 tensors: Sequence[Any] = ()) -> None:
+    """Also averages the gradients of `weights`, and `tensors`. The script's groups may be busy, or
+    destroyed."""
 
     def share(collective: Any) -> None:
         def add_up(tensor: Any) -> Any:
@@ -43,51 +46,21 @@ def share_states(optimizers: list[Any], weights: Sequence[Any] = ()) -> None:
             return tensor
 
         counts = collective.gather_values([len(optimizers), len(weights)])
-        if all(count == counts[0] for count in counts):  # or some rank has freed them
+        for tensor in tensors:
+            tensor.copy_(add_up(tensor.float().clone()) / len(counts))
+        if all(count in (counts[0], None) for count in counts):  # or some rank has freed them
             share_state(optimizers, collective.gather_values, add_up)
-            dense = collective.gather_values(
-                [w.grad is not None and not w.grad.is_sparse for w in weights])
+            dense = filter(None, collective.gather_values(
+                [w.grad is not None and not w.grad.is_sparse for w in weights]))
             for grad in (real(w.grad) for w, *present in zip(weights, *dense) if all(present)):
                 scale = _scaler.current_scale() or 1
                 grad.copy_(add_up(grad.float() / scale) * (scale / len(counts)))
 
-    waits, group = usage.waits.copy(), _process_group.private_group()
+    group = _process_group.private_group(ranks)
     group.island.devices = _process_group.nccl_devices()
-    group.island.local = _process_group.host_group(None)
+    group.island.local = None if ranks else _process_group.host_group(None)
     group._submit("averaging the optimizer states", share, None, inline=True).wait()
     group.shutdown()
-    usage.waits = waits
-
-
-def patch(owner: Any, name: str, around: Callable[..., Iterator[None]]) -> None:
-    """Makes a function run at the `yield` of a generator that receives the same positional
-    arguments. torch.compile still compiles the function, but not the generator."""
-    original, manager = getattr(owner, name), contextlib.contextmanager(around)
-
-    @untraced
-    def enter(*args: Any) -> Any:
-        context = manager(*args)
-        context.__enter__()
-        return context
-
-    @untraced
-    def leave(context: Any, error: BaseException | None) -> None:
-        context.__exit__(error and type(error), error, error and error.__traceback__)
-        # PyTorch's C++ code converts an exception that passes through it, as from a hook.
-        if isinstance(error, RuntimeError) and re.search(INTERRUPTED, str(error)):
-            raise KeyboardInterrupt from None
-
-    def patched(*args: Any, **options: Any) -> Any:
-        context = enter(*args)
-        try:
-            result = original(*args, **options)
-        except BaseException as error:
-            leave(context, error)
-            raise
-        leave(context, None)
-        return result
-
-    setattr(owner, name, functools.wraps(original)(untraced(patched, recursive=False)))
 
 
 class Meter:
@@ -97,7 +70,7 @@ class Meter:
         self.start = time.monotonic()
         self.loss: Any = None
         self.late: tuple[Any, Any] | None = None  # a loss on its way from the GPU, and its event
-        self.computed = self.waited = 0.0
+        self.computed = self.waited = self.all_waited = 0.0
 
     def before_backward(self, loss: Any) -> Any:
         import torch
@@ -140,7 +113,7 @@ class Meter:
 
     def take(self, lr: float) -> DdpUpdated:
         start, waited = self.start, self.waited
-        self.start, self.waited = time.monotonic(), 0.0
+        self.start, self.waited, self.all_waited = time.monotonic(), 0.0, self.all_waited + waited
         return DdpUpdated(needs_equal=False, duration_us=int(1e6 * (self.start - start)),
                           mean_loss=self._take_loss(), lr=lr, waited_s=waited)
 
@@ -165,6 +138,12 @@ class Training:
         self.updating: list[Any] = []  # optimizers whose step() is running, outermost first
         self.momenta: list[tuple[dict[str, Any], Any]] = []  # disabled during an update
         self.without_ddp: Updates | None = None  # detects ranks that never synchronise
+        self.fsdp = Fsdp(self._forward_sharded)
+        self.loaders = Loaders(lambda: [*self.fsdp.modules, *(
+            ddp.module for ddp in Tensors.wrappers() if ddp.module is not None)])
+        self.shares = Shares(self.loaders) if "DSTRAIN_SHARES" in os.environ else None
+        self.recovery = Recovery() if CONTINUES else None
+        self.rejoins: tuple[int, int] | None = None  # after a loss; see _train_detached
         self.meter = Meter()
         self.forwards = self.passes = 0  # running calls of forward() in training, and backward()
         self.forwarded = False  # a training pass awaits its backward()
@@ -179,22 +158,25 @@ class Training:
         patch(torch.optim.Optimizer, "__init__", self._optimizer_init)
         patch(torch.autograd, "backward", self._backward)
         _scaler.watch(self._scaler_stepped)
+        if self.shares or self.recovery:
+            self.loaders.install()
+        if self.recovery:
+            self.recovery.install()
 
     # The wrappers.
 
-    def _wrap(self, ddp: Any, *_: Any) -> Iterator[None]:
+    def _wrap(self, ddp: Any, /, *_: Any, **__: Any) -> Iterator[None]:
         if self.view:
             self.view.show()  # DDP broadcasts the weights of rank 0
         yield
         Tensors.weights_of(ddp)
 
-    def _forward(self, ddp: Any, *_: Any) -> Iterator[None]:
+    def _forward(self, ddp: Any, /, *args: Any, **options: Any) -> Iterator[None]:
         import torch
 
         trains = torch.is_grad_enabled()
         if trains:
-            self._refuse_capture()
-            self._before_forward(ddp)
+            self._before_forward(ddp, (args, options))
         elif self.view:
             self.view.before_inference(ddp)
         self.forwards += trains
@@ -203,7 +185,11 @@ class Training:
         finally:
             self.forwards -= trains
 
-    def _optimizer_init(self, optimizer: Any, *_: Any) -> Iterator[None]:
+    def _forward_sharded(self, model: Sharded, arguments: Any) -> None:
+        if not self.passes:  # otherwise, activation checkpointing repeats the pass
+            self._before_forward(model, arguments)
+
+    def _optimizer_init(self, optimizer: Any, /, *_: Any, **__: Any) -> Iterator[None]:
         yield
         self.optimizers[optimizer] = None
         if type(optimizer) not in self.optimizer_classes:
@@ -217,8 +203,11 @@ class Training:
                                "captures its step in a CUDA graph; run it without --auto, with "
                                "sync=bsp and compress=none")
 
-    def _step(self, optimizer: Any, *_: Any) -> Iterator[None]:
+    def _step(self, optimizer: Any, /, *_: Any, **__: Any) -> Iterator[None]:
         self._refuse_capture()
+        self.fsdp.reduce()  # if the script has finished the reduction itself
+        if self.recovery and self.link:
+            self.recovery.check(Tensors.wrappers(), list(self.optimizers), self._host_obstacle())
         if self.view and self.exchange and self.exchange.open:
             self.view.begin_step()
         self.updating.append(optimizer)
@@ -233,30 +222,43 @@ class Training:
         if not self.updating:  # otherwise an enclosing optimizer may still change the weights
             self._updated(optimizer)
 
-    def _backward(self, loss: Any = None, gradient: Any = None, *_: Any) -> Iterator[None]:
+    def _backward(self, loss: Any = None, gradient: Any = None, /, *_: Any,
+                  **__: Any) -> Iterator[None]:
+        weighs = self.shares and self.wrappers and not self.passes and not self._joins()
+        weights = self.shares.before_backward(loss) if self.shares and weighs else []
         hook = None if self.passes or gradient is not None else self.meter.before_backward(loss)
         if self.view and self.forwarded:
             self.view.restore()
-        self.forwarded = False
+        self.forwarded, usage.in_backward = False, True
         self.passes += 1  # activation checkpointing calls backward recursively
         try:
             yield
+            if self.passes == 1:
+                self.fsdp.reduce()
         finally:
             self.passes -= 1
             if not self.passes:
+                usage.in_pass = usage.in_backward = False
                 self.meter.after_backward(hook)
+            for handle in weights:
+                handle.remove()
 
     # Joining the run.
 
-    def _before_forward(self, ddp: Any) -> None:
+    def _before_forward(self, ddp: Any, arguments: Any) -> None:
         """Joins at the first training pass, when the script has loaded its own checkpoint."""
+        self._refuse_capture()
         if self.exchange and self.exchange.open and not self.passes:
             self._end_step()  # the script is accumulating, or has skipped the update
         if self.exchange and ddp._join_config.enable:
             self._fall_back(JOINS)
         if ddp not in self.wrappers and self.connect():
             self._add_wrapper(ddp)
-        self.forwarded = ddp.module.training
+        self.forwarded = usage.in_pass = ddp.module.training
+        if (self.shares or self.recovery) and self.forwarded and not self.passes:
+            self.loaders.begin_pass(arguments)
+        if self.shares:
+            self.shares.before_forward()
         if self.view and self.forwarded:
             self.view.begin_step()
 
@@ -267,10 +269,13 @@ class Training:
             ddp._sync_buffers()
             ddp.require_forward_param_sync = False
         self.wrappers.add(ddp)
-        tensors = Tensors(ddp)
+        tensors = Shards(ddp) if isinstance(ddp, Sharded) else Tensors(ddp)
         if self.exchange and not self.exchange.fits(tensors):
-            self._fall_back("the script trains more than one DistributedDataParallel model")
+            self._fall_back("the script trains more than one "
+                            f"{'FSDP' if isinstance(ddp, Sharded) else 'DistributedDataParallel'} model")
         if not self.link:
+            if self.recovery:
+                self.recovery.begin(self.optimizers)
             self._adopt(ddp, tensors)
             return
         if not self.exchange:
@@ -281,7 +286,8 @@ class Training:
 
     def _count(self) -> dict[str, int]:
         weights = {weight for ddp in self.wrappers for _, weight in Tensors.weights_of(ddp)}
-        return {"models": len(self.wrappers), "parameters": sum(real(w).numel() for w in weights)}
+        return {"models": len(self.wrappers),
+                "parameters": sum(w.numel() * (1 + w.is_complex()) for w in weights)}
 
     def _take_over(self, ddp: Any, tensors: Tensors) -> None:
         group = ddp.process_group
@@ -314,23 +320,32 @@ class Training:
         differ, quantises = self.exchange.fall_back(reason)
         if self.view and differ:
             self.view.show(anywhere=True)
-            share_states(list(filter(self.exchange.is_updated_by, self.optimizers)),
-                         self.exchange.weights())
+            self._share_states(self.exchange.weights())
+        self._use_sums(bool(quantises))
+
+    def _share_states(self, weights: Sequence[Any] = (), tensors: Sequence[Any] = ()) -> None:
+        assert self.exchange
+        share_states(self.exchange.ranks, list(filter(self.exchange.is_updated_by, self.optimizers)),
+                     weights, tensors)
+
+    def _use_sums(self, quantises: bool) -> None:
+        assert self.exchange
         if self.view:
             self.view.close()
         for ddp in self.silenced:  # a rank that has just evaluated would skip the next broadcast
             ddp.broadcast_buffers, ddp.require_forward_param_sync = True, False
         self.exchange.detach()
         self.exchange = self.view = None
-        self.mode, self.sums = Mode.REPLICATED, Sums(bool(quantises))
+        self.mode, self.sums = Mode.REPLICATED, Sums(quantises)
 
     def _adopt(self, ddp: Any, tensors: Tensors) -> None:
         optimizers = tensors.optimizers(self.optimizers)
         obstacles = tensors.obstacles(ddp, optimizers)
-        nccl = tensors.device.type in _process_group.nccl_devices() and {*obstacles} <= {"weights"}
+        nccl = (tensors.device.type in _process_group.nccl_devices() and {*obstacles} <= {"weights"}
+                and not isinstance(ddp, Sharded))
         slices = Slices(tensors.shapes(), tensors.device if nccl else None)
         # NCCL sums uncompressed gradients if all ranks are on one host.
-        compressible = slices.ranks == 1 or slices.ranks < ddp.process_group.size()
+        compressible = slices.ranks == 1 or slices.ranks < self.loaders.world
         memory, layout = self._announce(optimizers, {
             "adaptive": compressible and any(map(is_adaptive, optimizers)),
             **tensors.describe(), "obstacles": obstacles,
@@ -342,8 +357,9 @@ class Training:
             self._take_over(ddp, tensors)
             self._disable_momentum()
             if not self.mode & Mode.REPLICATED:
-                self.view = View(self.exchange, tensors, self.mode,
-                                 lambda: bool(self.forwards or self.passes or self.updating))
+                self.view = View(self.exchange, tensors, self.mode, lambda: bool(
+                    self.forwards or self.passes or self.updating
+                    or (self.forwarded and self.fsdp.models)))
         self.link.send(Initial())
         if self.exchange:
             self.exchange.begin_step()
@@ -376,8 +392,8 @@ class Training:
         self.without_ddp = Updates(world)
         usage.listener = self.without_ddp.note_collective
         self._announce([optimizer], {"tensors": [], "obstacles": {
-            "any": "the script updates weights without DistributedDataParallel (with FSDP, for "
-                   "example)"}})
+            "any": "the script updates weights without DistributedDataParallel or FSDP2 (with FSDP1 or "
+                   "its own sums, for example)"}})
         assert self.link
         self.link.send(Initial())
 
@@ -406,6 +422,9 @@ class Training:
     def _updated(self, optimizer: Any) -> None:
         if capturing() or not self.connect():
             return
+        if not self.link and not any(group.get("lr", 1) for group in optimizer.param_groups) and (
+                self.fsdp.modules or Tensors.wrappers()):
+            return  # a distributed checkpoint creates the optimizer's state in this way
         if not self.link:
             self._announce_without_ddp(optimizer)
         if self.without_ddp:
@@ -426,17 +445,24 @@ class Training:
     def _end_step(self, last: bool = False) -> None:
         assert self.link
         updated = self.meter.take(self.lr)
+        if not last:
+            self._follow_batches()
         if self.view:
             self.view.begin_step()  # if the script has skipped the update
             updated.needs_equal, updated.waited_s = self.view.needs_equal, self.view.waited_s
             self.averaged_s, self.view.waited_s = self.averaged_s + self.view.waited_s, 0.0
+        updated.needs_equal |= bool(self.shares and self.shares.needs_sums)
         if not self.exchange:
             self.link.send(updated)
         elif self.exchange.end_step(updated, last):
-            share_states(self.exchange.optimizers(self.optimizers))
+            self._share_states()
         if self.view:
             self.view.end_step()
         self.steps += 1
+        if self.exchange and self.exchange.detached and not last:
+            self._train_detached(self.exchange.detached.period)
+        for model in self.fsdp.models.values():
+            model.advise(self.steps)
         if self.steps == self.next_check:
             self.next_check += max(CHECK_EVERY, self.steps // 8)
             if self.mode & Mode.REPLICATED:
@@ -444,6 +470,56 @@ class Training:
             elif self.exchange:
                 self._check_local_steps()
                 self._check_averages()
+
+    # Unequal batches, and lost ranks.
+
+    def _joins(self) -> bool:
+        return any(ddp._join_config.enable for ddp in self.wrappers)
+
+    def _follow_batches(self) -> None:
+        assert self.link
+        if self.shares:
+            obstacle = (JOINS if self._joins()
+                        else "the script uses neither DistributedDataParallel nor FSDP2"
+                        if not self.wrappers
+                        else "the ranks exchange compressed updates; set compress.target=gradients"
+                        if not self.mode & (Mode.REPLICATED | Mode.ADAPTS) else "")
+            self.shares.end_step(self.meter.all_waited + usage.blocked_s + self.link.waited_s,
+                                 obstacle, not self.exchange or self.exchange.sums())
+        if self.recovery:
+            self.recovery.end_step(self.loaders.taken)
+        self.loaders.taken.clear()
+
+    def _host_obstacle(self) -> str:
+        """A host's ranks would learn of the loss at different points of their NCCL calls."""
+        if self.exchange and self.mode & Mode.HOST_SUMS and not self.exchange.ranks:
+            return ("each host's GPUs act as one replica; use bsp without compression, or "
+                    "another strategy with sync.by_host=no")
+        return ""
+
+    def _train_detached(self, period: int) -> None:
+        """The strategy has ended with a lost rank. Ranks learn that in different steps, so none
+        may wait for the others yet, and the first to learn it decides for all. They either average
+        their weights periodically, or become equal two steps later and sum their gradients."""
+        assert self.exchange
+        usage.lost |= _process_group.mail().lost
+        self.mode &= ~Mode.LEAVES_MOMENTUM
+        quantises = bool(self.mode & Mode.COMPRESSES)
+        if not self.rejoins:
+            period, step = self.rejoins = json.loads(_process_group.store().compare_set(
+                f"detached/{self.exchange.ranks}", "", json.dumps([period, self.steps + 2])))
+            if not period and step < self.steps:
+                raise RuntimeError("the remaining ranks are too far apart to continue")
+            if self.loaders.rank == 0:
+                warn("the strategy cannot run without a rank; until the script restarts, the "
+                     + (f"ranks average their weights every {period} steps" if period else
+                        f"ranks sum {'8-bit' if quantises else 'uncompressed'} gradients"))
+        period, step = self.rejoins
+        if period and self.view and self.steps % period == 0:
+            self.view.keep_average()
+        elif not period and self.steps == step:
+            self._share_states(tensors=[real(weight.data) for weight in self.exchange.weights()])
+            self._use_sums(quantises)
 
     # Checks that the strategy is doing what the user expects.
 
@@ -454,7 +530,8 @@ class Training:
         if not dist.is_initialized() or dist.get_world_size() == 1:
             return
         named = [item for ddp in self.wrappers for item in Tensors.weights_of(ddp)
-                 if ddp.process_group.size() == dist.get_world_size()]
+                 if not isinstance(ddp, Sharded)
+                 and ddp.process_group.size() == dist.get_world_size()]
         if len(self.wrappers) != 1 or not named:
             return
         own = digests(named)
@@ -496,4 +573,5 @@ class Training:
             self._check_local_steps()
         if self.exchange and self.exchange.open and not self.exchange.is_stopping():
             self._end_step(last=True)
-        link.send(Leave())
+        problem = self.recovery.judge_end() if self.recovery else ""
+        link.send(Failed(problem.encode()) if problem else Leave())

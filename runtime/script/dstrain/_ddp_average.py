@@ -39,7 +39,8 @@ class Averages:
         self._exchange, self._mode, self._read = exchange, mode, read
         self._means, self._exact, self._quantised = exchange.means, Sums(False), Sums(True)
         self._stop_by = math.inf
-        self._group, self._mail = _process_group.private_group(), _process_group.mail()
+        self._group, self._mail = _process_group.private_group(exchange.ranks), _process_group.mail()
+        self._index = self._group.ranks.index(self._mail.rank)
         self._changed = threading.Condition()  # guards the members below
         self.steps = 0
         self.differing: list[int] = []  # tensors that the ranks did not all have alike
@@ -182,7 +183,7 @@ class Averages:
             self._asked.pop(self._rounds, None)
             self._rounds += 1
             self.averaged, self.used = steps, self.used or any(used)
-            self._step = min(wants) if min(wants) in (END, steps[self._mail.rank]) else None
+            self._step = min(wants) if min(wants) in (END, steps[self._index]) else None
             self._changed.notify_all()
 
     def _average(self) -> None:
@@ -190,9 +191,9 @@ class Averages:
         idle_us, counts = int(1e6 * (time.monotonic() - self._stepped)), self._read(own)
         all_idle_us, all_count, *columns = self._gather(
             idle_us, counts, *(fingerprint(tensor, 0)[0] for tensor in own))
-        ranks = [rank for rank in self._group.ranks if all_count[rank] or not any(all_count)]
+        members = [i for i, counted in enumerate(all_count) if counted or not any(all_count)]
         if self._mode & Mode.SERVED:  # the last rank to fetch the weights has all updates
-            ranks = [min(ranks, key=all_idle_us.__getitem__)]
+            members = [min(members, key=all_idle_us.__getitem__)]
         self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
         batches: dict[tuple[bool, int], list[tuple[Any, Any]]] = {}
         start = 0
@@ -207,22 +208,23 @@ class Averages:
             start += mean.numel()
         for (quantises, _), pairs in batches.items():
             for _attempt in range(PASSES):
-                again = self._approach(pairs, ranks, self._quantised if quantises else self._exact)
+                sums = self._quantised if quantises else self._exact
+                again = self._approach(pairs, members, sums)
                 if not quantises or not any(self._gather(again)[0]):
                     break
 
-    def _approach(self, pairs: list[tuple[Any, Any]], ranks: list[int], sums: Sums) -> bool:
+    def _approach(self, pairs: list[tuple[Any, Any]], members: list[int], sums: Sums) -> bool:
         """Moves tensors that all ranks share, such as the previous average, by the mean of their
-        differences from the weights of `ranks`. Returns True if another pass is needed."""
+        differences from the weights of `members`. Returns True if another pass is needed."""
         import torch
 
         def differences() -> Any:
             flat = torch.cat([(tensor - mean).view(-1) for mean, tensor in pairs])
-            return flat if self._mail.rank in ranks else flat.zero_()
+            return flat if self._index in members else flat.zero_()
 
         total = differences()
         distance = float(total.norm())
         sums.start(self._group, total).wait()
         for (mean, _), part in zip(pairs, total.split([mean.numel() for mean, _ in pairs])):
-            mean += part.view(mean.shape) / len(ranks)
+            mean += part.view(mean.shape) / len(members)
         return sums.quantises and distance > FARTHEST * float(differences().norm())

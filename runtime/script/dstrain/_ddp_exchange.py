@@ -14,9 +14,11 @@ from ._connection import BLOCKS, GRADIENT, OTHER, WEIGHT, Link, warn
 from ._ddp_slices import Slices
 from ._messages import (
     CHANGED,
+    DIFFERS,
     KEEPS_GRADIENT,
     KEEPS_WEIGHTS,
     SHARES_STATE,
+    DdpDetached,
     DdpFallBack,
     DdpFellBack,
     DdpMemory,
@@ -25,6 +27,7 @@ from ._messages import (
     DdpStep,
     DdpUpdated,
     Fetched,
+    Message,
     Summed,
 )
 from ._tensors import digests, first_difference, pin
@@ -32,7 +35,8 @@ from ._weights import clean
 
 JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
 FINAL_STEPS, STOPPING, STATUS_FLOATS = 0, 1, 16  # struct ddp_status in runtime/script/ddp.h
-BETWEEN_STEPS: dict[int, Any] = {DdpRange.number: DdpRange, DdpStep.number: DdpStep}
+REPLIES: dict[int, Any] = {
+    kind.number: kind for kind in (DdpDetached, DdpFellBack, DdpRange, DdpStep, Summed)}
 
 
 class Mode(enum.IntFlag):
@@ -50,8 +54,10 @@ class Mode(enum.IntFlag):
 
 
 def real(tensor: Any) -> Any:
+    """Returns a real view, of this rank's shard if the tensor has several."""
     import torch
 
+    tensor = getattr(tensor, "_local_tensor", tensor)
     return torch.view_as_real(tensor) if tensor.is_complex() else tensor
 
 
@@ -65,6 +71,8 @@ class Tensors:
         self.weights = self.weights_of(ddp)
         self.ids = {id(weight) for _, weight in self.weights}
         self.device = self.weights[0][1].device
+        self.ranks: Sequence[int] | None = None  # that have these tensors; None: all
+        self.changed: Callable[[], None] = lambda: None  # call it after replacing their values
         # Other buffers may be large constants, or change their shape, as caches do.
         self.statistics = [name for name, _ in self.module.named_buffers()
                            if name.rpartition(".")[2] in ("running_mean", "running_var")
@@ -82,6 +90,10 @@ class Tensors:
             cls._trained[ddp] = {name for name, weight in named.items()
                                  if weight.requires_grad and name not in ddp.parameters_to_ignore}
         return [item for item in named.items() if item[0] in cls._trained[ddp]]
+
+    @classmethod
+    def wrappers(cls) -> list[Any]:
+        return list(cls._trained)
 
     def other_buffers(self) -> set[str]:
         """Returns the names of the saved floating-point buffers that are not exchanged."""
@@ -175,8 +187,9 @@ class Exchange:
             return [part.view(shape) for part, shape in zip(parts, shapes)]
 
         self.views = {which: split(which * block, own) for which in (WEIGHT, GRADIENT)}
-        self.means = split(BLOCKS * block + STATUS_FLOATS,
-                           [] if mode & Mode.REPLICATED else tensors.shapes())
+        shapes, self.ranks = [] if mode & Mode.REPLICATED else tensors.shapes(), tensors.ranks
+        self.means = ([floats.new_zeros(shape) for shape in shapes] if self.ranks
+                      else split(BLOCKS * block + STATUS_FLOATS, shapes))
         self._status = memoryview(memory)[4 * BLOCKS * block :][: 4 * STATUS_FLOATS].cast("Q")
         skipped, total = sum(sizes[: self._first]), sum(sizes)
         self._samples = {which: floats[which * block :][
@@ -192,6 +205,7 @@ class Exchange:
         self._codes: Any = None  # set while the device quantises gradients or weights
         self.open = False  # a backward pass has been exchanged, and its step has not ended
         self._step = DdpStep()  # the worker's latest
+        self.detached: DdpDetached | None = None  # since a rank was lost; all steps are local
         self._updated: set[int] = set()  # parameters whose optimizer has stepped
         self._buckets: list[tuple[Any, Any, list[tuple[int, Any]]]] = []
         self._arrived: set[int] = set()
@@ -235,7 +249,11 @@ class Exchange:
         return bool(self._status[STOPPING])
 
     def publish_mean(self, steps: int) -> None:
-        self._status[FINAL_STEPS] = steps
+        self._status[FINAL_STEPS] = 0 if self.ranks else steps  # a shard is no model
+
+    def sums(self) -> bool:
+        """Returns whether all ranks apply the same update in this step."""
+        return not self._step.flags & DIFFERS
 
     def check_buffers(self) -> None:
         if not self._tensors or not self._buffers:
@@ -247,6 +265,14 @@ class Exchange:
             warn(f"buffer '{name}' changes during training, but this sync strategy averages "
                  "only parameters and the running statistics of normalisation layers; each rank "
                  "keeps its own value")
+
+    def _receive(self) -> Message:
+        message = self._link.receive(REPLIES)
+        if isinstance(message, DdpDetached):
+            self.detached, self._codes = message, None
+            self._mode &= ~Mode.EXCHANGES
+            self._step = DdpStep(flags=KEEPS_GRADIENT | DIFFERS)
+        return message
 
     # Gradients.
 
@@ -289,8 +315,10 @@ class Exchange:
         if self._mode & Mode.EXCHANGES and self._step.flags & KEEPS_GRADIENT:
             self._link.send(DdpReady())
         elif self._mode & Mode.EXCHANGES:
-            scale = self._link.expect(Summed).scale
+            scale = getattr(self._receive(), "scale", 1.0)
         for future, buffer, gradients in self._buckets:
+            if self.detached:
+                gradients.clear()
             if self._codes and gradients:
                 self._codes.receive(self._slices.own(gradients), scale)
             for i, gradient in [] if self._codes else self._slices.own(gradients):
@@ -404,9 +432,9 @@ class Exchange:
         """With `alone`, leaves the weights as they are, and the host's other ranks too."""
         last = self._step
         if self._mode & Mode.EXCHANGES:
-            while isinstance(message := self._link.receive(BETWEEN_STEPS), DdpRange):
+            while isinstance(message := self._receive(), DdpRange):
                 self._serve(message, alone)
-            self._step = cast(DdpStep, message)
+            self._step = message if isinstance(message, DdpStep) else self._step
             if self._step.text != last.text:
                 self._offload()
         own = self._step.flags & KEEPS_WEIGHTS  # the ranks of a host may differ in this
@@ -424,7 +452,7 @@ class Exchange:
         step ends, the script may have destroyed its process groups."""
         self.open = False
         if self._mode & Mode.EXCHANGES and self._step.flags & KEEPS_GRADIENT:
-            self._link.expect(Summed)  # the worker no longer reads the old weights
+            self._receive()  # Summed: the worker no longer reads the old weights
         if self._step.sends_weights:
             self._copy_out()
         self._link.send(updated)
@@ -436,5 +464,7 @@ class Exchange:
         reply = DdpFellBack(differ=False, quantises=False)
         if self._mode & Mode.EXCHANGES:
             self._link.send(DdpFallBack(reason.encode()))
-            reply = self._link.expect(DdpFellBack)
+            reply = cast(DdpFellBack, self._receive())
+        if self.detached:
+            raise RuntimeError(f"cannot continue without the lost ranks, because {reason}")
         return self._slices.tell(reply.differ, reply.quantises)

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from . import _process_group, _scaler
+from . import _scaler
 
 BLOCK = 128  # values with a common scale
 LEVELS = 127
@@ -15,7 +15,7 @@ class Sums:
     """Gives all ranks the same sum. Between hosts, it can send 8 bits per value."""
 
     def __init__(self, quantises: bool) -> None:
-        self.quantises, self._rank = quantises, _process_group.mail().rank
+        self.quantises = quantises
         self._generators: dict[Any, Any] = {}  # by device; the script's own stay untouched
 
     def start(self, group: Any, buffer: Any) -> Any:
@@ -35,13 +35,15 @@ class Sums:
 
     def _sum(self, group: Any, collective: Any, buffer: Any) -> None:
         """The ranks of a host sum exactly."""
-        group.island.allreduce(collective, buffer, "SUM", lambda ranks, part: self._sum_quantised(
-            collective.among(ranks), ranks.index(self._rank), len(ranks), part))
+        group.island.allreduce(collective, buffer, "SUM", lambda ranks, part: collective.among(
+            ranks).reduce_by(self._sum_quantised, part, "SUM"))
 
-    def _sum_quantised(self, collective: Any, index: int, count: int, buffer: Any) -> None:
+    def _sum_quantised(self, collective: Any, buffer: Any) -> None:
         """Each member sums one slice, and sends the sum to all. Two members exchange everything at
         once instead, which takes the same bytes."""
         import torch
+
+        index, count = collective._index, collective._count
 
         def exchange(parts: list[list[Any]]) -> list[Any]:
             received = [[torch.empty_like(tensor) for tensor in parts[0]] for _ in parts]

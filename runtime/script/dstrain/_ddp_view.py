@@ -55,7 +55,7 @@ class View:
         import torch
 
         self._torch, self._exchange, self._mode, self._in_step = torch, exchange, mode, in_step
-        self._root = weakref.ref(tensors.module)
+        self._root, self._changed = weakref.ref(tensors.module), tensors.changed
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         self._statistics = [(weakref.ref(tensors.module.get_submodule(layer)), name)
                             for layer, _, name in (n.rpartition(".") for n in tensors.statistics)]
@@ -167,8 +167,9 @@ class View:
 
     def _take_sample(self) -> Any:
         weights = [weight() for weight in self._weights[:: -(1 + len(self._weights) // SAMPLED)]]
-        rows = [real(w.data).as_strided((SAMPLE,), (w.numel() // SAMPLE,))
-                for w in weights if w is not None and w.numel()]
+        parts = [real(weight.data) for weight in weights if weight is not None]
+        rows = [part.as_strided((SAMPLE,), (part.numel() // SAMPLE,))
+                for part in parts if part.numel()]
         return self._torch.stack(rows).nan_to_num_() if rows else None
 
     def _edited(self) -> Any:
@@ -202,6 +203,7 @@ class View:
             self._own = {i: tensor.to("cpu", copy=True) for i, tensor in tensors}
             for i, tensor in tensors:
                 tensor.copy_(self._exchange.means[i])
+        self._changed()
         self._shown = digests((str(i), tensor) for i, tensor in tensors)["tensors"]
         self.waited_s, self.line = self.waited_s + time.monotonic() - began, usage.caller()
         if not known:
@@ -215,6 +217,13 @@ class View:
         for i, tensor in self._tensors() if own else ():
             if own and i in own and digests([("", tensor)])["tensors"][""] == self._shown[str(i)]:
                 tensor.copy_(own[i])
+        if own:
+            self._changed()
+
+    def keep_average(self) -> None:
+        """Lets this rank train on from the average."""
+        self.show()
+        self._own, self._sample = None, self._take_sample()
 
     # The course of training.
 

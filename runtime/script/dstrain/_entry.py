@@ -11,11 +11,12 @@ import contextlib
 import os
 import socket
 import sys
-from types import TracebackType
+from types import ModuleType, TracebackType
 
-from . import _connection, _ddp_broadcast, _launchers, _process_group, _stack
+from . import _connection, _ddp_broadcast, _fsdp, _launchers, _process_group, _stack
 from ._connection import Link, describe
 from ._ddp import Training
+from ._group_usage import CONTINUES
 from ._messages import HEAD, Failed
 
 
@@ -73,7 +74,11 @@ class Entry:
                 self.training.leave(link)
 
 
+entry: Entry | None = None
+
+
 def install() -> None:
+    global entry
     import torch
 
     if torch.distributed.is_available():
@@ -82,3 +87,14 @@ def install() -> None:
         _process_group.redirect(entry.open_group)
         entry.training.install()
         _ddp_broadcast.install()
+
+
+def adapt(module: ModuleType) -> None:
+    """Takes the parts of PyTorch that a script imports separately, as sitecustomize lists them."""
+    if not entry:
+        return
+    training = entry.training
+    if module.__name__ == _fsdp.STATE:
+        training.fsdp.install(module)
+    elif hasattr(module, "dedup_save_plans"):
+        _fsdp.save_first_replica(module, lambda: bool(training.view or CONTINUES))

@@ -82,8 +82,12 @@ class Files:
 
     def barrier(self, gather: Gather) -> None:
         """Returns when all ranks have called it, and can read the files that they wrote before."""
+        def filled(value: Any) -> list[Any]:  # a lost rank counts as sharing the first's directory
+            values = gather(value)
+            return [values[0] if entry is None else entry for entry in values]
+
         if not self._keepers:
-            self._start(gather)
+            self._start(filled)
         elif len(set(self._keepers)) < len(self._keepers):
             gather(None)  # a keeper's neighbours must have finished writing
         listings = gather(self._keeper and self._keeper.announce()) if self.active else []

@@ -13,14 +13,15 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from ._connection import SIGNAL_S
+from ._connection import SIGNAL_S, warn
 from ._files import Files
 from ._group_channel import Channel, assign, size_of
 from ._group_collectives import REDUCTIONS, Collective, flattened, fold
 from ._group_host import HostCollective, Neighbours, connect
 from ._group_island import Island, batches, pack, unpack
 from ._group_messages import Mail, Messages, Sequencer
-from ._group_usage import usage
+from ._group_survivors import Survivors
+from ._group_usage import CONTINUES, usage
 from ._group_work import Job, Lane, blocks, profiled, work_of
 from ._tensors import capturing, untraced
 
@@ -74,6 +75,8 @@ def operation(method: Callable[..., Job]) -> Callable[..., Any]:
     def wrapper(group: Group, *args: Any, **options: Any) -> Any:
         tensors = listed(args[:2])
         usage.note(name, tensors)
+        if "gather" in name and tensors and not group.is_private and torch.is_grad_enabled():
+            usage.gathered.update(tensors[-1].shape[:1])
         if group.nccl and tensors and on_gpu(tensors[0]):
             known = next(n for n in (name, *ALIASES.get(name, ())) if hasattr(group.nccl, n))
             return getattr(group.nccl, known)(*args, **options)
@@ -142,6 +145,9 @@ class Group(dist.ProcessGroup):
         self._channel: Channel | None = None
         self._neighbours: Neighbours | None = None
         self.problem = ""  # why the group is closed
+        self.is_private = False  # the script does not use it
+        self._agreed: dict[tuple[int, ...], set[int]] = {}  # see Survivors
+        self._warned: set[str] = set()
 
     def _collective(self, number: int) -> Collective:
         arguments = self.ranks, self._mail.rank, number, self._sequencer.tick
@@ -152,7 +158,17 @@ class Group(dist.ProcessGroup):
                                            self._index, self._count)
         if self._neighbours:
             return HostCollective(self._neighbours, *arguments)
+        if CONTINUES and len(self.island.hosts) > 1:
+            return Survivors(Collective(self._channel, *arguments), self._mail.hosts, self._agreed)
         return Collective(self._channel, *arguments)
+
+    def _explain(self, call: str, line: str, collective: Collective) -> None:
+        """Tells the user, once for each line, that a result makes up for lost ranks."""
+        usage.copied = line if collective.copies else usage.copied
+        text = f"the result of {call.partition('(')[0]} at {line} {collective.notes[0]}"
+        if self._index == 0 and text not in self._warned:
+            self._warned.add(text)
+            warn(text)
 
     def _submit(self, call: str, action: Callable[[Collective], None], options: Any,
                 results: Sequence[Any] = (), inputs: Sequence[Any] = (),
@@ -160,7 +176,8 @@ class Group(dist.ProcessGroup):
         """Queues a collective. `call` describes it, and must be the same on all members."""
         limit = getattr(options, "timeout", None)
         timeout = limit.total_seconds() if limit and limit > timedelta(0) else self._timeout
-        line = usage.caller()
+        line, in_backward = "" if self.is_private else usage.caller(), usage.in_backward
+        waits = inline or blocks(options)
 
         def run() -> None:
             require(not self.problem, f"{call} failed: {self.problem}")
@@ -170,6 +187,8 @@ class Group(dist.ProcessGroup):
             try:
                 collective = self._collective(number)
                 action(collective)
+                if collective.notes and line and (waits or not in_backward):
+                    self._explain(call, line, collective)
                 if self._neighbours:
                     self._mail.count(collective.direct_bytes, time.monotonic() - start)
             except BaseException as error:
@@ -182,10 +201,10 @@ class Group(dist.ProcessGroup):
                     raise RuntimeError(f"{call} failed: {why}") from None
                 raise
             finally:
-                usage.charge(line, time.monotonic() - start)
+                usage.charge(line, time.monotonic() - start, waits or not in_backward)
 
         job = Job(run, results, inputs)
-        job.blocks = inline or blocks(options)
+        job.blocks = waits
         self._lane.submit(job, inline=job.blocks)
         return job
 
@@ -354,7 +373,12 @@ class Group(dist.ProcessGroup):
         (tensor,), root = listed(inputs), self._member(opts)
         parts = (self._per_member("gather", listed(outputs), tensor) if root == self._index
                  else [[]] * self._count)
-        return self._exchange(f"gather(to member {root})", parts, self._only(root, tensor), opts)
+
+        def action(collective: Collective) -> None:
+            with collective.gathering(parts):
+                collective.exchange(parts, self._only(root, tensor))
+
+        return self._submit(f"gather(to member {root})", action, opts, listed(parts), [tensor])
 
     @operation
     def gather_single(self, output: Any, tensor: Any, opts: Any) -> Job:
@@ -366,7 +390,9 @@ class Group(dist.ProcessGroup):
 
         def action(collective: Collective) -> None:
             with flattened(output) as flat:
-                collective.exchange([[part] for part in flat.tensor_split(self._count)], inputs)
+                parts = [[part] for part in flat.tensor_split(self._count)]
+                with collective.gathering(parts):
+                    collective.exchange(parts, inputs)
 
         return self._submit(call, action, opts, [output], [tensor])
 

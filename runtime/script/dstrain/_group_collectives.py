@@ -94,6 +94,9 @@ class Collective:
         self._channel, self._ranks, self._number, self._tick = channel, ranks, number, tick
         self._index, self._count = ranks.index(rank), len(ranks)
         self.direct_bytes = 0  # sent without the worker
+        self.missed: set[int] | None = None  # if set, collects lost ranks instead of failing
+        self.notes: list[str] = []  # how the result makes up for lost ranks
+        self.copies = False  # it has tensors of one rank in place of theirs
 
     def among(self, ranks: Sequence[int]) -> Collective:
         return Collective(self._channel, ranks, self._ranks[self._index], self._number, self._tick)
@@ -122,7 +125,10 @@ class Collective:
         transfers = [TRANSFER.pack(0, self._ranks[i], *received[i])
                      for i in reversed(others) if outputs[i]]
         transfers += [TRANSFER.pack(1, self._ranks[i], *sent[i]) for i in others if inputs[i]]
-        self._channel.request(EXCHANGE, b"".join(transfers), number=self._number, tick=self._tick)
+        missed = self._channel.request(EXCHANGE, b"".join(transfers), number=self._number,
+                                       total=self.missed is not None, tick=self._tick)
+        if self.missed is not None:
+            self.missed.update(rank for rank, in struct.iter_unpack("<I", missed))
         return [(buffer, offset) for offset, _ in received]
 
     def exchange(self, outputs: Parts, inputs: Parts) -> None:
@@ -131,6 +137,11 @@ class Collective:
             for offset, tensor in _offsets(start, part):
                 buffer.get(offset, tensor)
 
+    @contextlib.contextmanager
+    def gathering(self, outputs: Parts) -> Iterator[None]:
+        """Encloses the exchanges that give this rank a part of each member."""
+        yield
+
     def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
         buffers = [bytearray(length) for length in lengths]
         self.exchange([[torch.frombuffer(buffer, dtype=torch.uint8)] for buffer in buffers],
@@ -138,12 +149,15 @@ class Collective:
         return buffers
 
     def gather_values(self, value: Any) -> list[Any]:
-        """Returns each member's JSON value. Short values take a single exchange."""
+        """Returns each member's JSON value, or None for a lost one. Short values take a single
+        exchange."""
         text = json.dumps(value).encode()
         heads = self._gather_bytes(VALUE.pack(len(text), text), [VALUE.size] * self._count)
         lengths, texts = zip(*map(VALUE.unpack, heads))
-        whole = self._gather_bytes(text, lengths) if max(lengths) > len(texts[0]) else texts
-        return [json.loads(part[:length]) for part, length in zip(whole, lengths)]
+        whole = (self._gather_bytes(text, [max(length, 1) for length in lengths])
+                 if max(lengths) > len(texts[0]) else texts)
+        return [json.loads(part[:length]) if part[0] else None
+                for part, length in zip(whole, lengths)]
 
     def reduce_scatter(self, output: Any, inputs: Parts, operation: str) -> None:
         """Each member gets the reduction of the inputs for it, which are one tensor each."""
@@ -176,6 +190,11 @@ class Collective:
                 return
             for i, piece in enumerate(pieces):
                 self._request(SUM, channel, size=size_of(piece), total=offset + i * self.piece)
+
+    def reduce_by(self, reduce: Callable[[Collective, Any], None], tensor: Any,
+                  operation: str) -> None:
+        """Runs another algorithm for an allreduce, which consists of exchanges."""
+        reduce(self, tensor)
 
     def allreduce(self, tensor: Any, operation: str) -> None:
         size = size_of(tensor)

@@ -119,6 +119,10 @@ class Island:
                 [self._ranks.index(self._carrier(own, host)) for host in self.hosts])
 
     def allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Any]) -> None:
+        with collective.gathering(outputs):
+            self._allgather(collective, outputs, inputs)
+
+    def _allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Any]) -> None:
         if not inputs or not self.applies(inputs[0]):
             collective.exchange(outputs, [inputs] * len(outputs))
             return

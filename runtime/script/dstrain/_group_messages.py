@@ -52,6 +52,7 @@ class Mail:
         self._uncounted = 0, 0.0
         self.progress: dict[tuple[int, int], Progress] = {}  # by key and rank
         self.exits: dict[int, float] = {}  # when each rank's script was found to have exited
+        self.lost: set[int] = set()  # ranks without which the run continues
         self.exiting = False  # this script has failed, and waits for nothing
         # By kind of notice. Each gets the sender and the fields, and must not block.
         self.listeners: dict[str, Callable[..., None]] = {}
@@ -85,8 +86,9 @@ class Mail:
                 self._take(sender, *(json.loads(data[at - length : at]) if length else ["exit"]))
 
     def _take(self, sender: int, kind: str, key: int = 0, *fields: Any) -> None:
-        if kind == "exit":
+        if kind in ("exit", "lost"):
             self.exits[sender] = time.monotonic()
+            self.lost |= {sender} if kind == "lost" else set()
         elif kind == "progress":
             self.progress[key, sender] = Progress(dict(fields[0]), fields[1])
         elif kind in self.listeners:
@@ -162,7 +164,7 @@ class Sequencer:
             return
         if not self._reported:
             self.report()
-        for peer in self._peers:
+        for peer in (rank for rank in self._peers if rank not in self._mail.lost):
             calls, closed = self._mail.progress.get((self._key, peer), Progress({}, False))
             theirs = calls.get(self.count, self._calls[-1][1])
             if theirs != self._calls[-1][1]:

@@ -12,12 +12,19 @@ from collections.abc import Callable, Sequence
 from types import FrameType
 from typing import Any
 
+CONTINUES = "DSTRAIN_CONTINUES" in os.environ  # on_failure: continue
+
 
 class Usage:
     def __init__(self) -> None:
         self.bytes = self.calls = 0
         self.listener: Callable[[str, int], None] | None = None  # gets a method and its elements
         self.waits: dict[str, float] = collections.defaultdict(float)  # seconds by calling line
+        self.busy_s = self.blocked_s = 0.0  # in all collectives; in those that stop the script
+        self.in_pass = self.in_backward = False  # from a training pass's start to its end
+        self.gathered: set[int] = set()  # first dimensions of this rank's parts in training
+        self.lost: set[int] = set()  # ranks without which a collective has been completed
+        self.copied = ""  # a line that has gathered copies in their place since the last step
         self._skipped: tuple[str, ...] = ()  # prefixes of paths; empty unless waits are watched
 
     def note(self, method: str, tensors: Sequence[Any]) -> None:
@@ -37,13 +44,18 @@ class Usage:
                          contextlib.__file__, copy.__file__, threading.__file__)
 
     def caller(self) -> str:
-        """Returns the innermost line outside PyTorch and this package, if waits are watched."""
+        """Returns the innermost line outside PyTorch and this package, if waits are watched.
+        FSDP's collectives have none."""
         frame: FrameType | None = sys._getframe() if self._skipped else None
         while frame and frame.f_code.co_filename.startswith(self._skipped):
+            if "/distributed/fsdp/" in frame.f_code.co_filename:
+                return ""
             frame = frame.f_back
         return f"{frame.f_code.co_filename}:{frame.f_lineno}" if frame else ""
 
-    def charge(self, line: str, seconds: float) -> None:
+    def charge(self, line: str, seconds: float, blocks: bool) -> None:
+        self.busy_s += seconds
+        self.blocked_s += seconds if blocks else 0
         if line:
             self.waits[line] += seconds
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, fields
 from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
-CHANGED, SHARES_STATE, KEEPS_GRADIENT, KEEPS_WEIGHTS = 1, 2, 4, 8  # enum step_flags
+CHANGED, SHARES_STATE, KEEPS_GRADIENT, KEEPS_WEIGHTS, DIFFERS = 1, 2, 4, 8, 16  # enum step_flags
 
 M = TypeVar("M", bound="Message")
 TYPES: dict[int, type["Message"]] = {}  # the first class with each number
@@ -109,6 +109,11 @@ class Finish(Message, number=31):
 @dataclass
 class Met(Message, number=32, body="Q"):
     fewest_steps: int
+
+
+@dataclass
+class Report(Message, number=34):
+    text: bytes
 
 
 @dataclass
@@ -258,3 +263,8 @@ class DdpRange(Message, number=135, body="QQdd"):
     count: int
     factor: float
     action: int
+
+
+@dataclass
+class DdpDetached(Message, number=136, body="Q"):
+    period: int

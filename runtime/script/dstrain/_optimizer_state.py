@@ -17,10 +17,11 @@ def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
     keys = gather([sorted(key for key, value in state.get(weight, {}).items()
                           if torch.is_tensor(value) and value.is_floating_point())
                    for state, weight in weights])
-    for (state, weight), own, *others in zip(weights, *keys):
+    for (state, weight), own, *others in zip(weights, *(part for part in keys if part is not None)):
         if any(other != own for other in others):
             state.pop(weight, None)
             continue
         for key in own:
             value = state[weight][key].data
+            value = getattr(value, "_local_tensor", value)  # of FSDP
             value.copy_(add_up(value.to(torch.float32, copy=True)) / len(keys))

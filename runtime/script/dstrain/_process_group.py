@@ -19,7 +19,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from . import _files_hooks
-from ._group_usage import usage
+from ._group_usage import CONTINUES, usage
 
 if TYPE_CHECKING:
     from ._group_backend import Group
@@ -48,14 +48,16 @@ class Session:
         self.groups: list[Group] = []
         self.generation = 0  # number of default groups so far
         self.host_group: Any = None
+        self.private: Group | None = None  # for gather_values
         self.sums_on_hosts = False  # a group of all ranks has used NCCL
         self.device: Any = None  # the default group's device_id
         self._created: collections.Counter[tuple[int, ...]] = collections.Counter()
         _group_buckets.install(self.mail.channel, self._uses_worker)
 
     def _uses_worker(self, group: Any) -> bool:
-        return any(group is own and not all(self.mail.shares[rank] for rank in own.ranks)
-                   for own in self.groups)
+        return not CONTINUES and any(
+            group is own and not all(self.mail.shares[rank] for rank in own.ranks)
+            for own in self.groups)
 
     def check_place(self, rank: int | None, world: int | None) -> None:
         for name, given, actual in ("rank", rank, self.rank), ("world_size", world, self.world):
@@ -261,12 +263,22 @@ def mail() -> Mail:
     return _connected().mail
 
 
-def private_group() -> Group:
-    """Returns a group of all ranks that outlives the script's groups, and has no timeout."""
+def private_group(ranks: Sequence[int] | None = None) -> Group:
+    """Returns a group, by default of all ranks, that outlives the script's and has no timeout."""
     session = _connected()
-    group = session.new_group(range(session.world), session.store, timedelta.max)
+    group = session.new_group(ranks or range(session.world), session.store, timedelta.max)
     group.island.devices = ("cpu", "cuda") if session.sums_on_hosts else ()
+    group.is_private = True
     return session.groups.pop()
+
+
+def gather_values(purpose: str, value: Any) -> list[Any]:
+    """Returns each rank's JSON value, or None for a lost one. Call it on the training thread."""
+    session, values = _connected(), []
+    session.private = session.private or private_group()
+    session.private._submit(purpose, lambda ranks: values.extend(ranks.gather_values(value)), None,
+                            inline=True).wait()
+    return values
 
 
 def close_groups() -> None:

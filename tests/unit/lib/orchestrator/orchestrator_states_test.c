@@ -125,7 +125,8 @@ static const struct row {
 	[CONTROL_SUSPENDED] = NEVER, /* only of launched programs */
 	[CONTROL_WARNING] = { "ddddddddsslll0d" },
 	[CONTROL_STATUS] = { "ddddddddsslll0d" },
-	[CONTROL_OUTLINE] = NEVER, /* only of commands, like the next two */
+	[CONTROL_OUTLINE] = NEVER, /* only of commands, like the next three */
+	[CONTROL_REPORT] = NEVER,
 	[CONTROL_STDOUT] = NEVER,
 	[CONTROL_STDERR] = NEVER,
 	[CONTROL_DECISION] = NEVER, /* only if the ranks adapt */
@@ -372,10 +373,11 @@ static int open_relay(void *arg, const struct channel *from, const struct channe
 	return 0;
 }
 
-static enum supervise_pause pauses(void *arg)
+static enum supervise_pause pauses(void *arg, bool defers)
 {
 	struct run *run = arg;
 
+	assert_false(defers);
 	return (enum supervise_pause)run->pause;
 }
 

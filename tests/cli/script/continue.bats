@@ -1,0 +1,114 @@
+#!/usr/bin/env bats
+# on_failure: continue. PYTHON selects an interpreter with another PyTorch, as in "${PYTHON:-}".
+# Slow: each test starts PyTorch on three ranks, and many do so twice.
+# shellcheck disable=SC2154 # names of unchanged.bash
+# bats file_tags=long
+
+load ../../support/dstrain
+load ../../support/lean
+load ../../support/unchanged
+
+setup_file() {
+	lean_torch
+}
+
+setup() {
+	unchanged_setup unchanged_survives.py
+	echo 'hosts: {a: {local: yes}, b: {local: yes}, c: {local: yes}}' >three.yaml
+	echo 'hosts: {a: {local: yes}, b: {local: yes}}' >two.yaml
+}
+
+survive() { # "FLAGS" RANK:STEP [FEATURE...]
+	# shellcheck disable=SC2086 # several flags
+	timeout 300 ./dstrain run --run-dir run --ranks 1..3 --set on_failure=continue $1 -- "$python" "$script" "${@:2}"
+}
+
+starts() {
+	awk '$1 == "start" { print $4 "/" $6 }' run/logs/rank-0.log | xargs
+}
+
+steps() {
+	grep '"kind":"step"' run/metrics.jsonl | cut -d, -f2 | cut -d: -f2 | xargs
+}
+
+@test "the other ranks repeat the exchange and lose no step, and their collectives are as documented" {
+	run -0 survive "-H three.yaml" 1:10 collectives
+	assert_line "same True"
+	assert_line "collectives 6.0 3 3.0 x x xxx from 0"
+	assert_equal "$(starts) $(steps)" "1/3 $(seq 30 | xargs)"
+	assert_equal "$(printed run weights 0)" "$(printed run weights 2)"
+	assert_output --regexp "all_reduce at [^ ]*survives.py:[0-9]+ is an estimate: .* scaled by 1.5"
+	assert_output --regexp "all_gather at [^ ]*survives.py:[0-9]+ has a copy of rank 0's part"
+	assert_line "dstrain: skipped 84 samples of lost ranks"
+	assert_equal "$(json 'it["skipped_samples"], [m["ranks"] for m in it["members"]]' <run/result.json)" "(84, [3, 2])"
+}
+
+@test "compressed sums go on without a host whose script was killed" {
+	run -0 survive "-H three.yaml --set compress=int8" 2:10 script
+	assert_output --partial "until the script restarts, the ranks sum 8-bit gradients"
+	assert_equal "$(starts) $(steps)" "1/3 $(seq 30 | xargs)"
+	assert_equal "$(printed run weights 0)" "$(printed run weights 1)"
+	assert_true "$(printed run loss) < 1.1"
+}
+
+@test "a periodic strategy goes on with plain averages, and the run saves the last one" {
+	run -0 survive "-H three.yaml --set sync=local_sgd --set sync.period=4" 1:10
+	assert_output --regexp "the ranks average their weights every [0-9]+ steps"
+	assert_equal "$(starts) $(steps)" "1/3 $(seq 30 | xargs)"
+	assert_equal "$(printed run weights 0)" "$(printed run weights 2)"
+	assert_true "$(printed run loss) < 1.1"
+	./dstrain ckpt verify run/checkpoints/step-30
+}
+
+@test "a host returns at the script's next checkpoint" {
+	run -0 survive "-H two.yaml" 1:10 saves waits
+	assert_equal "$(starts)" "1/2 21/2"
+	assert_equal "$(json '[m["ranks"] for m in it["members"]]' <run/result.json)" "2 1 2"
+}
+
+@test "a script that ignores its checkpoint does not get to overwrite it" {
+	run -1 survive "-H two.yaml --set model.max_restarts=0" 1:10 saves waits forgets
+	assert_output --partial "the script was restarted at its checkpoint, but has not loaded it"
+}
+
+@test "losing rank 0 restarts the script, and a fresh rank 0 does not replace the others' weights" {
+	run -1 survive "-H two.yaml --set model.max_restarts=1" 0:25 saves fresh
+	assert_output --partial "cannot continue after the loss of a host, because that includes rank 0"
+	assert_output --partial "ranks 0 and 1 have not loaded the same checkpoint"
+}
+
+@test "a broadcast from a lost rank restarts the script" {
+	run -0 survive "-H two.yaml" 1:10 root
+	assert_output --regexp "broadcast.* cannot be completed without the lost rank 1"
+	assert_equal "$(starts)" "1/2 1/2"
+}
+
+# bats test_tags=extended
+@test "gathering features in a training pass restarts the script" {
+	run -0 survive "-H two.yaml" 1:10 features
+	assert_output --regexp "all_gather failed: it cannot be completed without the lost rank 1"
+	assert_equal "$(starts)" "1/2 1/2"
+}
+
+@test "final results that lack a rank's part are computed again from the checkpoint" {
+	run -0 survive "-H two.yaml" 1:25 saves predicts
+	assert_output --regexp "the results that [^ ]*survives.py:[0-9]+ gathered after the last step"
+	assert_equal "$(starts)" "1/2 21/2"
+}
+
+@test "a script that saves on a signal loses nothing when a host leaves" {
+	survive "-H two.yaml" 1:99 waits handles >out 2>said 3>&- &
+	wait_for 120 grep -qx waiting run/logs/rank-1.log
+	wait_for 120 grep -qx waiting out
+	./dstrain resize run --ranks 1
+	wait $! || { cat said && false; }
+	assert_equal "$(starts)" "1/2 23/1"
+	assert_equal "$(json 'it["skipped_samples"]' <run/result.json)" 0
+}
+
+@test "continuing needs an elastic run, and ranks that take the same steps" {
+	run -2 ./dstrain run -H two.yaml --set on_failure=continue -- true
+	assert_output --partial "on_failure=continue requires an elastic run; add --ranks 1..2"
+	run -2 ./dstrain run -H two.yaml --ranks 1..2 --set on_failure=continue --set sync=asp -- true
+	assert_output --partial "'asp' does not support continuing without lost hosts"
+}

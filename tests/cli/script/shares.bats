@@ -1,0 +1,85 @@
+#!/usr/bin/env bats
+# Unequal batches for unchanged scripts. PYTHON selects an interpreter with another PyTorch, as in "${PYTHON:-}".
+# shellcheck disable=SC2154 # names of unchanged.bash
+
+load ../../support/dstrain
+load ../../support/lean
+load ../../support/unchanged
+
+setup_file() {
+	lean_torch
+}
+
+setup() {
+	unchanged_setup unchanged_shares.py
+	echo 'hosts: {a: {local: yes, share: 3}, b: {local: yes, share: 2}, c: {local: yes}}' >three.yaml
+	echo 'hosts: {a: {local: yes, share: 7}, b: {local: yes}}' >two.yaml
+}
+
+shared() { # "FLAGS" KIND...
+	# shellcheck disable=SC2086 # several flags
+	./dstrain run --run-dir run $1 -- "$python" "$script" "${@:2}"
+}
+
+@test "the hosts' shares give the weights of equal batches, for means over samples and over tokens" {
+	run -0 shared "-H three.yaml" mean tokens classes mask global terms workers
+	assert_line "dstrain: batch size per rank: 12 8 4"
+	for kind in mean tokens classes mask global terms workers; do
+		assert_line "$kind same 12 12 12 12 12 12 12 12 5 12 12 12 12 12 12 12 12 5"
+	done
+	refute_output --partial warning
+	assert_equal "$(grep '"shares"' run/metrics.jsonl | json 'it["samples"]')" "12 8 4"
+	grep -q 'share: 3$' run/hosts.yaml
+}
+
+@test "a share is limited, and --auto then keeps summing gradients" {
+	run -0 shared "-H two.yaml --auto --set train.max_share=1.5" mean
+	assert_line "dstrain: batch size per rank: 12 4"
+	assert_output --partial "no rank takes more than 1.5 times the script's batch"
+	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
+}
+
+@test "measured shares change in the middle of an epoch, although one rank loads ahead" {
+	run -0 shared "-H local:2 --set train.share=measured" workers slow
+	assert_line --regexp '^workers same 8 8 8 8 8 (9|1[0-4]) '
+}
+
+@test "--auto divides the batches of a script that copes with any size" {
+	run -0 shared "-H local:2 --auto --set plan.max_level=exact" tokens slow
+	assert_line --regexp '^tokens same 8 8 8 (9|1[0-4]) '
+}
+
+@test "--auto leaves batches of a fixed size alone, and names the option" {
+	run -0 shared "-H local:2 --auto --set plan.max_level=exact" fixed slow
+	assert_line --regexp '^fixed same( 8)+$'
+	assert_output --partial "because it may rely on a fixed batch size; to divide them by speed, set train.share=measured"
+}
+
+@test "an unknown sampler keeps equal batches, and says so" {
+	run -0 shared "-H two.yaml" sampler
+	assert_line --regexp '^sampler same( [48])+$'
+	assert_output --partial "all ranks take equal batches, because dstrain does not know the script's sampler, Shuffled"
+}
+
+@test "an unknown loss keeps equal batches, and says so" {
+	run -0 shared "-H local:2 --set train.share=measured" root slow
+	assert_line --regexp '^root same( [48])+$'
+	assert_output --partial "the script's loss, which ends in SqrtBackward0, depends on the batch size"
+}
+
+@test "shares that cannot apply are refused or reported" {
+	run -2 ./dstrain run -H local:2 --set train.share=measured --set sync=diloco -- true
+	assert_output --partial "only a sum of gradients can equal that of equal batches"
+	run -0 ./dstrain run -H two.yaml --run-dir relaxed --set sync=diloco -- true
+	assert_output --partial "the hosts' shares have no effect, because they need bsp or --auto"
+	echo 'hosts: {a: {local: yes, share: 0}}' >zero.yaml
+	run -2 ./dstrain run -H zero.yaml -- true
+	assert_output --regexp "zero.yaml:1:.*share"
+}
+
+@test "a run that an earlier version stored keeps equal batches" {
+	./dstrain run --quiet -H two.yaml --run-dir run -- sh -c 'printenv DSTRAIN_SHARES >>seen || echo none >>seen'
+	sed -i '/share:/d' run/recipe.yaml
+	./dstrain resume --quiet run
+	assert_equal "$(uniq seen)" $'given 2 7 1 \nnone'
+}
