@@ -7,13 +7,20 @@ import json
 import os
 import pathlib
 import shlex
+import shutil
+import signal
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 
 import yaml
 
 LAB = str(pathlib.Path(__file__).resolve().parent.parent / "lab" / "lab")
+sys.path.append(os.path.dirname(LAB))
+import cluster  # noqa: E402
+import processes  # noqa: E402
+
 CPU_PERIOD_US = 20_000
 
 
@@ -36,11 +43,24 @@ class Testbed:
 
     def confine(self, host: str, group: pathlib.Path) -> None:
         """Moves a host's processes to a group of cpu_quota, which must outlive the lab."""
-        namespace = subprocess.check_output([*self.on_host(host), "readlink", "/proc/self/ns/net"])
-        for process in pathlib.Path("/proc").glob("[0-9]*"):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError):
-                if os.readlink(process / "ns/net") == namespace.decode().strip():
-                    group.write_text(process.name)
+        for pid in self._processes(host):
+            with contextlib.suppress(ProcessLookupError):
+                group.write_text(str(pid))
+
+    def _processes(self, host: str) -> list[int]:
+        namespace = cluster.NETNS / cluster.Cluster(self.name).load().netns(host)
+        return list(processes.inside({processes.netns_id(namespace)}))
+
+    def crash(self, host: str) -> None:
+        for pid in self._processes(host):
+            with contextlib.suppress(ProcessLookupError):  # it ended with another one
+                os.kill(pid, signal.SIGKILL)
+
+    def reboot(self, host: str) -> None:
+        """Starts a host whose processes have ended."""
+        lab = cluster.Cluster(self.name).load()
+        shutil.rmtree(lab.dir / "hosts" / host / "tmp", ignore_errors=True)
+        lab.start_host(host)
 
     def client_bytes_sent(self) -> int:
         command = [*self.on_client, "ip", "-s", "-j", "link", "show", "eth0"]

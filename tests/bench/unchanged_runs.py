@@ -88,7 +88,12 @@ def free_port() -> int:
 
 
 def torchrun(
-    lab: testbed.Testbed | None, python: str, script: str, words: list[str], cut_s: float = math.inf
+    lab: testbed.Testbed | None,
+    python: str,
+    script: str,
+    words: list[str],
+    cut_s: float = math.inf,
+    slots: int = 1,
 ) -> Run:
     """Starts torchrun on every host by SSH. Copying the script is not timed."""
     launcher = [python, "-m", "torch.distributed.run"]
@@ -102,7 +107,7 @@ def torchrun(
             copy = [*lab.on_host(host), "sh", "-c", "cat >train.py"]
             subprocess.run(copy, input=(HERE / "programs" / script).read_bytes(), check=True)
             flags = [f"--nnodes={len(lab.addresses)}", f"--node_rank={rank}"]
-            flags += [f"--master_addr={master}", "train.py", *words]
+            flags += [f"--nproc_per_node={slots}", f"--master_addr={master}", "train.py", *words]
             command = shlex.join([*ENVIRONMENT, "GLOO_SOCKET_IFNAME=eth0", *launcher, *flags])
             commands.append([*lab.on_client, "ssh", "-F", lab.ssh_config, host, command])
         return execute(commands, directory, "output", cut_s)

@@ -50,8 +50,8 @@ def share_states(ranks: Sequence[int] | None, optimizers: list[Any], weights: Se
             tensor.copy_(add_up(tensor.float().clone()) / len(counts))
         if all(count in (counts[0], None) for count in counts):  # or some rank has freed them
             share_state(optimizers, collective.gather_values, add_up)
-            dense = filter(None, collective.gather_values(
-                [w.grad is not None and not w.grad.is_sparse for w in weights]))
+            dense = [flags for flags in collective.gather_values(
+                [w.grad is not None and not w.grad.is_sparse for w in weights]) if flags]
             for grad in (real(w.grad) for w, *present in zip(weights, *dense) if all(present)):
                 scale = _scaler.current_scale() or 1
                 grad.copy_(add_up(grad.float() / scale) * (scale / len(counts)))
@@ -271,8 +271,8 @@ class Training:
         self.wrappers.add(ddp)
         tensors = Shards(ddp) if isinstance(ddp, Sharded) else Tensors(ddp)
         if self.exchange and not self.exchange.fits(tensors):
-            self._fall_back("the script trains more than one "
-                            f"{'FSDP' if isinstance(ddp, Sharded) else 'DistributedDataParallel'} model")
+            kind = "FSDP" if isinstance(ddp, Sharded) else "DistributedDataParallel"
+            self._fall_back(f"the script trains more than one {kind} model")
         if not self.link:
             if self.recovery:
                 self.recovery.begin(self.optimizers)
@@ -325,8 +325,8 @@ class Training:
 
     def _share_states(self, weights: Sequence[Any] = (), tensors: Sequence[Any] = ()) -> None:
         assert self.exchange
-        share_states(self.exchange.ranks, list(filter(self.exchange.is_updated_by, self.optimizers)),
-                     weights, tensors)
+        optimizers = list(filter(self.exchange.is_updated_by, self.optimizers))
+        share_states(self.exchange.ranks, optimizers, weights, tensors)
 
     def _use_sums(self, quantises: bool) -> None:
         assert self.exchange
@@ -392,8 +392,8 @@ class Training:
         self.without_ddp = Updates(world)
         usage.listener = self.without_ddp.note_collective
         self._announce([optimizer], {"tensors": [], "obstacles": {
-            "any": "the script updates weights without DistributedDataParallel or FSDP2 (with FSDP1 or "
-                   "its own sums, for example)"}})
+            "any": "the script updates weights without DistributedDataParallel or FSDP2 (with "
+                   "FSDP1 or its own sums, for example)"}})
         assert self.link
         self.link.send(Initial())
 

@@ -39,7 +39,8 @@ class Averages:
         self._exchange, self._mode, self._read = exchange, mode, read
         self._means, self._exact, self._quantised = exchange.means, Sums(False), Sums(True)
         self._stop_by = math.inf
-        self._group, self._mail = _process_group.private_group(exchange.ranks), _process_group.mail()
+        self._group = _process_group.private_group(exchange.ranks)
+        self._mail = _process_group.mail()
         self._index = self._group.ranks.index(self._mail.rank)
         self._changed = threading.Condition()  # guards the members below
         self.steps = 0

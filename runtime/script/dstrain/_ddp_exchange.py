@@ -18,6 +18,7 @@ from ._messages import (
     KEEPS_GRADIENT,
     KEEPS_WEIGHTS,
     SHARES_STATE,
+    TYPES,
     DdpDetached,
     DdpFallBack,
     DdpFellBack,
@@ -28,15 +29,13 @@ from ._messages import (
     DdpUpdated,
     Fetched,
     Message,
-    Summed,
 )
 from ._tensors import digests, first_difference, pin
 from ._weights import clean
 
 JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
 FINAL_STEPS, STOPPING, STATUS_FLOATS = 0, 1, 16  # struct ddp_status in runtime/script/ddp.h
-REPLIES: dict[int, Any] = {
-    kind.number: kind for kind in (DdpDetached, DdpFellBack, DdpRange, DdpStep, Summed)}
+REPLIES = {**TYPES, DdpStep.number: DdpStep}
 
 
 class Mode(enum.IntFlag):

@@ -99,7 +99,7 @@ class Sharded:
         assert self.hook
         self.is_due = False
         weights: list[Any] = [weight() for weight in reversed(self._weights)]
-        grads = [torch.zeros_like(real(w.data)) if w.grad is None else real(w.grad) for w in weights]
+        grads = [real(torch.zeros_like(w) if w.grad is None else w.grad).detach() for w in weights]
         weight_of, buckets = dict(zip(map(id, grads), weights)), list(batches(grads))
         futures = [self.hook(None, Bucket(pack(part), [weight_of[id(grad)] for grad in part],
                                           part is buckets[-1])) for part in buckets]
@@ -142,7 +142,8 @@ class Shards(Tensors):
 
     def describe(self, slices: Slices | None = None) -> dict[str, Any]:
         own = super().describe()
-        whole = {**own, "tensors": [(clean(name), False, list(w.shape)) for name, w in self.weights]}
+        tensors = [(clean(name), False, list(weight.shape)) for name, weight in self.weights]
+        whole = {**own, "tensors": tensors}
         if not self.ranks:
             return whole
         return {**whole, "sharded": True, "slice": own,

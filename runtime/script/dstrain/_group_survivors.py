@@ -50,11 +50,12 @@ class Survivors(Collective):
         return subset
 
     def _refuse(self) -> NoReturn:
-        raise RuntimeError(f"it cannot be completed without the lost {name_ranks(sorted(self._lost))}")
+        lost = name_ranks(sorted(self._lost))
+        raise RuntimeError(f"it cannot be completed without the lost {lost}")
 
     def _agree(self, direct: Collective, alive: list[int], missed: set[int]) -> set[int]:
         def flags() -> list[Any]:
-            return [torch.tensor([rank in missed for rank in alive], dtype=torch.uint8, device="cpu")]
+            return [torch.tensor([rank in missed for rank in alive], device="cpu")]
 
         def listed(part: list[Any]) -> set[int]:
             return {rank for rank, flag in zip(alive, part[0].tolist()) if flag}
@@ -80,15 +81,16 @@ class Survivors(Collective):
         while True:
             members = [i for i, rank in enumerate(self._ranks) if rank not in self._lost]
             alive = [self._ranks[i] for i in members]
-            direct = Direct(self._channel, alive, self._ranks[self._index], self._number, self._tick)
+            rank = self._ranks[self._index]
+            direct = Direct(self._channel, alive, rank, self._number, self._tick)
             direct.missed = set()
             attempt(direct, members)
             lost = self._agree(direct, alive, direct.missed) if len(alive) > 1 else set()
             if not lost:
                 return
             self._lost.update(lost)
-            usage.lost |= {rank for rank, host in enumerate(self._hosts)
-                           if any(self._hosts[other] == host for other in lost)}
+            hosts = {self._hosts[other] for other in lost}
+            usage.lost |= {other for other, host in enumerate(self._hosts) if host in hosts}
 
     def reduce_by(self, reduce: Callable[[Collective, Any], None], tensor: Any,
                   operation: str) -> None:

@@ -142,7 +142,7 @@ class Epoch:
         self.normalises = loaders.normalises()
         # Each division, with the number of the first batch to which it applies.
         self.divisions = [(0, loaders.division if loaders.expects_training(dataset) else None)]
-        self.count = 0  # of the batches so far
+        self.issued = 0  # batches so far
         self.digest = 0  # of the first global batch
         self.loading: collections.deque[Batch] = collections.deque()
         self.loaded: collections.deque[Batch] = collections.deque(maxlen=4096)  # not yet trained on
@@ -152,11 +152,11 @@ class Epoch:
 
     def __next__(self) -> list[Any]:
         parts = next(self._parts)
-        division = next(d for first, d in reversed(self.divisions) if first <= self.count)
+        division = next(d for first, d in reversed(self.divisions) if first <= self.issued)
         equal, whole = tuple(map(len, parts)), [index for part in parts for index in part]
         sizes = divide(equal, division, self.normalises)
         self.digest = self.digest or zlib.crc32(repr(whole).encode())
-        self.count += 1
+        self.issued += 1
         self.loading.append(Batch(equal, sizes))
         return whole[sum(sizes[: self._rank]) :][: sizes[self._rank]]
 

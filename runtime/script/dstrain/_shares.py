@@ -29,7 +29,7 @@ class Report(NamedTuple):
     problem: str  # why the batches must stay equal
     risk: str  # why --auto should leave them equal
     digest: int  # see Epoch
-    count: int
+    issued: int
     limit: float
     on_gpu: bool
     busy: list[float]  # seconds per sample, without waits; the quartiles
@@ -69,7 +69,7 @@ class Shares:
         return self._loaders.division is not None
 
     def _is_timed(self) -> bool:
-        return not self._ended and 0 < self._steps and 0 < self._due - self._steps <= WINDOW
+        return not self._ended and self._steps > 0 and 0 < self._due - self._steps <= WINDOW
 
     def _clock(self) -> float:
         import torch
@@ -163,7 +163,7 @@ class Shares:
             risk = "it may rely on a fixed batch size"
         busy, forward, waits = zip(*self._times) if self._times else ((), (), (0.0,))
         return Report(obstacle or problem, risk, epoch.digest if epoch else 0,
-                      epoch.count if epoch else 0, self._limit(), torch.cuda.is_initialized(),
+                      epoch.issued if epoch else 0, self._limit(), torch.cuda.is_initialized(),
                       quartiles(list(busy)), quartiles(list(forward)), statistics.median(waits))
 
     def _review(self, obstacle: str) -> None:
@@ -185,7 +185,7 @@ class Shares:
             division = self._choose(reports, loaders.batch)
         loaders.division, self._weighs = division, self._weighs or division is not None
         if loaders.epoch and loaders.epoch.divisions[-1][1] != division:
-            loaders.epoch.divisions.append((max(report.count for report in reports), division))
+            loaders.epoch.divisions.append((max(report.issued for report in reports), division))
         if division and loaders.batch:
             self._announce(division, loaders.batch)
 
@@ -193,9 +193,9 @@ class Shares:
         """A GPU's waits cannot be told from its work, so only its forward passes count."""
         current, normalises = self._loaders.division, self._loaders.normalises()
         times = [r.forward if any(r.on_gpu for r in reports) else r.busy for r in reports]
-        if not all(times) or min(map(min, times)) <= 0:
+        if not all(times) or any(quartile[0] <= 0 for quartile in times):
             return current
-        low, middle, high = map(list, zip(*times))
+        low, middle, high = ([quartile[i] for quartile in times] for i in range(3))
         best = Division(tuple(1 / seconds for seconds in middle), tuple(r.limit for r in reports))
         before, after = (divide(batch.equal, d, normalises) for d in (current, best))
         if slowest(before, middle) < GAIN * slowest(after, middle):

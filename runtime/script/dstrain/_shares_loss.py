@@ -34,7 +34,7 @@ class Summary(NamedTuple):
 
     divisor: float
     shape: list[int]  # of the reduced tensor
-    count: float  # of the elements that are not masked
+    elements: float  # of those that are not masked
     by_owner: dict[str, float] | None  # the same; None: they cannot be assigned to samples
 
 
@@ -138,10 +138,10 @@ def factors_of(own: Summary, parts: list[Summary], owners: list[int] | None) -> 
     if are_close(divisors) or not own.divisor or not math.isfinite(sum(divisors)):
         return [1.0]
     if (owners and all(part.by_owner is not None for part in parts)
-            and are_close([part.count / part.divisor for part in parts if part.divisor])):
+            and are_close([part.elements / part.divisor for part in parts if part.divisor])):
         counts = {owner: sum((part.by_owner or {}).get(str(owner), 0) for part in parts)
                   for owner in set(owners)}
-        return [own.count / counts[owner] if counts[owner] else 1.0 for owner in owners]
+        return [own.elements / counts[owner] if counts[owner] else 1.0 for owner in owners]
     return [own.divisor / statistics.fmean(divisors)]
 
 
