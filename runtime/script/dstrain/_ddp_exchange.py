@@ -35,7 +35,7 @@ from ._weights import clean
 
 JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
 FINAL_STEPS, STOPPING, STATUS_FLOATS = 0, 1, 16  # struct ddp_status in runtime/script/ddp.h
-REPLIES = {**TYPES, DdpStep.number: DdpStep}
+REPLIES: dict[int, Any] = {**TYPES, DdpStep.number: DdpStep}
 
 
 class Mode(enum.IntFlag):
