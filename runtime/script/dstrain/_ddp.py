@@ -147,6 +147,7 @@ class Training:
         self.meter = Meter()
         self.forwards = self.passes = 0  # running calls of forward() in training, and backward()
         self.forwarded = False  # a training pass awaits its backward()
+        self.retained = False  # and further ones may follow in this step
         self.steps, self.next_check, self.lr = 0, FIRST_CHECK, math.nan
         self.began = time.monotonic()
 
@@ -222,9 +223,10 @@ class Training:
         if not self.updating:  # otherwise an enclosing optimizer may still change the weights
             self._updated(optimizer)
 
-    def _backward(self, loss: Any = None, gradient: Any = None, /, *_: Any,
+    def _backward(self, loss: Any = None, gradient: Any = None, retains: Any = None, /, *_: Any,
                   **__: Any) -> Iterator[None]:
-        weighs = self.shares and self.wrappers and not self.passes and not self._joins()
+        weighs = (self.forwarded or self.retained) and not self.passes and not self._joins()
+        self.retained = bool(weighs and retains) or (self.retained and self.passes > 0)
         weights = self.shares.before_backward(loss) if self.shares and weighs else []
         hook = None if self.passes or gradient is not None else self.meter.before_backward(loss)
         if self.view and self.forwarded:
@@ -345,7 +347,7 @@ class Training:
                 and not isinstance(ddp, Sharded))
         slices = Slices(tensors.shapes(), tensors.device if nccl else None)
         # NCCL sums uncompressed gradients if all ranks are on one host.
-        compressible = slices.ranks == 1 or slices.ranks < self.loaders.world
+        compressible = slices.ranks == 1 or slices.ranks < len(_process_group.mail().hosts)
         memory, layout = self._announce(optimizers, {
             "adaptive": compressible and any(map(is_adaptive, optimizers)),
             **tensors.describe(), "obstacles": obstacles,
@@ -489,6 +491,7 @@ class Training:
         if self.recovery:
             self.recovery.end_step(self.loaders.taken)
         self.loaders.taken.clear()
+        self.retained = False
 
     def _host_obstacle(self) -> str:
         """A host's ranks would learn of the loss at different points of their NCCL calls."""

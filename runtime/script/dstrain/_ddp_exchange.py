@@ -270,7 +270,7 @@ class Exchange:
         if isinstance(message, DdpDetached):
             self.detached, self._codes = message, None
             self._mode &= ~Mode.EXCHANGES
-            self._step = DdpStep(flags=KEEPS_GRADIENT | DIFFERS)
+            self._step = DdpStep(flags=KEEPS_GRADIENT | self._step.flags & DIFFERS)
         return message
 
     # Gradients.

@@ -21,6 +21,14 @@ def saves_on_signal() -> bool:
     return callable(handler) and "lightning" not in type(handler).__module__
 
 
+def progress_of(state: dict[str, Any]) -> float:
+    """Tells the optimizer states of different steps apart. SGD does not count its steps."""
+    if "step" in state:
+        return float(state["step"])
+    return next((float(value.abs().max()) for value in state.values()
+                 if hasattr(value, "abs") and not hasattr(value, "device_mesh")), 0.0)
+
+
 def find_obstacle(wrappers: Iterable[Any], optimizers: list[Any]) -> str:
     """Returns why the loss of a rank would lose a part of the training state, or ""."""
     mail, replicated = _process_group.mail(), set()
@@ -42,9 +50,10 @@ def find_obstacle(wrappers: Iterable[Any], optimizers: list[Any]) -> str:
 class Recovery:
     def __init__(self) -> None:
         self._must_restore = os.environ["DSTRAIN_CONTINUES"] == "restore"
-        self._is_first = os.environ["RANK"] == "0"
+        self._is_first = os.environ.get("RANK") == "0"
         self._trainer = 0  # the thread, from the first training pass on
-        self._loads = 0  # calls of torch.load
+        self._loaded_weights = False
+        self._loaded_states = 0  # of optimizers, beyond those that were read from them
         self._read_state = self._saved = False  # of an optimizer; and then torch.save, in this step
         self._has_checkpoint = False
         self._checked: tuple[int, ...] = ()
@@ -53,17 +62,24 @@ class Recovery:
     def install(self) -> None:
         import torch
 
-        patch(torch, "load", self._load)
         patch(torch, "save", self._save)
+        vars(torch.serialization)["save"] = torch.save  # where pickle looks for it
+        patch(torch.nn.Module, "load_state_dict", self._load_weights)
+        patch(torch.optim.Optimizer, "load_state_dict", self._load_state)
         patch(torch.optim.Optimizer, "state_dict", self._state_dict)
         usage.watch()
 
-    def _load(self, *_: Any, **__: Any) -> Iterator[None]:
+    def _load_weights(self, *_: Any, **__: Any) -> Iterator[None]:
         yield
-        self._loads += 1
+        self._loaded_weights = True
+
+    def _load_state(self, *_: Any, **__: Any) -> Iterator[None]:
+        yield
+        self._loaded_states += 1
 
     def _state_dict(self, *_: Any, **__: Any) -> Iterator[None]:
         yield
+        self._loaded_states -= 1  # Accelerate reads and loads the state to move it
         self._read_state |= threading.get_ident() == self._trainer
 
     def _save(self, *_: Any, **__: Any) -> Iterator[None]:
@@ -77,21 +93,22 @@ class Recovery:
         self._trainer = threading.get_ident()
         if os.environ.get("TORCHELASTIC_RESTART_COUNT", "0") == "0":
             return
-        steps = max((int(state.get("step", 1)) for optimizer in optimizers
-                     for state in optimizer.state.values() if state), default=0)
-        states = _process_group.gather_values("comparing checkpoints", [steps, self._loads > 0])
+        own = next((progress_of(state) for optimizer in optimizers
+                    for state in optimizer.state.values() if state), None)
+        self._has_checkpoint = own is not None or self._loaded_states > 0
+        states = _process_group.gather_values(
+            "comparing checkpoints", [[self._has_checkpoint, own], self._loaded_weights])
         other = next((rank for rank, state in enumerate(states)
                       if state[0] != states[0][0] or state[1] > states[0][1]), 0)
         if other:
             raise RuntimeError(
                 f"ranks 0 and {other} have not loaded the same checkpoint after the restart; the "
                 "script must write it in its working directory, within outputs_limit")
-        if self._must_restore and not any(states[0]):
+        if self._must_restore and not self._has_checkpoint:
             raise RuntimeError(
-                "the script was restarted at its checkpoint, but has not loaded it; training from "
-                "the start would overwrite it, so add the script's option for resuming, as in "
-                "`dstrain resume RUN -- OPTION`")
-        self._has_checkpoint = any(states[0])
+                "the script was restarted at its checkpoint, but has not loaded it into its "
+                "optimizer; training from the start would overwrite it, so add the script's option "
+                "for resuming, as in `dstrain resume RUN -- OPTION`")
 
     def _tell(self, key: str, value: bool) -> None:
         if self._told.get(key) != value:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import time
 import zlib
 from collections.abc import Callable, Sequence
@@ -75,7 +76,7 @@ def operation(method: Callable[..., Job]) -> Callable[..., Any]:
     def wrapper(group: Group, *args: Any, **options: Any) -> Any:
         tensors = listed(args[:2])
         usage.note(name, tensors)
-        if "gather" in name and tensors and not group.is_private and torch.is_grad_enabled():
+        if "gather" in name and tensors and not group.is_private and not usage.evaluates:
             usage.gathered.update(tensors[-1].shape[:1])
         if group.nccl and tensors and on_gpu(tensors[0]):
             known = next(n for n in (name, *ALIASES.get(name, ())) if hasattr(group.nccl, n))
@@ -194,6 +195,8 @@ class Group(dist.ProcessGroup):
             except BaseException as error:
                 why = str(error).replace(" (protocol error)", "")
                 why += "; the tensors' sizes must match" if " bytes instead of " in why else ""
+                if "gather" in call and "sizes must" in why and "DSTRAIN_SHARES" in os.environ:
+                    why += "; if the batches are unequal, set train.share=equal"
                 self._close(f"the group was closed after {call} failed: {why}")
                 if isinstance(error, Exception):
                     # In a stop, the script must get its KeyboardInterrupt before this error.

@@ -22,6 +22,7 @@ class Usage:
         self.waits: dict[str, float] = collections.defaultdict(float)  # seconds by calling line
         self.busy_s = self.blocked_s = 0.0  # in all collectives; in those that stop the script
         self.in_pass = self.in_backward = False  # from a training pass's start to its end
+        self.evaluates = False  # a loader was last read for that
         self.gathered: set[int] = set()  # first dimensions of this rank's parts in training
         self.lost: set[int] = set()  # ranks without which a collective has been completed
         self.copied = ""  # a line that has gathered copies in their place since the last step

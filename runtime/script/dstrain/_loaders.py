@@ -13,11 +13,13 @@ import heapq
 import itertools
 import os
 import sys
+import threading
 import zlib
 from collections.abc import Callable, Iterator, Mapping
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
+from ._group_usage import usage
 from ._patch import patch
 
 ACCELERATE = "accelerate.data_loader"
@@ -139,7 +141,7 @@ class Epoch:
     def __init__(self, loaders: Loaders, dataset: int, batches: Any) -> None:
         self.dataset, self.batches = dataset, batches
         self._rank, self._parts = loaders.rank, all_parts(batches, loaders.world)
-        self.normalises = loaders.normalises()
+        self._lock, self.normalises = loaders.lock, loaders.normalises()
         # Each division, with the number of the first batch to which it applies.
         self.divisions = [(0, loaders.division if loaders.expects_training(dataset) else None)]
         self.issued = 0  # batches so far
@@ -152,11 +154,12 @@ class Epoch:
 
     def __next__(self) -> list[Any]:
         parts = next(self._parts)
-        division = next(d for first, d in reversed(self.divisions) if first <= self.issued)
+        with self._lock:
+            division = next(d for first, d in reversed(self.divisions) if first <= self.issued)
+            self.issued += 1
         equal, whole = tuple(map(len, parts)), [index for part in parts for index in part]
         sizes = divide(equal, division, self.normalises)
         self.digest = self.digest or zlib.crc32(repr(whole).encode())
-        self.issued += 1
         self.loading.append(Batch(equal, sizes))
         return whole[sum(sizes[: self._rank]) :][: sizes[self._rank]]
 
@@ -178,12 +181,13 @@ class Loaders:
     """`models` returns the modules that the script has wrapped for data parallelism."""
 
     def __init__(self, models: Callable[[], list[Any]]) -> None:
-        self.rank, self.world = int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
+        self.rank, self.world = int(os.getenv("RANK", 0)), int(os.getenv("WORLD_SIZE", 1))
+        self.lock = threading.Lock()  # keeps a thread that loads ahead from passing a review
         self._models = models
         self.division: Division | None = None  # for the epochs that begin from now on
         self.epoch: Epoch | None = None  # of the latest training pass, like `batch`
         self.batch: Batch | None = None
-        self.problem = ""  # why that batch must not be divided
+        self.problem = "the script trains in evaluation mode"  # why it must not be divided
         self.taken: list[tuple[int, ...]] = []  # the sizes of each batch of this step
         self._latest: Epoch | str = "the script does not use a DataLoader"  # str: unrecognised
         self._trained: set[int] = set()  # ids of datasets
@@ -226,9 +230,10 @@ class Loaders:
         yield
         epoch = iterator._sampler_iter
         batch = epoch.loading.popleft() if isinstance(epoch, Epoch) else None
+        usage.evaluates = not self._is_training()
         if not torch.is_grad_enabled():
             return
-        if self._is_training():
+        if not usage.evaluates:
             self._feeding.add(id(iterator._dataset))
         if batch:
             epoch.loaded.append(batch)
@@ -241,7 +246,7 @@ class Loaders:
         reveal that where it matters, which is after a change of the division."""
         sizes, last = leading_sizes(arguments), self.batch
         self._mixed = self._mixed + 1 if len(self._feeding) > 1 else 0
-        self._feeding.clear()
+        self._feeding, usage.evaluates = set(), False
         epoch = self.epoch if self.epoch and self.epoch.loaded else self._latest
         if isinstance(epoch, str):
             self.epoch, self.batch, self.problem = None, None, epoch

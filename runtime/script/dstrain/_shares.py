@@ -6,8 +6,12 @@ the first batch that no rank has begun to load.
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import os
+import re
 import statistics
+import sys
 import time
 from typing import Any, NamedTuple
 
@@ -23,6 +27,8 @@ LONGEST, LONGEST_EQUAL = 32, 512  # steps between reviews; under --auto with equ
 GAIN = 1.05  # required of a new division
 AUTO_GAIN, AUTO_GAIN_S = 1.15, 0.005  # required by --auto of the first
 GPU_MEMORY = 0.9  # the part that a larger batch may fill
+GATHERS = rb"all_gather\w*(?<!_object)\(|gather_for_metrics|(accelerator|dist|distributed)\.gather\("
+LIBRARIES = r"-packages/|/lib/python|/dstrain/_"
 
 
 class Report(NamedTuple):
@@ -42,6 +48,18 @@ def quartiles(values: list[float]) -> list[float]:
     return [ordered[outer], statistics.median(ordered), ordered[-1 - outer]] if ordered else []
 
 
+def mentions_gathers() -> bool:
+    """Searches the script's own modules, because a gather may first run long after the division."""
+    root = os.path.join(os.getcwd(), "")
+    for name, module in list(sys.modules.items()):
+        path = getattr(module, "__dict__", {}).get("__file__") or ""
+        if name == "__main__" or (path.startswith(root) and not re.search(LIBRARIES, path)):
+            with contextlib.suppress(OSError), open(path, "rb") as file:
+                if re.search(GATHERS, file.read()):
+                    return True
+    return False
+
+
 def slowest(sizes: tuple[int, ...], times: list[float]) -> float:
     return max(size * seconds for size, seconds in zip(sizes, times))
 
@@ -54,7 +72,7 @@ class Shares:
             loaders.division = Division(tuple(map(float, given)), (self._most,) * loaders.world)
         self._weighs = bool(given)  # some batch may be unequal
         self._steps, self._due = 0, 1 if self._rule == "given" else FIRST_REVIEW
-        self._lags = False  # an epoch has begun without the current division
+        self._urgent = False  # there is a problem, or an epoch lacks the current division
         self._ended = False
         self._problem = self._risk = ""  # of the latest backward pass
         self._noted: set[str] = set()
@@ -67,6 +85,10 @@ class Shares:
     @property
     def needs_sums(self) -> bool:
         return self._loaders.division is not None
+
+    @functools.cached_property
+    def _gathers(self) -> bool:
+        return mentions_gathers()
 
     def _is_timed(self) -> bool:
         return not self._ended and self._steps > 0 and 0 < self._due - self._steps <= WINDOW
@@ -91,7 +113,7 @@ class Shares:
             return []
         batch, epoch, self._problem = loaders.batch, loaders.epoch, loaders.problem
         try:
-            terms = find_terms(loss)
+            terms = find_terms(loss, batch.sizes[loaders.rank] if batch else 0)
         except UnknownLoss as unknown:
             self._problem = self._problem or str(unknown)
         if batch and any(compares_samples(node, batch.sizes[loaders.rank]) for node in terms):
@@ -100,9 +122,15 @@ class Shares:
             return []
         uneven = batch if batch and batch.sizes != batch.equal else None
         answers = gather_values("weighting the loss", [
-            bool(epoch and epoch.divisions[-1][1] != loaders.division),
-            self._weights.describe(terms, uneven) if uneven else []])
-        self._lags = any(answer and answer[0] for answer in answers)
+            bool(self._problem or (epoch and epoch.divisions[-1][1] != loaders.division)),
+            self._weights.describe(terms, uneven) if uneven else [], len(terms),
+            batch.sizes[loaders.rank] - batch.equal[loaders.rank] if batch else 0])
+        urgent, _, counts, surplus = zip(*filter(None, answers))
+        if len(set(counts)) > 1:
+            self._problem = self._problem or "the ranks' losses have different numbers of terms"
+        if sum(surplus) and all(answers):
+            self._problem = self._problem or "the ranks have lost track of each other's batches"
+        self._urgent |= any(urgent) or len(set(counts)) > 1 or bool(sum(surplus) and all(answers))
         if not uneven:
             return []
         self._largest = max(self._largest, uneven.sizes[loaders.rank] / uneven.equal[loaders.rank])
@@ -121,8 +149,9 @@ class Shares:
             return
         if obstacle and not self._weighs:
             self._end(obstacle)
-        elif self._lags or (self._steps == self._due and (sums or self._weighs)):
-            self._review(obstacle)
+        elif self._urgent or (self._steps == self._due and (sums or self._weighs)):
+            with self._loaders.lock:
+                self._review(obstacle)
         if self._steps == self._due and self._rule != "given":
             watches = self._rule == "measured" or self._weighs
             self._due += min(self._steps + 1, LONGEST if watches else LONGEST_EQUAL)
@@ -154,13 +183,16 @@ class Shares:
         import torch
 
         loaders = self._loaders
-        batch, epoch, problem, risk = loaders.batch, loaders.epoch, self._problem, self._risk
+        batch, epoch, risk = loaders.batch, loaders.epoch, self._risk
+        problem = loaders.problem or self._problem
         if batch and batch.sizes[loaders.rank] in usage.gathered - {1} and not self._weighs:
             problem = problem or "the script gathers tensors that have the size of its batch"
         if epoch and epoch.normalises:
             risk = "its model has batch normalisation"
         elif epoch and not tolerates_any_size(epoch.batches):
             risk = "it may rely on a fixed batch size"
+        elif self._rule == "auto" and self._gathers:
+            risk = "it may gather tensors that have the size of its batch"
         busy, forward, waits = zip(*self._times) if self._times else ((), (), (0.0,))
         return Report(obstacle or problem, risk, epoch.digest if epoch else 0,
                       epoch.issued if epoch else 0, self._limit(), torch.cuda.is_initialized(),
@@ -175,7 +207,7 @@ class Shares:
         agree = len({report.digest for report in reports}) == 1
         if not agree and not self._shown:
             problem = problem or "the ranks' samplers have different orders; give them one seed"
-        division, self._lags = loaders.division, False
+        division, self._urgent = loaders.division, False
         if problem:
             self._end(problem)
             division = None

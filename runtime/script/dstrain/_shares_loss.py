@@ -23,6 +23,7 @@ IDENTITIES = ("Alias", "Clone", "NanToNum", "ReshapeAlias", "Squeeze", "ToCopy",
               "Unsqueeze", "View")
 SUM = 2  # at::Reduction
 CLOSE = 1e-5
+NEAR = 5  # nodes
 
 
 class UnknownLoss(Exception):
@@ -80,8 +81,22 @@ def slopes_of(node: Any, output: int) -> Sequence[float] | None:
                       "depends on the batch size")
 
 
-def find_terms(loss: Any) -> dict[Any, float]:
-    """Returns the node of each term, with its factor in the loss."""
+def sources(node: Any) -> Iterator[Any]:
+    """Yields the nearest nodes from which this one's input was computed."""
+    for _ in range(NEAR):
+        node = next((child for child, _ in node.next_functions if child is not None), None)
+        if node is None:
+            return
+        yield node
+
+
+def follows_batch_sum(node: Any, size: int) -> bool:
+    return any(kind_of(source) == "Sum" and 0 in getattr(source, "_saved_dim", ())
+               and shape_of(source)[:1] == [size] for source in sources(node))
+
+
+def find_terms(loss: Any, size: int) -> dict[Any, float]:
+    """Returns the node of each term, with its factor in the loss. `size` is that of the batch."""
     if getattr(loss, "grad_fn", None) is None or loss.numel() != 1:
         raise UnknownLoss("the script calls backward() on something other than a scalar loss")
     terms: dict[Any, float] = {}
@@ -94,6 +109,10 @@ def find_terms(loss: Any) -> dict[Any, float]:
         pending += [(child, number, slope * factor)
                     for (child, number), factor in zip(node.next_functions, slopes or ())
                     if child is not None and factor]
+    if any(follows_batch_sum(node, size) for node in terms):
+        raise UnknownLoss("the script's loss reduces a tensor that is already a sum over the batch")
+    if len(terms) == size > 2 and len({(kind_of(node), *shape_of(node)) for node in terms}) == 1:
+        raise UnknownLoss("the script's loss has a term for each sample")
     return terms
 
 
@@ -115,11 +134,26 @@ def mask_of(node: Any, count: int) -> Any:
     return mask_of(inputs[0], count) if kind == "Sum" or kind in IDENTITIES else None
 
 
+def by_sample(tensor: Any, outer: int, size: int) -> Any:
+    return tensor.reshape(outer, size, -1)
+
+
+def outer_size(node: Any, size: int) -> int:
+    """Returns the length of the sequences if that dimension precedes the batch's, and else 1."""
+    shape = shape_of(node) or [1]
+    if len(shape) == 1:  # it may have been flattened
+        shape = next((shape_of(source) for source in sources(node)
+                      if kind_of(source) in ("ReshapeAlias", "UnsafeView", "View")), shape)
+    fits = math.prod(shape_of(node)) % math.prod(shape[:2]) == 0
+    return shape[0] if shape[0] != size and shape[1:2] == [size] and fits else 1
+
+
 def summarise(node: Any, slope: float, owners: list[int]) -> Summary:
     shape = shape_of(node)
     count = math.prod(shape)
     mask, rows = mask_of(node, count), 1 if count % len(owners) else len(owners)
-    counts = [count / rows] * rows if mask is None else mask.reshape(rows, -1).sum(1).tolist()
+    counts = ([count / rows] * rows if mask is None else
+              by_sample(mask, outer_size(node, rows), rows).sum((0, 2)).tolist())
     by_owner: dict[str, float] = {}
     for owner, part in zip(map(str, owners), counts):
         by_owner[owner] = by_owner.get(owner, 0) + part
@@ -150,16 +184,17 @@ def scale(node: Any, factors: list[float]) -> Any:
     if are_close(factors):
         return node.register_prehook(
             lambda outputs: tuple(None if grad is None else grad * factors[0] for grad in outputs))
+    outer = outer_size(node, len(factors))
     return node.register_hook(lambda inputs, _: tuple(
         None if grad is None else
-        (grad.reshape(len(factors), -1) * grad.new_tensor(factors)[:, None]).view(grad.shape)
+        (by_sample(grad, outer, len(factors)) * grad.new_tensor(factors)[:, None]).view(grad.shape)
         for grad in inputs))
 
 
 class Weights:
     def __init__(self, rank: int) -> None:
         self._rank = rank
-        self._growing: set[int] = set()  # terms whose tensors have differed in shape between ranks
+        self._growing: set[Any] = set()  # terms whose tensors have differed in shape between ranks
 
     def describe(self, terms: dict[Any, float], batch: Batch) -> list[Summary]:
         owners = batch.owners(self._rank)
@@ -179,7 +214,8 @@ class Weights:
         owners = batch.owners(self._rank) if len(present) == len(described) else None
         for i, (node, own) in enumerate(zip(terms, described[self._rank] or ())):
             parts = [Summary(*summaries[i]) for summaries in present]
+            key = i, len(terms), node.name(), *(source.name() for source in sources(node))
             if kind_of(node).startswith("NllLoss") or any(p.shape != parts[0].shape for p in parts):
-                self._growing.add(i)
-            yield scale(node, factors_of(Summary(*own), parts, owners) if i in self._growing
+                self._growing.add(key)
+            yield scale(node, factors_of(Summary(*own), parts, owners) if key in self._growing
                         else plain)

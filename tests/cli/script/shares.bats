@@ -22,9 +22,9 @@ shared() { # "FLAGS" KIND...
 }
 
 @test "the hosts' shares give the weights of equal batches, for means over samples and over tokens" {
-	run -0 shared "-H three.yaml" mean tokens classes mask global terms workers
+	run -0 shared "-H three.yaml" mean tokens transposed classes mask global terms columns workers
 	assert_line "dstrain: batch size per rank: 12 8 4"
-	for kind in mean tokens classes mask global terms workers; do
+	for kind in mean tokens transposed classes mask global terms columns workers; do
 		assert_line "$kind same 12 12 12 12 12 12 12 12 5 12 12 12 12 12 12 12 12 5"
 	done
 	refute_output --partial warning
@@ -62,6 +62,10 @@ shared() { # "FLAGS" KIND...
 }
 
 @test "an unknown loss keeps equal batches, and says so" {
+	run -0 shared "-H local:2 --set train.share=measured" summed slow
+	assert_line --regexp '^summed same( [48])+$'
+	assert_output --partial "reduces a tensor that is already a sum over the batch"
+	rm -r run
 	run -0 shared "-H local:2 --set train.share=measured" root slow
 	assert_line --regexp '^root same( [48])+$'
 	assert_output --partial "the script's loss, which ends in SqrtBackward0, depends on the batch size"

@@ -33,7 +33,7 @@ agree() { # DIR
 	rm -r saved
 	sharded compressed "--set compress=int8" 2
 	agree compressed
-	assert_true "($(printed compressed loss) - $(printed plain loss)) ** 2 < 0.01 ** 2"
+	assert_true "($(printed compressed loss) - $(printed plain loss)) ^ 2 < 0.01 ^ 2"
 }
 
 @test "evaluations and distributed checkpoints have the average of the replicas, also after a resume" {

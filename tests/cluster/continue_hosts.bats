@@ -1,0 +1,64 @@
+#!/usr/bin/env bats
+# An unchanged script with unequal batches and on_failure: continue, on hosts that leave and return.
+# bats file_tags=long
+
+load ../support/lab
+load ../support/lean
+
+setup_file() {
+	lab_up four
+}
+
+has_ranks() { # COUNTS: of all memberships so far; the last one has taken steps
+	[ "$(grep -o '"members","step":[0-9]*,"ranks":[0-9]*' run/metrics.jsonl | sed 's/.*://' | xargs)" = "$1" ] &&
+		[ "$(tac run/metrics.jsonl | sed '/"members"/q' | grep -c '"kind":"step"')" -ge 5 ]
+}
+
+@test "training goes on without a host whose cable is pulled, and without one that its owner needs" {
+	sed -i 's/h1: {/&share: 2, /; s/h2: {/&owner: {}, /; /h4: {/d' hosts.yaml
+	lean_torch_on_hosts
+	cat >train.py <<-'END'
+		import itertools, os, time, torch, torch.distributed as dist
+		from torch.utils.data import DataLoader, DistributedSampler
+		dist.init_process_group("gloo")
+		torch.manual_seed(0)
+		data, net = torch.randn(600, 20), torch.nn.Linear(20, 2)
+		optimizer, first = torch.optim.AdamW(net.parameters(), 0.02), 0
+		if os.path.exists("last.pt"):
+		    first, weights, state = torch.load("last.pt")
+		    net.load_state_dict(weights), optimizer.load_state_dict(state)
+		print("first", first)
+		model = torch.nn.parallel.DistributedDataParallel(net)
+		loader = DataLoader(data, 8, sampler=DistributedSampler(data))
+		for step, x in enumerate((x for _ in itertools.count() for x in loader), first + 1):
+		    optimizer.zero_grad()
+		    torch.nn.functional.cross_entropy(model(x), (x.sum(1) > 0).long()).backward()
+		    optimizer.step()
+		    if step % 20 == 0 and dist.get_rank() == 0:
+		        torch.save([step, net.state_dict(), optimizer.state_dict()], "last.pt")
+		    dist.broadcast(ends := torch.tensor(os.path.exists("/root/end")), 0)
+		    if ends:
+		        break
+		    time.sleep(0.05)
+		print("accuracy", (net(data).argmax(1) == (data.sum(1) > 0)).float().mean().item())
+	END
+	user run --hosts hosts.yaml --run-dir run --auto --ranks 2..3 --set on_failure=continue \
+		-- /usr/bin/python3 train.py >out 2>said 3>&- &
+	wait_for 300 has_ranks 3
+	lab link h3 down
+	wait_for 300 has_ranks "3 2" || { cat said && false; }
+	lab link h3 up
+	wait_for 300 has_ranks "3 2 3" || { cat said && false; }
+	lab exec h2 touch /root/.dstrain-busy
+	wait_for 300 has_ranks "3 2 3 2" || { cat said && false; }
+	until_true no_worker_on h2
+	lab exec h1 touch /root/end
+	wait $! || { cat said && false; }
+	run -0 grep -c '^first [1-9][0-9]*0$' out
+	assert_output 1
+	assert_true "$(sed -n 's/^accuracy //p' out) > 0.9"
+	grep -q "batch size per rank: 12 6 6" said
+	grep -Eq '"skipped_samples": ?[1-9]' run/result.json
+	test -s run/outputs/last.pt
+	for host in h1 h3; do until_true no_worker_on $host; done
+}
