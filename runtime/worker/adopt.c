@@ -225,7 +225,7 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 	if (!all->steps && !rank->env->plan->restarts && ddp_needs_exchange(rank->env->job))
 		rank_warn(rank, "the sync strategy and compression had no effect, because the "
 				"command never trained a DistributedDataParallel model");
-	else if (all->steps && !ddp->observes && !ddp->sharded &&
+	else if (all->steps && !ddp->observes && !ddp->sharded && !ddp->detached &&
 		 !adopted->parts.loop.parts.replicated)
 		rank_warn(rank, "the average of the ranks' weights was not saved, because the "
 				"script ended without running Python's exit handlers");
