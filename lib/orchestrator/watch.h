@@ -92,7 +92,8 @@ struct watch {
 	bool outlined;	      /* a rank has reported the model of its command */
 	bool checkpointed;    /* the command has saved since changes of hosts were last applied */
 	bool saves_on_signal; /* its script handles SIGTERM */
-	double shares_logged; /* time at which its batch sizes were last logged; 0: never */
+	double shares_logged; /* time at which its batch sizes were last logged */
+	unsigned divisions;   /* of its batch so far */
 	struct buf warned;    /* warnings of scripts that were shown, each between newlines */
 	struct error failure; /* the failure to report */
 	struct channel *failing; /* the reporting worker; NULL: the orchestrator failed */

@@ -20,6 +20,7 @@
 
 #define SHARES_S 60.0 /* least time between two lines about batch sizes */
 
+enum { FIRST_DIVISIONS = 5 };	 /* are logged at any interval */
 enum { WARNED_BYTES = 1 << 16 }; /* later warnings are not remembered, and may be repeated */
 
 void watch_take_warning(struct watch *w, const struct control_frame *frame)
@@ -82,7 +83,7 @@ static void record_shares(struct watch *w, const struct json *sizes)
 	json_add_count(row, "step", progress_totals(w->s->progress).step);
 	json_add(row, "samples", json_clone(sizes));
 	metrics_write(w->s->programs->metrics, row);
-	if (w->shares_logged > 0 && clock_now() < w->shares_logged + SHARES_S)
+	if (++w->divisions > FIRST_DIVISIONS && clock_now() < w->shares_logged + SHARES_S)
 		return;
 	w->shares_logged = clock_now();
 	for (size_t i = 0; i < json_size(sizes); i++)

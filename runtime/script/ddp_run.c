@@ -9,6 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
+#include "runtime/exchange/exchange.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/sync/core/sync.h"
@@ -91,6 +92,7 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 	double before_s = group_service_times(ddp->service);
 	struct link_message message;
 
+	sync_clear_times(loop->sync); /* of a step that was abandoned */
 	for (;;) {
 		struct backend_step step;
 		double total_s;
@@ -158,6 +160,7 @@ static int detach(struct ddp *ddp, struct loop *loop, size_t reported, struct er
 	if (ddp->steps > reported)
 		metrics_step(&loop->metrics, ddp->steps, &(struct score){ 0 }, ddp->lr, 0);
 	message.ddp_detached.period = sync_is_replicated(ddp->sync) ? 0 : average_period(ddp, loop);
+	message.ddp_detached.quantises = exchange_is_lossy(loop->metrics.exchange);
 	ddp->detached = true;
 	ddp->may_fall_back = false;
 	link_send(&ddp->link, &message, NULL, err); /* the script may have ended meanwhile */

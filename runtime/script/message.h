@@ -158,6 +158,7 @@ struct link_message {
 		} ddp_fell_back;
 		struct {
 			uint64_t period; /* steps between averages from now on; 0: sum gradients */
+			uint64_t quantises; /* as above */
 		} ddp_detached;
 		struct {
 			uint64_t block_floats, order_words; /* as in `memory` */

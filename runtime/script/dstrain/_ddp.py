@@ -22,7 +22,7 @@ from ._fsdp import Fsdp, Sharded, Shards
 from ._group_script import Updates
 from ._group_usage import CONTINUES, usage
 from ._loaders import Loaders
-from ._messages import Attach, DdpMemory, DdpUpdated, Failed, Initial, Leave
+from ._messages import Attach, DdpDetached, DdpMemory, DdpUpdated, Failed, Initial, Leave
 from ._optimizer_state import share_state
 from ._patch import patch
 from ._pytorch import is_adaptive, momentum_of
@@ -143,7 +143,7 @@ class Training:
             ddp.module for ddp in Tensors.wrappers() if ddp.module is not None)])
         self.shares = Shares(self.loaders) if "DSTRAIN_SHARES" in os.environ else None
         self.recovery = Recovery() if CONTINUES else None
-        self.rejoins: tuple[int, int] | None = None  # after a loss; see _train_detached
+        self.rejoins: tuple[int, int, int] | None = None  # after a loss; see _train_detached
         self.meter = Meter()
         self.forwards = self.passes = 0  # running calls of forward() in training, and backward()
         self.forwarded = False  # a training pass awaits its backward()
@@ -462,7 +462,7 @@ class Training:
             self.view.end_step()
         self.steps += 1
         if self.exchange and self.exchange.detached and not last:
-            self._train_detached(self.exchange.detached.period)
+            self._train_detached(self.exchange.detached)
         for model in self.fsdp.models.values():
             model.advise(self.steps)
         if self.steps == self.next_check:
@@ -500,29 +500,29 @@ class Training:
                     "another strategy with sync.by_host=no")
         return ""
 
-    def _train_detached(self, period: int) -> None:
+    def _train_detached(self, advice: DdpDetached) -> None:
         """The strategy has ended with a lost rank. Ranks learn that in different steps, so none
         may wait for the others yet, and the first to learn it decides for all. They either average
         their weights periodically, or become equal two steps later and sum their gradients."""
         assert self.exchange
         usage.lost |= _process_group.mail().lost
         self.mode &= ~Mode.LEAVES_MOMENTUM
-        quantises = bool(self.mode & Mode.COMPRESSES)
         if not self.rejoins:
-            period, step = self.rejoins = json.loads(_process_group.store().compare_set(
-                f"detached/{self.exchange.ranks}", "", json.dumps([period, self.steps + 2])))
+            period, step, quantises = self.rejoins = json.loads(_process_group.store().compare_set(
+                f"detached/{self.exchange.ranks}", "",
+                json.dumps([advice.period, self.steps + 2, advice.quantises])))
             if not period and step < self.steps:
                 raise RuntimeError("the remaining ranks are too far apart to continue")
-            if self.loaders.rank == 0:
+            if self.loaders.rank == 0 and (period or quantises):
                 warn("the strategy cannot run without a rank; until the script restarts, the "
-                     + (f"ranks average their weights every {period} steps" if period else
-                        f"ranks sum {'8-bit' if quantises else 'uncompressed'} gradients"))
-        period, step = self.rejoins
+                     + (f"ranks average their weights every {period} steps" if period
+                        else "ranks sum 8-bit gradients"))
+        period, step, quantises = self.rejoins
         if period and self.view and self.steps % period == 0:
             self.view.keep_average()
         elif not period and self.steps == step:
             self._share_states(tensors=[real(weight.data) for weight in self.exchange.weights()])
-            self._use_sums(quantises)
+            self._use_sums(bool(quantises))
 
     # Checks that the strategy is doing what the user expects.
 

@@ -13,6 +13,7 @@ from types import FrameType
 from typing import Any
 
 CONTINUES = "DSTRAIN_CONTINUES" in os.environ  # on_failure: continue
+MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/"
 
 
 class Usage:
@@ -27,6 +28,7 @@ class Usage:
         self.lost: set[int] = set()  # ranks without which a collective has been completed
         self.copied = ""  # a line that has gathered copies in their place since the last step
         self._skipped: tuple[str, ...] = ()  # prefixes of paths; empty unless waits are watched
+        self._root = os.path.join(os.getcwd(), "")
 
     def note(self, method: str, tensors: Sequence[Any]) -> None:
         elements = 0
@@ -46,13 +48,15 @@ class Usage:
 
     def caller(self) -> str:
         """Returns the innermost line outside PyTorch and this package, if waits are watched.
-        FSDP's collectives have none."""
+        The collectives of FSDP and of distributed checkpoints have none."""
         frame: FrameType | None = sys._getframe() if self._skipped else None
         while frame and frame.f_code.co_filename.startswith(self._skipped):
-            if "/distributed/fsdp/" in frame.f_code.co_filename:
+            if any(part in frame.f_code.co_filename for part in MANAGED):
                 return ""
             frame = frame.f_back
-        return f"{frame.f_code.co_filename}:{frame.f_lineno}" if frame else ""
+        if not frame:
+            return ""
+        return f"{frame.f_code.co_filename.replace(self._root, '', 1)}:{frame.f_lineno}"
 
     def charge(self, line: str, seconds: float, blocks: bool) -> None:
         self.busy_s += seconds

@@ -266,5 +266,6 @@ class DdpRange(Message, number=135, body="QQdd"):
 
 
 @dataclass
-class DdpDetached(Message, number=136, body="Q"):
+class DdpDetached(Message, number=136, body="QQ"):
     period: int
+    quantises: int

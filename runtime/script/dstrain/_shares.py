@@ -130,7 +130,8 @@ class Shares:
             self._problem = self._problem or "the ranks' losses have different numbers of terms"
         if sum(surplus) and all(answers):
             self._problem = self._problem or "the ranks have lost track of each other's batches"
-        self._urgent |= any(urgent) or len(set(counts)) > 1 or bool(sum(surplus) and all(answers))
+        self._urgent |= any(urgent) or len(set(counts)) > 1 or bool(
+            sum(surplus) if all(answers) else loaders.division)
         if not uneven:
             return []
         self._largest = max(self._largest, uneven.sizes[loaders.rank] / uneven.equal[loaders.rank])
@@ -211,14 +212,16 @@ class Shares:
         if problem:
             self._end(problem)
             division = None
+        elif len(reports) < len(answers):
+            division = None  # the estimates of a lost rank's values assume equal batches
         elif not agree or not loaders.batch:
             return
-        elif self._steps == self._due and self._rule != "given" and len(reports) == len(answers):
+        elif self._steps == self._due and self._rule != "given":
             division = self._choose(reports, loaders.batch)
         loaders.division, self._weighs = division, self._weighs or division is not None
         if loaders.epoch and loaders.epoch.divisions[-1][1] != division:
             loaders.epoch.divisions.append((max(report.issued for report in reports), division))
-        if division and loaders.batch:
+        if (division or self._shown) and loaders.batch:
             self._announce(division, loaders.batch)
 
     def _choose(self, reports: list[Report], batch: Batch) -> Division | None:
@@ -245,12 +248,14 @@ class Shares:
                       f"because {risk}; to divide them by speed, set train.share=measured")
         return None if risk else best
 
-    def _announce(self, division: Division, batch: Batch) -> None:
+    def _announce(self, division: Division | None, batch: Batch) -> None:
         normalises = self._loaders.normalises()
         sizes = divide(batch.equal, division, normalises)
         if sizes != self._shown and self._loaders.rank == 0:
             inform(shares=sizes)
         self._shown = sizes
+        if not division:
+            return
         if normalises:
             self._say("batch normalisation depends on each rank's batch, so unequal shares do not "
                       "give the same weights as equal ones")

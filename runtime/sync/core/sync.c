@@ -315,7 +315,7 @@ bool sync_computes(const struct sync *sync)
 int sync_compute(struct sync *sync, size_t step, float *grad, struct score *score,
 		 struct error *err)
 {
-	sync->times = (struct sync_times){ 0 };
+	sync_clear_times(sync);
 	return sync->strategy->compute(sync->state, step, grad, score, err);
 }
 
@@ -593,6 +593,11 @@ int sync_last_mean(struct sync *sync, const float *weight, const float **mean, s
 struct sync_times sync_times(const struct sync *sync)
 {
 	return sync->times;
+}
+
+void sync_clear_times(struct sync *sync)
+{
+	sync->times = (struct sync_times){ 0 };
 }
 
 size_t sync_state(struct sync *sync, struct state_array *arrays)

@@ -94,6 +94,7 @@ int sync_mean(struct sync *sync, const float *weight, const float **mean, struct
 /* Like sync_mean, but reuses the result of its latest call, if there was one. */
 int sync_last_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
 struct sync_times sync_times(const struct sync *sync);
+void sync_clear_times(struct sync *sync);
 struct drift sync_drift(struct sync *sync); /* drift of the last step */
 /* Fills in the arrays to checkpoint, at most STATE_ARRAYS, and returns their number. */
 size_t sync_state(struct sync *sync, struct state_array *arrays);

@@ -51,6 +51,15 @@ steps() {
 	assert_true "$(printed run loss) < 1.1"
 }
 
+@test "after a loss, unequal batches become equal, and exact sums stay exact" {
+	echo 'hosts: {a: {local: yes}, b: {local: yes}, c: {local: yes, share: 4}}' >unequal.yaml
+	run -0 survive "-H unequal.yaml --auto --set plan.max_level=exact" 2:10
+	assert_equal "$(grep -o 'per rank.*' <<<"$output")" $'per rank: 2 2 8\nper rank: 4 4 4'
+	refute_output --regexp "8-bit|exit handlers"
+	assert_equal "$(printed run weights 0)" "$(printed run weights 1)"
+	assert_true "$(json 'it["skipped_samples"]' <run/result.json) <= 21 * 4 + 2 * 4"
+}
+
 @test "a periodic strategy goes on with plain averages, and the run saves the last one" {
 	run -0 survive "-H three.yaml --set sync=local_sgd --set sync.period=4" 1:10
 	assert_output --regexp "the ranks average their weights every [0-9]+ steps"
