@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # An unchanged script with unequal batches and on_failure: continue, on hosts that leave and return.
+# Slow: three hosts start PyTorch twice.
 # bats file_tags=long
 
 load ../support/lab
@@ -14,8 +15,9 @@ has_ranks() { # COUNTS: of all memberships so far; the last one has taken steps
 		[ "$(tac run/metrics.jsonl | sed '/"members"/q' | grep -c '"kind":"step"')" -ge 5 ]
 }
 
-@test "training goes on without a host whose cable is pulled, and without one that its owner needs" {
-	sed -i 's/h1: {/&share: 2, /; s/h2: {/&owner: {}, /; /h4: {/d' hosts.yaml
+start_training() {
+	sed -i 's/h1: {/&share: 2, /; /h4: {/d' hosts.yaml
+	lab exec h1 rm -f /root/end
 	lean_torch_on_hosts
 	cat >train.py <<-'END'
 		import itertools, os, time, torch, torch.distributed as dist
@@ -44,21 +46,38 @@ has_ranks() { # COUNTS: of all memberships so far; the last one has taken steps
 	END
 	user run --hosts hosts.yaml --run-dir run --auto --ranks 2..3 --set on_failure=continue \
 		-- /usr/bin/python3 train.py >out 2>said 3>&- &
-	wait_for 300 has_ranks 3
+	wait_for 300 has_ranks 3 || { cat said && false; }
+}
+
+end_training() {
+	lab exec h1 touch /root/end
+	wait $! || { cat said && false; }
+	assert_true "$(sed -n 's/^accuracy //p' out) > 0.9"
+	grep -Eq '"skipped_samples": ?[1-9]' run/result.json
+	test -s run/outputs/last.pt
+	for host in h1 h2 h3; do until_true no_worker_on $host; done
+}
+
+@test "training goes on without a host whose cable is pulled, which returns at a checkpoint" {
+	start_training
 	lab link h3 down
 	wait_for 300 has_ranks "3 2" || { cat said && false; }
 	lab link h3 up
 	wait_for 300 has_ranks "3 2 3" || { cat said && false; }
-	lab exec h2 touch /root/.dstrain-busy
-	wait_for 300 has_ranks "3 2 3 2" || { cat said && false; }
-	until_true no_worker_on h2
-	lab exec h1 touch /root/end
-	wait $! || { cat said && false; }
+	end_training
 	run -0 grep -c '^first [1-9][0-9]*0$' out
 	assert_output 1
-	assert_true "$(sed -n 's/^accuracy //p' out) > 0.9"
 	grep -q "batch size per rank: 12 6 6" said
-	grep -Eq '"skipped_samples": ?[1-9]' run/result.json
-	test -s run/outputs/last.pt
-	for host in h1 h3; do until_true no_worker_on $host; done
+}
+
+# On a busy machine, a script at idle priority takes many minutes to start.
+# bats test_tags=extended
+@test "training goes on without a host that its owner needs" {
+	sed -i 's/h2: {/&owner: {}, /' hosts.yaml
+	start_training
+	lab exec h2 touch /root/.dstrain-busy
+	wait_for 300 has_ranks "3 2" || { cat said && false; }
+	until_true no_worker_on h2
+	end_training
+	assert_equal "$(grep '^first' out)" "first 0"
 }

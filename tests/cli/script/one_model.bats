@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # What an unchanged script sees of its model when the ranks' weights differ, and scripts that the
 # strategies of --auto cannot follow. PYTHON selects an interpreter with another PyTorch.
+# Slow: each test starts PyTorch on several ranks.
 # shellcheck disable=SC2154 # names of unchanged.bash
 # bats file_tags=long
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # dstrain's torch.distributed process group. PYTHON selects an interpreter with another PyTorch.
+# Slow: each test starts PyTorch on several ranks.
 # bats file_tags=long
 
 load ../../support/dstrain

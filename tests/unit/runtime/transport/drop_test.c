@@ -39,9 +39,11 @@ static void drop_body(int rank, struct net *net, void *arg)
 
 static void only_a_scripts_messages_outlast_a_dropped_peer(void **state)
 {
+	atomic_int plain = 0, striped = 0;
+
 	(void)state;
-	cluster_run("tcp", 3, drop_body, &(atomic_int){ 0 });
-	cluster_run("tcp streams=3", 3, drop_body, &(atomic_int){ 0 });
+	cluster_run("tcp", 3, drop_body, &plain);
+	cluster_run("tcp streams=3", 3, drop_body, &striped);
 }
 
 int main(void)
