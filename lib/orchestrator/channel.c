@@ -301,6 +301,15 @@ static bool has_come(int fd)
 	return fd >= 0 && poll(&come, 1, 0) > 0;
 }
 
+bool channel_read_log(struct channel *channel)
+{
+	size_t reads = 0;
+
+	for (; reads < MOST_BYTES / LINE_BYTES && has_come(channel->process.err); reads++)
+		read_log(channel);
+	return reads > 0 && channel->process.err >= 0;
+}
+
 void channel_read_ahead(struct channel *channel)
 {
 	if (!channel->process.ops)
@@ -314,8 +323,7 @@ void channel_read_ahead(struct channel *channel)
 			break;
 		read_frames(channel);
 	}
-	while (has_come(channel->process.err)) /* may have the reason of its end */
-		read_log(channel);
+	channel_read_log(channel); /* may have the reason of its end */
 }
 
 void channel_move(struct channel *channel, const struct pollfd *polls)

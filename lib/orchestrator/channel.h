@@ -91,6 +91,8 @@ void channel_log(struct channel *channel, enum channel_stream stream, const void
 void channel_move(struct channel *channel, const struct pollfd *polls);
 /* Reads available input, to be handled later; never blocks. */
 void channel_read_ahead(struct channel *channel);
+/* Logs the worker's output that has arrived. Returns true if there was some, and more may come. */
+bool channel_read_log(struct channel *channel);
 void channel_push(struct channel *channel);	 /* writes pending output; never blocks */
 void channel_end_input(struct channel *channel); /* closes the worker's stdin */
 /* Drops the connection to a remote worker, which keeps its state and waits to be adopted. */

@@ -307,6 +307,7 @@ static bool move_rest(struct watch *w, bool *unsent)
 		struct channel *channel = &w->s->channels[i];
 
 		channel_move(channel, &w->polls[i * CHANNEL_POLLS]);
+		open |= channel->ended && channel_read_log(channel);
 		if (channel->ended || channel->left || channel->detached ||
 		    (channel->failed && (w->breaking || failure_is_silent(w, channel))))
 			continue;
@@ -340,6 +341,9 @@ static void supervise_leave(struct watch *w, bool abort)
 	for (size_t i = 0; i < w->s->count; i++)
 		if (!w->s->channels[i].left)
 			channel_reap(&w->s->channels[i], w->s->channels[i].ended ? deadline : 0);
+	for (size_t i = 0; i < w->s->count; i++)
+		if (w->s->channels[i].ended)
+			channel_read_log(&w->s->channels[i]);
 	channels_kill(w->s->channels, w->s->count);
 }
 

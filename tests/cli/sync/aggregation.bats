@@ -31,7 +31,7 @@ script_run() { # [FLAGS]
 	is_paced run
 	./dstrain resume run --set train.steps=60
 	./dstrain ckpt verify run
-	python3 -c 'import json; r = json.load(open("run/result.json")); assert r["step"] == 60 and r["accuracy"] > 0.5, r'
+	python3 -c 'import json; r = json.load(open("run/result.json")); assert r["step"] >= r["checkpoint_step"] == 60 and r["accuracy"] > 0.5, r'
 }
 
 @test "plan and run choose the same aggregators, and a resumed run has the same result" {

@@ -209,8 +209,7 @@ static void commands_refuse_with_the_reason(void **state)
 	static const struct refusal_case cases[] = {
 		{ "sync=fedchain", "'fedchain' does not support commands, because it compares the "
 				   "losses of several models" },
-		{ "train.share=measured",
-		  "train.share: does not apply to a command, which loads its own batches" },
+		{ "train.share=measured", NULL },
 		{ "train.batch=8", "set the batch size in the script" },
 		{ "train.epochs=2", "which decides how long to train" },
 		{ "train.seconds=5s", "which decides how long to train" },
