@@ -27,7 +27,8 @@ LONGEST, LONGEST_EQUAL = 32, 512  # steps between reviews; under --auto with equ
 GAIN = 1.05  # required of a new division
 AUTO_GAIN, AUTO_GAIN_S = 1.15, 0.005  # required by --auto of the first
 GPU_MEMORY = 0.9  # the part that a larger batch may fill
-GATHERS = rb"all_gather\w*(?<!_object)\(|gather_for_metrics|(accelerator|dist|distributed)\.gather\("
+GATHERS = (rb"all_gather\w*(?<!_object)\(|gather_for_metrics"
+           rb"|(accelerator|dist|distributed)\.gather\(")
 LIBRARIES = r"-packages/|/lib/python|/dstrain/_"
 
 
