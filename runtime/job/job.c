@@ -44,7 +44,6 @@ bool job_adapts(const struct job *job)
 	return job->sync.entry == &sync_adaptive.entry;
 }
 
-/* A script loads its samples many steps ahead. */
 bool job_takes_shares(const struct job *job)
 {
 	return job_adopts(job) && job->params.share != SHARE_EQUAL &&
@@ -56,6 +55,7 @@ bool job_continues(const struct job *job)
 	return job->params.on_failure == ON_FAILURE_CONTINUE;
 }
 
+/* A script loads its samples many steps ahead. */
 bool job_changes_shares(const struct job *job)
 {
 	return job->data.entry && job->shard.kind == SHARD_IID && job->params.share == SHARE_EQUAL;

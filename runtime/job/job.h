@@ -30,7 +30,7 @@ struct settings;
 /* When to evaluate each rank's own weights on all test data, if the ranks' weights differ. */
 enum eval_ranks { EVAL_RANKS_END, EVAL_RANKS_NO, EVAL_RANKS_ALWAYS };
 
-/* What a command's other ranks do when a host is lost. */
+/* Recovery policy of a command that loses a host. */
 enum on_failure { ON_FAILURE_RESTART, ON_FAILURE_CONTINUE };
 
 /* Top-level and training options that no implementation owns. */

@@ -1,4 +1,4 @@
-"""Divides the batches of a script's DataLoader anew, and finds the batch of each training pass.
+"""Repartitions the batches of a script's DataLoader, and finds the batch of each training pass.
 
 A recognised sampler lets each rank compute the batches that all ranks would take. Their
 concatenation is the global batch, of which each rank takes a consecutive part.
@@ -88,7 +88,7 @@ def obstacle_of(batches: Any, rank: int, world: int) -> str:
 
 
 class Branch(SimpleNamespace):
-    """Stands in for the batch sampler that a BatchSamplerShard wraps, which extends its lists."""
+    """Replaces the batch sampler that a BatchSamplerShard wraps, which extends its lists."""
 
     def __iter__(self) -> Iterator[list[Any]]:
         return map(list, self.batches)
