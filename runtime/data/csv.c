@@ -94,10 +94,10 @@ static const struct opt table_options[] = {
 	{ "vocabulary", OPT_COUNT, ROW(vocabulary), "100000",
 	  "maximum vocabulary size for text columns; keeps the most frequent words", .min = 1,
 	  .max = 1 << 24 },
-	{ "version", OPT_COUNT, ROW(frame.version), "4",
+	{ "version", OPT_COUNT, ROW(frame.version), "5",
 	  "version of the parsing rules for headers, labels and numbers; existing runs keep their "
 	  "version",
-	  .min = 1, .max = 4, .was = "1" },
+	  .min = 1, .max = TABLE_VERSION, .was = "1" },
 	{ 0 }
 };
 
