@@ -97,7 +97,7 @@ static const struct opt table_options[] = {
 	{ "version", OPT_COUNT, ROW(frame.version), "5",
 	  "version of the parsing rules for headers, labels and numbers; existing runs keep their "
 	  "version",
-	  .min = 1, .max = TABLE_VERSION, .was = "1" },
+	  .min = 1, .max = 5, .was = "1" },
 	{ 0 }
 };
 
