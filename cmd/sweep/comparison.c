@@ -11,8 +11,8 @@
 #include "cmd/cli/output.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/report/caveats.h"
+#include "cmd/report/outcome.h"
 #include "cmd/report/subject.h"
-#include "cmd/sweep/outcome.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -22,7 +22,6 @@
 #include "lib/base/units.h"
 #include "lib/config/difference.h"
 #include "lib/protocol/eval_metrics.h"
-#include "lib/rundir/result.h"
 #include "lib/system/log.h"
 
 /* Texts and values by run. */
@@ -93,43 +92,16 @@ static void find_differences(struct comparison *c)
 		settings_release(&recipes[i]);
 }
 
-/* True if all runs belong to one sweep, which has accepted the differences between them. */
-static bool is_one_sweep(const struct comparison *c)
-{
-	const struct run *first = &c->runs[0].run;
-	size_t parent = strlen(first->dir) - strlen(first->name);
-
-	for (size_t i = 0; i < c->count; i++) {
-		const struct run *run = &c->runs[i].run;
-
-		if (strlen(run->dir) - strlen(run->name) != parent ||
-		    strncmp(run->dir, first->dir, parent) != 0 || !result_in_sweep(run->dir))
-			return false;
-	}
-	return true;
-}
-
-static enum best_by choose_score(const struct comparison *c)
-{
-	enum best_by by = outcome_choose(c->runs, c->count);
-	bool differ = c->caveats.test_differs || (by == BEST_LOSS && c->caveats.loss_differs);
-
-	return differ && !is_one_sweep(c) ? BEST_NONE : by;
-}
-
 static void find_best(struct comparison *c)
 {
-	struct best best = { .by = c->by = choose_score(c) };
-
 	for (size_t i = 0; i < c->count; i++) {
 		const struct json *model = subject_model(&c->runs[i]);
 
 		c->validated += eval_is_validation(model);
 		c->tested += model && !eval_is_validation(model);
 	}
-	for (size_t i = 0; c->by != BEST_NONE && i < c->count; i++)
-		best_take(&best, i + 1, outcome_value(&c->runs[i], c->by));
-	c->best = best.step ? best.step - 1 : c->count;
+	c->by = outcome_choose(c->runs, c->count);
+	c->best = outcome_best(c->runs, c->count);
 }
 
 static void log_best(const struct comparison *c)
@@ -272,9 +244,8 @@ static void add_columns(struct comparison *c)
 	struct column *best = add_column(c, "best", NULL), *run, *state;
 
 	for (size_t i = 0; i < c->count; i++) {
-		double value = c->by == BEST_NONE ? NAN : outcome_value(&c->runs[i], c->by);
-
-		best->values[i] = c->by == BEST_LOSS ? value : -value;
+		for (size_t k = 0; k < c->count; k++) /* the position in the ranking */
+			best->values[i] += outcome_beats(&c->runs[k], &c->runs[i], c->by);
 		best->texts[i] = xstrdup(i == c->best ? "*" : "");
 	}
 	run = add_column(c, "run", NULL);

@@ -44,7 +44,8 @@ BEGIN {
 		"cmd/planning\n" \
 		"cmd/train\n" \
 		"cmd/train/auto cmd/unattended\n" \
-		"cmd/check cmd/init cmd/internal cmd/plan cmd/queue cmd/report cmd/trained\n" \
+		"cmd/check cmd/init cmd/internal cmd/plan cmd/queue cmd/report\n" \
+		"cmd/trained\n" \
 		"cmd/sweep cmd/simulate\n" \
 		"cmd"
 	count = split(order, lines, "\n")

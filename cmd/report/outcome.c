@@ -1,11 +1,16 @@
 /* Metrics by which runs are compared. */
-#include "cmd/sweep/outcome.h"
+#include "cmd/report/outcome.h"
 
 #include <math.h>
+#include <string.h>
 
+#include "cmd/report/caveats.h"
 #include "cmd/report/subject.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/rundir/result.h"
 
 static struct units_text show_count(double value)
 {
@@ -88,7 +93,7 @@ static enum best_by kept_by(const struct subject *runs, size_t count)
 	return by;
 }
 
-enum best_by outcome_choose(const struct subject *runs, size_t count)
+static enum best_by shared_score(const struct subject *runs, size_t count)
 {
 	enum best_by order[] = { kept_by(runs, count), BEST_ACCURACY, BEST_R2, BEST_LOSS };
 
@@ -96,4 +101,55 @@ enum best_by outcome_choose(const struct subject *runs, size_t count)
 		if (order[i] != BEST_NONE && all_have(runs, count, order[i]))
 			return order[i];
 	return BEST_NONE;
+}
+
+/* True if all runs belong to one sweep, which has accepted the differences between them. */
+static bool is_one_sweep(const struct subject *runs, size_t count)
+{
+	size_t parent = strlen(runs[0].run.dir) - strlen(runs[0].run.name);
+
+	for (size_t i = 0; i < count; i++) {
+		const struct run *run = &runs[i].run;
+
+		if (strlen(run->dir) - strlen(run->name) != parent ||
+		    strncmp(run->dir, runs[0].run.dir, parent) != 0 || !result_in_sweep(run->dir))
+			return false;
+	}
+	return true;
+}
+
+enum best_by outcome_choose(const struct subject *runs, size_t count)
+{
+	SCOPED(caveats_release) struct caveats caveats = { 0 };
+	enum best_by by = shared_score(runs, count);
+
+	if (!is_one_sweep(runs, count))
+		caveats_find(&caveats, runs, count);
+	return caveats.test_differs || (by == BEST_LOSS && caveats.loss_differs) ? BEST_NONE : by;
+}
+
+bool outcome_beats(const struct subject *a, const struct subject *b, enum best_by by)
+{
+	const enum best_by order[] = { by, BEST_LOSS };
+
+	if (by == BEST_NONE || isnan(outcome_value(a, by)))
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
+		double x = outcome_value(a, order[i]), y = outcome_value(b, order[i]);
+
+		if (x != y)
+			return isnan(y) || (row_of(order[i])->grows ? x > y : x < y);
+	}
+	return strcmp(a->run.dir, b->run.dir) < 0;
+}
+
+size_t outcome_best(const struct subject *runs, size_t count)
+{
+	enum best_by by = outcome_choose(runs, count);
+	size_t best = 0;
+
+	for (size_t i = 1; i < count; i++)
+		if (outcome_beats(&runs[i], &runs[best], by))
+			best = i;
+	return by == BEST_NONE ? count : best;
 }
