@@ -419,7 +419,7 @@ const struct command init_command = {
 		"directory, or synthetic "
 		"data if there is none.",
 	.examples = init_examples,
-	.manual = "dstrain-run",
+	.manual = "dstrain-init",
 	.publishes = true,
 	.run = init_main,
 };

@@ -28,7 +28,7 @@ static const struct category {
 } categories[] = {
 	{ "sync", "sync", { "bsp", "auto", "ds_sync", "diloco", "adpsgd", "fedavg" } },
 	{ "compress", "compress", { "none", "auto", "qsgd", "powersgd" } },
-	{ "transport", "sync", { NULL } },
+	{ "transport", "transport", { NULL } },
 	{ "model", "models", { NULL } },
 	{ "layer", "models", { NULL } },
 	{ "loss", "models", { NULL } },

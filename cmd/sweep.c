@@ -220,6 +220,6 @@ const struct command sweep_command = {
 		   "Repeating the command trains only the unfinished runs. Changed input files are "
 		   "an error unless you pass --allow-changes.",
 	.examples = sweep_examples,
-	.manual = "dstrain-run",
+	.manual = "dstrain-sweep",
 	.run = sweep_main,
 };

@@ -231,7 +231,7 @@ int draft_refuse_text_classes(const struct draft *draft, struct error *err)
 	return error_set(err,
 			 "'%.*s' seems to have one subfolder of texts per class, which is not "
 			 "supported; write a CSV file with one row per text and the columns text "
-			 "and label (see `man dstrain-run`); for a language model, use --set "
+			 "and label (see `man dstrain-init`); for a language model, use --set "
 			 "data.format=text",
 			 root ? (int)root : 1, root ? files->values[0] : ".");
 }

@@ -58,7 +58,7 @@ static int load_recipe(struct job_load *load, const struct trained *trained)
 	if (status < 0 || !scales_by_default(load) || has_scale(trained->model))
 		return status;
 	log_info("the model file has no scaling parameters, so numeric features are left unscaled "
-		 "(see data.standardise in dstrain-data(5))");
+		 "(see data.standardise in dstrain-tables(5))");
 	job_load_release(load);
 	*load = fresh;
 	raw.set = job_flags_set_with(&trained->flags, "data.standardise=no");

@@ -17,11 +17,12 @@ setup() {
 	cd "$root" || return
 }
 
-# Checks that the page contains the whole word, not just part of a longer word.
-has() { # PAGE WORD
-	local word=${2//./\\.}
+# Checks that one of the pages contains the whole word, not just part of a longer word.
+has() { # 'PAGE...' WORD
+	local word=${2//./\\.} pages
 
-	grep -qE -e "(^|[^A-Za-z0-9_.-])$word(\$|[^A-Za-z0-9_-])" "$BATS_FILE_TMPDIR/$1" ||
+	read -ra pages <<<"$1"
+	grep -qE -e "(^|[^A-Za-z0-9_.-])$word(\$|[^A-Za-z0-9_-])" "${pages[@]/#/$BATS_FILE_TMPDIR/}" ||
 		fail "man/$1 does not name '$2'"
 }
 
@@ -42,15 +43,14 @@ command_page() { # COMMAND
 	fail "no synopsis includes 'dstrain $1'"
 }
 
-# Prints the page for a recipe key or a category of `dstrain list`.
+# Prints the main page and any further pages for a recipe key or a category of `dstrain list`.
 recipe_page() { # KEY | CATEGORY
 	case ${1%%.*} in
-	data) echo dstrain-data.5 ;;
+	data) echo dstrain-{data,tables,text}.5 ;;
 	model | layer | loss) echo dstrain-models.5 ;;
 	train | checkpoint | fault | optim | schedule | device) echo dstrain-training.5 ;;
-	sync | plan | transport) echo dstrain-sync.5 ;;
-	compress) echo dstrain-compress.5 ;;
-	parallel) echo dstrain-parallel.5 ;;
+	sync) echo dstrain-{sync,decentralised,solvers}.5 dstrain-federated.7 ;;
+	compress | parallel | plan | transport) echo "dstrain-${1%%.*}.5" ;;
 	*) echo dstrain-recipe.5 ;;
 	esac
 }
@@ -207,7 +207,7 @@ items() { # KEY
 	awk -v key="$1" '$1 == ".It" && $3 == key { on = 1 }
 		on && $1 == ".El" { exit }
 		on && list && $1 == ".It" { for (i = 3; i <= NF; i++) if ($i != ",") print $i }
-		on && $1 == ".Bl" { list = 1 }' "man/$(recipe_page "$1")" | sort
+		on && $1 == ".Bl" { list = 1 }' "man/$(recipe_page "$1" | cut -d' ' -f1)" | sort
 }
 
 @test "strategies, schemes and models have an item each, and nothing else has" {
@@ -225,7 +225,8 @@ for entries in json.load(sys.stdin).values():
 @test "the item or heading of an option names every strategy, scheme and model that has it" {
 	run python3 - <("$DSTRAIN" list --json) <<-'END'
 	import json, re, sys
-	page = "".join(open(f"man/dstrain-{name}.5").read() for name in ("sync", "compress", "models"))
+	names = "sync.5", "decentralised.5", "solvers.5", "federated.7", "compress.5", "models.5"
+	page = "".join(open(f"man/dstrain-{name}").read() for name in names)
 	for category, entries in json.load(open(sys.argv[1])).items():
 	    for entry in entries if category in ("sync", "compress", "model") else []:
 	        for key in (option["key"] for option in entry["options"]):

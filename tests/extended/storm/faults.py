@@ -5,7 +5,7 @@ import signal
 
 from stage import CONNECT_S, RACKS, RANKS, send
 
-# What the deadlines are made of; man/dstrain-run.1 promises the same.
+# What the deadlines are made of; man/dstrain-faults.7 promises the same.
 SILENT_S = 3  # without a word from a worker it is lost (CONTROL_SILENT_S)
 ALONE_S = 10  # without a word from dstrain a worker ends itself (ALONE_S in runtime/worker/worker.c)
 WORD_S = 0.5  # between two words of either (CONTROL_BEAT_S)
