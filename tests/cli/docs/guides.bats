@@ -15,6 +15,7 @@ load ../../support/lean
 @test "the GPU guide runs as shown" { replay man/guides/gpus.md; }
 @test "the strategy guide runs as shown" { replay man/guides/choosing-a-strategy.md; }
 @test "the federated guide runs as shown" { replay man/guides/federated.md; }
+@test "the guide to vertical training runs as shown" { replay man/guides/vertical.md; }
 @test "the queue guide runs as shown" { replay man/guides/job-queue.md; }
 @test "the troubleshooting guide runs as shown" { replay man/guides/troubleshooting.md; }
 @test "the architecture guide runs as shown" { replay man/guides/architecture.md; }
@@ -31,13 +32,26 @@ load ../../support/lean
 	replay man/guides/pytorch-scripts.md
 }
 
-@test "every guide is tested and is listed in both indexes" {
+@test "the guide to scripts without DDP runs as shown" {
+	lean_torch
+	replay man/guides/scripts-without-ddp.md
+}
+
+@test "every guide that is not listed as a reference has at most 1,200 words" {
+	cd "$REPO/man"
+	references=$(sed -n '/^## References/,/^## Manual/p' README.md)
+	for guide in guides/*.md; do
+		words=$(LC_ALL=C.UTF-8 wc -w <"$guide")
+		[[ $references = *"]($guide)"* ]] || [ "$words" -le 1200 ] || fail "$guide has $words words"
+	done
+}
+
+@test "every guide is tested and is listed in the index" {
 	cd "$REPO/man"
 	for guide in guides/*.md; do
 		grep -qE "replay(_in_lab)? man/$guide" "$BATS_TEST_FILENAME" ../tests/cluster/guides_hosts.bats ||
 			fail "no test runs $guide"
 		grep -qF "]($guide)" README.md || fail "man/README.md does not list $guide"
-		grep -qF "](man/$guide)" ../README.md || fail "README.md does not list $guide"
 	done
 }
 
