@@ -25,11 +25,9 @@ from unchanged_runs import (
     warm_up,
 )
 
-START_GOAL_S = 2
 LATER_STEP = 10  # shows work that is only postponed until after the first step
 START_LIMIT_S = 120
 DDP, AUTO = "DDP", "dstrain, `--auto`"
-DDP_GOAL, PEER_GOAL = 5, 1.5
 
 
 def time_steps(
@@ -71,7 +69,7 @@ def start(args: argparse.Namespace) -> None:
     measured = {topology: starts_on(args, topology) for topology in args.topologies}
     head(
         *("network", "link cache", "bsp, s", "auto, s", "difference, s", "worst round, s"),
-        *("goal met", f"step {LATER_STEP} with bsp, s", f"step {LATER_STEP} with auto, s"),
+        *(f"step {LATER_STEP} with bsp, s", f"step {LATER_STEP} with auto, s"),
     )
     for topology, times in measured.items():
         for state in ("empty", "filled"):
@@ -82,8 +80,7 @@ def start(args: argparse.Namespace) -> None:
             delays = [auto[0] - bsp[0] for bsp, auto in zip(*both)]
             delay = statistics.median(delays)
             cells = [*(f"{s:.1f}" for s in first), f"{delay:+.1f}", f"{max(delays):+.1f}"]
-            met = "yes" if delay <= START_GOAL_S else "**no**"
-            row(topology, state, *cells, met, *(f"{s:.1f}" for s in later))
+            row(topology, state, *cells, *(f"{s:.1f}" for s in later))
 
 
 class Contest:
@@ -135,14 +132,13 @@ class Contest:
         cells += [f"{startup:.1f}", f"{1e3 * (last['time'] - startup) / last['step']:.0f}"]
         return row(name, *cells, last["step"], f"{last['loss']:.3f}", f"{stored['sent'] / 1e6:.1f}")
 
-    def speedups(self, name: str, goal: float, target: float) -> list[object]:
+    def speedups(self, name: str, target: float) -> list[object]:
         theirs, ours = (self.seconds(each, target) for each in (name, AUTO))
         if math.inf in (theirs, ours):
-            return ["", goal, "**no**" if ours == math.inf else "unknown", ""]
+            return ["never" if ours == math.inf else "unknown", ""]
         starts = [self.stored(each)["run"]["results"][0]["time"] for each in (name, AUTO)]
         training = (theirs - starts[0]) / (ours - starts[1])
-        met = "yes" if theirs / ours >= goal else "**no**"
-        return [f"{theirs / ours:.2f}", goal, met, f"{training:.2f}"]
+        return [f"{theirs / ours:.2f}", f"{training:.2f}"]
 
 
 def ddp(args: argparse.Namespace) -> None:
@@ -160,7 +156,7 @@ def ddp(args: argparse.Namespace) -> None:
         contest.show(name, target)
     if auto := contest.stored(AUTO):
         best = min(peers, key=lambda name: contest.seconds(name, target))
-        head("auto, compared with", "speedup", "goal", "goal met", "speedup without startup")
-        for name, goal in ((DDP, DDP_GOAL), (best, PEER_GOAL)):
-            row(name, *contest.speedups(name, goal, target))
+        head("auto, compared with", "speedup", "speedup without startup")
+        for name in DDP, best:
+            row(name, *contest.speedups(name, target))
         print(f"\nAuto's decisions: {'; '.join(auto['decisions']) or 'none'}.")

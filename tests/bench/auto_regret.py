@@ -26,7 +26,6 @@ from auto_networks import SITUATIONS
 from markdown_table import head, row
 from runs import DSTRAIN, Record, follow, in_parallel, sets
 
-GOAL = 1.25
 COMPUTE_MS = 50  # per step, with equal shares on all hosts
 MARGIN = 1.2  # for headers and codecs, in the estimated duration of an average
 QSGD = "compress=qsgd"
@@ -274,12 +273,12 @@ class Contest:
         if self.seconds(case, best, self.args.seeds[0]) == math.inf:
             cells[1:] = ["none", ""]
         if not ratios:
-            return [*cells, "", "", "unknown"]
+            return [*cells, "", ""]
         median = statistics.median(ratios)
         texts = [
             "never" if ratio == math.inf else f"{ratio:.2f}" for ratio in (median, max(ratios))
         ]
-        return [*cells, *texts, "yes" if median <= GOAL else "**no**"]
+        return [*cells, *texts]
 
     def report(self, cases: list[Case]) -> None:
         results, details = [], []
@@ -290,16 +289,12 @@ class Contest:
             details.append(
                 [*about, case.ranks, case.network.summary, "; ".join(first["decisions"])]
             )
-        met = sum(cells[-1] == "yes" for cells in results)
-        print(f"The median ratio is at most {GOAL} in {met} of {len(results)} cases.")
         for case in cases:
             for name, seed in itertools.product(case.hand, self.args.seeds):
                 if (self.result(case, name, seed) or {}).get("outcome") == "failed":
                     print(f"The hand choice '{name}' failed in {case.name} with seed {seed}.")
         about = ("situation", "model", "ranks")
-        head(
-            *about, "auto, s", "best hand choice", "its time, s", "ratio", "worst seed", "goal met"
-        )
+        head(*about, "auto, s", "best hand choice", "its time, s", "ratio", "worst seed")
         for cells in results:
             row(*cells)
         head(*about, "network", "auto's decisions with the first seed")

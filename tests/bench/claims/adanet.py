@@ -19,7 +19,7 @@ def sweep(runs: Runs, recipe: Json, *flags: str) -> Json:
 
 @claim(
     "AdaNet (Cortes et al., 2017; Weill et al., 2019)",
-    "A network whose structure is learned is competitive with one found by grid search",
+    "A learned structure is competitive with grid search",
     "the best single network of a grid search",
 )
 def adanet(runs: Runs) -> Outcome:

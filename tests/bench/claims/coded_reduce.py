@@ -35,11 +35,10 @@ def coded_reduce(runs: Runs) -> Outcome:
     for factor in (3, 20):
         tree, flat, ring = (step_ms(each, factor) for each in (TREE, FLAT, "sync.allreduce=ring"))
         texts.append(
-            f"if they are {factor} times slower, {tree:.0f} ms per step, compared with "
-            f"{flat:.0f} ms for gradient coding and {ring:.0f} ms for allreduce"
+            f"{factor} times slower: {tree:.0f} ms per step, "
+            f"compared with {flat:.0f} and {ring:.0f}"
         )
         gains.append((flat / tree, ring / tree))
-    result = "21 ranks, 100 Mbit/s, 5 % stragglers in each step: " + "; ".join(texts)
     over_flat = reaches(max(gain[0] for gain in gains), 27)
     over_ring = reaches(max(gain[1] for gain in gains), 7)
-    return result, over_flat if over_flat == over_ring else None
+    return "; ".join(texts), over_flat if over_flat == over_ring else None

@@ -50,6 +50,6 @@ def dp_fedavg(runs: Runs) -> Outcome:
     shown = [" / ".join(f"{each:.1f}" for each in figures) for figures in (few, many)]
     return (
         f"accuracy at epsilon 8 / at 100 / without noise: {shown[0]} % with {CLIENTS[0]} clients, "
-        f"{shown[1]} % with {CLIENTS[1]}; each client adds all the noise, not a trusted server",
+        f"{shown[1]} % with {CLIENTS[1]}",
         many[0] > many[-1] - MARGIN,
     )

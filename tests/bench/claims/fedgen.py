@@ -71,7 +71,7 @@ def over_the_air(runs: Runs) -> Outcome:
         losses.append(statistics.median(ends))
         accuracies.append(statistics.median(100 * run.result["accuracy"] for run in done))
     text = (
-        f"Fashion-MNIST subset, softmax regression, tail index {', '.join(map(str, alphas))}, "
+        f"softmax regression, tail index {', '.join(map(str, alphas))}, "
         f"median of {len(SEEDS)} seeds: training loss {', '.join(f'{x:.3f}' for x in losses)}; "
         f"test accuracy {', '.join(f'{x:.1f}' for x in accuracies)} %"
     )

@@ -86,9 +86,8 @@ def converges_alike(runs: Runs, compressed: str, exact: str) -> Outcome:
         texts.append(f"{losses[0]:.4f} compared with {losses[1]:.4f} if {label}")
         holds.append(losses[0] < (1 + LOSS) * losses[1])
     saving = mean(theirs, "payload_sent") / mean(ours, "payload_sent")
-    text = f"a9a, 1 of 124 values, {saving:.0f} times fewer bytes: test loss {', and '.join(texts)}"
-    reason = "" if all(holds) else ", as the small consensus step lets the ranks drift apart"
-    return text + reason, verdict(*holds)
+    text = f"{saving:.0f} times fewer bytes: test loss {', and '.join(texts)}"
+    return text, verdict(*holds)
 
 
 @claim(

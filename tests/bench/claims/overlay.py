@@ -11,8 +11,8 @@ from runs import dataset
 
 @claim(
     "Throughput-optimal overlays (Marfoq et al., 2020)",
-    "An overlay that is chosen by cycle time trains up to 9 times as fast between sites",
-    "a central server (here: gossip on a star, which needs one hop per step instead of two)",
+    "An overlay chosen by cycle time trains up to 9 times as fast",
+    "gossip on the best star",
 )
 def overlay(runs: Runs) -> Outcome:
     recipe = recipe_of(small_fashion(runs), {"preset": "mlp", "hidden": [64]}, 40, 320)
@@ -30,6 +30,6 @@ def overlay(runs: Runs) -> Outcome:
     text = (
         f"10 emulated regions, 40 steps: {directed[0]:.0f} ms per step and {directed[1]:.1f} % "
         f"with `sgp`, {undirected[0]:.0f} ms and {undirected[1]:.1f} % with `dpsgd`, compared with "
-        f"{star[0]:.0f} ms and {star[1]:.1f} % for gossip on the best star"
+        f"{star[0]:.0f} ms and {star[1]:.1f} %"
     )
     return text, reaches(star[0] / min(directed[0], undirected[0]), 9)

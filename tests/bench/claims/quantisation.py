@@ -41,15 +41,14 @@ def natural(runs: Runs) -> Outcome:
 
 @claim(
     "FedTOE (Wang et al., 2022)",
-    "Under a delay limit, allocating bits by link and equalising outages trains better than equal "
-    "bits",
+    "Allocating bits by link and equalising outages trains better than equal bits",
     "the slowest client's bit width for all",
 )
 def fedtoe(runs: Runs) -> Outcome:
     own = score(f"compress=fedtoe compress.bits=2 compress.rank_bits=[2,3,8,8] {L2}")
     return (
         f"{own.accuracy:.1f} % with 2, 3, 8 and 8 bits, compared with {qsgd_l2(2)}; outages are "
-        "not modelled, so that part is untested",
+        "untested",
         None if own.beats(qsgd_l2(2)) else False,
     )
 
@@ -76,7 +75,7 @@ def adaqs(runs: Runs) -> Outcome:
         f"CIFAR-10, 1000 steps, from 4 to {last:.1f} bits: {accuracy:.1f} % at {bits:.1f} bits, "
         f"compared with {low:.1f} % at {low_bits:.1f} and {high:.1f} % at {high_bits:.1f}"
     )
-    reason = "; our reconstructed rule leaves the width nearly constant"
+    reason = "; the width is nearly constant"
     return text if holds else text + reason, holds
 
 

@@ -69,11 +69,9 @@ def local_sgd(runs: Runs) -> Outcome:
 
     short, long = (excess(f"sync=local_sgd sync.period={period}") for period in (11, 64))
     theirs, alone = excess("sync=bsp"), excess("hosts=local:1 train.batch=4")
-    result = f"logistic regression on a9a, 8 ranks, 4096 steps: training loss {short:.5f} above "
+    result = f"a9a, 4096 steps: training loss {short:.5f} above "
     result += f"the optimum with a period of 11 and {long:.5f} with 64, compared with {theirs:.5f} "
     result += f"({alone:.5f} for one rank)"
-    if short > FASTER * theirs:
-        result += "; mini-batch SGD tolerates a larger learning rate than a single rank does"
     if FASTER * theirs > alone:
         raise SystemExit("local_sgd: one rank converges as fast as eight, so the test is void")
     return result, verdict(short < FASTER * theirs, long < FASTER * theirs)
@@ -102,7 +100,7 @@ def adaptive_period(runs: Runs) -> Outcome:
 
 @claim(
     "DiLoCo (Douillard et al., 2023)",
-    "After synchronous pretraining, matches synchronous training with far less communication",
+    "After a warm-up, matches synchronous training with far less traffic",
     "synchronous AdamW on the same batches",
 )
 def diloco(runs: Runs) -> Outcome:
@@ -118,7 +116,7 @@ def diloco(runs: Runs) -> Outcome:
     losses = [spread(list(map(held_out_loss, each)), 3) for each in (ours, theirs)]
     saving = mean(theirs, "payload_sent") / mean(ours, "payload_sent")
     result = f"GPT, 384 synchronous steps and 32 rounds of 32 steps: loss {losses[0]}, compared "
-    result += f"with {losses[1]}, with {saving:.1f} times fewer bytes including the warm-up"
+    result += f"with {losses[1]}, with {saving:.1f} times fewer bytes in all"
     return result, mean(ours, "test_loss") < (1 + LOSS) * mean(theirs, "test_loss")
 
 
@@ -184,8 +182,6 @@ def fedavg(runs: Runs) -> Outcome:
     ]
     result = f"10 clients, rounds to {100 * TARGET:.0f} %: {cells[0]} on IID data and {cells[1]} "
     result += f"with two classes per client, compared with {theirs:.1f}"
-    if not reaches(theirs / skewed, 10):
-        result += "; such clients drift apart in their local steps"
     return result, verdict(*(reaches(theirs / ours, 10) is True for ours in (iid, skewed)))
 
 

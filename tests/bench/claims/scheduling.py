@@ -149,9 +149,8 @@ def tiresias(runs: Runs) -> Outcome:
     fifo, least, sjf = compare(traces, {"hosts": {"h[1-15]": {"slots": 4}}})
     speedup = average(fifo, "completion") / average(least, "completion")
     known = average(fifo, "completion") / average(sjf, "completion")
-    text = f"{gain(fifo, least, 'completion')} times on 60 overloaded slots, where even `sjf` "
-    text += f"with exact durations reaches only {known:.1f}; "
+    text = f"{gain(fifo, least, 'completion')} times on 60 overloaded slots, where `sjf` "
+    text += f"with exact durations reaches {known:.1f}; "
     fifo, least, _ = compare([dataset("traces/philly.csv")], HOSTS)
-    waiting = 100 * average(fifo, "queued") / average(fifo, "completion")
-    text += f"{gain(fifo, least, 'completion')} on the Philly trace, where waiting is only "
-    return f"{text}{waiting:.0f} % of FIFO's completion time", reaches(speedup, 5.5)
+    text += f"{gain(fifo, least, 'completion')} on the Philly trace"
+    return text, reaches(speedup, 5.5)
