@@ -381,7 +381,9 @@ int process_start_shell(struct process *out, const char *command, char *const en
 {
 	const int streams[] = { input, STDERR_FILENO, STDERR_FILENO };
 	char shell[] = "/bin/sh", flag[] = "-c";
-	SCOPED_FREE char *line = xstrdup(command);
+	int mask = file_user_umask();
+	SCOPED_FREE char *line =
+		mask < 0 ? xstrdup(command) : xasprintf("umask %03o; %s", (unsigned)mask, command);
 	char *argv[] = { shell, flag, line, NULL };
 
 	if (start_child(out, argv, environment, streams, err) < 0)

@@ -109,10 +109,11 @@ stops() { # EXPECTED [FLAGS] -- COMMAND...
 
 @test "the files of a program and their copies follow the user's umask" {
 	umask 027
-	./dstrain run --run-dir run --set outputs=made -- sh -c \
+	./dstrain run --run-dir run --set outputs=made --notify 'touch notified' -- sh -c \
 		'mkdir made; touch made/model made/secret; chmod 600 made/secret'
 	assert_equal "$(stat -c %a {.,run/outputs}/made/{.,model,secret} | xargs)" "750 640 600 750 640 600"
 	assert_equal "$(stat -c %a run run/logs/rank-0.log | xargs)" "700 600"
+	assert_equal "$(stat -c %a notified)" 640
 }
 
 @test "a slow start gives one line" {
