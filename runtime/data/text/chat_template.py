@@ -88,7 +88,8 @@ def check_sandbox(environment: Any) -> None:
             return
     raise InputError(
         f"Jinja2 {jinja2.__version__} has known sandbox escapes, and a chat template is untrusted "
-        f"code; upgrade it with `{sys.executable} -m pip install 'jinja2>=3.1.6'`"
+        f"code; upgrade it with `{sys.executable} -m pip install 'jinja2>=3.1.6'`, or "
+        "reinstall dstrain's wheel with the extra [jinja2]"
     )
 
 

@@ -27,11 +27,20 @@ static char loader[] = "import sys\n"
 		       "sys.path[:] = [p for p in sys.path if os.path.realpath(p) != os.getcwd()]\n"
 		       "exec(sys.stdin.buffer.read(int(sys.argv[1])))\n";
 
+/* Slurm also passes the wheel's variable to hosts that lack its Python. */
+static const char *python_name(void)
+{
+	const char *given = getenv("DSTRAIN_PYTHON"), *wheel = getenv("DSTRAIN_WHEEL_PYTHON");
+
+	if (given && *given)
+		return given;
+	return wheel && access(wheel, X_OK) == 0 ? wheel : "python3";
+}
+
 int interpreter_start(struct interpreter *interpreter, const char *module, const char *purpose,
 		      const char *package, struct error *err)
 {
-	const char *given = getenv("DSTRAIN_PYTHON"), *dirs = getenv("PATH");
-	const char *name = given && *given ? given : "python3";
+	const char *name = python_name(), *dirs = getenv("PATH");
 	SCOPED_FREE char *python = strchr(name, '/')
 					   ? path_expand(name)
 					   : path_find_program(name, dirs ? dirs : "/usr/bin:/bin");
@@ -71,8 +80,9 @@ int interpreter_lacks(const struct interpreter *interpreter, const char *purpose
 {
 	return error_set(err,
 			 "%s needs the Python package %s; install it with `%s -m pip install %s`, "
-			 "or set DSTRAIN_PYTHON to an interpreter that has it",
-			 purpose, package, shell_path(interpreter->python).text, package);
+			 "reinstall dstrain's wheel with the extra [%s], or set DSTRAIN_PYTHON to "
+			 "an interpreter that has it",
+			 purpose, package, shell_path(interpreter->python).text, package, package);
 }
 
 static void explain_exit(struct interpreter *interpreter, struct error *err)

@@ -17,9 +17,9 @@ struct interpreter {
 };
 
 /*
- * Starts $DSTRAIN_PYTHON or python3. If there is no such program, the message begins with
- * `purpose`, such as "reading 'a.parquet'", and names `package`, which the module imports, unless
- * that is NULL.
+ * Starts $DSTRAIN_PYTHON, the wheel's Python or python3. If there is no such program, the message
+ * begins with `purpose`, such as "reading 'a.parquet'", and names `package`, which the module
+ * imports, unless that is NULL.
  */
 int interpreter_start(struct interpreter *interpreter, const char *module, const char *purpose,
 		      const char *package, struct error *err);

@@ -9,6 +9,17 @@ import types
 from collections.abc import Iterable
 
 
+def run_command() -> None:
+    """Handles `python -m dstrain`."""
+    try:
+        command = importlib.import_module("dstrain_command")
+    except ModuleNotFoundError:
+        sys.exit("dstrain: error: only the Python module is installed; for the command, run "
+                 "`pip install --force-reinstall` with the wheel that `make wheel` builds, or with "
+                 "'git+URL#subdirectory=runtime/wheel'")
+    command.main()
+
+
 def main() -> None:
     """Runs the script named by the first argument, as Python would."""
     # Import this copy of the package, even if another version is installed.
@@ -63,4 +74,6 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    if __package__:
+        run_command()
     main()

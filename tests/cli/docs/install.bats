@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# make install and make uninstall.
+# make install, uninstall, deb and wheel.
 # bats file_tags=long
 
 bats_require_minimum_version 1.5.0
@@ -75,4 +75,43 @@ needed_glibc() {
 	assert [ -x "user/my apps/bin/dstrain" ]
 	HOME=$PWD/user make_here uninstall PREFIX="$prefix"
 	assert_equal "$(find user ! -type d -o -name '*dstrain*')" ""
+}
+
+# Installs the wheel in a virtual environment whose name has a space, and does not activate it.
+install_wheel() {
+	WHEEL_COMPRESSION_LEVEL=0 make_here wheel WHEEL_DIR="$PWD" >/dev/null
+	/usr/bin/python3 -m venv --without-pip 'my env' # pip runs from its wheel
+	'my env/bin/python' "$(echo /usr/share/python-wheels/pip-*.whl)/pip" install -q --no-index --no-compile ./dstrain-*.whl
+	bin="$PWD/my env/bin" site=$(echo "$PWD/my env"/lib/python3*/site-packages)
+}
+
+# shellcheck disable=SC2016 # expanded by the rank
+@test "the wheel has the command, reads data with its own Python, and leaves the user's Python to commands" {
+	install_wheel
+	assert [ -f dstrain-*-py3-none-manylinux_"$(needed_glibc | tr . _)_$(uname -m)".whl ]
+	assert cmp "$REPO/build/hosts/$(uname -m)" "$site/dstrain_command/lib/dstrain/$(uname -m)"
+	assert cmp "$REPO/man/dstrain.1" "$bin/../share/man/man1/dstrain.1"
+	assert cmp /usr/share/doc/libssl-dev/copyright "$site"/dstrain-*.dist-info/licenses/libraries/libssl-dev
+	assert cmp /usr/share/common-licenses/LGPL-2.1 "$site"/dstrain-*.dist-info/licenses/common-licenses/LGPL-2.1
+	"$bin/python" -m dstrain check synthetic-mlp
+
+	printf 'PAR1\25\0' >table.parquet
+	DSTRAIN_PYTHON='' run -1 "$bin/dstrain" init table.parquet
+	assert_output --regexp "my env/bin/python.* -m pip install pyarrow.* the extra \[pyarrow]"
+	DSTRAIN_PYTHON=absent run -1 "$bin/dstrain" init table.parquet
+	assert_output --partial "'absent' was not found"
+
+	seen() { # VARIABLE=VALUE...
+		env -i HOME="$PWD" DSTRAIN_SLOTS="$DSTRAIN_SLOTS" "$@" "$bin/dstrain" run --launch --hosts local -- \
+			sh -c 'echo "$(command -v python3) ${LC_CTYPE:-unset}" >seen' >/dev/null
+		cat seen
+	}
+	assert_equal "$(seen PATH="$bin:/usr/bin:/bin")" "$bin/python3 unset"
+	assert_equal "$(seen PATH="$bin:/usr/bin:/bin" UV=uv)" "/usr/bin/python3 unset" # uvx
+	assert_equal "$(seen PATH="$bin:/usr/bin:/bin" UV=uv VIRTUAL_ENV="$bin/..")" "$bin/python3 unset" # uv run
+}
+
+@test "the module alone says how to install the command" {
+	PYTHONPATH=$REPO/runtime/script run -1 /usr/bin/python3 -B -S -m dstrain --version
+	assert_output --partial "only the Python module is installed"
 }
