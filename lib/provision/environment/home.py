@@ -132,6 +132,11 @@ def choose_python(record: dict[str, Any]) -> str:
     return found[1] if found else "{}.{}".format(*sys.version_info)
 
 
+def names_wheel(text: str) -> bool:
+    """True if the text may require dstrain's wheel, which hosts do not need and may not fit."""
+    return "dstrain" in text and "runtime/script" not in text
+
+
 def compile_lock(record: dict[str, Any], pins: list[str], work: Path) -> str:
     """Prefers `pins`, the versions that local ranks use, so that all ranks have the same."""
     source = Path(record["source"])
@@ -141,6 +146,11 @@ def compile_lock(record: dict[str, Any], pins: list[str], work: Path) -> str:
     if sources.is_package(source):
         (work / "project.txt").write_text("-e .\n")
         command.append(work / "project.txt")
+    texts = [sources.read(Path(file)) for file in record["files"] if not file.endswith(".whl")]
+    if names_wheel("".join(texts)):
+        (work / "without.txt").write_text("dstrain; python_version < '0'\n")  # never true
+        for file in work / "without.txt", *os.environ.get("UV_OVERRIDE", "").split():
+            command += ["--override", file]
     if pins:
         (work / "pins.txt").write_text("\n".join(pins))
         lock = tools.attempt([*command, "-c", work / "pins.txt"], source.parent)
@@ -182,6 +192,7 @@ def add_lock(record: dict[str, Any], program: Path) -> None:
         raise tools.Failure(f"cannot resolve the packages in '{source}': {error}") from None
     locked = pylock.packages(pylock.with_absolute_paths(lock, source.parent))
     locked = [package for package in locked if package.may_apply(record["python"])]
+    locked = [each for each in locked if not (each.name == "dstrain" and names_wheel(each.text))]
     if "match-runtime" in record.get("build", ""):
         locked = [name_index(package, record) for package in locked]
     record["lock"] = pylock.compose(package for package in locked if not package.directory)

@@ -64,6 +64,15 @@ environments() {
 	assert_equal "$(environments)" 0
 }
 
+@test "a requirement for dstrain's wheel is neither resolved nor sent" {
+	for wheel in 'dstrain[all]==0.3.0' 'dstrain @ file:///absent/dstrain-0.3.0-py3-none-manylinux_2_34_x86_64.whl'; do
+		printf '%s\n' alpha "$wheel" >program/requirements.txt
+		run -0 launch --dry-run -- alpha
+		assert_line "  alpha 2.0"
+		refute_line --regexp '^  dstrain'
+	done
+}
+
 @test "a resumed run keeps its lock, unless changes are allowed" {
 	echo 'alpha==1.0' >program/requirements.txt
 	run launch -- sh -c 'alpha; exit 1'
