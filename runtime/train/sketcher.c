@@ -55,6 +55,8 @@ static bool is_private(const struct job *job)
 static bool can_measure(const struct job *job, const struct backend *backend,
 			const struct sync *sync)
 {
+	if (job_strategy(job)->lr_factor) /* the estimate assumes the batch and rate of bsp */
+		return false;
 	if (is_private(job) || job_method(job)->step || backend->pooled || sync_computes(sync) ||
 	    (backend->layout.slices ? backend->layout.member > 0 : backend->layout.whole != NULL))
 		return false;

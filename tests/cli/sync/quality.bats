@@ -107,6 +107,13 @@ loss() { # DIRECTORY
 	assert_equal "$(factor private)" None
 }
 
+@test "a strategy that changes the batch size reports no factor" {
+	train --hosts local:2 --run-dir plain -q --set sync=fedchain
+	train --hosts local:2 --run-dir larger -q --set sync=fedchain --set sync.accumulate=16
+	assert_true "$(factor plain) >= 1"
+	assert_equal "$(factor larger)" None
+}
+
 @test "a loss that rises and stays high is reported while the run trains" {
 	run -0 train --hosts local:2 --set train.optimizer=adamw --set train.optimizer.lr=2 \
 		--set train.schedule=constant --set train.schedule.warmup=2000 --set train.steps=400
