@@ -193,7 +193,7 @@ static void check_print_text(const struct train *train, const struct model *mode
 			duration_print(samples->estimate, ranks);
 		check_print_layout(train);
 		print_gpus(&load->job);
-		if (job_has_private_rounds(&load->job))
+		if (job_has_noisy_rounds(&load->job))
 			check_print_privacy(load, hosts);
 		if (job_data_on_hosts(&load->job))
 			printf("data.where: hosts: the files and the model's shapes are checked "

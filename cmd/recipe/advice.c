@@ -150,7 +150,7 @@ static void advise_on_rounds(const struct job_load *load)
 	const struct job *job = &load->job;
 	size_t steps = job->params.steps ? job->params.steps : load->steps, period;
 
-	if (!job_has_private_rounds(job))
+	if (!job_has_noisy_rounds(job))
 		return;
 	period = job_strategy(job)->planning.noise(job->sync.params).period;
 	if (steps % period)

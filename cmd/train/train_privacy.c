@@ -58,7 +58,7 @@ static bool changes_noise(const struct train *train)
 
 int train_privacy_keep(const struct train *train, struct error *err)
 {
-	if (job_has_private_rounds(&train->load->job) ||
+	if (job_has_noisy_rounds(&train->load->job) ||
 	    !run_file_exists(train->rundir.path, RUNDIR_PRIVACY))
 		return 0;
 	return error_set(err, "sync.noise_multiplier: a private run cannot be resumed without "
@@ -83,7 +83,7 @@ void train_privacy_resume(struct train *train, bool edited)
 {
 	struct history history;
 
-	if (job_has_private_rounds(&train->load->job)) {
+	if (job_has_noisy_rounds(&train->load->job)) {
 		resume_rounds(train);
 		return;
 	}
@@ -115,7 +115,7 @@ bool train_is_private(const struct train *train)
 
 bool train_counts_rounds(const struct train *train)
 {
-	return job_has_private_rounds(&train->load->job) && !train->unprotected;
+	return job_has_noisy_rounds(&train->load->job) && !train->unprotected;
 }
 
 /* Returns the largest number of ranks that train on one client's samples. */

@@ -18,7 +18,7 @@ enum job_privacy job_privacy(const struct job *job)
 	bool has_plain = false;
 	const struct part *part;
 
-	if (job_has_private_rounds(job))
+	if (job_has_noisy_rounds(job))
 		return JOB_SECRET_NOISE;
 	for (size_t i = hides_default ? 1 : 0; (part = job_scheme_at(job, i)); i++) {
 		const struct compressor *scheme = PART_AS(part, struct compressor);
@@ -43,7 +43,7 @@ const char *job_privacy_gap(const struct job *job, const struct coder_span *span
 	return NULL;
 }
 
-bool job_has_private_rounds(const struct job *job)
+bool job_has_noisy_rounds(const struct job *job)
 {
 	return job->sync.entry && job_strategy(job)->published;
 }
@@ -53,7 +53,7 @@ int job_privacy_check(const struct job *job, const struct model *model, struct e
 	size_t count;
 	const struct tensor *tensors = model_tensors(model, &count);
 
-	for (size_t i = 0; i < count && job_has_private_rounds(job); i++)
+	for (size_t i = 0; i < count && job_has_noisy_rounds(job); i++)
 		if (tensors[i].rate > 0)
 			return error_set(
 				err,

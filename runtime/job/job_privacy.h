@@ -22,7 +22,7 @@ enum job_privacy job_privacy(const struct job *job);
 const char *job_privacy_gap(const struct job *job, const struct coder_span *spans, size_t count);
 
 /* True if the strategy adds noise to the updates of rounds. */
-bool job_has_private_rounds(const struct job *job);
+bool job_has_noisy_rounds(const struct job *job);
 /* Fails if such a job cannot train the model. */
 int job_privacy_check(const struct job *job, const struct model *model, struct error *err);
 
