@@ -354,10 +354,20 @@ int train_plan_open(struct train *train, struct error *err)
 	return choose_planner(train)->open(train, err);
 }
 
-int train_plan_adopt(struct train *train, const char *text, struct error *err)
+void train_plan_hand_over(const struct train *train, const char *text, struct json *request)
 {
+	json_add_text(request, "plan", text);
+	if (train->layout.record)
+		json_add(request, "layout", json_clone(train->layout.record));
+}
+
+int train_plan_adopt(struct train *train, const struct json *request, struct error *err)
+{
+	const struct json *layout = json_get(request, "layout");
+	const char *text = json_get_text(request, "plan");
 	struct train_plan *plan = &train->plan;
 
+	train->layout.record = layout ? json_clone(layout) : NULL;
 	plan->pending = strcmp(text, CONTROL_PLAN_PENDING) == 0;
 	if (text[0] && !plan->pending &&
 	    rank_plan_parse(&plan->rank_plan, text, train_layout_world(train), err) < 0)

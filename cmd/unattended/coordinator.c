@@ -298,8 +298,6 @@ static int coordinator_load(struct coordinator *coordinator, struct error *err)
 	variables_resolve(&train->variables, train->load, err); /* only to mask the secrets */
 	train->subset = (struct train_subset){ .load = train->load, .hosts = &train->hosts };
 	train->unprotected = json_get_bool(request, "unprotected", false);
-	train->layout.record =
-		json_get(request, "layout") ? json_clone(json_get(request, "layout")) : NULL;
 	train->snapshot.source.directory = xstrdup(train->rundir.path);
 	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
 		 json_get_text(coordinator->record, "work"));
@@ -308,7 +306,7 @@ static int coordinator_load(struct coordinator *coordinator, struct error *err)
 		return error_prefix(err, "the checkpoint has not arrived intact");
 	if (json_get_count(request, "best_step", 0) == 0)
 		train->restore.best = (struct best){ 0 };
-	if (train_plan_adopt(train, json_get_text(request, "plan"), err) < 0)
+	if (train_plan_adopt(train, request, err) < 0)
 		return -1;
 	train->server = control_server_open(train->rundir.path, log, err);
 	return train->server ? 0 : -1;

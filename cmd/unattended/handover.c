@@ -10,6 +10,7 @@
 #include "cmd/train/attempt.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_inputs.h"
+#include "cmd/train/train_plan.h"
 #include "cmd/unattended/keepers.h"
 #include "cmd/unattended/store.h"
 #include "cmd/unattended/visit.h"
@@ -147,9 +148,7 @@ static struct json *request_new(const struct handover *handover)
 	json_add_text(request, "network", host->network ? host->network : "");
 	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
 	json_add_text(request, "ports", choose_ports(host, train->files.ports));
-	json_add_text(request, "plan", buf_text(&attempt->plan));
-	if (train->layout.record)
-		json_add(request, "layout", json_clone(train->layout.record));
+	train_plan_hand_over(train, buf_text(&attempt->plan), request);
 	json_add_count(request, "step", train->restore_dir ? train->restore.step : 0);
 	json_add_count(request, "best_step", train->restore.best.step);
 	json_add_bool(request, "unprotected", train->unprotected);
