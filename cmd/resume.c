@@ -8,6 +8,7 @@
 #include "cmd/commands.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
+#include "cmd/recipe/stored_lora.h"
 #include "cmd/train/drive.h"
 #include "cmd/train/dry_run.h"
 #include "cmd/train/summary.h"

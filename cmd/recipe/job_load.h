@@ -34,9 +34,5 @@ void job_load_settle(struct job_load *load, const struct plan *plan, bool keeps)
 void job_load_set(struct job_load *load, const char *key, const char *value);
 /* Checks that `ranks` ranks can train the recipe. */
 int job_load_fits(const struct job_load *load, size_t ranks, struct error *err);
-/* Fails if flags or another recipe change model.lora from that of the run in the directory `run`
- * (may be NULL). Warns if they change model.base. Replaces model.lora.tokens: auto with the run's
- * tokens. */
-int job_load_check_adapters(struct job_load *load, const char *run, struct error *err);
 
 #endif

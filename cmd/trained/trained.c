@@ -9,6 +9,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/recipe/shard_files.h"
+#include "cmd/recipe/stored_lora.h"
 #include "cmd/train/train_environment.h"
 #include "cmd/train/train_snapshot.h"
 #include "cmd/trained/trained_data.h"
