@@ -286,7 +286,8 @@ static struct model *check_model(struct job_load *load, size_t ranks, const stru
 	check_classes(load, &data);
 	model = job_load_model(load, &data, ranks);
 	if (model && timed && load->problems.count == 0)
-		samples->estimate = duration_estimate(load, &data, &test, timed);
+		samples->estimate = duration_estimate(load, &data, &test, timed,
+						      job_sync_world(job, hosts_slots(timed)));
 	dataset_release(&test);
 	dataset_release(&data);
 	return model;

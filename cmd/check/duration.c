@@ -147,10 +147,11 @@ static size_t count_evaluations(const struct job_load *load)
 }
 
 struct json *duration_estimate(const struct job_load *load, const struct dataset *train,
-			       const struct dataset *test, const struct hosts *hosts)
+			       const struct dataset *test, const struct hosts *hosts,
+			       size_t replicas)
 {
 	const struct job *job = &load->job;
-	size_t ranks = hosts_slots(hosts), replicas = job_sync_world(job, ranks);
+	size_t ranks = hosts_slots(hosts);
 	size_t evaluations = test->count ? count_evaluations(load) : 0;
 	struct work training[2] = { 0 }, testing[2] = { 0 };
 	double flops[2], rate, seconds;

@@ -12,7 +12,8 @@ struct json;
 /* Briefly measures this machine. `load` has built its model. Returns NULL for models without
  * transformer blocks; otherwise the caller frees the result. */
 struct json *duration_estimate(const struct job_load *load, const struct dataset *train,
-			       const struct dataset *test, const struct hosts *hosts);
+			       const struct dataset *test, const struct hosts *hosts,
+			       size_t replicas);
 void duration_print(const struct json *estimate, size_t ranks);
 
 #endif

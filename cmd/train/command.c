@@ -86,7 +86,6 @@ void command_read_totals(struct train *train)
 		train->totals.traffic = traffic_of(result);
 }
 
-/* A replayed run must have the same batches. */
 static char *share_rule(const struct train *train)
 {
 	const struct job *job = &train->load->job;
@@ -95,8 +94,7 @@ static char *share_rule(const struct train *train)
 			   : given			       ? "given"
 							       : "auto";
 
-	if (!job_takes_shares(job) ||
-	    (strcmp(rule, "auto") == 0 && (!job_adapts(job) || job->plan.replay)))
+	if (!job_takes_shares(job) || (strcmp(rule, "auto") == 0 && !job_finds_shares(job)))
 		return NULL;
 	return xasprintf("%s %g %s", rule, job->params.max_share, given ? given : "");
 }

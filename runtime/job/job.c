@@ -50,6 +50,11 @@ bool job_takes_shares(const struct job *job)
 	       (job_adapts(job) || job_strategy(job)->only_sums);
 }
 
+bool job_finds_shares(const struct job *job)
+{
+	return job_adapts(job) && !job->plan.replay; /* a replay must have the same batches */
+}
+
 bool job_continues(const struct job *job)
 {
 	return job->params.on_failure == ON_FAILURE_CONTINUE;
