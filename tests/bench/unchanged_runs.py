@@ -37,6 +37,7 @@ HOOKS = {
 class Run:
     results: list[dict[str, Any]]  # printed by rank 0; "time" is in seconds since the command
     seconds: float  # until the command has exited
+    output: str = ""  # of the launcher
 
 
 def execute(
@@ -64,12 +65,12 @@ def execute(
         for process in processes:
             process.terminate()
             process.wait()
+    text = (directory.parent / "output").read_text("utf-8", "replace")
     if set(statuses) != {0} and seconds < cut_s:
-        text = (directory.parent / "output").read_text("utf-8", "replace")
         sys.exit(f"{text}unchanged: '{shlex.join(commands[0])}' failed")
     lines = (directory.parent / log).read_text("utf-8", "replace").splitlines()
     results = [json.loads(line.partition("result ")[2]) for line in lines if 'result {"' in line]
-    return Run([{**result, "time": result["time"] - start} for result in results], seconds)
+    return Run([{**result, "time": result["time"] - start} for result in results], seconds, text)
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""Draws the plots of man/benchmarks/methods.md, and prints the Markdown that shows them."""
+"""Draws the plots of man/benchmarks, and prints the Markdown that shows them."""
 
 from __future__ import annotations
 
