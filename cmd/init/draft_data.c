@@ -1,18 +1,23 @@
 /* Detection of the data format, from a file's first bytes, and its section of the recipe. */
 #include <ctype.h>
+#include <math.h>
 #include <string.h>
 
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
+#include "lib/stream/decode.h"
 #include "lib/stream/decompress.h"
 #include "runtime/data/table/profile/profile.h"
 #include "runtime/data/table/syntax/table_layout.h"
 #include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/text/arrow_file.h"
 #include "runtime/data/text/signature.h"
+#include "runtime/data/text/text_stream.h"
 
 static bool is_idx(const struct head *head)
 {
@@ -88,37 +93,109 @@ static int write_cifar(struct draft *draft, struct error *err)
 	return 0;
 }
 
-/* "+1 3:0.5 7:1": the first line has a label and pairs. */
-static bool is_libsvm(const struct head *head)
-{
-	const char *at = (const char *)head->bytes + strspn((const char *)head->bytes, "\r\n ");
-	size_t label = strspn(at, "0123456789+-.eE,"), index;
+/* Summarises the lines of files that may be in the LIBSVM format. */
+struct libsvm_survey {
+	size_t samples, others; /* lines with INDEX:VALUE pairs, and lines of any other form */
+	bool zero_based, queries, fractions;
+};
 
-	if (!label || at[label] != ' ' || head->signature->remedy)
-		return false;
-	at += label + strspn(at + label, " ");
-	index = strspn(at, "0123456789");
-	return index && at[index] == ':' && strchr("0123456789+-.", at[index + 1]);
+/* Checks only the form, such as "+1 3:0.5 7:1", so that the reader reports invalid values. */
+static void survey_line(struct libsvm_survey *survey, char *line)
+{
+	size_t words = 0, pairs = 0;
+	char *rest, *label;
+	double value = 0;
+	bool numeric;
+
+	line[strcspn(line, "#")] = '\0';
+	label = strtok_r(line, " \t\r", &rest);
+	if (!label)
+		return;
+	for (const char *word; (word = strtok_r(NULL, " \t\r", &rest)); words++) {
+		size_t digits = strspn(word, "0123456789");
+		bool query = strncmp(word, "qid:", 4) == 0;
+
+		pairs += query || (digits && word[digits] == ':');
+		survey->queries |= query;
+		survey->zero_based |= strncmp(word, "0:", 2) == 0;
+	}
+	numeric = units_real(&value, label, IGNORE_ERROR) == 0 ||
+		  !label[strspn(label, "0123456789,")];
+	survey->fractions |= value != floor(value);
+	if (pairs < words || (!numeric && strpbrk(label, ",;")))
+		survey->others++;
+	else if (pairs > (numeric ? 0 : 1)) /* "Monday 9:30" is not a sample */
+		survey->samples++;
 }
 
+/* Reads at least *bytes, and subtracts what it has read. Errors are left to the reader. */
+static void survey_file(struct libsvm_survey *survey, const char *path, size_t *bytes)
+{
+	SCOPED(text_stream_release) struct text_stream stream = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
+
+	if (!*bytes || text_stream_open(&stream, path, IGNORE_ERROR) < 0)
+		return;
+	for (char *rest; *bytes && text_stream_read(&stream, &text, IGNORE_ERROR) > 0;
+	     text.length = 0) {
+		*bytes -= numbers_min(*bytes, text.length);
+		decode_lines(&text);
+		for (char *line = strtok_r(text.data, "\n", &rest); line;
+		     line = strtok_r(NULL, "\n", &rest))
+			survey_line(survey, line);
+	}
+}
+
+/* Surveys the shards or, if there are none, `path`, which may be NULL. */
+static void survey_split(struct libsvm_survey *survey, const char *path,
+			 const struct opt_texts *shards)
+{
+	size_t bytes = 32 << 20; /* if index 0 comes later, `run` names the setting */
+
+	for (size_t i = 0; i < shards->count; i++)
+		survey_file(survey, shards->values[i], &bytes);
+	if (path && !shards->count)
+		survey_file(survey, path, &bytes);
+}
+
+static bool is_libsvm(const struct head *head)
+{
+	struct libsvm_survey survey = { 0 };
+
+	if (head->signature->kind == FILE_TEXT)
+		survey_file(&survey, head->path, &(size_t){ HEAD_BYTES });
+	return survey.samples > survey.others;
+}
+
+/* As in scikit-learn's load_svmlight_files, index 0 in any file makes all of them zero-based. */
 static int write_libsvm(struct draft *draft, struct error *err)
 {
+	struct opt_texts given = draft_given_list(draft, "data.test");
+	struct libsvm_survey train = { 0 }, test = { 0 };
+
 	(void)err;
 	draft->lines = true;
 	draft_add_files(draft, "0.2");
+	survey_split(&train, draft->path, &draft->shards);
+	survey_split(&test, draft->test, given.count ? &given : &draft->test_shards);
+	if (train.zero_based || test.zero_based)
+		draft_add(&draft->data, "the data has a feature 0", "  first_index: 0");
+	if (train.fractions)
+		draft_add(&draft->data, "the labels have fractions", "  task: regress");
+	if (train.queries)
+		buf_addf(&draft->notes,
+			 "'%s': ignoring qid; samples are not ranked or split by query\n",
+			 draft->path);
 	return 0;
 }
 
-/* Lines of a log may split evenly too: at their blanks, or at the comma before milliseconds. So do
- * those of an ARFF file, below declarations that are not a header. */
+/* Lines of a log may split evenly too: at their blanks, or at the comma before milliseconds. */
 static bool splits_by_chance(const struct head *head, const struct profile *profile)
 {
 	size_t letters = 0;
 
 	for (size_t i = 0; i < head->length; i++)
 		letters += isalpha(head->bytes[i]) != 0;
-	if (head->signature->remedy && strchr("@%", head->bytes[0]))
-		return true;
 	return head->signature->remedy && 5 * letters > head->length &&
 	       (profile->delimiter == ' ' || (profile->delimiter == ',' && profile->width == 2));
 }
@@ -203,8 +280,10 @@ static int refuse_format(const struct head *head, struct error *err)
 
 static void note_test_file(struct draft *draft)
 {
-	SCOPED_FREE char *test =
-		draft_find_sibling(draft->path, &(struct swap){ "train", "test" }, 1);
+	static const struct swap swaps[] = { { "train", "test" },
+					     { "Train", "Test" },
+					     { "TRAIN", "TEST" } };
+	SCOPED_FREE char *test = draft_find_sibling(draft->path, swaps, ARRAY_SIZE(swaps));
 
 	if (test && draft->test && !draft->shards.count && strcmp(test, draft->test) != 0)
 		buf_addf(&draft->notes,

@@ -79,6 +79,8 @@ struct libsvm {
 	uint32_t first[LABEL_LOOKED]; /* IDs */
 	size_t columns;		      /* one more than the largest index from 0 */
 	struct origin widest;
+	size_t limit;  /* later features are ignored; 0: no limit */
+	size_t unseen; /* samples that have such features */
 };
 
 static void libsvm_release(struct libsvm *file)
@@ -158,15 +160,17 @@ static uint32_t label_id(struct libsvm *file, const char *label, struct origin o
 	return id;
 }
 
-static int libsvm_add(struct libsvm *file, const struct libsvm_line *line, const char *path,
+static int libsvm_add(struct libsvm *file, struct libsvm_line *line, const char *path,
 		      struct error *err)
 {
-	struct sparse_row row = { .index = line->index,
-				  .value = line->value,
-				  .count = line->count };
 	struct origin origin = { path, line->number };
+	struct sparse_row row;
 	double value;
 
+	file->unseen += file->limit && libsvm_line_truncate(line, file->limit);
+	row = (struct sparse_row){ .index = line->index,
+				   .value = line->value,
+				   .count = line->count };
 	if (line->columns > file->columns) {
 		file->columns = line->columns;
 		file->widest = origin;
@@ -323,19 +327,31 @@ static int libsvm_find_classes(struct libsvm_splits *s, struct error *err)
 				     &s->classes, err);
 }
 
+static size_t libsvm_columns(const struct libsvm_splits *s)
+{
+	const struct json *shape = json_get(s->params->stored.schema, "shape");
+
+	return json_count(json_at(shape, 0),
+			  s->params->features ? s->params->features : s->train.columns);
+}
+
 /* Checks the samples of `file`, numbers their classes, and sets the metadata of `out`. */
 static int libsvm_finish(const struct libsvm_splits *s, const struct libsvm *file,
 			 struct dataset *out, struct error *err)
 {
 	const struct libsvm_params *params = s->params;
-	const struct json *shape = json_get(params->stored.schema, "shape");
-	size_t columns = json_count(json_at(shape, 0),
-				    params->features ? params->features : s->train.columns);
+	size_t columns = libsvm_columns(s);
 	bool classify = params->task == TASK_CLASSIFY;
 
 	if (columns == 0)
 		return error_set(err, "'%s' has no features", params->paths[DATA_TRAIN].values[0]);
-	if (file->columns > columns) {
+	if (file->unseen) {
+		dataset_note(out,
+			     "'%s': ignoring features above index %zu, which the model lacks, in "
+			     "%zu of %zu samples (such as line %zu)",
+			     file->widest.path, columns - 1 + params->first, file->unseen,
+			     file->samples.count, file->widest.line);
+	} else if (file->columns > columns) {
 		error_set(err,
 			  "feature index %zu is out of range: %s %zu features; increase "
 			  "data.features",
@@ -431,6 +447,7 @@ static int convert_splits(struct libsvm_splits *s, uint64_t seed, struct dataset
 	if (train)
 		train->schema = schema_of_samples(train, &s->classes);
 	s->test.done = s->train.done;
+	s->test.limit = libsvm_columns(s);
 	if (own && (libsvm_read(&s->test, DATA_TEST, false, err) < 0 ||
 		    libsvm_finish(s, &s->test, test, err) < 0))
 		return -1;
@@ -459,6 +476,7 @@ struct libsvm_rows {
 	struct libsvm_line line;
 	struct rows rows;
 	char *label; /* the first one: if all are alike, they stand for none */
+	bool warned; /* about features that the model lacks */
 };
 
 static void close_rows(struct rows_reader *reader)
@@ -471,17 +489,20 @@ static void close_rows(struct rows_reader *reader)
 	free(r->label);
 }
 
-/* Like libsvm_line_next, but also checks the sample against the model. */
+/* Like libsvm_line_next, but also removes the features that the model lacks. */
 static int read_new(struct libsvm_rows *r, char **at, struct error *err)
 {
 	const struct libsvm_line *line = &r->line;
 	size_t columns = r->env.about->shape.dim[0];
 	int got = libsvm_line_next(&r->line, at, err);
 
-	if (got > 0 && line->columns > columns)
-		got = error_set(err,
-				"feature index %zu is out of range: the model has %zu features",
-				line->columns - 1 + line->first, columns);
+	if (got > 0 && libsvm_line_truncate(&r->line, columns) && !r->warned) {
+		dataset_note(&r->rows.data,
+			     "'%s': ignoring features above index %zu, which the model lacks "
+			     "(first on line %zu)",
+			     text_stream_name(&r->stream), columns - 1 + line->first, line->number);
+		r->warned = true;
+	}
 	if (got < 0)
 		return error_prefix(err, "%s:%zu", text_stream_name(&r->stream), line->number);
 	if (got == 0 || !line->label)
@@ -500,7 +521,8 @@ static void read_part(struct libsvm_rows *r, char *at)
 	int got;
 
 	while (!rows->failed && (got = read_new(r, &at, &rows->err)) != 0) {
-		rows->failed = got < 0 && !r->env.skips;
+		/* In a zero-based file, the features of the other lines would be shifted. */
+		rows->failed = got < 0 && (!r->env.skips || line->zero_based);
 		if (got < 0 && !rows->failed)
 			rows_add_bad(rows, rows->data.count);
 		if (got < 0)

@@ -100,9 +100,12 @@ static char *libsvm_read_pair(struct libsvm_line *line, char *at, uint64_t *next
 		return NULL;
 	}
 	if (index < first || index - first >= LIBSVM_FEATURES) {
+		line->zero_based = index < first;
 		error_set(err, "feature index %.*s is out of range %zu..%zu%s",
 			  (int)strcspn(word, ":"), word, first, LIBSVM_FEATURES - 1 + first,
-			  index < first ? "; see data.first_index" : "");
+			  line->zero_based
+				  ? "; for zero-based files, train with data.first_index: 0"
+				  : "");
 		return NULL;
 	}
 	if (index < *next) {
@@ -135,6 +138,7 @@ static int libsvm_read_sample(struct libsvm_line *line, char *at, struct error *
 
 	line->label = at;
 	line->count = 0;
+	line->zero_based = false;
 	if (memchr(at, ':', (size_t)(label_end - at))) {
 		if (!line->unlabelled)
 			return error_set(err, "missing label before '%.*s'", (int)(label_end - at),
@@ -142,6 +146,8 @@ static int libsvm_read_sample(struct libsvm_line *line, char *at, struct error *
 		line->label = NULL;
 		pair = at;
 	}
+	if (strncmp(pair, "qid:", 4) == 0)
+		pair = libsvm_skip_blanks(word_end(pair));
 	while (*pair && *pair != '\n') {
 		pair = libsvm_read_pair(line, pair, &next, err);
 		if (!pair)
@@ -165,6 +171,13 @@ int libsvm_line_next(struct libsvm_line *line, char **at, struct error *err)
 			return libsvm_read_sample(line, start, err) < 0 ? -1 : 1;
 	}
 	return 0;
+}
+
+bool libsvm_line_truncate(struct libsvm_line *line, size_t columns)
+{
+	while (line->count && line->index[line->count - 1] >= columns)
+		line->count--;
+	return line->columns > columns;
 }
 
 void libsvm_line_release(struct libsvm_line *line)

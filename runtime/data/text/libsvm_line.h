@@ -1,4 +1,4 @@
-/* Parses lines of the form "LABEL INDEX:VALUE INDEX:VALUE ... # comment". */
+/* Parses lines of the form "LABEL [qid:QUERY] INDEX:VALUE INDEX:VALUE ... # comment". */
 #ifndef DSTRAIN_RUNTIME_DATA_TEXT_LIBSVM_LINE_H
 #define DSTRAIN_RUNTIME_DATA_TEXT_LIBSVM_LINE_H
 
@@ -19,12 +19,15 @@ struct libsvm_line {
 	uint32_t *index; /* [count], ascending and from 0 */
 	float *value;	 /* [count] */
 	size_t count, capacity;
-	size_t columns; /* one more than the largest index */
+	size_t columns;	 /* one more than the largest index */
+	bool zero_based; /* the line is invalid because it has index 0 */
 };
 
 /* Parses the next sample of a text in place, and moves *at past its line even if it is invalid.
  * Returns 1, 0 at the end of the text, or -1. */
 int libsvm_line_next(struct libsvm_line *line, char **at, struct error *err);
+/* Removes the features that lie outside the first `columns`. Returns true if there were any. */
+bool libsvm_line_truncate(struct libsvm_line *line, size_t columns);
 void libsvm_line_release(struct libsvm_line *line);
 
 #endif

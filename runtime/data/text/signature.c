@@ -81,11 +81,26 @@ static bool is_log(const char *text)
 	return entries >= 3 && 2 * entries > lines;
 }
 
-static bool is_arff(const char *text)
+/* True for JSON Lines below comments or the opening fence of a Markdown code block. */
+static bool is_wrapped_json_lines(const char *text)
 {
-	while (*text == '%')
+	while (*text == '#' || strncmp(text, "//", 2) == 0 || strncmp(text, "```", 3) == 0)
 		text = skip_space(text + strcspn(text, "\n"));
-	return strncasecmp(text, "@relation", 9) == 0;
+	return is_json_lines(text) && is_json_object(skip_space(text + strcspn(text, "\n")));
+}
+
+/* The comments above the declarations often exceed SIGNATURE_BYTES. */
+static bool is_arff(const char *bytes, size_t length)
+{
+	size_t i = length >= 3 && memcmp(bytes, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+
+	for (bool comment = false; i < length; i++) {
+		comment = bytes[i] == '%' || (comment && bytes[i] != '\n');
+		if (!comment && !isspace((unsigned char)bytes[i]))
+			break;
+	}
+	return length - i > 9 && strncasecmp(bytes + i, "@relation", 9) == 0 &&
+	       isspace((unsigned char)bytes[i + 9]);
 }
 
 #define MAGIC(bytes)		   .magic = (bytes), .length = sizeof(bytes) - 1
@@ -96,7 +111,8 @@ static bool is_arff(const char *text)
 #define AS_TABLE		   "read it with format csv or text, from an uncompressed file and not a pipe"
 #define TO_CSV(reader) \
 	"convert it to CSV, for example with " reader "(FILE).to_csv(OUT, index=False)"
-#define EXCEL  OTHER("an Excel workbook", "save the sheet as CSV")
+#define SHEET  "save the sheet as CSV, or " TO_CSV("pandas.read_excel")
+#define EXCEL  OTHER("an Excel workbook", SHEET)
 #define TAR    OTHER("a tar archive", "extract it with `tar -xf`")
 #define HTML   TEXT(FILE_OTHER, "an HTML page", "check that the download succeeded")
 #define PICKLE OTHER("a Python pickle", "load it in Python and save the data as CSV or .npy")
@@ -112,8 +128,7 @@ static const struct row rows[] = {
 	{ ZIP, .contains = "[Content_Types].xml", EXCEL },
 	{ ZIP, .contains = "docProps/", EXCEL },
 	{ ZIP, .contains = "xl/work", EXCEL },
-	{ ZIP, .contains = "opendocument",
-	  OTHER("an OpenDocument spreadsheet", "save the sheet as CSV") },
+	{ ZIP, .contains = "opendocument", OTHER("an OpenDocument spreadsheet", SHEET) },
 	{ ZIP, .contains = "/data.pkl",
 	  OTHER("a PyTorch file", "save its tensors with numpy.save()") },
 	{ ZIP, BINARY(FILE_ZIP, "a zip archive", "extract it with `unzip`") },
@@ -152,19 +167,23 @@ static const struct row rows[] = {
 	{ MAGIC("\0\0\x08\4"), IDX },
 	{ MAGIC("version https://git-lfs"),
 	  OTHER("a Git LFS pointer", "fetch the data with `git lfs pull`") },
+	{ .begins = "<",
+	  .contains = "schemas-microsoft-com:office:excel",
+	  TEXT(FILE_OTHER, "an Excel workbook in HTML or XML", "save the sheet as CSV") },
 	{ .begins = "<!DOCTYPE", HTML },
 	{ .begins = "<html", HTML },
 	{ .begins = "<!--", .contains = "<html", HTML },
 	{ .begins = "<?xml", TEXT(FILE_OTHER, "XML", "convert it to CSV") },
 	{ .matches = is_json_lines,
 	  TEXT(FILE_JSON_LINES, "JSON Lines", "it needs data.format: jsonl") },
+	{ .matches = is_wrapped_json_lines,
+	  TEXT(FILE_OTHER, "JSON Lines with comments or a Markdown fence",
+	       "keep only the records, for example with `grep '^ *{' FILE >OUT.jsonl`") },
 	{ .matches = is_json,
 	  TEXT(FILE_OTHER, "JSON",
 	       "convert it to JSON Lines, with one object per line, for example with `jq -c "
 	       "'.[]'`") },
 	/* These are refused only if they do not parse as a table. */
-	{ .matches = is_arff,
-	  TEXT(FILE_TEXT, "a Weka ARFF file", "save the lines after @data as CSV, with a header") },
 	{ .begins = "__label__",
 	  TEXT(FILE_TEXT, "in fastText's format",
 	       "convert it to a table with `sed 's/^__label__//; s/ /\\t/' FILE >OUT.tsv`") },
@@ -230,8 +249,17 @@ const struct signature *signature_of(const void *head, size_t length)
 	static const struct signature binary = { FILE_BINARY, "in an unknown binary format",
 						 "`dstrain list data` shows the supported formats",
 						 false };
+	static const struct signature arff = {
+		FILE_ARFF, "a Weka ARFF file",
+		"convert it to CSV, for example with the packages liac-arff and pandas: "
+		"d = arff.load(open(FILE)); pandas.DataFrame(d['data'], "
+		"columns=dict(d['attributes'])).to_csv(OUT, index=False)",
+		true
+	};
 	char bytes[SIGNATURE_BYTES + 1];
 
+	if (is_arff(head, length))
+		return &arff;
 	length = length < SIGNATURE_BYTES ? length : SIGNATURE_BYTES;
 	memcpy(bytes, length ? head : "", length);
 	bytes[length] = '\0';

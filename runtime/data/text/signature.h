@@ -7,7 +7,7 @@
 
 struct error;
 
-enum { SIGNATURE_BYTES = 4096 }; /* later bytes are ignored */
+enum { SIGNATURE_BYTES = 4096 }; /* later bytes are ignored, except in ARFF */
 
 enum file_kind {
 	FILE_TEXT,   /* any other text, which may be a table */
@@ -19,6 +19,7 @@ enum file_kind {
 	FILE_IDX,
 	FILE_IMAGE,
 	FILE_JSON_LINES,
+	FILE_ARFF,  /* has no reader, but passes for CSV with data.version < 5 */
 	FILE_OTHER, /* recognised, but dstrain has no reader for it */
 };
 

@@ -180,9 +180,8 @@ shared() { # FILE
 	dir=$(shared a9a)
 	data "format: libsvm, train: $dir/a9a, test: $dir/a9a.t" logistic
 	assert_samples 32561 16281
-	run ./dstrain run recipe.yaml --run-dir run --set "data.train=$dir/a9a.t" --set "data.test=$dir/a9a"
-	assert_failure
-	assert_output --partial "a9a:19610: feature index 123 is out of range: the training set has 122 features; increase data.features"
+	run -0 ./dstrain check recipe.yaml --set "data.train=$dir/a9a.t" --set "data.test=$dir/a9a"
+	assert_output --partial "ignoring features above index 122, which the model lacks, in 1 of 32561 samples (such as line 19610)"
 }
 
 @test "a text, most of which is to train on" {

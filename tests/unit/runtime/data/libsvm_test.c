@@ -45,6 +45,7 @@ static void many_ways_of_writing_are_read(void **state)
 		read_text("# a file\n\n-1 1:+0.5 3:-2. # first\n  +1#none\n-1 2:1.0e-03\n", ""));
 	assert_usual(read_text("-1 0:0.5 2:-2\n+1\n-1 1:0.001\n", "first_index=0"));
 	assert_usual(read_text("1 1:0.500000000000000000000 3:-2\n2\n1 2:0.001\n", ""));
+	assert_usual(read_text("-1 qid:7 1:0.5 3:-2\n+1 qid:7\n-1\tqid:8\t2:0.001\n", ""));
 	assert_usual(read_text("no 1:0.5 3:-2\nyes\nno 2:0.001\n", ""));
 	assert_usual(read_text("0 1:0.5 3:-2\n1\n0 2:0.001\n", "classes=2"));
 	write_text("rows", "-1 1:0.5 3:-2\n+1\n-1 2:0.001\n");
@@ -67,10 +68,14 @@ static void the_training_part_sets_classes_and_columns(void **state)
 	test = format_read("libsvm", "train=train", DATA_TEST);
 	assert_int_equal(test.count, 0);
 	dataset_release(&test);
-	write_text("test", "9 1:1\n5 5:1\n");
-	format_refuses("libsvm", "train=train test=test", DATA_TEST,
-		       "test:2: feature index 5 is out of range: the training set has 4 features; "
-		       "increase data.features");
+	write_text("test", "9 1:1 6:1\n5 4:2 5:1 7:1\n3\n");
+	test = format_read("libsvm", "train=train test=test", DATA_TEST);
+	assert_int_equal(test.shape.dim[0], 4);
+	assert_memory_equal(test.sparse.start, ((size_t[]){ 0, 1, 2, 2 }), 4 * sizeof(size_t));
+	assert_true(test.sparse.index[1] == 3 && test.sparse.value[1] == 2);
+	assert_string_equal(test.notes, "'test': ignoring features above index 4, which the model "
+					"lacks, in 2 of 3 samples (such as line 2)\n");
+	dataset_release(&test);
 	test = format_read("libsvm", "train=train test=test features=7", DATA_TEST);
 	assert_int_equal(test.shape.dim[0], 7);
 	dataset_release(&test);
@@ -146,7 +151,7 @@ static void broken_lines_are_refused(void **state)
 	refuses_text("1\n2\n", "", "'rows' has no features");
 	refuses_text("1 1:1\n\n1 2\n", "", "rows:3: expected INDEX:VALUE, found '2'");
 	refuses_text("1 x:1\n", "", "rows:1: expected INDEX:VALUE, found 'x:1'");
-	refuses_text("1 qid:3 1:1\n", "", "rows:1: expected INDEX:VALUE, found 'qid:3'");
+	refuses_text("1 1:1 qid:3\n", "", "rows:1: expected INDEX:VALUE, found 'qid:3'");
 	refuses_text("1 -1:1\n", "", "rows:1: expected INDEX:VALUE, found '-1:1'");
 	refuses_text("1 1:\n", "", "rows:1: '' is not a finite number");
 	refuses_text("1 1:one\n", "", "rows:1: 'one' is not a finite number");
@@ -154,7 +159,8 @@ static void broken_lines_are_refused(void **state)
 	refuses_text("1 1:1e39\n", "", "rows:1: '1e39' is too large for float32");
 	refuses_text("1 1:1:1\n", "", "rows:1: '1:1' is not a finite number");
 	refuses_text("1 0:1\n", "",
-		     "rows:1: feature index 0 is out of range 1..16777216; see data.first_index");
+		     "rows:1: feature index 0 is out of range 1..16777216; for zero-based files, "
+		     "train with data.first_index: 0");
 	refuses_text("1 16777217:1\n", "",
 		     "rows:1: feature index 16777217 is out of range 1..16777216");
 	refuses_text("1 99999999999999999999:1\n", "",
