@@ -229,6 +229,51 @@ static int add_files(struct draft *draft, const struct array *x, const struct ar
 	return 0;
 }
 
+/* Returns the only vector of `length` elements or, if that is 0, the only array that is not a
+ * vector, whose length it stores. NULL: there is no such array, or there are several. */
+static const char *find_by_shape(const struct npz_file *archive, size_t *length)
+{
+	const char *found = NULL;
+	size_t wanted = *length, matches = 0;
+
+	for (size_t i = 0; i < archive->count; i++) {
+		const struct npz_query query = { .name = archive->arrays[i].name };
+		SCOPED(npy_file_release) struct npy_file array = { 0 };
+
+		if (npy_file_peek(&array, archive->path, &query, IGNORE_ERROR) < 0 ||
+		    (wanted ? array.count != wanted || array.dim[0] != wanted
+			    : array.count == array.dim[0]))
+			continue;
+		found = query.name;
+		*length = array.dim[0];
+		matches++;
+	}
+	return matches == 1 ? found : NULL;
+}
+
+/* Names the arrays that have neither a given nor a customary name, if their shapes are decisive. */
+static void name_arrays(struct draft *draft, const struct npz_file *archive, struct array *x,
+			struct array *y)
+{
+	SCOPED_FREE char *label_file =
+		draft_find_labels(draft, label_swaps, ARRAY_SIZE(label_swaps));
+	size_t length = 0;
+	const char *samples = archive->count > 1 ? find_by_shape(archive, &length) : NULL;
+
+	if (!samples)
+		return;
+	if (!x->query.name && !npz_file_find(archive, &x->query, IGNORE_ERROR))
+		x->query.name = samples;
+	if (y->query.name || label_file || npz_file_find(archive, &y->query, IGNORE_ERROR))
+		return;
+	y->query.name = find_by_shape(archive, &length);
+	if (y->query.name)
+		buf_addf(&draft->notes,
+			 "'%s': using the array '%s' as labels, because it has one value per "
+			 "sample\n",
+			 draft->path, y->query.name);
+}
+
 int draft_write_npy(struct draft *draft, struct error *err)
 {
 	struct array x = { xstrdup(draft->path),
@@ -236,10 +281,14 @@ int draft_write_npy(struct draft *draft, struct error *err)
 	struct array y = { NULL,
 			   { .labels = true, .name = draft_given(draft, "data.train.y_array") } };
 	SCOPED(npy_file_release) struct npy_file samples = { 0 };
-	int status = npy_file_peek(&samples, x.path, &x.query, err);
+	SCOPED(npz_file_release) struct npz_file archive = { 0 };
+	int status;
 
 	if (!draft->label)
 		draft->label = draft_given(draft, "data.train.y");
+	if (npz_file_open(&archive, x.path, IGNORE_ERROR) == 0)
+		name_arrays(draft, &archive, &x, &y);
+	status = npy_file_peek(&samples, x.path, &x.query, err);
 	if (status == 0) {
 		find_label_array(draft, &samples, &y);
 		status = add_files(draft, &x, &y, &samples, err);

@@ -11,7 +11,8 @@
 enum { GPT2_VOCABULARY = 50257, MAX_VOCABULARY = 1 << 20 /* of tokenizers in use */ };
 
 static const struct swap validation[] = { { "train.bin", "val.bin" },
-					  { "train.bin", "valid.bin" } };
+					  { "train.bin", "valid.bin" },
+					  { "train.bin", "dev.bin" } };
 
 static bool has_header(const struct head *head)
 {

@@ -28,7 +28,7 @@ enum { NAME_BYTES = 256, LISTED = 12, BLOCK = 1 << 20, HEAD = 4 << 20 };
 enum { LOCAL_HEADER = 30, CENTRAL_HEADER = 46, ZIP64_FIELD = 1 };
 
 /* Customary names, in any case, by split and for samples and labels. */
-static const char *const customary[][2][11] = {
+static const char *const customary[][2][14] = {
 	[NPZ_TRAIN] = { { "x_train", "train_x", "train_images", "train_data" },
 			{ "y_train", "train_y", "train_labels" } },
 	[NPZ_TEST] = { { "x_test", "test_x", "test_images", "test_data" },
@@ -36,9 +36,10 @@ static const char *const customary[][2][11] = {
 	[NPZ_NEW] = { { "x", "images", "features", "inputs", "data" },
 		      { "y", "labels", "label", "targets", "target" } },
 	[NPZ_VALIDATION] = { { "x_val", "x_valid", "x_validation", "x_dev", "val_x", "valid_x",
-			       "val_images", "valid_images", "val_data", "valid_data" },
+			       "val_images", "valid_images", "val_data", "valid_data", "dev_x",
+			       "dev_images", "dev_data" },
 			     { "y_val", "y_valid", "y_validation", "y_dev", "val_y", "valid_y",
-			       "val_labels", "valid_labels" } },
+			       "val_labels", "valid_labels", "dev_y", "dev_labels" } },
 };
 
 static bool read_at(int fd, uint64_t at, void *out, size_t length)

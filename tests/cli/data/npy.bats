@@ -96,6 +96,23 @@ refused() { # MESSAGE ARGUMENT...
 		run own.yaml --set data.test_share=0 --set data.test.x_array=pixels
 }
 
+@test "init finds arrays with unusual names by their shapes, unless several fit" {
+	arrays <<-'END'
+		np.savez("two", target_data=y, input_data=x, class_names=["a", "b"])
+		np.savez("three", input_data=x, first=y, second=y)
+		np.savez("dev", train_x=x, train_y=y, dev_x=x[:20], dev_y=y[:20])
+	END
+	run -0 ./dstrain init two.npz
+	assert_output --partial "using the array 'target_data' as labels"
+	grep -x '    x_array: input_data' two.yaml
+	./dstrain run two.yaml --set train.steps=2
+	assert_equal "$(./dstrain predict two two.npz | wc -l)" 201
+	refused "set data.train.y_array to one of" init three.npz
+	./dstrain init three.npz --label second
+	./dstrain init dev.npz
+	grep -x '    x_array: dev_x' dev.yaml
+}
+
 @test "values that float32 cannot tell apart are reported, by feature" {
 	arrays <<-'END'
 		np.savez("stamps", X=x + [0, 1.7e9, 0, 1.7e9], y=y)
