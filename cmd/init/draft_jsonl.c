@@ -24,7 +24,7 @@ enum { RECORDS = 1000, LONG_TEXT = 40 /* mean bytes */ };
 enum role { ROLE_UNUSED, ROLE_COLUMN, ROLE_SHORT_TEXT, ROLE_LONG_TEXT };
 
 struct field_counts {
-	size_t values, numbers; /* values that are not empty; numbers include arrays of them */
+	size_t values, numbers; /* not empty; numbers include typed times, and arrays of numbers */
 	size_t bytes, breaks;	/* breaks: spaces, and bytes of scripts that have none */
 	struct vocabulary distinct;
 };
@@ -164,7 +164,7 @@ static bool is_only_field(const struct field_census *census, size_t id)
 static enum role field_role(const struct field_census *census, size_t id)
 {
 	const struct field_counts *counts = &census->counts[id];
-	bool words = counts->breaks >= counts->values;
+	bool words = counts->breaks >= counts->values && counts->numbers < counts->values;
 
 	if (is_metadata(census->names.words[id].text) || (!counts->bytes && !counts->numbers))
 		return ROLE_UNUSED;

@@ -120,6 +120,13 @@ tables=(.csv .tsv .csv.gz .csv.zst .jsonl .parquet .feather .arrow -csv -parquet
 	assert_line --partial "leaving out the column 'image.bytes'"
 }
 
+@test "a column of timestamps is not taken for text" {
+	"$DSTRAIN_PYTHON" -c 'import pyarrow as pa, pyarrow.parquet as pq
+pq.write_table(pa.table({"when": pa.array(range(50), pa.timestamp("s"))}), "times.parquet")'
+	run -1 ./dstrain init times.parquet
+	assert_output --partial "has only one column"
+}
+
 @test "a column of strings trains the same language model as JSON Lines" {
 	for kind in jsonl parquet; do
 		./dstrain init "$data/texts.$kind" -o "$kind.yaml"
