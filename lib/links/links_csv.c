@@ -46,20 +46,49 @@ struct scale {
 	double factor; /* of numbers without a unit; 0: they are an error */
 };
 
+static const char *cell_text(const struct sheet_row *row, size_t column)
+{
+	return column < row->count ? row->cells[column].text : "";
+}
+
+/* Looks for a number such as "1,5" or "0,125", whose comma cannot separate thousands. */
+static void find_decimal_comma(struct sheet *sheet, size_t column)
+{
+	for (size_t i = 1; i < sheet->count; i++) {
+		const char *text = cell_text(&sheet->rows[i], column);
+		size_t whole = strspn(text, "0123456789");
+		size_t fraction = text[whole] == ',' ? strspn(text + whole + 1, "0123456789") : 0;
+
+		if (fraction && (fraction != 3 || whole == 0 || whole > 3 || text[0] == '0'))
+			sheet->decimal_comma = true;
+	}
+}
+
 /* Returns bytes per second or seconds; NAN for an empty cell, or after reporting. A unit in the
  * cell overrides that of the column. */
 static double read_quantity(struct sheet *sheet, const struct sheet_row *row, size_t cell,
 			    struct scale scale)
 {
-	const char *text = row->cells[cell].text, *unit = text + strspn(text, "0123456789.+-eE");
+	const char *text = row->cells[cell].text, *unit = text + strspn(text, "0123456789.,+-eE");
 	SCOPED_FREE char *digits = xstrndup(text, (size_t)(unit - text));
 	struct location place = sheet_location(sheet, row, cell);
 	double value = NAN, least = scale.quantity == LINK_RATE ? DBL_MIN : 0;
 	struct error err;
-	int found = units_real(&value, digits, &err) == 0 && value >= least;
+	char *comma = strchr(digits, ',');
+	int found;
 
 	if (text[0] == '\0')
 		return NAN;
+	if (sheet->decimal_comma ? strchr(digits, '.') : comma) {
+		problems_add(sheet->problems, place,
+			     "'%s' may have a thousands separator; remove it, or write all values "
+			     "with decimal points",
+			     text);
+		return NAN;
+	}
+	if (comma)
+		*comma = '.';
+	found = units_real(&value, digits, &err) == 0 && value >= least;
 	if (found && unit[0])
 		found = link_unit_parse(&scale.factor, unit, scale.quantity, &err);
 	if (found > 0 && scale.factor != 0 && isfinite(value * scale.factor))
@@ -71,10 +100,7 @@ static double read_quantity(struct sheet *sheet, const struct sheet_row *row, si
 			     "'%s' has no unit; add one, such as %s, to the value or to the header",
 			     text, default_units[scale.quantity].name);
 	else
-		problems_add(sheet->problems, place,
-			     strchr(text, ',') ? "'%s' contains a comma; use a decimal point"
-					       : "'%s' is not a positive number",
-			     text);
+		problems_add(sheet->problems, place, "'%s' is not a positive number", text);
 	return NAN;
 }
 
@@ -140,12 +166,12 @@ static double cut_unit(struct sheet *sheet, const struct sheet_row *row, size_t 
 
 static bool has_bare_number(const struct sheet *sheet, size_t column)
 {
-	double value;
+	for (size_t i = 1; i < sheet->count; i++) {
+		const char *text = cell_text(&sheet->rows[i], column);
 
-	for (size_t i = 1; i < sheet->count; i++)
-		if (column < sheet->rows[i].count &&
-		    units_real(&value, sheet->rows[i].cells[column].text, IGNORE_ERROR) == 0)
+		if (strpbrk(text, "0123456789") && !text[strspn(text, "0123456789.,+-eE")])
 			return true;
+	}
 	return false;
 }
 
@@ -227,8 +253,10 @@ static void read_matrix(struct sheet *sheet, struct links *links, enum link_quan
 
 	if (quantity == LINK_RATE)
 		name_hosts(sheet, links);
-	for (size_t j = 1; j < header->count; j++)
+	for (size_t j = 1; j < header->count; j++) {
 		columns[j] = find_host(links, header->cells[j].text);
+		find_decimal_comma(sheet, j);
+	}
 	for (size_t i = 1; i < sheet->count; i++) {
 		const struct sheet_row *row = &sheet->rows[i];
 		size_t from = find_host(links, row->cells[0].text);
@@ -288,6 +316,7 @@ static struct scale pair_scale(struct sheet *sheet, const size_t *column, size_t
 		problems_add(sheet->problems, sheet_location(sheet, header, column[which]), "%s",
 			     err.text);
 	scale.factor = unit_of_notes(sheet, scale.quantity, scale.factor);
+	find_decimal_comma(sheet, column[which]);
 	return scale;
 }
 

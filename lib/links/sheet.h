@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_LIB_LINKS_SHEET_H
 #define DSTRAIN_LIB_LINKS_SHEET_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/config/setting.h"
@@ -29,6 +30,7 @@ struct sheet {
 	size_t count;
 	struct sheet_note *notes; /* [note_count] titles and comments */
 	size_t note_count;
+	bool decimal_comma; /* set by the caller, which knows the numeric columns */
 	struct problems *problems;
 };
 

@@ -308,11 +308,15 @@ static void tables_may_come_from_a_spreadsheet(void **state)
 		"from\tOhio\tParis\rOhio\t\t8\rParis\t4\t\r",
 		"\"from\",\"Ohio\",\"Paris\"\n\"OHIO\",\"\",\"8\"\n\"paris\",\"4\",\"\"\n",
 		"from,Ohio,Paris,,\nOhio,,8,,\nParis,4,,,\n,,,,\n",
+		"from;Ohio;Paris\nOhio;0,000;8,000\nParis;4,000;0,000\n",
+		"from,Ohio,Paris\nOhio,,\"8,0 Gbit/s\"\nParis,\"4000,000 Mbit/s\",\n",
 		"Rates of May,,\n,,\nfrom,Ohio,Paris\nOhio,,8\nParis,4,\n",
 	};
 	static const char *const pairs[] = {
 		"region_a,region_b,delay_ms,bandwidth_gbps\nOhio,Paris,90,8\nOhio,Rome,95,4\n",
 		"Region A,Region B,Delay ms,Bandwidth Gbps\nOhio,Paris,90,8\nOhio,Rome,95,4\n",
+		"from;to;rtt (s);rate (Gbit/s)\nOhio;Paris;0,09;8,000\nOhio;Rome;0,095;4\n",
+		"from;to;gpus;rtt_ms;rate_gbps\nOhio;Paris;0,1;90;8.0\nOhio;Rome;0,1;95;4\n",
 		("Bandwidth_Gbps;Region_A;note;Region_B;Delay_ms\n8;Ohio;x;Paris;90\n4;OHIO;;"
 		 "Rome;95\n"),
 	};
@@ -334,7 +338,10 @@ static void tables_may_come_from_a_spreadsheet(void **state)
 		assert_near(rtt(&o.links, "Ohio", "Rome"), 95e-3);
 		outcome_release(&o);
 	}
-	expect("x;a;b\na;;1,5\nb;2;\n", "links:2:4: '1,5' contains a comma; use a decimal point\n");
+	expect("x;a;b\na;;1,500\nb;2;\n", "links:2:4: '1,500' may have a thousands separator; "
+					  "remove it, or write all values with decimal points\n");
+	expect("x;a;b\na;;1.500\nb;2,5;\n", "links:2:4: '1.500' may have a thousands separator; "
+					    "remove it, or write all values with decimal points\n");
 }
 
 static void a_matrix_is_read_in_the_unit_that_it_states(void **state)
