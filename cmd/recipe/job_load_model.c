@@ -21,7 +21,8 @@
 #include "runtime/script/script.h"
 
 /* A rule that matches no tensor has a mistake in its pattern. */
-static void check_rules(struct job_load *load, const struct model *model)
+static void check_rules(const struct job_load *load, const struct model *model,
+			struct problems *problems)
 {
 	const struct compress_rules *rules = &load->job.compress_rules;
 	size_t count;
@@ -35,11 +36,23 @@ static void check_rules(struct job_load *load, const struct model *model)
 			t++;
 		if (t == count)
 			problems_add(
-				&load->problems, rule->place,
+				problems, rule->place,
 				"compress.rules.%zu.match: '%s' matches no tensors, or only "
 				"tensors matched by earlier rules; tensor names look like '%s'",
 				i, rule->match, count ? tensors[0].name : "");
 	}
+}
+
+/* An unused rule does not prevent training. */
+static void warn_rules(struct job_load *load, const struct model *model)
+{
+	struct problems unused = { 0 };
+
+	if (!load->rules_reported)
+		check_rules(load, model, &unused);
+	load->rules_reported = true;
+	log_warn_lines(unused.text.data);
+	problems_release(&unused);
 }
 
 /* See sync_strategy.compute. Only batch normalisation has running statistics. */
@@ -130,7 +143,6 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	size_t before = problems->count;
 	struct model *model = NULL;
 	struct error err;
-	bool usable;
 
 	job_adapters_settle(load, data);
 	env = job_model_env(job, data);
@@ -161,10 +173,8 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 	check_aggregators(load, model, ranks);
 	if (job_private_match(job, model, &err) < 0)
 		job_load_problem(load, "sync.only", "%s", err.text);
-	usable = problems->count == before;
-	if (!load->rules_reported)
-		check_rules(load, model); /* an unused rule does not prevent training */
-	if (usable)
+	warn_rules(load, model);
+	if (problems->count == before)
 		return model;
 	model_free(model);
 	return NULL;
@@ -241,9 +251,6 @@ bool job_load_has_model(struct job_load *load, size_t ranks)
 		return true;
 	if (!model)
 		return false;
-	log_warn_lines(load->problems.text.data);
-	problems_release(&load->problems);
-	load->rules_reported = true;
 	model_free(model);
 	return true;
 }
@@ -257,7 +264,7 @@ int job_load_check_outline(struct job_load *load, struct error *err)
 		return 0;
 	if (script_outline(&model, &load->job, load->outline, err) < 0)
 		return -1;
-	check_rules(load, model);
+	check_rules(load, model, &load->problems);
 	model_free(model);
 	if (load->problems.count == 0)
 		return 0;

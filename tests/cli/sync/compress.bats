@@ -180,7 +180,7 @@ unequal() { # FLAGS
 	[ ! -e c/plan.json ]
 }
 
-@test "run warns once about a rule that matches no tensor, and notes that --set overrides --auto" {
+@test "run and check warn about a rule that matches no tensor, and run notes that --set overrides --auto" {
 	printf 'a,y\n1,x\n2,z\n3,x\n4,z\n' >table.csv
 	cat >table.yaml <<-END
 		data: {format: csv, train: table.csv, label: y}
@@ -191,7 +191,8 @@ unequal() { # FLAGS
 	run -0 ./dstrain run table.yaml --hosts local:2
 	assert_line --regexp "^dstrain: warning: .*'nothing' matches no tensors"
 	assert_equal "$(grep -c 'matches no tensors' <<<"$output")" 1
-	run -2 ./dstrain check table.yaml
+	run -0 ./dstrain check table.yaml
+	assert_line --regexp "^dstrain: warning: .*'nothing' matches no tensors"
 	run -0 ./dstrain run table.yaml --hosts local:2 --auto --set compress=topk
 	assert_output --partial "the run will not adapt"
 }
