@@ -156,12 +156,11 @@ static void check_length(struct job_load *load)
 	SCOPED_BUF struct buf recipe = { 0 };
 
 	settings_print(&load->resolved, &recipe);
-	if (recipe.length > YAML_BYTES && !load->unsettled.data.entry)
-		log_warn("the recipe exceeds %d MiB with the paths of all its files, so `dstrain "
-			 "resume`, `eval` and `predict` cannot read the run's copy; merge the "
-			 "shards "
-			 "into fewer files",
-			 YAML_BYTES >> 20);
+	if (recipe.length > YAML_BYTES)
+		job_load_problem(load, "data.format",
+				 "the recipe exceeds %d MiB with the paths of all its files; merge "
+				 "the shards into fewer files, or shorten their paths",
+				 YAML_BYTES >> 20);
 }
 
 void job_paths_resolve(struct job_load *load)

@@ -164,6 +164,9 @@ for name in "train_1", "train_2", "test_1":
 	assert_equal "$(./dstrain predict run many | wc -l)" 1001
 	long=$(printf '%0250d/' 1 2 3 4 5)
 	mkdir -p "$long" && mv many "$long"
-	run -0 ./dstrain check many.yaml --set "data.train=${long}many"
-	assert_output --partial 'the recipe exceeds 1 MiB with the paths of all its files'
+	./dstrain run many.yaml --run-dir long --set train.steps=2 --set "data.train=${long}many"
+	(($(wc -c <long/recipe.yaml) > 1 << 20))
+	./dstrain resume long --set train.steps=3
+	run -2 ./dstrain check many.yaml --set "data.train=[$(printf "${long}many,%.0s" {1..7})]"
+	assert_output --partial 'the recipe exceeds 8 MiB with the paths of all its files'
 }
