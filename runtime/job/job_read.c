@@ -125,16 +125,36 @@ static void refuse(const struct job_section *section, const struct job *job, str
 	}
 }
 
+/* If a section's required key is missing, reports a key with its value, as in `model.name: mlp`. */
+static void suggest_selector(const struct job_section *s, const struct settings *given,
+			     struct problems *problems)
+{
+	SCOPED_FREE char *prefix = xasprintf("%s.", s->prefix),
+			 *key = xasprintf("%s%s", prefix, s->key);
+
+	for (size_t i = 0; i < given->count && !settings_find(given, key); i++) {
+		const struct setting *other = &given->entries[i];
+
+		if (strncmp(other->key, prefix, strlen(prefix)) == 0 &&
+		    other->kind == SETTING_SCALAR && registry_find(s->registry, other->values[0]))
+			problems_add(problems, other->place, "unknown key '%s'; did you mean '%s'?",
+				     other->key, key);
+	}
+}
+
 static void read_section(const struct job_section *s, struct job *job, struct settings *given,
 			 struct settings *resolved, struct problems *problems)
 {
 	char *base = (char *)job;
 
-	if (s->registry == &models && layer_list_given(given, s->prefix))
+	if (s->registry == &models && layer_list_given(given, s->prefix)) {
 		layer_list_read(&job->layers, given, s->prefix, resolved, problems);
-	else if (s->registry)
+	} else if (s->registry) {
 		registry_read(s->registry, given, s->prefix, s->key, s->fallback,
 			      (struct part *)(void *)(base + s->part_offset), resolved, problems);
+		if (!s->fallback)
+			suggest_selector(s, given, problems);
+	}
 	if (s->options)
 		opt_read(s->options, given, s->prefix, base + s->params_offset, resolved, problems);
 	if (s->check)

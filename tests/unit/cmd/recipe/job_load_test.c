@@ -146,6 +146,8 @@ static void a_recipe_needs_data_and_a_model(void **state)
 	static const struct refusal_case cases[] = {
 		{ "", "missing key 'data.format'" },
 		{ "", "missing key 'model.preset'" },
+		{ "model.name=mlp", "unknown key 'model.name'; did you mean 'model.preset'?" },
+		{ "data.type=csv", "unknown key 'data.type'; did you mean 'data.format'?" },
 	};
 
 	(void)state;
