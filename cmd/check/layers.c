@@ -178,7 +178,7 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	       units_show_count(model_flops(model) * (double)job->params.batch).text);
 	if (part < samples)
 		snprintf(parts, sizeof(parts), ", %zu at a time", part);
-	printf("memory per rank with %zu samples%s: ", samples, parts);
+	printf("memory per rank with %zu sample%s%s: ", samples, samples == 1 ? "" : "s", parts);
 	print_memory(job, &memory);
 	printf(", plus %s of training samples, mapped once per host\n",
 	       units_show_bytes(load->sample_bytes).text);

@@ -164,7 +164,8 @@ bool job_record_count_differs(const struct job_load *load, const struct inputs *
 	count = data.count;
 	dataset_release(&data);
 	if (count != samples)
-		error_set(change, "'%s' (data.train) now has %zu training samples instead of %llu",
-			  now->files[0].path, count, (unsigned long long)samples);
+		error_set(change, "'%s' (data.train) now has %zu training sample%s instead of %llu",
+			  now->files[0].path, count, count == 1 ? "" : "s",
+			  (unsigned long long)samples);
 	return count != samples;
 }

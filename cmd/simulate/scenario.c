@@ -288,7 +288,8 @@ static void explain_loans(const struct scenario *scenario, struct buf *out)
 	else
 		buf_addf(out, "%.0f %% of them at 16:00 and %.0f %% at 4:00 (a synthetic pattern)",
 			 100 * loans->low, 100 * loans->high);
-	buf_addf(out, "; %zu jobs may use them\n", scenario->roaming);
+	buf_addf(out, "; %zu job%s may use them\n", scenario->roaming,
+		 scenario->roaming == 1 ? "" : "s");
 }
 
 static void explain_owners(const struct scenario *scenario, struct buf *out)
@@ -329,8 +330,9 @@ static void explain_stretching(const struct scenario *scenario, struct buf *out)
 		buf_addf(out, "only jobs marked in the trace's elastic column can be elastic\n");
 	if (!scenario->elastic)
 		return;
-	buf_addf(out, "%zu jobs are elastic and can use %g to %g times their requested slots\n",
-		 scenario->elastic, scenario->low, scenario->high);
+	buf_addf(out, "%zu %s elastic and can use %g to %g times %s requested slots\n",
+		 scenario->elastic, scenario->elastic == 1 ? "job is" : "jobs are", scenario->low,
+		 scenario->high, scenario->elastic == 1 ? "its" : "their");
 	if (scenario->elastic < scenario->env.job_count && all_s > 0)
 		buf_addf(out, "elastic jobs account for %.0f %% of the requested slot time\n",
 			 100 * slot_seconds(&scenario->env, true) / all_s);

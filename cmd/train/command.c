@@ -146,7 +146,8 @@ void command_conclude(struct train *train, const struct supervise *supervise, bo
 		train->restores = stopped && supervise->script.has_checkpoint;
 	train->skipped += skipped;
 	if (skipped)
-		log_info("skipped %llu samples of lost ranks", (unsigned long long)skipped);
+		log_info("skipped %llu sample%s of lost ranks", (unsigned long long)skipped,
+			 skipped == 1 ? "" : "s");
 }
 
 uint64_t command_saved_step(const struct train *train, uint64_t step)

@@ -310,7 +310,8 @@ static int add_notes(struct dataset *out, const struct statistics *statistics, e
 {
 	const char *split = part == DATA_TRAIN ? "training" : "test";
 	size_t total = out->count + statistics->unanswered.count + statistics->beyond_context.count;
-	SCOPED_FREE char *samples = xasprintf("%zu %s samples", total, split);
+	SCOPED_FREE char *samples =
+		xasprintf("%zu %s sample%s", total, split, total == 1 ? "" : "s");
 	SCOPED_BUF struct buf notes = { 0 };
 
 	add_reader_notes(&notes, statistics, split);

@@ -220,9 +220,10 @@ static int load_labels(const struct npy_params *params, enum data_part part,
 			return -1;
 	}
 	if (count != out->count)
-		return error_set(err, "'%s' has %zu labels, but '%s' has %zu samples%s",
-				 paths->values[0], count,
+		return error_set(err, "'%s' has %zu label%s, but '%s' has %zu sample%s%s",
+				 paths->values[0], count, count == 1 ? "" : "s",
 				 source_of(params, part, false).paths->values[0], out->count,
+				 out->count == 1 ? "" : "s",
 				 paths->count > 1 ? " (totals over all files)" : "");
 	return 0;
 }
