@@ -17,9 +17,9 @@ struct model *job_load_model(struct job_load *load, const struct dataset *data, 
 /* Like job_load_model, for the recipe's own data. Returns -1 if the data cannot be read; sets
  * *model to NULL if the model is invalid. */
 int job_load_build(struct job_load *load, size_t ranks, struct model **model, struct error *err);
-/* Returns false after adding the model's problems to load->problems. Only warns about unused
- * compress.rules. Skips the check if it would require reading all samples, unless there are such
- * rules to check or load->small_data is set. */
+/* Returns false after adding the model's problems to load->problems. Skips the check if it would
+ * require reading all samples, unless there are compress.rules to check or load->small_data is set.
+ */
 bool job_load_has_model(struct job_load *load, size_t ranks);
 /* Checks the recipe against the model in load->outline. */
 int job_load_check_outline(struct job_load *load, struct error *err);
