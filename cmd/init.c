@@ -224,11 +224,7 @@ static void print_choices(const struct draft *draft, FILE *out)
 {
 	if (draft->classes.length)
 		fprintf(out, "classes: %s\n", draft->classes.data);
-	for (size_t i = 0; i < json_size(draft->omitted); i++) {
-		SCOPED_FREE char *text = draft_show_omitted(draft, i);
-
-		fprintf(out, "left out: %s\n", text);
-	}
+	fputs(buf_text(&draft->columns), out);
 	if (draft->unused.length)
 		fprintf(out, "fields left out: %s\n", draft->unused.data);
 	if (draft->script)
@@ -250,10 +246,14 @@ static void print_result(const struct init *init, const char *samples)
 	if (draft->scale > 0)
 		printf("read a sample of the data (%.2g%%); `dstrain run` will check the rest\n",
 		       fmin(100 / draft->scale, 99));
+	print_choices(draft, stdout);
 	if (draft->target)
 		printf("label column: %s (%s); change it with --label COLUMN\n", draft->target,
 		       draft->reason);
-	print_choices(draft, stdout);
+	for (size_t i = 0, count = json_size(draft->candidates); i < count; i++)
+		printf("%s%s%s",
+		       i ? ", " : "other candidates: ", json_text(json_at(draft->candidates, i)),
+		       i + 1 == count ? "\n" : "");
 	printf("%snext: dstrain run %s\n", buf_text(&init->preview), shell_path(init->recipe).text);
 	if (draft->script)
 		printf("result: %s/adapter, or outputs/adapter in the run directory if the hosts "
@@ -262,8 +262,11 @@ static void print_result(const struct init *init, const char *samples)
 	else if (init->flags->model)
 		printf("then: dstrain export %s --format transformers -o tuned\n",
 		       shell_path(init->name).text);
-	if (draft->target)
-		printf("then: dstrain predict %s NEW_DATA.csv\n", shell_path(init->name).text);
+	else if (strcmp(draft->format, "images") == 0)
+		printf("then: dstrain predict %s NEW_IMAGES/\n", shell_path(init->name).text);
+	else if (init->data && !init->train.vocabulary)
+		printf("then: dstrain predict %s NEW_DATA.%s\n", shell_path(init->name).text,
+		       draft->format);
 }
 
 static void init_print_json(const struct init *init)
@@ -278,6 +281,8 @@ static void init_print_json(const struct init *init)
 	json_add_bool(result, "sampled", init->draft.scale > 0);
 	json_add(result, "omitted",
 		 init->draft.omitted ? json_clone(init->draft.omitted) : json_array_new());
+	json_add(result, "candidates",
+		 init->draft.candidates ? json_clone(init->draft.candidates) : json_array_new());
 	json_add_text(result, "script", init->draft.script);
 	output_json(result);
 }

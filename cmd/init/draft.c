@@ -95,6 +95,8 @@ void draft_release(struct draft *draft)
 	opt_texts_release(&draft->test_shards);
 	settings_release(&draft->given);
 	json_free(draft->omitted);
+	json_free(draft->candidates);
+	buf_release(&draft->columns);
 	free(draft->estimate);
 	buf_release(&draft->classes);
 	buf_release(&draft->data);

@@ -48,11 +48,13 @@ struct draft {
 	const char *reason; /* why that column was chosen */
 	/* Owned metadata of the training data, if a sample gives it; NULL: read the data. */
 	struct dataset *estimate;
-	struct buf data, rest; /* lines of the `data` section and of the later sections */
-	struct buf notes;      /* warnings for the user, one per line */
-	struct json *omitted;  /* array of the columns that are left out; may be NULL */
-	bool lines;	       /* any subset of the file's lines is a valid file */
-	double rows;	       /* of a table, in all its files; 0: not a table */
+	struct buf data, rest;	 /* lines of the `data` section and of the later sections */
+	struct buf notes;	 /* warnings for the user, one per line */
+	struct json *omitted;	 /* array of the columns that are left out; may be NULL */
+	struct json *candidates; /* array of other likely labels, as in a recipe; may be NULL */
+	struct buf columns;	 /* summary of the columns of a table, for the user */
+	bool lines;		 /* any subset of the file's lines is a valid file */
+	double rows;		 /* of a table, in all its files; 0: not a table */
 	double scale; /* size of the data relative to the sample that was read; 0: not sampled */
 
 	/* For --model. */
@@ -194,12 +196,12 @@ int draft_write_text(struct draft *draft, struct error *err);
 int draft_table(struct draft *draft, struct error *err);
 /* Fills draft->omitted. `group` is the column of data.group, if it is less than the width. */
 void draft_list_omitted(struct draft *draft, const struct profile *profile, size_t group);
-/* Describes entry `i` of draft->omitted, with its reason and an example. Caller frees. */
-char *draft_show_omitted(const struct draft *draft, size_t i);
+/* Fills draft->columns, with `group` as above. */
+void draft_show_columns(struct draft *draft, const struct profile *profile, size_t group);
 /* Fails because all columns except the label are omitted, and lists them. */
 int draft_refuse_omitted(const struct draft *draft, const struct profile *profile,
 			 struct error *err);
-/* Warns about markers of missing values, and about dates in a random split. */
+/* Warns about markers of missing values, leaks of the label, and dates in a random split. */
 void draft_note_columns(struct draft *draft, const struct profile *profile);
 
 #endif

@@ -1,4 +1,4 @@
-/* Reports the columns of a table that init leaves out, and values that may be misread. */
+/* Reports the columns of a table as init reads them, and values that may be misread. */
 #include <string.h>
 
 #include "cmd/init/draft.h"
@@ -6,24 +6,34 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/table.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/data/table/profile/profile.h"
 
-enum { EXAMPLE_BYTES = 40, LISTED = 5 };
+enum { EXAMPLE_WIDTH = 40, LISTED = 5, SHOWN_COLUMNS = 20 };
 
 struct example {
-	char text[EXAMPLE_BYTES + 4];
+	char text[2 * EXAMPLE_WIDTH + 4];
 };
 
-/* Shortens a value, and masks its control characters. */
-static struct example show_value(const char *value)
+/* Shortens a value to `width` terminal columns, and masks its control characters. Characters of
+ * three or more bytes may be wide. */
+static struct example clip_value(const char *value, size_t width)
 {
-	size_t length = strnlen(value, EXAMPLE_BYTES);
 	struct example out = { "" };
+	size_t length = 0;
 
-	while (length > 0 && (value[length] & 0xc0) == 0x80) /* inside a character */
-		length--;
+	for (size_t used = 0; value[length];) {
+		uint32_t code;
+		size_t bytes = utf8_next((const unsigned char *)value + length,
+					 strnlen(value + length, 4), &code);
+
+		used += bytes > 2 ? 2 : 1;
+		if (used > width)
+			break;
+		length += bytes ? bytes : 1;
+	}
 	memcpy(out.text, value, length);
 	memcpy(out.text + length, "...", value[length] ? 3 : 0);
 	utf8_mask_controls(out.text);
@@ -46,11 +56,12 @@ void draft_list_omitted(struct draft *draft, const struct profile *profile, size
 			      i == group ? "used only to keep groups together in the split"
 					 : column->reason);
 		json_add_text(entry, "example",
-			      column->example ? show_value(column->example).text : NULL);
+			      column->example ? clip_value(column->example, EXAMPLE_WIDTH).text
+					      : NULL);
 	}
 }
 
-char *draft_show_omitted(const struct draft *draft, size_t i)
+static char *show_omitted(const struct draft *draft, size_t i)
 {
 	const struct json *entry = json_at(draft->omitted, i);
 	const char *example = json_get_text(entry, "example");
@@ -62,6 +73,53 @@ char *draft_show_omitted(const struct draft *draft, size_t i)
 			 example ? example : "", example ? "'" : "");
 }
 
+static void show_column(struct table *table, const struct profile *profile, size_t at, size_t group)
+{
+	static const char *const kinds[] = { [CELL_NUMBER] = "number",
+					     [CELL_CATEGORY] = "category",
+					     [CELL_TEXT] = "text",
+					     [CELL_OMITTED] = "left out" };
+	const struct column_profile *column = &profile->columns[at];
+	struct example example = clip_value(column->example ? column->example : "", 20);
+
+	if (column->name && column->name[0])
+		table_add(table, "%s", clip_value(column->name, 20).text);
+	else
+		table_add(table, "%zu", at + 1);
+	table_add(table, "%s",
+		  at == profile->label ? "label"
+		  : at == group	       ? "group"
+				       : kinds[column->kind]);
+	table_add(table, "%zu", column->missing);
+	if (column->kind == CELL_OMITTED && at != profile->label && at != group)
+		table_add(table, "%s%s(%s)", example.text, example.text[0] ? " " : "",
+			  column->reason);
+	else
+		table_add(table, "%s", example.text);
+}
+
+/* A wide table shows its label, its first features, and the first columns that are left out. */
+void draft_show_columns(struct draft *draft, const struct profile *profile, size_t group)
+{
+	SCOPED(table_release) struct table table = { .align = "llrl", .indent = 2, .width = 80 };
+	size_t hidden[2] = { 0 }, shown[2] = { 0 }; /* features, and columns that are left out */
+
+	table_head(&table, (const char *const[]){ "column", "type", "missing", "example", NULL });
+	for (size_t at = 0; at < profile->width; at++) {
+		bool omitted = profile->columns[at].kind == CELL_OMITTED;
+
+		if (at == profile->label || profile->width <= SHOWN_COLUMNS ||
+		    shown[omitted]++ < SHOWN_COLUMNS / 2)
+			show_column(&table, profile, at, group);
+		else
+			hidden[omitted]++;
+	}
+	table_print(&table, &draft->columns);
+	if (hidden[false] + hidden[true])
+		buf_addf(&draft->columns, "  and %zu more: %zu used, %zu left out\n",
+			 hidden[false] + hidden[true], hidden[false], hidden[true]);
+}
+
 int draft_refuse_omitted(const struct draft *draft, const struct profile *profile,
 			 struct error *err)
 {
@@ -69,7 +127,7 @@ int draft_refuse_omitted(const struct draft *draft, const struct profile *profil
 	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < count && i < LISTED; i++) {
-		SCOPED_FREE char *text = draft_show_omitted(draft, i);
+		SCOPED_FREE char *text = show_omitted(draft, i);
 
 		buf_addf(&list, "%s%s", i ? ", " : "", text);
 	}
@@ -100,27 +158,67 @@ static void list_column(struct buf *list, size_t listed, const struct profile *p
 		buf_addf(list, " and others");
 }
 
+/* Returns the number of cells with the marker in a column, and lists the first lines. */
+static size_t find_marker(const struct profile *profile, size_t at, const char *marker,
+			  struct buf *lines)
+{
+	size_t times = 0;
+
+	for (size_t i = 0; i < profile->count; i++) {
+		const struct record *record = &profile->records[i];
+
+		if (strcmp(record->fields[at], marker) == 0 && times++ < LISTED && record->line)
+			buf_addf(lines, "%s %zu", lines->length ? "," : "", record->line);
+	}
+	return times;
+}
+
 static void note_marker(struct draft *draft, const struct profile *profile, const char *marker)
 {
 	size_t times = 0, listed = 0;
-	SCOPED_BUF struct buf list = { 0 };
+	SCOPED_BUF struct buf list = { 0 }, lines = { 0 };
 
 	for (size_t at = 0; at < profile->width; at++) {
 		size_t before = times;
 
-		if (!has_na_values(profile, at) || !profile->columns[at].missing)
-			continue;
-		for (size_t i = 0; i < profile->count; i++)
-			times += strcmp(profile->records[i].fields[at], marker) == 0;
+		if (has_na_values(profile, at) && profile->columns[at].missing)
+			times += find_marker(profile, at, marker, &lines);
 		if (times > before)
 			list_column(&list, listed++, profile, at);
 	}
-	if (times)
-		buf_addf(&draft->notes,
-			 "'%s': treating '%s' in %s as a missing value (%zu time%s); see "
-			 "data.na_values in the recipe\n",
-			 draft->path, show_value(marker).text, buf_text(&list), times,
-			 times == 1 ? "" : "s");
+	if (!times)
+		return;
+	buf_addf(&draft->notes, "'%s': treating '%s' in %s as a missing value (", draft->path,
+		 clip_value(marker, EXAMPLE_WIDTH).text, buf_text(&list));
+	if (times <= LISTED && lines.length && !profile->sampled && draft->shards.count <= 1)
+		buf_addf(&draft->notes, "line%s%s", times == 1 ? "" : "s", lines.data);
+	else
+		buf_addf(&draft->notes, "%zu time%s", times, times == 1 ? "" : "s");
+	buf_addf(&draft->notes, "); see data.na_values\n");
+}
+
+/* True for a quantity that is one-hot encoded only because of some words. */
+static bool is_mostly_numeric(const struct profile *profile, size_t at)
+{
+	const struct column_profile *column = &profile->columns[at];
+
+	return column->kind == CELL_CATEGORY && at != profile->label && !column->reason &&
+	       column->words && column->numbers > column->words && column->distinct > 20;
+}
+
+/* Warns once about all columns that pass a test. */
+static void note_all(struct draft *draft, const struct profile *profile,
+		     bool (*test)(const struct profile *profile, size_t at), const char *problem,
+		     const char *remedy)
+{
+	SCOPED_BUF struct buf list = { 0 };
+
+	for (size_t at = 0, listed = 0; at < profile->width && listed <= LISTED; at++)
+		if (test(profile, at))
+			list_column(&list, listed++, profile, at);
+	if (list.length)
+		buf_addf(&draft->notes, "'%s': %s %s; %s\n", draft->path, problem, list.data,
+			 remedy);
 }
 
 static bool has_sentinel(const struct profile *profile, size_t at, double sentinel)
@@ -173,5 +271,9 @@ void draft_note_columns(struct draft *draft, const struct profile *profile)
 	for (size_t at = 0; at < profile->width; at++)
 		if (has_sentinel(profile, at, profile->columns[at].sentinel))
 			note_sentinel(draft, profile, at);
+	note_all(draft, profile, is_mostly_numeric, "words among the numbers make categories of",
+		 "to read numbers, list the words in data.na_values");
+	note_all(draft, profile, profile_leaks, "the label is determined by",
+		 "if that is a leak, add it to data.omit");
 	note_dates(draft, profile);
 }

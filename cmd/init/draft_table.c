@@ -4,9 +4,9 @@
 #include "cmd/init/draft.h"
 #include "cmd/recipe/job_load.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/base/suggest.h"
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
 #include "runtime/data/table/profile/profile.h"
@@ -16,23 +16,12 @@
 #include "runtime/data/table/syntax/typed_table.h"
 #include "runtime/data/text/numeral.h"
 
-/* Number of columns that `name` may mean: the format finds names before numbers, in any spelling.
- */
-static size_t count_named(const struct profile *profile, const char *name)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < profile->width; i++)
-		count += profile->columns[i].name && suggest_same(profile->columns[i].name, name);
-	return count;
-}
-
 /* A column as a recipe names it: by its name, or by its number if that is not clear. */
 static void add_column(struct buf *out, const struct profile *profile, size_t i)
 {
 	const char *name = profile->columns[i].name;
 
-	if (name && name[0] && setting_is_text(name) && count_named(profile, name) == 1)
+	if (name && name[0] && setting_is_text(name) && column_names_is_unique(&profile->names, i))
 		setting_print_value(out, name);
 	else
 		buf_addf(out, "%zu", i + 1);
@@ -151,23 +140,6 @@ static void add_dialect(struct draft *draft, const struct profile *profile)
 		draft_add(&draft->data, "numbers are written like 1,234.5", "  decimal: point");
 }
 
-/* `wanted` is a name, a number or a range such as 4-9. */
-static int find_range(const struct profile *profile, const char *wanted, size_t range[2],
-		      struct error *err)
-{
-	const char *dash = strchr(wanted, '-');
-	int status = profile_find(profile, wanted, &range[0], err);
-	SCOPED_FREE char *first = NULL;
-
-	range[1] = range[0];
-	if (status == 0 || !dash || strspn(wanted, "0123456789-") < strlen(wanted))
-		return status;
-	first = xstrndup(wanted, (size_t)(dash - wanted));
-	if (profile_find(profile, first, &range[0], err) < 0)
-		return -1;
-	return profile_find(profile, dash + 1, &range[1], err);
-}
-
 /* Gives a kind to the columns that --set lists under `key`. The others keep their detected kind. */
 static int force_kind(struct draft *draft, struct profile *profile, const char *key,
 		      enum cell_kind kind, struct error *err)
@@ -180,7 +152,8 @@ static int force_kind(struct draft *draft, struct profile *profile, const char *
 	for (size_t i = 0; given && i < given->count; i++) {
 		size_t range[2] = { 0 };
 
-		if (find_range(profile, given->values[i], range, err) < 0)
+		if (column_names_range(&profile->names, profile->path, given->values[i], range,
+				       err) < 0)
 			return error_prefix(err, "--set %s", key);
 		for (size_t k = range[0]; k <= range[1]; k++) {
 			profile->columns[k].kind = kind;
@@ -211,6 +184,19 @@ static void omit_split_column(const struct draft *draft, struct profile *profile
 	}
 }
 
+static void list_candidates(struct draft *draft, const struct profile *profile)
+{
+	size_t others[3], count = profile_other_labels(profile, others, ARRAY_SIZE(others));
+
+	draft->candidates = json_array_new();
+	for (size_t i = 0; i < count; i++) {
+		SCOPED_BUF struct buf name = { 0 };
+
+		add_column(&name, profile, others[i]);
+		json_add_text(draft->candidates, NULL, name.data);
+	}
+}
+
 static int choose_columns(struct draft *draft, struct profile *profile, struct error *err)
 {
 	const char *wanted = draft_given(draft, "data.label");
@@ -225,6 +211,15 @@ static int choose_columns(struct draft *draft, struct profile *profile, struct e
 	    force_kind(draft, profile, "data.omit", CELL_OMITTED, err) < 0 ||
 	    profile_choose_label(profile, wanted ? wanted : draft->label, err) < 0)
 		return -1;
+	/* A shifted row may put a class into a numeric column. If that made it one of the
+	 * na_values, all rows of the class would be dropped. */
+	if (!profile->classes && profile->rules.na_count > profile->na_given &&
+	    profile->columns[profile->label].kind == CELL_CATEGORY) {
+		profile->classes = profile->label + 1;
+		return choose_columns(draft, profile, err);
+	}
+	if (!wanted && !draft->label)
+		list_candidates(draft, profile);
 	draft_list_omitted(draft, profile, find_group(profile));
 	for (size_t i = 0; i < profile->width; i++)
 		usable =
@@ -250,14 +245,36 @@ static void add_label(struct draft *draft, const struct profile *profile)
 			  "  task: classify");
 }
 
+/* True if the file is data from its first line on, so that data.header: no reads it as auto does.
+ */
+static bool starts_with_data(const struct profile *profile)
+{
+	return profile->count && !profile->columns[0].name && !profile->uneven &&
+	       profile->records[0].line == 1;
+}
+
+static void add_header(struct draft *draft, const struct profile *profile,
+		       const struct table_params *params)
+{
+	SCOPED(profile_release) struct profile test = { 0 };
+	const char *path = draft->test_shards.count ? draft->test_shards.values[0] : draft->test;
+
+	if (profile->columns[0].name)
+		return;
+	if (starts_with_data(profile) && !draft_given(draft, "data.header") &&
+	    (!path || (profile_read(&test, path, params, HEAD_BYTES, IGNORE_ERROR) == 0 &&
+		       starts_with_data(&test))))
+		draft_add(&draft->data, "no header found; columns are numbered from 1",
+			  "  header: no");
+	else
+		draft_add(&draft->data, NULL,
+			  "  # no header found, so columns are numbered from 1");
+}
+
 static void add_keys(struct draft *draft, const struct profile *profile, bool partial)
 {
 	SCOPED_FREE char *reasons = collect_reasons(profile);
 
-	add_dialect(draft, profile);
-	if (!profile->columns[0].name)
-		draft_add(&draft->data, NULL,
-			  "  # no header found, so columns are numbered from 1");
 	add_label(draft, profile);
 	add_group(draft, profile);
 	add_columns(draft, profile, CELL_CATEGORY, "categorical", "one-hot encoded");
@@ -267,30 +284,73 @@ static void add_keys(struct draft *draft, const struct profile *profile, bool pa
 	add_missing(draft, profile, partial);
 }
 
+static int read_profile(const struct draft *draft, struct profile *profile,
+			const struct table_params *params, struct error *err)
+{
+	profile_release(profile);
+	return draft->shards.count
+		       ? profile_read_files(profile, &draft->shards, params, err)
+		       : profile_read(profile, draft->path, params, PROFILE_SAMPLE_BYTES, err);
+}
+
+/* Counts the rows that do not fit, and the cells that are still enclosed in `quote`. */
+static size_t count_misfits(const struct profile *profile, char quote)
+{
+	size_t count = profile->uneven;
+
+	for (size_t i = 0; i < profile->count; i++)
+		for (size_t at = 0; at < profile->width; at++) {
+			const char *cell = profile->records[i].fields[at];
+
+			count += cell[0] == quote && cell[1] && cell[strlen(cell) - 1] == quote;
+		}
+	return count;
+}
+
+/* Reads the table, with single quotes if they fit it better than double quotes. */
+static int read_quoted(struct draft *draft, struct profile *profile, struct table_params *params,
+		       struct error *err)
+{
+	int status = read_profile(draft, profile, params, err);
+	size_t misfits = status < 0 ? 1 : count_misfits(profile, '\''), rows = profile->count;
+
+	if (!misfits || draft_given(draft, "data.quote") || (status == 0 && !profile->delimiter))
+		return status;
+	params->quote = QUOTE_SINGLE;
+	if (read_profile(draft, profile, params, err) == 0 && profile->count >= rows &&
+	    count_misfits(profile, '"') < misfits) {
+		draft_add(&draft->data, "fields are quoted like 'this'", "  quote: single");
+		return 0;
+	}
+	params->quote = QUOTE_DOUBLE;
+	return read_profile(draft, profile, params, err);
+}
+
 int draft_table(struct draft *draft, struct error *err)
 {
-	SCOPED(profile_release) struct profile profile = { 0 };
 	SCOPED(job_load_release) struct job_load load = { 0 };
-	int status = draft_load(draft, &load, err);
+	struct table_params params;
+	SCOPED(profile_release) struct profile profile = { 0 };
 
-	if (status == 0 && draft->shards.count)
-		status = profile_read_files(&profile, &draft->shards,
-					    csv_table_params(load.job.data.params), err);
-	else if (status == 0)
-		status = profile_read(&profile, draft->path, csv_table_params(load.job.data.params),
-				      PROFILE_SAMPLE_BYTES, err);
-	if (status == 0 && (status = choose_columns(draft, &profile, err)) < 0) {
+	if (draft_load(draft, &load, err) < 0)
+		return -1;
+	params = *csv_table_params(load.job.data.params);
+	if (read_quoted(draft, &profile, &params, err) < 0)
+		return -1;
+	if (choose_columns(draft, &profile, err) < 0) {
 		/* The columns that cannot be read may be the cause. */
 		typed_table_notes(table_reader_layout(profile.reader), &draft->notes);
 		log_warn_lines(draft->notes.data);
+		return -1;
 	}
-	if (status == 0) {
-		draft->scale = profile.sampled ? profile.rows / (double)profile.count : 0;
-		draft->rows = profile.rows;
-		add_keys(draft, &profile,
-			 draft->scale > 0 || draft->test ||
-				 settings_find(&load.resolved, "data.train")->count > 1);
-		draft_note_columns(draft, &profile);
-	}
-	return status;
+	draft->scale = profile.sampled ? profile.rows / (double)profile.count : 0;
+	draft->rows = profile.rows;
+	add_dialect(draft, &profile);
+	add_header(draft, &profile, &params);
+	add_keys(draft, &profile,
+		 draft->scale > 0 || draft->test ||
+			 settings_find(&load.resolved, "data.train")->count > 1);
+	draft_show_columns(draft, &profile, find_group(&profile));
+	draft_note_columns(draft, &profile);
+	return 0;
 }

@@ -31,6 +31,7 @@
 #include "runtime/data/text/arrow_file.h"
 
 static const char *const headers[] = { "auto", "yes", "no", NULL };
+static const char *const quotes[] = { "no", "yes", "single", NULL };
 static const char *const decimals[] = { "auto", "point", "comma", NULL };
 static const char *const missing[] = { "error", "mean", "drop", NULL };
 
@@ -69,8 +70,10 @@ static const struct opt table_options[] = {
 	{ "delimiter", OPT_CHOICE, ROW(frame.delimiter), "auto",
 	  "column separator; auto: detect it from the first lines", .choices = dialect_names,
 	  .was = "comma" },
-	{ "quote", OPT_BOOL, ROW(frame.quote), "yes",
-	  "allow quoted fields; no: treat quotes as ordinary characters" },
+	{ "quote", OPT_CHOICE, ROW(frame.quote), "yes",
+	  "allow fields in double quotes; single: in single quotes; no: treat quotes as ordinary "
+	  "characters",
+	  .choices = quotes },
 	{ "decimal", OPT_CHOICE, ROW(frame.decimal), "auto",
 	  "decimal separator; auto: detect it from the first numbers", .choices = decimals },
 	{ "missing", OPT_CHOICE, ROW(frame.missing), "error",

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/units.h"
 
@@ -71,6 +72,15 @@ size_t column_names_claim(struct column_names *names, const char *name)
 	return column;
 }
 
+bool column_names_is_unique(const struct column_names *names, size_t column)
+{
+	char *folded = fold_name(names->columns[column].text);
+	uint32_t id = vocabulary_find(&names->folded, folded, strlen(folded));
+
+	free(folded);
+	return names->columns[names->last[id]].previous == SIZE_MAX;
+}
+
 const char *column_names_suggest(const struct column_names *names, const char *name)
 {
 	const char **texts = xcalloc(names->count, sizeof(*texts)), *near;
@@ -101,6 +111,26 @@ int column_names_resolve(const struct column_names *names, const char *path, con
 				 near);
 	return error_set(err, "'%s' has no column '%s' (%zu columns%s)", path, wanted, names->count,
 			 names->folded.count ? "" : ", no header found; use a column number");
+}
+
+int column_names_range(const struct column_names *names, const char *path, const char *wanted,
+		       size_t range[2], struct error *err)
+{
+	const char *dash = wanted + strspn(wanted, "0123456789");
+	bool is_range = dash > wanted && *dash == '-' && dash[1] &&
+			!dash[1 + strspn(dash + 1, "0123456789")] &&
+			column_names_find(names, wanted) == SIZE_MAX;
+	SCOPED_FREE char *first =
+		is_range ? xstrndup(wanted, (size_t)(dash - wanted)) : xstrdup(wanted);
+
+	if (column_names_resolve(names, path, first, &range[0], err) < 0 ||
+	    column_names_resolve(names, path, is_range ? dash + 1 : wanted, &range[1], err) < 0)
+		return -1;
+	if (range[1] < range[0])
+		return error_set(err,
+				 "'%s': column range %s is reversed; write it from left to right",
+				 path, wanted);
+	return 0;
 }
 
 void column_names_release(struct column_names *names)

@@ -55,16 +55,18 @@ int csv_note_magnitudes(const struct frame *train, struct buf *notes, struct err
 	return 0;
 }
 
-static void note_classes(const struct frame *train, size_t classes, struct buf *notes)
+static void note_classes(const struct frame *train, const struct label_classes *classes,
+			 struct buf *notes)
 {
 	size_t samples = train->count;
 
-	if (!label_classes_many(classes, samples))
+	if (!label_classes_many(classes->count, samples))
 		return;
 	buf_addf(notes,
 		 "'%s': %s has %zu distinct labels in %zu samples, each treated as a class; check "
-		 "data.label, or set data.task: regress\n",
-		 train->path, show(train, frame_label(train)).text, classes, samples);
+		 "data.label%s\n",
+		 train->path, show(train, frame_label(train)).text, classes->count, samples,
+		 classes->kind == LABEL_WORDS ? "" : ", or set data.task: regress");
 }
 
 /* "NA" may be Namibia, North America, or a missing label. */
@@ -118,7 +120,7 @@ void csv_note_labels(const struct frame *train, const struct label_classes *clas
 	SCOPED_FREE const char **words = xcalloc(classes->count, sizeof(*words));
 
 	if (!declared)
-		note_classes(train, classes->count, notes);
+		note_classes(train, classes, notes);
 	note_absent(train, classes, notes);
 	note_last_class(train, classes->count, notes);
 	label_classes_note(classes, labels->texts, labels->count, where, notes);
@@ -183,10 +185,21 @@ static int find_unknown(struct unknown *unknown, const struct frame *test, size_
 	return status;
 }
 
+void csv_note_unseen_end(size_t columns, struct buf *notes)
+{
+	if (columns > 1)
+		buf_addf(notes, ", and %zu more column%s some", columns - 1,
+			 columns == 2 ? " has" : "s have");
+	if (columns)
+		buf_addf(notes, "; they are encoded as all zeros\n");
+}
+
 /* Notes words that only test data have: another spelling would be dropped silently. */
 int csv_note_unknown(const struct frame *test, const struct schema_table *schema, struct buf *notes,
 		     struct error *err)
 {
+	size_t columns = 0;
+
 	for (size_t c = 0; c < test->width; c++) {
 		size_t slot = test->columns[c].slot;
 		struct unknown unknown = { 0 };
@@ -197,13 +210,14 @@ int csv_note_unknown(const struct frame *test, const struct schema_table *schema
 		unknown.known = &schema->categories[slot];
 		if (find_unknown(&unknown, test, FIELD_CATEGORY + slot, err) < 0)
 			return -1;
-		if (unknown.times)
+		if (unknown.times && columns++ == 0)
 			buf_addf(notes,
 				 "'%s': %s has unseen categories in %zu of %zu samples, such as "
-				 "'%s'; they are encoded as all zeros\n",
+				 "'%s'",
 				 test->path, show(test, c).text, unknown.times, test->count,
 				 unknown.first);
 	}
+	csv_note_unseen_end(columns, notes);
 	return 0;
 }
 

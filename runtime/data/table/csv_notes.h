@@ -3,6 +3,7 @@
 #define DSTRAIN_RUNTIME_DATA_TABLE_CSV_NOTES_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct buf;
 struct error;
@@ -23,5 +24,7 @@ int csv_note_unknown(const struct frame *test, const struct schema_table *schema
 /* Reports columns that only number the rows. */
 int csv_note_row_numbers(const struct frame *train, const struct schema_table *schema,
 			 struct buf *notes, struct error *err);
+/* Ends the warning about the first of `columns` columns with unseen categories, if any. */
+void csv_note_unseen_end(size_t columns, struct buf *notes);
 
 #endif

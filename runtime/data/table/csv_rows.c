@@ -12,6 +12,7 @@
 #include "runtime/data/schema/column.h"
 #include "runtime/data/schema/schema_match.h"
 #include "runtime/data/schema/schema_table.h"
+#include "runtime/data/table/csv_notes.h"
 #include "runtime/data/table/syntax/csv_writer.h"
 #include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/table/syntax/table_reader.h"
@@ -45,7 +46,7 @@ struct csv_rows {
 	char **keys;  /* [layout->width] unique names of the kept columns; NULL: none are kept */
 	bool decided; /* numbers have shown the decimal separator */
 	bool doubted; /* an unconfirmed decimal separator was reported */
-	bool *warned; /* [schema.words] an unseen category of the column was reported */
+	bool warned;  /* an unseen category was reported */
 	struct buf notes;	   /* not yet returned */
 	struct table_slice *texts; /* [threads] */
 	struct unseen *unseen;	   /* [threads][schema.words] */
@@ -69,7 +70,6 @@ static void csv_rows_close(struct rows_reader *reader)
 	free(r->texts);
 	free(r->unseen);
 	free(r->rows);
-	free(r->warned);
 	buf_release(&r->notes);
 	for (size_t i = 0; r->keys && i < r->layout->width; i++)
 		free(r->keys[i]);
@@ -296,21 +296,22 @@ static void find_decimal(struct csv_rows *r)
 	table_slice_release(&copy);
 }
 
+/* Warns about the first slice with unseen categories. */
 static void note_unseen(struct csv_rows *r, const struct unseen *unseen)
 {
-	for (size_t i = 0; i < r->schema.feature_count; i++) {
+	size_t columns = 0;
+
+	for (size_t i = 0; !r->warned && i < r->schema.feature_count; i++) {
 		const struct column *column = r->schema.features[i];
 		size_t slot = column->slot, position = (size_t)(column - r->schema.columns);
 
-		if (column->kind != CELL_CATEGORY || !unseen[slot].category || r->warned[slot])
-			continue;
-		r->warned[slot] = true;
-		buf_addf(&r->notes,
-			 "%s:%zu: %s has the unseen category '%s'; unseen categories are encoded "
-			 "as all zeros\n",
-			 r->layout->name, unseen[slot].line,
-			 column_show(column->name, position).text, unseen[slot].category);
+		if (column->kind == CELL_CATEGORY && unseen[slot].category && columns++ == 0)
+			buf_addf(&r->notes, "%s:%zu: %s has unseen categories, such as '%s'",
+				 r->layout->name, unseen[slot].line,
+				 column_show(column->name, position).text, unseen[slot].category);
 	}
+	csv_note_unseen_end(columns, &r->notes);
+	r->warned = r->warned || columns;
 }
 
 /* Skipped rows are reported at the end of the input, when their number is known. */
@@ -366,6 +367,5 @@ int csv_rows_open(const struct table_params *params, const struct rows_env *env,
 	r->texts = xcalloc(r->threads, sizeof(*r->texts));
 	r->rows = xcalloc(r->threads, sizeof(*r->rows));
 	r->unseen = xcalloc(r->threads * r->schema.words, sizeof(*r->unseen));
-	r->warned = xcalloc(r->schema.words, sizeof(*r->warned));
 	return 0;
 }

@@ -1,13 +1,10 @@
 /* Gives the columns of the first training file the roles that the recipe names. */
 #include "runtime/data/table/frame_roles.h"
 
-#include <stdint.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/scoped.h"
 #include "runtime/data/table/frame.h"
 
 /* The assignment of roles to the columns of a frame. */
@@ -21,32 +18,6 @@ static int find_column(const struct choice *choice, const char *wanted, size_t *
 		       struct error *err)
 {
 	return column_names_resolve(&choice->names, choice->frame->path, wanted, column, err);
-}
-
-/* Finds one column, or a range such as "4-9" unless that is a name. */
-static int find_range(const struct choice *choice, const char *wanted, size_t *first, size_t *last,
-		      struct error *err)
-{
-	const char *dash = strchr(wanted, '-');
-	SCOPED_FREE char *start = NULL;
-
-	if (!dash || strspn(wanted, "0123456789") != (size_t)(dash - wanted) || dash == wanted ||
-	    !dash[1] || dash[1 + strspn(dash + 1, "0123456789")] ||
-	    column_names_find(&choice->names, wanted) != SIZE_MAX) {
-		if (find_column(choice, wanted, first, err) < 0)
-			return -1;
-		*last = *first;
-		return 0;
-	}
-	start = xstrndup(wanted, (size_t)(dash - wanted));
-	if (find_column(choice, start, first, err) < 0 ||
-	    find_column(choice, dash + 1, last, err) < 0)
-		return -1;
-	if (*last < *first)
-		return error_set(err,
-				 "'%s': column range %s is reversed; write it from left to right",
-				 choice->frame->path, wanted);
-	return 0;
 }
 
 static int mark_column(struct choice *choice, size_t column, const char *name, enum cell_kind kind,
@@ -70,12 +41,13 @@ static int mark_column(struct choice *choice, size_t column, const char *name, e
 static int mark_columns(struct choice *choice, const struct opt_texts *names, enum cell_kind kind,
 			struct error *err)
 {
-	size_t first, last;
+	size_t range[2];
 
 	for (size_t i = 0; i < names->count; i++) {
-		if (find_range(choice, names->values[i], &first, &last, err) < 0)
+		if (column_names_range(&choice->names, choice->frame->path, names->values[i], range,
+				       err) < 0)
 			return -1;
-		for (size_t column = first; column <= last; column++)
+		for (size_t column = range[0]; column <= range[1]; column++)
 			if (mark_column(choice, column, names->values[i], kind, err) < 0)
 				return -1;
 	}

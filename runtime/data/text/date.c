@@ -46,6 +46,26 @@ bool date_in_words(const char *text)
 	return strpbrk(text, "0123456789") && has_month(text);
 }
 
+/* True if the first numbers can be a time, or a day, month and year in any usual order. IP
+ * addresses, telephone numbers and most IDs cannot. */
+static bool has_date_fields(const char *text)
+{
+	size_t small = 0, years = 0, first = strspn(text, "0123456789");
+
+	if (text[first] == ':' || (first == 8 && strchr(text, ':'))) /* 20241004T09:30:00 */
+		return true;
+	for (size_t i = 0; i < 3; i++) {
+		size_t length = strspn(text += strcspn(text, "0123456789"), "0123456789");
+
+		if (length == 0 || length == 3 || length > 4 || (length == 4 && i == 1))
+			return false;
+		years += length == 4;
+		small += length <= 2 && (length == 1 || strncmp(text, "31", 2) <= 0);
+		text += length;
+	}
+	return years <= 1 && small >= 2 && !(text[0] == '.' && isdigit((unsigned char)text[1]));
+}
+
 bool date_matches(const char *text)
 {
 	size_t digits = 0, marks = 0, length = strlen(text), first = strspn(text, "0123456789");
@@ -56,6 +76,7 @@ bool date_matches(const char *text)
 	}
 	if (marks == 1 && digits + 1 == length && length == first + 3) /* 2024-10, 9:30 */
 		return first == 4 ? text[4] == '-' : first > 0 && text[first] == ':';
-	return (first && marks > 1 && digits > 3 && digits + marks + 4 >= length) ||
+	return (first && marks > 1 && digits > 3 && digits + marks + 4 >= length &&
+		has_date_fields(text)) ||
 	       date_in_words(text);
 }

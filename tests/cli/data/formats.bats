@@ -113,7 +113,7 @@ tables=(.csv .tsv .csv.gz .csv.zst .jsonl .parquet .feather .arrow -csv -parquet
 	run -0 ./dstrain check recipe.yaml
 	assert_output --partial "column 'store' is stored as categories, but is read as numbers"
 	run -0 ./dstrain init "$data/parts"
-	assert_line --partial "left out: column 'split' (name of the split"
+	assert_line --regexp "^  split +left out .*name of the split"
 	run -0 ./dstrain init "$data/lines.parquet"
 	assert_line --partial 'language model'
 	run -1 ./dstrain init "$data/img.parquet"

@@ -289,8 +289,8 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	table weight,load,sold,price 'a " kg," b + 10 (i % 3 ? " kg," : " lb,") i % 28 + 1 " Oct 2024,\"$" b + 1 ",234.50\""' >parcels.csv
 	run -0 ./dstrain init parcels.csv
 	assert_line "wrote parcels.yaml: regression, 160 training samples, 1 feature"
-	assert_line --regexp "^left out: column 'load' \(mixed units, e.g. '[0-9]+ lb'\)$"
-	assert_line "left out: column 'sold' (dates, e.g. '2 Oct 2024')"
+	assert_line --regexp "^  load +left out +0  [0-9]+ lb \(mixed units\)$"
+	assert_line "  sold    left out        0  2 Oct 2024 (dates)"
 	./dstrain run parcels.yaml --quiet --set train.epochs=1
 	./dstrain predict parcels parcels.csv
 	printf 'weight\n12 lb\n' >pounds.csv
@@ -322,7 +322,7 @@ recipe() { sed 's/ *#.*//' "$1"; }
 @test "markers of missing values go into na_values, and sentinels get a warning" {
 	table age,doors,level,y '(i == 9 ? "unknown" : b + 18) "," (i % 3 ? i % 2 * 2 + 2 : "more") "," (i % 20 ? a : -200) "," (i == 5 ? "***" : a / 2)' >survey.csv
 	run -0 ./dstrain init survey.csv
-	assert_line --partial "treating 'unknown' in column 'age' as a missing value (1 time)"
+	assert_line --partial "treating 'unknown' in column 'age' as a missing value (line 10)"
 	assert_line --partial "treating '***' in column 'y' as a missing value"
 	assert_line --regexp "-200 in column 'level' .*\(10 times\).* --set data.na_values=-200$"
 	assert_line --partial "regression, 159 training samples, 5 features"
@@ -337,14 +337,14 @@ recipe() { sed 's/ *#.*//' "$1"; }
 @test "durations are not called dates" {
 	table lap,x,y 'sprintf("%d:%02d,", i, i % 60) a "," b' >laps.csv
 	run -0 ./dstrain init laps.csv
-	assert_line "left out: column 'lap' (times or durations, e.g. '1:01')"
-	refute_output --partial dates
+	assert_line "  lap     left out        0  1:01 (times or durations)"
+	refute_output --partial "(dates)"
 }
 
 @test "a warning about the sample names the file" {
 	table x,y 'a "," (i % 2 ? "NA" : i % 3 ? "EU" : "SA")' >regions.csv
 	run -0 ./dstrain init regions.csv
-	assert_line --partial "/regions.csv': label 'NA' in column 'y' is treated as a class"
+	assert_line --partial "regions.csv': label 'NA' in column 'y' is treated as a class"
 }
 
 @test "postcodes are categories, and a database's NULL is not a class" {
@@ -352,6 +352,137 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	run -0 ./dstrain init dump.csv
 	assert_line "wrote dump.yaml: classification, 2 classes, 157 training samples, 6 features"
 	assert_line --partial "treating '-9999' in column 'weight' as a missing value"
+}
+
+@test "rare odd cells and a frequent phrase among numbers are missing values in run, eval and predict" {
+	table reviews,size,y '(i == 150 ? "2.0M" : i == 7 ? "3k" : a * 10) "," (i % 7 ? b : "depends") "," (a > 45 ? "yes" : "no")' >apps.csv
+	run -0 ./dstrain init apps.csv
+	assert_line --partial "treating '2.0M' in column 'reviews' as a missing value (line 151)"
+	assert_line --partial "treating 'depends' in column 'size' as a missing value (28 times)"
+	assert_line "wrote apps.yaml: classification, 2 classes, 160 training samples, 2 features"
+	./dstrain run apps.yaml --quiet --set train.epochs=1
+	sed 's/2.0M//; s/3k//; s/depends//' apps.csv >gaps.csv
+	assert_equal "$(./dstrain predict apps apps.csv --probabilities)" "$(./dstrain predict apps gaps.csv --probabilities)"
+	assert_equal "$(./dstrain eval apps --data apps.csv | grep -o "loss.*")" "$(./dstrain eval apps --data gaps.csv | grep -o "loss.*")"
+	table size,y '(i % 7 ? b : "model " i % 5) "," a' 1000 >models.csv
+	run -0 ./dstrain init models.csv
+	assert_line --partial "words among the numbers make categories of column 'size'"
+}
+
+@test "an odd cell does not become a marker if it would match a class or a number" {
+	table installs,share,x,label '(i == 9 ? "free" : a) "," (i == 5 ? "50%" : b) "," b "," (i % 2 ? "free" : "paid")' >shifted.csv
+	run -0 ./dstrain init shifted.csv
+	assert_line "wrote shifted.yaml: classification, 2 classes, 160 training samples, 1 feature"
+	run -1 grep na_values shifted.yaml
+}
+
+@test "the second header row of a survey is skipped in run and predict" {
+	table 'cook,travel,drink\nResponse,Response,Response' '(i % 2 ? "yes," : "no,") (i % 3 ? "bus," : "car,") (a > 40 ? "tea" : "milk")' 100 >survey.csv
+	run -0 ./dstrain init survey.csv
+	assert_line "wrote survey.yaml: classification, 2 classes, 80 training samples, 4 features"
+	assert_line --partial "survey.csv': skipped 1 line"
+	run -0 ./dstrain run survey.yaml --set train.epochs=1
+	assert_line --partial "survey.csv': skipped 1 line"
+	head -n 3 survey.csv >new.csv
+	assert_equal "$(./dstrain predict survey new.csv)" "$(sed 2d new.csv | ./dstrain predict survey)"
+	run -0 ./dstrain init survey.csv --force --set data.version=4
+	assert_line --partial "classification, 3 classes"
+	table 'Q1,Q2,Q3\nYour age,Do you cook?,Your drink' 'b "," (i % 3 ? "no," : "yes,") (a > 40 ? "tea" : "milk")' 100 >questions.csv
+	run -0 ./dstrain init questions.csv
+	assert_line "wrote questions.yaml: classification, 2 classes, 80 training samples, 3 features"
+}
+
+@test "addresses and codes are IDs, and serial numbers are dates only by their name" {
+	table ip,code,order_date,salary,y '"10.0." b "." i "," 10000 + i "-67890-12345," 45000 + i * 3 "," 45000 + b "," a' >orders.csv
+	run -0 ./dstrain init orders.csv
+	assert_line --regexp '^  ip +left out .*\(unique ID\)$'
+	assert_line --regexp '^  code +left out .*\(unique ID\)$'
+	assert_line --regexp '^  order_date +left out +0  45003 \(dates\)$'
+	assert_line --regexp '^  salary +number '
+}
+
+@test "the label is guessed from names and values, and other candidates are listed" {
+	table Year,Selling_Price,Present_Price,Owner '2000 + b "," a "," a + b "," i % 3' >cars.csv
+	run -0 ./dstrain init cars.csv
+	assert_line --partial "label column: Selling_Price (guessed from its name)"
+	assert_line "other candidates: Owner, Present_Price"
+	run -0 ./dstrain init cars.csv --force --label Owner
+	refute_output --partial candidates
+	table age,default,job 'a "," (b > 40) ",job" i % 4' >credit.csv
+	run -0 ./dstrain init credit.csv --json
+	assert_output --regexp '"label": "default".*"candidates": \[[[:space:]]*"job"'
+	table age,default,subscribed 'a "," (b > 40) "," i % 2' >bank.csv
+	run -0 ./dstrain init bank.csv
+	assert_line --partial "label column: subscribed (last column)"
+	assert_line "other candidates: default"
+	table x,ok,note 'a "," i % 2 "," (i % 6 ? "" : i % 4 ? "*" : "**")' >notes.csv
+	run -0 ./dstrain init notes.csv
+	assert_line --partial "label column: ok (last usable column)"
+}
+
+@test "a table without a header may start with its label, and does not warn in every run" {
+	table 1,0.5,0.25 'i % 2 "," a "," b / 7' >first.csv
+	run -0 ./dstrain init first.csv
+	assert_line --partial "label column: 1 (first column"
+	assert_line "other candidates: 3"
+	run -0 ./dstrain check first.yaml
+	refute_output --partial "no header found"
+	cp first.csv train.csv
+	(echo "Test data" && cat first.csv) >test.csv
+	run -0 ./dstrain init train.csv
+	assert_line --partial "evaluation data: test.csv"
+}
+
+@test "a column that restates the label is named, and a merely useful one is not" {
+	table age,hint,reason,label 'a "," (i % 3 && i % 10) "," (i % 3 ? "kept,no" : "left,yes")' >leak.csv
+	run -0 ./dstrain init leak.csv
+	assert_line --partial "the label is determined by column 'reason'; if"
+	table area,cents,price 'a + b "," a * 100 "," a' >prices.csv
+	run -0 ./dstrain init prices.csv
+	assert_line --partial "the label is determined by column 'cents'; if"
+}
+
+@test "single quotes are detected, and apostrophes are not quotes" {
+	table 'label;text' '(i % 2 ? "a;" : "b;") (i == 30 ? "\047late; it\047\047s awful\047" : "it\047s parcel " i)' >quoted.csv
+	run -0 ./dstrain init quoted.csv
+	assert_line --partial "160 training samples"
+	grep -q '^  quote: single' quoted.yaml
+	run ./dstrain check quoted.yaml --set data.quote=yes
+	assert_output --partial "found 3 fields, expected 2; if fields are in single quotes, set data.quote: single"
+	./dstrain run quoted.yaml --quiet --set train.epochs=1
+	run -0 ./dstrain predict quoted quoted.csv --keep
+	assert_line --partial "b,\"late; it's awful\","
+	table label,text 'i % 2 "," (i % 9 ? "\"late, " i "\"" : "\047tis fine\047")' >double.csv
+	./dstrain init double.csv
+	run -1 grep quote: double.yaml
+}
+
+@test "the table of columns is bounded, fits 80 columns and masks control characters" {
+	awk 'BEGIN { for (i = 0; i <= 40; i++) {
+		for (c = 0; c < 100; c++)
+			printf "%s,", i ? "\033[2Ja-long-value-of-this-column-" (c % 2 ? i : i * c % 3) : "a_rather_long_name_of_column_" c
+		print i ? i % 2 : "label" } }' >wide.csv
+	./dstrain init wide.csv 2>/dev/null | grep '^  ' >columns
+	run -1 grep -E $'.{81}|\033' columns
+	assert_equal "$(grep -c '^  a_rather' columns)" 20
+	grep -q '^  label  *label  *0  1$' columns
+	assert_equal "$(tail -n 1 columns)" "  and 80 more: 40 used, 40 left out"
+}
+
+@test "unseen categories get one warning, and many names as labels no advice to regress" {
+	table a,b,c,y '"a" i % 2 ",b" i % 3 ",c" i % 5 "," a' >seen.csv
+	./dstrain init seen.csv
+	./dstrain run seen.yaml --quiet --set train.epochs=1
+	printf 'a,b,c,y\nx,y,z,1\na0,b0,c0,2\n' >new.csv
+	for command in "predict seen" "eval seen --data"; do
+		# shellcheck disable=SC2086
+		run -0 ./dstrain $command new.csv
+		assert_equal "$(grep -c unseen <<<"$output")" 1
+		assert_line --partial "such as 'x', and 2 more columns have some"
+	done
+	table x,country 'a ",land" i % 150' >countries.csv
+	run -0 ./dstrain init countries.csv --label country
+	assert_line --regexp "150 distinct labels .* check data.label$"
 }
 
 @test "columns that are left out are listed with a masked example, also in JSON and in errors" {

@@ -134,7 +134,7 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	assert_success
 	assert_line Bern,x,old,,
 	assert_line --regexp '^Oslo,90,nice,yes,'
-	[[ $stderr == *"new.csv:6: column 'town' has the unseen category 'Oslo'"* ]]
+	[[ $stderr == *"new.csv:6: column 'town' has unseen categories, such as 'Oslo'"* ]]
 }
 
 @test "a regression answers in the label's unit, with decimal commas and without names" {

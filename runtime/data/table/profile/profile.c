@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -27,6 +28,7 @@ void profile_release(struct profile *profile)
 	free(profile->slices);
 	free(profile->records);
 	free(profile->columns);
+	column_names_release(&profile->names);
 	table_reader_close(profile->reader);
 	*profile = (struct profile){ 0 };
 }
@@ -144,6 +146,8 @@ int profile_read(struct profile *profile, const char *path, const struct table_p
 		profile->columns[i].nameless = table_layout_is_nameless(layout, i) &&
 					       (i == 0 || table_layout_is_empty(layout, i));
 	}
+	for (size_t i = 0; i < profile->width; i++)
+		column_names_add(&profile->names, profile->columns[i].name);
 	return read_records(profile, profile->reader, err);
 }
 
@@ -173,10 +177,9 @@ int profile_read_files(struct profile *profile, const struct opt_texts *paths,
 /* Statistics of the subsample that tell text, categories and identifiers apart. */
 struct spread {
 	size_t present;
-	double words;	 /* in a value, on average */
-	bool counts;	 /* the numbers count the records */
-	double greatest; /* number */
-	size_t units;	 /* distinct texts around the numbers, if they have several units */
+	double words; /* in a value, on average */
+	bool counts;  /* the numbers count the records */
+	size_t units; /* distinct texts around the numbers, if they have several units */
 };
 
 /* Chinese and Japanese characters, whose UTF-8 starts with 0xe3 to 0xe9, count as half a word. */
@@ -234,7 +237,6 @@ static struct spread find_spread(struct profile *profile, size_t at)
 
 		if (isnan(number) || numeral_missing(cell))
 			continue;
-		spread.greatest = fmax(spread.greatest, number);
 		column->example = column->example ? column->example : cell;
 		vocabulary_add(&values, cell, strlen(cell));
 		if (column->strings)
@@ -288,6 +290,44 @@ static bool names_person(const char *name)
 	return false;
 }
 
+bool profile_name_has(const struct column_profile *column, const char *const *words)
+{
+	SCOPED_BUF struct buf name = { 0 }; /* "SalePrice_2" becomes " sale price 2 " */
+
+	buf_add(&name, " ", 1);
+	for (const char *at = column->name; at && *at; at++) {
+		if (isupper((unsigned char)*at) && at > column->name &&
+		    islower((unsigned char)at[-1]))
+			buf_add(&name, " ", 1);
+		buf_addf(&name, "%c", ispunct((unsigned char)*at) ? ' ' : suggest_fold(*at));
+	}
+	buf_add(&name, " ", 1);
+	for (; *words; words++)
+		for (const char *at = name.data; (at = strstr(at, *words)); at++)
+			if (at[-1] == ' ' && at[strlen(*words)] == ' ')
+				return true;
+	return false;
+}
+
+/* True for dates as spreadsheet serial numbers, as YYYYMMDD, or as Unix times. */
+static bool has_numeric_dates(const struct column_profile *column)
+{
+	static const char *const words[] = { "date",	"datetime", "timestamp", "day",
+					     "dob",	"born",	    "birthdate", "birthday",
+					     "created", "updated",  "datum",	 "fecha",
+					     NULL };
+	static const double ranges[][2] = { { 10000, 60000 },
+					    { 19000101, 21001231 },
+					    { 5e8, 3e9 } };
+
+	for (size_t i = 0; !column->unit.text[0] && i < ARRAY_SIZE(ranges); i++)
+		if (column->lowest >= ranges[i][0] && column->highest <= ranges[i][1])
+			return profile_name_has(column, words) &&
+			       !profile_name_has(column,
+						 (const char *const[]){ "per", "to date", NULL });
+	return false;
+}
+
 static enum cell_kind omit(struct column_profile *column, const char *reason)
 {
 	column->reason = reason;
@@ -309,11 +349,14 @@ static enum cell_kind number_kind(struct column_profile *column, size_t at,
 
 	if (spread->counts && spread->present >= 5)
 		return omit(column, "row number");
+	if (column->distinct > 20 && has_numeric_dates(column)) {
+		column->dates = column->numbers;
+		return omit(column, "dates");
+	}
 	if (distinct && names_identifier(column->name))
 		return omit(column, "unique ID");
 	if (distinct && !column->name && at == 0 && column->whole && spread->present >= 50 &&
-	    (column->distinct == spread->present ||
-	     spread->greatest > 10 * (double)spread->present))
+	    (column->distinct == spread->present || column->highest > 10 * (double)spread->present))
 		return omit(column, "unique ID");
 	if (column->categories)
 		return few || 2 * column->distinct <= spread->present
@@ -334,6 +377,11 @@ bool profile_is_time(const struct column_profile *column)
 	const char *word = column->odd;
 
 	return word && strchr(word, ':') && !word[strspn(word, "0123456789:.,")];
+}
+
+static bool is_numeric_code(const char *word) /* such as an IP address */
+{
+	return strlen(word) > 6 && !word[strspn(word, "0123456789-./: ")];
 }
 
 /* `sampled`: the file may have far more distinct values than the sample. */
@@ -357,7 +405,8 @@ static enum cell_kind word_kind(struct column_profile *column, const struct spre
 	if (spread->words >= 2)
 		return CELL_TEXT;
 	if (2 * distinct > present)
-		return omit(column, "nearly all values unique");
+		return omit(column, is_numeric_code(column->odd) ? "unique ID"
+								 : "nearly all values unique");
 	return sampled ? omit(column, "too many categories") : CELL_CATEGORY;
 }
 

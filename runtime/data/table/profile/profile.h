@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "runtime/data/schema/column.h"
+#include "runtime/data/schema/column_names.h"
 #include "runtime/data/table/syntax/record.h"
 #include "runtime/data/text/numeral.h"
 
@@ -29,6 +30,7 @@ struct column_profile {
 	size_t other_units;		/* words that are numbers in another unit */
 	struct numeral_unit unit;	/* of the numbers */
 	size_t decimals[3];		/* evidence by enum decimal; AUTO: ambiguous commas */
+	double lowest, highest;		/* number */
 	bool mixed;			/* omitted because of words or other units among numbers */
 	bool person;			/* a repeating subject ID, such as a patient's */
 	bool strings;			/* the file declares the values to be strings */
@@ -57,7 +59,9 @@ struct profile {
 	size_t na_given;
 	char *na[NUMERAL_MAX_NA];	/* [rules.na_count] the given ones, then those detected */
 	struct column_profile *columns; /* [width] */
-	size_t label;			/* label column; set by profile_choose_label */
+	struct column_names names;
+	size_t classes; /* 1-based column whose values cannot be detected na_values; 0: none */
+	size_t label;	/* label column; set by profile_choose_label */
 };
 
 /* Reads the records of a file, or about `bytes` of them. Borrows `params`. Text without a delimiter
@@ -80,12 +84,15 @@ void profile_count_values(struct profile *profile);
 /* Adds a cell to the na_values, unless it is there already or cannot be written in a recipe. */
 void profile_add_na(struct profile *profile, char *cell);
 bool profile_is_time(const struct column_profile *column); /* such as 9:30, without a date */
-/* Finds a column by its name or 1-based number. */
-int profile_find(const struct profile *profile, const char *wanted, size_t *column,
-		 struct error *err);
+/* True if the column's name contains one of the NULL-terminated lower-case words or phrases. */
+bool profile_name_has(const struct column_profile *column, const char *const *words);
 /* Chooses the label column and sets its reason. `wanted` is a name or 1-based number; NULL guesses
  * the column. */
 int profile_choose_label(struct profile *profile, const char *wanted, struct error *err);
+/* Fills out[most] with the likeliest labels other than the chosen one. Returns their number. */
+size_t profile_other_labels(const struct profile *profile, size_t *out, size_t most);
+/* True if the column alone gives the label of nearly every row. */
+bool profile_leaks(const struct profile *profile, size_t column);
 bool profile_classifies(const struct profile *profile); /* false: regression */
 void profile_release(struct profile *profile);
 

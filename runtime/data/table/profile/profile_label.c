@@ -1,4 +1,4 @@
-/* Choice of the label among the columns of a table. */
+/* Choice of the label among the columns of a table, and detection of features that restate it. */
 #include <math.h>
 #include <stdint.h>
 #include <string.h>
@@ -6,20 +6,27 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "runtime/data/schema/column.h"
-#include "runtime/data/schema/column_names.h"
 #include "runtime/data/schema/label.h"
 #include "runtime/data/table/profile/naive_bayes.h"
 #include "runtime/data/table/profile/profile.h"
 
 enum { MOST_WHOLE = 20 }; /* more distinct whole numbers are quantities */
+enum { LEAST_ROWS = 30 }; /* in fewer, a feature may match the label by chance */
 
 /* Names of labels, the most certain first. */
 static const char *const label_names[] = { "label",    "labels",   "class",	"target",
 					   "y",	       "outcome",  "species",	"diagnosis",
 					   "survived", "response", "sentiment", "churn",
 					   "category", "price",	   "saleprice", "sale price" };
+
+/* Parts of names that suggest a label, but that features have too. */
+static const char *const label_words[] = { "label",	 "target",  "outcome",	     "diagnosis",
+					   "churn",	 "churned", "attrition",     "exited",
+					   "fraud",	 "default", "selling price", "sale price",
+					   "sold price", NULL };
 
 static bool is_class(const struct column_profile *column)
 {
@@ -62,6 +69,16 @@ static bool can_be_label(const struct column_profile *column)
 	       column->distinct > 1;
 }
 
+static bool is_sparse(const struct column_profile *column)
+{
+	return column->missing > column->numbers + column->words;
+}
+
+static bool is_binary(const struct column_profile *column)
+{
+	return is_class(column) && column->distinct == 2 && !is_sparse(column);
+}
+
 static size_t find_named(const struct profile *profile)
 {
 	for (size_t k = 0; k < ARRAY_SIZE(label_names); k++)
@@ -73,19 +90,25 @@ static size_t find_named(const struct profile *profile)
 	return SIZE_MAX;
 }
 
-/* True if the first column, not the last, has the classes: the others predict it well. */
+/* True if the first column, not the last, has the classes: it is the only such column of a
+ * table without a header, or the others predict it well. */
 static bool is_first(const struct profile *profile, size_t first, size_t last)
 {
 	const struct column_profile *columns = profile->columns;
-	size_t word_columns = 0;
+	size_t word_columns = 0, class_columns = 0;
 	double skill;
 
 	if (!is_class(&columns[first]) || columns[first].missing)
 		return false;
-	for (size_t i = 0; i < profile->width; i++)
+	for (size_t i = 0; i < profile->width; i++) {
 		word_columns += columns[i].kind == CELL_CATEGORY;
+		class_columns += is_class(&columns[i]);
+	}
 	if (word_columns == 1 && columns[last].kind == CELL_CATEGORY)
 		return false;
+	if (!columns[first].name && !columns[first].words && !columns[last].whole &&
+	    class_columns == 1)
+		return true; /* the layout of LightGBM and XGBoost */
 	skill = naive_bayes_skill(profile, first);
 	if (skill < 0.5)
 		return false;
@@ -93,47 +116,83 @@ static bool is_first(const struct profile *profile, size_t first, size_t last)
 	       skill > naive_bayes_skill(profile, last) + 0.1;
 }
 
+/* Returns the last column that can be the label, preferably one with few missing values. */
+static size_t find_last(const struct profile *profile)
+{
+	size_t last = SIZE_MAX;
+
+	for (size_t i = 0; i < profile->width; i++)
+		if (can_be_label(&profile->columns[i]) &&
+		    (last == SIZE_MAX || !is_sparse(&profile->columns[i]) ||
+		     is_sparse(&profile->columns[last])))
+			last = i;
+	return last;
+}
+
+/* A binary last column is stronger evidence than a part of a name. */
+static size_t find_suggested(const struct profile *profile, size_t last)
+{
+	for (size_t i = last + 1; !is_binary(&profile->columns[last]) && i-- > 0;)
+		if (can_be_label(&profile->columns[i]) && !is_sparse(&profile->columns[i]) &&
+		    profile_name_has(&profile->columns[i], label_words))
+			return i;
+	return SIZE_MAX;
+}
+
 static int guess_label(struct profile *profile, struct error *err)
 {
-	size_t first = 0, last = profile->width, found = find_named(profile);
+	size_t first = 0, last = find_last(profile), found = find_named(profile);
+	const char *reason = "guessed from its name";
 
-	if (found != SIZE_MAX) {
-		profile->label = found;
-		if (!profile->columns[found].mixed)
-			profile->columns[found].reason = "guessed from its name";
-		return 0;
-	}
-	while (first < profile->width && !can_be_label(&profile->columns[first]))
-		first++;
-	while (last > first && !can_be_label(&profile->columns[last - 1]))
-		last--;
-	if (first >= last)
+	if (found == SIZE_MAX && last == SIZE_MAX)
 		return error_set(err,
 				 "'%s' has no column that looks like a label; choose one with "
 				 "--label COLUMN",
 				 profile->path);
-	profile->label = last - 1;
-	profile->columns[last - 1].reason =
-		last == profile->width ? "last column" : "last usable column";
-	if (first < last - 1 && is_first(profile, first, last - 1)) {
-		profile->label = first;
-		profile->columns[last - 1].reason = NULL;
-		profile->columns[first].reason = "first column, best predicted by the others";
+	if (found == SIZE_MAX)
+		found = find_suggested(profile, last);
+	if (found == SIZE_MAX) {
+		while (!can_be_label(&profile->columns[first]))
+			first++;
+		found = first < last && is_first(profile, first, last) ? first : last;
+		reason = found < last		      ? "first column, which looks like classes"
+			 : last + 1 == profile->width ? "last column"
+						      : "last usable column";
 	}
+	profile->label = found;
+	if (!profile->columns[found].mixed)
+		profile->columns[found].reason = reason;
 	return 0;
 }
 
-int profile_find(const struct profile *profile, const char *wanted, size_t *column,
-		 struct error *err)
+/* Returns 0 if the column cannot be the label, and 1 if nothing suggests that it is. */
+static int rate_label(const struct profile *profile, size_t at, size_t last)
 {
-	struct column_names names = { 0 };
-	int status;
+	static const char *const words[] = { "class", "category", "type",    "status", "result",
+					     "price", "cost",	  "sales",   "salary", "income",
+					     "score", "rating",	  "quality", NULL };
+	const struct column_profile *column = &profile->columns[at];
 
-	for (size_t i = 0; i < profile->width; i++)
-		column_names_add(&names, profile->columns[i].name);
-	status = column_names_resolve(&names, profile->path, wanted, column, err);
-	column_names_release(&names);
-	return status;
+	if (at == profile->label || !can_be_label(column))
+		return 0;
+	if (is_sparse(column))
+		return 1;
+	if (at == last || profile_name_has(column, label_words))
+		return 6;
+	if (profile_name_has(column, words))
+		return 5;
+	return !is_class(column) ? 1 : at == 0 ? 4 : is_binary(column) ? 3 : 2;
+}
+
+size_t profile_other_labels(const struct profile *profile, size_t *out, size_t most)
+{
+	size_t count = 0, last = find_last(profile);
+
+	for (int rating = 6; rating > 1 || (rating == 1 && !count); rating--)
+		for (size_t i = profile->width; count < most && i-- > 0;)
+			if (rate_label(profile, i, last) == rating)
+				out[count++] = i;
+	return count;
 }
 
 /* Classes have fewer built-in markers than numbers: among words, "none" is a class. */
@@ -164,7 +223,8 @@ int profile_choose_label(struct profile *profile, const char *wanted, struct err
 			err,
 			"'%s' has only one column; training needs a label and at least one feature",
 			profile->path);
-	if ((wanted ? profile_find(profile, wanted, &profile->label, err)
+	if ((wanted ? column_names_resolve(&profile->names, profile->path, wanted, &profile->label,
+					   err)
 		    : guess_label(profile, err)) < 0)
 		return -1;
 	label = &profile->columns[profile->label];
@@ -180,4 +240,65 @@ int profile_choose_label(struct profile *profile, const char *wanted, struct err
 	if (profile_classifies(profile))
 		count_unlabelled(profile);
 	return 0;
+}
+
+/* True if rows with the same value have the same label, even outside the most frequent label. */
+static bool determines_label(const struct profile *profile, size_t column)
+{
+	SCOPED(vocabulary_release) struct vocabulary values = { 0 }, labels = { 0 };
+	size_t samples = profile_sampled(profile), right = 0, wrong = 0, most = 0;
+	SCOPED_FREE const char **first = xcalloc(samples, sizeof(*first)); /* label, by value */
+
+	for (size_t i = 0; i < samples && 100 * wrong <= samples; i++) {
+		const char *cell = profile_cell(profile, i, column);
+		const char *label = profile_cell(profile, i, profile->label);
+		uint32_t value = vocabulary_add(&values, cell, strlen(cell));
+
+		if (2 * values.count > samples)
+			return false;
+		if (!first[value]) {
+			first[value] = label;
+		} else if (strcmp(first[value], label) != 0) {
+			wrong++;
+		} else {
+			vocabulary_add(&labels, label, strlen(label));
+			right++;
+		}
+	}
+	for (size_t i = 0; i < labels.count; i++)
+		most = labels.words[i].times > most ? labels.words[i].times : most;
+	return right - most >= LEAST_ROWS / 3 && 100 * wrong <= right - most;
+}
+
+/* True if the squared Pearson correlation exceeds 0.9999 (Welford's update). */
+static bool is_proportional(const struct profile *profile, size_t column)
+{
+	double count = 0, mean_x = 0, mean_y = 0, xx = 0, xy = 0, yy = 0;
+
+	for (size_t i = 0; i < profile_sampled(profile) && count < 10 * LEAST_ROWS; i++) {
+		double x = profile_number(profile, profile_cell(profile, i, column));
+		double y = profile_number(profile, profile_cell(profile, i, profile->label));
+		double dx = x - mean_x, dy = y - mean_y;
+
+		if (isnan(x) || isnan(y))
+			continue;
+		mean_x += dx / ++count;
+		mean_y += dy / count;
+		xx += dx * (x - mean_x);
+		xy += dx * (y - mean_y);
+		yy += dy * (y - mean_y);
+	}
+	return count >= LEAST_ROWS && xy * xy > 0.9999 * xx * yy;
+}
+
+bool profile_leaks(const struct profile *profile, size_t column)
+{
+	enum cell_kind kind = profile->columns[column].kind;
+
+	if (column == profile->label || profile->count < LEAST_ROWS ||
+	    (kind != CELL_NUMBER && kind != CELL_CATEGORY))
+		return false;
+	if (kind == CELL_NUMBER && !profile_classifies(profile))
+		return is_proportional(profile, column);
+	return determines_label(profile, column);
 }

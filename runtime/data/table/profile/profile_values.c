@@ -14,9 +14,11 @@
 #include "runtime/data/text/date.h"
 
 enum {
-	MAX_MARKERS = 3, /* distinct words in a column that still counts as numeric */
-	FEW_LEVELS = 10, /* a column with no more distinct numbers may be categorical */
-	FEW_WORDS = MAX_MARKERS + 1,
+	MAX_MARKERS = 3,  /* distinct words in a column that still counts as numeric */
+	MAX_STRAYS = 16,  /* the same, if they are very rare */
+	FEW_LEVELS = 10,  /* a column with no more distinct numbers may be categorical */
+	MANY_LEVELS = 20, /* a column with more is a quantity, even with frequent words */
+	FEW_WORDS = MAX_STRAYS + 1,
 	UNIT_VOTERS = 99,
 	ENOUGH_WORDS = 2000, /* to tell that a column is not numeric */
 };
@@ -72,7 +74,7 @@ static struct numeral_unit find_unit(const struct profile *profile, size_t at)
 struct tally {
 	struct missing_range range;
 	size_t lowest_times, highest_times;
-	double levels[FEW_LEVELS + 1];
+	double levels[MANY_LEVELS + 1];
 	size_t level_count;
 	char *words[FEW_WORDS];
 	bool is_date[FEW_WORDS], has_unit[FEW_WORDS]; /* of each word */
@@ -196,8 +198,11 @@ static void count_columns(struct profile *profile, struct tally *tallies)
 		for (size_t at = 0; at < profile->width; at++)
 			count_cell(profile, &profile->columns[at], &tallies[at],
 				   profile->records[i].fields[at]);
-	for (size_t at = 0; at < profile->width; at++)
+	for (size_t at = 0; at < profile->width; at++) {
+		profile->columns[at].lowest = tallies[at].range.lowest;
+		profile->columns[at].highest = tallies[at].range.highest;
 		find_sentinel(&profile->columns[at], &tallies[at]);
+	}
 }
 
 /* True for a usual marker of missing values, such as "unknown", "***", or -9999 without a unit. */
@@ -217,18 +222,42 @@ static bool is_marker(const char *word)
 	return !*at || (strncmp(word, "-99", 3) == 0 && !word[strspn(word, "-9.0")]);
 }
 
+static bool is_class_name(const struct profile *profile, const char *word)
+{
+	for (size_t i = 0; profile->classes && i < profile->count; i++)
+		if (strcmp(profile->records[i].fields[profile->classes - 1], word) == 0)
+			return true;
+	return false;
+}
+
 /* Words among a few distinct numbers, as in "2, 4, more", are categories of their own. */
-static bool has_only_markers(const struct column_profile *column, const struct tally *tally)
+static bool has_only_markers(const struct profile *profile, const struct column_profile *column,
+			     const struct tally *tally)
 {
 	bool rare = 20 * column->words <= column->numbers ||
 		    (column->words == 1 && column->numbers >= 5);
 	bool usual = true, continuous = tally->level_count > FEW_LEVELS;
+	double value;
 
-	if (tally->word_count > MAX_MARKERS)
+	if (!column->numbers || tally->word_count > MAX_STRAYS)
 		return false;
-	for (size_t i = 0; i < tally->word_count; i++)
-		usual = usual && is_marker(tally->words[i]);
-	return usual ? rare || continuous : rare && continuous && !column->other_units;
+	for (size_t i = 0; i < tally->word_count; i++) {
+		const char *word = tally->words[i];
+
+		if (is_marker(word))
+			continue;
+		/* The na_values apply to all columns, and "50%" would match every 50. */
+		if (is_class_name(profile, word) ||
+		    numeral_read(&value, word, DECIMAL_POINT, IGNORE_ERROR) == 0)
+			return false;
+		usual = false;
+	}
+	if (usual)
+		return rare || continuous;
+	if (tally->word_count > MAX_MARKERS || column->other_units)
+		return continuous && 50 * column->words <= column->numbers;
+	return rare ? continuous
+		    : tally->level_count > MANY_LEVELS && column->words <= column->numbers;
 }
 
 void profile_add_na(struct profile *profile, char *cell)
@@ -247,10 +276,11 @@ void profile_count_values(struct profile *profile)
 {
 	SCOPED_FREE struct tally *tallies = xcalloc(profile->width, sizeof(*tallies));
 
+	profile->rules.na_count = profile->na_given;
 	count_columns(profile, tallies);
 	for (size_t at = 0; at < profile->width; at++)
-		for (size_t i = 0; i < tallies[at].word_count; i++)
-			if (has_only_markers(&profile->columns[at], &tallies[at]))
+		if (has_only_markers(profile, &profile->columns[at], &tallies[at]))
+			for (size_t i = 0; i < tallies[at].word_count; i++)
 				profile_add_na(profile, tallies[at].words[i]);
 	if (profile->rules.na_count > profile->na_given)
 		count_columns(profile, tallies);

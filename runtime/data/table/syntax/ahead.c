@@ -37,6 +37,7 @@ static void ahead_split(struct ahead *ahead, const struct table_layout *layout,
 {
 	struct record_reader reader = { .delimiter = delimiter,
 					.plain_quotes = !layout->params->quote,
+					.single_quotes = layout->params->quote == QUOTE_SINGLE,
 					.marks = layout->params->version >= 4 };
 	int got = 0;
 
@@ -62,7 +63,8 @@ static void ahead_split(struct ahead *ahead, const struct table_layout *layout,
 
 static char found_delimiter(const struct table_params *params, const struct buf *text)
 {
-	return dialect_delimiter(text->data, text->data + text->length, !params->quote);
+	return dialect_delimiter(text->data, text->data + text->length,
+				 params->quote != QUOTE_DOUBLE);
 }
 
 /* Returns the column names that the recipe uses. The caller frees the array. */

@@ -13,6 +13,11 @@ static bool has_quotes(const struct table_layout *layout)
 	return !layout->syntax && layout->params->quote;
 }
 
+static char quote_of(const struct table_layout *layout)
+{
+	return layout->params->quote == QUOTE_SINGLE ? '\'' : '"';
+}
+
 static bool is_blank_character(char c)
 {
 	return c == ' ' || c == '\t' || c == '\r';
@@ -29,7 +34,7 @@ size_t boundary_line_width(const struct table_layout *layout, const char *line)
 				 (at == line || is_blank_character(at[-1]));
 		else if (!quoted)
 			width += *at == layout->delimiter;
-		quoted ^= quotes && *at == '"';
+		quoted ^= quotes && *at == quote_of(layout);
 	}
 	return quoted ? 0 : width;
 }
@@ -78,13 +83,13 @@ static bool opens_field(const struct table_layout *layout, const char *record, c
 	while (at > record && at[-1] != layout->delimiter && (at[-1] == ' ' || at[-1] == '\t'))
 		at--;
 	return at == record || at[-1] == layout->delimiter ||
-	       (layout->delimiter == ' ' && (at < quote || at[-1] == '"'));
+	       (layout->delimiter == ' ' && (at < quote || at[-1] == *quote));
 }
 
 /* `at` is inside a quoted field. Returns its end, or NULL. */
-static const char *skip_quoted(const char *at, const char *end)
+static const char *skip_quoted(const char *at, const char *end, char quote)
 {
-	while ((at = memchr(at, '"', (size_t)(end - at))) && ++at < end && *at == '"')
+	while ((at = memchr(at, quote, (size_t)(end - at))) && ++at < end && *at == quote)
 		at++;
 	return at;
 }
@@ -94,7 +99,9 @@ static const char *scan_records(const struct table_layout *layout, const char *r
 				const char *at, const char *end, bool first)
 {
 	while (at && at < end) {
-		const char *quote = has_quotes(layout) ? memchr(at, '"', (size_t)(end - at)) : NULL;
+		const char *quote = has_quotes(layout)
+					    ? memchr(at, quote_of(layout), (size_t)(end - at))
+					    : NULL;
 		size_t plain = (size_t)((quote ? quote : end) - at);
 		const char *line = first ? memchr(at, '\n', plain) : memrchr(at, '\n', plain);
 
@@ -104,7 +111,7 @@ static const char *scan_records(const struct table_layout *layout, const char *r
 		if (record >= at && boundary_is_comment(layout, record))
 			at = memchr(quote, '\n', (size_t)(end - quote));
 		else if (opens_field(layout, record, quote))
-			at = skip_quoted(quote + 1, end);
+			at = skip_quoted(quote + 1, end, *quote);
 		else
 			at = quote + 1;
 	}
@@ -115,7 +122,7 @@ const char *boundary_first(const struct table_layout *layout, const char *text, 
 {
 	const char *line = text + strcspn(text, "\n");
 
-	if (!memchr(text, '"', (size_t)(line - text)))
+	if (!memchr(text, quote_of(layout), (size_t)(line - text)))
 		return line + (line < end);
 	line = scan_records(layout, text, text, end, true);
 	return line > text ? line : end;
@@ -149,8 +156,8 @@ const char *boundary_resynchronise(const struct table_layout *layout, const char
 
 	if (!has_quotes(layout) || are_records(layout, text, end))
 		return text;
-	while ((at = memchr(at, '"', (size_t)(end - at)))) {
-		size_t run = strspn(at, "\"");
+	while ((at = memchr(at, quote_of(layout), (size_t)(end - at)))) {
+		size_t run = strspn(at, (char[]){ *at, '\0' });
 		bool ordinary = at > text && at[-1] != layout->delimiter && at[-1] != '\n' &&
 				!is_blank_character(at[-1]);
 
@@ -160,5 +167,5 @@ const char *boundary_resynchronise(const struct table_layout *layout, const char
 		record = scan_records(layout, text, at, end, true);
 		return record == text ? end : record;
 	}
-	return memchr(text, '"', (size_t)(end - text)) ? end : text;
+	return memchr(text, quote_of(layout), (size_t)(end - text)) ? end : text;
 }

@@ -11,7 +11,7 @@
 #include "lib/base/memory.h"
 #include "runtime/data/text/numeral.h"
 
-enum { FEW_ROWS = 4, LONG_SERIES = 8 };
+enum { FEW_ROWS = 4, LONG_SERIES = 8, MANY_ROWS = 20 };
 
 /* Records to compare. */
 struct view {
@@ -119,10 +119,13 @@ static bool is_title(const struct view *view, const struct record *record)
 
 static bool is_named(const struct record *record, const char *const *named, size_t count)
 {
-	for (size_t i = 0; i < count; i++)
+	for (size_t i = 0; i < count; i++) {
+		if (is_number(named[i]))
+			continue;
 		for (size_t c = 0; c < record->count; c++)
-			if (strcasecmp(record->fields[c], named[i]) == 0 && !is_number(named[i]))
+			if (strcasecmp(record->fields[c], named[i]) == 0)
 				return true;
+	}
 	return false;
 }
 
@@ -394,6 +397,33 @@ static bool is_more(const struct view *view, size_t at)
 	       !recurs(view, at);
 }
 
+/* True for the second header row of a survey export. It has no numbers, and either SurveyMonkey's
+ * captions, which identify it even above a single row, or only words that no later row has. */
+static bool is_subheader(const struct view *view, size_t at)
+{
+	const struct record *record = &view->records[at];
+	size_t captions = 0, odd = 0, recurring = 0, numeric = 0;
+
+	if (at + 1 >= view->count || record->count != view->width || header_has_numbers(record))
+		return false;
+	for (size_t c = 0; c < view->width; c++) {
+		const char *cell = record->fields[c];
+
+		numeric += view->numeric[c];
+		if (numeral_missing(cell))
+			continue;
+		if (cell_recurs(view, at, c, true)) {
+			recurring++;
+			continue;
+		}
+		captions +=
+			strcmp(cell, "Response") == 0 || strcmp(cell, "Open-Ended Response") == 0;
+		odd += view->numeric[c] || has_categories(view, at, c);
+	}
+	return captions + !record->fields[0][0] >= 2 ||
+	       (at + MANY_ROWS < view->count && !recurring && odd >= (numeric ? 2 : 4));
+}
+
 bool header_has_numbers(const struct record *record)
 {
 	return count_cells(record).numbers > 0;
@@ -455,6 +485,7 @@ struct header header_find(const struct record *records, size_t count,
 			if (count_cells(&records[header.samples++]).missing <
 			    count_cells(&records[header.names]).missing)
 				header.names = header.samples - 1;
+		header.samples += hints->version >= 5 && is_subheader(&view, header.samples);
 	} else {
 		header.doubt = NULL;
 	}

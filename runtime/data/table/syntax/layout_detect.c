@@ -132,7 +132,8 @@ static bool split_comment(struct look *look, const char *text, char delimiter)
 {
 	struct table_layout *layout = look->layout;
 	struct record_reader reader = { .delimiter = delimiter,
-					.plain_quotes = !layout->params->quote };
+					.plain_quotes = !layout->params->quote,
+					.single_quotes = layout->params->quote == QUOTE_SINGLE };
 	SCOPED_FREE char *line = xasprintf("%.*s", (int)strcspn(text, "\n"), text);
 	struct record names;
 	bool fits;

@@ -10,6 +10,11 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 
+static char quote_of(const struct record_reader *reader)
+{
+	return reader->single_quotes ? '\'' : '"';
+}
+
 static char *record_skip_blanks(const struct record_reader *reader, char *at)
 {
 	while (*at == ' ' || (*at == '\t' && reader->delimiter != '\t'))
@@ -84,12 +89,12 @@ static bool is_record(const struct record_reader *reader, size_t delimiters)
 /* `at` is after the opening quote. "" is an escaped quote. NULL if the closing quote is missing. */
 static char *quoted_field(struct record_reader *reader, char *at, char **stop, char **text_stop)
 {
-	char *start = at, *to = at;
+	char *start = at, *to = at, quote = quote_of(reader);
 	size_t first = reader->next_line + 1, delimiters = 0;
 
-	at = to = find_stop(at, reader->end, '"', '"'); /* nothing moves or counts before it */
+	at = to = find_stop(at, reader->end, quote, quote); /* nothing moves or counts before it */
 	for (; at < reader->end; at++) {
-		if (*at == '"' && *++at != '"') {
+		if (*at == quote && *++at != quote) {
 			*text_stop = to;
 			*stop = record_skip_blanks(reader, at);
 			return start;
@@ -110,7 +115,7 @@ static char *quoted_field(struct record_reader *reader, char *at, char **stop, c
 static int take_field(struct record_reader *reader, char **field, int *more, struct error *err)
 {
 	char *at = record_skip_blanks(reader, reader->next), *stop, *text_stop;
-	bool quoted = *at == '"' && !reader->plain_quotes;
+	bool quoted = *at == quote_of(reader) && !reader->plain_quotes;
 	int end;
 
 	if (quoted) {
@@ -120,7 +125,7 @@ static int take_field(struct record_reader *reader, char **field, int *more, str
 			return error_set(err, "unterminated quote; if quotes are ordinary "
 					      "characters in this file, set data.quote: no");
 		if (!ends_field(reader, *stop) && line_end(reader, stop) < 0 &&
-		    !(reader->delimiter == ' ' && stop[-1] != '"'))
+		    !(reader->delimiter == ' ' && stop[-1] != quote_of(reader)))
 			return error_set(err,
 					 "unexpected text after the closing quote; if quotes are "
 					 "ordinary characters in this file, set data.quote: no");
@@ -144,11 +149,11 @@ static int take_field(struct record_reader *reader, char **field, int *more, str
 /* Fast path: reads unquoted fields that need no trimming and that a delimiter follows. */
 static void take_plain_fields(struct record_reader *reader)
 {
-	const char delimiter = reader->delimiter, *end = reader->end;
+	const char delimiter = reader->delimiter, quote = quote_of(reader), *end = reader->end;
 	char *at = reader->next, **fields = reader->fields;
 	size_t count = reader->count, room = reader->capacity - 1;
 
-	while (count < room && (unsigned char)*at > '"') {
+	while (count < room && (unsigned char)*at > quote) {
 		char *stop = find_stop(at, end, delimiter, delimiter);
 
 		if (stop == end || *stop != delimiter ||

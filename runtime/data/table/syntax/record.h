@@ -18,8 +18,9 @@ struct record {
 /* Initialise `next` and `end` with writable text that is followed by a NUL. */
 struct record_reader {
 	char *next, *end;
-	char delimiter;	   /* ' ': one or more blanks */
-	bool plain_quotes; /* quotes are ordinary characters */
+	char delimiter;	    /* ' ': one or more blanks */
+	bool plain_quotes;  /* quotes are ordinary characters */
+	bool single_quotes; /* fields are quoted with ' instead of " */
 	bool marks;	  /* skip byte order marks, which concatenated files have at a line start */
 	size_t swallowed; /* output: first line of a quoted field that seems to span rows */
 	bool unterminated; /* output: the text ends within a quoted field */

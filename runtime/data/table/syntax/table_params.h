@@ -10,6 +10,7 @@
 struct schema_table;
 
 enum table_header { HEADER_AUTO, HEADER_YES, HEADER_NO };
+enum table_quote { QUOTE_NO, QUOTE_DOUBLE, QUOTE_SINGLE };
 enum table_missing { MISSING_ERROR, MISSING_MEAN, MISSING_DROP };
 
 struct table_params {
@@ -17,7 +18,7 @@ struct table_params {
 	char *id;		/* NULL: the rows have no identifier */
 	int header, missing;	/* enum table_header, table_missing */
 	int delimiter, decimal; /* index into dialect_names, and enum decimal */
-	bool quote;
+	int quote;		/* enum table_quote */
 	struct opt_texts categorical, text, omit, na_values, fields;
 	size_t version; /* 1: match columns by position, header on line 1, parse as float */
 

@@ -40,13 +40,15 @@ void table_slice_fill(struct table_slice *slice, const struct table_layout *layo
 	buf_add(&copy, text, length);
 	slice->layout = layout;
 	slice->text = copy;
-	slice->reader = (struct record_reader){ .next = copy.data,
-						.end = copy.data + length,
-						.delimiter = layout->delimiter,
-						.plain_quotes = !layout->params->quote,
-						.marks = layout->params->version >= 4,
-						.next_line = lines,
-						.width = layout->width };
+	slice->reader =
+		(struct record_reader){ .next = copy.data,
+					.end = copy.data + length,
+					.delimiter = layout->delimiter,
+					.plain_quotes = !layout->params->quote,
+					.single_quotes = layout->params->quote == QUOTE_SINGLE,
+					.marks = layout->params->version >= 4,
+					.next_line = lines,
+					.width = layout->width };
 	record_reserve(&slice->reader, layout->width);
 }
 
@@ -172,6 +174,14 @@ static bool is_footer(struct table_slice *slice, const struct record *record)
 		header_has_words(record) && !record_peek(&slice->reader));
 }
 
+static bool has_single_quote(const struct record *record)
+{
+	for (size_t i = 0; i < record->count; i++)
+		if (record->fields[i][0] == '\'')
+			return true;
+	return false;
+}
+
 /* Returns 1 for a data row, 0 for a row to skip, or -1. */
 static int check_row(struct table_slice *slice, struct record *record, struct error *err)
 {
@@ -198,8 +208,12 @@ static int check_row(struct table_slice *slice, struct record *record, struct er
 	}
 	slice->invalid = record->count != layout->width;
 	if (slice->invalid)
-		return error_set(err, "found %zu %s, expected %zu", record->count,
-				 record->count == 1 ? "field" : "fields", layout->width);
+		return error_set(
+			err, "found %zu %s, expected %zu%s", record->count,
+			record->count == 1 ? "field" : "fields", layout->width,
+			has_single_quote(record)
+				? "; if fields are in single quotes, set data.quote: single"
+				: "");
 	return 1;
 }
 
