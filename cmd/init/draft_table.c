@@ -161,6 +161,7 @@ static int force_kind(struct draft *draft, struct profile *profile, const char *
 			profile->columns[k].person = group;
 			profile->columns[k].nameless = false;
 			profile->columns[k].mixed = false;
+			profile->columns[k].unspaced = false;
 		}
 	}
 	draft_take(draft, key);
@@ -220,6 +221,7 @@ static int choose_columns(struct draft *draft, struct profile *profile, struct e
 	}
 	if (!wanted && !draft->label)
 		list_candidates(draft, profile);
+	draft_find_texts(profile);
 	draft_list_omitted(draft, profile, find_group(profile));
 	for (size_t i = 0; i < profile->width; i++)
 		usable =
@@ -279,6 +281,7 @@ static void add_keys(struct draft *draft, const struct profile *profile, bool pa
 	add_group(draft, profile);
 	add_columns(draft, profile, CELL_CATEGORY, "categorical", "one-hot encoded");
 	add_columns(draft, profile, CELL_TEXT, "text", "free text, encoded as a bag of words");
+	draft_add_text_keys(draft, profile);
 	add_columns(draft, profile, CELL_OMITTED, "omit", reasons);
 	add_na_values(draft, profile);
 	add_missing(draft, profile, partial);

@@ -2,6 +2,7 @@
 #include <math.h>
 
 #include "cmd/init/draft.h"
+#include "lib/base/json.h"
 #include "runtime/data/core/data.h"
 
 /* The largest power of two up to `most` and to a share of the samples, but at least 16, or what
@@ -56,6 +57,37 @@ static double choose_epochs(double samples, double batch)
 	return ceil(fmax(epochs, 400 * batch / samples));
 }
 
+static void add_best(struct draft *draft, const struct dataset *train)
+{
+	if (!draft->untested)
+		draft_add(&draft->rest, "keep the model with the best validation score",
+			  "checkpoint: {best: %s}", train->classes ? "accuracy" : "r2");
+}
+
+/* On words alone, a linear model is as accurate as an MLP, and far smaller. Both overfit soon. */
+static void train_text(struct draft *draft, const struct dataset *train)
+{
+	struct buf *out = &draft->rest;
+	bool mixed = json_get(json_at(json_get(train->schema, "inputs"), 0), "column");
+	size_t batch = choose_batch(train, 0.02, train->count < 500000 ? 256 : 2048);
+
+	if (mixed)
+		draft_add(out, "hidden: [] is linear",
+			  "model: {preset: mlp, hidden: [32], dropout: 0.2}");
+	else
+		draft_add(out, "a linear model", "model: {preset: mlp, hidden: []}");
+	draft_add(out, NULL, "train:");
+	draft_add(out, "passes over the training data", "  epochs: %.0f",
+		  ceil(choose_epochs((double)train->count, (double)batch) / 2));
+	if (!draft->untested)
+		draft_add(out, "stop after this many epochs without progress", "  patience: 5");
+	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
+	draft_add(out, NULL, "  optimizer: {name: adamw, lr: %s}",
+		  mixed ? "0.005, weight_decay: 0.1" : "0.03, weight_decay: 0");
+	draft_add(out, NULL, "  schedule: {name: cosine}");
+	add_best(draft, train);
+}
+
 /* On tables of UCI's collection, with 100 to 50000 samples, this is at most two points worse than a
  * linear model, and often far better (tests/bench/tables). */
 static void train_table(struct draft *draft, const struct dataset *train)
@@ -73,9 +105,7 @@ static void train_table(struct draft *draft, const struct dataset *train)
 	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
 	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 0.005, weight_decay: 0.1}");
 	draft_add(out, NULL, "  schedule: {name: cosine}");
-	if (!draft->untested)
-		draft_add(out, "keep the model with the best validation score",
-			  "checkpoint: {best: %s}", train->classes ? "accuracy" : "r2");
+	add_best(draft, train);
 }
 
 void draft_training(struct draft *draft, const struct dataset *train)
@@ -84,6 +114,8 @@ void draft_training(struct draft *draft, const struct dataset *train)
 		train_language(draft, train);
 	else if (train->shape.rank == 3 && train->shape.dim[1] >= 16 && train->shape.dim[2] >= 16)
 		train_images(draft, train);
+	else if (json_get(train->schema, "texts"))
+		train_text(draft, train);
 	else
 		train_table(draft, train);
 	draft_add(&draft->rest, "choose both to suit the network between hosts", "sync: auto");

@@ -42,7 +42,8 @@ struct csv_params {
 	int task;
 	size_t classes;
 	bool standardise;
-	size_t vocabulary;
+	size_t vocabulary, min_frequency, ngrams;
+	bool normalise;
 	struct stored_schema stored;
 	struct table_join *join; /* set by csv_join: other hosts have more columns of these rows */
 	bool samples;		 /* set by csv_preview: read only a sample of large files */
@@ -97,6 +98,13 @@ static const struct opt table_options[] = {
 	{ "vocabulary", OPT_COUNT, ROW(vocabulary), "100000",
 	  "maximum vocabulary size for text columns; keeps the most frequent words", .min = 1,
 	  .max = 1 << 24 },
+	{ "min_frequency", OPT_COUNT, ROW(min_frequency), "1",
+	  "fewest occurrences of a word or n-gram in the vocabulary", .min = 1, .max = 1 << 24 },
+	{ "ngrams", OPT_COUNT, ROW(ngrams), "0",
+	  "split text columns into n-grams of up to this many characters; 0: into words", .min = 0,
+	  .max = SCHEMA_LONGEST_NGRAM },
+	{ "normalise", OPT_BOOL, ROW(normalise), "no",
+	  "take the logarithm of a row's word counts, and scale them to unit length" },
 	{ "version", OPT_COUNT, ROW(frame.version), "5",
 	  "version of the parsing rules for headers, labels and numbers; existing runs keep their "
 	  "version",
@@ -237,11 +245,14 @@ static int learn_words(struct tables *tables, struct error *err)
 	if (frame_count_words(train, err) < 0)
 		return -1;
 	schema_table_learn_words(&tables->schema, train->rows->strings + FIELD_CATEGORY,
-				 tables->params->vocabulary);
+				 tables->params->vocabulary, tables->params->min_frequency);
 	if (schema_table_inputs(&tables->schema) == 0)
-		return error_set(err,
-				 "'%s' has no features: its categorical and text columns are empty",
-				 train->path);
+		return error_set(
+			err, "'%s' has no features: its categorical and text columns are empty%s",
+			train->path,
+			tables->params->min_frequency > 1
+				? ", or no word reaches data.min_frequency"
+				: "");
 	csv_note_categories(train, &tables->schema, &tables->notes[DATA_TRAIN]);
 	return 0;
 }
@@ -264,6 +275,8 @@ static int learn_tables(struct tables *tables, struct error *err)
 	bool scaled = tables->targets.regress && params->standardise && params->frame.version > 1;
 
 	schema->standardises = params->standardise;
+	schema->ngrams = params->ngrams;
+	schema->normalises = params->normalise;
 	schema_table_set_na(schema, &params->frame.na_values);
 	if (read_training(tables, err) < 0 ||
 	    frame_learn_scaling(&tables->train, schema, params->frame.missing == MISSING_MEAN,

@@ -7,11 +7,20 @@
 #include "lib/base/buf.h"
 #include "runtime/data/schema/schema_table.h"
 
-cells_next_word *cells_splitter(size_t version)
+void cells_split(char *text, const struct schema_table *schema, size_t version,
+		 vocabulary_visit *visit, void *arg)
 {
-	return version == 1  ? vocabulary_word_ascii
-	       : version < 4 ? vocabulary_word
-			     : vocabulary_word_cjk;
+	char *(*next_word)(char **, size_t *) = version == 1  ? vocabulary_word_ascii
+						: version < 4 ? vocabulary_word
+							      : vocabulary_word_cjk;
+	size_t length;
+
+	if (schema->ngrams) {
+		vocabulary_ngrams(text, schema->ngrams, visit, arg);
+		return;
+	}
+	for (const char *word; (word = next_word(&text, &length));)
+		visit(arg, word, length);
 }
 
 static int compare_indices(const void *a, const void *b)
@@ -37,6 +46,19 @@ static size_t count_words(uint32_t *index, float *value, size_t count)
 		value[kept++] = 1;
 	}
 	return kept;
+}
+
+/* Sublinear term frequency and L2 normalisation, as in scikit-learn's TfidfVectorizer. */
+static void normalise_counts(float *value, size_t count)
+{
+	double squares = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		value[i] = (float)(1 + log(value[i]));
+		squares += (double)value[i] * value[i];
+	}
+	for (size_t i = 0; i < count; i++)
+		value[i] /= (float)sqrt(squares);
 }
 
 static float encode_number(const struct cells *cells, const struct schema_table *schema, size_t k)
@@ -70,8 +92,11 @@ static size_t encode_sparse(const struct cells *cells, const struct schema_table
 		index[used] = first + cells->words[i];
 		used += cells->words[i] != VOCABULARY_NONE;
 	}
-	return used > plain ? plain + count_words(index + plain, value + plain, used - plain)
-			    : used;
+	if (used > plain)
+		used = plain + count_words(index + plain, value + plain, used - plain);
+	if (schema->normalises)
+		normalise_counts(value + plain, used - plain);
+	return used;
 }
 
 void cells_encode(const struct cells *cells, const struct schema_table *schema, struct buf *indices,

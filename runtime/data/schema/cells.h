@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "runtime/data/text/vocabulary.h"
+
 struct buf;
 struct schema_table;
 
@@ -18,9 +20,9 @@ struct cells {
 	size_t word_count;
 };
 
-/* Word splitter; see vocabulary_word. */
-typedef char *cells_next_word(char **next, size_t *length);
-cells_next_word *cells_splitter(size_t version); /* for a data.version */
+/* Visits the words or n-grams of a text, by the rules of a data.version. May change the text. */
+void cells_split(char *text, const struct schema_table *schema, size_t version,
+		 vocabulary_visit *visit, void *arg);
 
 /* Appends the inputs to `values`, as floats. If the schema has word columns, the row is sparse:
  * zeros are left out, and the index of each value is appended to `indices`, as a uint32_t. */

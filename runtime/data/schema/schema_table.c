@@ -70,11 +70,16 @@ void schema_table_learn_number(struct schema_table *schema, size_t slot, double 
 }
 
 void schema_table_learn_words(struct schema_table *schema, const struct vocabulary *counted,
-			      size_t most_words)
+			      size_t most_words, size_t min_frequency)
 {
+	const struct vocabulary *texts = &counted[schema->words];
+	size_t frequent = 0;
+
+	for (size_t i = 0; i < texts->count && frequent < most_words; i++)
+		frequent += texts->words[i].times >= min_frequency;
 	for (size_t j = 0; j < schema->words; j++)
 		vocabulary_copy_ranked(&schema->categories[j], &counted[j], SIZE_MAX);
-	vocabulary_copy_ranked(&schema->texts, &counted[schema->words], most_words);
+	vocabulary_copy_ranked(&schema->texts, texts, frequent);
 }
 
 size_t schema_table_inputs(const struct schema_table *schema)
@@ -208,6 +213,10 @@ struct json *schema_table_json(const struct schema_table *schema)
 	json_add(json, "inputs", write_inputs(schema));
 	if (schema->texts.count)
 		json_add(json, "texts", write_columns(schema, CELL_TEXT));
+	if (schema->ngrams)
+		json_add_count(json, "ngrams", schema->ngrams);
+	if (schema->normalises)
+		json_add_bool(json, "normalise", true);
 	json_add(json, "columns", write_columns(schema, CELL_OMITTED));
 	write_separators(json, schema->dialect);
 	if (schema->na_values.count)
@@ -402,8 +411,10 @@ int schema_table_read(struct schema_table *out, const struct json *json,
 	column_names_release(&names);
 	list_features(out);
 	read_notation(out, json);
+	out->ngrams = json_get_count(json, "ngrams", 0);
+	out->normalises = json_get_bool(json, "normalise", false);
 	/* Adjacent categorical columns of one name are read as one, which loses a common word. */
-	if (schema_table_inputs(out) != json_size(inputs) ||
+	if (schema_table_inputs(out) != json_size(inputs) || out->ngrams > SCHEMA_LONGEST_NGRAM ||
 	    (needs_inputs && json_size(inputs) == 0))
 		return error_set(err, "the model file's description of the input data is corrupt "
 				      "or has duplicate column names");

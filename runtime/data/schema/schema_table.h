@@ -17,6 +17,8 @@
 struct error;
 struct json;
 
+enum { SCHEMA_LONGEST_NGRAM = 16 };
+
 /* The separators of a file. Zeroed: unknown. */
 struct table_dialect {
 	char delimiter; /* '\0' before data.version 4, and for other syntaxes */
@@ -48,6 +50,8 @@ struct schema_table {
 	struct scaling *scaling;       /* [numbers] */
 	struct vocabulary *categories; /* [words]; empty for text columns */
 	struct vocabulary texts;       /* shared by all text columns */
+	size_t ngrams;	 /* characters in the longest n-gram of `texts`; 0: they are words */
+	bool normalises; /* the counts of `texts`, as for data.normalise */
 
 	struct json *classes;		   /* from schema_classes; NULL: regression */
 	struct vocabulary spellings;	   /* of the classes, if the schema was read */
@@ -65,10 +69,10 @@ void schema_table_set_na(struct schema_table *schema,
 void schema_table_learn_number(struct schema_table *schema, size_t slot, double mean,
 			       double deviation, bool imputes);
 /* Sets the vocabularies from counted[words + 1]: the categories of each column, then the words of
- * all texts, with their counts in the training split. Keeps the `most_words` most frequent words.
- */
+ * all texts, with their counts in the training split. Keeps the `most_words` most frequent words
+ * of those that occur at least `min_frequency` times. */
 void schema_table_learn_words(struct schema_table *schema, const struct vocabulary *counted,
-			      size_t most_words);
+			      size_t most_words, size_t min_frequency);
 size_t schema_table_inputs(const struct schema_table *schema); /* their number */
 
 /*

@@ -39,7 +39,6 @@ struct csv_rows {
 	const struct table_params *params;
 	struct schema_table schema;
 	struct numeral_rules rules;
-	cells_next_word *next_word;
 	struct table_reader *reader; /* NULL until the first rows are requested */
 	const struct table_layout *layout;
 	struct column *columns; /* [layout->width] */
@@ -134,16 +133,17 @@ static uint32_t find_category(const struct csv_rows *r, struct slice *slice, siz
 	return id;
 }
 
-static void find_words(const struct csv_rows *r, struct slice *slice, char *text)
+struct word_lookup {
+	const struct vocabulary *known;
+	struct buf *ids;
+};
+
+static void find_word(void *arg, const char *word, size_t length)
 {
-	const char *word;
-	size_t length;
+	const struct word_lookup *lookup = arg;
+	uint32_t id = vocabulary_find(lookup->known, word, length);
 
-	while ((word = r->next_word(&text, &length))) {
-		uint32_t id = vocabulary_find(&r->schema.texts, word, length);
-
-		buf_add(&slice->words, &id, sizeof(id));
-	}
+	buf_add(lookup->ids, &id, sizeof(id));
 }
 
 /* Looks up the strings of a valid record, and encodes it. */
@@ -153,6 +153,7 @@ static void add_sample(const struct csv_rows *r, struct slice *slice, size_t lin
 	struct cells cells = { .numbers = slice->numbers,
 			       .stride = 1,
 			       .categories = slice->categories };
+	struct word_lookup lookup = { &schema->texts, &slice->words };
 
 	slice->words.length = 0;
 	for (size_t i = schema->numbers; i < schema->feature_count; i++) {
@@ -162,7 +163,8 @@ static void add_sample(const struct csv_rows *r, struct slice *slice, size_t lin
 		slice->categories[slot] =
 			text ? VOCABULARY_NONE : find_category(r, slice, slot, line);
 		if (text)
-			find_words(r, slice, slice->strings[slot]);
+			cells_split(slice->strings[slot], schema, r->params->version, find_word,
+				    &lookup);
 	}
 	cells.words = (void *)slice->words.data;
 	cells.word_count = slice->words.length / sizeof(*cells.words);
@@ -358,7 +360,6 @@ int csv_rows_open(const struct table_params *params, const struct rows_env *env,
 	r->env = *env;
 	r->params = params;
 	r->rules.legacy = params->version < 4;
-	r->next_word = cells_splitter(params->version);
 	if (schema_table_read(&r->schema, env->schema, &params->text, true, err) < 0 ||
 	    numeral_set_na(&r->rules, r->schema.na_values.values, r->schema.na_values.count, err) <
 		    0)

@@ -18,7 +18,6 @@ int frame_rows_new(struct frame *frame, const struct frame_source *source, struc
 	rows->string_count = FIELD_CATEGORY + frame->words + 1;
 	rows->strings = xcalloc(rows->string_count, sizeof(*rows->strings));
 	rows->kinds = xcalloc(frame->words, sizeof(*rows->kinds));
-	rows->next_word = cells_splitter(source->params->version);
 	for (size_t i = 0; i < frame->width; i++) {
 		const struct column *column = &frame->columns[i];
 

@@ -31,7 +31,6 @@ struct frame_rows {
 	struct vocabulary *strings;
 	size_t string_count;
 	enum cell_kind *kinds; /* [words] */
-	cells_next_word *next_word;
 	struct row_place {
 		const char *path;
 		size_t line;

@@ -167,18 +167,14 @@ static bool parse_label(const struct parser *parser, double *out)
 	return true;
 }
 
-static void parse_text(const struct parser *parser, char *text)
+static void add_word(void *arg, const char *word, size_t length)
 {
-	struct frame_slice *slice = parser->slice;
+	struct frame_slice *slice = arg;
 	struct row_block *block = &slice->block;
-	size_t length;
-	char *word;
 
-	while ((word = parser->file->rows->next_word(&text, &length))) {
-		row_block_reserve_words(block, block->word_count + 1);
-		block->words[block->word_count++] =
-			vocabulary_add(&slice->strings[slice->string_count - 1], word, length);
-	}
+	row_block_reserve_words(block, block->word_count + 1);
+	block->words[block->word_count++] =
+		vocabulary_add(&slice->strings[slice->string_count - 1], word, length);
 }
 
 static void add_row(const struct parser *parser, double label)
@@ -202,7 +198,8 @@ static void add_row(const struct parser *parser, double label)
 				vocabulary_add(&slice->strings[field], text, strlen(text));
 		} else if (column->kind == CELL_TEXT) {
 			x[field * stride] = 0;
-			parse_text(parser, text);
+			cells_split(text, parser->source->schema, parser->source->params->version,
+				    add_word, slice);
 		}
 	}
 	x[(slice->string_count - 1) * stride] = (double)(block->word_count - words);

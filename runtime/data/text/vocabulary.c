@@ -5,8 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/hash.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/unicode.h"
 
@@ -200,4 +202,45 @@ char *vocabulary_word_ascii(char **next, size_t *length)
 	*next = at;
 	*length = (size_t)(at - word);
 	return *length ? word : NULL;
+}
+
+/* Invalid bytes count as white space. */
+static void add_folded(struct buf *out, const char *text)
+{
+	buf_add(out, " ", 1);
+	for (size_t step; *text; text += step ? step : 1) {
+		unsigned char bytes[4];
+		uint32_t code;
+
+		step = utf8_next((const unsigned char *)text, 4, &code);
+		if (step && !unicode_is_space(code))
+			buf_add(out, bytes, utf8_put(bytes, unicode_casefold(code)));
+		else
+			buf_add(out, " ", out->data[out->length - 1] != ' ');
+	}
+	buf_add(out, " ", out->data[out->length - 1] != ' ');
+}
+
+static const char *skip_character(const char *at)
+{
+	while ((*++at & 0xc0) == 0x80)
+		;
+	return at;
+}
+
+void vocabulary_ngrams(const char *text, size_t longest, vocabulary_visit *visit, void *arg)
+{
+	SCOPED_BUF struct buf folded = { 0 };
+
+	add_folded(&folded, text);
+	if (folded.length == 1)
+		return;
+	for (const char *start = buf_text(&folded); *start; start = skip_character(start)) {
+		const char *end = start;
+
+		for (size_t n = 0; n < longest && *end; n++) {
+			end = skip_character(end);
+			visit(arg, start, (size_t)(end - start));
+		}
+	}
 }

@@ -40,4 +40,10 @@ char *vocabulary_word_cjk(char **next, size_t *length);
  * letters. */
 char *vocabulary_word_ascii(char **next, size_t *length);
 
+/* Receives a word or an n-gram, which is not terminated. */
+typedef void vocabulary_visit(void *arg, const char *term, size_t length);
+/* Visits the character n-grams of 1 to `longest` characters. The text is case-folded, and has one
+ * space at each end and in place of each run of white space. A blank text has none. */
+void vocabulary_ngrams(const char *text, size_t longest, vocabulary_visit *visit, void *arg);
+
 #endif

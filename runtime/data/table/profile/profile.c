@@ -404,6 +404,7 @@ static enum cell_kind word_kind(struct column_profile *column, const struct spre
 		return CELL_CATEGORY;
 	if (spread->words >= 2)
 		return CELL_TEXT;
+	column->unspaced = !names_identifier(column->name) && !is_numeric_code(column->odd);
 	if (2 * distinct > present)
 		return omit(column, is_numeric_code(column->odd) ? "unique ID"
 								 : "nearly all values unique");

@@ -32,6 +32,7 @@ struct column_profile {
 	size_t decimals[3];		/* evidence by enum decimal; AUTO: ambiguous commas */
 	double lowest, highest;		/* number */
 	bool mixed;			/* omitted because of words or other units among numbers */
+	bool unspaced;			/* omitted as unique, but may be text without spaces */
 	bool person;			/* a repeating subject ID, such as a patient's */
 	bool strings;			/* the file declares the values to be strings */
 	bool categories;		/* the file declares them to be categories */

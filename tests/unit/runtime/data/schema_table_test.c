@@ -39,7 +39,7 @@ static struct schema_table learned_schema(void)
 	schema_table_learn_number(&schema, 1, 1, 4, true);
 	add_words(&counted[1], "grr");
 	add_words(&counted[2], "cbbaaa");
-	schema_table_learn_words(&schema, counted, 2);
+	schema_table_learn_words(&schema, counted, 2, 1);
 	for (size_t i = 0; i < ARRAY_SIZE(counted); i++)
 		vocabulary_release(&counted[i]);
 	return schema;

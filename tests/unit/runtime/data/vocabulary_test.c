@@ -99,9 +99,34 @@ static void every_code_point_is_classified_and_folded_as_in_stored_vocabularies(
 	assert_int_equal(digest, 0xa689ce551e12184f);
 }
 
+static void list_term(void *list, const char *term, size_t length)
+{
+	buf_addf(list, "%.*s|", (int)length, term);
+}
+
+static void ngrams_are_characters_of_the_folded_text(void **state)
+{
+	static const char *const texts[][2] = {
+		{ "", "" },
+		{ " \t\xff", "" },
+		{ "\u00c9/", " | \u00e9|\u00e9|\u00e9/|/|/ | |" },
+		{ "\n\u0e14\u00a0 B\xe0 ", " | \u0e14|\u0e14|\u0e14 | | b|b|b | |" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+		struct buf list = { 0 };
+
+		vocabulary_ngrams(texts[i][0], 2, list_term, &list);
+		assert_string_equal(buf_text(&list), texts[i][1]);
+		buf_release(&list);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(ngrams_are_characters_of_the_folded_text),
 		cmocka_unit_test(words_are_letters_and_digits_of_any_script),
 		cmocka_unit_test(chinese_and_japanese_are_split_by_character),
 		cmocka_unit_test(version_1_has_words_of_bytes),
