@@ -37,6 +37,7 @@
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_probe.h"
 #include "runtime/job/class_weights.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_privacy.h"
 
 struct check_flags {
