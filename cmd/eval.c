@@ -9,6 +9,7 @@
 #include "cmd/trained/split.h"
 #include "cmd/trained/trained.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/system/divert.h"
 #include "lib/system/log.h"
@@ -18,8 +19,9 @@
 static void eval_print_text(const struct json *json)
 {
 	struct table table = { .align = "ll" };
+	SCOPED_FREE char *model = output_path(json_get_text(json, "model"), false);
 
-	table_add_pair(&table, "model", "%s, %llu parameters", json_get_text(json, "model"),
+	table_add_pair(&table, "model", "%s, %llu parameters", model,
 		       json_get_count(json, "parameters", 0));
 	table_add_pair(&table, "samples", "%llu", json_get_count(json, "samples", 0));
 	scores_add_rows(&table, json, NULL, "loss");

@@ -1,9 +1,12 @@
 /* dstrain ps: lists this user's runs on this machine. */
+#include <unistd.h>
+
 #include "cmd/cli/moment.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/log.h"
@@ -11,6 +14,7 @@
 static void ps_add_row(struct table *table, const struct run *run)
 {
 	unsigned long long steps = json_get_count(run->facts, "steps", 0);
+	SCOPED_FREE char *dir = output_path(run->dir, isatty(STDOUT_FILENO));
 
 	table_add(table, "%s", run->name);
 	table_add(table, "%s", run_is_orphaned(run) ? "orphaned" : run_state(run));
@@ -27,7 +31,7 @@ static void ps_add_row(struct table *table, const struct run *run)
 		table_add(table, "%llu", json_get_count(run->facts, "pid", 0));
 	else
 		table_add(table, "-");
-	table_add(table, "%s", run->dir);
+	table_add(table, "%s", dir);
 }
 
 static void ps_print_table(const struct run *runs, size_t count)

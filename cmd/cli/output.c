@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/table.h"
@@ -24,13 +26,34 @@ void output_json(const struct json *json)
 	fputs(buf_text(&out), stdout);
 }
 
+void output_fit(struct table *table)
+{
+	if (table->width || !isatty(STDOUT_FILENO))
+		return;
+	table->width = terminal_width(STDOUT_FILENO);
+	if (!table->keys)
+		table->keys = 1;
+}
+
 void output_table(struct table *table)
 {
 	SCOPED_BUF struct buf out = { 0 };
 
+	output_fit(table);
 	table_print(table, &out);
 	fputs(buf_text(&out), stdout);
 	table_release(table);
+}
+
+char *output_path(const char *path, bool home)
+{
+	SCOPED_FREE char *here = getcwd(NULL, 0);
+	const char *below = here && path[0] == '/' ? path_below(here, path) : NULL;
+
+	if (below)
+		return xstrdup(below[0] ? below : ".");
+	below = home && getenv("HOME") ? path_below(getenv("HOME"), path) : NULL;
+	return below ? xasprintf("~/%s", below) : xstrdup(path);
 }
 
 void output_definition(size_t indent, int term_width, const char *term, const char *text)

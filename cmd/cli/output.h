@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_CMD_CLI_OUTPUT_H
 #define DSTRAIN_CMD_CLI_OUTPUT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct error;
@@ -9,7 +10,12 @@ struct json;
 struct table;
 
 void output_json(const struct json *json);
-void output_table(struct table *table); /* also releases it */
+/* Limits a table that has no width to that of the terminal. Other output keeps one line per row. */
+void output_fit(struct table *table);
+void output_table(struct table *table); /* fits, prints and releases it */
+/* Returns `path` relative to the working directory if it is below it; otherwise, with `home`, as
+ * "~/..." if possible. Caller frees. */
+char *output_path(const char *path, bool home);
 /* Prints `term` and `text` side by side, wrapping `text` at the terminal's width. */
 void output_definition(size_t indent, int term_width, const char *term, const char *text);
 /* Prints a paragraph, wrapped at the terminal's width. */

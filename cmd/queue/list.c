@@ -21,7 +21,6 @@
 #include "lib/queue/live.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
-#include "lib/system/terminal.h"
 
 #define SHOWN_S 86400.0 /* jobs that are over are listed for a day */
 
@@ -173,7 +172,7 @@ static const struct json *view_of(const struct json *views, const struct queue_j
 /* The columns "after" and "attempts" appear only if a job has dependencies or retries. */
 static void print_table(const struct job_queue *queue, const struct json *views)
 {
-	struct table table = { .width = terminal_width(STDOUT_FILENO) };
+	struct table table = { .keys = 2 };
 	bool chained = false;
 
 	for (size_t i = 0; i < queue->count; i++)

@@ -11,6 +11,7 @@ struct table {
 	const char *align; /* a letter per column: 'l' or 'r' */
 	size_t indent;	   /* blanks before each row */
 	size_t width;	   /* maximum width of a row, by wrapping the last column; 0: no limit */
+	size_t keys;	   /* columns beyond `width` continue below, after this many; 0: never */
 	char **cells;
 	size_t count;
 };

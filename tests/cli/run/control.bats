@@ -53,8 +53,8 @@ killed() { # DIR
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >/dev/null
 	./dstrain run recipe.yaml --detach "${endless[@]}" 3>&- >/dev/null
 	run -0 ./dstrain ps
-	assert_line --regexp "^small +training +[0-9]+/1000000 .* $PWD/runs/small$"
-	assert_line --regexp "^small-2 +training +[0-9]+/1000000 .* $PWD/runs/small-2$"
+	assert_line --regexp "^small +training +[0-9]+/1000000 .* runs/small$"
+	assert_line --regexp "^small-2 +training +[0-9]+/1000000 .* runs/small-2$"
 	./dstrain stop small
 	is_state small stopped
 	wait_for 60 is_state small-2 training
@@ -99,7 +99,9 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	HOME=$PWD/home XDG_STATE_HOME=here train --quiet
 	[ ! -e here ]
 	HOME=$PWD/home XDG_STATE_HOME='' run -0 ./dstrain ps
-	assert_output --partial "$PWD/run"
+	assert_line --regexp '^run .* run$'
+	HOME=$PWD/home XDG_STATE_HOME='' run -0 env -C home ../dstrain ps
+	assert_output --partial " $PWD/run"
 }
 
 @test "every command works on a running run" {
