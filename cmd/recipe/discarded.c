@@ -42,10 +42,40 @@ static bool is_inside(const char *key, const struct job_section *section, char s
 	       key[length] == separator;
 }
 
+/* Removes the recipe's options that only the old choice of a section has. Options of differential
+ * privacy stay, so that a strategy without it is refused. */
+static void drop_options(struct job_load *load, const struct job_section *section,
+			 const char *assignment)
+{
+	SCOPED_FREE char *name = xasprintf("%s.%s", section->prefix, section->key);
+	const char *before = recipe_value(&load->given, name, section->fallback);
+	const struct entry *old = before ? registry_find(section->registry, before) : NULL,
+			   *new = NULL;
+
+	if (strncmp(assignment, name, strlen(name)) == 0 && assignment[strlen(name)] == '=')
+		new = registry_find(section->registry, assignment + strlen(name) + 1);
+	for (const struct opt *row = old && new ? old->options : NULL; row && row->key; row++) {
+		SCOPED_FREE char *key = xasprintf("%s.%s", section->prefix, row->key);
+		const struct setting *setting = settings_find(&load->given, key);
+
+		if (!setting || setting->place.file[0] == '-' ||
+		    recipe_option(new->options, row->key) ||
+		    (strcmp(key, "sync.noise_multiplier") == 0 &&
+		     recipe_real(&load->given, key, 1) > 0))
+			continue;
+		if (!load->recorded || is_chosen(&load->given, section, setting))
+			settings_copy(&load->discarded, key, setting)->place.file = section->key;
+		settings_remove(&load->given, key);
+	}
+}
+
 void discarded_add(struct job_load *load, const char *assignment)
 {
 	const struct job_section *section = job_sections;
 
+	for (const struct job_section *s = job_sections; s->prefix; s++)
+		if (is_inside(assignment, s, '.'))
+			drop_options(load, s, assignment);
 	while (section->prefix && !is_inside(assignment, section, '='))
 		section++;
 	for (size_t i = 0; section->prefix && i < load->given.count; i++) {
@@ -67,7 +97,8 @@ static void describe(const struct job_load *load, const struct job_section *sect
 {
 	const struct settings *both[] = { &load->discarded, &load->resolved };
 	SCOPED(settings_release) struct settings changed = { 0 };
-	SCOPED_BUF struct buf lost = { 0 }, valid = { 0 };
+	SCOPED_BUF struct buf lost = { 0 }, valid = { 0 }, foreign = { 0 };
+	SCOPED_FREE char *name = xasprintf("%s.%s", section->prefix, section->key);
 	size_t start = strlen(section->prefix) + 1;
 
 	settings_differences(both, ARRAY_SIZE(both), &changed);
@@ -75,6 +106,8 @@ static void describe(const struct job_load *load, const struct job_section *sect
 		const struct setting *old = &load->discarded.entries[i];
 		SCOPED_FREE char *key = NULL;
 
+		if (old->place.file == section->key && is_inside(old->key, section, '.'))
+			buf_addf(&foreign, "%s%s", foreign.length ? ", " : "", old->key);
 		if (old->place.file != section->prefix || !settings_find(&changed, old->key))
 			continue;
 		key = xstrndup(old->key, start + strcspn(old->key + start, "."));
@@ -85,12 +118,14 @@ static void describe(const struct job_load *load, const struct job_section *sect
 		if (settings_has(&load->resolved, key))
 			buf_addf(&valid, "%s%s", valid.length ? ", " : "", key);
 	}
+	if (foreign.length)
+		buf_addf(out, "ignoring %s, which '%s' does not have%s", buf_text(&foreign),
+			 recipe_value(&load->given, name, ""), lost.length ? "; " : "");
 	if (lost.length)
 		buf_addf(out, "--set %s=NAME replaces the whole section and discards %s",
 			 section->prefix, buf_text(&lost));
 	if (lost.length && valid.length == lost.length)
-		buf_addf(out, "; to change only the name, use --set %s.%s=NAME", section->prefix,
-			 section->key);
+		buf_addf(out, "; to change only the name, use --set %s=NAME", name);
 	else if (valid.length)
 		buf_addf(out, "; to keep %s, add a later --set", buf_text(&valid));
 }
