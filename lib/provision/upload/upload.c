@@ -6,6 +6,7 @@
  */
 #include "lib/provision/upload/upload.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -65,12 +66,18 @@ const char *upload_ports(const struct upload *upload, size_t host)
 void upload_show(struct upload *upload, size_t host, const char *from, uint64_t done,
 		 uint64_t bytes)
 {
+	char text[512];
+
 	if (done < bytes && (from || clock_now() < upload->shown + 1))
 		return;
 	upload->shown = clock_now();
-	log_info("%s: %s of %s %s%s", upload->sessions[host].host->name,
+	snprintf(text, sizeof(text), "%s: %s of %s %s%s", upload->sessions[host].host->name,
 		 units_show_bytes((double)done).text, units_show_bytes((double)bytes).text,
 		 from ? "received from " : "sent", from ? from : "");
+	if (done < bytes)
+		log_status((double)done / (double)bytes, text);
+	else
+		log_info("%s", text);
 }
 
 static const char *name_of(const struct rounds *rounds, size_t host)

@@ -33,7 +33,7 @@ void upload_data(struct upload *upload);
 const struct links *upload_links(const struct upload *upload);
 /* The ports on which a host's agent may listen: a list for sock_ports, or "" for none. */
 const char *upload_ports(const struct upload *upload, size_t host);
-/* Logs progress, once a second and at the end. `from` is a host, or NULL for this machine. */
+/* Shows progress with log_status, and logs the end. `from` is a host, or NULL for this machine. */
 void upload_show(struct upload *upload, size_t host, const char *from, uint64_t done,
 		 uint64_t bytes);
 
