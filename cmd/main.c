@@ -89,7 +89,7 @@ static int dispatch(int argc, char **argv)
 	const struct command *command;
 
 	if (argc < 2) {
-		log_error("no command given; see `dstrain --help`");
+		help_overview();
 		return EXIT_USAGE;
 	}
 	if (strcmp(word, "--version") == 0) {

@@ -61,6 +61,49 @@ static char *flags_name_of(const struct flag *flag)
 	return xasprintf("--%s", flag->opt.key);
 }
 
+/* Returns the recipe key that a flag of other training tools stands for, or NULL. */
+static const char *recipe_key_of(const char *name)
+{
+	static const char *const keys[][2] = {
+		{ "epochs", "train.epochs" },
+		{ "steps", "train.steps" },
+		{ "batch", "train.batch" },
+		{ "batch-size", "train.batch" },
+		{ "lr", "train.optimizer.lr" },
+		{ "learning-rate", "train.optimizer.lr" },
+		{ "optimizer", "train.optimizer.name" },
+		{ "device", "train.device" },
+		{ "strategy", "sync.strategy" },
+		{ "seed", "seed" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		if (suggest_same(name, keys[i][0]))
+			return keys[i][1];
+	return strchr(name, '.') ? name : NULL;
+}
+
+/* Reports "KEY" or "KEY=VALUE" if it was meant for --set, and skips a value after it. */
+static bool suggest_set(struct reading *r, const char *text)
+{
+	SCOPED_FREE char *name = xstrndup(text, strcspn(text, "=")), *assignment = NULL;
+	const char *key = recipe_key_of(name), *value = strchr(text, '=');
+	const struct flag *set = NULL;
+
+	while ((set = flags_next(r->command, set)) && strcmp(set->opt.key, "set") != 0)
+		;
+	if (!key || !set)
+		return false;
+	if (value)
+		value++;
+	else if (r->next < r->argc && r->argv[r->next][0] != '-')
+		value = r->argv[r->next++];
+	assignment = xasprintf("%s=%s", key, value ? value : "VALUE");
+	problems_add(&r->problems, place, "unknown flag '--%s'; use --set %s", name,
+		     shell_quote(assignment).text);
+	return true;
+}
+
 static void report_unknown(struct reading *r, const char *name)
 {
 	SCOPED_FREE const char **names = NULL;
@@ -117,7 +160,8 @@ static void read_long(struct reading *r, const char *text)
 			return;
 		}
 	}
-	report_unknown(r, name);
+	if (!suggest_set(r, text))
+		report_unknown(r, name);
 }
 
 static void read_letters(struct reading *r, const char *letters)
@@ -203,6 +247,23 @@ static void suggest_separator(struct reading *r)
 		     r->command->name, buf_text(&line));
 }
 
+static void report_extra(struct reading *r)
+{
+	/* The flag that a second operand of these commands is usually meant for. */
+	static const char *const meant[][2] = { { "eval", "--data" },
+						{ "sample", "--prompt" },
+						{ "export", "-o" } };
+	const char *extra = r->flags->operands[r->command->most];
+	SCOPED_BUF struct buf hint = { 0 };
+
+	if (settings_find(&r->given, "--hosts"))
+		buf_addf(&hint, "; separate several hosts with commas");
+	for (size_t i = 0; i < ARRAY_SIZE(meant); i++)
+		if (strcmp(r->command->name, meant[i][0]) == 0)
+			buf_addf(&hint, "; use %s %s", meant[i][1], shell_quote(extra).text);
+	problems_add(&r->problems, place, "unexpected argument '%s'%s", extra, buf_text(&hint));
+}
+
 static void check_operands(struct reading *r)
 {
 	const struct flags *flags = r->flags;
@@ -227,11 +288,7 @@ static void check_operands(struct reading *r)
 			     r->command->operands,
 			     r->command->command_suffices ? ", or a command after '--'" : "");
 	if (flags->operand_count > r->command->most)
-		problems_add(&r->problems, place, "unexpected argument '%s'%s",
-			     flags->operands[r->command->most],
-			     settings_find(&r->given, "--hosts")
-				     ? "; separate several hosts with commas"
-				     : "");
+		report_extra(r);
 }
 
 struct flags *flags_read(const struct command *command, int argc, char **argv)

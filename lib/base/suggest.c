@@ -4,6 +4,8 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "lib/base/memory.h"
+
 enum { LONGEST = 48 };
 
 /* Optimal string alignment distance: edits plus swaps of neighbours ("sycn" is 1 from "sync"). */
@@ -36,6 +38,20 @@ static size_t suggest_distance(const char *a, const char *b)
 	return row[1][n];
 }
 
+/* True if other tools use `word` for what dstrain calls `name`. */
+static bool is_synonym(const char *word, const char *name)
+{
+	static const char *const synonyms[][2] = {
+		{ "gpu", "cuda" },	{ "train", "run" },	{ "fit", "run" },
+		{ "evaluate", "eval" }, { "infer", "predict" }, { "generate", "sample" }
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
+		if (strcmp(word, synonyms[i][0]) == 0 && strcmp(name, synonyms[i][1]) == 0)
+			return true;
+	return false;
+}
+
 const char *suggest(const char *word, const char *const *names, size_t count)
 {
 	size_t nearest = strlen(word) / 3 + 2; /* one edit in a short word, more in a long one */
@@ -44,8 +60,8 @@ const char *suggest(const char *word, const char *const *names, size_t count)
 	for (size_t i = 0; i < count; i++) {
 		size_t d = suggest_distance(word, names[i]);
 
-		if (strcmp(word, "gpu") == 0 && strcmp(names[i], "cuda") == 0)
-			return names[i]; /* although "cpu" is nearer */
+		if (is_synonym(word, names[i]))
+			return names[i];
 		if (d < nearest && d < strlen(names[i])) {
 			nearest = d;
 			found = names[i];

@@ -438,12 +438,27 @@ void settings_print(const struct settings *settings, struct buf *out)
 	print_level(settings, "", 0, out);
 }
 
-/* Returns the nearest known name on the level of the last component of `key`, or else the same
- * name in a nested section, or NULL. Caller frees. */
+/* Returns the first known key or section that starts with `skip` bytes of `key` and ends with the
+ * components `tail`, or NULL. Caller frees. */
+static char *find_nested(const struct settings *known, const char *key, size_t skip,
+			 const char *tail)
+{
+	SCOPED_FREE char *dotted = xasprintf(".%s", tail);
+
+	for (size_t i = 0; i < known->count; i++) {
+		const char *other = known->entries[i].key, *at = strstr(other, dotted);
+
+		if (at && strncmp(other, key, skip) == 0 && setting_below(at, dotted))
+			return xstrndup(other, (size_t)(at - other) + strlen(dotted));
+	}
+	return NULL;
+}
+
+/* Returns the known key that `key` most likely stands for, or NULL. Caller frees. */
 static char *nearest_key(const struct settings *known, const char *key)
 {
 	const char *dot = strrchr(key, '.'), *own = dot ? dot + 1 : key, *found;
-	char **names = xcalloc(known->count, sizeof(*names)), *copy;
+	char **names = xcalloc(known->count, sizeof(*names)), *near;
 	size_t skip = (size_t)(own - key), count = 0;
 
 	for (size_t i = 0; i < known->count; i++) {
@@ -456,15 +471,22 @@ static char *nearest_key(const struct settings *known, const char *key)
 	for (size_t i = 0; i < count && !found; i++) /* "batch" for "batch_size" */
 		if (strncmp(own, names[i], strlen(names[i])) == 0 && own[strlen(names[i])] == '_')
 			found = names[i];
-	for (size_t i = 0; i < known->count && !found; i++) { /* "optimizer.lr" for "lr" */
-		const char *other = known->entries[i].key, *last = strrchr(other, '.');
-
-		if (last && strncmp(other, key, skip) == 0 && strcmp(last + 1, own) == 0)
-			found = other + skip;
-	}
-	copy = found ? xstrdup(found) : NULL;
+	near = find_nested(known, key, 0, key); /* its section is missing: "optimizer.lr" */
+	if (!near && found)
+		near = xasprintf("%.*s%s", (int)skip, key, found);
+	if (!near) /* "train.lr", or any section if its own is unknown: "optim.lr" */
+		near = find_nested(known, key, count ? skip : 0, own);
 	texts_free(names, count);
-	return copy;
+	return near;
+}
+
+/* A flag needs the whole key. In a file, the key's own section is omitted. */
+static const char *as_written(const struct setting *entry, const char *near)
+{
+	const char *dot = strrchr(entry->key, '.');
+	size_t skip = dot && entry->place.file[0] != '-' ? (size_t)(dot + 1 - entry->key) : 0;
+
+	return strncmp(near, entry->key, skip) == 0 ? near + skip : near;
 }
 
 void settings_report_unused(const struct settings *settings, const struct settings *known,
@@ -487,7 +509,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 				     entry->kind == SETTING_LIST ? "list" : "value");
 		else if ((near = nearest_key(known, entry->key)))
 			problems_add(problems, entry->place, "unknown key '%s'; did you mean '%s'?",
-				     entry->key, near);
+				     entry->key, as_written(entry, near));
 		else
 			problems_add(problems, entry->place, "unknown key '%s'", entry->key);
 	}

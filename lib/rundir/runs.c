@@ -20,6 +20,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/base/suggest.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/rundir.h"
@@ -385,12 +386,16 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 	SCOPED_BUF struct buf places = { 0 };
 	struct run *runs;
 	size_t count, found = 0, last = 0;
+	SCOPED_FREE const char **names = NULL;
+	const char *near;
 	bool local;
 
 	if (strchr(word, '/') || runs_list(&runs, &count, err) < 0)
 		return error_set(err, "'%s' is not a run directory: it has no recipe.yaml", word);
 	local = has_local(runs, count, word);
+	names = xcalloc(count, sizeof(*names));
 	for (size_t i = 0; i < count; i++) {
+		names[i] = runs[i].name;
 		if (strcmp(runs[i].name, word) != 0 || (local && run_remote_host(&runs[i])))
 			continue;
 		buf_addf(&places, "%s'%s'", found++ ? ", " : "", runs[i].dir);
@@ -402,6 +407,8 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 	} else if (found) {
 		error_set(err, "'%s' is ambiguous: %s; specify the run directory", word,
 			  buf_text(&places));
+	} else if ((near = suggest(word, names, count))) {
+		error_set(err, "no run named '%s'; did you mean '%s'?", word, near);
 	} else {
 		error_set(err, "no run or run directory named '%s'; see `dstrain ps`", word);
 	}

@@ -241,7 +241,7 @@ with zipfile.ZipFile("arrays.npz", "w") as archive: archive.writestr("x.npy", ""
 	./dstrain check cars.yaml
 	run ./dstrain init cars.csv --force --set data.decimal=comma --set train.epoch=3
 	assert_failure 1
-	assert_output --partial "unknown key 'train.epoch'; did you mean 'epochs'?"
+	assert_output --partial "unknown key 'train.epoch'; did you mean 'train.epochs'?"
 }
 
 @test "only prose and code become a language model" {

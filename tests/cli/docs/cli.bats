@@ -145,7 +145,7 @@ dstrain: see \`dstrain $command --help\`"
 	run -2 "$DSTRAIN" check r.yaml --hosts a b
 	assert_output --partial "unexpected argument 'b'; separate several hosts with commas"
 	run -2 "$DSTRAIN" check r.yaml --set train.batch_size=8
-	assert_output --partial "unknown key 'train.batch_size'; did you mean 'batch'?"
+	assert_output --partial "unknown key 'train.batch_size'; did you mean 'train.batch'?"
 }
 
 @test "a data file given as a recipe is an error that suggests init" {
@@ -173,11 +173,10 @@ for it with \`dstrain init 'my data.csv'\`"
 	assert_equal "$("$DSTRAIN" list --version)" "$output"
 }
 
-@test "no command is a usage error" {
+@test "no command is a usage error that lists the commands" {
 	run --separate-stderr "$DSTRAIN"
 	assert_equal "$status" 2
-	assert_output ""
-	assert_equal "$stderr" "dstrain: error: no command given; see \`dstrain --help\`"
+	assert_output "$("$DSTRAIN" --help)"
 }
 
 @test "an unknown command is a usage error, with the nearest one" {

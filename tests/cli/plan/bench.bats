@@ -104,7 +104,7 @@ refuses() { # TEXT FLAGS...
 	refuses "--factor: '1' is out of range" allreduce -f 1
 	refuses "16 bytes is too small for allgather on 3 ranks; the minimum is 48" allgather -b 16 -H local:3
 	refuses "'train.batch=3' has no effect on a benchmark" allreduce --set train.batch=3
-	refuses "unknown key 'transport.encript'; did you mean 'encrypt'?" allreduce --set transport.encript=no
+	refuses "unknown key 'transport.encript'; did you mean 'transport.encrypt'?" allreduce --set transport.encript=no
 	refuses "a collective needs at least 2 ranks; use --hosts local:2" allreduce -H local:1
 	refuses "cannot open 'nowhere.yaml'" allreduce -H nowhere.yaml
 }
