@@ -5,8 +5,10 @@
 #include "lib/base/shell.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cmd/commands.h"
@@ -20,6 +22,7 @@
 
 struct predict_flags {
 	struct trained_flags trained;
+	char *output;
 	bool probabilities, keep, raw, skip_bad;
 };
 
@@ -80,11 +83,32 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 	return 0;
 }
 
+/* Redirects standard output as a shell does, unless that would erase an input. */
+static int redirect(const char *path, const struct opt_texts *inputs, struct error *err)
+{
+	struct stat target, input;
+	bool exists = stat(path, &target) == 0;
+	int fd;
+
+	for (size_t i = 0; exists && i < inputs->count; i++)
+		if (stat(inputs->values[i], &input) == 0 && input.st_dev == target.st_dev &&
+		    input.st_ino == target.st_ino)
+			return error_set(err, "-o: '%s' is an input; choose another file", path);
+	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+	if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0)
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	if (!exists)
+		fchmod(fd, file_user_mode(0666));
+	close(fd);
+	return 0;
+}
+
 static int print_predictions(const struct trained *trained, const struct job *job,
 			     const struct trained_flags *shared, struct error *err)
 {
 	struct file_pattern_rules rules = file_pattern_rules(job);
 	SCOPED(opt_texts_release) struct opt_texts paths = { 0 };
+	const struct predict_flags *flags = FLAGS_AS(shared, struct predict_flags);
 
 	rules.natural = true;
 	for (size_t i = 1; i < shared->common.operand_count; i++)
@@ -92,9 +116,10 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 	if (paths.count == 0)
 		opt_texts_add(&paths, "-");
 	if (file_pattern_expand(&paths, &rules, err) < 0 ||
+	    (flags->output && redirect(flags->output, &paths, err) < 0) ||
 	    arrow_file_convert(&paths, ARROW_TABLE, err) < 0)
 		return -1;
-	return predict_paths(trained, job, FLAGS_AS(shared, struct predict_flags), &paths, err);
+	return predict_paths(trained, job, flags, &paths, err);
 }
 
 static int predict(const struct flags *common)
@@ -108,6 +133,7 @@ static const struct flag predict_flag_table[] = {
 	{ FLAG_SET(TO(trained.job.set)) },
 	{ FLAG_RECIPE(TO(trained.job.recipe)) },
 	{ FLAG_HOST(TO(trained.host)) },
+	{ { "output", OPT_TEXT, TO(output), "", "write the predictions to a file" }, "FILE", 'o' },
 	{ { "probabilities", OPT_BOOL, TO(probabilities), "no",
 	    "print the probability of every class" } },
 	{ { "keep", OPT_BOOL, TO(keep), "no", "also print the input columns" } },
@@ -119,7 +145,7 @@ static const struct flag predict_flag_table[] = {
 };
 
 static const struct help_item predict_examples[] = {
-	{ "predict runs/iris new.csv", "Predict a label for each row" },
+	{ "predict runs/iris new.csv -o labels.csv", "Predict a label for each row" },
 	{ "predict runs/iris new.csv --keep --probabilities",
 	  "Include the input columns and class probabilities" },
 	{ 0 },

@@ -7,6 +7,8 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/report/outcome.h"
+#include "cmd/report/subject.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -14,6 +16,7 @@
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/private.h"
+#include "lib/rundir/result.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
@@ -43,9 +46,41 @@ static void log_best(const struct manifest *manifest)
 			 (unsigned long long)manifest->step, best_show(text, &manifest->best));
 }
 
+/* Returns the best run of the sweep in `word` or runs/`word`, or NULL. Caller frees. */
+static char *best_of_sweep(const char *word)
+{
+	SCOPED_FREE char *dir = file_exists(word) ? xstrdup(word) : path_join("runs", word);
+	SCOPED(opt_texts_release)
+	struct opt_texts dirs = subjects_expand((const char *[]){ dir }, 1);
+	struct subject *runs = xcalloc(dirs.count, sizeof(*runs));
+	size_t best = dirs.count;
+
+	if (!run_file_exists(dir, RUNDIR_RECIPE) && result_in_sweep(dirs.values[0]) &&
+	    subjects_open(runs, (const char *const *)dirs.values, dirs.count, IGNORE_ERROR) == 0)
+		best = outcome_best(runs, dirs.count);
+	subjects_free(runs, dirs.count);
+	if (best == dirs.count)
+		return NULL;
+	log_info("using the best run of the sweep, %s", dirs.values[best]);
+	return xstrdup(dirs.values[best]);
+}
+
+/* Replaces the error for a run that has no checkpoint because its program saves its own files. */
+static void explain_command(const char *run, struct error *err)
+{
+	SCOPED_JSON struct json *result = run_file_json(run, RUNDIR_RESULT);
+
+	if (json_get(result, "command") && !json_get_count(result, "checkpoint_step", 0))
+		error_set(err,
+			  "the run has no checkpoint, because its script saves its own model; "
+			  "use the files that `%s` wrote",
+			  json_get_text(result, "command"));
+}
+
 static int find_in_run(struct trained *out, const char *word, struct error *err)
 {
-	SCOPED_FREE char *run = run_path(word, err), *chosen = NULL;
+	SCOPED_FREE char *best = best_of_sweep(word), *chosen = NULL;
+	SCOPED_FREE char *run = run_path(best ? best : word, err);
 	SCOPED(manifest_release) struct manifest manifest = { 0 };
 
 	if (!run && (run_file_exists(word, "config.json") ||
@@ -56,10 +91,10 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 			  word);
 		return EXIT_USAGE;
 	}
-	if (!run) {
-		error_prefix(err, "no safetensors file or checkpoint");
+	if (!run && path_has_suffix(word, ".safetensors"))
+		error_set(err, "no safetensors file '%s'", word);
+	if (!run)
 		return EXIT_USAGE;
-	}
 	chosen = rundir_best_checkpoint(run, &manifest, err);
 	if (chosen) {
 		out->model = path_join(chosen, MODEL);
@@ -68,6 +103,8 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 		out->step = manifest.step;
 		out->samples = manifest.samples;
 		log_best(&manifest);
+	} else {
+		explain_command(run, err);
 	}
 	return out->model ? EXIT_DONE : EXIT_FAILED;
 }
