@@ -44,12 +44,12 @@ static struct json *watch(struct control_client *client, const struct flags *fla
 	return answer;
 }
 
-static int show_result(const struct json *result, const struct flags *flags)
+static int show_result(const struct json *result, const struct flags *flags, bool epochs)
 {
 	if (flags->json)
 		output_json(result);
 	else if (json_has_text(result, "state", "done") && !flags->quiet)
-		summary_print(result);
+		summary_print(result, epochs);
 	return (int)json_get_count(result, "exit_status", EXIT_FAILED);
 }
 
@@ -65,7 +65,7 @@ static int show_end(const struct run *run, const struct flags *flags)
 	if (rundir_is_unattended(run->dir)) /* the reason is logged */
 		return EXIT_LOST;
 	summary_log(run->facts);
-	return show_result(run->facts, flags);
+	return show_result(run->facts, flags, true);
 }
 
 static int attach_follow(struct run *run, const struct flags *flags, struct error *err)
@@ -86,7 +86,7 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 	control_client_close(&client);
 	if (result) {
 		json_add_text(result, "run_dir", run->dir);
-		status = show_result(result, flags);
+		status = show_result(result, flags, false);
 	} else if (stop_signal()) {
 		log_info("the run continues; to stop it: dstrain stop %s",
 			 shell_path(run->dir).text);

@@ -16,7 +16,8 @@ static int compare(const struct flags *common)
 	const struct compare_flags *flags = FLAGS_AS(common, struct compare_flags);
 	struct opt_texts runs =
 		subjects_expand(flags->common.operands, flags->common.operand_count);
-	const struct comparison_format format = { flags->sort, flags->markdown, common->json };
+	const struct comparison_format format = { flags->sort, flags->markdown,
+						  .json = common->json };
 	int status = EXIT_USAGE;
 
 	if (runs.count > COMPARISON_RUNS)

@@ -14,6 +14,7 @@
 #include "cmd/sweep/sweep_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/grid.h"
 #include "lib/config/recipe.h"
@@ -94,8 +95,11 @@ static int read_grid(struct sweep *sweep, const struct sweep_flags *flags, struc
 
 static int print_results(const struct sweep *sweep, const struct sweep_flags *flags)
 {
-	const struct comparison_format format = { .sort = flags->sort,
-						  .json = flags->train.common.json };
+	const struct flags *common = &flags->train.common;
+	SCOPED_FREE char *dir = path_parent(sweep->runs[0].dir);
+	bool suggests = !common->json && !common->quiet && !stop_signal();
+	const struct comparison_format format = { flags->sort, .json = common->json,
+						  .sweep = suggests ? dir : NULL };
 	SCOPED_FREE const char **dirs = xcalloc(sweep->count, sizeof(*dirs));
 	size_t count = 0;
 	struct error err;

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/next_commands.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/scores.h"
 #include "cmd/recipe/job_load.h"
@@ -393,6 +394,7 @@ static void print_search(const struct search *search, const struct json *ensembl
 	table_add(&summary, "%zu", search->mixture.count);
 	scores_add_rows(&summary, ensemble, NULL, "test loss");
 	output_table(&summary);
+	next_commands_print(ensemble, json_get_text(ensemble, "run_dir"));
 }
 
 static int finish(const struct search *search)

@@ -8,6 +8,7 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
+#include "cmd/cli/next_commands.h"
 #include "cmd/cli/output.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/report/caveats.h"
@@ -315,7 +316,7 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 static void print_table(const struct comparison *c, bool markdown)
 {
 	SCOPED_FREE char *align = xcalloc(c->column_count + 1, 1);
-	SCOPED(table_release) struct table table = { .align = align };
+	SCOPED(table_release) struct table table = { .align = align, .keys = 2 };
 	SCOPED_BUF struct buf out = { 0 };
 
 	for (size_t i = 0; i < c->column_count; i++) {
@@ -331,7 +332,7 @@ static void print_table(const struct comparison *c, bool markdown)
 	if (markdown)
 		table_print_markdown(&table, &out);
 	else
-		table_print(&table, &out);
+		output_table(&table);
 	fputs(buf_text(&out), stdout);
 }
 
@@ -415,6 +416,8 @@ int comparison_print(const char *const *runs, size_t count, const struct compari
 			print_table(&c, format->markdown);
 		if (status == EXIT_DONE)
 			log_best(&c);
+		if (status == EXIT_DONE && format->sweep && c.best < count)
+			next_commands_print(c.runs[c.best].run.facts, format->sweep);
 	}
 	comparison_release(&c);
 	return status;

@@ -10,6 +10,7 @@ enum { COMPARISON_RUNS = 256 };
 struct comparison_format {
 	const char *sort; /* column heading or recipe key; NULL: keep the order */
 	bool markdown, json;
+	const char *sweep; /* its directory, to suggest the next commands; may be NULL */
 };
 
 #define FLAG_SORT(at)                                                                      \

@@ -252,12 +252,10 @@ static int train_finish(struct train *train, struct summary *summary, struct col
 	collect_abandon(collect); /* it may have filled the disk */
 	result = train_result(train, summary);
 	progress_hide();
-	if (train->flags->common.json) {
+	if (train->flags->common.json)
 		output_json(result);
-	} else if (summary->end == SUPERVISE_DONE && !train->flags->common.quiet) {
-		summary_print(result);
-		changes_print(result);
-	}
+	else if (summary->end == SUPERVISE_DONE && !train->flags->common.quiet)
+		summary_print(result, !progress_has_rows());
 	if (!train->is_adopted)
 		summary_log(result);
 	if (summary->end == SUPERVISE_DONE)

@@ -8,9 +8,11 @@
 #include <unistd.h>
 
 #include "cmd/cli/left_out.h"
+#include "cmd/cli/next_commands.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/cli/scores.h"
+#include "cmd/train/changes.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -47,35 +49,16 @@ static void add_loss(struct table *table, const struct json *eval, const char *k
 	table_add(table, "%s", json_get(eval, key) ? units_show_loss(loss).text : "-");
 }
 
-/* Accuracy, or R2 for regression. */
-static void add_accuracy(struct table *table, const struct json *eval)
+static struct progress_eval read_eval(const struct json *eval, const char *loss_key)
 {
-	double r2 = json_get_real(eval, "r2", NAN);
-
-	if (isnan(r2))
-		add_percent(table, json_get_real(eval, "accuracy", NAN));
-	else
-		table_add(table, "%.3f", r2);
-}
-
-static bool has_worst(const struct json *evals)
-{
-	for (size_t i = 0; i < json_size(evals); i++)
-		if (!isnan(json_get_real(json_at(evals, i), "worst_accuracy", NAN)))
-			return true;
-	return false;
-}
-
-static void add_eval(struct table *table, const struct json *eval, const char *loss_key, bool worst)
-{
-	table_add(table, "%llu", json_get_count(eval, "epoch", 0));
-	table_add(table, "%llu", json_get_count(eval, "step", 0));
-	add_loss(table, eval, "train_loss");
-	add_loss(table, eval, loss_key);
-	add_accuracy(table, eval);
-	table_add(table, "%.1f", json_get_real(eval, "elapsed_s", 0));
-	if (worst)
-		add_percent(table, json_get_real(eval, "worst_accuracy", NAN));
+	return (struct progress_eval){ .epoch = json_get_count(eval, "epoch", 0),
+				       .step = json_get_count(eval, "step", 0),
+				       .train_loss = json_get_real(eval, "train_loss", NAN),
+				       .loss = json_get_real(eval, loss_key, NAN),
+				       .accuracy = json_get_real(eval, "accuracy", NAN),
+				       .r2 = json_get_real(eval, "r2", NAN),
+				       .worst_accuracy = json_get_real(eval, "worst_accuracy", NAN),
+				       .elapsed_s = json_get_real(eval, "elapsed_s", 0) };
 }
 
 /* Prints evenly spaced evaluations and the last one. */
@@ -83,24 +66,23 @@ static void print_evals(const struct json *result)
 {
 	const struct json *evals = json_get(result, "evaluations");
 	const struct json *initial = json_get(result, "initial");
-	const char *loss = eval_is_validation(result) ? "validation loss" : "test loss";
-	bool worst = evals && has_worst(evals);
-	const char *quality = json_get(json_at(evals, 0), "r2") ? "R2" : "accuracy";
-	struct table table = { .align = worst ? "rrrrrrr" : "rrrrrr" };
-	size_t count = json_size(evals), every = (count + MOST_ROWS - 1) / MOST_ROWS;
+	const struct progress_totals totals = { .steps = json_get_count(result, "step", 0),
+						.validation = eval_is_validation(result),
+						.perplexity = json_get(json_get(result, "model"),
+								       "perplexity") };
+	size_t count = json_size(evals), every = (count + MOST_ROWS - 1) / MOST_ROWS, columns = 0;
+	struct progress_eval eval = read_eval(initial, "loss");
+	SCOPED_BUF struct buf out = { 0 };
 
 	if (!evals)
 		return;
-	table_head(&table,
-		   worst ? (const char *const[]){ "epoch", "step", "train loss", loss, quality,
-						  "seconds", "lowest rank accuracy", NULL }
-			 : (const char *const[]){ "epoch", "step", "train loss", loss, quality,
-						  "seconds", NULL });
 	if (initial)
-		add_eval(&table, initial, "loss", worst);
-	for (size_t i = (count - 1) % every; i < count; i += every)
-		add_eval(&table, json_at(evals, i), "test_loss", worst);
-	output_table(&table);
+		progress_add_row(&out, &totals, &eval, &columns);
+	for (size_t i = (count - 1) % every; i < count; i += every) {
+		eval = read_eval(json_at(evals, i), "test_loss");
+		progress_add_row(&out, &totals, &eval, &columns);
+	}
+	fputs(buf_text(&out), stdout);
 	if (every > 1)
 		printf("showing %zu of %llu evaluations; see %s/" RUNDIR_METRICS " for all\n",
 		       (count + every - 1) / every,
@@ -191,6 +173,8 @@ static void print_traffic(struct table *table, const struct json *result)
 	unsigned long long start = json_get_count(result, "start_step", 0);
 	char since[40] = "";
 
+	if (!json_get_count(result, "bytes_sent", 0))
+		return;
 	if (start)
 		snprintf(since, sizeof(since), " since step %llu", start);
 	table_add_pair(table, "sent", "%s%s: payload %s, headers %s, control %s",
@@ -264,8 +248,7 @@ void summary_add_steps(struct table *table, const struct json *facts)
 			       "%.3g s, including %.3g s of waiting for communication",
 			       json_get_real(facts, "step_s", 0),
 			       json_get_real(facts, "exposed_comm_s", 0));
-	if (json_get_count(facts, "bytes_sent", 0))
-		print_traffic(table, facts);
+	print_traffic(table, facts);
 }
 
 /* Prints where the program's own files are. */
@@ -347,17 +330,12 @@ static void print_model(struct table *table, const struct json *result)
 			 best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
 }
 
-void summary_print(const struct json *result)
+static void print_training(const struct json *result)
 {
 	unsigned long long world = json_get_count(result, "world", 0),
 			   hosts = json_get_count(result, "hosts", 0);
 	struct table table = { .align = "ll" };
 
-	if (json_get(result, "command")) {
-		print_command(result);
-		return;
-	}
-	print_evals(result);
 	print_per_host(result);
 	if (json_get_count(result, "parameters", 0) == 0) { /* a process group */
 		table_add_pair(&table, "trained", "by the script's own loop, in %s, on %llu rank%s",
@@ -381,6 +359,23 @@ void summary_print(const struct json *result)
 	print_model(&table, result);
 	print_outputs(&table, result);
 	output_table(&table);
+}
+
+void summary_print(const struct json *result, bool epochs)
+{
+	const char *dir = json_get_text(result, "run_dir");
+
+	if (epochs)
+		print_evals(result);
+	else if (json_get(result, "evaluations"))
+		printf("\n");
+	if (json_get(result, "command"))
+		print_command(result);
+	else
+		print_training(result);
+	changes_print(result);
+	if (!result_in_sweep(dir)) /* the sweep suggests commands for its best run */
+		next_commands_print(result, dir);
 }
 
 /* Median of the means over whole periods of the plan, as its phases differ; NAN if there is

@@ -35,8 +35,9 @@ bool summary_is_done(const struct json *result);	  /* `result` may be NULL */
 /* For a run with no steps left: returns its stored result if that is complete, otherwise
  * summary_json. Sets *is_stored accordingly. Caller frees. */
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored);
-/* Prints the result of summary_json. */
-void summary_print(const struct json *result);
+/* Prints the result of summary_json and the next commands. `epochs`: begins with the table of
+ * evaluations, which the user has not seen yet. */
+void summary_print(const struct json *result, bool epochs);
 /* Adds the model, steps, times and traffic of a command, from its result or its status. */
 void summary_add_steps(struct table *table, const struct json *facts);
 /* Logs why the run ended early and how to resume it. For a completed run, warns if the model does

@@ -272,7 +272,7 @@ int ending_report(struct ending *ending)
 	if (prints && flags->common.json)
 		output_json(result);
 	else if (prints && summary_is_done(result) && !flags->common.quiet)
-		summary_print(result);
+		summary_print(result, true);
 	if (prints)
 		summary_log(result);
 	control_server_close(TAKE(follow->server), result);

@@ -22,7 +22,7 @@ void evaluations_name(struct evaluations *evals, const struct control_ready *rea
 void evaluations_begin(struct evaluations *evals, const struct control_ready *ready,
 		       bool validation)
 {
-	char text[CLASS_TEXT], *name;
+	char text[CLASS_TEXT], *name, *line;
 
 	evals->constants = (struct eval_sums){ .validation = validation,
 					       .perplexity = ready->perplexity,
@@ -34,8 +34,10 @@ void evaluations_begin(struct evaluations *evals, const struct control_ready *re
 	if (!(ready->majority_accuracy > 0.5))
 		return;
 	name = class_name(evals->names, ready->majority_class);
-	log_info("baseline: the majority class '%s' has an accuracy of %.2f %%",
-		 class_show(text, name), 100 * ready->majority_accuracy);
+	line = xasprintf("baseline: the majority class '%s' has an accuracy of %.2f %%",
+			 class_show(text, name), 100 * ready->majority_accuracy);
+	log_record(line);
+	free(line);
 	free(name);
 }
 

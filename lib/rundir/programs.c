@@ -97,6 +97,8 @@ static char *draw(const struct programs *programs, const char *gap)
 	struct progress_totals totals = programs_totals(programs);
 	struct buf line = { 0 };
 
+	if (programs->live && totals.step_count && totals.steps >= totals.step)
+		progress_add_bar(&line, &totals);
 	if (totals.step_count)
 		add_steps(&totals, gap, &line);
 	else

@@ -245,6 +245,7 @@ static void add_common(const struct progress *progress, const char *gap, struct 
 {
 	const struct progress_totals *t = &progress->totals;
 
+	progress_add_bar(line, t);
 	buf_addf(line, "epoch %llu/%llu%sstep %llu/%llu%sloss %s",
 		 (unsigned long long)epoch_of(progress, t->step),
 		 (unsigned long long)epochs(progress), gap, (unsigned long long)t->step,
@@ -286,7 +287,8 @@ static void progress_draw(const struct progress *progress, struct buf *full, str
 	add_common(progress, "  ", full);
 	add_common(progress, "\t", narrow); /* the least important fields come last */
 	buf_addf(narrow, "\tleft %s\t%s", left.text, speed);
-	progress_add_score(t, full, narrow);
+	progress_add_score(full, "  ", t);
+	progress_add_score(narrow, "\t", t);
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
 	buf_addf(full, "  %s  %s%s%s  left %s", speed, rate.text, ratio_text[0] ? "  " : "",
@@ -325,12 +327,15 @@ static void show_step(struct progress *progress)
 		if (since >= LIVE_S)
 			show_live(progress);
 	} else if (since >= PLAIN_S) {
-		log_progress("epoch %llu/%llu, step %llu/%llu: loss %s, %s",
+		SCOPED_BUF struct buf score = { 0 };
+
+		progress_add_score(&score, ", last ", &progress->totals);
+		log_progress("epoch %llu/%llu, step %llu/%llu: loss %s%s, %s",
 			     (unsigned long long)epoch_of(progress, progress->totals.step),
 			     (unsigned long long)epochs(progress),
 			     (unsigned long long)progress->totals.step,
 			     (unsigned long long)progress->totals.steps,
-			     units_show_loss(progress->totals.last_loss).text,
+			     units_show_loss(progress->totals.last_loss).text, buf_text(&score),
 			     progress_show_speed(speed, &progress->totals,
 						 speed_samples_per_s(progress->speed)));
 		progress->shown = clock_now();
@@ -342,14 +347,18 @@ static void show_step(struct progress *progress)
 static void show_epoch(struct progress *progress, const struct progress_eval *eval, uint64_t number)
 {
 	bool live = progress->env.live; /* the live line has the speed, and is redrawn at once */
+	bool evaluated = progress->totals.eval_count > 0 || eval->step == 0;
 
 	if (progress->env.quiet || (number > FIRST_EVALS && eval->step < progress->totals.steps &&
 				    clock_now() < progress->logged + PLAIN_S))
 		return;
 	progress_log_epoch(&progress->totals, eval,
-			   live ? NAN : speed_samples_per_s(progress->speed));
+			   live && !evaluated ? NAN : speed_samples_per_s(progress->speed));
+	if (live && evaluated)
+		progress_print_row(&progress->totals, eval);
 	progress->logged = clock_now();
-	progress->shown = live ? 0 : progress->logged;
+	if (live || !evaluated)
+		progress->shown = live ? 0 : progress->logged;
 }
 
 /* A run without test data has no evaluations to show its epochs. */

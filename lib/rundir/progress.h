@@ -95,12 +95,21 @@ enum { PROGRESS_SPEED = 80 };
 /* Writes the same text to `out`, for samples of the mean length so far, and returns it. */
 char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals *totals,
 			  double samples_per_s);
-/* Adds the main score of the last evaluation, if there is one, to both forms of the live line. */
-void progress_add_score(const struct progress_totals *totals, struct buf *full, struct buf *narrow);
+/* Adds `gap` and the main score of the last evaluation, if there is one. */
+void progress_add_score(struct buf *line, const char *gap, const struct progress_totals *totals);
+void progress_add_bar(struct buf *line, const struct progress_totals *totals);
 /* Logs a finished epoch or evaluation, which attached clients also receive. Leaves out the test
- * loss if `totals` has no evaluations, and the speed if it is NAN. */
+ * loss if `totals` has no evaluations, and the speed if it is NAN. An evaluation is not printed,
+ * because the screen has a table of them. */
 void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,
 			double samples_per_s);
+/* Adds a row of the table of evaluations, after headings if it has more than *columns, which
+ * starts at 0. */
+void progress_add_row(struct buf *out, const struct progress_totals *totals,
+		      const struct progress_eval *eval, size_t *columns);
+/* Prints an evaluation above the live line, if stdout is a terminal too. */
+void progress_print_row(const struct progress_totals *totals, const struct progress_eval *eval);
+bool progress_has_rows(void); /* true once it has printed one */
 /* Clears the live line on the terminal before other output. */
 void progress_hide(void);
 void progress_close(struct progress *progress); /* may be NULL */

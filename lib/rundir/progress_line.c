@@ -13,7 +13,10 @@
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 
-static bool line_is_shown; /* the terminal's cursor is on a live line */
+enum { BAR = 10 };
+
+static size_t shown_columns; /* of the table of evaluations on the terminal */
+static bool line_is_shown;   /* the terminal's cursor is on a live line */
 
 void progress_hide(void)
 {
@@ -72,23 +75,80 @@ char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals
 	return out;
 }
 
-void progress_add_score(const struct progress_totals *totals, struct buf *full, struct buf *narrow)
+/* Returns the name of the main score, and sets its text. */
+static const char *main_score(struct units_text *text, const struct progress_totals *totals,
+			      const struct progress_eval *eval)
 {
-	const struct progress_eval *eval;
+	if (totals->perplexity) {
+		*text = units_format("%.2f", exp(eval->loss));
+		return "perplexity";
+	}
+	if (!isnan(eval->r2)) {
+		*text = units_format("%.3f", eval->r2);
+		return "R2";
+	}
+	*text = isnan(eval->accuracy) ? units_format("-")
+				      : units_format("%.2f %%", 100 * eval->accuracy);
+	return "accuracy";
+}
+
+void progress_add_score(struct buf *line, const char *gap, const struct progress_totals *totals)
+{
+	struct units_text score;
+	const char *name;
 
 	if (totals->eval_count == 0)
 		return;
-	eval = &totals->evals[totals->eval_count - 1];
-	if (totals->perplexity) {
-		buf_addf(full, "  perplexity %.2f", exp(eval->loss));
-		buf_addf(narrow, "\tperplexity %.2f", exp(eval->loss));
-	} else if (!isnan(eval->accuracy)) {
-		buf_addf(full, "  accuracy %.2f %%", 100 * eval->accuracy);
-		buf_addf(narrow, "\t%.2f %%", 100 * eval->accuracy);
-	} else if (!isnan(eval->r2)) {
-		buf_addf(full, "  R2 %.3f", eval->r2);
-		buf_addf(narrow, "\tR2 %.3f", eval->r2);
-	}
+	name = main_score(&score, totals, &totals->evals[totals->eval_count - 1]);
+	buf_addf(line, "%s%s %s", gap, name, score.text);
+}
+
+void progress_add_bar(struct buf *line, const struct progress_totals *totals)
+{
+	int done = totals->step < totals->steps ? (int)(BAR * totals->step / totals->steps) : BAR;
+
+	buf_addf(line, "[%.*s%.*s] ", done, "##########", BAR - done, "----------");
+}
+
+/* The widths are fixed in advance, so that rows can be printed as they arrive. */
+void progress_add_row(struct buf *out, const struct progress_totals *totals,
+		      const struct progress_eval *eval, size_t *columns)
+{
+	const char *loss = totals->validation ? "validation loss" : "test loss";
+	struct units_text score;
+	const char *name = main_score(&score, totals, eval);
+	int digits = snprintf(NULL, 0, "%4llu", (unsigned long long)totals->steps);
+	int width = totals->perplexity ? 10 : 8;
+	bool worst = !isnan(eval->worst_accuracy);
+	size_t own = worst ? 7 : 6;
+
+	if (own > *columns)
+		buf_addf(out, "epoch  %*s  train loss  %s  %*s  seconds%s\n", digits, "step", loss,
+			 width, name, worst ? "  worst rank" : "");
+	*columns = own > *columns ? own : *columns;
+	buf_addf(out, "%5llu  %*llu  %10s  %*s  %*s  %7.1f", (unsigned long long)eval->epoch,
+		 digits, (unsigned long long)eval->step,
+		 isnan(eval->train_loss) ? "-" : units_show_loss(eval->train_loss).text,
+		 (int)strlen(loss), units_show_loss(eval->loss).text, width, score.text,
+		 eval->elapsed_s);
+	buf_addf(out, worst ? "%10.2f %%\n" : "\n", 100 * eval->worst_accuracy);
+}
+
+void progress_print_row(const struct progress_totals *totals, const struct progress_eval *eval)
+{
+	SCOPED_BUF struct buf row = { 0 };
+
+	if (!isatty(STDOUT_FILENO))
+		return;
+	progress_add_row(&row, totals, eval, &shown_columns);
+	progress_hide();
+	if (terminal_admits(STDERR_FILENO, TERMINAL_MESSAGE, row.data))
+		fputs(row.data, stderr);
+}
+
+bool progress_has_rows(void)
+{
+	return shown_columns > 0;
 }
 
 static void add_epoch(struct buf *line, const struct progress_totals *totals,
@@ -124,7 +184,10 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 		buf_addf(&line, " (%.2f %% on the worst rank)", 100 * eval->worst_accuracy);
 	if (eval->step > 0 && !isnan(samples_per_s))
 		buf_addf(&line, ", %s", progress_show_speed(speed, totals, samples_per_s));
-	log_info("%s", buf_text(&line));
+	if (tested)
+		log_record(buf_text(&line));
+	else
+		log_info("%s", buf_text(&line));
 }
 
 void progress_log_header(const struct progress_env *env, const struct control_ready *ready,

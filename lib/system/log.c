@@ -85,6 +85,15 @@ LOG_FUNCTION(log_info, LOG_INFO, "", TERMINAL_MESSAGE)
 LOG_FUNCTION(log_debug, LOG_DEBUG, "debug: ", TERMINAL_OUTPUT)
 LOG_FUNCTION(log_progress, LOG_INFO, "", TERMINAL_PROGRESS)
 
+void log_record(const char *text)
+{
+	char whole[STATUS_BYTES];
+
+	snprintf(whole, sizeof(whole), "dstrain: %s", text);
+	if (also_to && shown >= LOG_INFO)
+		also_to(whole);
+}
+
 void log_warn_lines(const char *lines)
 {
 	for (size_t length; lines && *lines; lines += length + (lines[length] == '\n')) {

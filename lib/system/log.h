@@ -18,6 +18,8 @@ void log_warn_lines(const char *lines);
 
 /* Like log_info, for progress: not passed to log_also. */
 void log_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Like log_info, for a fact that the screen shows in another form: only passed to log_also. */
+void log_record(const char *text);
 
 /* Shows the progress of a long task that is `fraction` complete: as a bar on a terminal, otherwise
  * as an occasional line. An empty `text` ends the task. */

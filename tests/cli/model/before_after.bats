@@ -32,7 +32,7 @@ began_with_base() { # DIR
 @test "the summary, the status and the report show the scores before and after" {
 	base
 	run -0 tune run
-	assert_line --regexp '^dstrain: before training: test loss [0-9.]+, accuracy [0-9.]+ %$'
+	grep -Eq '^dstrain: before training: test loss [0-9.]+, accuracy [0-9.]+ %$' run/logs/orchestrator.log
 	assert_line --regexp '^ +0 +0 +- +[0-9.]+ +[0-9.]+ % +0.0$'
 	assert_line --regexp '^test loss +[0-9.]+ \(before training: [0-9.]+\)$'
 	refute_output --partial "worse"
@@ -69,7 +69,7 @@ began_with_base() { # DIR
 	base
 	tune run --quiet
 	run -0 ./dstrain resume run --set train.epochs=3
-	refute_output --partial "dstrain: before training"
+	assert_equal "$(grep -c "before training" run/logs/orchestrator.log)" 1
 	began_with_base run
 
 	seq 400 | awk '{ print $1 % 7 "," $1 % 5 "," $1 % 2 }' >all.csv

@@ -57,7 +57,7 @@ llama() { # NAME TIE
 	"$helper" write
 	llama tied yes
 	run -0 train --hosts local:2 --set data.shard=by_label
-	assert_line --regexp 'epoch 2/2: loss .*, perplexity [0-9.]+, .* [0-9.]+ samples/s, [0-9]+ tokens/s$'
+	grep -Eq 'epoch 2/2: loss .*, perplexity [0-9.]+, .* [0-9.]+ samples/s, [0-9]+ tokens/s$' run/logs/orchestrator.log
 	assert_line --regexp '^trained .* samples/s, [0-9]+ tokens/s$'
 	assert_line --regexp '^perplexity +[0-9.]+ \(before training: [0-9.]+\)$'
 	run -0 ./dstrain eval run

@@ -202,7 +202,7 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 		assert os.waitpid(pid, 0)[1] == 0
 		print(seen.decode())
 	END
-	assert_output --regexp 'run directory run.*epoch 2/2.*model file +run/checkpoints/step-'
+	assert_output --regexp 'run directory run.* 2 +64 .*model file +run/checkpoints/step-'
 }
 
 @test "a blocked pipe loses a command's lines with a note, and a reader that keeps up loses none" {

@@ -83,8 +83,10 @@ images=/usr/share/datasets/fashion-mnist
 	refute_output --partial dstrain:
 	run -0 cat said
 	assert_line "dstrain: run directory run"
-	assert_line --regexp '^dstrain: epoch 2/2: loss .*, test loss .*, accuracy .* %, .* samples/s$'
+	refute_output --partial 'test loss' # the table has it
 	refute_output --partial $'\r'
+	run -0 cat run/logs/orchestrator.log
+	assert_line --regexp '^dstrain: epoch 2/2: loss .*, test loss .*, accuracy .* %, .* samples/s$'
 }
 
 @test "--json prints one object and nothing else on stdout" {
@@ -118,21 +120,22 @@ long_training() {
 	echo "./dstrain run recipe.yaml --run-dir run --set train.epochs=40 --set fault.compute=3ms"
 }
 
-@test "on a terminal finished epochs stay above a live line of whole fields, which is gone before the table" {
+@test "on a terminal finished epochs stay above a live line of whole fields, which is gone before the summary" {
 	script -qec "stty cols 60; $(long_training)" typescript >/dev/null
 	python3 - typescript <<-'END'
 		import re, sys
 		text = open(sys.argv[1], newline="").read()
 		pieces = re.findall(r"\r\x1b\[K([^\r\n]*)", text)
-		live = [p for p in pieces if re.match("epoch [0-9]", p)]
+		live = [p for p in pieces if p.startswith("[")]
 		assert live, text[:500]
 		assert all(len(p) < 60 for p in live), max(live, key=len)
 		for line in live:
-		    assert re.fullmatch(r"epoch \d+/40  step \d+/1280  loss [\d.e-]+  left [\d.m]+s(  \d+ samples/s)?", line), line
+		    assert re.fullmatch(r"\[#*-*\] epoch \d+/40  step \d+/1280  loss [\d.e-]+(  left [\d.m]+s)?", line), line
+		    assert line.count("#") == int(re.search(r"step (\d+)", line)[1]) // 128, line
 		screen = [line.split("\r\x1b[K")[-1] for line in text.split("\r\n")]
-		epochs = [re.fullmatch(r"dstrain: epoch (\d+)/40: loss \S+ test loss \S+ accuracy \S+ %", line) for line in screen]
+		epochs = [re.fullmatch(r" *(\d+) +\d+ +\S+ +\S+ +\S+ % +\S+", line) for line in screen]
 		assert [int(found[1]) for found in epochs if found] == list(range(1, 41)), screen
-		assert any(line.startswith("epoch  step  train") for line in screen), screen
+		assert sum("train loss" in line or "epoch 1/" in line for line in screen) == 1, screen
 		assert not any("left" in line for line in screen), screen
 	END
 }
@@ -142,7 +145,7 @@ long_training() {
 	grep -aqE 'epoch [0-9]+/40  step [0-9]+/1280  loss [0-9.]+  left [0-9.a-z]+  [0-9]+ samples/s' typescript
 	script -qec "TERM=dumb ./dstrain run recipe.yaml --run-dir dumb" typescript >/dev/null
 	! grep -q $'\e' typescript || fail "escape sequences"
-	grep -q "dstrain: epoch 2/2" typescript
+	grep -qE '^ +2 +64 ' typescript
 }
 
 @test "a run without test data shows the training loss of each epoch" {
@@ -250,7 +253,19 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	run -0 ./dstrain check adamw.yaml --set compress.share=0.01 --set compress=topk
 	refute_output --partial 'replaces the whole section' # 0.01 is the default
 	run -2 ./dstrain check adamw.yaml --set train.lr=0.1
-	assert_output --partial "unknown key 'train.lr'; did you mean 'optimizer.lr'?"
+	assert_output --partial "unknown key 'train.lr'; did you mean 'train.optimizer.lr'?"
+}
+
+@test "--set of a name drops only the recipe's options that the new choice lacks" {
+	echo 'compress: {scheme: topk, share: 0.5}' >>recipe.yaml
+	run -0 train --set compress.scheme=int8 --set train.steps=2
+	assert_line "dstrain: warning: ignoring compress.share, which 'int8' does not have"
+	run -0 ./dstrain resume run --set train.steps=4 --set compress.scheme=fp16
+	grep -q 'scheme: fp16$' run/recipe.yaml
+	run -0 ./dstrain check recipe.yaml --set compress.scheme=topk
+	refute_output --partial ignoring
+	run -2 ./dstrain check recipe.yaml --set compress.share=0.1 --set compress.scheme=int8
+	assert_output --partial "unknown key 'compress.share'"
 }
 
 @test "each command warns once of discarded keys, and resume not of stored defaults" {

@@ -26,8 +26,8 @@ assert result.get("evaluation_count", len(result["evaluations"])) == 8000'
 	[ "$(grep -cE '^ *[0-9]+ +[0-9]+ ' out)" = 100 ]
 	grep -qE '^ *8000 +8000 ' out
 	grep -q '^showing 100 of 8000 evaluations; see run/metrics.jsonl for all$' out
-	[ "$(wc -l <said)" -lt 200 ]
-	grep -q 'epoch 8000/8000' said
+	[ "$(wc -l <run/logs/orchestrator.log)" -lt 200 ]
+	grep -q 'epoch 8000/8000' run/logs/orchestrator.log
 }
 
 @test "a run whose directory is removed or renamed ends with an error, and no checkpoint is claimed" {

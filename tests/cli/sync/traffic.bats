@@ -102,7 +102,7 @@ assert_of() { # DIRECTORY EXPRESSION
 	live() { # COLUMNS FLAGS...
 		NO_COLOR=1 script -qec "stty cols $1; ./dstrain run recipe.yaml --run-dir run ${*:2} \
 			--set model.hidden=[256,128] --set train.steps=400" /dev/null </dev/null |
-			tr '\r' '\n' | sed 's/\x1b\[K//' | grep '^epoch [0-9]*/[0-9]*  *step'
+			tr '\r' '\n' | sed 's/\x1b\[K//' | grep '^.[#-]*. epoch [0-9]*/[0-9]*  *step'
 		rm -rf run
 	}
 
@@ -110,7 +110,7 @@ assert_of() { # DIRECTORY EXPRESSION
 	assert_output --regexp '/s  x3\.[89] fewer bytes  left '
 	run -0 live 200
 	refute_output --partial "bytes  left"
-	run -0 live 110 --set compress=int8
+	run -0 live 130 --set compress=int8
 	assert_output --regexp '/s  x3\.[89] fewer bytes$'
 	run -0 live 60 --set compress=int8
 	assert [ "$(wc -L <<<"$output")" -lt 60 ]
