@@ -12,6 +12,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/base/utf8.h"
 #include "lib/base/wire.h"
 
@@ -245,18 +246,22 @@ double class_scores_roc_auc(const struct class_scores *scores)
 	return auc;
 }
 
-struct json *class_scores_confusion(const struct class_scores *scores)
+void class_scores_add_confusion(struct json *to, const struct class_scores *scores)
 {
+	bool dense = scores->classes <= PRINTED_MOST;
 	struct json *rows;
 
-	if (!scores->confusion || scores->classes > PRINTED_MOST)
-		return NULL;
-	rows = json_array_new();
+	if (!scores->confusion)
+		return;
+	rows = json_add_array(to, dense ? "confusion" : "sparse_confusion");
 	for (size_t i = 0; i < scores->classes; i++) {
-		struct json *row = json_add_array(rows, NULL);
+		const uint64_t *counts = scores->confusion + i * scores->classes;
+		struct json *row = dense ? json_add_array(rows, NULL) : json_add_object(rows, NULL);
 
 		for (size_t j = 0; j < scores->classes; j++)
-			json_add_count(row, NULL, scores->confusion[i * scores->classes + j]);
+			if (dense)
+				json_add_count(row, NULL, counts[j]);
+			else if (counts[j])
+				json_add_count(row, units_format("%zu", j).text, counts[j]);
 	}
-	return rows;
 }

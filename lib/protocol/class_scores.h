@@ -61,7 +61,8 @@ struct json *class_scores_json(const struct class_scores *scores, const struct j
 void class_scores_add_means(struct json *to, const struct class_scores *scores);
 /* Area under the ROC curve; NAN unless both classes occur and every sample has a margin. */
 double class_scores_roc_auc(const struct class_scores *scores);
-/* Returns the confusion matrix by rows; NULL if not counted or too large to print. Caller frees. */
-struct json *class_scores_confusion(const struct class_scores *scores);
+/* Adds the confusion matrix by rows, if it was counted: as `confusion`, or for many classes as
+ * `sparse_confusion`, whose rows map column numbers to nonzero counts. */
+void class_scores_add_confusion(struct json *to, const struct class_scores *scores);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/numbers.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
@@ -14,6 +15,8 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
+
+enum { PAIRS_MOST = 500 }; /* of actual and predicted values */
 
 static size_t largest_of(const float *outputs, size_t count)
 {
@@ -152,6 +155,28 @@ static void parts_release(struct parts *parts)
 	frozen_release(&parts->frozen);
 }
 
+/* Returns the actual and predicted values of evenly spaced test samples, in the label's unit. */
+static struct json *regression_pairs(const struct parts *parts)
+{
+	const struct frozen *frozen = &parts->frozen;
+	size_t count = numbers_min(parts->test.count, PAIRS_MOST), outputs;
+	double scale = sqrt(dataset_loss_scale(&frozen->train)), shift = frozen->train.target_shift;
+	struct json *json = json_object_new();
+	struct json *actual = json_add_array(json, "actual");
+	struct json *predicted = json_add_array(json, "predicted");
+
+	for (size_t i = 0; i < count; i++) {
+		struct batch batch = *loader_test(parts->loader, i * parts->test.count / count, 1);
+		struct score ignored;
+
+		model_forward(frozen->model, frozen->weight, &batch, &ignored);
+		json_add_real(actual, NULL, batch.targets[0] * scale + shift);
+		json_add_real(predicted, NULL,
+			      model_outputs(frozen->model, &outputs)[0] * scale + shift);
+	}
+	return json;
+}
+
 int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
 		     struct error *err)
 {
@@ -178,6 +203,7 @@ int evaluate_builtin(struct evaluation *out, const struct job *job, const char *
 		out->score.loss_sum *= dataset_loss_scale(&frozen->train);
 		out->mean_loss = dataset_mean_loss(&frozen->train, &parts.test);
 		out->label_variance = dataset_label_variance(&frozen->train, &parts.test);
+		out->pairs = out->regression && single ? regression_pairs(&parts) : NULL;
 		log_warn_lines(parts.test.notes);
 		status = model_check(frozen->model, err);
 		if (status < 0)
@@ -205,24 +231,25 @@ void evaluation_add_json(struct json *json, const struct evaluation *evaluation,
 		.classes = classes,
 		.names = evaluation->names,
 	};
-	struct json *means, *confusion;
+	struct json *means;
 
 	json_add_count(json, "parameters", evaluation->parameters);
 	eval_metrics_add(json, &sums);
+	if (evaluation->pairs)
+		json_add(json, "predictions", json_clone(evaluation->pairs));
 	if (classes->classes == 0)
 		return;
 	means = json_object_new();
 	class_scores_add_means(means, classes);
 	json_add(json, "class_means", means);
 	json_add(json, "classes", class_scores_json(classes, evaluation->names));
-	confusion = class_scores_confusion(classes);
-	if (confusion)
-		json_add(json, "confusion", confusion);
+	class_scores_add_confusion(json, classes);
 }
 
 void evaluation_release(struct evaluation *evaluation)
 {
 	class_scores_release(&evaluation->classes);
 	json_free(evaluation->names);
+	json_free(evaluation->pairs);
 	*evaluation = (struct evaluation){ 0 };
 }

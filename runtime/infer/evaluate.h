@@ -37,7 +37,8 @@ struct evaluation {
 	bool perplexity; /* see evaluate_has_perplexity */
 	double mean_loss, label_variance; /* see struct eval_sums */
 	struct class_scores classes;
-	struct json *names;	  /* owned class names; NULL: classes are numbered */
+	struct json *names; /* owned class names; NULL: classes are numbered */
+	struct json *pairs; /* owned actual and predicted values of a regression; may be NULL */
 	struct majority majority; /* majority-class baseline */
 };
 
