@@ -1,4 +1,5 @@
 /* dstrain report: one page with the course and the costs of runs. */
+#define _DEFAULT_SOURCE /* realpath */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
@@ -52,28 +54,38 @@ static char *free_name(const struct subject *subjects, size_t count)
 	return path;
 }
 
-static int report_write(const struct report_flags *flags, const struct subject *subjects,
-			size_t count)
+static int report_write(const struct report_flags *flags, const struct page *page)
 {
-	SCOPED_BUF struct buf page = { 0 };
+	SCOPED_BUF struct buf html = { 0 };
 	struct error err;
 	SCOPED_FREE char *path = NULL;
 
-	page_print(subjects, count, false, &page);
+	page_print(page, &html);
 	if (flags->output && strcmp(flags->output, "-") == 0) {
-		fwrite(page.data, 1, page.length, stdout);
+		fwrite(html.data, 1, html.length, stdout);
 		return EXIT_DONE;
 	}
-	path = flags->output ? xstrdup(flags->output) : free_name(subjects, count);
-	if (file_save(path, page.data, page.length, &err) < 0)
+	path = flags->output ? xstrdup(flags->output) : free_name(page->subjects, page->count);
+	if (file_save(path, html.data, html.length, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	printf("%s\n", path);
 	return EXIT_DONE;
 }
 
+/* Returns the name of the only operand if it is a directory of runs, or else NULL. Caller frees. */
+static char *directory_name(const struct flags *common, const char *first_run)
+{
+	SCOPED_FREE char *path = realpath(common->operands[0], NULL);
+
+	if (common->operand_count > 1 || !path || strcmp(common->operands[0], first_run) == 0)
+		return NULL;
+	return xstrdup(path_base(path));
+}
+
 static int report_runs(const struct report_flags *flags, const char *const *runs, size_t count)
 {
-	struct subject *subjects;
+	SCOPED_FREE char *title = directory_name(&flags->common, runs[0]);
+	struct page page = { .count = count, .title = title, .serves = flags->serve };
 	struct error err;
 	int status = EXIT_DONE;
 
@@ -87,16 +99,16 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 			  count, RUNS);
 		return output_failure(EXIT_USAGE, &err);
 	}
-	subjects = xcalloc(count, sizeof(*subjects));
+	page.subjects = xcalloc(count, sizeof(*page.subjects));
 	if (flags->serve)
 		stop_install(false);
-	if (subjects_open(subjects, runs, count, &err) < 0)
+	if (subjects_open(page.subjects, runs, count, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else if (!flags->serve)
-		status = report_write(flags, subjects, count);
-	else if (serve(subjects, count, (uint16_t)flags->port, &err) < 0)
+		status = report_write(flags, &page);
+	else if (serve(&page, (uint16_t)flags->port, &err) < 0)
 		status = output_failure(EXIT_FAILED, &err);
-	subjects_free(subjects, count);
+	subjects_free(page.subjects, count);
 	return status;
 }
 

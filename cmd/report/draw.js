@@ -217,13 +217,25 @@ function curves(parent, title, note, { lines, axis, show, log: wantsLog, ceiling
 		onDrag(drawn, unit, axis.zoom);
 }
 
+/* Draws the points `x`, `y` on two equal axes, with the diagonal. `labels` name the axes. */
+function scatter(parent, title, note, { x, y, labels }) {
+	const range = [Math.min(...x, ...y), Math.max(...x, ...y)];
+	const axis = text => ({ type: 'linear', title: { display: true, text }, ticks: { callback: tickLabels(count), maxTicksLimit: 7, maxRotation: 0 } });
+
+	chart(parent, title, note, 320, { type: 'scatter', data: { datasets: [
+		{ data: x.map((value, i) => ({ x: value, y: y[i] })), backgroundColor: paint('c0', 0.5), borderWidth: 0 },
+		{ data: range.map(value => ({ x: value, y: value })), showLine: true, borderColor: paint('quiet'), borderWidth: 1, pointRadius: 0 }] },
+	options: { scales: { x: axis(labels[0]), y: axis(labels[1]) }, plugins: { legend: { display: false }, tooltip: { filter: item => item.datasetIndex === 0,
+		callbacks: { label: ({ parsed }) => `${labels[0]}: ${short(parsed.x, 5)}, ${labels[1].toLowerCase()}: ${short(parsed.y, 5)}` } } } } });
+}
+
 /* Breaks a long label into at most three lines. */
 const wrap = (text, width) => (text.match(new RegExp(`.{1,${width}}(?= |$)|.{${width}}`, 'gu')) || ['']).map(line => line.trim())
 	.flatMap((line, i, all) => i > 2 ? [] : i === 2 && all.length > 3 ? line + '…' : line);
 
 /* Draws rows { name, parts: [{ name, colour, value }], details } as stacked bars. `details` are extra tooltip lines. */
 function bars(parent, title, note, { rows, show }) {
-	const total = row => row.parts.reduce((sum, part) => sum + part.value, 0), most = Math.max(...rows.map(total)) || 1;
+	const total = row => row.parts.reduce((sum, part) => sum + part.value, 0), most = Math.max(...rows.map(total));
 	const datasets = rows[0].parts.map((part, p) => ({ label: part.name, data: rows.map(row => row.parts[p].value),
 		backgroundColor: rows.map(row => paint(row.parts[p].colour)), maxBarThickness: 20 })).filter(set => set.data.some(Boolean));
 	const labels = rows.map(row => wrap(row.name, innerWidth < 500 ? 20 : 30)), lines = Math.max(...labels.map(label => label.length));
@@ -234,6 +246,8 @@ function bars(parent, title, note, { rows, show }) {
 		rows.forEach((row, i) => ctx.fillText(show(shown(i)), scales.x.getPixelForValue(shown(i)) + 6, scales.y.getPixelForValue(i)));
 	} };
 
+	if (!datasets.length)
+		return;
 	chart(parent, title, note, 60 + rows.length * ((rows.length > 16 ? 3 : 11) + 15 * lines), {
 		type: 'bar', data: { labels, datasets }, plugins: [totals],
 		options: { indexAxis: 'y', layout: { padding: { right: 76 } }, interaction: { mode: 'index', axis: 'y', intersect: false },
@@ -245,21 +259,22 @@ function bars(parent, title, note, { rows, show }) {
 				footer: ([item]) => rows[item.dataIndex].details || [] } } } } });
 }
 
-/* Draws `values` (null: unknown) as a table of shaded cells. `level` maps a value to 0..1; `show` and `columns` are optional. */
+/* Draws `values` (null: unknown) as a table of shaded cells. `level` maps a value and its row to 0..1; `show` and `columns` are optional. */
 function heatmap(parent, title, note, { rows, columns, values, level, show, describe, colour }) {
 	const cell = (value, row, column) => {
 		if (value === null)
 			return element('td', {});
-		const made = element('td', { title: describe(row, column, value), class: level(value) > 0.6 ? 'inverse' : '' }, show ? show(value) : '');
+		const made = element('td', { title: describe(row, column, value), class: level(value, row) > 0.6 ? 'inverse' : '' }, show ? show(value) : '');
 
-		made.style.background = paint(colour, 0.08 + 0.92 * level(value));
+		made.style.background = paint(colour, 0.08 + 0.92 * level(value, row));
 		return made;
 	};
-	const upright = columns && (columns.length > 12 || columns.some(name => name.length > 5));
+	const upright = columns && columns.length > 2 && (columns.length > 12 || columns.some(name => name.length > Math.max(5, 30 / columns.length)));
+	const label = name => element('span', { title: name }, name);
 
-	figure(parent, title, note, element('div', { class: 'scroll' }, element('table', { class: show ? 'heatmap' : 'heatmap dense' },
-		columns ? element('tr', { class: upright ? 'upright' : '' }, ...['', ...columns].map(name => element('th', {}, element('span', {}, name)))) : '',
-		...rows.map((name, i) => element('tr', {}, element('th', { scope: 'row' }, name), ...values[i].map((value, k) => cell(value, i, k)))))));
+	return figure(parent, title, note, element('div', { class: 'scroll' }, element('table', { class: show ? 'heatmap' : 'heatmap dense' },
+		columns ? element('tr', { class: upright ? 'upright' : '' }, ...['', ...columns].map(name => element('th', {}, label(name)))) : '',
+		...rows.map((name, i) => element('tr', {}, element('th', { scope: 'row' }, label(name)), ...values[i].map((value, k) => cell(value, i, k)))))));
 }
 
 /* Calls `draw` with the emptied container now, and whenever the colours or the width change. Returns that function. */

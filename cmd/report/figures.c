@@ -127,9 +127,7 @@ static void add_cost(struct headline **at, const struct subject *subject)
 {
 	double seconds = fact(subject, "elapsed_s"), steps = fact(subject, "step");
 	double planned = json_get_real(subject->run.facts, "steps", NAN);
-	double ratio = json_get_real(subject->run.facts, "compression_ratio", 1);
 	double sent = subject_sent(subject);
-	char less[48] = "";
 
 	figure_add(at, "Duration", "%s", isnan(seconds) ? "" : units_show_seconds(seconds).text);
 	if (planned > steps)
@@ -142,9 +140,7 @@ static void add_cost(struct headline **at, const struct subject *subject)
 	add_step_time(at, "Waiting per step", subject, "exposed_comm_s");
 	add_rate(at, "Samples/s", subject, "samples_per_s");
 	add_rate(at, "Tokens/s", subject, "tokens_per_s");
-	if (sent > 0 && ratio > 1.05)
-		snprintf(less, sizeof(less), ", compressed %.1f×", ratio);
-	figure_add(at, "Data sent", "%s%s", sent > 0 ? units_show_bytes(sent).text : "", less);
+	figure_add(at, "Data sent", "%s", sent > 0 ? units_show_bytes(sent).text : "");
 }
 
 static void add_strategy(struct headline **at, const struct subject *subject)

@@ -7,7 +7,9 @@
 #include "cmd/report/caveats.h"
 #include "cmd/report/differences.h"
 #include "cmd/report/html.h"
+#include "cmd/report/outcome.h"
 #include "cmd/report/placement.h"
+#include "cmd/report/predictions.h"
 #include "cmd/report/subject.h"
 #include "cmd/report/template.h"
 #include "lib/base/buf.h"
@@ -22,16 +24,20 @@ __asm__(".section .rodata\n.globl page_script\npage_script:\n"
 	".incbin \"cmd/report/page.js\"\n.byte 0\n"
 	".previous\n");
 
-struct page {
-	const struct subject *subjects;
-	size_t count;
-	bool serves;
-};
+/* Returns the index of the best of several runs; page->count if there is none. */
+static size_t page_best(const struct page *page)
+{
+	return page->count > 1 ? outcome_best(page->subjects, page->count) : page->count;
+}
 
 static void print_title(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
 
+	if (page->title) {
+		html_text(out, page->title);
+		return;
+	}
 	for (size_t i = 0; i < page->count && i < 3; i++) {
 		html_text(out, i ? ", " : "");
 		html_text(out, page->subjects[i].label);
@@ -127,6 +133,7 @@ static void print_one(const struct headline *figures, struct buf *out)
 static void print_several(const struct page *page, struct headline (*figures)[FIGURES],
 			  struct buf *out)
 {
+	size_t best = page_best(page);
 	bool hidden[FIGURES];
 
 	buf_addf(out, "<div class=\"wide\"><table class=\"results\"><thead><tr><th>Run</th>");
@@ -139,7 +146,7 @@ static void print_several(const struct page *page, struct headline (*figures)[FI
 	}
 	buf_addf(out, "</tr></thead><tbody>\n");
 	for (size_t i = 0; i < page->count; i++) {
-		buf_addf(out, "<tr>");
+		buf_addf(out, "<tr%s>", i == best ? " class=\"best\"" : "");
 		html_element(out, "th scope=\"row\"", page->subjects[i].label);
 		for (size_t f = 0; f < FIGURES; f++)
 			print_figure(out, "td", i, f, figures[i][f].text, hidden[f]);
@@ -175,7 +182,7 @@ static void print_json(const void *arg, struct buf *out)
 	const struct page *page = arg;
 	SCOPED_BUF struct buf text = { 0 };
 
-	page_print_figures(page->subjects, page->count, page->serves, &text);
+	page_print_figures(page, &text);
 	html_json(out, buf_text(&text));
 }
 
@@ -185,21 +192,28 @@ static const struct template_field fields[] = {
 	{ "figures", print_json },
 };
 
-void page_print(const struct subject *subjects, size_t count, bool serves, struct buf *out)
+void page_print(const struct page *page, struct buf *out)
 {
-	const struct page page = { subjects, count, serves };
-	const struct template template = { fields, ARRAY_SIZE(fields), page_script, serves };
+	const struct template template = { fields, ARRAY_SIZE(fields), page_script, page->serves };
 
-	template_print(&template, &page, out);
+	template_print(&template, page, out);
 }
 
-void page_print_figures(const struct subject *subjects, size_t count, bool serves, struct buf *out)
+void page_print_figures(const struct page *page, struct buf *out)
 {
 	struct json *json = json_object_new(), *runs = json_array_new();
+	size_t best = page_best(page);
 
-	for (size_t i = 0; i < count; i++)
-		json_add(runs, NULL, subject_json(&subjects[i]));
-	json_add_bool(json, "serves", serves);
+	for (size_t i = 0; i < page->count; i++) {
+		struct subject *subject = &page->subjects[i];
+
+		if (!subject->predictions && (i == best || page->count == 1))
+			subject->predictions = predictions_json(subject);
+		json_add(runs, NULL, subject_json(subject));
+	}
+	if (best < page->count)
+		json_add_count(json, "best", best);
+	json_add_bool(json, "serves", page->serves);
 	json_add(json, "runs", runs);
 	json_print(json, 0, out);
 	json_free(json);

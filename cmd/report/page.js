@@ -14,7 +14,8 @@ const AXES = {
 };
 const CLASSES_SHOWN = 20, RANKS_SHOWN = 64;
 
-const mean = values => values && values.length ? values.reduce((sum, value) => sum + value, 0) / values.length : 0;
+const sum = values => values.reduce((total, value) => total + value, 0);
+const mean = values => values && values.length ? sum(values) / values.length : 0;
 
 /* Exponential moving average, corrected for its bias at the start. Rates need the harmonic mean. */
 function smooth(values, weight, harmonic) {
@@ -40,6 +41,7 @@ function lineOf(run, kind, key, extra) {
 		marked: kind === 'evals' && series.width === 1 ? series.step.indexOf(run.best_step) : -1, ...extra };
 }
 
+/* Omits the chart if every value is zero or `options.neutral`. */
 function addLines(grid, title, candidates, options) {
 	const { runs } = state.report, lines = candidates.filter(Boolean), axis = AXES[state.axis];
 	const end = Math.max(...runs.flatMap(run => (axis.values(run.steps, run) || []).slice(-1)));
@@ -48,7 +50,7 @@ function addLines(grid, title, candidates, options) {
 	const notes = [width > 1 && `Each point is the mean of up to ${width} values${options.log ? '' : '; the band shows their range'}.`,
 		lines.some(line => line.marked >= 0) && 'The large dot marks the best checkpoint.', marks.length > 0 && 'Dashed lines mark decisions of --auto.'];
 
-	if (lines.some(line => line.x.length > 1))
+	if (lines.some(line => line.x.length > 1 && line.y.some(y => y && y !== options.neutral)))
 		curves(grid, title, notes.filter(Boolean).join(' '), { lines, marks, ...options,
 			axis: { ...axis, range: state.range || [0, end], zoomed: state.range, zoom: range => update({ range }) } });
 }
@@ -85,6 +87,43 @@ function addClasses(grid, run) {
 		bars(grid, `${splitOf([run])} F1 by class`, shown.length < classes.length && `The ${CLASSES_SHOWN} lowest of ${classes.length} classes.`, {
 			show: percent, rows: shown.map(each => ({ name: String(each.class), parts: [{ name: 'F1', colour: 'c2', value: each.f1 }],
 				details: [`precision: ${rate(each.precision)}`, `recall: ${rate(each.recall)}`, `samples: ${whole(each.count)}`] })) });
+}
+
+/* Returns the indices of the classes in the most frequent mistakes, and then of the largest classes. */
+function confusedClasses(matrix, classes) {
+	const mistakes = matrix.flatMap((row, i) => Object.entries(row).filter(([k, number]) => +k !== i && number).map(([k, number]) => [number, i, +k]));
+	const largest = [...classes.keys()].sort((a, b) => classes[b].count - classes[a].count);
+
+	return [...new Set([...mistakes.sort((a, b) => b[0] - a[0]).flatMap(([, ...pair]) => pair), ...largest])].slice(0, CLASSES_SHOWN);
+}
+
+function addConfusion(grid, title, matrix, { classes, samples }) {
+	const all = classes.length <= CLASSES_SHOWN, shown = all ? [...classes.keys()] : confusedClasses(matrix, classes);
+	const rows = shown.map(i => classes[i].class), columns = all ? rows : [...rows, '(all others)'], size = row => classes[shown[row]].count || 1;
+	const values = shown.map(i => shown.map(k => matrix[i][k] || 0)).map((row, r) => all ? row : [...row, classes[shown[r]].count - sum(row)]);
+	const unseen = samples - sum(classes.map(each => each.count));
+
+	heatmap(grid, title, 'Rows are actual classes, and columns are predicted classes. Colour shows the share of the row.' +
+		(all ? '' : ` Only the ${CLASSES_SHOWN} most confused of ${classes.length} classes are shown.`) +
+		(unseen ? ` Not shown: ${plural(unseen, 'sample')} of classes that the training data lacks.` : ''), {
+		rows, columns, values, colour: 'c2', show: value => value || columns.length < 6 ? whole(value) : '', level: (value, row) => value / size(row),
+		describe: (row, column, value) => `${rows[row]} predicted as ${columns[column]}: ${whole(value)} (${percent(value / size(row))})` })
+		.classList.toggle('full', columns.length > 12);
+}
+
+function addPredictions(grid, run) {
+	if (!run.evaluation)
+		return;
+	const { confusion, sparse_confusion, predictions, samples, missing } = run.evaluation, matrix = confusion || sparse_confusion;
+	const title = `${splitOf([run])} ${run.classes ? 'confusion matrix' : 'predictions against actual values'}`;
+
+	if (matrix)
+		addConfusion(grid, title, matrix, run.evaluation);
+	else if (predictions)
+		scatter(grid, title, (predictions.actual.length < samples ? `${predictions.actual.length} of ${whole(samples)} samples. ` : '') +
+			'Exact predictions lie on the line.', { x: predictions.actual, y: predictions.predicted, labels: ['Actual', 'Predicted'] });
+	else
+		figure(grid, title, `Not shown: ${missing || 'the model has too many outputs'}.`).classList.add('full');
 }
 
 function addHosts(grid, run) {
@@ -172,7 +211,8 @@ function addPrediction(grid, { plan }) {
 	const row = (name, kind, colour, value) => value ? [{ name, parts: [{ name: time, colour, value }], details: [kind] }] : [];
 	const chosen = plan.predicted_s || (plan.candidates.find(candidate => candidate.name === plan.name) || {}).step_s;
 	const rows = [...row('chosen plan, measured', `${average} over the run`, 'c2', plan.measured_s), ...row('chosen plan, predicted', 'predicted', 'c0', chosen),
-		...plan.candidates.filter(other => other.name !== plan.name).flatMap(other => row(other.name, 'predicted', 'c5', other.step_s))];
+		...plan.candidates.filter((other, i, all) => other.name !== plan.name && i === all.findIndex(each => each.name === other.name))
+			.flatMap(other => row(other.name, 'predicted', 'c5', other.step_s))];
 
 	if (rows.length)
 		bars(grid, `Predicted and measured ${time}`, `Chosen plan: ${plan.name}. Grey bars are predictions for other plans, ` +
@@ -197,25 +237,22 @@ function addBandwidth(grid, { network, topology }) {
 		describe: (row, column, value) => `${network.hosts[row]} to ${network.hosts[column]}: ${bits(value)}` });
 }
 
-function trafficNote(runs) {
-	const commands = runs.filter(run => run.command).length;
-
-	return commands === runs.length ? 'Counted over all starts of the command.' :
-		`Counted since the run was last started or resumed${commands ? '; for a command, over all its starts' : ''}.`;
-}
-
+/* Each run's bar adds up to its "Data sent" figure. The parts are known only since its last start. */
 function addTraffic(grid) {
-	const { runs } = state.report;
-	const rows = runs.filter(run => run.bytes_sent > 0).flatMap(run => {
+	const { runs } = state.report, ratio = run => run.payload_fp32 / run.payload_sent;
+	const rows = runs.filter(run => run.total_sent > 0).flatMap(run => {
+		const earlier = run.total_sent - run.bytes_sent;
 		const parts = payload => [{ name: 'gradients and weights', colour: 'c0', value: payload },
-			{ name: 'headers and encryption', colour: 'c4', value: run.header_sent }, { name: 'control and setup', colour: 'c5', value: run.control_sent }];
+			{ name: 'headers and encryption', colour: 'c4', value: run.header_sent }, { name: 'control and setup', colour: 'c5', value: run.control_sent },
+			{ name: run.bytes_sent ? 'before the last restart' : 'all traffic', colour: 'c6', value: earlier }];
 
 		return [{ name: runs.length > 1 ? run.name : 'sent', parts: parts(run.payload_sent) },
-			...run.payload_fp32 > run.payload_sent * 1.05 ? [{ name: 'without compression', parts: parts(run.payload_fp32) }] : []];
+			...ratio(run) > 1.05 && !earlier ? [{ name: 'without compression', parts: parts(run.payload_fp32) }] : []];
 	});
 
 	if (rows.length)
-		bars(grid, 'Data sent by all ranks', trafficNote(runs), { rows, show: bytes });
+		bars(grid, 'Data sent by all ranks', rows.length === 2 && runs.length === 1 &&
+			`Compression made the gradients and weights ${ratio(runs[0]).toFixed(1)} times smaller; other traffic is not compressed.`, { rows, show: bytes });
 }
 
 /* `columns` are pairs of a heading and a function that returns the text of a row's cell. */
@@ -265,6 +302,12 @@ function section(parent, heading, fill) {
 		part.remove();
 }
 
+function addResults(grid, run) {
+	addPredictions(grid, run);
+	addClasses(grid, run);
+	addHosts(grid, run);
+}
+
 function addRunDetails(grid, run) {
 	addDecisions(grid, run);
 	addRanks(grid, run);
@@ -288,17 +331,22 @@ function addRunSection(parent, run, open) {
 }
 
 function draw(container) {
-	const { runs } = state.report, only = runs.length === 1 && runs[0], split = splitOf(runs);
+	const { runs } = state.report, only = runs.length === 1 && runs[0], split = splitOf(runs), best = only || runs[state.report.best];
 
 	section(container, '', grid => {
 		addCurves(grid, `${split} accuracy`, 'evals', 'accuracy', { show: percent, ceiling: 1 });
 		addCurves(grid, `${split} R²`, 'evals', 'r2', { show: short, ceiling: 1 });
+		addCurves(grid, `${split} RMSE`, 'evals', 'rmse', { show: short });
 		addLoss(grid);
-		addTimeToAccuracy(grid);
+		if (only)
+			addResults(grid, only);
 	});
+	if (best && !only)
+		section(container, `Best run: ${best.name}`, grid => addResults(grid, best));
 	if (only)
 		section(container, '', grid => addTopology(grid, only));
 	section(container, 'Performance', grid => {
+		addTimeToAccuracy(grid);
 		addStepTimes(grid);
 		if (only)
 			addRunDetails(grid, only);
@@ -306,16 +354,11 @@ function draw(container) {
 		addTraffic(grid);
 	});
 	section(container, 'Training details', grid => {
-		if (only) {
-			addHosts(grid, only);
-			addClasses(grid, only);
-		}
-		addCurves(grid, `${split} RMSE`, 'evals', 'rmse', { show: short });
 		addCurves(grid, 'Gradient norm', 'steps', 'gradient_norm', { show: short, log: true });
 		if (runs.some(run => new Set(run.steps.lr).size > 1))
 			addCurves(grid, 'Learning rate', 'steps', 'lr', { show: short, exact: true });
 		addCurves(grid, 'Weight divergence between ranks (consensus distance)', 'steps', 'consensus_distance', { show: short });
-		addCurves(grid, 'Steps for the same loss, relative to bsp (estimated)', 'steps', 'step_factor', { show: short, exact: true });
+		addCurves(grid, 'Steps for the same loss, relative to bsp (estimated)', 'steps', 'step_factor', { show: short, exact: true, neutral: 1 });
 		addCurves(grid, 'Staleness of updates', 'steps', 'staleness', { show: short });
 		addCurves(grid, 'Privacy budget spent (ε)', 'steps', 'epsilon_spent', { show: short, exact: true });
 	});
@@ -355,6 +398,7 @@ function update(changes) {
 function refreshSummary() {
 	const { runs } = state.report;
 
+	document.querySelectorAll('.results tbody tr').forEach((row, i) => row.classList.toggle('best', i === state.report.best));
 	runs[0].figures.forEach((pair, f) => {
 		for (const cell of document.querySelectorAll(`[data-figure="${f}"]`)) {
 			cell.hidden = runs.every(run => !run.figures[f][1]);

@@ -28,8 +28,7 @@
 enum { TOKEN = 32, RANDOM_BYTES = TOKEN / 2, HEADER_BYTES = 16384, IDLE_S = 30 };
 
 struct server {
-	struct subject *subjects;
-	size_t count;
+	const struct page *page;
 	char token[TOKEN + 1];
 	struct event_base *base;
 };
@@ -99,12 +98,12 @@ static void answer(struct evhttp_request *request, void *arg)
 		reply(request, HTTP_NOTFOUND, "text/plain; charset=utf-8", &text);
 		return;
 	}
-	for (size_t i = 0; i < server->count; i++)
-		subject_refresh(&server->subjects[i]);
+	for (size_t i = 0; i < server->page->count; i++)
+		subject_refresh(&server->page->subjects[i]);
 	if (figures)
-		page_print_figures(server->subjects, server->count, true, &text);
+		page_print_figures(server->page, &text);
 	else
-		page_print(server->subjects, server->count, true, &text);
+		page_print(server->page, &text);
 	reply(request, HTTP_OK,
 	      figures ? "application/json; charset=utf-8" : "text/html; charset=utf-8", &text);
 }
@@ -172,9 +171,9 @@ static int serve_until_signal(struct server *server, struct evhttp *http, uint16
 	return 0;
 }
 
-int serve(struct subject *subjects, size_t count, uint16_t port, struct error *err)
+int serve(const struct page *page, uint16_t port, struct error *err)
 {
-	struct server server = { .subjects = subjects, .count = count };
+	struct server server = { .page = page };
 	struct evhttp *http;
 	int status;
 

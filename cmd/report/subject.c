@@ -127,6 +127,8 @@ int subjects_open(struct subject *subjects, const char *const *words, size_t cou
 void subject_refresh(struct subject *subject)
 {
 	run_refresh(&subject->run);
+	if (subject->run.live) /* it may have been resumed */
+		json_free(TAKE(subject->predictions));
 	read_metrics(subject);
 }
 
@@ -208,12 +210,14 @@ struct json *subject_json(const struct subject *subject)
 	json_add(json, "figures", figures_json(subject));
 	json_add(json, "steps", steps_json(&subject->metrics));
 	json_add(json, "evals", series_json(&subject->metrics.evals));
+	json_add_real(json, "total_sent", subject_sent(subject));
 	json_copy_member(json, subject->run.facts, "classes");
+	if (subject->predictions)
+		json_add(json, "evaluation", json_clone(subject->predictions));
 	json_copy_member(json, subject_model(subject), "per_host");
 	if (subject->metrics.members)
 		json_add(json, "members", json_clone(subject->metrics.members));
 	add_if(json, "decisions", decision_log_json(&subject->metrics.decisions));
-	json_add_bool(json, "command", settings_has(&subject->recipe, "model.command"));
 	json_add_count(json, "steps_per_epoch", subject->metrics.steps_per_epoch);
 	if (json_has_text(subject_model(subject), "checkpoint", "best"))
 		json_add_count(json, "best_step",
@@ -230,6 +234,7 @@ void subjects_free(struct subject *subjects, size_t count)
 		settings_release(&subjects[i].recipe);
 		buf_release(&subjects[i].recipe_text);
 		free(subjects[i].recipe_path);
+		json_free(subjects[i].predictions);
 		free(subjects[i].label);
 	}
 	free(subjects);

@@ -20,6 +20,7 @@ struct subject {
 	struct settings recipe;
 	char *recipe_path;
 	struct buf recipe_text;
+	struct json *predictions; /* owned; NULL: not loaded (see predictions.h) */
 };
 
 /* Replaces each operand that is a directory of runs, such as that of a sweep, with its runs, sorted

@@ -66,6 +66,7 @@ read_page() { # FILE
 	assert_line "Test accuracy"
 	assert_line "Loss"
 	assert_line "Mean step time by rank"
+	assert_equal "$(grep -m 1 -E 'confusion|step time' <<<"$output")" "Test confusion matrix"
 	assert_line "host: h3 95.6 Mbit/s"
 }
 
@@ -127,11 +128,81 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	assert_success
 	assert_line 'Validation R²'
 	assert_line 'Validation RMSE'
-	refute_line --partial Topology
+	assert_line 'Validation predictions against actual values'
+	refute_line --regexp 'Topology|Data sent'
+	refute grep -q '<figcaption>Not shown' dom
 	sed -i '/Content-Security-Policy/d; s|</body>|<script>missing()</script>&|' run.html
 	run render run.html
 	assert_failure
 	assert_output --partial 'missing is not defined'
+}
+
+# Prints a Python expression of the page's data, `page`.
+page_data() { # FILE EXPRESSION
+	python3 -c 'import json, re, sys
+page = json.loads(re.search("id=\"report\">(.*?)</script>", open(sys.argv[1]).read(), re.S)[1])
+print(eval(sys.argv[2]))' "$@"
+}
+
+@test "a sweep's page has its name, its winner and the winner's confusion matrix, also for many classes" {
+	awk 'BEGIN { print "x,label"; for (i = 0; i < 480; i++) print i % 120 ",<i>" i % 120 }' >train.csv
+	cp train.csv test.csv
+	cat >many.yaml <<-'END'
+		hosts: local:1
+		data: {format: csv, train: train.csv, test: test.csv, label: label}
+		model: {preset: mlp, hidden: [8]}
+		train: {epochs: 3, batch: 32}
+	END
+	best=$(./dstrain sweep many.yaml --run-dir trial --set train.optimizer.lr=0.001,0.5 --json |
+		python3 -c 'import json, sys; print(json.load(sys.stdin)["best"])')
+	./dstrain report trial/
+	run -0 read_page report.html
+	assert_line 'h1 trial'
+	assert grep -qE "<tr class=\"best\"><th scope=\"row\">${best##*/}</th>" report.html
+	run -0 render report.html
+	refute_line --partial 'Data sent'
+	refute grep -q '<td[^>]*><i>\|<span[^>]*"><i>' dom
+	./dstrain predict "$best" test.csv --raw | tail -n +2 | paste -d , <(tail -n +2 test.csv) - >pairs
+	python3 - <<-'END' # every cell equals the count of those predictions
+		import collections, html, re
+
+		counts = collections.Counter(tuple(line.split(",")[1:3]) for line in open("pairs").read().split())
+		cells = re.findall(r'<td title="([^"]*) predicted as ([^"]*): (\d+) ', html.unescape(open("dom").read()))
+		assert len(cells) == 20 * 21 and sum(int(cell[2]) for cell in cells) == 20 * 4, cells
+		assert all(counts[a, b] == int(n) for a, b, n in cells if b != "(all others)"), cells
+	END
+}
+
+@test "the page has the values that predict prints, or the reason why they are missing" {
+	awk 'BEGIN { print "x,y"; for (i = 0; i < 60; i++) print i "," 5000 + 30 * i }' >train.csv
+	head -n 21 train.csv >test.csv
+	cat >line.yaml <<-'END'
+		hosts: local:1
+		data: {format: csv, train: train.csv, test: test.csv, label: y, task: regress}
+		model: {preset: mlp, hidden: [8]}
+		train: {epochs: 2, batch: 10}
+	END
+	./dstrain run line.yaml --run-dir run
+	./dstrain report run
+	values='page["runs"][0]["evaluation"]["predictions"]'
+	assert_equal "$(page_data run.html "[round(y) for y in ${values}['actual']]")" "[$(seq -s ', ' 5000 30 5570)]"
+	predicted=$(./dstrain predict run test.csv | tail -n +2 | paste -sd ,)
+	assert_equal "$(page_data run.html "max(abs(a - b) for a, b in zip([$predicted], ${values}['predicted'])) < 0.01")" True
+
+	missing() {
+		./dstrain report run >/dev/null && page_data run.html 'page["runs"][0]["evaluation"]["missing"]'
+	}
+	sed -i 's/,5030$/,9000/' test.csv
+	run -0 missing
+	assert_output --regexp "test.csv' .*has changed$"
+	rm run/inputs.json # as in early releases
+	run -0 missing
+	assert_output --partial "scores differ from those of the run"
+	rm test.csv
+	run -0 missing
+	assert_output --partial "test.csv': No such file"
+	run -0 render run.html
+	assert grep -q '<figcaption>Not shown: cannot evaluate the model again' dom
 }
 
 @test "runs with the same name get labels that differ" {
