@@ -44,6 +44,7 @@ struct plan_flags {
 	size_t bytes, period; /* 0: not given */
 	double compute_s;     /* 0: not given */
 	double search_s;
+	bool all;
 };
 
 static const struct plan_flags *flags_of(const struct query *query)
@@ -153,11 +154,12 @@ static const struct query_report *report_of(const struct query *query)
 	return report ? report : &plan_candidates_report;
 }
 
-/* Prints all candidates, the chosen one first. */
+/* Prints the candidates, the chosen one first. */
 static void plan_print_table(const struct query *query)
 {
 	struct style style = terminal_style(STDOUT_FILENO, query->common->color);
-	SCOPED(table_release) struct table table = { 0 };
+	SCOPED(table_release)
+	struct table table = { .width = query->all ? 0 : terminal_width(STDOUT_FILENO) };
 	SCOPED_BUF struct buf out = { 0 };
 	char *choice, *rest;
 
@@ -178,16 +180,17 @@ static void plan_print_text(const struct query *query)
 
 	if (query->measured)
 		source = " (measured on this machine)";
-	printf("%d rank%s on %zu host%s, %s of parameters, %s of compute per step%s\n\n",
-	       query->network.world, query->network.world == 1 ? "" : "s",
-	       query->network.links.hosts, query->network.links.hosts == 1 ? "" : "s",
-	       units_show_bytes(query->workload.plan.bytes).text, units_show_step(compute_s).text,
-	       source);
+	query_print(query, "%d rank%s on %zu host%s, %s of parameters, %s of compute per step%s",
+		    query->network.world, query->network.world == 1 ? "" : "s",
+		    query->network.links.hosts, query->network.links.hosts == 1 ? "" : "s",
+		    units_show_bytes(query->workload.plan.bytes).text,
+		    units_show_step(compute_s).text, source);
+	printf("\n");
 	if (query->survey.aggregation.world) {
 		SCOPED_FREE char *why =
 			aggregation_explain(&query->survey.aggregation, &query->survey.rounds);
 
-		printf("aggregation: %s\n", why);
+		query_print(query, "aggregation: %s", why);
 		return;
 	}
 	plan_print_table(query);
@@ -290,7 +293,7 @@ static int plan_layout(struct query *query)
 static int plan_main(const struct flags *common)
 {
 	const struct plan_flags *flags = FLAGS_AS(common, struct plan_flags);
-	struct query query = { .common = common };
+	struct query query = { .common = common, .all = flags->all };
 	int status;
 
 	if (!flags->job.links) {
@@ -343,12 +346,14 @@ static const struct flag plan_flag_table[] = {
 	{ { "search", OPT_SECONDS, TO(search_s), "1s",
 	    "time limit for searching for a better rank order", .min = 0, .max = 86400 },
 	  "TIME" },
+	{ { "all", OPT_BOOL, TO(all), "no", "show every plan and column, with a full legend" } },
 	{ FLAG_JSON },
 	{ { 0 } },
 };
 
 static const struct help_item plan_examples[] = {
 	{ "plan recipe.yaml --links links.json", "Plan a recipe on a measured network" },
+	{ "plan recipe.yaml --links links.json --all", "List every plan, with its bottleneck" },
 	{ "plan recipe.yaml --links links.json --auto", "Show what --auto would choose, and why" },
 	{ "plan --links links.json --bytes 100MiB --compute 200ms",
 	  "Plan for a model size and compute time" },

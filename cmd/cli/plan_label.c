@@ -115,6 +115,19 @@ void plan_label_legend(const struct plan_list *list)
 	plan_label_section("Plans", terms, list);
 }
 
+void plan_label_brief_legend(const struct plan *chosen)
+{
+	SCOPED_FREE char *label = plan_label(chosen->name);
+
+	printf("\n");
+	output_definition(2, TERM_WIDTH, "step factor",
+			  "expected steps to reach a given loss, relative to bsp");
+	for (const struct legend_row *row = terms; row->term; row++)
+		if (strstr(label, row->needle))
+			output_definition(2, TERM_WIDTH, row->term, row->text);
+	printf("\nAdd --all for every plan and column.\n");
+}
+
 bool plan_label_same_groups(const struct schedule *schedule, int p, int q)
 {
 	const struct partition *a = &schedule->phase[p], *b = &schedule->phase[q];

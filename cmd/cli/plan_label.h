@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 struct buf;
+struct plan;
 struct plan_list;
 struct schedule;
 
@@ -13,6 +14,8 @@ char *plan_label(const char *name);
 void plan_label_add(struct buf *out, const char *name);
 /* Explains the table's columns, and the terms that occur in the labels of these plans. */
 void plan_label_legend(const struct plan_list *list);
+/* Explains the step factor and the terms of one label, and mentions --all. */
+void plan_label_brief_legend(const struct plan *chosen);
 bool plan_label_same_groups(const struct schedule *schedule, int p, int q); /* of two phases */
 /* Adds "steps 1 2 3 5", the steps of a period with the groups of phase p; false: an earlier phase
  * has the same groups. */

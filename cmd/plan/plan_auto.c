@@ -73,44 +73,52 @@ static void fill_table(struct table *table, const struct query *query)
 {
 	const struct choices *choices = &query->survey.choices;
 
-	table->align = "lrrr";
-	table_head(table, (const char *const[]){ "choice", "step ms", "step factor", "time to loss",
+	table->align = "rrrl";
+	table_head(table, (const char *const[]){ "step ms", "step factor", "time to loss", "choice",
 						 NULL });
 	for (size_t i = 0; i < choices->count; i++) {
 		const struct choice *choice = &choices->entries[i];
+		bool baseline = choice == speedup_baseline(choices);
 
-		table_add(table, "%s", choice->summary);
+		if (i >= QUERY_ROWS && !baseline && !query->all)
+			continue;
 		table_add(table, choice->step_s < 0.1 ? "%.2f" : "%.1f", choice->step_s * 1e3);
 		table_add(table, "%.2f", choice->factor);
 		table_add(table, "%.2f", relative_time(choices, choice));
+		table_add(table, "%s%s", choice->summary, baseline ? " (baseline)" : "");
 	}
 }
 
-static void print_reason(const struct choice *exact)
+static void print_reason(const struct query *query, const struct choice *exact)
 {
-	printf("reason: exchanging uncompressed gradients takes %s per step, compared with %s of "
-	       "compute\n",
-	       units_show_step(exact->comm_s).text, units_show_step(exact->compute_s).text);
-	printf("%s\n", exact->why);
+	query_print(query,
+		    "reason: exchanging uncompressed gradients takes %s per step, compared with %s "
+		    "of compute",
+		    units_show_step(exact->comm_s).text, units_show_step(exact->compute_s).text);
+	query_print(query, "%s", exact->why);
 }
 
-static void print_quality(const struct choice *choice, const struct choice_env *env)
+static void print_quality(const struct query *query, const struct choice *choice)
 {
+	const struct choice_env *env = &query->workload.choice;
+	SCOPED_BUF struct buf remedy = { 0 };
+
 	if (choice->factor < CHOICE_FREE) {
 		printf("quality: no loss expected\n");
 		return;
 	}
-	printf("quality: expect about %.0f %% more steps than bsp needs for the same loss",
-	       100 * (choice->factor - 1));
 	if (env->steps)
-		printf("; to make up for it, train for %llu steps instead of %zu",
-		       (unsigned long long)equivalent_steps(choice, env), env->steps);
-	printf("\n");
+		buf_addf(&remedy, "; to make up for it, train for %llu steps instead of %zu",
+			 (unsigned long long)equivalent_steps(choice, env), env->steps);
+	query_print(query,
+		    "quality: expect about %.0f %% more steps than bsp needs for the same loss%s",
+		    100 * (choice->factor - 1), buf_text(&remedy));
 }
 
 /* The gain is relative to bsp in the given rank order, which a planned allreduce may beat, too. */
-static void print_planned_bsp(const struct plan_list *plans, double exact_s)
+static void print_planned_bsp(const struct query *query, double exact_s)
 {
+	const struct plan_list *plans = &query->survey.list;
 	const struct plan *best = NULL;
 	SCOPED_FREE char *label = NULL;
 
@@ -121,9 +129,11 @@ static void print_planned_bsp(const struct plan_list *plans, double exact_s)
 	if (!best || PLANNED_GAIN * best->step_s >= exact_s)
 		return;
 	label = plan_label(best->name);
-	printf("note: uncompressed bsp needs only %s per step with the plan '%s', which --auto "
-	       "does not consider; run plan without --auto to compare\n",
-	       units_show_step(best->step_s).text, label);
+	query_print(
+		query,
+		"note: uncompressed bsp needs only %s per step with the plan '%s', which --auto "
+		"does not consider; run plan without --auto to compare",
+		units_show_step(best->step_s).text, label);
 }
 
 static void print_legend(void)
@@ -146,15 +156,17 @@ static void print_choice(const struct query *query)
 	SCOPED_JSON struct json *json = candidate_json(choices, 0, env, false);
 	double gain = choice->exact_s / choice_seconds(choice);
 
-	printf("\nchosen: %s", choice->summary);
-	if (isfinite(gain) && gain >= 1.05)
-		printf("\ngain: reaches the same loss %.*f times sooner than uncompressed bsp on "
-		       "all hosts",
-		       gain < 10, gain);
 	printf("\n");
-	print_planned_bsp(&query->survey.list, choice->exact_s);
-	print_reason(speedup_baseline(choices));
-	print_quality(choice, env);
+	query_print(query, "chosen: %s", choice->summary);
+	if (isfinite(gain) && gain >= 1.05)
+		query_print(
+			query,
+			"gain: reaches the same loss %.*f times sooner than uncompressed bsp on "
+			"all hosts",
+			gain < 10, gain);
+	print_planned_bsp(query, choice->exact_s);
+	print_reason(query, speedup_baseline(choices));
+	print_quality(query, choice);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
 		       rank + 1 == choice->world ? "\n" : "");
@@ -163,6 +175,8 @@ static void print_choice(const struct query *query)
 		query_print_groups(query, &choice->plan);
 	if (!query->common->quiet)
 		print_legend();
+	if (!query->common->quiet && !query->all && choices->count > QUERY_ROWS)
+		printf("\nAdd --all for every choice.\n");
 }
 
 const struct query_report *plan_auto_report(const struct job *job)

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cmd/cli/flags.h"
 #include "cmd/cli/plan_label.h"
@@ -39,6 +40,44 @@ static void add_candidate(struct table *table, const struct plan *plan, bool cod
 	table_add(table, "%s", plan->bottleneck);
 }
 
+/* Different searches give plans with the same label, of which the first is the best. */
+static bool repeats_label(const struct plan_list *list, size_t i)
+{
+	SCOPED_FREE char *label = plan_label(list->plans[i].name);
+	bool found = false;
+
+	for (size_t k = 0; k < i && !found; k++) {
+		SCOPED_FREE char *earlier = plan_label(list->plans[k].name);
+
+		found = strcmp(earlier, label) == 0;
+	}
+	return found;
+}
+
+/* Adds the best plans and the baseline. The name is last, so that it can wrap. */
+static void fill_best(struct table *table, const struct plan_list *list)
+{
+	size_t shown = 0;
+
+	table->align = "rrrl";
+	table_head(table,
+		   (const char *const[]){ "step ms", "sent/step", "step factor", "plan", NULL });
+	for (size_t i = 0; i < list->count; i++) {
+		const struct plan *plan = &list->plans[i];
+		SCOPED_FREE char *label = plan_label(plan->name);
+		bool baseline = query_is_reference(plan);
+
+		if (repeats_label(list, i) ||
+		    (i > 0 && !baseline && (shown >= QUERY_ROWS || plan->kind == PLAN_LOCAL_SGD)))
+			continue;
+		add_milliseconds(table, plan->step_s);
+		table_add(table, "%s", units_show_bytes(plan->bytes_sent).text);
+		table_add(table, "%.2f", plan->factor);
+		table_add(table, "%s%s", label, baseline ? " (baseline)" : "");
+		shown++;
+	}
+}
+
 static void fill_table(struct table *table, const struct query *query)
 {
 	static const char *const head[] = { "plan",	   "step ms",	 "comm ms",
@@ -51,10 +90,15 @@ static void fill_table(struct table *table, const struct query *query)
 	const struct plan_list *list = &query->survey.list;
 	bool coded = query->survey.verdict; /* adds a column for the time of the codec */
 
+	if (!query->all) {
+		fill_best(table, list);
+		return;
+	}
 	table->align = coded ? "lrrrrrrrl" : "lrrrrrrl";
 	table_head(table, coded ? coded_head : head);
 	for (size_t i = 0; i < list->count; i++)
-		add_candidate(table, &list->plans[i], coded);
+		if (!repeats_label(list, i))
+			add_candidate(table, &list->plans[i], coded);
 }
 
 /* Returns the gain of `--auto`, or NULL if it is small. Caller frees. */
@@ -74,25 +118,34 @@ static void print_choice(const struct query *query)
 	SCOPED_FREE char *speedup = find_speedup(query);
 	SCOPED_FREE char *label = plan_label(chosen->name);
 
-	printf("\nchosen: %s", label);
-	if (!query_is_reference(chosen))
-		printf(", %.2f times as fast as a ring in the given order", query_gain(query));
 	printf("\n");
+	if (query_is_reference(chosen))
+		query_print(query, "chosen: %s", label);
+	else
+		query_print(query, "chosen: %s, %.2f times as fast as a ring in the given order",
+			    label, query_gain(query));
+	if (!query->all && query->network.world > 1)
+		query_print(query, "bottleneck: %s", chosen->bottleneck);
 	if (chosen->factor >= CHOICE_FREE)
 		printf("quality: expect about %.0f %% more steps than bsp needs for the same "
 		       "loss\n",
 		       100 * (chosen->factor - 1));
 	query_print_groups(query, chosen);
 	if (query->overlay.length)
-		printf("sync.graph: %s\n", query->overlay.data);
+		query_print(query, "sync.graph: %s", query->overlay.data);
 	if (query->survey.verdict)
-		printf("note: %s\n", query->survey.verdict);
+		query_print(query, "note: %s", query->survey.verdict);
 	if (query->survey.advice)
-		printf("note: %s\n", query->survey.advice);
+		query_print(query, "note: %s", query->survey.advice);
 	if (speedup)
-		printf("note: %s than the chosen plan; add --auto for details\n", speedup);
-	if (!query->common->quiet)
+		query_print(query, "note: %s than the chosen plan; add --auto for details",
+			    speedup);
+	if (query->common->quiet)
+		return;
+	if (query->all)
 		plan_label_legend(&query->survey.list);
+	else
+		plan_label_brief_legend(chosen);
 }
 
 static void add_json(struct json *to, const struct query *query)

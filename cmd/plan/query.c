@@ -1,10 +1,13 @@
 /* The request and the result of `dstrain plan`. */
 #include "cmd/plan/query.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 
 #include "cmd/cli/flags.h"
+#include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 
 enum { GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
@@ -61,19 +64,32 @@ double query_gain(const struct query *query)
 	return 1;
 }
 
+void query_print(const struct query *query, const char *format, ...)
+{
+	SCOPED_FREE char *text = NULL;
+	va_list args;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	if (query->all)
+		puts(text);
+	else
+		output_paragraph("%s", text);
+}
+
 void query_print_groups(const struct query *query, const struct plan *chosen)
 {
-	SCOPED_BUF struct buf out = { 0 };
-
 	if (chosen->kind == PLAN_DS_SYNC)
 		printf("averaging groups, separated by |:\n");
 	for (int p = 0; p < chosen->schedule.phases; p++) {
+		SCOPED_BUF struct buf out = { 0 };
+
 		if (chosen->kind != PLAN_DS_SYNC)
 			buf_addf(&out, "order: ");
 		else if (!plan_label_steps(&chosen->schedule, p, &out))
 			continue;
 		add_groups(query, &chosen->schedule.phase[p], &out);
-		buf_addf(&out, "\n");
+		query_print(query, "%s", buf_text(&out));
 	}
-	fputs(buf_text(&out), stdout);
 }

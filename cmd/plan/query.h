@@ -11,8 +11,11 @@
 struct flags;
 struct table;
 
+enum { QUERY_ROWS = 5 }; /* best candidates shown without --all */
+
 struct query {
 	const struct flags *common;
+	bool all; /* show every candidate and column */
 	struct job_load load;
 	struct rank_plan network; /* of the hosts that take part */
 	size_t *slots;		  /* [hosts] */
@@ -32,6 +35,9 @@ struct query_report {
 
 bool query_is_reference(const struct plan *plan); /* the baseline: a ring in rank order */
 double query_gain(const struct query *query);	  /* speed-up of the best plan over the baseline */
+/* Prints a line, which is wrapped at the terminal's width without --all. */
+void query_print(const struct query *query, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 void query_print_groups(const struct query *query, const struct plan *chosen);
 
 #endif

@@ -22,7 +22,7 @@ setup() {
 }
 
 plan() { # [FLAGS]
-	"$DSTRAIN" plan --search 0 "$@"
+	"$DSTRAIN" plan --search 0 --all "$@"
 }
 
 # Exit status 2 and this on standard error, nothing on the other.
@@ -193,6 +193,25 @@ compressing() { # LINKS [FLAGS]
 	assert_line "order: h1 h2 h3 h4"
 }
 
+@test "without --all, the best plans and the baseline fit 80 columns" {
+	for flags in "" "--set compress=qsgd" "--auto"; do
+		# shellcheck disable=SC2086 # several words
+		run -0 "$DSTRAIN" plan "$root/recipes/auto.yaml" --links racks.yaml --search 0 --compute 1ms $flags
+		assert_line --regexp '^ +[0-9.]+ .* \(baseline\)$|^ +\(baseline\)$'
+		assert_line --partial 'Add --all for every'
+		assert_regex "$(grep -cE '^ +[0-9]+\.[0-9]+ ' <<<"$output")" '^[56]$'
+		assert_equal "$(grep -v '^to repeat' <<<"$output" | awk 'length > 80')" ""
+	done
+}
+
+@test "searches that give plans of one name have one row, and all of them are in the JSON" {
+	printf '%s\n' Mbit/s,a,b,c,d a,,189,38,41 b,200,,50,46 c,30,44,,199 d,37,50,153, >rates.csv
+	run -0 "$DSTRAIN" plan --links rates.csv --search 1m --json
+	assert_equal "$(grep -c '"ds_sync 2x2, own order"' <<<"$output")" 2
+	run -0 "$DSTRAIN" plan --links rates.csv --search 1m --all
+	assert_equal "$(grep -c '^ds_sync 2x2, searched order' <<<"$output")" 1
+}
+
 @test "colour marks the choice where it is wanted, and nowhere else" {
 	run -0 plan --links racks.yaml --color always
 	assert_line --index 2 --regexp $'^\e\\[1mds_sync.*\e\\[0m$'
@@ -241,7 +260,7 @@ compressing() { # LINKS [FLAGS]
 @test "missing round-trip times are reported, like missing rates" {
 	printf 'x,a,b\na,,1\nb,1,\n' >rates.csv
 	printf 'x,A.,b\nA.,,20\nb,20,\n' >rtt.csv
-	run "$DSTRAIN" plan --links rates.csv --rtt rtt.csv --bytes 1MiB --compute 2ms
+	run "$DSTRAIN" plan --all --links rates.csv --rtt rtt.csv --bytes 1MiB --compute 2ms
 	assert_success
 	assert_output --partial "warning: rtt.csv: missing round-trip time from 'a' to 'b' (2 of 2 values are missing)"
 }
@@ -270,9 +289,9 @@ compressing() { # LINKS [FLAGS]
 	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000}\nplan: {max_level: overlap}\n' >r.yaml
 	set -- r.yaml --links slow.yaml --bytes 1MiB
 	run -0 plan "$@" --compute 300ms --auto
-	assert_line --index 1 --regexp '^choice +step ms +step factor +time to loss$'
-	assert_line --index 2 --regexp '^overlapped .* 1\.00$'
-	assert_line --regexp '^h1 alone +1200\.0 +1\.00 '
+	assert_line --index 1 --regexp '^step ms +step factor +time to loss +choice$'
+	assert_line --index 2 --regexp ' 1\.00  overlapped '
+	assert_line --regexp '^ +1200\.0 +1\.00 .* h1 alone$'
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'
 	read -ra flags <<<"$(sed -n 's/^to repeat this choice: //p' <<<"$output")"

@@ -38,7 +38,7 @@ script_run() { # [FLAGS]
 	local flags=(--set sync=fedavg --set sync.aggregation=auto --set 'model.hidden=[512,512]')
 
 	printf '%s\n' 'nic: 1gbit' 'uplink: 100mbit' 'racks: {a: "h[1-3]", b: "h[4-6]"}' >net.yaml
-	run -0 ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}"
+	run -0 ./dstrain plan recipe.yaml --links net.yaml --all "${flags[@]}"
 	assert_line --regexp '^aggregation: tree on h1, h4, predicted .*; allreduce: .*; single: .*; shards: '
 	run -0 ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}" --json
 	assert_line --partial '"mode": "tree"'
@@ -64,7 +64,7 @@ script_run() { # [FLAGS]
 		--set sync.aggregation=single --set sync.aggregator_memory=1KiB)
 
 	printf '%s\n' 'hosts: 4' 'nic: 1gbit' >net.yaml
-	run -0 ./dstrain plan recipe.yaml --links net.yaml "${flags[@]}"
+	run -0 ./dstrain plan recipe.yaml --links net.yaml --all "${flags[@]}"
 	assert_line --partial " 32 B of parameters"
 	assert_line --partial " 320 B per aggregator"
 	run -0 train --emulate net.yaml "${flags[@]}" --set train.steps=20

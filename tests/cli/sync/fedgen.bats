@@ -68,7 +68,7 @@ assert_resumes() {
 
 	overlay+="; edges: a <> c, b <> c, b <> d"
 	printf '%s\n' region_a,region_b,delay_ms,bandwidth_gbps a,b,3,8 a,c,1,8 a,d,4,8 b,c,2,8 b,d,1,8 c,d,3,8 >sites.csv
-	run -0 ./dstrain plan recipe.yaml --links sites.csv "${flags[@]}"
+	run -0 ./dstrain plan recipe.yaml --links sites.csv --all "${flags[@]}"
 	assert_line "sync.graph: $overlay"
 	run -0 train_twice --emulate sites.csv "${flags[@]}"
 	assert_line "dstrain: $overlay"
