@@ -1,7 +1,9 @@
 /*
  * A setting's time is the lowest median of successive samples since it last took effect, because
  * noise only adds. If steps become slower later, all measured settings are assumed to suffer alike,
- * so a machine that becomes busy does not change their order.
+ * so a machine that becomes busy does not change their order. That favours a setting that has had
+ * a few lucky steps, so one that lags behind a safer setting on average is left, too. If the safer
+ * setting then proves to have slowed down as well, the lag ends.
  */
 #include "lib/plan/choice_memory.h"
 
@@ -14,6 +16,7 @@
 #include "lib/links/links.h"
 
 enum { RELIABLE = 3, WINDOW = 5 }; /* samples for the first median, and for later ones */
+enum { AVERAGED = 15 };		   /* samples for a mean */
 
 static const double FASTER = 1.15;	 /* ratio of step times that is worth a new search */
 static const double SAME_WORK = 1.5;	 /* ratio of compute times that a setting may cause */
@@ -30,6 +33,8 @@ struct record {
 	double slowdown;       /* in that prediction */
 	double step_s, wait_s; /* measured; NAN: unknown */
 	double factor;	       /* likewise */
+	double mean_s;	       /* of the steps since it last took effect */
+	size_t samples;	       /* in that mean */
 	bool futile;	       /* it has measured no faster than a safer setting */
 };
 
@@ -150,6 +155,20 @@ static bool is_safer(const struct choice *a, const struct choice *b)
 	return a->level <= b->level && a->prior_factor < b->prior_factor;
 }
 
+static bool lags(const struct choice_memory *memory, const struct record *record)
+{
+	if (!is_timed(memory, record) || record->samples < AVERAGED)
+		return false;
+	for (size_t i = 0; i < memory->count; i++) {
+		const struct record *other = &memory->records[i];
+
+		if (is_timed(memory, other) && is_safer(&other->choice, &record->choice) &&
+		    record->mean_s >= CHOICE_NO_GAIN * other->mean_s)
+			return true;
+	}
+	return false;
+}
+
 static void mark_futile(struct choice_memory *memory)
 {
 	struct record *current = memory->current;
@@ -171,9 +190,13 @@ bool choice_memory_time(struct choice_memory *memory, double step_s, double comp
 {
 	struct record *record = memory->current;
 	double wait_s;
+	bool lagged;
 
 	if (!record)
 		return false;
+	lagged = lags(memory, record);
+	record->samples = memory->samples + 1;
+	record->mean_s += (step_s - record->mean_s) / (double)record->samples;
 	memory->steps_s[memory->samples % WINDOW] = step_s;
 	memory->waits_s[memory->samples++ % WINDOW] = fmax(step_s - compute_s, 0);
 	step_s = median(memory->steps_s, memory->samples);
@@ -187,7 +210,7 @@ bool choice_memory_time(struct choice_memory *memory, double step_s, double comp
 		return false;
 	mark_futile(memory);
 	if (memory->samples > RELIABLE && FASTER * record->step_s > memory->reported_s)
-		return false;
+		return !lagged && lags(memory, record);
 	memory->reported_s = record->step_s;
 	return true;
 }
@@ -310,7 +333,7 @@ double choice_memory_handicap(const struct choice *choice, const struct choice_e
 
 	if (!record)
 		return env->memory && choice_memory_doubts(env->memory) ? UNTRIED : 1;
-	return record->futile ? HANDICAP : 1;
+	return record->futile || lags(env->memory, record) ? HANDICAP : 1;
 }
 
 bool choice_memory_recall(struct choice *out, const struct choice_env *env, size_t *next)

@@ -12,7 +12,8 @@ void choice_memory_free(struct choice_memory *memory);
 void choice_memory_enter(struct choice_memory *memory, const struct choice *choice,
 			 double slowdown);
 /* Adds a sample of the time per step, of which `compute_s` is undisturbed computation. Returns
- * true if it completes a first reliable time, or lowers that time by much. */
+ * true if it completes a first reliable time, lowers that time by much, or shows that the mean
+ * step is no faster than that of a safer setting. */
 bool choice_memory_time(struct choice_memory *memory, double step_s, double compute_s);
 void choice_memory_factor(struct choice_memory *memory, double factor);
 /* Call after measuring env->links. If they have really changed, forgets all times and returns

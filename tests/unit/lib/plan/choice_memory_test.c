@@ -27,7 +27,8 @@ struct run {
 	double busy_s,
 		lossy_s; /* unpredicted waits: of all choices, and in addition of lossy ones */
 	double noise;	 /* of those waits and of measured rates, relative */
-	double factor;	 /* reported for choices whose weights differ; 0: none */
+	double steps[2], seconds[2]; /* with exact and with lossy settings */
+	double factor;		     /* reported for choices whose weights differ; 0: none */
 };
 
 static double jitter(const struct run *run, uint64_t i)
@@ -75,6 +76,8 @@ static void train(struct run *run, uint64_t until)
 				.comm_s = INTERVAL * (current->comm_s + busy_s),
 			};
 		run->step += INTERVAL;
+		run->steps[current->level > CHOICE_EXACT] += INTERVAL;
+		run->seconds[current->level > CHOICE_EXACT] += reports[0].step_s;
 		choice_watch_add(run->watch, reports);
 		if (run->factor > 0 && current->level > CHOICE_QUANTISED)
 			choice_watch_factor(run->watch, run->factor);
@@ -149,6 +152,67 @@ static void a_lossy_setting_that_is_just_as_fast_is_left(void **state)
 	assert_int_equal(run.current.level, CHOICE_EXACT);
 	assert_int_equal(run.switches, 2);
 	end(&run);
+}
+
+/* Lossy steps take `slower` times as long as exact ones, and a part `coded` of the exact wait
+ * becomes computation. Returns true if the run has tried both kinds. */
+static bool check_lossy_gain(struct run *run, double slower, double coded)
+{
+	double compute_s = run->compute_s, exact_s;
+
+	begin(run, true);
+	exact_s = compute_s + run->current.wait_s + run->busy_s;
+	while (run->step < 4000 && (run->step > 0 || run->current.level == CHOICE_EXACT)) {
+		run->compute_s =
+			compute_s + (run->current.level ? coded * (exact_s - compute_s) : 0);
+		run->lossy_s =
+			slower * exact_s - run->compute_s - run->current.wait_s - run->busy_s;
+		train(run, run->step + 1);
+	}
+	if (run->step > 0 && run->current.level > CHOICE_EXACT)
+		assert_true(run->seconds[1] / run->steps[1] < run->seconds[0] / run->steps[0]);
+	end(run);
+	return run->steps[1] > 0;
+}
+
+static void a_lossy_setting_is_not_kept_for_a_few_lucky_steps(void **state)
+{
+	static const double compute_s[] = { 1e-3, 5e-3, 0.05 }, busy_s[] = { 0.01, 0.035, 0.2 };
+	static const double rates[] = { 1500, 4000, 20000 }, slower[] = { 1.02, 1.1, 1.3 };
+	static const double coded[] = { 0, 0.1, 0.6 };
+	int tried = 0;
+
+	(void)state;
+	for (size_t i = 0; i < 243; i++) {
+		struct run run = { .seed = i,
+				   .compute_s = compute_s[i % 3],
+				   .busy_s = busy_s[i / 3 % 3],
+				   .rate = rates[i / 9 % 3] * MBIT,
+				   .noise = 0.3 };
+
+		tried += check_lossy_gain(&run, slower[i / 27 % 3], coded[i / 81]);
+	}
+	assert_true(tried > 100);
+}
+
+/* The exact setting is timed again, because its earlier time may be that of an idle machine. */
+static void a_lossy_setting_that_slows_down_stays_only_if_it_is_still_faster(void **state)
+{
+	(void)state;
+	for (int is_load = 0; is_load < 2; is_load++) {
+		struct run run = {
+			.compute_s = 2e-3, .rate = 4000 * MBIT, .busy_s = 0.03, .lossy_s = -0.012
+		};
+
+		begin(&run, true);
+		train(&run, 500);
+		assert_true(run.current.level > CHOICE_EXACT);
+		*(is_load ? &run.busy_s : &run.lossy_s) += 0.025;
+		train(&run, 7000);
+		assert_int_equal(run.current.level > CHOICE_EXACT, is_load);
+		assert_in_range(run.switches, 1, 6);
+		end(&run);
+	}
 }
 
 static void load_that_comes_and_goes_causes_few_decisions(void **state)
@@ -325,6 +389,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_busy_machine_returns_to_the_setting_that_measured_better),
 		cmocka_unit_test(a_lossy_setting_that_is_just_as_fast_is_left),
+		cmocka_unit_test(a_lossy_setting_is_not_kept_for_a_few_lucky_steps),
+		cmocka_unit_test(a_lossy_setting_that_slows_down_stays_only_if_it_is_still_faster),
 		cmocka_unit_test(load_that_comes_and_goes_causes_few_decisions),
 		cmocka_unit_test(times_are_forgotten_when_the_links_change),
 		cmocka_unit_test(rates_from_elsewhere_are_measured_if_the_choice_is_lossy),
