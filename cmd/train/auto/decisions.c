@@ -13,7 +13,7 @@
 #include "lib/config/setting.h"
 #include "lib/system/log.h"
 
-enum { LINE = 109 }; /* characters in the log */
+enum { LINE = 71 }; /* 80 columns, less the "dstrain: " of the log */
 
 struct choice decision_exact(uint64_t step, size_t world, enum choice_level most)
 {
@@ -89,26 +89,36 @@ static void add_kept(const struct decision *decision, struct buf *out)
 	buf_addf(out, "]");
 }
 
-/* True if only details differ, such as the groups, the collective or the sizes of the shares. */
-static bool repeats(const struct decision *decision, const struct decision *before)
+/* True if only details differ, such as the groups, the collective, the sizes of the shares, or a
+ * part of the summary that does not fit in `width` characters. */
+static bool repeats(const struct decision *decision, const struct decision *before, size_t width)
 {
+	struct choice earlier = decision->choice;
+	SCOPED_BUF struct buf now = { 0 }, then = { 0 };
+
+	earlier.summary = before->choice.summary;
+	choice_brief(&earlier, width, &then);
+	choice_brief(&decision->choice, width, &now);
 	return !decision_restarts(decision) && !decision_restarts(before) &&
 	       decision_is_for(before, decision->hosts, (size_t)decision->choice.world) &&
-	       strcmp(decision->choice.summary, before->choice.summary) == 0;
+	       strcmp(buf_text(&now), buf_text(&then)) == 0;
 }
 
 void decisions_log(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions);
-	const char *hint = decision->choice.keeps ? "; plan.drop_hosts=no keeps all hosts" : "";
 	SCOPED_BUF struct buf text = { 0 };
+	size_t width;
 
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
-	choice_brief(&decision->choice, LINE - text.length - strlen(hint), &text);
-	if (decisions->count > 1 && repeats(decision, decision - 1))
+	width = LINE - text.length;
+	choice_brief(&decision->choice, width, &text);
+	if (decisions->count > 1 && repeats(decision, decision - 1, width))
 		log_debug("%s", buf_text(&text));
 	else
-		log_info("%s%s", buf_text(&text), hint);
+		log_info("%s", buf_text(&text));
+	if (decision->choice.keeps)
+		log_info("auto: to keep all hosts, set plan.drop_hosts=no");
 }
 
 static struct json *json_of(const struct decision *decision, bool groups, bool subset)

@@ -475,6 +475,7 @@ static void rename_in(char **text, const struct links *before, const struct link
 	}
 }
 
+/* A rack keeps the name that the user gave it, or else that of the previous measurement. */
 static void name_racks(struct train *train, struct links *reported, struct choice *choice)
 {
 	struct links *given = &train_auto_of(train)->given, measured;
@@ -484,6 +485,7 @@ static void name_racks(struct train *train, struct links *reported, struct choic
 	if (given->hosts == 0 && network_given(given, &env, &ignored) < 0)
 		return;
 	links_copy(&measured, reported);
+	rack_names_restore(reported, &train_auto_of(train)->known);
 	rack_names_restore(reported, given);
 	rename_in(&choice->why, &measured, reported);
 	rename_in(&choice->plan.bottleneck, &measured, reported);
