@@ -73,7 +73,13 @@ static uint32_t count_at(const struct watch *w, const char *place, uint32_t firs
 	return count;
 }
 
-/* Logs one line for each place, with the first rank that is there. */
+/* A rank that is importing PyTorch has no stack yet, and reports "import MODULE" instead. */
+static bool is_import(const char *place)
+{
+	return strncmp(place, "import ", strlen("import ")) == 0;
+}
+
+/* Logs each distinct source location, with the first rank that is waiting there. */
 static void log_places(struct watch *w)
 {
 	void (*log)(const char *, ...) __attribute__((format(printf, 1, 2))) =
@@ -86,7 +92,7 @@ static void log_places(struct watch *w)
 		char more[32] = " is";
 		uint32_t others;
 
-		if (!place[0] || count_at(w, place, 0, rank))
+		if (!place[0] || is_import(place) || count_at(w, place, 0, rank))
 			continue;
 		others = count_at(w, place, rank + 1, w->s->world);
 		if (others)
@@ -103,8 +109,12 @@ static void log_start(struct watch *w)
 {
 	const char *place = w->rank_states[0].place;
 
-	log_info("still waiting for the first step after %.0f s%s%s", w->stall.idle_s,
-		 place[0] ? "; rank 0 is at " : "", place);
+	if (is_import(place))
+		log_info("rank 0 is still importing %s after %.0f s", strchr(place, ' ') + 1,
+			 w->stall.idle_s);
+	else
+		log_info("still waiting for the first step after %.0f s%s%s", w->stall.idle_s,
+			 place[0] ? "; rank 0 is at " : "", place);
 	w->stall.cause = STALL_NONE;
 }
 

@@ -33,7 +33,7 @@ struct logged {
 static void answer(const struct inspector *inspector, unsigned rank, struct logged *logged)
 {
 	char *stack = python_stack_take(rank);
-	SCOPED_FREE char *place = python_stack_place(stack);
+	SCOPED_FREE char *place = stack[0] ? python_stack_place(stack) : python_stack_import();
 	SCOPED_BUF struct buf text = { 0 };
 
 	if (stack[0] && (logged->at < inspector->progressed || !logged->stack ||

@@ -23,35 +23,45 @@
 #define SIGNAL_S 0.3
 #define LOOK_S	 0.01
 
-enum { STACK_BYTES = 4 << 20 };
+enum { STACK_BYTES = 4 << 20, NAME_BYTES = 128 };
 
 /* The fields that a process publishes in the name of its memory file. */
 struct offer {
 	int pid, pipe, signal;
-	char dump[64]; /* path of the file */
+	char dump[NAME_BYTES]; /* path of the file */
 };
 
-/* A fork has its parent's file, but not the thread. */
-static bool find_offer(struct offer *offer, int pid, unsigned rank)
+/* Finds the memory file of a process whose name starts with `prefix`, and sets `name` to the rest
+ * and `path` to its link. */
+static bool find_file(int pid, const char *prefix, char name[NAME_BYTES], char path[NAME_BYTES])
 {
-	char pattern[64], name[128];
+	char pattern[64], target[NAME_BYTES];
 	glob_t links = { 0 };
 	bool found = false;
 
 	snprintf(pattern, sizeof(pattern), "/proc/%d/fd/*", pid);
 	glob(pattern, GLOB_NOSORT, NULL, &links);
 	for (size_t i = 0; i < links.gl_pathc && !found; i++) {
-		ssize_t length = readlink(links.gl_pathv[i], name, sizeof(name) - 1);
-		unsigned its_rank;
+		ssize_t length = readlink(links.gl_pathv[i], target, sizeof(target) - 1);
 
-		name[length < 0 ? 0 : length] = '\0';
-		found = sscanf(name, "/memfd:dstrain-stack %9d %9u %9d %2d", &offer->pid, &its_rank,
-			       &offer->pipe, &offer->signal) == 4 &&
-			offer->pid == pid && its_rank == rank;
-		snprintf(offer->dump, sizeof(offer->dump), "%s", links.gl_pathv[i]);
+		target[length < 0 ? 0 : length] = '\0';
+		found = strncmp(target, prefix, strlen(prefix)) == 0;
+		snprintf(name, NAME_BYTES, "%s", found ? target + strlen(prefix) : "");
+		snprintf(path, NAME_BYTES, "%s", links.gl_pathv[i]);
 	}
 	globfree(&links);
 	return found;
+}
+
+/* A fork has its parent's file, but not the thread. */
+static bool find_offer(struct offer *offer, int pid, unsigned rank)
+{
+	SCOPED_FREE char *prefix = xasprintf("/memfd:dstrain-stack %d %u ", pid, rank);
+	char name[NAME_BYTES];
+
+	offer->pid = pid;
+	return find_file(pid, prefix, name, offer->dump) &&
+	       sscanf(name, "%9d %2d", &offer->pipe, &offer->signal) == 2;
 }
 
 /* Reads the dump until it is complete, which a NUL marks, or the time is over. */
@@ -91,6 +101,18 @@ char *python_stack_take(unsigned rank)
 	if (i < count)
 		request(&offer, &stack);
 	return buf_take(&stack);
+}
+
+char *python_stack_import(void)
+{
+	size_t count;
+	SCOPED_FREE int *pids = process_tree(&count);
+	char name[NAME_BYTES], path[NAME_BYTES];
+
+	for (size_t i = 1; i < count; i++)
+		if (find_file(pids[i], "/memfd:dstrain-import ", name, path))
+			return xasprintf("import %.*s", (int)strcspn(name, " "), name);
+	return xstrdup("");
 }
 
 static bool is_library(const char *path)

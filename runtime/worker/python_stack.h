@@ -5,6 +5,9 @@
 /* Returns the stacks of all threads in faulthandler's format, or "" if no descendant of this
  * process offers those of `rank`. Blocks for up to two seconds. The caller frees it. */
 char *python_stack_take(unsigned rank);
+/* Returns "import torch" while a descendant runs that import, which precedes its offer of stacks;
+ * otherwise "". The caller frees it. */
+char *python_stack_import(void);
 /* Returns the innermost line of the user's code in the main thread, such as "train.py:12 in main",
  * else its innermost line, else "". The caller frees it. */
 char *python_stack_place(const char *stack);

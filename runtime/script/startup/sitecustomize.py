@@ -297,6 +297,17 @@ def redirect_inputs(copy: str) -> None:
     sys.path_hooks.insert(0, inputs.path_hook)
 
 
+def mark_import(name: str) -> io.IOBase:
+    """Returns a file whose name tells runtime/worker/python_stack.c which module is being imported.
+
+    The stack is not available yet, because the process starts no thread before PyTorch is loaded.
+    """
+    try:
+        return io.FileIO(os.memfd_create(f"dstrain-import {name}"))
+    except (AttributeError, OSError):  # training works without it
+        return io.BytesIO()
+
+
 class Adopter:
     """An import hook that provides this run's dstrain package, and starts it after PyTorch."""
 
@@ -325,7 +336,8 @@ class Adopter:
         real_exec_module = loader.exec_module
 
         def exec_module(module: Any) -> None:
-            real_exec_module(module)
+            with mark_import(name):
+                real_exec_module(module)
             if module.__name__ == name == "torch":
                 __import__("dstrain._entry")._entry.install()
             elif module.__name__ == name and name in SHARDING:

@@ -83,6 +83,18 @@ uses() { # MIB, at least
 	assert_equal "$(grep -l 'train.py", line 8' run/logs/rank-*.log | wc -l)" 3
 }
 
+@test "a slow import of PyTorch is named in one line, without a stack" {
+	mkdir torch
+	echo 'import time; time.sleep(600)' >torch/__init__.py
+	./dstrain run --run-dir run --hosts local:2 --set train.stall_timeout=6s -- python3 -c 'import torch' >out 2>said 3>&- &
+	wait_for 60 grep -q 'still ' said
+	kill -TERM $!
+	wait $! || true
+	run -0 cat out said
+	assert_line --regexp '^dstrain: rank 0 is still importing torch after [0-9]+ s$'
+	refute_output --regexp 'File "|Python stack'
+}
+
 @test "status counts the children of a program, and the memory that they share only once" {
 	cat >fork.py <<-'END'
 		import os, time
