@@ -13,10 +13,10 @@ rows() {
 	rows 'c, "qid:" int(i / 9), "1:" c, "3:1"' >queries
 	rows '(i == 1 ? "# a, b\n" : "") c, "1:" c, "3:1 # c"' >comments
 	rows 'c (i > 1 ? " 3:" c : "")' >empty
-	rows 'c "\t1:" c "\t3:1\r"' >tabs
+	rows 'c "\t1:" c "\t3:1\r"' >tabbed
 	rows '(c ? "yes" : "no"), "1:" c, "3:1"' >words
 	rows 'c, (i == 60 ? "0:1 " : "") "2:" c' >zero
-	for file in queries comments empty tabs words zero; do
+	for file in queries comments empty tabbed words zero; do
 		run -0 ./dstrain init "$file"
 		assert_output --partial "classification, 2 classes, 48 training samples, 3 features"
 		grep -x '  format: libsvm' "$file.yaml"
@@ -47,9 +47,9 @@ rows() {
 	sed 's/$/ 7:5/' known.svm >wider
 	./dstrain init known.svm
 	./dstrain run known.yaml --set train.steps=2
-	run -0 --separate-stderr ./dstrain predict known wider
-	assert_equal "$output" "$(./dstrain predict known known.svm)"
-	assert_equal "$(grep -c "ignoring features above index 2" <<<"$stderr")" 1
+	./dstrain predict known wider >predictions 2>warnings
+	./dstrain predict known known.svm | cmp - predictions
+	assert_equal "$(grep -c "ignoring features above index 2" warnings)" 1
 }
 
 @test "init prefers a dev file to a test file" {
@@ -70,7 +70,7 @@ rows() {
 	printf '\320\317\021\340' >xls.csv
 	printf 'PK\3\4[Content_Types].xml' >xlsx.csv
 	printf 'PK\3\4mimetypeapplication/vnd.oasis.opendocument.spreadsheet' >ods.csv
-	printf '```json\n{"a": 1}\n{"a": 2}\n```\n' >fence.csv
+	printf '%s\n' '```json' '{"a": 1}' '{"a": 2}' '```' >fence.csv
 	printf '# made today\n{"a": 1}\n{"a": 2}\n' >comment.csv
 	for case in arff:arff.load {xls,xlsx,ods}:read_excel {fence,comment}:grep; do
 		for command in "init " "run t.yaml --set data.train=" "predict t "; do
