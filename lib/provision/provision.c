@@ -69,6 +69,31 @@ static void ask_inputs(const struct provision_files *files, struct buf *script)
 	}
 }
 
+/* Compares the sizes of the other files. With /dev/null, wc always prints a total. */
+static void ask_data(const struct provision_files *files, struct buf *script)
+{
+	for (size_t i = 1; i < files->count;) {
+		SCOPED_BUF struct buf names = { 0 }, sizes = { 0 };
+		unsigned long long total = 0;
+
+		for (; i < files->count && names.length < NAMES_BYTES; i++) {
+			const struct provision_file *file = &files->entries[i];
+
+			if (file->input)
+				continue;
+			buf_addf(&names, " %s", file->digest);
+			buf_addf(&sizes, "%llu %s ", (unsigned long long)file->bytes, file->digest);
+			total += file->bytes;
+		}
+		if (names.length)
+			buf_addf(
+				script,
+				"[ \"$(echo $(cd \"$dstrain_c/data\" && LC_ALL=C wc -c%s /dev/null "
+				"2>/dev/null))\" = '%s0 /dev/null %llu total' ] &&\n",
+				names.data, sizes.data, total);
+	}
+}
+
 /*
  * Script that prints the machine, its glibc, the directory, the program that it needs, and what is
  * missing, in one round trip. Where all is there, it starts few programs: with many hosts on few
@@ -103,10 +128,7 @@ static void write_query(const struct host *host, const struct provision_files *f
 		buf_addf(script, "[ -d \"%s\" ] && echo workdir\n", path);
 	}
 	ask_inputs(files, script);
-	for (size_t i = 1; i < files->count; i++)
-		if (!files->entries[i].input)
-			buf_addf(script, "have data/%s %llu &&\n", files->entries[i].digest,
-				 (unsigned long long)files->entries[i].bytes);
+	ask_data(files, script);
 	buf_addf(script,
 		 "true || echo lacks data\n"
 		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
