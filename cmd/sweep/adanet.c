@@ -394,7 +394,8 @@ static void print_search(const struct search *search, const struct json *ensembl
 	table_add(&summary, "%zu", search->mixture.count);
 	scores_add_rows(&summary, ensemble, NULL, "test loss");
 	output_table(&summary);
-	next_commands_print(ensemble, json_get_text(ensemble, "run_dir"));
+	if (!search->flags->train.common.quiet)
+		next_commands_print(ensemble, json_get_text(ensemble, "run_dir"));
 }
 
 static int finish(const struct search *search)

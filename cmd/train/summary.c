@@ -70,17 +70,19 @@ static void print_evals(const struct json *result)
 						.validation = eval_is_validation(result),
 						.perplexity = json_get(json_get(result, "model"),
 								       "perplexity") };
-	size_t count = json_size(evals), every = (count + MOST_ROWS - 1) / MOST_ROWS, columns = 0;
-	struct progress_eval eval = read_eval(initial, "loss");
+	size_t count = json_size(evals), every = (count + MOST_ROWS - 1) / MOST_ROWS;
+	struct progress_eval eval = read_eval(initial, "loss"), heading = eval;
 	SCOPED_BUF struct buf out = { 0 };
 
 	if (!evals)
 		return;
+	for (size_t i = 0; i < count && isnan(heading.worst_accuracy); i++)
+		heading = read_eval(json_at(evals, i), "test_loss");
 	if (initial)
-		progress_add_row(&out, &totals, &eval, &columns);
+		progress_add_row(&out, &totals, &eval, &heading);
 	for (size_t i = (count - 1) % every; i < count; i += every) {
 		eval = read_eval(json_at(evals, i), "test_loss");
-		progress_add_row(&out, &totals, &eval, &columns);
+		progress_add_row(&out, &totals, &eval, out.length ? NULL : &heading);
 	}
 	fputs(buf_text(&out), stdout);
 	if (every > 1)

@@ -103,10 +103,10 @@ void progress_add_bar(struct buf *line, const struct progress_totals *totals);
  * because the screen has a table of them. */
 void progress_log_epoch(const struct progress_totals *totals, const struct progress_eval *eval,
 			double samples_per_s);
-/* Adds a row of the table of evaluations, after headings if it has more than *columns, which
- * starts at 0. */
+/* Adds a row of the table of evaluations, after headings for the scores in `heading` unless that is
+ * NULL. */
 void progress_add_row(struct buf *out, const struct progress_totals *totals,
-		      const struct progress_eval *eval, size_t *columns);
+		      const struct progress_eval *eval, const struct progress_eval *heading);
 /* Prints an evaluation above the live line, if stdout is a terminal too. */
 void progress_print_row(const struct progress_totals *totals, const struct progress_eval *eval);
 bool progress_has_rows(void); /* true once it has printed one */

@@ -112,7 +112,7 @@ void progress_add_bar(struct buf *line, const struct progress_totals *totals)
 
 /* The widths are fixed in advance, so that rows can be printed as they arrive. */
 void progress_add_row(struct buf *out, const struct progress_totals *totals,
-		      const struct progress_eval *eval, size_t *columns)
+		      const struct progress_eval *eval, const struct progress_eval *heading)
 {
 	const char *loss = totals->validation ? "validation loss" : "test loss";
 	struct units_text score;
@@ -120,12 +120,10 @@ void progress_add_row(struct buf *out, const struct progress_totals *totals,
 	int digits = snprintf(NULL, 0, "%4llu", (unsigned long long)totals->steps);
 	int width = totals->perplexity ? 10 : 8;
 	bool worst = !isnan(eval->worst_accuracy);
-	size_t own = worst ? 7 : 6;
 
-	if (own > *columns)
+	if (heading)
 		buf_addf(out, "epoch  %*s  train loss  %s  %*s  seconds%s\n", digits, "step", loss,
-			 width, name, worst ? "  worst rank" : "");
-	*columns = own > *columns ? own : *columns;
+			 width, name, isnan(heading->worst_accuracy) ? "" : "  worst rank");
 	buf_addf(out, "%5llu  %*llu  %10s  %*s  %*s  %7.1f", (unsigned long long)eval->epoch,
 		 digits, (unsigned long long)eval->step,
 		 isnan(eval->train_loss) ? "-" : units_show_loss(eval->train_loss).text,
@@ -136,11 +134,13 @@ void progress_add_row(struct buf *out, const struct progress_totals *totals,
 
 void progress_print_row(const struct progress_totals *totals, const struct progress_eval *eval)
 {
+	size_t columns = isnan(eval->worst_accuracy) ? 6 : 7;
 	SCOPED_BUF struct buf row = { 0 };
 
 	if (!isatty(STDOUT_FILENO))
 		return;
-	progress_add_row(&row, totals, eval, &shown_columns);
+	progress_add_row(&row, totals, eval, columns > shown_columns ? eval : NULL);
+	shown_columns = columns > shown_columns ? columns : shown_columns;
 	progress_hide();
 	if (terminal_admits(STDERR_FILENO, TERMINAL_MESSAGE, row.data))
 		fputs(row.data, stderr);

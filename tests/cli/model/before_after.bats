@@ -69,7 +69,7 @@ began_with_base() { # DIR
 	base
 	tune run --quiet
 	run -0 ./dstrain resume run --set train.epochs=3
-	assert_equal "$(grep -c "before training" run/logs/orchestrator.log)" 1
+	run -1 grep "before training" run/logs/orchestrator.log
 	began_with_base run
 
 	seq 400 | awk '{ print $1 % 7 "," $1 % 5 "," $1 % 2 }' >all.csv

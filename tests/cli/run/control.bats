@@ -248,7 +248,7 @@ all_suspended() { # PID
 		        os.environ["TERM"] = "xterm"
 		        os.execv("./dstrain", ["./dstrain", "attach", "run"])
 		    seen = b""
-		    while b"\r\033[Kepoch" not in seen:
+		    while b"] epoch" not in seen:
 		        seen += os.read(terminal, 4096)
 		    seats.append((pid, terminal))
 		pid, terminal = seats.pop()
@@ -282,7 +282,7 @@ all_suspended() { # PID
 		--set train.eval_every=500 3>&- >/dev/null
 	run ./dstrain attach run
 	assert_success
-	assert_line --regexp '^ +[0-9]+ +2000 '
+	assert_equal "$(grep -cE "^dstrain: epoch 63/63: |^ +63 +2000 " <<<"$output")" 1
 	assert_line --regexp '^trained +2000 steps in '
 }
 

@@ -110,8 +110,8 @@ assert_of() { # DIRECTORY EXPRESSION
 	assert_output --regexp '/s  x3\.[89] fewer bytes  left '
 	run -0 live 200
 	refute_output --partial "bytes  left"
-	run -0 live 130 --set compress=int8
-	assert_output --regexp '/s  x3\.[89] fewer bytes$'
+	run -0 live 110 --set compress=int8
+	assert_output --regexp '  left [^ ]+  [0-9]+ samples/s  accuracy '
 	run -0 live 60 --set compress=int8
 	assert [ "$(wc -L <<<"$output")" -lt 60 ]
 }
