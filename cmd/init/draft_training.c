@@ -34,18 +34,39 @@ static void train_language(struct draft *draft, const struct dataset *train)
 	draft_add(out, NULL, "  schedule: {name: cosine, warmup: 50}");
 }
 
+/* Halves the image until its side is at most 4. Batch normalisation lets the network learn from
+ * pale or unevenly lit images. */
+static void add_convolutions(struct buf *out, size_t side)
+{
+	for (size_t block = 0; side > 4; block++, side /= 2) {
+		bool strided = block == 0 && side > 40;
+
+		draft_add(out, NULL, "    - {layer: conv2d, channels: %d, %s}",
+			  block < 2 ? 16 << block : 64,
+			  strided ? "kernel: 5, stride: 2, padding: 2" : "padding: 1");
+		draft_add(out, NULL, "    - batch_norm\n    - relu\n    - max_pool2d");
+		side = strided ? (side + 1) / 2 : side;
+	}
+}
+
 static void train_images(struct draft *draft, const struct dataset *train)
 {
 	struct buf *out = &draft->rest;
+	const size_t *dim = train->shape.dim;
+	double samples = (double)train->count;
+	double epochs = ceil(fmax(fmin(250000 / samples, 20), fmin(6000 / samples, 100)));
 
-	draft_add(out, "a small CNN; resnet20 is larger and slower", "model: lenet5");
+	draft_add(out, "a small CNN; `model: resnet20` is slower", "model:");
+	draft_add(out, NULL, "  layers:");
+	add_convolutions(out, dim[1] < dim[2] ? dim[1] : dim[2]);
+	draft_add(out, NULL, "    - {layer: dropout, rate: 0.25}\n    - linear");
 	draft_add(out, NULL, "train:");
-	draft_add(out, "passes over the training data", "  epochs: %d",
-		  train->count < 20000 ? 20 : 5);
+	draft_add(out, "passes over the training data", "  epochs: %.0f", epochs);
+	draft_add(out, "epochs between evaluations", "  eval_every: %.0f", ceil(epochs / 10));
 	draft_add(out, "global batch size, split across ranks", "  batch: %zu",
 		  choose_batch(train, 0.01, 128));
-	draft_add(out, NULL, "  optimizer: {name: sgd, lr: 0.05, momentum: 0.9}");
-	draft_add(out, NULL, "  schedule: {name: cosine}");
+	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 0.003, weight_decay: 0.1}");
+	draft_add(out, NULL, "  schedule: {name: cosine, warmup: 30}");
 }
 
 /* Gives few samples enough steps, and millions of samples only a few passes. */
