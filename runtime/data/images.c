@@ -23,7 +23,7 @@ struct images_params {
 	double test_share;
 	size_t size;
 	int channel_choice, background;
-	bool skip_bad;
+	bool xmp, skip_bad;
 	struct channel_params channels;
 	struct stored_schema stored;
 };
@@ -46,6 +46,8 @@ static const struct opt images_options[] = {
 	  "1 for greyscale, 3 for RGB", .choices = channel_choices },
 	{ "background", OPT_CHOICE, offsetof(struct images_params, background), "white",
 	  "colour behind transparent pixels", .choices = backgrounds },
+	{ "xmp", OPT_BOOL, offsetof(struct images_params, xmp), "yes",
+	  "rotate an image by its XMP orientation if it has none in EXIF" },
 	{ "skip_bad", OPT_BOOL, offsetof(struct images_params, skip_bad), "no",
 	  "skip corrupt images with a warning instead of failing" },
 	CHANNEL_OPTIONS(images_params, channels),
@@ -55,7 +57,7 @@ static const struct opt images_options[] = {
 static struct picture_params picture_params_of(const struct images_params *params)
 {
 	return (struct picture_params){ params->size, params->channel_choice ? 3 : 1,
-					params->background };
+					params->background, params->xmp };
 }
 
 static int images_prepare(const void *params_of_format, const char *path, struct cache_file **out,
@@ -287,7 +289,9 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 static int open_images(const void *params, const struct rows_env *env, struct rows_reader **out,
 		       struct error *err)
 {
-	return image_rows_open(((const struct images_params *)params)->background, env, out, err);
+	const struct images_params *images = params;
+
+	return image_rows_open(images->background, images->xmp, env, out, err);
 }
 
 static const struct rows_source images_rows = { .named = true, .open = open_images };

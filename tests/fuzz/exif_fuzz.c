@@ -6,7 +6,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 {
-	unsigned orientation = exif_orientation(bytes, length);
+	unsigned orientation = exif_orientation(bytes, length, exif_xmp_orientation(bytes, length));
 
 	assert(orientation >= 1 && orientation <= 8);
 	return 0;

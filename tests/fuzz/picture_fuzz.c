@@ -19,7 +19,7 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 {
 	uint8_t choice = fuzz_byte(&bytes, &length);
-	struct picture_params params = { 1 + choice / 8, choice % 2 ? 3 : 1, choice / 2 % 2 };
+	struct picture_params params = { 1 + choice / 8, choice % 2 ? 3 : 1, choice / 2 % 2, true };
 	struct picture header = { file.path }, picture = { file.path, &params };
 
 	fuzz_fill(&file, bytes, length);

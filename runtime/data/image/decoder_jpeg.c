@@ -61,16 +61,24 @@ static void limit_scans(j_common_ptr info)
 	longjmp(state->failure, 1);
 }
 
-static unsigned marked_orientation(const struct jpeg_decompress_struct *info)
+static bool has_prefix(jpeg_saved_marker_ptr marker, const char *prefix, size_t length)
 {
-	static const char prefix[] = "Exif\0";
+	return marker->data_length >= length && memcmp(marker->data, prefix, length) == 0;
+}
+
+static unsigned marked_orientation(const struct jpeg_decompress_struct *info, bool reads_xmp)
+{
+	static const char exif[] = "Exif\0", xmp[] = "http://ns.adobe.com/xap/1.0/";
+	unsigned fallback = EXIF_UPRIGHT;
 
 	for (jpeg_saved_marker_ptr marker = info->marker_list; marker; marker = marker->next)
-		if (marker->data_length >= sizeof(prefix) &&
-		    memcmp(marker->data, prefix, sizeof(prefix)) == 0)
-			return exif_orientation(marker->data + sizeof(prefix),
-						marker->data_length - sizeof(prefix));
-	return EXIF_UPRIGHT;
+		if (reads_xmp && has_prefix(marker, xmp, sizeof(xmp)))
+			fallback = exif_xmp_orientation(marker->data, marker->data_length);
+	for (jpeg_saved_marker_ptr marker = info->marker_list; marker; marker = marker->next)
+		if (has_prefix(marker, exif, sizeof(exif)))
+			return exif_orientation(marker->data + sizeof(exif),
+						marker->data_length - sizeof(exif), fallback);
+	return fallback;
 }
 
 /* By Adobe's convention, the inks are stored inverted: 255 means none. */
@@ -102,7 +110,7 @@ static int read_jpeg(struct decoder *decoder, struct jpeg_state *state)
 	picture->width = info->image_width;
 	picture->height = info->image_height;
 	picture->grey = components == 1;
-	decoder->orientation = marked_orientation(info);
+	decoder->orientation = marked_orientation(info, picture->params && picture->params->xmp);
 	status = decoder_begin(decoder,
 			       jpeg_has_multiple_scans(info) ? components * sizeof(JCOEF) : 0);
 	if (status <= 0)

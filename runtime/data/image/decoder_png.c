@@ -42,11 +42,19 @@ static void on_png_warning(png_structp png, const char *text)
 
 static unsigned chunk_orientation(png_structp png, png_infop info)
 {
+	static const char keyword[] = "XML:com.adobe.xmp";
+	unsigned fallback = EXIF_UPRIGHT;
+	png_unknown_chunkp texts;
+	int count = png_get_unknown_chunks(png, info, &texts);
 	png_uint_32 length;
 	png_bytep exif;
 
-	return png_get_eXIf_1(png, info, &length, &exif) ? exif_orientation(exif, length)
-							 : EXIF_UPRIGHT;
+	for (int i = 0; i < count; i++)
+		if (texts[i].size >= sizeof(keyword) &&
+		    memcmp(texts[i].data, keyword, sizeof(keyword)) == 0)
+			fallback = exif_xmp_orientation(texts[i].data, texts[i].size);
+	return png_get_eXIf_1(png, info, &length, &exif) ? exif_orientation(exif, length, fallback)
+							 : fallback;
 }
 
 /* Every pass of an interlaced image adds to all rows, so they are all kept. */
@@ -82,6 +90,9 @@ static int read_png(struct decoder *decoder, png_structp png, png_infop info)
 	/* Skip text and colour profiles, which may be compressed and large. */
 	png_set_keep_unknown_chunks(png, PNG_HANDLE_CHUNK_NEVER, NULL, -1);
 	png_set_keep_unknown_chunks(png, PNG_HANDLE_CHUNK_AS_DEFAULT, (png_const_bytep) "eXIf", 1);
+	if (picture->params && picture->params->xmp) /* kept as stored, so never decompressed */
+		png_set_keep_unknown_chunks(png, PNG_HANDLE_CHUNK_ALWAYS,
+					    (png_const_bytep) "iTXt\0tEXt", 2);
 	png_read_info(png, info);
 	picture->width = png_get_image_width(png, info);
 	picture->height = png_get_image_height(png, info);

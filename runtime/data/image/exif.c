@@ -2,6 +2,7 @@
  * directory. Each entry of the directory has a tag, a type, a count and a value. */
 #include "runtime/data/image/exif.h"
 
+#include <ctype.h>
 #include <stdbool.h>
 #include <string.h>
 
@@ -16,24 +17,44 @@ static uint32_t integer_at(const uint8_t *at, size_t width, bool big_endian)
 	return value;
 }
 
-unsigned exif_orientation(const uint8_t *tiff, size_t length)
+static unsigned valid_or_upright(uint32_t value)
+{
+	return value >= 1 && value <= 8 ? value : EXIF_UPRIGHT;
+}
+
+unsigned exif_orientation(const uint8_t *tiff, size_t length, unsigned fallback)
 {
 	bool big = length >= HEADER && memcmp(tiff, "MM\0*", 4) == 0;
 	size_t at, count;
 
 	if (length < HEADER || (!big && memcmp(tiff, "II*\0", 4) != 0))
-		return EXIF_UPRIGHT;
+		return fallback;
 	at = integer_at(tiff + 4, 4, big);
 	if (at > length - 2)
-		return EXIF_UPRIGHT;
+		return fallback;
 	count = integer_at(tiff + at, 2, big);
 	for (at += 2; count > 0 && length - at >= ENTRY; count--, at += ENTRY) {
 		uint32_t type = integer_at(tiff + at + 2, 2, big);
 		uint32_t value = integer_at(tiff + at + 8, type == TYPE_LONG ? 4 : 2, big);
 
-		if (integer_at(tiff + at, 2, big) == TAG_ORIENTATION &&
-		    (type == TYPE_SHORT || type == TYPE_LONG) && value >= 1 && value <= 8)
-			return value;
+		if (integer_at(tiff + at, 2, big) == TAG_ORIENTATION)
+			return type == TYPE_SHORT || type == TYPE_LONG ? valid_or_upright(value)
+								       : EXIF_UPRIGHT;
 	}
+	return fallback;
+}
+
+unsigned exif_xmp_orientation(const uint8_t *xmp, size_t length)
+{
+	static const char *const forms[] = { "tiff:Orientation=\"", "tiff:Orientation>", NULL };
+
+	for (size_t at = 0; at < length; at++)
+		for (const char *const *form = forms; xmp[at] == 't' && *form; form++) {
+			size_t digit = at + strlen(*form);
+
+			if (digit < length && memcmp(xmp + at, *form, digit - at) == 0 &&
+			    isdigit(xmp[digit]))
+				return valid_or_upright((uint32_t)(xmp[digit] - '0'));
+		}
 	return EXIF_UPRIGHT;
 }

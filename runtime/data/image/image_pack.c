@@ -161,8 +161,8 @@ int image_pack_open(struct cache_file **out, const char *folder,
 					 .arg = &packing };
 
 	program_build_id(build);
-	snprintf(key, sizeof(key), "images %s %zu %zu %d %d", build, params->size, params->channels,
-		 params->background, skip_bad);
+	snprintf(key, sizeof(key), "images %s %zu %zu %d %d %d", build, params->size,
+		 params->channels, params->background, params->xmp, skip_bad);
 	return cache_file_open(out, &request, err);
 }
 

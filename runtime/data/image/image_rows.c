@@ -130,14 +130,14 @@ static void image_rows_close(struct rows_reader *reader)
 	file_close(&r->fd);
 }
 
-int image_rows_open(int background, const struct rows_env *env, struct rows_reader **out,
+int image_rows_open(int background, bool xmp, const struct rows_env *env, struct rows_reader **out,
 		    struct error *err)
 {
 	struct image_rows *r = xcalloc(1, sizeof(*r));
 	const struct shape *shape = &env->about->shape;
 
 	*r = (struct image_rows){ .env = *env,
-				  .params = { shape->dim[1], shape->dim[0], background },
+				  .params = { shape->dim[1], shape->dim[0], background, xmp },
 				  .single = strcmp(env->path, "-") == 0 || !folder_is(env->path),
 				  .fd = -1 };
 	r->base = (struct rows_reader){ .next = image_rows_next, .close = image_rows_close };

@@ -5,7 +5,7 @@
 #include "runtime/data/core/rows.h"
 
 /* Implements rows_source.open. `background` is an enum picture_background. */
-int image_rows_open(int background, const struct rows_env *env, struct rows_reader **out,
+int image_rows_open(int background, bool xmp, const struct rows_env *env, struct rows_reader **out,
 		    struct error *err);
 
 #endif

@@ -16,6 +16,7 @@ struct picture_params {
 	size_t size;	 /* side of the sample, in pixels */
 	size_t channels; /* 1 or 3 */
 	int background;	 /* enum picture_background */
+	bool xmp;	 /* use the XMP orientation if EXIF has none */
 };
 
 enum picture_status {

@@ -41,6 +41,18 @@ data: {format: images, train: mixed}' >mixed.yaml
 	done
 }
 
+@test "a run that was stored without data.xmp keeps ignoring XMP" {
+	pets
+	./dstrain run pets.yaml --quiet
+	images variety mixed
+	./dstrain predict pets mixed/9/xmp --json >rotated
+	sed -i 's/^  xmp: yes/  xmp: no/' runs/pets/recipe.yaml
+	./dstrain predict pets mixed/9/xmp --json >stored
+	run -1 cmp -s rotated stored
+	sed -i '/^  xmp:/d' runs/pets/recipe.yaml
+	./dstrain predict pets mixed/9/xmp --json | cmp - stored
+}
+
 @test "init, run, eval and predict work on a folder with train and val" {
 	images colours set/train 24 red green =blue
 	images colours set/val 2 red green =blue

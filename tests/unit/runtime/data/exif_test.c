@@ -12,17 +12,28 @@ static void damaged_metadata_leaves_a_picture_upright(void **state)
 	const size_t length = sizeof(tiff) - 1;
 
 	(void)state;
-	assert_int_equal(exif_orientation(tiff, length), 6);
+	assert_int_equal(exif_orientation(tiff, length, 3), 6);
 	for (size_t cut = 0; cut < length; cut++)
-		assert_int_equal(exif_orientation(tiff, cut), EXIF_UPRIGHT);
+		assert_int_equal(exif_orientation(tiff, cut, 3), 3);
 	tiff[18] = 9;
-	assert_int_equal(exif_orientation(tiff, length), EXIF_UPRIGHT);
+	assert_int_equal(exif_orientation(tiff, length, 3), EXIF_UPRIGHT);
+}
+
+static void truncated_xmp_leaves_a_picture_upright(void **state)
+{
+	const uint8_t xmp[] = "</tiff:Orientation><tiff:Orientation>8";
+
+	(void)state;
+	assert_int_equal(exif_xmp_orientation(xmp, sizeof(xmp) - 1), 8);
+	for (size_t cut = 0; cut < sizeof(xmp) - 1; cut++)
+		assert_int_equal(exif_xmp_orientation(xmp, cut), EXIF_UPRIGHT);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(damaged_metadata_leaves_a_picture_upright),
+		cmocka_unit_test(truncated_xmp_leaves_a_picture_upright),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
