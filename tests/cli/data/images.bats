@@ -101,6 +101,14 @@ other/red/2.jpg,red"
 	assert_regex "$stderr" "1 file left out: the file type is not supported"
 }
 
+@test "the recipe from init learns small differences on a pale background" {
+	images pale pale
+	./dstrain init pale
+	./dstrain run pale.yaml --quiet --set train.epochs=12
+	run -0 ./dstrain eval pale
+	assert_line --regexp '^accuracy +(9[0-9]|100)\.'
+}
+
 @test "init finds the splits inside wrapper folders, and names the classes and the unused splits" {
 	images colours made 2 red green
 	for folder in zip/seg/seg_{train/seg_train,test/seg_test,pred} zip/__MACOSX/seg; do
