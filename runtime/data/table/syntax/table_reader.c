@@ -107,7 +107,9 @@ static int detect_layout(struct table_reader *reader, struct buf *notes, struct 
 					 TABLE_COLUMNS);
 		return 1;
 	}
-	if (signature_check(text->data, text->length, false, layout->name, err) < 0)
+	if ((layout->params->version >= 5 ||
+	     signature_of(text->data, text->length)->kind != FILE_ARFF) &&
+	    signature_check(text->data, text->length, false, layout->name, err) < 0)
 		return -1;
 	return layout_detect(layout, text, reader->ended, &reader->offset, notes, err);
 }
