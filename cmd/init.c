@@ -301,9 +301,10 @@ static int write_recipe(struct init *init, struct error *err)
 	if (!flags->model)
 		draft_training(&init->draft, &init->whole);
 	log_warn_lines(init->draft.notes.data);
-	samples = flags->model ? xasprintf("LoRA fine-tuning of %s, %zu training samples",
-					   flags->model, init->whole.count)
-			       : describe_samples(&init->draft, &init->whole);
+	samples = flags->model
+			  ? xasprintf("LoRA fine-tuning of %s, %zu training sample%s", flags->model,
+				      init->whole.count, init->whole.count == 1 ? "" : "s")
+			  : describe_samples(&init->draft, &init->whole);
 	init->text = draft_text(&init->draft, init->name, samples);
 	if (draft_override(&init->draft, &init->text, err) < 0 || check_text(init, err) < 0)
 		return -1;

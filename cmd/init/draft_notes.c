@@ -245,7 +245,7 @@ static void note_sentinel(struct draft *draft, const struct profile *profile, si
 	}
 	buf_addf(&draft->notes,
 		 "'%s': %.10g in %s lies apart from the other values (%zu time%s); if it means "
-		 "'missing', run `dstrain init` again with --force --set data.na_values=%.10g\n",
+		 "'missing', add --force --set data.na_values=%.10g\n",
 		 draft->path, sentinel, buf_text(&list), times, times == 1 ? "" : "s", sentinel);
 }
 
@@ -259,8 +259,8 @@ static void note_dates(struct draft *draft, const struct profile *profile)
 	    10 * first->distinct < 9 * profile_sampled(profile))
 		return;
 	buf_addf(&draft->notes,
-		 "'%s': %s contains dates, but the test split is random; to evaluate forecasting, "
-		 "move the latest rows to a separate file and set data.test\n",
+		 "'%s': %s contains dates, but the test split is random; for forecasting, "
+		 "put the latest rows in data.test\n",
 		 draft->path, column_show(first->name, 0).text);
 }
 

@@ -8,8 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/mask.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/terminal.h"
@@ -94,11 +96,29 @@ void log_record(const char *text)
 		also_to(whole);
 }
 
+/* Recipes hold absolute paths. Without the working directory, they read as the user typed them. */
+static void add_relative(struct buf *out, const char *line, size_t length, const char *directory)
+{
+	size_t prefix = strlen(directory);
+
+	for (size_t i = 0; i < length; i++) {
+		if ((i == 0 || line[i - 1] == '\'') && i + prefix + 1 < length &&
+		    strncmp(line + i, directory, prefix) == 0 && line[i + prefix] == '/')
+			i += prefix + 1;
+		buf_add(out, line + i, 1);
+	}
+}
+
 void log_warn_lines(const char *lines)
 {
+	SCOPED_FREE char *here = getcwd(NULL, 0);
+
 	for (size_t length; lines && *lines; lines += length + (lines[length] == '\n')) {
+		SCOPED_BUF struct buf line = { 0 };
+
 		length = strcspn(lines, "\n");
-		log_warn("%.*s", (int)length, lines);
+		add_relative(&line, lines, length, here ? here : "/");
+		log_warn("%s", buf_text(&line));
 	}
 }
 

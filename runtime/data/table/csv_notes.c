@@ -49,8 +49,8 @@ int csv_note_magnitudes(const struct frame *train, struct buf *notes, struct err
 	if (train->count >= 20 && sums.least > 0 &&
 	    sums.squares - sums.mean * sums.mean > 1.5 * 1.5)
 		buf_addf(notes,
-			 "'%s': the target, %s, is heavily skewed (%g to %g), so the largest "
-			 "values will dominate the loss; consider log-transforming it\n",
+			 "'%s': the target, %s, is heavily skewed (%g to %g); consider "
+			 "log-transforming it\n",
 			 train->path, show(train, frame_label(train)).text, sums.least, sums.most);
 	return 0;
 }
@@ -140,11 +140,11 @@ void csv_note_categories(const struct frame *train, const struct schema_table *s
 		if (train->columns[i].kind != CELL_CATEGORY)
 			continue;
 		if (found->count > 20 && 2 * found->count > train->count)
-			buf_addf(notes,
-				 "'%s': %s has %zu categories in %zu samples, and each category "
-				 "becomes a one-hot feature; consider moving the column to "
-				 "data.text or data.omit\n",
-				 train->path, show(train, i).text, found->count, train->count);
+			buf_addf(
+				notes,
+				"'%s': %s has %zu categories in %zu samples; consider moving it to "
+				"data.text or data.omit\n",
+				train->path, show(train, i).text, found->count, train->count);
 		words = xcalloc(found->count, sizeof(*words));
 		for (size_t k = 0; k < found->count; k++)
 			words[k] = found->words[k].text;
@@ -287,9 +287,7 @@ int csv_note_row_numbers(const struct frame *train, const struct schema_table *s
 			return -1;
 		if (!found)
 			continue;
-		buf_addf(notes,
-			 "'%s': %s looks like a row number, which is not a useful feature; to "
-			 "ignore it, set data.omit: ",
+		buf_addf(notes, "'%s': %s looks like a row number; to ignore it, set data.omit: ",
 			 train->path, show(train, i).text);
 		if (column->name && column->name[0])
 			buf_addf(notes, "%s\n", column->name);

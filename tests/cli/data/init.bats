@@ -380,9 +380,9 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	table 'cook,travel,drink\nResponse,Response,Response' '(i % 2 ? "yes," : "no,") (i % 3 ? "bus," : "car,") (a > 40 ? "tea" : "milk")' 100 >survey.csv
 	run -0 ./dstrain init survey.csv
 	assert_line "wrote survey.yaml: classification, 2 classes, 80 training samples, 4 features"
-	assert_line --partial "survey.csv': skipped 1 line"
+	assert_line --partial "warning: 'survey.csv': skipped 1 line"
 	run -0 ./dstrain run survey.yaml --set train.epochs=1
-	assert_line --partial "survey.csv': skipped 1 line"
+	assert_line --partial "warning: 'survey.csv': skipped 1 line"
 	head -n 3 survey.csv >new.csv
 	assert_equal "$(./dstrain predict survey new.csv)" "$(sed 2d new.csv | ./dstrain predict survey)"
 	run -0 ./dstrain init survey.csv --force --set data.version=4
