@@ -83,8 +83,8 @@ print(len(csv) == len(svm) == 100 and all(abs(a - b) < 1e-5 for a, b in zip(csv,
 	data 'format: csv, train: rows.csv, test: test.csv, categorical: town, standardise: yes' logistic
 	run ./dstrain run recipe.yaml --run-dir run --set train.batch=4 --set train.epochs=60
 	assert_success
-	assert_line "dstrain: warning: '$PWD/rows.csv': ignoring unnamed column 1, which looks like a pandas or R index; to use it as a feature, give it a name"
-	assert_line "dstrain: warning: '$PWD/test.csv': detected semicolon as the delimiter; set data.delimiter to confirm or override"
+	assert_line "dstrain: warning: 'rows.csv': ignoring unnamed column 1, which looks like a pandas or R index; to use it as a feature, give it a name"
+	assert_line "dstrain: warning: 'test.csv': detected semicolon as the delimiter; set data.delimiter to confirm or override"
 	assert_output --partial "100.00 %"
 	run -0 python3 -c 'import json, struct, sys
 file = open(sys.argv[1], "rb")

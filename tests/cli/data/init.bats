@@ -447,7 +447,7 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	run -0 ./dstrain init quoted.csv
 	assert_line --partial "160 training samples"
 	grep -q '^  quote: single' quoted.yaml
-	run ./dstrain check quoted.yaml --set data.quote=yes
+	run -2 ./dstrain check quoted.yaml --set data.quote=yes
 	assert_output --partial "found 3 fields, expected 2; if fields are in single quotes, set data.quote: single"
 	./dstrain run quoted.yaml --quiet --set train.epochs=1
 	run -0 ./dstrain predict quoted quoted.csv --keep
