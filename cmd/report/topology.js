@@ -176,7 +176,7 @@ function addTopology(parent, run) {
 	const hosts = hostsOf(run), ranks = hosts.reduce((sum, host) => sum + host.ranks.length, 0);
 	const schedule = run.schedule && run.schedule.world === ranks && ranks > 1 ? run.schedule : null;
 
-	if (!hosts.length || (hosts.length < 2 && !schedule) || Math.max(ranks, hosts.length) > TOPOLOGY.ranks)
+	if (!hosts.length || (!schedule && (hosts.length < 2 || !run.topology)) || Math.max(ranks, hosts.length) > TOPOLOGY.ranks)
 		return;
 	const root = buildTree(hosts, run.topology ? run.topology.racks : []), scroller = element('div', { class: 'scroll' });
 	const title = schedule ? 'Topology and synchronisation groups' : 'Topology';

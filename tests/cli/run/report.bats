@@ -307,3 +307,5 @@ print(eval(sys.argv[2]))' "$@"
 	run -0 ./dstrain status run
 	refute_output --partial 'extra steps'
 }
+	./dstrain report run
+	assert_equal "$(page_data run.html '[run["total_sent"] > run["bytes_sent"] > 0 for run in page["runs"]]')" '[True]'
