@@ -271,7 +271,8 @@ static void print_outputs(struct table *table, const struct json *result)
 static void print_command(const struct json *result)
 {
 	unsigned long long world = json_get_count(result, "world", 0),
-			   hosts = json_get_count(result, "hosts", 0);
+			   hosts = json_get_count(result, "hosts", 0),
+			   skipped = json_get_count(result, "skipped_samples", 0);
 	struct table table = { .align = "ll" };
 
 	table_add_pair(&table, "command", "%s", json_get_text(result, "command"));
@@ -279,9 +280,9 @@ static void print_command(const struct json *result)
 		       world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
 		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text);
 	summary_add_steps(&table, result);
-	if (json_get_count(result, "skipped_samples", 0))
-		table_add_pair(&table, "skipped", "%llu samples of lost ranks",
-			       json_get_count(result, "skipped_samples", 0));
+	if (skipped)
+		table_add_pair(&table, "skipped", "%llu sample%s of lost ranks", skipped,
+			       skipped == 1 ? "" : "s");
 	print_plan(&table, result);
 	print_decision(&table, result);
 	print_quality(&table, result);

@@ -515,16 +515,14 @@ static void the_live_line_has_the_score_that_suits_the_task(void **state)
 {
 	struct progress_eval eval = { .loss = log(20), .accuracy = NAN, .r2 = 0.75 };
 	struct progress_totals totals = { .evals = &eval, .eval_count = 1 };
-	struct buf full = { 0 }, narrow = { 0 };
+	struct buf line = { 0 };
 
 	(void)state;
-	progress_add_score(&totals, &full, &narrow);
+	progress_add_score(&line, "  ", &totals);
 	totals.perplexity = true;
-	progress_add_score(&totals, &full, &narrow);
-	assert_string_equal(buf_text(&full), "  R2 0.750  perplexity 20.00");
-	assert_string_equal(buf_text(&narrow), "\tR2 0.750\tperplexity 20.00");
-	buf_release(&full);
-	buf_release(&narrow);
+	progress_add_score(&line, "\t", &totals);
+	assert_string_equal(buf_text(&line), "  R2 0.750\tperplexity 20.00");
+	buf_release(&line);
 }
 
 int main(void)
