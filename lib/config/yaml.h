@@ -9,7 +9,7 @@ struct problems;
 struct settings;
 
 enum {
-	YAML_BYTES = 1 << 20, /* larger texts are refused */
+	YAML_BYTES = 8 << 20, /* larger texts are refused; a run's recipe lists all its shards */
 	YAML_DEPTH = 16,
 	YAML_KEY_BYTES = 128,
 	/* Limits on the result, after aliases are expanded: */

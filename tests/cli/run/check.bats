@@ -96,9 +96,9 @@ r.yaml: ok"
 	refused "dstrain: error: cannot read 'r.yaml': Is a directory"
 }
 
-@test "a recipe of more than a megabyte" {
-	yes '# long' | head -c 1100000 >r.yaml
-	refused "dstrain: error: 'r.yaml' is larger than 1048576 bytes"
+@test "a recipe of more than 8 MiB" {
+	yes '# long' | head -c 8400000 >r.yaml
+	refused "dstrain: error: 'r.yaml' is larger than 8388608 bytes"
 }
 
 @test "data that cannot be read, and more samples in a batch than there are" {

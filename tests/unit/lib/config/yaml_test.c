@@ -235,7 +235,7 @@ static void huge_texts_are_refused(void **state)
 	memset(buf_reserve(&text, YAML_BYTES), ' ', YAML_BYTES);
 	text.length += YAML_BYTES;
 	read_bytes(&o, text.data, text.length);
-	assert_string_equal(o.err.text, "'f.yaml' is larger than 1048576 bytes");
+	assert_string_equal(o.err.text, "'f.yaml' is larger than 8388608 bytes");
 	outcome_release(&o);
 	buf_release(&text);
 }
