@@ -63,7 +63,7 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 		if (flags->host && shard_splits_labels(&job->shard))
 			log_info("these scores cover all test samples, whereas the run tested this "
 				 "model on its own part of them (data.shard)");
-		scores_warn(json);
+		scores_warn(json, NULL);
 		json_free(json);
 	}
 	evaluation_release(&evaluation);

@@ -7,13 +7,18 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "lib/config/recipe.h"
+#include "lib/config/setting.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/log.h"
 
 #define IMBALANCED 0.75 /* share of the majority class from which class weights are suggested */
+#define AT_CHANCE  0.1	/* greatest advantage in accuracy for which a remedy is suggested */
 #define ROUNDING   1e-5 /* relative difference between losses of the same weights */
 
 static const struct score_format {
@@ -107,8 +112,65 @@ char *scores_loss_rise(const struct json *result)
 			 json_get_count(model, "step", 0));
 }
 
-void scores_warn(const struct json *scores)
+/* The cross-entropy of a model that knows only the frequencies of the classes. */
+static double chance_loss(const struct json *classes)
 {
+	double samples = 0, sum = 0;
+
+	for (size_t i = 0; i < json_size(classes); i++) {
+		double count = json_get_real(json_at(classes, i), "count", 0);
+
+		samples += count;
+		sum += count > 0 ? count * log(count) : 0;
+	}
+	return log(samples) - sum / samples;
+}
+
+/* Returns the likeliest remedy for a classifier that stayed at chance. */
+static const char *find_remedy(const struct json *result, double majority)
+{
+	SCOPED(settings_release) struct settings recipe = { 0 };
+	const struct setting *texts;
+	bool adam;
+
+	run_file_recipe(&recipe, json_get_text(result, "run_dir"));
+	texts = settings_find(&recipe, "data.text");
+	adam = recipe_is(&recipe, "train.optimizer.name", "adamw");
+	if (!settings_has(&recipe, "model.preset") && !settings_has(&recipe, "model.layers"))
+		return NULL;
+	if (texts && texts->count && texts->values[0][0] && !recipe_real(&recipe, "data.ngrams", 0))
+		return "if few words recur, try --set data.ngrams=4";
+	if (majority >= IMBALANCED && recipe_is(&recipe, "train.class_weights", "none"))
+		return "try --set train.class_weights=balanced, and compare recall";
+	if (json_get_real(result, "loss", NAN) < 0.8 * chance_loss(json_get(result, "classes")))
+		return "it fits only the training data, so check the labels or add samples";
+	if (recipe_is(&recipe, "data.standardise", "no"))
+		return "try --set data.standardise=yes";
+	if (!adam && settings_has(&recipe, "train.optimizer.name"))
+		return "try --set train.optimizer=adamw";
+	if (adam && recipe_real(&recipe, "train.optimizer.lr", 0) > 0.03)
+		return "try --set train.optimizer.lr=0.001";
+	if (adam && json_get_count(result, "step", 0) < 100)
+		return "train for more steps or epochs";
+	return "check that the features can predict the label, or try a larger model";
+}
+
+/* With balanced classes, a guess beats the baseline if its class is rare in the test data. */
+static void warn_of_guessing(const struct json *result, double accuracy, double majority)
+{
+	double classes = (double)json_size(json_get(result, "classes"));
+	const char *remedy = NULL;
+
+	if (classes > 1 && accuracy < 1 / classes + AT_CHANCE &&
+	    json_get_real(result, "loss", NAN) > 0.99 * log(classes))
+		remedy = find_remedy(result, majority);
+	if (remedy)
+		log_warn("the training loss stayed at the level of chance; %s", remedy);
+}
+
+void scores_warn(const struct json *scores, const struct json *result)
+{
+	const char *remedy = NULL;
 	double accuracy = json_get_real(scores, "accuracy", NAN);
 	double majority = json_get_real(scores, "majority_accuracy", NAN);
 	double rmse = json_get_real(scores, "rmse", NAN);
@@ -116,8 +178,11 @@ void scores_warn(const struct json *scores)
 	const char *split = json_get_text(scores, "split");
 	char text[200];
 
-	if (json_get_bool(scores, "beats_baseline", true))
+	if (json_get_bool(scores, "beats_baseline", true)) {
+		if (result)
+			warn_of_guessing(result, accuracy, majority);
 		return;
+	}
 	if (isnan(majority))
 		snprintf(text, sizeof(text),
 			 "RMSE %.6g, compared with %.6g for the mean of the training labels", rmse,
@@ -126,14 +191,16 @@ void scores_warn(const struct json *scores)
 		snprintf(text, sizeof(text),
 			 "accuracy %.2f %%, compared with %.2f %% for the majority class",
 			 100 * accuracy, 100 * majority);
-	if (accuracy > majority || rmse < baseline)
+	/* An accuracy far above the baseline only lacks test samples. */
+	if (result && accuracy < majority + AT_CHANCE)
+		remedy = find_remedy(result, majority);
+	if (remedy)
+		log_warn("the model does not beat the baseline%s: %s %s; %s",
+			 accuracy > majority ? " significantly" : "", split, text, remedy);
+	else if (accuracy > majority || rmse < baseline)
 		log_warn("the model does not beat the baseline significantly: %s %s; with %llu "
 			 "samples, this difference can arise by chance",
 			 split, text, json_get_count(scores, "samples", 0));
 	else
 		log_warn("the model does not beat the baseline: %s %s", split, text);
-	if (majority >= IMBALANCED)
-		log_warn("the classes are imbalanced: train.class_weights=balanced gives rare "
-			 "classes "
-			 "more weight; compare recall rather than accuracy");
 }

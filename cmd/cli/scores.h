@@ -14,7 +14,8 @@ void scores_add_rows(struct table *table, const struct json *scores, const struc
 /* Returns a warning if the model of a run's result has a higher loss than before training, or else
  * NULL. The caller frees it. */
 char *scores_loss_rise(const struct json *result);
-/* Warns if the model is not significantly better than the baseline. */
-void scores_warn(const struct json *scores);
+/* Warns if the model is not significantly better than the baseline. Given the `result` of its
+ * run, which may be NULL, suggests a remedy for a classifier. */
+void scores_warn(const struct json *scores, const struct json *result);
 
 #endif

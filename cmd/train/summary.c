@@ -554,7 +554,7 @@ void summary_log(const struct json *result)
 	if (summary_is_done(result)) {
 		SCOPED_FREE char *rise = scores_loss_rise(result);
 
-		scores_warn(json_get(result, "model"));
+		scores_warn(json_get(result, "model"), result);
 		if (rise)
 			log_warn("%s", rise);
 		return;

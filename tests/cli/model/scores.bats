@@ -199,6 +199,37 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	refute_output --partial warning
 }
 
+@test "a classifier at chance gets one warning, with a remedy that fits its recipe" {
+	local settings remedy setting flags
+
+	# Features that tell nothing, so that no recipe can beat the baseline.
+	awk 'BEGIN { print "x,t,y"; for (i = 0; i < 200; i++) print int(i / 2) ",w" int(i / 2) "," i % 2 }' >even.csv
+	echo 'data: {format: csv, train: even.csv, test: even.csv, omit: t}
+model: softmax
+train: {epochs: 10, batch: 10, optimizer: adamw}' >even.yaml
+	while IFS='|' read -r settings remedy; do
+		flags=()
+		for setting in $settings; do flags+=(--set "$setting"); done
+		run -0 ./dstrain run even.yaml "${flags[@]}"
+		assert_equal "$(grep -c 'does not beat' <<<"$output")" 1
+		assert_output --regexp "for the majority class; .*$remedy"
+	done <<-END
+		data.omit=x data.text=t|data.ngrams=4
+		data.standardise=no|data.standardise=yes
+		train.optimizer=sgd|train.optimizer=adamw
+		train.optimizer.lr=1|train.optimizer.lr=0.001
+		train.epochs=1|more steps
+		seed=1|features can predict the label
+	END
+
+	# The model cannot learn, and the majority class of the training data is absent from the test data.
+	awk 'BEGIN { print "x,t,y"; for (i = 0; i < 100; i++) print "1,w," i % 5 }' >five.csv
+	awk 'BEGIN { print "x,t,y"; for (i = 0; i < 100; i++) print "1,w," 1 + i % 4 }' >four.csv
+	run -0 ./dstrain run even.yaml --set data.train=five.csv --set data.test=four.csv \
+		--set train.class_weights.4=1.2 --set train.optimizer=sgd --set train.batch=100 --set train.epochs=100
+	assert_output --partial "stayed at the level of chance; try --set train.optimizer=adamw"
+}
+
 # Rewrites a run as versions stored it that measured R2 against the mean of the training labels.
 make_legacy() {
 	python3 - <<-'END'
