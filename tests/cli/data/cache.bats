@@ -60,9 +60,9 @@ same_model() { # RUN RUN
 	table
 	ln -s table.csv other.csv
 	run -0 ./dstrain check recipe.yaml
-	assert_line --regexp "warning: .*/table.csv.*'row'"
+	assert_line --regexp "warning: .table.csv.*'row'"
 	run -0 ./dstrain check recipe.yaml --set data.train=other.csv
-	assert_line --regexp "warning: .*/other.csv.*'row'"
+	assert_line --regexp "warning: .other.csv.*'row'"
 	assert_equal "$(entries | wc -l)" 1
 }
 
