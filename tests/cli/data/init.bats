@@ -506,7 +506,7 @@ code|2|nearly all values unique|?[2J1"
 @test "hashtags and Chinese are text, and a column called label may have many integer classes" {
 	table post,review,label '"#tag wow " i "!," (b % 2 ? "这个产品很好" : "这个产品很差") i "," b' 900 >train.csv
 	head -n 20 train.csv | sed '2s/,[0-9]*$/,77/' >test.csv
-	run -0 ./dstrain init train.csv
+	run -0 ./dstrain init train.csv --set data.ngrams=0 --set data.min_frequency=1
 	assert_line --partial "classification, 60 classes"
 	assert_line --partial "evaluation data: test.csv"
 	run -0 recipe train.yaml
