@@ -321,6 +321,15 @@ static void a_refused_host_tells_its_memory_and_receives_nothing(void **state)
 	assert_true(got.refused && got.entries[0].lacks_data);
 	assert_int_equal(got.entries[0].sent, 0);
 	host_sessions_release(&got);
+	/* After an upload, the query alone finds the file. */
+	got = (struct host_sessions){ 0 };
+	assert_int_equal(provision(&got, &host, &files, &err), 0);
+	host_sessions_release(&got);
+	got = (struct host_sessions){ .admits = true };
+	provision_hosts(&got, &(struct hosts){ .entries = &host, .count = 1 }, &files, 1, &status,
+			&err);
+	assert_true(got.refused && !got.entries[0].lacks_data);
+	host_sessions_release(&got);
 	provision_files_release(&files);
 	host_release(&host);
 }
