@@ -151,7 +151,7 @@ print((16 * sum(losses[:10]) + losses[10]) / 161)' >mean
 	assert_line --regexp '^best .* validation loss +validation accuracy'
 	assert_line --regexp '^dstrain: best: .*, validation accuracy '
 	run -0 ./dstrain report sweep --output -
-	assert_line '<h1>epochs=1, epochs=2</h1>'
+	assert_line '<h1>sweep</h1>'
 	runs=(sweep/*)
 	./dstrain eval "${runs[0]}" --json >eval.json
 	holds 'a["split"] == b["split"] == "validation"' eval.json "${runs[0]}/result.json"
