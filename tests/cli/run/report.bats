@@ -205,6 +205,13 @@ print(eval(sys.argv[2]))' "$@"
 	assert grep -q '<figcaption>Not shown: cannot evaluate the model again' dom
 }
 
+@test "the traffic chart of a resumed run has the data that its earlier attempts sent" {
+	train --set train.steps=20
+	./dstrain resume run --set train.steps=21
+	./dstrain report run
+	assert_equal "$(page_data run.html '[run["total_sent"] > run["bytes_sent"] > 0 for run in page["runs"]]')" '[True]'
+}
+
 @test "runs with the same name get labels that differ" {
 	train --run-dir a/runs/same --set train.steps=1
 	mkdir b
@@ -307,5 +314,3 @@ print(eval(sys.argv[2]))' "$@"
 	run -0 ./dstrain status run
 	refute_output --partial 'extra steps'
 }
-	./dstrain report run
-	assert_equal "$(page_data run.html '[run["total_sent"] > run["bytes_sent"] > 0 for run in page["runs"]]')" '[True]'
