@@ -27,13 +27,10 @@ load ../../support/lean
 	replay man/guides/fine-tuning.md
 }
 
-@test "the PyTorch guide runs as shown" {
+@test "the PyTorch guides run as shown" {
 	lean_torch
 	replay man/guides/pytorch-scripts.md
-}
-
-@test "the guide to scripts without DDP runs as shown" {
-	lean_torch
+	rm recipes man # replay links them again
 	replay man/guides/scripts-without-ddp.md
 }
 
