@@ -18,7 +18,7 @@ from torch.utils.data import DataLoader, DistributedSampler
 
 parser = argparse.ArgumentParser()
 parser.add_argument("framework", choices=["ddp", "trainer", "lightning", "fsdp", "torchft", "none"],
-                    help="none: print the validation loss of the weights that ddp saved")
+                    help="none: print the validation loss of the weights that trainer saved")
 parser.add_argument("--text", required=True)
 parser.add_argument("--folder", type=Path, required=True)
 parser.add_argument("--steps", type=int, required=True)
@@ -111,6 +111,14 @@ def train_ddp():
     finish(net)
 
 
+def gpt2():
+    import transformers
+
+    return transformers.GPT2LMHeadModel(transformers.GPT2Config(
+        vocab_size=WORDS, n_positions=LENGTH, n_embd=args.width, n_layer=2, n_head=4, resid_pdrop=0,
+        embd_pdrop=0, attn_pdrop=0, bos_token_id=0, eos_token_id=0, use_cache=False))
+
+
 def train_trainer():
     import transformers
     from transformers.trainer_utils import get_last_checkpoint
@@ -123,9 +131,7 @@ def train_trainer():
             if "loss" in logs:
                 record(state.global_step, logs["loss"])
 
-    net = transformers.GPT2LMHeadModel(transformers.GPT2Config(
-        vocab_size=WORDS, n_positions=LENGTH, n_embd=args.width, n_layer=2, n_head=4, resid_pdrop=0,
-        embd_pdrop=0, attn_pdrop=0, bos_token_id=0, eos_token_id=0, use_cache=False))
+    net = gpt2()
     options = transformers.TrainingArguments(
         "out", use_cpu=True, ddp_backend="gloo", num_train_epochs=1, learning_rate=LR,
         lr_scheduler_type="constant", per_device_train_batch_size=args.batch, logging_steps=1,
@@ -227,9 +233,9 @@ def train_torchft():
 
 
 def train_none():
-    net = Network()
+    net = gpt2()
     net.load_state_dict(torch.load(args.folder / "weights.pt"))
-    print(net(**next(iter(DataLoader(examples(1024, 0), 1024)))).item())
+    print(net(**next(iter(DataLoader(examples(1024, 0), 1024)))).loss.item())
 
 
 torch.manual_seed(args.seed)
