@@ -164,6 +164,7 @@ static void plan_print_table(const struct query *query)
 	char *choice, *rest;
 
 	report_of(query)->table(&table, query);
+	output_fit(&table);
 	table_print(&table, &out);
 	choice = strchr(out.data, '\n') + 1;
 	rest = strchr(choice, '\n');

@@ -32,6 +32,7 @@ static void add_table(const struct json *layout, void (*fill)(const struct json 
 	SCOPED(table_release) struct table table = { 0 };
 
 	fill(layout, &table);
+	output_fit(&table);
 	table_print(&table, out);
 	buf_addf(out, "\n");
 }
