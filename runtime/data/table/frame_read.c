@@ -14,7 +14,8 @@
 #include "runtime/data/table/syntax/typed_table.h"
 
 /* Omits columns without a name that are empty, as at the end of lines, or an index. */
-static void omit_nameless(struct frame *file, const struct table_layout *layout, struct buf *notes)
+static void omit_nameless(struct frame *file, const struct table_layout *layout, bool is_first,
+			  struct buf *notes)
 {
 	for (size_t i = 0; i < file->width; i++)
 		if ((!layout->names || table_layout_is_nameless(layout, i)) &&
@@ -23,10 +24,12 @@ static void omit_nameless(struct frame *file, const struct table_layout *layout,
 	if (!table_layout_is_nameless(layout, 0) || file->columns[0].kind == CELL_OMITTED)
 		return;
 	file->columns[0].kind = CELL_OMITTED;
-	buf_addf(notes,
-		 "'%s': ignoring unnamed column 1, which looks like a pandas or R index; to use it "
-		 "as a feature, give it a name\n",
-		 file->path);
+	if (is_first)
+		buf_addf(notes,
+			 "'%s': ignoring unnamed column 1, which looks like a pandas or R index; "
+			 "to use it "
+			 "as a feature, give it a name\n",
+			 file->path);
 }
 
 static int assign_roles(struct frame *file, const struct frame_source *source, struct buf *notes,
@@ -57,7 +60,7 @@ static int find_columns(struct frame *file, const struct table_layout *layout,
 	file->width = layout->width;
 	file->columns = columns_new(layout->names, layout->width);
 	if (source->params->version > 1)
-		omit_nameless(file, layout, notes);
+		omit_nameless(file, layout, !schema->columns && !source->shard, notes);
 	if (assign_roles(file, source, notes, err) < 0)
 		return -1;
 	file->dialect = table_layout_dialect(

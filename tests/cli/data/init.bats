@@ -552,3 +552,10 @@ code|2|nearly all values unique|?[2J1"
 	assert_output --partial "--set data.format: 'synthetic' is not a format of files"
 	[ ! -e houses.yaml ]
 }
+
+@test "among words, none is a category and not a missing value" {
+	table 'size,grade' 'i * 7 % 50 "," (i % 3 ? (i % 3 == 1 ? "none" : "mild") : "severe")' >grades.csv
+	sed -i '1s/$/,y/; 2,$s/,none$/&,0/; 2,$s/[de]$/&,1/' grades.csv
+	run -0 ./dstrain init grades.csv
+	assert_line --regexp '^  grade +category +0 '
+}

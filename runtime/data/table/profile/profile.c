@@ -5,6 +5,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -235,7 +236,7 @@ static struct spread find_spread(struct profile *profile, size_t at)
 		const char *cell = profile_cell(profile, i, at);
 		double number = column->words ? 0 : profile_number(profile, cell);
 
-		if (isnan(number) || numeral_missing(cell))
+		if (isnan(number) || (numeral_missing(cell) && strcasecmp(cell, "none") != 0))
 			continue;
 		column->example = column->example ? column->example : cell;
 		vocabulary_add(&values, cell, strlen(cell));

@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <math.h>
 #include <string.h>
+#include <strings.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -79,6 +80,7 @@ struct tally {
 	char *words[FEW_WORDS];
 	bool is_date[FEW_WORDS], has_unit[FEW_WORDS]; /* of each word */
 	size_t word_count;
+	size_t nones; /* missing among numbers, but a value among words */
 };
 
 static void count_number(struct column_profile *column, struct tally *tally, const char *cell,
@@ -174,6 +176,7 @@ static void count_cell(const struct profile *profile, struct column_profile *col
 		count_word(column, tally, cell, false);
 	} else if (isnan(value)) {
 		column->missing++;
+		tally->nones += strcasecmp(cell, "none") == 0;
 	} else if (numeral_unit_merge(&column->unit, &unit, &ignored) == 0) {
 		count_number(column, tally, cell, value);
 	} else {
@@ -199,9 +202,15 @@ static void count_columns(struct profile *profile, struct tally *tallies)
 			count_cell(profile, &profile->columns[at], &tallies[at],
 				   profile->records[i].fields[at]);
 	for (size_t at = 0; at < profile->width; at++) {
-		profile->columns[at].lowest = tallies[at].range.lowest;
-		profile->columns[at].highest = tallies[at].range.highest;
-		find_sentinel(&profile->columns[at], &tallies[at]);
+		struct column_profile *column = &profile->columns[at];
+
+		if (column->words && !column->numbers) {
+			column->missing -= tallies[at].nones;
+			column->words += tallies[at].nones;
+		}
+		column->lowest = tallies[at].range.lowest;
+		column->highest = tallies[at].range.highest;
+		find_sentinel(column, &tallies[at]);
 	}
 }
 
