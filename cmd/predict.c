@@ -1,6 +1,7 @@
 /* dstrain predict: prints a trained model's predictions for new samples, on this machine. */
 #include "runtime/infer/predict.h"
 #include "cmd/cli/job_flags.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 
@@ -83,24 +84,41 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 	return 0;
 }
 
-/* Redirects standard output as a shell does, unless that would erase an input. */
-static int redirect(const char *path, const struct opt_texts *inputs, struct error *err)
+static int check_output(const char *path, const struct opt_texts *inputs, struct error *err)
 {
 	struct stat target, input;
 	bool exists = stat(path, &target) == 0;
-	int fd;
 
 	for (size_t i = 0; exists && i < inputs->count; i++)
 		if (stat(inputs->values[i], &input) == 0 && input.st_dev == target.st_dev &&
 		    input.st_ino == target.st_ino)
 			return error_set(err, "-o: '%s' is an input; choose another file", path);
-	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+	return 0;
+}
+
+/* Replaces a regular file only on success. Writes through links, and to devices and pipes. */
+static int predict_to_file(const struct trained *trained, const struct job *job,
+			   const struct predict_flags *flags, const struct opt_texts *paths,
+			   struct error *err)
+{
+	const char *path = flags->output;
+	struct stat old = { .st_mode = S_IFREG | file_user_mode(0666) };
+	bool replaces = lstat(path, &old) < 0 || S_ISREG(old.st_mode);
+	SCOPED_FREE char *written = xasprintf("%s%s", path, replaces ? FILE_TEMPORARY : "");
+	int fd = open(written, O_WRONLY | O_CREAT | O_TRUNC, 0600), status;
+
 	if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0)
 		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	if (!exists)
-		fchmod(fd, file_user_mode(0666));
 	close(fd);
-	return 0;
+	status = predict_paths(trained, job, flags, paths, err);
+	if (!replaces)
+		return status;
+	fchmod(STDOUT_FILENO, old.st_mode & 0777);
+	if (status == 0 && rename(written, path) < 0)
+		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	if (status < 0)
+		unlink(written);
+	return status;
 }
 
 static int print_predictions(const struct trained *trained, const struct job *job,
@@ -116,9 +134,11 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 	if (paths.count == 0)
 		opt_texts_add(&paths, "-");
 	if (file_pattern_expand(&paths, &rules, err) < 0 ||
-	    (flags->output && redirect(flags->output, &paths, err) < 0) ||
+	    (flags->output && check_output(flags->output, &paths, err) < 0) ||
 	    arrow_file_convert(&paths, ARROW_TABLE, err) < 0)
 		return -1;
+	if (flags->output && strcmp(flags->output, "-") != 0)
+		return predict_to_file(trained, job, flags, &paths, err);
 	return predict_paths(trained, job, flags, &paths, err);
 }
 

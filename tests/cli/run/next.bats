@@ -71,6 +71,11 @@ table() {
 	run -1 ./dstrain predict table NEW_DATA -o ./NEW_DATA
 	assert_output --partial "'./NEW_DATA' is an input"
 	assert_equal "$(wc -l <NEW_DATA)" 61
+	{ cat NEW_DATA && echo 'not,a,valid,row,at,all'; } >bad.csv
+	run -1 ./dstrain predict table bad.csv -o old.csv
+	cmp old.csv new.csv
+	assert_equal "$(echo old.csv*)" old.csv
+	./dstrain predict table NEW_DATA -o - | cmp - new.csv
 	run -1 ./dstrain predict table NEW_DATA -o missing/new.csv
 	assert_output --partial "cannot write 'missing/new.csv'"
 }
