@@ -29,7 +29,7 @@ from ._standalone import Standalone
 if TYPE_CHECKING:
     import torch
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 __all__ = ["attach", "attach_arrays", "init_process_group"]
 
 

@@ -11,6 +11,7 @@ load ../../support/lean
 
 @test "the README runs as shown" { replay README.md; }
 @test "the installation guide runs as shown" { replay man/guides/installation.md; }
+@test "the upgrade guide runs as shown" { replay man/guides/upgrading.md; }
 @test "the first-run guide runs as shown" { replay man/guides/first-run.md; }
 @test "the GPU guide runs as shown" { replay man/guides/gpus.md; }
 @test "the strategy guide runs as shown" { replay man/guides/choosing-a-strategy.md; }
