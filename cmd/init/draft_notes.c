@@ -7,6 +7,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/data/table/profile/profile.h"
@@ -14,29 +15,25 @@
 enum { EXAMPLE_WIDTH = 40, LISTED = 5, SHOWN_COLUMNS = 20 };
 
 struct example {
-	char text[2 * EXAMPLE_WIDTH + 4];
+	char text[4 * EXAMPLE_WIDTH + 4];
 };
 
-/* Shortens a value to `width` terminal columns, and masks its control characters. Characters of
- * three or more bytes may be wide. */
+/* Shortens a value to `width` terminal columns, and masks its control characters. */
 static struct example clip_value(const char *value, size_t width)
 {
+	SCOPED_FREE char *text = xstrdup(value);
 	struct example out = { "" };
 	size_t length = 0;
+	uint32_t code;
 
-	for (size_t used = 0; value[length];) {
-		uint32_t code;
-		size_t bytes = utf8_next((const unsigned char *)value + length,
-					 strnlen(value + length, 4), &code);
-
-		used += bytes > 2 ? 2 : 1;
-		if (used > width)
+	utf8_mask_controls(text);
+	for (size_t end = 0; text[end]; length = end) {
+		end += utf8_next((const unsigned char *)text + end, strnlen(text + end, 4), &code);
+		if (end + sizeof("...") > sizeof(out.text) || unicode_width(text, end) > width)
 			break;
-		length += bytes ? bytes : 1;
 	}
-	memcpy(out.text, value, length);
-	memcpy(out.text + length, "...", value[length] ? 3 : 0);
-	utf8_mask_controls(out.text);
+	memcpy(out.text, text, length);
+	memcpy(out.text + length, "...", text[length] ? 3 : 0);
 	return out;
 }
 

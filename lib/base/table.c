@@ -8,6 +8,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
 
 enum { GAP = 2, NARROWEST = 24 }; /* least width of a wrapped last column */
@@ -43,17 +44,7 @@ void table_head(struct table *table, const char *const *texts)
 		table_add(table, "%s", *texts);
 }
 
-/* Characters of UTF-8, not bytes. */
-static size_t shown(const char *text, size_t length)
-{
-	size_t count = 0;
-
-	for (size_t i = 0; i < length; i++)
-		count += ((unsigned char)text[i] & 0xc0) != 0x80;
-	return count;
-}
-
-/* Length of the part of `text` that fits into `columns` characters: whole words, at least one. */
+/* Length of the part of `text` that fits into `columns`: whole words, at least one. */
 static size_t fitting(const char *text, size_t columns)
 {
 	size_t fits = 0;
@@ -61,7 +52,7 @@ static size_t fitting(const char *text, size_t columns)
 	for (size_t end = 0;; end++) {
 		if (text[end] && text[end] != ' ')
 			continue;
-		if (fits && shown(text, end) > columns)
+		if (fits && unicode_width(text, end) > columns)
 			return fits;
 		fits = end;
 		if (!text[end])
@@ -98,7 +89,7 @@ static void print_row(const struct table *table, char *const *cells, const struc
 
 	buf_addf(out, "%*s", (int)table->indent, "");
 	for (size_t i = 0; i < block->end; i++) {
-		int blanks = (int)(block->widths[i] - shown(cells[i], strlen(cells[i])));
+		int blanks = (int)(block->widths[i] - unicode_width(cells[i], strlen(cells[i])));
 
 		if (i >= table->keys && i < block->first)
 			continue;
@@ -119,7 +110,7 @@ static size_t least_width(const struct table *table, size_t column, size_t width
 	size_t least = width < NARROWEST ? width : NARROWEST;
 
 	for (size_t i = column; i < table->count; i += strlen(table->align)) {
-		size_t line = shown(table->cells[i], fitting(table->cells[i], NARROWEST));
+		size_t line = unicode_width(table->cells[i], fitting(table->cells[i], NARROWEST));
 
 		least = line > least ? line : least;
 	}
@@ -150,7 +141,7 @@ void table_print(const struct table *table, struct buf *out)
 
 	assert(table->count % columns == 0);
 	for (size_t i = 0; i < table->count; i++) {
-		size_t width = shown(table->cells[i], strlen(table->cells[i]));
+		size_t width = unicode_width(table->cells[i], strlen(table->cells[i]));
 
 		if (width > widths[i % columns])
 			widths[i % columns] = width;

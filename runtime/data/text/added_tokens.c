@@ -6,9 +6,9 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/token_list.h"
-#include "runtime/data/text/unicode.h"
 
 /* Returns the length of the first character of text[start, end) if it passes `test`, or 0. */
 static size_t starts_with(bool (*test)(uint32_t), const char *text, size_t start, size_t end)

@@ -6,11 +6,11 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/bpe.h"
 #include "runtime/data/text/component.h"
 #include "runtime/data/text/token_list.h"
-#include "runtime/data/text/unicode.h"
 
 /* The original bytes [from, from_end) became the normalised bytes [to, to_end). */
 struct normalizer_change {

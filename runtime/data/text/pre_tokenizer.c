@@ -11,10 +11,10 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/bpe.h"
 #include "runtime/data/text/component.h"
-#include "runtime/data/text/unicode.h"
 
 /* Unicode's White_Space. PCRE2's \s also matches U+180E. */
 #define SPACES "\\t-\\r\\x{85}\\p{Z}"

@@ -9,8 +9,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/text/unicode.h"
 
 /* Unicode's canonical compositions for European languages: each letter, then the letter with the
  * accent. */

@@ -9,8 +9,8 @@
 #include "lib/base/hash.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/text/unicode.h"
 
 enum { FIRST_CAPACITY = 1024 };
 

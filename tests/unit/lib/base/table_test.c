@@ -46,11 +46,20 @@ static void the_last_column_wraps_between_words_and_flags_stay_one_command(void 
 	       "      compress=int8\n");
 }
 
+static void wide_characters_take_two_columns_and_combining_marks_none(void **state)
+{
+	(void)state;
+	expect((struct table){ .align = "ll" },
+	       (const char *const[]){ "column", "a", "评论", "b", "e\u0301", "c", NULL },
+	       "column  a\n评论    b\ne\u0301       c\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(columns_that_do_not_fit_continue_below_after_the_keys),
 		cmocka_unit_test(the_last_column_wraps_between_words_and_flags_stay_one_command),
+		cmocka_unit_test(wide_characters_take_two_columns_and_combining_marks_none),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

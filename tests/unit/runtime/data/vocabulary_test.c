@@ -5,8 +5,8 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
-#include "runtime/data/text/unicode.h"
 #include "runtime/data/text/vocabulary.h"
 
 typedef char *next_word(char **next, size_t *length);

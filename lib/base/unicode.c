@@ -1,7 +1,8 @@
 /* Character classes and case folding from utf8proc, pinned to Unicode 14. */
-#include "runtime/data/text/unicode.h"
+#include "lib/base/unicode.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utf8proc.h>
@@ -9,7 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/system/log.h"
+#include "lib/base/utf8.h"
 
 enum { ZERO_WIDTH_NON_JOINER = 0x200c, ZERO_WIDTH_JOINER = 0x200d };
 
@@ -35,9 +36,10 @@ static void check_version(void)
 	const char *version = utf8proc_unicode_version();
 
 	if (strcmp(version, "14.") < 0 || strcmp(version, "17.1") >= 0)
-		log_warn(
-			"this build's utf8proc has Unicode %s, so rare characters may be tokenised "
-			"differently than in other builds; rebuild with utf8proc 2.7 to 2.11",
+		fprintf(stderr,
+			"dstrain: warning: this build's utf8proc has Unicode %s, so rare "
+			"characters may be tokenised differently than in other builds; rebuild "
+			"with utf8proc 2.7 to 2.11\n",
 			version);
 }
 
@@ -99,6 +101,18 @@ void unicode_add_nfc(struct buf *out, const char *text, size_t length)
 	if (count < 0) /* the text is valid UTF-8, so memory has run out */
 		abort();
 	buf_add(out, composed, (size_t)count);
+}
+
+size_t unicode_width(const char *text, size_t length)
+{
+	size_t width = 0;
+	uint32_t code;
+
+	for (size_t at = 0, bytes; at < length; at += bytes ? bytes : 1) {
+		bytes = utf8_next((const unsigned char *)text + at, length - at, &code);
+		width += bytes > 1 ? (size_t)utf8proc_charwidth((int32_t)code) : 1;
+	}
+	return width;
 }
 
 uint32_t unicode_casefold(uint32_t code)
