@@ -97,6 +97,20 @@ static char *name_run(const char *path)
 	return xstrdup(length ? name : "data");
 }
 
+/* True if the name of a recipe file can serve as that of its runs. */
+static bool is_distinctive(const char *recipe)
+{
+	static const char *const generic[] = {
+		"recipe", "config", "dstrain", "train", "run", "job"
+	};
+	SCOPED_FREE char *name = name_run(recipe);
+
+	for (size_t i = 0; i < ARRAY_SIZE(generic); i++)
+		if (strcmp(name, generic[i]) == 0)
+			return false;
+	return path_has_suffix(recipe, ".yaml") || path_has_suffix(recipe, ".yml");
+}
+
 static char *name_data(const struct init *init)
 {
 	const struct flags *line = &init->flags->common;
@@ -347,7 +361,10 @@ static int init_main(const struct flags *common)
 			xstrdup(flags->common.operand_count ? flags->common.operands[0] : train);
 	else if (status == 0)
 		status = find_only(&init.data, &err);
-	init.name = name ? xstrdup(name) : init.data ? name_data(&init) : xstrdup("first");
+	if (!name && flags->output && is_distinctive(flags->output))
+		init.name = name_run(flags->output);
+	else
+		init.name = name ? xstrdup(name) : init.data ? name_data(&init) : xstrdup("first");
 	init.recipe = flags->output ? xstrdup(flags->output) : xasprintf("%s.yaml", init.name);
 	if (status == 0 && !flags->force && file_exists(init.recipe))
 		status = error_set(&err,

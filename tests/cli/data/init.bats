@@ -77,6 +77,26 @@ print(*(entry["name"] for entry in json.load(sys.stdin)["data"]))'); do
 	done
 }
 
+@test "the run is named after the recipe file, unless that name is generic" {
+	houses >houses.csv
+	run -0 ./dstrain init houses.csv -o 'by town.yaml'
+	assert_line "then: dstrain predict by-town NEW_DATA.csv"
+	grep -qx 'name: by-town' 'by town.yaml'
+	run -0 ./dstrain init houses.csv -o config.yaml
+	assert_line "then: dstrain predict houses NEW_DATA.csv"
+	run -0 ./dstrain init houses.csv -o other.yaml --set name=mine
+	assert_line "then: dstrain predict mine NEW_DATA.csv"
+	run -0 ./dstrain init houses.csv -o -
+	assert_line "name: houses"
+}
+
+@test "names are aligned and shortened by their width in a terminal" {
+	houses | sed '1s/town/一二三四五六七八九十百/; 1s/area/กิกิกิกิกิกิกิกิกิกิกิกิ/' >houses.csv
+	run -0 ./dstrain init houses.csv
+	assert_line --partial "  一二三四五六七八九十...  category"
+	assert_line --partial "  กิกิกิกิกิกิกิกิกิกิกิกิ             number"
+}
+
 @test "a table's columns: label, words, gaps, and those that tell nothing" {
 	houses >'my houses.csv'
 	run ./dstrain init 'my houses.csv'
