@@ -108,7 +108,7 @@ static void note_alike(const struct frame *train, const char *const *words, size
 	if (spelling_find_variants(words, count, &one, &other))
 		buf_addf(notes,
 			 "'%s': %s has both '%s' and '%s', which are treated as different "
-			 "categories\n",
+			 "categories; to merge them, use one spelling throughout the file\n",
 			 train->path, show(train, column).text, one, other);
 }
 

@@ -341,7 +341,8 @@ static void doubtful_tables_are_named(void **state)
 	      "column 3 has 4 distinct labels in 4 samples, each treated as a class; check "
 	      "data.label");
 	takes("1,yes\n2,no\n3,Yes\n4,no\n5,yes\n6,no\n", "", 6,
-	      "column 2 has both 'Yes' and 'yes', which are treated as different categories");
+	      "column 2 has both 'Yes' and 'yes', which are treated as different categories; "
+	      "to merge them, use one spelling throughout the file");
 	takes("1,cat\n2,NA\n3,cat\n4,dog\n5,cat\n6,dog\n7,NA\n", "", 7,
 	      "label 'NA' in column 2 is treated as a class");
 	takes("Oslo,1\nOSLO,0\nOslo,1\nBern,0\n", "categorical=1", 4, "has both 'Oslo' and 'OSLO'");
