@@ -45,6 +45,12 @@ static void figure_add_loss(struct headline **at, const char *label, double valu
 	figure_add(at, label, "%s", isnan(value) ? "" : units_show_loss(value).text);
 }
 
+/* Six significant digits without an exponent, so that a score and its baseline look alike. */
+static void figure_add_rmse(struct headline **at, const char *label, double rmse)
+{
+	figure_add_real(at, label, rmse, rmse > 0 ? (int)fmax(5 - floor(log10(rmse)), 0) : 0, "");
+}
+
 /* Each score has a figure for either split, so that all runs have the same labels. */
 static void add_scores(struct headline **at, const struct json *model)
 {
@@ -69,8 +75,8 @@ static void add_scores(struct headline **at, const struct json *model)
 		figure_add_real(at, scores[i].validation, validation ? value : NAN,
 				scores[i].decimals, scores[i].unit);
 	}
-	figure_add_loss(at, "RMSE", validation ? NAN : rmse);
-	figure_add_loss(at, "Validation RMSE", validation ? rmse : NAN);
+	figure_add_rmse(at, "RMSE", validation ? NAN : rmse);
+	figure_add_rmse(at, "Validation RMSE", validation ? rmse : NAN);
 	figure_add_loss(at, "Test loss", validation ? NAN : loss);
 	figure_add_loss(at, "Validation loss", validation ? loss : NAN);
 }
@@ -92,7 +98,7 @@ static void add_results(struct headline **at, const struct subject *subject)
 		figure_add(at, "Evaluated model", "%s", "");
 	figure_add_real(at, "Majority-class baseline",
 			100 * json_get_real(model, "majority_accuracy", NAN), 2, " %");
-	figure_add_loss(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN));
+	figure_add_rmse(at, "Baseline RMSE", json_get_real(model, "baseline_rmse", NAN));
 	figure_add(at, "Beats baseline", "%s",
 		   json_get_bool(model, "beats_baseline", true) ? "" : "no");
 	figure_add_loss(at, "Training loss", fact(subject, "loss"));

@@ -124,6 +124,13 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	./dstrain report run
 	run -0 read_page run.html
 	assert_line --regexp '^dd best, step [0-9]+$'
+	cp -r run large
+	sed -Ei 's/"rmse": *[0-9.e+-]+/"rmse": 51812.3018/; s/"baseline_rmse": *[0-9.e+-]+/"baseline_rmse": 5286000.4/' \
+		large/result.json
+	./dstrain report large -o large.html
+	run -0 read_page large.html
+	assert_line 'dd 51812.3'
+	assert_line 'dd 5286000'
 	run render run.html
 	assert_success
 	assert_line 'Validation R²'
