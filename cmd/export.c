@@ -5,6 +5,7 @@
 #include "cmd/commands.h"
 #include "cmd/trained/trained.h"
 #include "lib/base/error.h"
+#include "lib/base/path.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -12,8 +13,10 @@
 #include "runtime/infer/export_folder.h"
 #include "runtime/job/job.h"
 
-enum format { FORMAT_FILE, FORMAT_TRANSFORMERS, FORMAT_PEFT };
-static const char *const formats[] = { "file", "transformers", "peft", NULL };
+enum format { FORMAT_FILE, FORMAT_ONNX, FORMAT_SAFETENSORS, FORMAT_TRANSFORMERS, FORMAT_PEFT };
+static const char *const formats[] = {
+	"file", "onnx", "safetensors", "transformers", "peft", NULL
+};
 
 struct export_flags {
 	struct trained_flags trained;
@@ -41,7 +44,11 @@ static int write_file(const struct trained *trained, const struct job *job,
 		      const struct trained_flags *shared, struct error *err)
 {
 	const struct export_flags *flags = FLAGS_AS(shared, struct export_flags);
-	const char *path = flags->output ? flags->output : "model.onnx";
+	const char *usual =
+		flags->format == FORMAT_SAFETENSORS ? "model.safetensors" : "model.onnx";
+	const char *path = flags->output ? flags->output : usual;
+	bool by_name = flags->format == FORMAT_FILE;
+	bool safetensors = path_has_suffix(by_name ? path : usual, ".safetensors");
 
 	if (job->model_params.pretrained)
 		return error_set(err, "a run with model.pretrained is exported as a folder; pass "
@@ -49,8 +56,12 @@ static int write_file(const struct trained *trained, const struct job *job,
 	if (!flags->output && file_exists(path))
 		return error_set(err, "'%s' already exists; to overwrite it, pass -o %s", path,
 				 path);
-	if (export_file(job, trained->model, path, err) < 0)
+	if (export_file(job, trained->model, path, safetensors, err) < 0)
 		return -1;
+	if (by_name && !safetensors && !path_has_suffix(path, ".onnx"))
+		log_warn("'%s' is an ONNX file; name it *.onnx, or *.safetensors for weights that "
+			 "PyTorch can load, or choose with --format",
+			 path);
 	printf("%s\n", path);
 	return 0;
 }
@@ -58,7 +69,7 @@ static int write_file(const struct trained *trained, const struct job *job,
 static int export(const struct flags *common)
 {
 	const struct export_flags *flags = FLAGS_AS(common, struct export_flags);
-	bool is_file = flags->format == FORMAT_FILE;
+	bool is_file = flags->format < FORMAT_TRANSFORMERS;
 
 	if (is_file && flags->dtype != TUNED_FLOAT32) {
 		log_error("--dtype %s needs --format transformers or --format peft",
@@ -82,8 +93,7 @@ static const struct flag export_flag_table[] = {
 	  "FILE",
 	  'o' },
 	{ { "format", OPT_CHOICE, TO(format), "file",
-	    "file (ONNX or safetensors), or a folder for transformers or peft",
-	    .choices = formats },
+	    "onnx, safetensors, file (by extension), transformers or peft", .choices = formats },
 	  "NAME" },
 	{ { "dtype", OPT_CHOICE, TO(dtype), "float32",
 	    "type of a folder's weights: float32, float16 or bfloat16", .choices = tuned_dtypes },

@@ -126,14 +126,8 @@ static int export_model(const struct frozen *frozen, const struct json *schema, 
 	return status;
 }
 
-static bool is_safetensors(const char *path)
-{
-	const char *dot = strrchr(path, '.');
-
-	return dot && strcmp(dot, ".safetensors") == 0;
-}
-
-int export_file(const struct job *job, const char *model, const char *path, struct error *err)
+int export_file(const struct job *job, const char *model, const char *path, bool safetensors,
+		struct error *err)
 {
 	struct frozen frozen = { .on_cpu = true };
 	int status = frozen_load(&frozen, job, err);
@@ -142,9 +136,9 @@ int export_file(const struct job *job, const char *model, const char *path, stru
 	if (status == 0)
 		status = frozen_build(&frozen, job, 1, model, err);
 	if (status == 0)
-		status = is_safetensors(path) ? weights_write_file(frozen.weight, frozen.model,
-								   schema, path, err)
-					      : export_model(&frozen, schema, path, err);
+		status = safetensors ? weights_write_file(frozen.weight, frozen.model, schema, path,
+							  err)
+				     : export_model(&frozen, schema, path, err);
 	frozen_release(&frozen);
 	return status;
 }

@@ -71,3 +71,18 @@ model() { # NAME DATA MODEL SAMPLES [FLAGS]
 	assert_output --partial "program 'true'"
 	[ ! -e other.onnx ]
 }
+
+@test "--format overrides the extension, and an unknown extension gets a warning" {
+	train --quiet
+	run -0 ./dstrain export run -o m.pt
+	assert_line --partial "warning: 'm.pt' is an ONNX file; name it *.onnx, or *.safetensors"
+	for flags in "-o m.onnx" "-o m.safetensors" "--format onnx -o onnx.bin" "--format safetensors"; do
+		# shellcheck disable=SC2086 # several words
+		run -0 ./dstrain export run $flags
+		refute_output --partial warning
+	done
+	cmp m.onnx m.pt
+	cmp m.onnx onnx.bin
+	cmp m.safetensors model.safetensors
+	refute cmp -s m.onnx m.safetensors
+}
