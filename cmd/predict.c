@@ -16,6 +16,7 @@
 #include "cmd/recipe/file_pattern.h"
 #include "cmd/trained/trained.h"
 #include "lib/base/error.h"
+#include "lib/base/path.h"
 #include "lib/system/divert.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -51,12 +52,14 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 			 const struct predict_flags *flags, const struct opt_texts *paths,
 			 struct error *err)
 {
+	static const char *const json[] = { ".json", ".jsonl", ".ndjson", NULL };
 	const struct flags *common = &flags->trained.common;
+	bool named_json = flags->output && path_has_extension(flags->output, json);
 	struct output output = { .terminal = isatty(STDOUT_FILENO) };
 	uint64_t bytes;
 	struct predict predict = { .paths = paths->values,
 				   .path_count = paths->count,
-				   .json = flags->trained.common.json,
+				   .json = common->json || named_json,
 				   .probabilities = flags->probabilities,
 				   .keep = flags->keep,
 				   .raw = flags->raw,
@@ -144,6 +147,19 @@ static int print_predictions(const struct trained *trained, const struct job *jo
 
 static int predict(const struct flags *common)
 {
+	static const char *const unsupported[] = {
+		".tsv",	 ".tab",  ".parquet", ".pq",	 ".arrow", ".feather", ".ipc",	".orc",
+		".avro", ".xlsx", ".xls",     ".ods",	 ".npy",   ".npz",     ".pt",	".pkl",
+		".h5",	 ".hdf5", ".db",      ".sqlite", ".xml",   ".html",    ".yaml", ".gz",
+		".zst",	 ".bz2",  ".xz",      ".zip",	 NULL
+	};
+	const char *output = FLAGS_AS(common, struct predict_flags)->output;
+
+	if (output && path_has_extension(output, unsupported)) {
+		log_error("-o: cannot write %s files; use .csv, or .jsonl for JSON Lines",
+			  strrchr(output, '.'));
+		return EXIT_USAGE;
+	}
 	return trained_run_alone(FLAGS_AS(common, struct trained_flags), print_predictions);
 }
 

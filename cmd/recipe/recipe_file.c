@@ -34,7 +34,13 @@ int recipe_file_reject(const char *path, struct problems *problems)
 						  ".bin", ".gz",     ".zst",   "-ubyte",   NULL };
 	const struct location location = { .file = "dstrain: error" };
 	bool script = path_has_suffix(path, ".py");
+	SCOPED_FREE char *yaml = xasprintf("%s.yaml", path);
 
+	if (problems->count == 0 && file_exists(yaml)) {
+		problems_add(problems, location, "'%s' is not a recipe; did you mean '%s'?", path,
+			     yaml);
+		return -1;
+	}
 	if (!(script || path_has_extension(path, extensions)) || !file_exists(path))
 		return 0;
 	problems_release(problems);

@@ -16,8 +16,11 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
+#include "lib/rundir/runs.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/schema/stored.h"
@@ -158,6 +161,18 @@ static int use_with_job(struct trained *trained, const struct trained_flags *fla
 	return status;
 }
 
+static void suggest_swap(const struct flags *line)
+{
+	const char *first = line->operands[0], *last = line->operands[line->operand_count - 1];
+	SCOPED_FREE char *run =
+		first != last && file_exists(first) ? run_path(last, IGNORE_ERROR) : NULL;
+
+	if (run)
+		log_info("the run comes first; did you mean `dstrain predict %s %s%s`?",
+			 shell_path(last).text, shell_path(first).text,
+			 line->operand_count > 2 ? " ..." : "");
+}
+
 static int run_with(const struct trained_flags *flags, bool alone, trained_use *use)
 {
 	struct trained trained = { 0 };
@@ -170,6 +185,8 @@ static int run_with(const struct trained_flags *flags, bool alone, trained_use *
 		status = use_with_job(&trained, flags, alone, use);
 	else
 		log_error("%s", err.text);
+	if (status == EXIT_USAGE && !trained.recipe)
+		suggest_swap(&flags->common);
 	trained_release(&trained);
 	return status;
 }

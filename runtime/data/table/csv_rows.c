@@ -26,6 +26,7 @@ struct slice {
 	uint32_t *categories; /* [schema.words] as in struct cells */
 	struct buf words;     /* likewise */
 
+	size_t unknown;		       /* rows whose text has no known term */
 	struct sparse_builder samples; /* dense samples have only values */
 	struct unseen {
 		const char *category; /* the first that the training data lack; NULL: none */
@@ -46,6 +47,7 @@ struct csv_rows {
 	bool decided; /* numbers have shown the decimal separator */
 	bool doubted; /* an unconfirmed decimal separator was reported */
 	bool warned;  /* an unseen category was reported */
+	_Atomic size_t unknown;	   /* sum over the slices */
 	struct buf notes;	   /* not yet returned */
 	struct table_slice *texts; /* [threads] */
 	struct unseen *unseen;	   /* [threads][schema.words] */
@@ -136,13 +138,15 @@ static uint32_t find_category(const struct csv_rows *r, struct slice *slice, siz
 struct word_lookup {
 	const struct vocabulary *known;
 	struct buf *ids;
+	bool found; /* a known term, other than the space that pads all n-grams */
 };
 
 static void find_word(void *arg, const char *word, size_t length)
 {
-	const struct word_lookup *lookup = arg;
+	struct word_lookup *lookup = arg;
 	uint32_t id = vocabulary_find(lookup->known, word, length);
 
+	lookup->found |= id != VOCABULARY_NONE && (length > 1 || word[0] != ' ');
 	buf_add(lookup->ids, &id, sizeof(id));
 }
 
@@ -153,7 +157,8 @@ static void add_sample(const struct csv_rows *r, struct slice *slice, size_t lin
 	struct cells cells = { .numbers = slice->numbers,
 			       .stride = 1,
 			       .categories = slice->categories };
-	struct word_lookup lookup = { &schema->texts, &slice->words };
+	struct word_lookup lookup = { .known = &schema->texts, .ids = &slice->words };
+	bool has_text = false;
 
 	slice->words.length = 0;
 	for (size_t i = schema->numbers; i < schema->feature_count; i++) {
@@ -162,10 +167,12 @@ static void add_sample(const struct csv_rows *r, struct slice *slice, size_t lin
 
 		slice->categories[slot] =
 			text ? VOCABULARY_NONE : find_category(r, slice, slot, line);
+		has_text |= text && slice->strings[slot][0];
 		if (text)
 			cells_split(slice->strings[slot], schema, r->params->version, find_word,
 				    &lookup);
 	}
+	slice->unknown += has_text && !lookup.found;
 	cells.words = (void *)slice->words.data;
 	cells.word_count = slice->words.length / sizeof(*cells.words);
 	if (schema->words)
@@ -214,7 +221,7 @@ static void read_slice(const struct csv_rows *r, struct table_slice *text, struc
 /* Runs on any thread. */
 static void parse_slice(void *arg, size_t i, size_t member)
 {
-	const struct csv_rows *r = arg;
+	struct csv_rows *r = arg;
 	size_t words = r->schema.words;
 	struct slice slice = { .numbers = xcalloc(r->schema.numbers, sizeof(*slice.numbers)),
 			       .strings = xcalloc(words, sizeof(*slice.strings)),
@@ -225,6 +232,7 @@ static void parse_slice(void *arg, size_t i, size_t member)
 	(void)member;
 	memset(slice.unseen, 0, words * sizeof(*slice.unseen));
 	read_slice(r, &r->texts[i], &slice, &r->rows[i]);
+	r->unknown += slice.unknown;
 	data->shape = r->env.about->shape;
 	if (words)
 		data->sparse = sparse_builder_take(&slice.samples);
@@ -316,6 +324,17 @@ static void note_unseen(struct csv_rows *r, const struct unseen *unseen)
 	r->warned = r->warned || columns;
 }
 
+static void note_unknown(struct csv_rows *r)
+{
+	if (r->unknown)
+		buf_addf(&r->notes,
+			 "'%s': the text of %zu row%s has no %s that the model knows, so it does "
+			 "not inform the prediction\n",
+			 r->layout->name, (size_t)r->unknown, r->unknown == 1 ? "" : "s",
+			 r->schema.ngrams ? "n-gram" : "word");
+	r->unknown = 0;
+}
+
 /* Skipped rows are reported at the end of the input, when their number is known. */
 static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,
 			 struct error *err)
@@ -333,6 +352,7 @@ static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t 
 	*count = (size_t)got;
 	if (got == 0) {
 		table_reader_notes(r->reader, &r->notes);
+		note_unknown(r);
 		r->rows[0].data.shape = r->env.about->shape;
 		*count = r->notes.length > 0;
 	} else {

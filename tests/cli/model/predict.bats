@@ -104,6 +104,40 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	predict texts <<<$'text\na good film'
 	assert_failure 1
 	[[ $stderr == *"has no column 'review'"*"use --set data.header=no"* ]]
+	predict texts <<<$'text\ngood\nunheard'
+	assert_success
+	assert_equal "${#lines[@]}" 4
+	assert_equal "$(grep -c "line 1 is read as data; .* such as 'review'" <<<"$stderr")" 1
+	assert_equal "$(grep -c "the text of 2 rows has no word that the model knows" <<<"$stderr")" 1
+	predict texts --set data.header=no <<<good
+	assert_success
+	[[ $stderr != *warning* ]]
+	predict texts <<<$'review\ngood'
+	assert_success
+	[[ $stderr != *warning* ]]
+	model grams "format: csv, train: gone/t.csv, text: review, ngrams: 2" softmax texts.yaml
+	predict grams <<<$'review\n太差 了\ngoo'
+	assert_success
+	[[ $stderr == *"the text of 1 row has no n-gram that the model knows"* ]]
+}
+
+@test "the extension of the output file is honoured or refused, and swapped operands get a hint" {
+	towns_model
+	predict towns gone/towns.csv --json
+	assert_success
+	./dstrain predict towns gone/towns.csv -o out.json
+	assert_output "$(<out.json)"
+	for name in out.parquet out.TSV out.csv.gz; do
+		run -2 ./dstrain predict towns gone/towns.csv -o $name
+		assert_output --partial "cannot write .${name##*.} files; use .csv"
+		[ ! -e $name ]
+	done
+	run -2 ./dstrain predict gone/towns.csv towns
+	assert_line --partial "did you mean \`dstrain predict towns gone/towns.csv\`?"
+	run -2 ./dstrain predict gone/towns.csv absent
+	refute_output --partial "did you mean"
+	run -2 ./dstrain run towns
+	assert_output "dstrain: error: 'towns' is not a recipe; did you mean 'towns.yaml'?"
 }
 
 @test "records that span the chunks of a large input stay intact" {

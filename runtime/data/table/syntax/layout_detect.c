@@ -216,6 +216,16 @@ static void keep_above(struct look *look)
 	ahead->text = (struct buf){ 0 };
 }
 
+/* Without numbers, a header with other names than the model's looks like a sample. */
+static bool may_hide_header(const struct look *look)
+{
+	const struct schema_table *model = look->layout->model;
+
+	return model && !look->layout->names && look->layout->params->header == HEADER_AUTO &&
+	       model->feature_count > 0 && model->numbers == 0 &&
+	       column_has_name(model->features[0]) && !header_has_numbers(&look->ahead.records[0]);
+}
+
 static void note_guesses(const struct look *look, struct buf *notes)
 {
 	const struct table_layout *layout = look->layout;
@@ -249,6 +259,12 @@ static void note_guesses(const struct look *look, struct buf *notes)
 			 "confirm "
 			 "or override\n",
 			 layout->name);
+	if (may_hide_header(look))
+		buf_addf(notes,
+			 "'%s': line %zu is read as data; if it is a header, use the model's "
+			 "column names, such as '%s'; if not, confirm with --set data.header=no\n",
+			 layout->name, look->ahead.records[0].line,
+			 layout->model->features[0]->name);
 	if (!skipped)
 		return;
 	buf_addf(notes, "'%s': skipped %zu %s of comments, titles or units above the data",
