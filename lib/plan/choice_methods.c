@@ -217,6 +217,8 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 		choice_release(&choice);
 		return;
 	}
+	offer->cost.seconds /= period; /* a latency is shown per step, like the prediction */
+	offer->cost.latency_s /= period;
 	limit = offer->plan ? xstrdup(offer->plan->bottleneck)
 			    : plan_bottleneck(&pricing->draft.cost, &offer->cost);
 	choice.why = xasprintf("bottleneck: %s", limit);

@@ -7,6 +7,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_methods.h"
@@ -31,10 +32,11 @@ static const double MEASURE_EVERY_S = 4; /* doubles whenever a measurement chang
 /* Rates from elsewhere that justify a lossy choice are measured after this much training, unless
  * the run has less than CHECK_LEFT_S left, and at once if communication is QUICK. */
 static const double CHECK_S = 2, CHECK_LEFT_S = 5;
-static const double NEW_FACTOR = 1.05; /* ratio of step factors that matters */
-static const double ENDING = 0.8;      /* fraction of a run's steps after which its end begins */
-static const double WORTH = 0.01;      /* smallest gain of a switch, as a fraction of the time */
-static const double RESTART_S = 1;     /* of the workers on fewer hosts, without the checkpoint */
+static const double NEW_FACTOR = 1.05;	 /* ratio of step factors that matters */
+static const double ENDING = 0.8;	 /* fraction of a run's steps after which its end begins */
+static const double WORTH = 0.01;	 /* smallest gain of a switch, as a fraction of the time */
+static const double SHARES_WORTH = 0.05; /* likewise, of one that changes only the shares */
+static const double RESTART_S = 1;	 /* of the workers on fewer hosts, without the checkpoint */
 /* The loss has risen if it exceeds its minimum by these fractions of that minimum, and of its fall
  * since the start. The second matters if the loss is close to zero. */
 static const double RISE = 0.2, RISE_OF_FALL = 0.1;
@@ -44,11 +46,11 @@ struct choice_watch {
 	struct choice_memory *memory;
 	struct choice current;	      /* world 0: none yet */
 	struct choice_report *sample; /* [world] incomplete */
-	double *history;	      /* [world][HISTORY] compute times of an equal share */
+	double *history;	      /* [HISTORY][world] compute times of an equal share */
 	size_t samples;		      /* entries ever added to it */
 	double *compute_s;	      /* [world] their minima */
-	double *searched_s; /* [world] likewise, at the last search; zeros: there was none */
-	double rtt_s;	    /* longest round trip */
+	double *searched_s;	      /* [world] likewise, at the last search; zeros: one is due */
+	double rtt_s;		      /* longest round trip */
 
 	double elapsed_s,
 		step_s;	  /* of all steps; of a step in the last sample, or 0 after a switch */
@@ -120,31 +122,38 @@ void choice_watch_free(struct choice_watch *watch)
 static void add_compute(struct choice_watch *watch, int rank, double seconds)
 {
 	const struct choice *current = &watch->current;
-	double *history = watch->history + rank * HISTORY;
+	size_t world = (size_t)watch->env.world;
+	double *history = watch->history + rank;
 
 	if (current->shares)
 		seconds *=
 			(double)watch->env.batch / current->world / (double)current->shares[rank];
-	history[watch->samples % HISTORY] = fmax(seconds, 1e-6);
+	history[watch->samples % HISTORY * world] = fmax(seconds, 1e-6);
 	watch->compute_s[rank] = history[0];
 	for (size_t i = 1; i < HISTORY && i <= watch->samples; i++)
-		watch->compute_s[rank] = fmin(watch->compute_s[rank], history[i]);
+		watch->compute_s[rank] = fmin(watch->compute_s[rank], history[i * world]);
 }
 
-/* Compute time of the slowest rank with its current share, without noise. */
-static double calm_compute(const struct choice_watch *watch)
+/* Compute time of the slowest rank with the shares of `choice`, given those with equal shares. */
+static double slowest(const struct choice_watch *watch, const struct choice *choice,
+		      const double *equal_s)
 {
-	const struct choice *current = &watch->current;
 	double seconds = 0;
 
 	for (int rank = 0; rank < watch->env.world; rank++) {
-		double load = current->shares ? (double)current->shares[rank] * current->world /
-							(double)watch->env.batch
-					      : 1;
+		double load = choice->shares ? (double)choice->shares[rank] * choice->world /
+						       (double)watch->env.batch
+					     : 1;
 
-		seconds = fmax(seconds, load * watch->compute_s[rank]);
+		seconds = fmax(seconds, load * equal_s[rank]);
 	}
 	return seconds;
+}
+
+/* Likewise, with the current shares and without noise. */
+static double calm_compute(const struct choice_watch *watch)
+{
+	return slowest(watch, &watch->current, watch->compute_s);
 }
 
 static void add_loss(struct choice_watch *watch)
@@ -340,7 +349,7 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 		return "the script uses its weights in every step";
 	if (loss_has_risen(watch))
 		return "the training loss has risen";
-	if (watch->measured && (watch->links_changed || timed))
+	if (watch->links_changed)
 		return "new link measurements";
 	if (!timed) /* a trial is judged only when its time is known */
 		return NULL;
@@ -348,6 +357,8 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 		return "the run is near its end";
 	if (factor_changed(watch))
 		return "measured quality";
+	if (watch->measured)
+		return "new link measurements";
 	if (exchanges_are_slow(watch))
 		return "slow communication";
 	if (watch->timed)
@@ -355,10 +366,15 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 	return compute_changed(watch) ? "compute times have changed" : NULL;
 }
 
+static bool is_same_method(const struct choice *a, const struct choice *b)
+{
+	return a->world == b->world && !a->keeps && strcmp(a->settings, b->settings) == 0 &&
+	       schedule_equal(&a->plan.schedule, &b->plan.schedule);
+}
+
 static bool is_same(const struct choice *a, const struct choice *b)
 {
-	if (a->world != b->world || a->keeps || strcmp(a->settings, b->settings) != 0 ||
-	    !a->shares != !b->shares || !schedule_equal(&a->plan.schedule, &b->plan.schedule))
+	if (!is_same_method(a, b) || !a->shares != !b->shares)
 		return false;
 	return !a->shares || memcmp(a->shares, b->shares, a->world * sizeof(*a->shares)) == 0;
 }
@@ -382,6 +398,33 @@ static bool repays(const struct choice_watch *watch, const struct choice *next, 
 	       gain_s * steps_left(watch, step) > (next->keeps ? 2 * cost_s + RESTART_S : cost_s);
 }
 
+/* Noise in the compute times suggests new shares all the time. `next` gets the current ones back,
+ * unless its own shorten the whole step, and would have been faster in every recent sample. */
+static void hold_shares(struct choice_watch *watch, struct choice *next)
+{
+	const struct choice *current = &watch->current;
+	size_t world = (size_t)next->world, bytes = world * sizeof(*next->shares);
+	double gain_s = calm_compute(watch) - next->compute_s;
+	bool worth = gain_s > SHARES_WORTH * next->step_s;
+	bool certain = watch->samples == 1 || watch->samples >= watch->settles_at;
+
+	for (size_t i = 0; i < HISTORY && i < watch->samples; i++)
+		certain &= slowest(watch, next, watch->history + i * world) <
+			   slowest(watch, current, watch->history + i * world);
+	if (!is_same_method(next, current) || (worth && certain))
+		return;
+	if (worth) /* compute_changed asks again later */
+		memset(watch->searched_s, 0, world * sizeof(double));
+	if (worth && watch->samples >= watch->settles_at)
+		watch->settles_at = watch->samples + HISTORY;
+	free(next->shares);
+	free(next->summary);
+	next->shares = current->shares ? memcpy(xmalloc(bytes), current->shares, bytes) : NULL;
+	next->summary = xstrdup(current->summary);
+	next->compute_s += gain_s;
+	next->step_s += gain_s;
+}
+
 static void search(struct choice_watch *watch, uint64_t step, struct choice *out)
 {
 	struct choice_env env;
@@ -400,6 +443,7 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 	out->step = step;
 	choices_release(&found);
 	memcpy(watch->searched_s, watch->compute_s, (size_t)env.world * sizeof(double));
+	hold_shares(watch, out);
 	watch->measured = watch->links_changed = watch->timed = false;
 	watch->searched_factor = watch->current.factor;
 }
@@ -428,6 +472,18 @@ static void keep(struct choice_watch *watch, const struct choice *best)
 		watch->current.wait_s = watch->step_s - watch->slowest_s;
 }
 
+/* Adds the reason for the search, and an unexpected cost in quality that `next` lowers. */
+static void explain(struct choice *next, const char *reason, const struct choice *current)
+{
+	SCOPED_FREE char *why = next->why;
+
+	if (current->factor > NEW_FACTOR * fmax(current->prior_factor, next->factor))
+		next->why = xasprintf("%s; the previous choice needed %.0f %% more steps; %s",
+				      reason, 100 * (current->factor - 1), why);
+	else
+		next->why = xasprintf("%s; %s", reason, why);
+}
+
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step, struct choice *out)
 {
 	bool links_changed = watch->links_changed;
@@ -444,12 +500,8 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 		choice_release(out);
 		return CHOICE_KEEP;
 	}
-	if (*reason) {
-		char *why = xasprintf("%s; %s", reason, out->why);
-
-		free(out->why);
-		out->why = why;
-	}
+	if (*reason)
+		explain(out, reason, &watch->current);
 	if (links_changed)
 		watch->measure_every_s = MEASURE_EVERY_S;
 	watch->settles_at = watch->samples + ((size_t)2 << numbers_min(watch->switches++, 10));

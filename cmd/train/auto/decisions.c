@@ -89,19 +89,24 @@ static void add_kept(const struct decision *decision, struct buf *out)
 	buf_addf(out, "]");
 }
 
-/* True if only details differ, such as the groups, the collective, the sizes of the shares, or a
- * part of the summary that does not fit in `width` characters. */
-static bool repeats(const struct decision *decision, const struct decision *before, size_t width)
+/* True if only details differ, such as the groups, the collective, shares that have been
+ * unequal before, or a part of the summary that does not fit in `width` characters. */
+static bool repeats(const struct decisions *decisions, size_t width)
 {
+	const struct decision *decision = decisions_last(decisions), *before = decision - 1;
+	bool same = strcmp(decision->choice.settings, before->choice.settings) == 0,
+	     divided = false;
 	struct choice earlier = decision->choice;
 	SCOPED_BUF struct buf now = { 0 }, then = { 0 };
 
+	for (size_t i = 0; i + 1 < decisions->count; i++)
+		divided |= decisions->entries[i].choice.shares != NULL;
 	earlier.summary = before->choice.summary;
 	choice_brief(&earlier, width, &then);
 	choice_brief(&decision->choice, width, &now);
 	return !decision_restarts(decision) && !decision_restarts(before) &&
 	       decision_is_for(before, decision->hosts, (size_t)decision->choice.world) &&
-	       strcmp(buf_text(&now), buf_text(&then)) == 0;
+	       ((same && divided) || strcmp(buf_text(&now), buf_text(&then)) == 0);
 }
 
 void decisions_log(const struct decisions *decisions)
@@ -113,7 +118,7 @@ void decisions_log(const struct decisions *decisions)
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
 	width = LINE - text.length;
 	choice_brief(&decision->choice, width, &text);
-	if (decisions->count > 1 && repeats(decision, decision - 1, width))
+	if (decisions->count > 1 && repeats(decisions, width))
 		log_debug("%s", buf_text(&text));
 	else
 		log_info("%s", buf_text(&text));

@@ -80,6 +80,18 @@ auto: step 6: quantised (test); 27 % more steps"
 	assert_equal "$(decisions run/plan.json)" "$(decisions replay.json)"
 }
 
+@test "batch shares alone are logged only when they first become unequal" {
+	local exact='123 exact sync=bsp,compress=none'
+
+	decide "0 $exact" "2 $exact {\"shares\": [24, 24, 16]}" "4 $exact" "6 $exact {\"shares\": [16, 24, 24]}"
+	sed -i 's/"exact", "why": "test", "shares"/"exact, batch shares by speed", "why": "test", "shares"/g' replay.json
+	run on_fast --set plan.replay=replay.json --set train.steps=10
+	assert_success
+	assert_equal "$(grep -o 'auto: .*' <<<"$output")" "auto: step 0: exact (test)
+auto: step 2: exact, batch shares by speed (test)"
+	assert_equal "$(decisions run/plan.json)" "$(decisions replay.json)"
+}
+
 @test "racks keep their names when the ranks measure the links again" {
 	printf 'nic: 10gbit\nuplink: %s\nracks: {east: [h1, h2], west: [h3, h4]}\n' 10gbit >given.yaml
 	sed 's/uplink: .*/uplink: 1mbit/' given.yaml >slow.yaml

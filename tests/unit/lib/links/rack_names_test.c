@@ -63,11 +63,35 @@ static void another_rack_does_not_take_a_given_name(void **state)
 	links_release(&measured);
 }
 
+static void names_survive_measurements_that_number_the_racks_differently(void **state)
+{
+	struct links known;
+
+	(void)state;
+	links_init(&known, names, 5);
+	add_rack(&known, "r1", 0x03);
+	add_rack(&known, "rack1", 0x1c);
+	for (size_t turn = 0; turn < 4; turn++) {
+		struct links measured;
+
+		links_init(&measured, names, 5);
+		add_rack(&measured, "rack1", turn % 2 ? 0x1c : 0x03);
+		add_rack(&measured, "rack2", turn % 2 ? 0x03 : 0x1c);
+		rack_names_restore(&measured, &known);
+		assert_string_equal(measured.segments[turn % 2 ? 2 : 0].name, "r1.up");
+		assert_string_equal(measured.segments[turn % 2 ? 0 : 2].name, "rack1.up");
+		links_release(&known);
+		known = measured;
+	}
+	links_release(&known);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(racks_with_the_same_hosts_get_their_names),
 		cmocka_unit_test(another_rack_does_not_take_a_given_name),
+		cmocka_unit_test(names_survive_measurements_that_number_the_racks_differently),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

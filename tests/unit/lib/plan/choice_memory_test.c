@@ -315,6 +315,22 @@ static void a_measured_factor_replaces_the_table(void **state)
 	end(&run);
 }
 
+static void links_that_have_not_changed_do_not_hide_the_reason(void **state)
+{
+	struct run run = { .compute_s = 0.1, .rate = 5 * MBIT };
+
+	(void)state;
+	begin(&run, true);
+	train(&run, 1000);
+	choice_watch_factor(run.watch, 20);
+	choice_watch_measured(run.watch);
+	judge(&run);
+	assert_ptr_equal(strstr(run.current.why,
+				"measured quality; the previous choice needed 1900 % more steps; "),
+			 run.current.why);
+	end(&run);
+}
+
 static void a_factor_of_the_former_setting_is_ignored(void **state)
 {
 	struct run run = { .compute_s = 0.1, .rate = 5 * MBIT };
@@ -396,6 +412,7 @@ int main(void)
 		cmocka_unit_test(rates_from_elsewhere_are_measured_if_the_choice_is_lossy),
 		cmocka_unit_test(rates_that_the_steps_refute_are_measured_at_once),
 		cmocka_unit_test(a_measured_factor_replaces_the_table),
+		cmocka_unit_test(links_that_have_not_changed_do_not_hide_the_reason),
 		cmocka_unit_test(a_factor_of_the_former_setting_is_ignored),
 		cmocka_unit_test(a_resumed_run_keeps_the_prior_factor),
 		cmocka_unit_test(a_large_factor_must_be_clearly_sooner_among_fast_settings),

@@ -2,6 +2,7 @@
 /* tags: quick */
 #include "tests/support/unit.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -244,6 +245,24 @@ static void a_straggler_gets_fewer_samples(void **state)
 	links_release(&site.links);
 }
 
+static void latency_is_given_per_step(void **state)
+{
+	struct site site;
+	struct choice choice;
+	char expected[80];
+
+	(void)state;
+	site_init(&site, switched(4, 1000 * MBIT), 0.5);
+	choice = chosen(&site);
+	assert_true(choice.period > 1);
+	assert_true(choice.comm_s < choice.step_s);
+	snprintf(expected, sizeof(expected), "bottleneck: latency, %.3g ms of successive messages",
+		 1e3 * 0.25 / (double)choice.period);
+	assert_string_equal(choice.why, expected);
+	choice_release(&choice);
+	links_release(&site.links);
+}
+
 static void a_choice_that_drops_hosts_keeps_its_shares(void **state)
 {
 	static const size_t expected[] = { 36, 0, 12, 36, 36 };
@@ -417,6 +436,81 @@ static void noise_changes_nothing(void **state)
 	run_end(&run);
 }
 
+/* With equal shares, rank `slow` computes `times` as long as the others, which take 0.1 s. */
+static void train_unevenly(struct run *run, int intervals, int slow, double times)
+{
+	for (int i = 0; i < intervals; i++, run->step += 8) {
+		const struct choice *current = &run->current;
+		struct choice_report reports[4] = { 0 };
+		double longest_s = 0;
+
+		for (int rank = 0; rank < 4; rank++) {
+			double load = current->shares ? (double)current->shares[rank] / 30 : 1;
+
+			reports[rank].compute_s = 8 * 0.1 * load * (rank == slow ? times : 1);
+			longest_s = fmax(longest_s, reports[rank].compute_s);
+		}
+		for (int rank = 0; rank < 4; rank++) {
+			reports[rank].steps = reports[rank].samples = 8;
+			reports[rank].loss = 8 * run->loss;
+			reports[rank].step_s = longest_s + 8 * current->wait_s;
+			reports[rank].comm_s = 8 * current->comm_s;
+		}
+		choice_watch_add(run->watch, reports);
+		choice_watch_factor(run->watch, 1.03);
+		judge(run);
+	}
+}
+
+static void run_begin_bsp(struct run *run, double rate)
+{
+	*run = (struct run){ .loss = 2, .new_rate = rate };
+	site_init(&run->site, switched(4, rate), 1e-3);
+	run->site.env.compute_s = NULL;
+	run->site.env.measured = true;
+	run->site.env.most = CHOICE_QUANTISED;
+	run->watch = choice_watch_new(&run->site.env, NULL);
+	judge(run);
+}
+
+static void shares_follow_only_lasting_changes(void **state)
+{
+	struct run run;
+
+	(void)state;
+	run_begin_bsp(&run, 10000 * MBIT);
+	train_unevenly(&run, 1, 1, 3);
+	assert_int_equal(run.current.shares[1], 12);
+	for (int turn = 0; turn < 20; turn++) {
+		train_unevenly(&run, 10, 1, 3);
+		train_unevenly(&run, 1, 1, 1); /* one lucky sample */
+	}
+	assert_int_equal(run.switches, 2);
+	train_unevenly(&run, 15, 1, 1);
+	assert_null(run.current.shares);
+	assert_int_equal(run.switches, 3);
+	run_end(&run);
+}
+
+static void shares_change_only_if_that_shortens_the_whole_step(void **state)
+{
+	struct run run;
+
+	(void)state;
+	run_begin_bsp(&run, 2 * MBIT);
+	assert_true(run.current.wait_s > 0.7);
+	for (int turn = 0; turn < 8; turn++)
+		train_unevenly(&run, 40, turn % 4, 1.4);
+	assert_int_equal(run.switches, 1);
+	train_unevenly(&run, 40, 1, 3);
+	assert_int_equal(run.switches, 2);
+	assert_int_equal(run.current.shares[1], 12);
+	run.loss = 3; /* forces a search that does not favour the current choice */
+	train_unevenly(&run, 40, 1, 2.7);
+	assert_int_equal(run.switches, 2);
+	run_end(&run);
+}
+
 static void the_choice_follows_a_link_that_degrades_and_recovers(void **state)
 {
 	struct run run;
@@ -510,9 +604,12 @@ int main(void)
 		cmocka_unit_test(a_host_on_a_very_slow_link_is_left_out),
 		cmocka_unit_test(the_hosts_that_remain_share_a_rack_although_speeds_differ),
 		cmocka_unit_test(a_straggler_gets_fewer_samples),
+		cmocka_unit_test(latency_is_given_per_step),
 		cmocka_unit_test(a_choice_that_drops_hosts_keeps_its_shares),
 		cmocka_unit_test(every_choice_on_random_networks_is_usable),
 		cmocka_unit_test(noise_changes_nothing),
+		cmocka_unit_test(shares_follow_only_lasting_changes),
+		cmocka_unit_test(shares_change_only_if_that_shortens_the_whole_step),
 		cmocka_unit_test(the_choice_follows_a_link_that_degrades_and_recovers),
 		cmocka_unit_test(a_collapse_is_seen_in_one_short_interval),
 		cmocka_unit_test(measurements_that_explain_nothing_become_rare),
