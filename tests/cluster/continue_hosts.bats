@@ -38,7 +38,7 @@ start_training() {
 		    optimizer.step()
 		    if step % 20 == 0 and dist.get_rank() == 0:
 		        torch.save([step, net.state_dict(), optimizer.state_dict()], "last.pt")
-		    dist.broadcast(ends := torch.tensor(os.path.exists("/root/end")), 0)
+		    dist.broadcast(ends := torch.tensor(step >= 100 and os.path.exists("/root/end")), 0)
 		    if ends:
 		        break
 		    time.sleep(0.05)
