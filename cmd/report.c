@@ -75,7 +75,7 @@ static int report_write(const struct report_flags *flags, const struct page *pag
 /* Returns the name of the only operand if it is a directory of runs, or else NULL. Caller frees. */
 static char *directory_name(const struct flags *common, const char *first_run)
 {
-	SCOPED_FREE char *path = realpath(common->operands[0], NULL);
+	SCOPED_FREE char *parent = path_parent(first_run), *path = realpath(parent, NULL);
 
 	if (common->operand_count > 1 || !path || strcmp(common->operands[0], first_run) == 0)
 		return NULL;
@@ -126,7 +126,8 @@ static int report(const struct flags *common)
 
 static const struct flag report_flag_table[] = {
 	{ { "output", OPT_TEXT, TO(output), "",
-	    "output file, or - for standard output (default: NAME.html)" },
+	    "output file, or - for standard output (default: NAME.html, or report.html for several "
+	    "runs)" },
 	  "FILE",
 	  'o' },
 	{ { "serve", OPT_BOOL, TO(serve), "no", "serve a live report on this machine" } },

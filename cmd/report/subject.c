@@ -96,9 +96,11 @@ struct opt_texts subjects_expand(const char *const *operands, size_t count)
 	struct opt_texts runs = { 0 };
 
 	for (size_t i = 0; i < count; i++) {
+		SCOPED_FREE char *here = path_join("runs", operands[i]);
+		bool is_name = !strchr(operands[i], '/') && !file_exists(operands[i]);
 		size_t before = runs.count;
 
-		add_within(&runs, operands[i]);
+		add_within(&runs, is_name ? here : operands[i]);
 		if (runs.count == before)
 			opt_texts_add(&runs, operands[i]);
 	}

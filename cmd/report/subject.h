@@ -24,7 +24,7 @@ struct subject {
 };
 
 /* Replaces each operand that is a directory of runs, such as that of a sweep, with its runs, sorted
- * by name. Caller releases. */
+ * by name. A name also refers to a directory in ./runs. Caller releases. */
 struct opt_texts subjects_expand(const char *const *operands, size_t count);
 /* Opens the runs that `words` name. Caller frees with subjects_free, even after a failure. */
 int subjects_open(struct subject *subjects, const char *const *words, size_t count,

@@ -49,13 +49,11 @@ static void log_best(const struct manifest *manifest)
 /* Returns the best run of the sweep in `word` or runs/`word`, or NULL. Caller frees. */
 static char *best_of_sweep(const char *word)
 {
-	SCOPED_FREE char *dir = file_exists(word) ? xstrdup(word) : path_join("runs", word);
-	SCOPED(opt_texts_release)
-	struct opt_texts dirs = subjects_expand((const char *[]){ dir }, 1);
+	SCOPED(opt_texts_release) struct opt_texts dirs = subjects_expand(&word, 1);
 	struct subject *runs = xcalloc(dirs.count, sizeof(*runs));
 	size_t best = dirs.count;
 
-	if (!run_file_exists(dir, RUNDIR_RECIPE) && result_in_sweep(dirs.values[0]) &&
+	if (strcmp(dirs.values[0], word) != 0 && result_in_sweep(dirs.values[0]) &&
 	    subjects_open(runs, (const char *const *)dirs.values, dirs.count, IGNORE_ERROR) == 0)
 		best = outcome_best(runs, dirs.count);
 	subjects_free(runs, dirs.count);
