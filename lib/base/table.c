@@ -44,13 +44,14 @@ void table_head(struct table *table, const char *const *texts)
 		table_add(table, "%s", *texts);
 }
 
-/* Length of the part of `text` that fits into `columns`: whole words, at least one. */
+/* Length of the part of `text` that fits into `columns`: whole words or flags, at least one. */
 static size_t fitting(const char *text, size_t columns)
 {
+	const char *gap = strncmp(text, "--set ", strlen("--set ")) == 0 ? " --" : " ";
 	size_t fits = 0;
 
 	for (size_t end = 0;; end++) {
-		if (text[end] && text[end] != ' ')
+		if (text[end] && strncmp(text + end, gap, strlen(gap)) != 0)
 			continue;
 		if (fits && unicode_width(text, end) > columns)
 			return fits;

@@ -42,8 +42,8 @@ static void the_last_column_wraps_between_words_and_flags_stay_one_command(void 
 				      "--set sync=bsp --set compress=int8", NULL },
 	       "why   the host was lost during\n"
 	       "      the second epoch\n"
-	       "same  --set sync=bsp --set \\\n"
-	       "      compress=int8\n");
+	       "same  --set sync=bsp \\\n"
+	       "      --set compress=int8\n");
 }
 
 static void wide_characters_take_two_columns_and_combining_marks_none(void **state)
