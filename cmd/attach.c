@@ -36,7 +36,7 @@ static struct json *watch(struct control_client *client, const struct flags *fla
 	       !json_has_text(answer, "kind", "result")) {
 		if (!live_view_show(&view, answer) && json_get_text(answer, "text")) {
 			progress_hide();
-			fprintf(stderr, "%s\n", json_get_text(answer, "text"));
+			log_print(json_get_text(answer, "text"));
 		}
 		json_free(TAKE(answer));
 	}

@@ -283,7 +283,7 @@ static struct model *check_model(struct job_load *load, size_t ranks, const stru
 	if (samples->report)
 		chat_preview(samples->report, &data, &samples->text);
 	notes_add(&notes, &data, &test, &job->data);
-	log_warn_lines(notes.data);
+	log_warn_lines(notes.data, LOG_ONCE);
 	check_classes(load, &data);
 	model = job_load_model(load, &data, ranks);
 	if (model && timed && load->problems.count == 0)

@@ -314,7 +314,7 @@ static int write_recipe(struct init *init, struct error *err)
 		init->whole.count = (size_t)((double)init->train.count * init->draft.scale);
 	if (!flags->model)
 		draft_training(&init->draft, &init->whole);
-	log_warn_lines(init->draft.notes.data);
+	log_warn_lines(init->draft.notes.data, LOG_ONCE);
 	samples = flags->model
 			  ? xasprintf("LoRA fine-tuning of %s, %zu training sample%s", flags->model,
 				      init->whole.count, init->whole.count == 1 ? "" : "s")

@@ -142,7 +142,7 @@ static int read_recipe(struct query *query, const char *path)
 	if (load->problems.count > 0)
 		status = EXIT_USAGE;
 	else
-		discarded_warn(load, false);
+		discarded_warn(load);
 	job_load_report(load);
 	return status;
 }

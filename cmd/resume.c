@@ -514,14 +514,16 @@ int resume_again(struct follow *follow, const struct train_flags *flags, int sta
 
 static int open_run(struct rundir *out, const struct train_flags *flags, struct error *err)
 {
-	SCOPED_FREE char *dir = NULL;
+	SCOPED_FREE char *found = NULL, *dir = NULL;
 
 	if (flags->from ? flags->dry_run : flags->run_dir != NULL)
 		return error_set(err, flags->from ? "--from cannot be combined with --dry-run"
 						  : "--run-dir requires --from");
 	if (flags->from)
 		return recover_run(out, flags, flags->common.operands[0], err);
-	dir = run_path(flags->common.operands[0], err);
+	found = run_path(flags->common.operands[0], err);
+	dir = found && strcmp(found, flags->common.operands[0]) != 0 ? output_path(found, false)
+								     : TAKE(found);
 	return dir ? rundir_open(out, dir, err) : -1;
 }
 

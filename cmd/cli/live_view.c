@@ -33,7 +33,8 @@ static void show_picture(struct live_view *view, const struct json *picture)
 		return;
 	if (view->live) {
 		progress_show(full, narrow);
-	} else if (clock_now() >= view->shown + PLAIN_S) {
+	} else if (clock_now() >= view->shown + PLAIN_S && strcmp(view->last, full) != 0) {
+		snprintf(view->last, sizeof(view->last), "%s", full);
 		view->shown = clock_now();
 		fprintf(stderr, "%s\n", full);
 	}

@@ -11,6 +11,7 @@ struct live_view {
 	const struct flags *flags; /* borrowed */
 	bool live;		   /* rewrites one line in place */
 	double shown;		   /* time of the last report printed, unless live */
+	char last[256];		   /* its text */
 };
 
 /* `may_rewrite` is false if standard error may be redirected later. */

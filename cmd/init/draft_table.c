@@ -343,7 +343,7 @@ int draft_table(struct draft *draft, struct error *err)
 	if (choose_columns(draft, &profile, err) < 0) {
 		/* The columns that cannot be read may be the cause. */
 		typed_table_notes(table_reader_layout(profile.reader), &draft->notes);
-		log_warn_lines(draft->notes.data);
+		log_warn_lines(draft->notes.data, LOG_ONCE);
 		return -1;
 	}
 	draft->scale = profile.sampled ? profile.rows / (double)profile.count : 0;

@@ -176,8 +176,8 @@ int census_check_table(struct job *job, struct error *err)
 		stored_of(&job->data)->schema = NULL;
 	}
 	if (status == 0) {
-		log_warn_lines(train.notes);
-		log_warn_lines(test.notes);
+		log_warn_lines(train.notes, LOG_ONCE);
+		log_warn_lines(test.notes, LOG_ONCE);
 		log_info("checked only this host's table, which has %zu rows and %s label column",
 			 train.count + test.count, join.has_label ? "the" : "no");
 	}

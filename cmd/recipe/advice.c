@@ -174,7 +174,7 @@ static void advise_on_privacy(const struct job *job)
 
 void job_load_advise(const struct job_load *load, size_t ranks)
 {
-	discarded_warn(load, false);
+	discarded_warn(load);
 	advise_on_auto(load);
 	advise_on_length(load);
 	advise_on_strategy(&load->job, ranks);

@@ -1,7 +1,6 @@
 /* Keys that --set discards when it replaces a section. */
 #include "cmd/recipe/discarded.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/recipe/job_record.h"
@@ -12,8 +11,6 @@
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/system/log.h"
-
-#define WARNED "DSTRAIN_WARNED" /* the lines that a sweep has logged for its runs */
 
 /* A stored recipe also lists the keys that no one has set, with the defaults of its version.
  * Those that keep_earlier_defaults adds have no line. */
@@ -130,19 +127,13 @@ static void describe(const struct job_load *load, const struct job_section *sect
 		buf_addf(out, "; to keep %s, add a later --set", buf_text(&valid));
 }
 
-void discarded_warn(const struct job_load *load, bool once)
+void discarded_warn(const struct job_load *load)
 {
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
-		const char *warned = getenv(WARNED) ? getenv(WARNED) : "";
 		SCOPED_BUF struct buf line = { 0 };
 
 		if (s->registry) /* other rows may have the same prefix */
 			describe(load, s, &line);
-		if (line.length == 0 || strstr(warned, buf_text(&line)))
-			continue;
-		log_warn("%s", buf_text(&line));
-		buf_addf(&line, " %s", warned);
-		if (once)
-			setenv(WARNED, buf_text(&line), 1);
+		log_warn_lines(line.data, LOG_ONCE);
 	}
 }

@@ -10,8 +10,7 @@ struct job_load;
  * to load->discarded, with the section's prefix as their file. If it changes only the name, moves
  * the options of the old choice there, with the key of the name as their file. */
 void discarded_add(struct job_load *load, const char *assignment);
-/* Warns of the discarded keys whose values are lost, with one line for each section. With `once`,
- * neither this process nor its children repeat a line; no other thread may be running. */
-void discarded_warn(const struct job_load *load, bool once);
+/* Warns of the discarded keys whose values are lost, with one line for each section. */
+void discarded_warn(const struct job_load *load);
 
 #endif

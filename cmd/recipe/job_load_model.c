@@ -48,10 +48,8 @@ static void warn_rules(struct job_load *load, const struct model *model)
 {
 	struct problems unused = { 0 };
 
-	if (!load->rules_reported)
-		check_rules(load, model, &unused);
-	load->rules_reported = true;
-	log_warn_lines(unused.text.data);
+	check_rules(load, model, &unused);
+	log_warn_lines(unused.text.data, LOG_ONCE);
 	problems_release(&unused);
 }
 

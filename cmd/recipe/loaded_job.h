@@ -27,7 +27,6 @@ struct job_load {
 	struct json *census;	    /* of all hosts, for data.where: hosts; NULL: not taken */
 	struct settings discarded;  /* keys of the sections that --set has replaced */
 	bool has_auto_flag;	    /* --auto was given */
-	bool rules_reported;	    /* job_load_model has warned about unused compress.rules */
 	bool tokens_settled;	    /* see job_adapters_settle */
 	size_t room;		    /* ranks in the emulated network; 0: no emulation */
 	char *path;		    /* recipe file; NULL: not loaded from a file */

@@ -22,16 +22,23 @@ static const char *const state_names[] = {
 
 int sweep_open(struct sweep *sweep, const struct train_flags *flags)
 {
+	unsigned number = 1;
+
 	sweep->count = grid_count(&sweep->grid);
 	sweep->runs = xcalloc(sweep->count, sizeof(*sweep->runs));
-	for (size_t i = 0; i < sweep->count; i++) {
+	for (size_t i = 0; i < sweep->count;) {
 		struct sweep_run *run = &sweep->runs[i];
-		int status = sweep_run_open(run, &sweep->grid, i, flags);
+		int status;
 
-		if (status != EXIT_DONE) {
-			log_error("the sweep was not started because %s is invalid", run->name);
-			return status;
+		sweep_run_release(run);
+		status = sweep_run_open(run, &sweep->grid, i, flags, number);
+		if (status == SWEEP_TAKEN) { /* all runs move to the next directory */
+			number++;
+			i = 0;
+			continue;
 		}
+		if (status != EXIT_DONE)
+			return status;
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(sweep->runs[k].dir, run->dir) == 0) {
 				log_error("two combinations have the same name '%s'; remove the "
@@ -39,6 +46,7 @@ int sweep_open(struct sweep *sweep, const struct train_flags *flags)
 					  run->name);
 				return EXIT_USAGE;
 			}
+		i++;
 	}
 	return EXIT_DONE;
 }

@@ -67,34 +67,40 @@ static int check_record(const struct sweep_run *run, const struct settings *want
 			status = error_set(
 				err,
 				"'%s' contains a run with a different recipe: %s is '%s', "
-				"not '%s'; choose another --run-dir",
+				"not '%s'",
 				run->dir, entry->key, entry->values[0], entry->values[1]);
 	}
 	return status;
 }
 
-static int find_state(struct sweep_run *run, const struct settings *wanted, struct error *err)
+/* Fails if the directory holds a run that this sweep cannot continue. */
+static int check_owner(const struct sweep_run *run, const char *base, const struct settings *wanted,
+		       struct error *err)
 {
-	struct run found = { 0 };
-	int status = 0;
-
+	if (run_file_exists(base, RUNDIR_RECIPE))
+		return error_set(err, "'%s' is already a run directory", base);
 	if (!run_file_exists(run->dir, RUNDIR_RECIPE))
 		return 0;
 	if (!file_exists(run->record))
-		return error_set(
-			err,
-			"'%s' contains a run that is not part of a sweep; choose another --run-dir",
-			run->dir);
-	if (check_record(run, wanted, err) < 0 || run_find(&found, run->dir, err) < 0)
-		status = -1;
-	else if (found.live)
-		status = error_set(err, "'%s' is in use by another dstrain process", run->dir);
-	else if (strcmp(run_state(&found), "done") == 0)
+		return error_set(err, "'%s' contains a run that is not part of a sweep", run->dir);
+	return check_record(run, wanted, err);
+}
+
+static int find_state(struct sweep_run *run, struct error *err)
+{
+	SCOPED(run_release) struct run found = { 0 };
+
+	if (!run_file_exists(run->dir, RUNDIR_RECIPE))
+		return 0;
+	if (run_find(&found, run->dir, err) < 0)
+		return -1;
+	if (found.live)
+		return error_set(err, "'%s' is in use by another dstrain process", run->dir);
+	if (strcmp(run_state(&found), "done") == 0)
 		run->state = SWEEP_DONE;
 	else if (rundir_check_resumable(run->dir, IGNORE_ERROR) == 0)
 		run->state = SWEEP_BEGUN;
-	run_release(&found);
-	return status;
+	return 0;
 }
 
 /* `name`: the run that had the inputs `before`; NULL: the sweep had them at its start. */
@@ -162,22 +168,29 @@ static int check_earlier(const struct sweep_run *run, const struct train_flags *
 }
 
 static int settle(struct sweep_run *run, struct job_load *load, const struct train_flags *flags,
-		  struct error *err)
+		  unsigned number)
 {
+	const char *name = load->job.params.name;
 	SCOPED_FREE char *base = flags->run_dir ? xstrdup(flags->run_dir)
-						: xasprintf("runs/%s-sweep", load->job.params.name);
+				 : number == 1	? xasprintf("runs/%s-sweep", name)
+						: xasprintf("runs/%s-sweep-%u", name, number);
+	struct error err;
 
 	run->dir = path_join(base, run->name);
 	run->record = xasprintf("%s/.recipes/%s.yaml", base, run->name);
 	settings_print(&load->resolved, &run->recipe);
 	run->source = train_snapshot_source(&load->job);
-	if (run_file_exists(base, RUNDIR_RECIPE))
-		return error_set(err, "'%s' is already a run directory; choose another --run-dir",
-				 base);
-	if (find_state(run, &load->resolved, err) < 0 ||
-	    job_record_collect(&run->inputs, load, err) < 0)
-		return -1;
-	return check_earlier(run, flags, err);
+	if (check_owner(run, base, &load->resolved, &err) < 0) {
+		if (flags->run_dir)
+			log_error("%s; choose another --run-dir", err.text);
+		else
+			log_info("%s; using the next directory", err.text);
+		return flags->run_dir ? EXIT_USAGE : SWEEP_TAKEN;
+	}
+	if (find_state(run, &err) < 0 || job_record_collect(&run->inputs, load, &err) < 0 ||
+	    check_earlier(run, flags, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	return EXIT_DONE;
 }
 
 void sweep_run_assign(struct sweep_run *run, const struct settings *grid, size_t i)
@@ -202,11 +215,10 @@ bool sweep_run_is_done(const struct sweep_run *run)
 }
 
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
-		   const struct train_flags *flags)
+		   const struct train_flags *flags, unsigned number)
 {
 	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	struct train_flags own;
-	struct error err;
 	int status = EXIT_USAGE;
 
 	sweep_run_assign(run, grid, i);
@@ -214,11 +226,13 @@ int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
 	if (job_load(&load, flags->common.operands[0], &own.job) == 0)
 		status = check_fit(&load, &own);
 	job_load_report(&load);
-	if (status == EXIT_DONE)
-		discarded_warn(&load, true);
-	if (status == EXIT_DONE && settle(run, &load, flags, &err) < 0)
-		status = output_failure(EXIT_USAGE, &err);
-	return status;
+	if (status != EXIT_DONE) {
+		log_error("the sweep was not started because %s is invalid", run->name);
+		return status;
+	}
+	discarded_warn(&load);
+	log_warned_export("");
+	return settle(run, &load, flags, number);
 }
 
 /* Resets a run that ended before its first checkpoint. Others stay, even if their checkpoints are
@@ -301,6 +315,8 @@ int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags
 {
 	SCOPED(opt_texts_release) struct opt_texts words = command_line(run, flags);
 	struct process_joining program = { .argv = words.values, .passed = -1 };
+	SCOPED_FREE char *path = path_join(run->dir, RUNDIR_LOG);
+	SCOPED_BUF struct buf log = { 0 };
 	struct process process = { 0 };
 	struct error err;
 	int status;
@@ -311,6 +327,8 @@ int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags
 	} else {
 		status = await_end(&process);
 		process_release(&process);
+		file_read(&log, path, SIZE_MAX / 2, IGNORE_ERROR);
+		log_warned_export(buf_text(&log));
 	}
 	return status;
 }

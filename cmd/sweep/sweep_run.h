@@ -15,6 +15,7 @@ struct train_flags;
 struct settings;
 
 enum sweep_state { SWEEP_NEW, SWEEP_BEGUN, SWEEP_DONE };
+enum { SWEEP_TAKEN = -1 };
 
 /* Zeroed is valid. */
 struct sweep_run {
@@ -33,9 +34,10 @@ void sweep_run_assign(struct sweep_run *run, const struct settings *grid, size_t
 /* Reads the current state from the run directory. */
 bool sweep_run_is_done(const struct sweep_run *run);
 /* Checks combination i of `grid` as `dstrain run` does, and prints all problems to stderr. The run
- * directory is under --run-dir, or under runs/NAME-sweep. Returns the exit status. */
+ * directory is under --run-dir, or under runs/NAME-sweep[-NUMBER]. Returns the exit status, or
+ * SWEEP_TAKEN if the latter belongs to a different sweep. */
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,
-		   const struct train_flags *flags);
+		   const struct train_flags *flags, unsigned number);
 /* Fails if the run was trained on inputs that differ from those at the start of the sweep. */
 int sweep_run_check_recorded(const struct sweep_run *run, struct error *err);
 /* Returns the flags of `dstrain run` for this combination. They borrow run->set. */

@@ -511,7 +511,7 @@ void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char 
 		return;
 	if (!owner) { /* else it is logged, and its workers were late to leave */
 		log_warn("%s", attempt->err.text);
-		log_warn_lines(buf_text(&supervise->report));
+		log_warn_lines(buf_text(&supervise->report), LOG_ALWAYS);
 	}
 	buf_release(&supervise->report);
 	set_why(elastic, xstrdup(owner ? owner : attempt->err.text));

@@ -25,6 +25,7 @@
 #include "lib/orchestrator/status.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/eval_metrics.h"
+#include "lib/rundir/echo.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/result.h"
@@ -528,20 +529,18 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 	return stored;
 }
 
-/* Launched programs keep checkpoints of their own. */
-static void log_launched(const struct json *result, bool failed)
+/* Launched programs keep checkpoints of their own. The error comes last, as it may have advice. */
+static void log_launched(const struct json *result, const char *error)
 {
-	double ran = json_get_real(result, "elapsed_s", 0);
-
-	if (ran == 0 && !failed)
-		log_info("stopped before the processes started");
-	else if (ran > 0)
-		log_info("%s after %s; to start the command again: dstrain resume %s %s",
-			 failed ? "ended" : "stopped", units_show_seconds(ran).text,
-			 shell_path(json_get_text(result, "run_dir")).text,
-			 json_get_bool(result, "amended", false)
-				 ? "(keeps your changes to it)"
-				 : "[-- OPTIONS that make it load its checkpoint]");
+	log_info("%s after %s; to start the command again: dstrain resume %s %s",
+		 error ? "ended" : "stopped",
+		 units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
+		 shell_path(json_get_text(result, "run_dir")).text,
+		 json_get_bool(result, "amended", false)
+			 ? "(keeps your changes to it)"
+			 : "[-- OPTIONS that make it load its checkpoint]");
+	if (error)
+		log_error("%s", error);
 }
 
 void summary_log(const struct json *result)
@@ -559,11 +558,16 @@ void summary_log(const struct json *result)
 			log_warn("%s", rise);
 		return;
 	}
+	if (json_get(result, "command") && json_get_real(result, "elapsed_s", 0) > 0) {
+		fputs(report && !echo_has_shown(report) ? report : "", stderr);
+		log_launched(result, error);
+		return;
+	}
 	if (error)
 		log_error("%s", error);
 	fputs(report ? report : "", stderr);
-	if (json_get(result, "command"))
-		log_launched(result, error);
+	if (json_get(result, "command") && !error)
+		log_info("stopped before the processes started");
 	else if (!saved && !error)
 		log_info("stopped before the first step");
 	else if (!error)

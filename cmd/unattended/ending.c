@@ -82,8 +82,9 @@ static const char *after(const char *line, const char *prefix)
 	return strncmp(line, prefix, strlen(prefix)) == 0 ? line + strlen(prefix) : NULL;
 }
 
-void ending_relay_log(const char *run_dir, const struct json *record, uint64_t *offset)
+void ending_relay_log(struct follow *follow, const struct json *record, uint64_t *offset)
 {
+	const char *run_dir = follow->rundir.path;
 	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_COORDINATOR_LOG), *line = NULL;
 	FILE *file = fopen(path, "re");
 	uint64_t bytes = 0;
@@ -103,9 +104,11 @@ void ending_relay_log(const char *run_dir, const struct json *record, uint64_t *
 		*offset += (uint64_t)length;
 		if ((rest = after(text, "dstrain: warning: ")) ||
 		    (rest = after(text, "dstrain: error: ")))
-			log_warn("%s", rest);
+			log_warn_lines(rest, LOG_ALWAYS);
 		else if ((rest = after(text, "dstrain: ")) && bytes < *offset + SHOWN_BYTES)
 			log_info("%s", rest);
+		else
+			follow->has_skipped = true;
 	}
 	fclose(file);
 }
@@ -272,7 +275,7 @@ int ending_report(struct ending *ending)
 	if (prints && flags->common.json)
 		output_json(result);
 	else if (prints && summary_is_done(result) && !flags->common.quiet)
-		summary_print(result, true);
+		summary_print(result, follow->mode != FOLLOW_STARTED || follow->has_skipped);
 	if (prints)
 		summary_log(result);
 	control_server_close(TAKE(follow->server), result);

@@ -24,9 +24,10 @@ struct follow {
 	enum follow_mode mode;
 
 	bool is_detached;
-	bool again;	/* out: the run has ended, and the caller should resume it */
-	uint64_t saved; /* step of the newest checkpoint */
-	unsigned tries; /* attempts since then */
+	bool has_skipped; /* lines of the coordinator's log, such as evaluations */
+	bool again;	  /* out: the run has ended, and the caller should resume it */
+	uint64_t saved;	  /* step of the newest checkpoint */
+	unsigned tries;	  /* attempts since then */
 };
 
 /* The caller sets the first block, which borrows. */
@@ -55,7 +56,7 @@ const char *ending_command(const char *given, const struct json *record, const c
 /* Records that the hosts no longer have the run. Logs a failure, and returns false. */
 bool ending_close_record(const char *run_dir, struct json *record);
 /* Logs the complete lines of the coordinator's log after *offset, and advances it. */
-void ending_relay_log(const char *run_dir, const struct json *record, uint64_t *offset);
+void ending_relay_log(struct follow *follow, const struct json *record, uint64_t *offset);
 
 /* Stores the result, and cleans up the hosts. May block. */
 void ending_collect(struct ending *ending);

@@ -238,7 +238,7 @@ static enum finding pull_round(struct follower *follower)
 
 	if (status < 0)
 		return FOUND_NOTHING;
-	ending_relay_log(dir, follower->record, &follower->logged);
+	ending_relay_log(follower->follow, follower->record, &follower->logged);
 	follower->newest_step = visit->mirror.newest_step;
 	if (status == 0 && (!visit->is_live ||
 			    (visit->mirror.keeps_newer && gives_up && visit->idle_s > SILENT_S)))

@@ -112,7 +112,7 @@ static void log_start(struct watch *w)
 	if (is_import(place))
 		log_info("rank 0 is still importing %s after %.0f s", strchr(place, ' ') + 1,
 			 w->stall.idle_s);
-	else
+	else if (w->s->world > 1 || !w->started) /* a single process need not report steps */
 		log_info("still waiting for the first step after %.0f s%s%s", w->stall.idle_s,
 			 place[0] ? "; rank 0 is at " : "", place);
 	w->stall.cause = STALL_NONE;
@@ -148,17 +148,20 @@ static bool has_new_straggler(struct watch *w)
 static void check_idle(struct watch *w)
 {
 	struct stall *stall = &w->stall;
-	double idle_s = idle_seconds(w), limit_s = w->s->script.stall_s;
+	double idle_s = w->started ? idle_seconds(w) : w->polled - stall->listened;
+	double limit_s = w->s->script.stall_s;
+	bool reports = w->s->world > 1 || (w->s->stepped == 0 && stall->idle_s == 0);
 	double report_s = limit_s > 0 ? fmin(IDLE_S, limit_s / 2) : IDLE_S;
 
-	if (!w->started)
+	if (!w->started && (w->listening < w->s->world || stall->listened == 0)) {
+		stall->listened = w->polled;
 		return;
+	}
 	if (idle_s < stall->idle_s / 2)
 		stall->reported = false;
-	if (limit_s > 0 && idle_s >= limit_s) {
+	if (w->started && limit_s > 0 && idle_s >= limit_s) {
 		ask(w, STALL_TIMEOUT);
-	} else if (w->s->world > 1 && !stall->reported &&
-		   idle_s >= fmax(report_s, 2 * stall->idle_s)) {
+	} else if (reports && !stall->reported && idle_s >= fmax(report_s, 2 * stall->idle_s)) {
 		stall->reported = true;
 		stall->idle_s = idle_s;
 		if (w->s->stepped > 0)

@@ -507,7 +507,6 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 	supervise_leave(&w, end != SUPERVISE_DONE && end != SUPERVISE_STOPPED);
 	watch_echo(&w, true);
 	end = save_rest(&w, end, err);
-	buf_release(&w.warned);
 	for (uint32_t i = 0; i < s->world; i++)
 		control_address_release(&w.rank_states[i].address);
 	restore_free(w.restore);

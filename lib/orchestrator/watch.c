@@ -468,7 +468,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_BEAT: return control_get_beat(&channel->beat, frame, err);
 	case CONTROL_TRIAL:
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
-	case CONTROL_WARNING: watch_take_warning(w, frame); return 0;
+	case CONTROL_WARNING: watch_take_warning(frame); return 0;
 	case CONTROL_STDOUT:
 	case CONTROL_STDERR: watch_take_output(w, channel, frame); return 0;
 	case CONTROL_STATUS: take_status(w, channel, frame); return 0;

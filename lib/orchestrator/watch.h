@@ -46,6 +46,7 @@ struct stall {
 	double idle_s;		/* duration of the last stall, when it was reported */
 	bool reported;		/* the current stall has been */
 	double started;		/* time of the last poll before training began */
+	double listened;	/* time at which all ranks were listening */
 };
 
 /* The start of the latest checkpoint's transfer. */
@@ -94,7 +95,6 @@ struct watch {
 	bool saves_on_signal; /* its script handles SIGTERM */
 	double shares_logged; /* time at which its batch sizes were last logged */
 	unsigned divisions;   /* of its batch so far */
-	struct buf warned;    /* warnings of scripts that were shown, each between newlines */
 	struct error failure; /* the failure to report */
 	struct channel *failing; /* the reporting worker; NULL: the orchestrator failed */
 };
@@ -127,7 +127,7 @@ void watch_restore(struct watch *w);
 /* Scripts (watch_script.c): handlers for WARNING, PLACE, OUTLINE, REPORT, STDOUT and STDERR. */
 int watch_take_report(struct watch *w, const struct control_frame *frame, struct error *err);
 void watch_take_place(struct watch *w, const struct control_frame *frame);
-void watch_take_warning(struct watch *w, const struct control_frame *frame);
+void watch_take_warning(const struct control_frame *frame);
 int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err);
 void watch_take_output(struct watch *w, struct channel *channel, const struct control_frame *frame);
 /* Shows the new lines of that output. `last`: also incomplete ones. */

@@ -20,22 +20,14 @@
 
 #define SHARES_S 60.0 /* least time between two lines about batch sizes */
 
-enum { FIRST_DIVISIONS = 5 };	 /* are logged at any interval */
-enum { WARNED_BYTES = 1 << 16 }; /* later warnings are not remembered, and may be repeated */
+enum { FIRST_DIVISIONS = 5 }; /* are logged at any interval */
 
-void watch_take_warning(struct watch *w, const struct control_frame *frame)
+void watch_take_warning(const struct control_frame *frame)
 {
-	SCOPED_FREE char *text = xstrndup(frame->payload, frame->length), *entry = NULL;
+	SCOPED_FREE char *text = xstrndup(frame->payload, frame->length);
 
-	for (char *c = text; *c; c++)
-		if ((unsigned char)*c < ' ' || *c == '\177')
-			*c = *c == '\n' || *c == '\t' ? ' ' : '?';
-	entry = xasprintf("\n%s\n", text);
-	if (!strstr(buf_text(&w->warned), entry)) {
-		log_warn("%s", text);
-		if (w->warned.length < WARNED_BYTES)
-			buf_addf(&w->warned, "%s", entry);
-	}
+	utf8_mask_controls(text);
+	log_warn_lines(text, LOG_ONCE);
 }
 
 static void answer_outline(struct watch *w, const struct control_frame *frame)

@@ -179,7 +179,7 @@ static uint32_t count_replicas(const struct watch *w, const struct control_ready
 
 static void begin_training(struct watch *w, const struct control_ready *ready)
 {
-	log_warn_lines(ready->notes);
+	log_warn_lines(ready->notes, LOG_ONCE);
 	w->s->collect->ranks = w->s->world;
 	w->s->collect->likeness.world = count_replicas(w, ready);
 	w->s->collect->likeness.steps_per_epoch = ready->steps_per_epoch;

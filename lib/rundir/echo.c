@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/memory.h"
 #include "lib/base/plain_line.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/control_server.h"
@@ -13,9 +14,13 @@
 #include "lib/system/terminal.h"
 
 #define CURSOR_UP "\033[A"
+#define TRACEBACK "Traceback (most recent call last):"
 #define WARNING	  "dstrain: warning: " /* these arrive as messages too */
 
 enum { LINE_BYTES = 1 << 18 }; /* longer lines are shown in pieces */
+enum { RECENT_BYTES = 8192 };
+
+static struct buf recent; /* the end of the output that echo_print has shown */
 
 /* Length of the text up to and including its last `mark`; 0: it has none. */
 static size_t length_through(const char *text, size_t length, const char *mark)
@@ -30,7 +35,7 @@ static size_t length_through(const char *text, size_t length, const char *mark)
 /* The frames of a traceback are indented, and the exception that ends it is not. */
 static bool is_in_traceback(struct echo_stream *stream, const char *line)
 {
-	const char *title = strstr(line, "Traceback (most recent call last):");
+	const char *title = strstr(line, TRACEBACK);
 
 	if (title)
 		stream->margin = (size_t)(title - line);
@@ -99,6 +104,23 @@ void echo_print(const char *lines, bool to_stdout)
 	progress_hide();
 	fputs(lines, stream);
 	fflush(stream);
+	buf_addf(&recent, "%s", lines);
+	buf_consume(&recent, recent.length > RECENT_BYTES ? recent.length - RECENT_BYTES : 0);
+}
+
+bool echo_has_shown(const char *report)
+{
+	const char *title = strstr(report, TRACEBACK), *at = strchr(title ? title : report, '\n');
+
+	for (; at && at[1]; at = strchr(at + 1, '\n')) {
+		SCOPED_FREE char *line = xstrndup(at + 1, strcspn(at + 1, "\n") + 1);
+		int margin = (int)strspn(line, " ");
+
+		sscanf(line, " [rank%*u]:%n", &margin);
+		if (!strstr(buf_text(&recent), line + margin))
+			return false;
+	}
+	return at != NULL;
 }
 
 bool echo_is_piped(void)

@@ -29,6 +29,8 @@ struct echo {
 void echo_flush(struct echo *echo, bool last, struct control_server *server);
 const char *echo_incomplete_line(const struct echo *echo); /* such as a progress bar; may be "" */
 void echo_print(const char *lines, bool to_stdout);	   /* above the live line */
+/* True if the traceback in a log excerpt, or else all its lines, were just shown for any rank. */
+bool echo_has_shown(const char *report);
 /* True if a program such as tee reads standard output. Its lines would garble a live line. */
 bool echo_is_piped(void);
 void echo_release(struct echo *echo);

@@ -113,10 +113,11 @@ static void show_line(struct programs *programs, struct control_server *server)
 {
 	double now = clock_now(), ran = programs_elapsed(programs);
 	bool live = programs->live && now >= programs->shown + LIVE_S;
+	uint64_t steps = programs_totals(programs).step_count;
 	/* Without steps, plain lines become rarer, as they have little information. */
-	double due = programs_totals(programs).step_count ? programs->logged + PLAIN_S
-							  : fmax(PLAIN_S, 2 * programs->logged);
-	bool plain = !programs->live && !programs->quiet && ran >= due;
+	double due = steps ? programs->logged + PLAIN_S : fmax(PLAIN_S, 2 * programs->logged);
+	bool plain = !programs->live && !programs->quiet && ran >= due &&
+		     (!steps || steps != programs->logged_steps);
 	SCOPED_FREE char *full = NULL, *narrow = NULL;
 
 	if (!live && !plain && !control_server_wants_progress(server))
@@ -130,6 +131,7 @@ static void show_line(struct programs *programs, struct control_server *server)
 	if (plain) {
 		log_progress("%s", full);
 		programs->logged = ran;
+		programs->logged_steps = steps;
 	}
 	if (control_server_wants_progress(server))
 		control_server_progress(server, full, narrow);

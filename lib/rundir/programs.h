@@ -33,6 +33,7 @@ struct programs {
 	} before; /* totals of earlier starts, which this one continues; only with `progress` */
 
 	double began, shown, logged, checked; /* began 0: not yet */
+	uint64_t logged_steps;		      /* at the last plain line */
 	char *output;			      /* last line of their output; NULL: none */
 };
 

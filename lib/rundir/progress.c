@@ -75,8 +75,8 @@ struct progress *progress_open(const struct progress_env *env)
 	progress->totals.last_loss = NAN;
 	progress->totals.best = env->best;
 	progress->totals.step = progress->totals.start_step = env->start_step;
-	progress->totals.validation = env->best.by != BEST_NONE ||
-				      (env->rundir && result_is_validation(env->rundir->path));
+	progress->env.validates |= env->rundir && result_is_validation(env->rundir->path);
+	progress->totals.validation = progress->env.validates || env->best.by != BEST_NONE;
 	progress->speed = speed_new(env->world, env->hosts, env->plan);
 	if (env->rundir)
 		progress->rank_times =

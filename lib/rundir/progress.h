@@ -34,6 +34,7 @@ struct progress_env {
 	bool live;		   /* rewrites one line; needs a terminal on stderr */
 	bool quiet;		   /* neither live nor plain lines */
 	bool of_command;	   /* the steps are those of model.command: no epochs or samples */
+	bool validates;		   /* the evaluations select the best model */
 	bool adapts;		   /* the ranks change their strategy as they train */
 	bool unprotected;	   /* the ranks' epsilon does not hold for the whole run */
 	bool test_changed;	   /* the test data differ from those at step 0 */

@@ -209,7 +209,7 @@ bool backlog_retry(struct error *why)
 		log_warn("%s; keeping the data in memory until it can be written", why->text);
 	else if (failed && !fails)
 		log_info("the delayed metrics and logs have been written");
-	log_warn_lines(lines);
+	log_warn_lines(lines, LOG_ALWAYS);
 	return fails;
 }
 
@@ -229,5 +229,5 @@ void backlog_end(void)
 	lines = warnings;
 	warnings = (struct buf){ 0 };
 	pthread_mutex_unlock(&lock);
-	log_warn_lines(buf_text(&lines));
+	log_warn_lines(buf_text(&lines), LOG_ALWAYS);
 }

@@ -5,16 +5,21 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/mask.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/terminal.h"
+
+#define WARNED	     "DSTRAIN_WARNED" /* the warnings that a sweep has shown */
+#define WARNED_BYTES (1 << 16)	      /* later ones may be repeated */
 
 enum { BAR_LEAST = 8, BAR_MOST = 24, STATUS_BYTES = 512, STATUS_LINE_S = 10, STATUS_TURN_S = 1 };
 
@@ -24,6 +29,7 @@ static void (*also_to)(const char *text);
 static void (*status_to)(void *arg, const char *report);
 static void *status_arg;
 static atomic_bool bar_visible;
+static struct buf warned; /* lines that log_warn_once omits */
 
 static void erase_bar(void)
 {
@@ -46,6 +52,46 @@ void log_also(void (*also)(const char *text))
 	also_to = also;
 }
 
+/* Length of the first word, or of what must stay on one line to be copied: a text in backquotes, a
+ * flag with its value, a percentage, or a command after a colon. */
+static size_t unbroken(const char *text, bool follows_colon)
+{
+	size_t length = strcspn(text, " `");
+	const char *closing = text[length] == '`' ? strchr(text + length + 1, '`') : NULL;
+
+	if (follows_colon && strncmp(text, "dstrain ", strlen("dstrain ")) == 0)
+		length = strcspn(text, ";[(") - 1;
+	else if (closing)
+		length = (size_t)(closing - text);
+	else if (strncmp(text, "--set ", strlen("--set ")) == 0 ||
+		 strncmp(text + length, " %", 2) == 0)
+		length++;
+	return length + strcspn(text + length, " ");
+}
+
+/* Counts bytes, which are never fewer than columns. */
+void log_print(const char *text)
+{
+	bool wraps = isatty(STDERR_FILENO) && !strchr(text, '\n');
+	size_t width = wraps ? terminal_width(STDERR_FILENO) : SIZE_MAX;
+	SCOPED_BUF struct buf out = { 0 };
+
+	for (size_t at = 0, start = 0, length; text[at]; at += length) {
+		size_t gap = strspn(text + at, " "), column = out.length - start;
+
+		length = unbroken(text + at + gap, at > 0 && text[at - 1] == ':');
+		if (column + gap + length > width && at > strlen("dstrain: warning:")) {
+			start = out.length + 1;
+			buf_addf(&out, "\n  ");
+			at += gap;
+		} else {
+			length += gap;
+		}
+		buf_add(&out, text + at, length);
+	}
+	fprintf(stderr, "%s\n", buf_text(&out)); /* one call, so that threads do not mix lines */
+}
+
 static void __attribute__((format(printf, 4, 0)))
 line(enum log_level level, const char *word, enum terminal_kind kind, const char *format,
      va_list args)
@@ -65,7 +111,7 @@ line(enum log_level level, const char *word, enum terminal_kind kind, const char
 		if (clear_line)
 			clear_line();
 		erase_bar();
-		fprintf(stderr, "%s\n", text); /* one call, so that lines of threads do not mix */
+		log_print(text);
 	}
 	if (also_to && kind != TERMINAL_PROGRESS)
 		also_to(text);
@@ -91,7 +137,7 @@ void log_record(const char *text)
 {
 	char whole[STATUS_BYTES];
 
-	snprintf(whole, sizeof(whole), "dstrain: %s", text);
+	snprintf(whole, sizeof(whole), "dstrain: %.*s", (int)strcspn(text, "\n"), text);
 	if (also_to && shown >= LOG_INFO)
 		also_to(whole);
 }
@@ -109,17 +155,44 @@ static void add_relative(struct buf *out, const char *line, size_t length, const
 	}
 }
 
-void log_warn_lines(const char *lines)
+/* Returns false if the line, which ends in a newline, is already there. */
+static bool remember(const char *line)
+{
+	bool is_new = !strstr(buf_text(&warned), line);
+
+	if (is_new && warned.length + strlen(line) < WARNED_BYTES)
+		buf_addf(&warned, "%s", line);
+	return is_new;
+}
+
+void log_warn_lines(const char *lines, enum log_repeat repeat)
 {
 	SCOPED_FREE char *here = getcwd(NULL, 0);
 
 	for (size_t length; lines && *lines; lines += length + (lines[length] == '\n')) {
 		SCOPED_BUF struct buf line = { 0 };
+		SCOPED_FREE char *entry = NULL;
 
 		length = strcspn(lines, "\n");
 		add_relative(&line, lines, length, here ? here : "/");
-		log_warn("%s", buf_text(&line));
+		entry = xasprintf("dstrain: warning: %s\n", buf_text(&line));
+		if (repeat == LOG_ONCE && !remember(entry))
+			continue;
+		if (repeat == LOG_ALWAYS || !getenv(WARNED) || !strstr(getenv(WARNED), entry))
+			log_warn("%s", buf_text(&line));
+		else /* each run of a sweep keeps a complete log */
+			log_record(entry + strlen("dstrain: "));
 	}
+}
+
+void log_warned_export(const char *log)
+{
+	for (; (log = strstr(log, "dstrain: warning: ")); log += strcspn(log, "\n")) {
+		SCOPED_FREE char *entry = xstrndup(log, strcspn(log, "\n") + 1);
+
+		remember(entry);
+	}
+	setenv(WARNED, buf_text(&warned), 1);
 }
 
 void log_status_redirect(void (*send)(void *arg, const char *report), void *arg)

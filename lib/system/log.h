@@ -5,6 +5,7 @@
 #include <stddef.h>
 
 enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG };
+enum log_repeat { LOG_ALWAYS, LOG_ONCE };
 
 void log_level_set(enum log_level level); /* LOG_INFO at start */
 
@@ -13,8 +14,12 @@ void log_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_info(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_debug(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Logs each line of `lines`, which may be NULL, as a warning. */
-void log_warn_lines(const char *lines);
+/* Logs each line of `lines`, which may be NULL, as a warning. LOG_ONCE omits those that this
+ * command has shown, and is only for the main thread. */
+void log_warn_lines(const char *lines, enum log_repeat repeat);
+/* Makes later children omit them too, and the warnings in `log`, the log of an earlier child. */
+void log_warned_export(const char *log);
+void log_print(const char *text); /* a finished message; wrapped at spaces on a terminal */
 
 /* Like log_info, for progress: not passed to log_also. */
 void log_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -204,7 +204,7 @@ int evaluate_builtin(struct evaluation *out, const struct job *job, const char *
 		out->mean_loss = dataset_mean_loss(&frozen->train, &parts.test);
 		out->label_variance = dataset_label_variance(&frozen->train, &parts.test);
 		out->pairs = out->regression && single ? regression_pairs(&parts) : NULL;
-		log_warn_lines(parts.test.notes);
+		log_warn_lines(parts.test.notes, LOG_ALWAYS);
 		status = model_check(frozen->model, err);
 		if (status < 0)
 			evaluation_release(out);

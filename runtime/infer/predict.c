@@ -273,7 +273,7 @@ static int predict_rows(struct predictor *p, const struct rows *rows, struct err
 	size_t bad = 0;
 	int status = 0;
 
-	log_warn_lines(rows->data.notes);
+	log_warn_lines(rows->data.notes, LOG_ALWAYS);
 	if (rows->why && !p->warned)
 		log_warn("%s; invalid records get an empty prediction", rows->why);
 	p->warned = p->warned || rows->why;

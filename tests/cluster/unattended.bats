@@ -64,6 +64,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_success
 	assert_line --partial "this machine may now sleep: 'h1' coordinates the run, and 'h2' keeps a copy"
 	refute_output --partial /root/.cache
+	assert_equal "$(grep -cE '^(dstrain: epoch 2/2: .* test loss| +2 +[0-9]+ +[0-9.]+ )' <<<"$output")" 1
 	assert_equal "$(cat told) $(member_of run run_dir)" 'done run'
 	assert_equal "$(find run/checkpoints -mindepth 1 -maxdepth 1 -name "[!.]*" | wc -l)" 2
 	assert_undisturbed run

@@ -209,6 +209,9 @@ other/red/2.jpg,red"
 	run ./dstrain run pets.yaml --set data.skip_bad=yes
 	assert_success
 	assert_line --partial "10 files skipped as corrupt or too large"
+	run -0 ./dstrain sweep pets.yaml --set data.skip_bad=yes --set train.optimizer.lr=0.1,0.2
+	assert_equal "$(grep -c '10 files skipped' <<<"$output")" 1
+	assert_equal "$(cat runs/pets-sweep/*/logs/orchestrator.log | grep -c '10 files skipped')" 2
 	ln -s .. pets/red/loop
 	run ./dstrain check pets.yaml
 	assert_failure

@@ -41,9 +41,30 @@ sweep() { # FLAGS
 	assert_success
 	assert_equal "$(python3 -c 'import json, sys; print(len(json.load(sys.stdin)["runs"]))' <<<"$output")" 4
 	assert_equal "$(stat -c %Y%i runs/small-sweep/lr=0.1*/result.json)" "$before"
-	sweep --set train.optimizer.lr=0.1,0.01 --set 'model.hidden=[32],[32,16]' --set train.clip=1
+	sweep --set train.optimizer.lr=0.1,0.01 --set 'model.hidden=[32],[32,16]' --set train.clip=1 \
+		--run-dir runs/small-sweep
 	assert_failure 2
-	[[ $stderr == *"different recipe: train.clip is '0', not '1'"* ]]
+	[[ $stderr == *"different recipe: train.clip is '0', not '1'; choose another --run-dir" ]]
+}
+
+@test "a changed sweep takes the next directory, continues there, and is found by name" {
+	sweep --set seed=1,2
+	assert_success
+	sweep --set seed=3,2 --set train.clip=1
+	assert_success
+	[[ $stderr != *error* ]]
+	assert_equal "$(echo runs/*sweep/* runs/*-2/*)" "$(echo runs/small-sweep/seed={1,2} runs/small-sweep-2/seed={2,3})"
+	sweep --set seed=3,2 --set train.clip=1 --dry-run
+	assert_success
+	assert_line --regexp '^seed=3 +done +runs/small-sweep-2/'
+	sweep --set seed=1,2 --dry-run
+	assert_success
+	assert_line --regexp '^seed=2 +done +runs/small-sweep/'
+	run -0 ./dstrain compare small-sweep-2
+	assert_line --regexp ' seed=3 .* done '
+	run -0 ./dstrain report small-sweep
+	assert_output report.html
+	grep -q '<title>small-sweep' report.html
 }
 
 @test "a sweep checks all values first, and takes no list for several values" {

@@ -454,3 +454,21 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 		grep "no training sample has label 0; labels start at 0, so the model gets 3 classes" ran
 	done
 }
+
+@test "a terminal gets messages wrapped at spaces, with whole commands" {
+	script -qec "stty cols 45; ./dstrain status a-run-that-is-absent; :" /dev/null </dev/null | tr -d '\r' >screen
+	assert_equal "$(cat screen)" "dstrain: error: no run or run directory named
+  'a-run-that-is-absent'; see \`dstrain ps\`"
+	script -qec "stty cols 39; ./dstrain status a-run-that-is-absent; :" /dev/null </dev/null | tr -d '\r' >screen
+	assert_equal "$(tail -n 1 screen)" "  \`dstrain ps\`"
+	run -2 ./dstrain status a-run-that-is-absent
+	assert_equal "${#lines[@]}" 1
+}
+
+@test "the header calls the samples as the scores do, and resume by name keeps paths relative" {
+	run -0 ./dstrain run recipe.yaml --set checkpoint.best=accuracy
+	assert_output --regexp 'training and [0-9]+ validation samples'
+	run -0 ./dstrain resume small --set train.epochs=3
+	assert_output --partial 'dstrain eval runs/small'
+	refute_output --partial "$PWD"
+}

@@ -82,7 +82,16 @@ print(eval(sys.argv[2]))' "$@"
 	assert_output ""
 	run ./dstrain run -H local:2 -- sh -c '[ "$RANK" = 0 ] || { echo "no data" && exit 4; }'
 	assert_failure 1
-	assert_output --regexp "rank 1 on 'local': 'sh' exited with status 4.*rank-1.log:.*no data"
+	assert_output --regexp "rank-1.log:.*no data.*rank 1 on 'local': 'sh' exited with status 4"
+}
+
+@test "a traceback is printed once, and the error comes last" {
+	printf 'import os, time\ntime.sleep(600 * (os.environ["RANK"] != os.environ["FAILS"]))\nopen("absent")\n' >train.py
+	for rank in 0 1; do
+		FAILS=$rank run -1 ./dstrain run -H local:2 -- python3 train.py
+		assert_equal "$(grep -c Traceback <<<"$output")" 1
+		assert_regex "${lines[-1]}" "^dstrain: error: rank $rank "
+	done
 }
 
 @test "status shows a running command, and stop sends it SIGTERM" {

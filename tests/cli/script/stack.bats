@@ -86,13 +86,21 @@ uses() { # MIB, at least
 @test "a slow import of PyTorch is named in one line, without a stack" {
 	mkdir torch
 	echo 'import time; time.sleep(600)' >torch/__init__.py
-	./dstrain run --run-dir run --hosts local:2 --set train.stall_timeout=6s -- python3 -c 'import torch' >out 2>said 3>&- &
+	./dstrain run --run-dir run --hosts local:1 --set train.stall_timeout=6s -- python3 -c 'import torch' >out 2>said 3>&- &
 	wait_for 60 grep -q 'still ' said
 	kill -TERM $!
 	wait $! || true
 	run -0 cat out said
 	assert_line --regexp '^dstrain: rank 0 is still importing torch after [0-9]+ s$'
 	refute_output --regexp 'File "|Python stack'
+}
+
+@test "a script that is slow to attach is reported" {
+	echo 'import time; time.sleep(600)' >arrays.py
+	./dstrain run recipe.yaml --run-dir run --hosts local:1 --set train.stall_timeout=2s >out 2>said 3>&- &
+	wait_for 60 grep -q 'still waiting for the first step' said
+	kill -TERM $!
+	wait $! || true
 }
 
 @test "status counts the children of a program, and the memory that they share only once" {

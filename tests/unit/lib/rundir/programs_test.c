@@ -70,6 +70,14 @@ static void the_live_line_shows_the_output_and_then_the_steps(void **state)
 	after = live_line(&programs, NULL);
 	assert_non_null(strstr(after, "step 1/4  loss 2.5"));
 	assert_non_null(strstr(after, "  waiting 25 %"));
+	programs.live = false;
+	for (int i = 0; i < 2; i++) { /* a plain line is not repeated */
+		SCOPED_FREE char *plain = NULL;
+
+		programs.logged = -INFINITY;
+		plain = live_line(&programs, NULL);
+		assert_int_equal(strstr(plain, "step 1/4") != NULL, i == 0);
+	}
 	progress_close(progress);
 	metrics_close(env.metrics, NULL);
 	rundir_release(&rundir);
