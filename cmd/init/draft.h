@@ -194,7 +194,7 @@ int draft_write_text(struct draft *draft, struct error *err);
 /* Turns omitted columns of unique strings into text, unless they seem to be identifiers. Call it
  * once the label is chosen. */
 void draft_find_texts(struct profile *profile);
-/* Writes the keys that say how the text columns are split and counted. */
+/* Writes the keys that set how the text columns are split and counted. */
 void draft_add_text_keys(struct draft *draft, const struct profile *profile);
 
 /* Writes the CSV keys of the `data` section: label, task and column types. */

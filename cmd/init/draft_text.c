@@ -106,7 +106,7 @@ static bool has_features(const struct profile *profile, enum cell_kind kind)
 	return false;
 }
 
-/* Beside other features, only long runs of letters qualify, such as DNA or Thai. Codes and file
+/* With other features, only long runs of letters qualify, such as DNA or Thai. Codes and file
  * names may reveal the label. */
 void draft_find_texts(struct profile *profile)
 {

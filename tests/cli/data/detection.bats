@@ -62,7 +62,7 @@ rows() {
 	done
 }
 
-@test "init, run and predict say how to convert ARFF, spreadsheets and fenced JSON Lines" {
+@test "init, run and predict explain how to convert ARFF, spreadsheets and fenced JSON Lines" {
 	rows '(i == 1 ? "a,label\n" : "") i % 7 "," c' >t.csv
 	./dstrain init t.csv
 	./dstrain run t.yaml --set train.steps=2

@@ -36,7 +36,7 @@ motifs() { # FILE ROWS ALPHABET MOTIF MOTIF
 	done
 }
 
-@test "beside other features, DNA is text, and file names and people's names get no n-grams" {
+@test "with other features, DNA is text, and file names and people's names get no n-grams" {
 	motifs dna.csv 300 ACGT TATAATAT GGCGCCGG
 	awk -F , '{ print (NR > 1 ? $2 "_" NR ".wav," NR * 7 % 31 : "file,x") "," $0 }' dna.csv >mixed.csv
 	run -0 ./dstrain init mixed.csv --output -

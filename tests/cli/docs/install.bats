@@ -111,7 +111,7 @@ install_wheel() {
 	assert_equal "$(seen PATH="$bin:/usr/bin:/bin" UV=uv VIRTUAL_ENV="$bin/..")" "$bin/python3 unset" # uv run
 }
 
-@test "the module alone says how to install the command" {
+@test "the module alone explains how to install the command" {
 	PYTHONPATH=$REPO/runtime/script run -1 /usr/bin/python3 -B -S -m dstrain --version
 	assert_output --partial "only the Python module is installed"
 }
