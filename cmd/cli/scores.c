@@ -138,7 +138,8 @@ static const char *find_remedy(const struct json *result, double majority)
 	adam = recipe_is(&recipe, "train.optimizer.name", "adamw");
 	if (!settings_has(&recipe, "model.preset") && !settings_has(&recipe, "model.layers"))
 		return NULL;
-	if (texts && texts->count && texts->values[0][0] && !recipe_real(&recipe, "data.ngrams", 0))
+	if (texts && texts->count && texts->values[0][0] &&
+	    recipe_real(&recipe, "data.ngrams", 0) == 0)
 		return "if few words recur, try --set data.ngrams=4";
 	if (majority >= IMBALANCED && recipe_is(&recipe, "train.class_weights", "none"))
 		return "try --set train.class_weights=balanced, and compare recall";

@@ -233,7 +233,7 @@ compressed() { # RATE [FLAGS]
 	assert_success
 	assert_line --partial '"state": "probing"'
 	run -0 "$DSTRAIN" ps
-	assert_line --regexp "^run +probing +- .* $PWD/run\$"
+	assert_line --regexp "^run +probing +- .* run\$"
 	run "$DSTRAIN" stop run
 	assert_success
 	assert_output --partial 'aborted after step 0'

@@ -170,14 +170,14 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 	run -1 user clean -H "$only/h1.yaml"
 	assert_line --regexp '^dstrain: error: h1: nothing was removed because a worker of an interrupted run is still running \(pid '
 	run -0 user ps
-	assert_line --regexp "^run +orphaned .* $PWD/run$"
+	assert_line --regexp "^run +orphaned .* run$"
 	run -1 user stop run
 	assert_output --partial "its workers are still waiting; reconnect to them with: dstrain attach $PWD/run"
 	user clean --hosts hosts.yaml --force
 	no_worker_on h1
 	touch -d '6 minutes ago' run/lock.holder
 	run -0 user ps
-	assert_line --regexp "^run +killed .* $PWD/run$"
+	assert_line --regexp "^run +killed .* run$"
 }
 
 @test "files that dstrain did not create stay in the cache, and are listed" {

@@ -38,7 +38,7 @@ launch() { # [FLAGS] -- COMMAND...
 	touch src/pkg/{__init__,version,made/__init__}.py
 	for case in 'import pkg.version:version.py' 'from pkg import version:version.py' 'import pkg.made:made'; do
 		run -1 launch --run-dir "../${case%:*}" --env PYTHONPATH=src -- python3 -c "${case%:*}"
-		assert_output --regexp "error: .*pass --set inputs=src/pkg/${case#*:}"$'\n'
+		assert_output --regexp "error: .*pass --set inputs=src/pkg/${case#*:}\$"
 	done
 }
 

@@ -94,7 +94,7 @@ print(*(os.path.relpath(f["path"]) for f in json.load(sys.stdin)["history"][0]["
 	assert_line --regexp "not using 'sets/test/'"
 	grep 'test: sets/val/' sets.yaml
 	run -0 ./dstrain run sets.yaml --set train.steps=1
-	assert_output --partial '40 training and 20 test samples'
+	assert_output --partial '40 training and 20 validation samples'
 }
 
 @test "ordinary names with a word such as test are not splits" {
@@ -149,7 +149,7 @@ for name in "train_1", "train_2", "test_1":
 	./dstrain init arrays
 	grep -F 'y: "arrays/y_train_*.npy"' arrays.yaml
 	run -0 ./dstrain run arrays.yaml --set train.steps=1
-	assert_output --partial '40 training and 20 test samples'
+	assert_output --partial '40 training and 20 validation samples'
 }
 
 @test "a thousand shards need few descriptors" {
@@ -159,7 +159,7 @@ for name in "train_1", "train_2", "test_1":
 	ulimit -n 200
 	./dstrain init many
 	run -0 ./dstrain run many.yaml --run-dir run --set train.steps=2 --hosts local:2
-	assert_output --partial '800 training and 200 test samples'
+	assert_output --partial '800 training and 200 validation samples'
 	./dstrain resume run --set train.steps=3
 	assert_equal "$(./dstrain predict run many | wc -l)" 1001
 	long=$(printf '%0250d/' 1 2 3 4 5)

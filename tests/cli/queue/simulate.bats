@@ -58,7 +58,7 @@ setup() {
 		# shellcheck disable=SC2086
 		run "$DSTRAIN" simulate trace.csv -H local:16 --policy aryl $flags
 		assert_success
-		assert_line --partial "$jobs jobs are elastic"
+		assert_line --regexp "^$jobs (job is|jobs are) elastic"
 		assert_line --partial "account for $share % of the requested slot time"
 	done <<-'END'
 		|2|35
