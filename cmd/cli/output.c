@@ -80,6 +80,19 @@ void output_paragraph(const char *format, ...)
 	output_table(&table);
 }
 
+void output_lines(const char *text)
+{
+	while (*text) {
+		int length = (int)strcspn(text, "\n");
+
+		if (text[0] != ' ' && isatty(STDOUT_FILENO))
+			output_paragraph("%.*s", length, text);
+		else
+			printf("%.*s\n", length, text);
+		text += length + (text[length] != '\0');
+	}
+}
+
 struct json *output_lines_json(const char *text)
 {
 	struct json *list = json_array_new();
