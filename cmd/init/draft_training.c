@@ -100,8 +100,10 @@ static void train_text(struct draft *draft, const struct dataset *train)
 	draft_add(out, NULL, "train:");
 	draft_add(out, "passes over the training data", "  epochs: %.0f",
 		  ceil(choose_epochs((double)train->count, (double)batch) / 2));
+	/* The accuracy on a few samples can be level for dozens of steps while the loss falls. */
 	if (!draft->untested)
-		draft_add(out, "stop after this many epochs without progress", "  patience: 5");
+		draft_add(out, "stop after this many epochs without progress", "  patience: %.0f",
+			  ceil(fmax(5, 100 * (double)batch / (double)train->count)));
 	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
 	draft_add(out, NULL, "  optimizer: {name: adamw, lr: %s}",
 		  mixed ? "0.005, weight_decay: 0.1" : "0.03, weight_decay: 0");

@@ -489,6 +489,23 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_equal "$(tail -n 1 columns)" "  and 80 more: 40 used, 40 left out"
 }
 
+@test "a terminal gets the description in lines that fit, and a pipe in whole lines" {
+	table a,the_last_column_of_this_table 'i % 7 "," i % 2' >a-table-with-a-long-name.csv
+	run -0 script -qec "stty cols 80; ./dstrain init a-table-with-a-long-name.csv" /dev/null
+	refute_line --regexp $'[^\r]{81}'
+	assert_line --regexp '^  a +number +0 '
+	run -0 ./dstrain init a-table-with-a-long-name.csv --force
+	assert_line --regexp '^label column: .* --label COLUMN$'
+}
+
+@test "a few texts train for 100 steps before they stop early" {
+	awk 'BEGIN { print "text,label"; for (i = 0; i < 100; i++)
+		print "day" i % 7 " shop" i % 9 " box" i % 11 " was " (i % 2 ? "fine,a" : "awful,b") }' >few.csv
+	./dstrain init few.csv
+	./dstrain run few.yaml --quiet
+	assert_equal "$(json 'it["step"] > 100, it["model"]["accuracy"] == 1' <runs/few/result.json)" "(True, True)"
+}
+
 @test "unseen categories get one warning, and many names as labels no advice to regress" {
 	table a,b,c,y '"a" i % 2 ",b" i % 3 ",c" i % 5 "," a' >seen.csv
 	./dstrain init seen.csv
