@@ -131,11 +131,13 @@ static const char *find_remedy(const struct json *result, double majority)
 {
 	SCOPED(settings_release) struct settings recipe = { 0 };
 	const struct setting *texts;
+	double rate;
 	bool adam;
 
 	run_file_recipe(&recipe, json_get_text(result, "run_dir"));
 	texts = settings_find(&recipe, "data.text");
 	adam = recipe_is(&recipe, "train.optimizer.name", "adamw");
+	rate = recipe_real(&recipe, "train.optimizer.lr", NAN);
 	if (!settings_has(&recipe, "model.preset") && !settings_has(&recipe, "model.layers"))
 		return NULL;
 	if (texts && texts->count && texts->values[0][0] &&
@@ -149,7 +151,7 @@ static const char *find_remedy(const struct json *result, double majority)
 		return "try --set data.standardise=yes";
 	if (!adam && settings_has(&recipe, "train.optimizer.name"))
 		return "try --set train.optimizer=adamw";
-	if (adam && recipe_real(&recipe, "train.optimizer.lr", 0) > 0.03)
+	if (adam && (rate > 0.03 || rate < 1e-4))
 		return "try --set train.optimizer.lr=0.001";
 	if (adam && json_get_count(result, "step", 0) < 100)
 		return "train for more steps or epochs";

@@ -218,6 +218,7 @@ train: {epochs: 10, batch: 10, optimizer: adamw}' >even.yaml
 		data.standardise=no|data.standardise=yes
 		train.optimizer=sgd|train.optimizer=adamw
 		train.optimizer.lr=1|train.optimizer.lr=0.001
+		train.optimizer.lr=1e-9|train.optimizer.lr=0.001
 		train.epochs=1|more steps
 		seed=1|features can predict the label
 	END
