@@ -1,7 +1,9 @@
 /* dstrain sweep: a run for each combination of values, one after the other. */
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
@@ -111,6 +113,8 @@ static int print_results(const struct sweep *sweep, const struct sweep_flags *fl
 		if (run_file_exists(sweep->runs[i].dir, RUNDIR_RECIPE))
 			dirs[count++] = sweep->runs[i].dir;
 	}
+	if (count && suggests && isatty(STDOUT_FILENO))
+		putchar('\n');
 	return count ? comparison_print(dirs, count, &format) : EXIT_DONE;
 }
 

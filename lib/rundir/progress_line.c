@@ -200,10 +200,8 @@ void progress_log_header(const struct progress_env *env, const struct control_re
 			 "report its progress",
 			 env->world, plural);
 	else
-		log_info("%u rank%s, %llu parameters, %llu training and %llu %s sample%s, %llu "
-			 "step%s",
-			 env->world, plural, (unsigned long long)ready->parameters,
-			 (unsigned long long)ready->samples,
+		log_info("%u rank%s, %llu training and %llu %s sample%s, %llu step%s", env->world,
+			 plural, (unsigned long long)ready->samples,
 			 (unsigned long long)ready->test_samples, eval_split(env->validates),
 			 ready->test_samples == 1 ? "" : "s", (unsigned long long)ready->steps,
 			 ready->steps == 1 ? "" : "s");

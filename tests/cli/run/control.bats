@@ -119,7 +119,7 @@ assert runs["run"]["pid"] == int("'"$orchestrator"'") and runs["run"]["ranks"][1
 	kill -INT $!
 	wait $! || true
 	run -0 cat seen
-	assert_output --partial "3 ranks, 676 parameters"
+	assert_output --regexp "3 ranks, [0-9]+ training"
 	assert_output --regexp 'epoch [0-9]+/[0-9]+  step [0-9]+/1000000  loss'
 	assert_output --partial "the run continues; to stop it: dstrain stop $PWD/run"
 	wait_for 60 is_state run training
