@@ -1,12 +1,13 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2154 # DSTRAIN comes from lab_up
 # A GPT with AdamW under ds_sync, on eight hosts in two racks: probe, run, stop and resume.
+# Slow: the probe measures 56 pairs over SSH.
 # bats file_tags=long
 
 load ../support/lab
 
 setup_file() {
-	printf '%s\n' 'racks: {r1: [h1, h3, h5, h7], r2: [h2, h4, h6, h8]}' >"$BATS_FILE_TMPDIR/racks.yaml"
+	printf '%s\n' 'nic: 100mbit' 'racks: {r1: [h1, h3, h5, h7], r2: [h2, h4, h6, h8]}' >"$BATS_FILE_TMPDIR/racks.yaml"
 	lab_up "$BATS_FILE_TMPDIR/racks.yaml"
 }
 
@@ -25,7 +26,7 @@ result() { # DIRECTORY KEY
 	user run recipe.yaml --hosts hosts.yaml --run-dir first -q --set train.steps=1 # uploads the program
 	lab rate r1 4mbit
 	lab rate r2 4mbit
-	user probe --hosts hosts.yaml --save links.json
+	user probe --hosts hosts.yaml --save links.json --seconds 300 # a busy machine outlasts the default
 	begin run 20 --set train.steps=200 --set sync=ds_sync --links links.json --set fault.compute=200ms
 	kill -INT "$pid"
 	wait "$pid" || [ $? = 130 ]
