@@ -38,9 +38,10 @@ setup() {
 	lab_setup
 }
 
-# Runs dstrain on the user's side of the lab.
+# Runs dstrain on the user's side of the lab. All labs have the same addresses, so they must not
+# share the cache of measured links.
 user() {
-	lab run -- "$DSTRAIN" "$@"
+	XDG_CACHE_HOME=${XDG_CACHE_HOME:-$BATS_FILE_TMPDIR/cache} lab run -- "$DSTRAIN" "$@"
 }
 
 # Starts an endless run and waits for STEPS steps. Sets $pid. The ranks sleep in each step, which leaves
@@ -49,7 +50,8 @@ begin() { # DIR STEPS [FLAGS]
 	local dir=$1 steps=$2
 
 	shift 2
-	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir "$dir" \
+	(XDG_CACHE_HOME=${XDG_CACHE_HOME:-$BATS_FILE_TMPDIR/cache} \
+		exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir "$dir" \
 		--set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=5000 --set fault.compute=10ms \
 		"$@" >"$dir.out" 2>&1 3>&-) &
 	# shellcheck disable=SC2034 # for the tests
