@@ -19,7 +19,8 @@ SETTINGS = {
     "local_sgd": ["sync=local_sgd", "sync.period=8"],
     "ds_sync": ["sync=ds_sync", "compress=int8"],
 }
-BYTE_LIMITS = {"int8": 0.30, "local_sgd": 0.15}  # relative to bsp
+# Relative to bsp. local_sgd averages 12 times, and also to evaluate, to save and at the end.
+BYTE_LIMITS = {"int8": 0.30, "local_sgd": 0.17}
 # Trainer gathers token counts in every step. Whether that takes a tenth of the time depends on the
 # machine.
 TRUE_WARNINGS = {"local_sgd": "own collective at .*accelerate/utils/operations.py"}
