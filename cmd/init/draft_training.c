@@ -119,12 +119,15 @@ static void train_table(struct draft *draft, const struct dataset *train)
 	size_t batch = train->count < 500000 ? choose_batch(train, 0.02, 256)
 					     : choose_batch(train, 0.001, 2048);
 	double epochs = choose_epochs((double)train->count, (double)batch);
+	/* With many inputs, such as one-hot IDs, the model overfits within a few epochs. */
+	bool wide = train->count >= 1000 && 10 * shape_count(&train->shape) > train->count;
 
 	draft_add(out, "hidden: [] is linear", "model: {preset: mlp, hidden: [%d]%s}",
 		  train->count < 2000 ? 32 : 64, train->count < 10000 ? ", dropout: 0.2" : "");
 	draft_add(out, NULL, "train:");
 	draft_add(out, "passes over the training data", "  epochs: %.0f", epochs);
-	draft_add(out, "epochs between evaluations", "  eval_every: %.0f", ceil(epochs / 10));
+	draft_add(out, "epochs between evaluations", "  eval_every: %.0f",
+		  wide ? 1 : ceil(epochs / 10));
 	draft_add(out, "global batch size, split across ranks", "  batch: %zu", batch);
 	draft_add(out, NULL, "  optimizer: {name: adamw, lr: 0.005, weight_decay: 0.1}");
 	draft_add(out, NULL, "  schedule: {name: cosine}");

@@ -453,6 +453,20 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_line --partial "evaluation data: test.csv"
 }
 
+@test "the first of a series of one-hot columns is not the label" {
+	table f0,f1,f2,rich '(i % 3 == 0) "," (i % 3 == 1) "," (i % 3 == 2) "," i % 2' >series.csv
+	run -0 ./dstrain init series.csv
+	assert_line --partial "label column: rich (last column"
+}
+
+@test "a table with many inputs for its rows is evaluated after every epoch" {
+	awk 'BEGIN { print "shop,x,label"; for (i = 0; i < 2000; i++) print "s" i % 201 "," i % 13 "," i % 2 }' >shops.csv
+	run -0 ./dstrain init shops.csv --output -
+	assert_line --regexp '^  eval_every: 1 '
+	run -0 ./dstrain init shops.csv --output - --set data.omit=shop
+	assert_line --regexp '^  eval_every: [2-9] '
+}
+
 @test "a column that restates the label is named, and a merely useful one is not" {
 	table age,hint,reason,label 'a "," (i % 3 && i % 10) "," (i % 3 ? "kept,no" : "left,yes")' >leak.csv
 	run -0 ./dstrain init leak.csv

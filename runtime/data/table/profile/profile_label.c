@@ -90,6 +90,14 @@ static size_t find_named(const struct profile *profile)
 	return SIZE_MAX;
 }
 
+/* True for names such as f0 and f1, which differ only from their first digit on. NULL: no name. */
+static bool are_numbered(const char *a, const char *b)
+{
+	size_t stem = a && b ? strcspn(a, "0123456789") : 0;
+
+	return stem && a[stem] && stem == strcspn(b, "0123456789") && strncmp(a, b, stem) == 0;
+}
+
 /* True if the first column, not the last, has the classes: it is the only such column of a
  * table without a header, or the others predict it well. */
 static bool is_first(const struct profile *profile, size_t first, size_t last)
@@ -99,6 +107,9 @@ static bool is_first(const struct profile *profile, size_t first, size_t last)
 	double skill;
 
 	if (!is_class(&columns[first]) || columns[first].missing)
+		return false;
+	if (are_numbered(columns[first].name, columns[first + 1].name) &&
+	    !are_numbered(columns[first].name, columns[last].name))
 		return false;
 	for (size_t i = 0; i < profile->width; i++) {
 		word_columns += columns[i].kind == CELL_CATEGORY;
@@ -155,7 +166,8 @@ static int guess_label(struct profile *profile, struct error *err)
 		while (!can_be_label(&profile->columns[first]))
 			first++;
 		found = first < last && is_first(profile, first, last) ? first : last;
-		reason = found < last		      ? "first column, which looks like classes"
+		reason = found < last && first ? "first usable column, which looks like classes"
+			 : found < last	       ? "first column, which looks like classes"
 			 : last + 1 == profile->width ? "last column"
 						      : "last usable column";
 	}
