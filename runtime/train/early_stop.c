@@ -16,7 +16,8 @@ static int check_metric(enum best_by by, const struct backend_report *report, st
 {
 	if (report->test_samples == 0)
 		return error_set(err,
-				 "checkpoint.best: %s requires test data, but the recipe has none",
+				 "checkpoint.best: %s requires test data, but the recipe has none; "
+				 "add some, or set checkpoint.best to none",
 				 best_names[by]);
 	if (by == BEST_ACCURACY && !report->accuracy)
 		return error_set(err,

@@ -31,8 +31,10 @@ static int mark_column(struct choice *choice, size_t column, const char *name, e
 				 "feature or omitted; check data.label",
 				 frame->path, name);
 	if (choice->listed[column])
-		return error_set(err, "'%s': column '%s' is listed more than once", frame->path,
-				 name);
+		return error_set(err,
+				 "'%s': column '%s' is listed more than once; keep it in only one "
+				 "key, such as data.categorical or data.omit",
+				 frame->path, name);
 	frame->columns[column].kind = kind;
 	choice->listed[column] = true;
 	return 0;

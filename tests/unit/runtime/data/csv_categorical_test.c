@@ -40,7 +40,8 @@ static void invalid_column_lists_are_refused(void **state)
 	format_refuses_text("csv", "rows.csv", "a,b,c\n1,x,0\n", "categorical=d",
 			    "'rows.csv' has no column 'd' (3 columns)");
 	format_refuses_text("csv", "rows.csv", "a,b,c\n1,x,0\n", "categorical=b text=1-2",
-			    "'rows.csv': column '1-2' is listed more than once");
+			    "'rows.csv': column '1-2' is listed more than once; keep it in only "
+			    "one key, such as data.categorical or data.omit");
 	format_refuses_text("csv", "rows.csv", "a,b,c\n1,x,0\n", "text=c",
 			    "'rows.csv': column 'c' is the label, so it cannot also be listed as a "
 			    "feature or omitted; check "

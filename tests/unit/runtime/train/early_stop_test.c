@@ -23,7 +23,8 @@ static void a_metric_that_cannot_be_computed_is_refused(void **state)
 {
 	(void)state;
 	refuses(BEST_LOSS, (struct backend_report){ 0 },
-		"checkpoint.best: loss requires test data, but the recipe has none");
+		"checkpoint.best: loss requires test data, but the recipe has none; add some, or "
+		"set checkpoint.best to none");
 	refuses(BEST_ACCURACY, (struct backend_report){ .test_samples = 9, .mean_loss = 1 },
 		"checkpoint.best: accuracy is not defined for a regression model; use loss or r2");
 	refuses(BEST_ACCURACY, (struct backend_report){ .test_samples = 9, .mean_loss = NAN },
