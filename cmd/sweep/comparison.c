@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
@@ -313,22 +314,41 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 	return 0;
 }
 
+/* True if a column has only the usual value, or only repeats the names of the runs. */
+static bool is_redundant(const struct comparison *c, const struct column *column)
+{
+	for (size_t i = 0; i < c->count; i++) {
+		SCOPED_FREE char *cell = xasprintf("%s=%s", column->name, column->texts[i]);
+
+		if (strcmp(cell, "state=done") != 0 && strcmp(cell, "sent=0 B") != 0 &&
+		    strcmp(cell, c->runs[i].label) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* A terminal omits redundant columns, so that the scores fit. */
 static void print_table(const struct comparison *c, bool markdown)
 {
 	SCOPED_FREE char *align = xcalloc(c->column_count + 1, 1);
 	SCOPED(table_release) struct table table = { .align = align, .keys = 2 };
 	SCOPED_BUF struct buf out = { 0 };
+	SCOPED_FREE const struct column **shown = xcalloc(c->column_count, sizeof(*shown));
+	size_t width = 0;
 
-	for (size_t i = 0; i < c->column_count; i++) {
+	for (size_t i = 0; i < c->column_count; i++)
+		if (markdown || !isatty(STDOUT_FILENO) || !is_redundant(c, &c->columns[i]))
+			shown[width++] = &c->columns[i];
+	for (size_t i = 0; i < width; i++) {
 		align[i] = 'l';
 		for (size_t k = 0; k < c->count; k++)
-			if (i > 0 && !isnan(c->columns[i].values[k]))
+			if (i > 0 && !isnan(shown[i]->values[k]))
 				align[i] = 'r';
-		table_add(&table, "%s", c->columns[i].name);
+		table_add(&table, "%s", shown[i]->name);
 	}
 	for (size_t k = 0; k < c->count; k++)
-		for (size_t i = 0; i < c->column_count; i++)
-			table_add(&table, "%s", c->columns[i].texts[c->order[k]]);
+		for (size_t i = 0; i < width; i++)
+			table_add(&table, "%s", shown[i]->texts[c->order[k]]);
 	if (markdown)
 		table_print_markdown(&table, &out);
 	else

@@ -55,6 +55,7 @@ table() {
 	script -qec "stty cols 60; ./dstrain compare runs/table-sweep --quiet; ./dstrain ps" /dev/null </dev/null >screen
 	assert_equal "$(tr -d '\r' <screen | awk 'length > 60')" ""
 	assert_equal "$(grep -c '100.00 %' screen)" 4
+	run -1 grep -E '^best .*(state|sent|epochs)' screen
 }
 
 @test "predict -o writes what it would print, and never replaces its input" {
