@@ -93,6 +93,7 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		.test_changed = train->history.count > 0 &&
 				inputs_test_differs(&train->history.versions[0], &train->inputs),
 		.validates = params->best != BEST_NONE,
+		.restarted = train->totals.steps > 0,
 		.start_step = step,
 		.elapsed_s = train->restore.elapsed_s
 	};

@@ -264,7 +264,7 @@ static void print_outputs(struct table *table, const struct json *result)
 	for (size_t i = 0; i < json_size(models); i++)
 		table_add_pair(table, i ? "" : "saved model", "%s/" RUNDIR_OUTPUTS "/%s", dir,
 			       json_text(json_at(models, i)));
-	if (outputs)
+	if (json_get_count(outputs, "files", 0) > json_size(models))
 		table_add_pair(table, "saved files", "%llu in %s/" RUNDIR_OUTPUTS,
 			       json_get_count(outputs, "files", 0), dir);
 }
@@ -291,7 +291,7 @@ static void print_command(const struct json *result)
 	if (json_get_count(result, "checkpoint_step", 0))
 		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
 	print_outputs(&table, result);
-	table_add_pair(&table, "output", "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
+	table_add_pair(&table, "logs", "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
 	output_table(&table);
 }
 
@@ -532,13 +532,14 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 /* Launched programs keep checkpoints of their own. The error comes last, as it may have advice. */
 static void log_launched(const struct json *result, const char *error)
 {
-	log_info("%s after %s; to start the command again: dstrain resume %s %s",
+	log_info("%s after %s; to start the command again: dstrain resume %s %s%s",
 		 error ? "ended" : "stopped",
 		 units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
 		 shell_path(json_get_text(result, "run_dir")).text,
 		 json_get_bool(result, "amended", false)
 			 ? "(keeps your changes to it)"
-			 : "[-- OPTIONS that make it load its checkpoint]");
+			 : "[-- OPTIONS that make it load its checkpoint]",
+		 error ? "; after editing the script, add --allow-changes" : "");
 	if (error)
 		log_error("%s", error);
 }

@@ -145,7 +145,7 @@ static void restore_history(struct progress *progress)
 
 void progress_begin(struct progress *progress, const struct control_ready *ready)
 {
-	if (!progress->env.of_command)
+	if (!progress->env.of_command && !progress->env.restarted)
 		progress_log_header(&progress->env, ready, progress->software);
 	if (!progress->env.of_command && progress->gpus)
 		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,

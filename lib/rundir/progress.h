@@ -38,6 +38,7 @@ struct progress_env {
 	bool adapts;		   /* the ranks change their strategy as they train */
 	bool unprotected;	   /* the ranks' epsilon does not hold for the whole run */
 	bool test_changed;	   /* the test data differ from those at step 0 */
+	bool restarted;		   /* this command has already described the data and the steps */
 	uint64_t start_step;	   /* steps completed by earlier attempts */
 	double elapsed_s;	   /* training time of earlier attempts */
 	struct best best;	   /* best earlier evaluation */

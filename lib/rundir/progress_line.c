@@ -139,8 +139,17 @@ void progress_print_row(const struct progress_totals *totals, const struct progr
 
 	if (!isatty(STDOUT_FILENO))
 		return;
-	progress_add_row(&row, totals, eval, columns > shown_columns ? eval : NULL);
-	shown_columns = columns > shown_columns ? columns : shown_columns;
+	if (shown_columns && columns > shown_columns) { /* the last value has no heading */
+		struct progress_eval plain = *eval;
+
+		plain.worst_accuracy = NAN;
+		progress_add_row(&row, totals, &plain, NULL);
+		row.length--;
+		buf_addf(&row, "  worst rank %.2f %%\n", 100 * eval->worst_accuracy);
+	} else {
+		progress_add_row(&row, totals, eval, shown_columns ? NULL : eval);
+		shown_columns = shown_columns ? shown_columns : columns;
+	}
 	progress_hide();
 	if (terminal_admits(STDERR_FILENO, TERMINAL_MESSAGE, row.data))
 		fputs(row.data, stderr);

@@ -113,7 +113,7 @@ void decisions_log(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions);
 	SCOPED_BUF struct buf text = { 0 };
-	size_t width;
+	size_t width, drops = 0;
 
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
 	width = LINE - text.length;
@@ -122,7 +122,9 @@ void decisions_log(const struct decisions *decisions)
 		log_debug("%s", buf_text(&text));
 	else
 		log_info("%s", buf_text(&text));
-	if (decision->choice.keeps)
+	for (size_t i = 0; i < decisions->count; i++)
+		drops += decisions->entries[i].choice.keeps != NULL;
+	if (decision->choice.keeps && drops == 1)
 		log_info("auto: to keep all hosts, set plan.drop_hosts=no");
 }
 
