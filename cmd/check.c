@@ -150,8 +150,8 @@ static void print_gpus(const struct job *job)
 		printf("device '%s': this machine has %zu GPU%s (%s)\n", job->device.entry->name,
 		       list->count, list->count == 1 ? "" : "s", list->name);
 	else
-		printf("device '%s': this machine has no GPU: %s\n", job->device.entry->name,
-		       reason.text);
+		output_lines(stdout, "device '%s': this machine has no GPU: %s\n",
+			     job->device.entry->name, reason.text);
 }
 
 static void check_print_layout(const struct train *train)
@@ -197,13 +197,17 @@ static void check_print_text(const struct train *train, const struct model *mode
 		if (job_has_noisy_rounds(&load->job))
 			check_print_privacy(load, hosts);
 		if (job_data_on_hosts(&load->job))
-			printf("data.where: hosts: the files and the model's shapes are checked "
-			       "when the run starts\n");
+			output_lines(
+				stdout,
+				"data.where: hosts: the files and the model's shapes are checked "
+				"when the run starts\n");
 		if (job_adapts(&load->job) && (hosts->count > 1 || load->job.params.emulate))
-			printf("auto: the strategy and compression are chosen during the run%s\n",
-			       load->path && !job_data_on_hosts(&load->job)
-				       ? "; `dstrain plan` predicts the choice"
-				       : "");
+			output_lines(
+				stdout,
+				"auto: the strategy and compression are chosen during the run%s\n",
+				load->path && !job_data_on_hosts(&load->job)
+					? "; `dstrain plan` predicts the choice"
+					: "");
 		fputs(buf_text(&samples->text), stdout);
 		printf("%s: ok\n", load->path ? flags->common.operands[0] : load->command);
 	}

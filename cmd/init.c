@@ -234,52 +234,42 @@ static int check_text(struct init *init, struct error *err)
 	return report ? 0 : -1;
 }
 
-static void describe_choices(const struct draft *draft, struct buf *out)
+static void print_choices(const struct draft *draft, FILE *out)
 {
 	if (draft->classes.length)
-		buf_addf(out, "classes: %s\n", draft->classes.data);
-	buf_addf(out, "%s", buf_text(&draft->columns));
+		output_lines(out, "classes: %s\n", draft->classes.data);
+	fputs(buf_text(&draft->columns), out);
 	if (draft->unused.length)
-		buf_addf(out, "fields left out: %s\n", draft->unused.data);
+		output_lines(out, "fields left out: %s\n", draft->unused.data);
 	if (draft->script)
-		buf_addf(out, "wrote %s/: a TRL script and a copy of the data, because %s\n",
-			 draft->script, draft->script_reason);
+		output_lines(out, "wrote %s/: a TRL script and a copy of the data, because %s\n",
+			     draft->script, draft->script_reason);
 	if (draft->test)
-		buf_addf(out, "evaluation data: %s (%s)\n", draft->test,
-			 draft->test_reason ? draft->test_reason
-			 : strcmp(draft->test, draft->path) == 0
-				 ? "the arrays named in data.test"
-				 : "found next to the training file");
-}
-
-/* For --output -, where the recipe takes standard output. */
-static void log_choices(const struct draft *draft)
-{
-	SCOPED_BUF struct buf out = { 0 };
-
-	describe_choices(draft, &out);
-	fputs(buf_text(&out), stderr);
+		output_lines(out, "evaluation data: %s (%s)\n", draft->test,
+			     draft->test_reason ? draft->test_reason
+			     : strcmp(draft->test, draft->path) == 0
+				     ? "the arrays named in data.test"
+				     : "found next to the training file");
 }
 
 static void print_result(const struct init *init, const char *samples)
 {
 	const struct draft *draft = &init->draft;
-	SCOPED_BUF struct buf out = { 0 };
 
-	buf_addf(&out, "wrote %s: %s\n", init->recipe, samples);
+	output_lines(stdout, "wrote %s: %s\n", init->recipe, samples);
 	if (draft->scale > 0)
-		buf_addf(&out,
-			 "read a sample of the data (%.2g%%); `dstrain run` will check the rest\n",
-			 fmin(100 / draft->scale, 99));
-	describe_choices(draft, &out);
+		output_lines(
+			stdout,
+			"read a sample of the data (%.2g%%); `dstrain run` will check the rest\n",
+			fmin(100 / draft->scale, 99));
+	print_choices(draft, stdout);
 	if (draft->target)
-		buf_addf(&out, "label column: %s (%s); change it with --label COLUMN\n",
-			 draft->target, draft->reason);
+		output_lines(stdout, "label column: %s (%s)%s\n", draft->target, draft->reason,
+			     draft->candidates ? "; change it with --label COLUMN" : "");
 	for (size_t i = 0, count = json_size(draft->candidates); i < count; i++)
-		buf_addf(&out, "%s%s%s",
-			 i ? ", " : "other candidates: ", json_text(json_at(draft->candidates, i)),
-			 i + 1 == count ? "\n" : "");
-	output_lines(buf_text(&out));
+		printf("%s%s%s",
+		       i ? ", " : "other candidates: ", json_text(json_at(draft->candidates, i)),
+		       i + 1 == count ? "\n" : "");
 	printf("%snext: dstrain run %s\n", buf_text(&init->preview), shell_path(init->recipe).text);
 	if (draft->script)
 		printf("result: %s/adapter, or outputs/adapter in the run directory if the hosts "
@@ -347,7 +337,7 @@ static int write_recipe(struct init *init, struct error *err)
 	else if (!flags->common.quiet && !prints)
 		print_result(init, samples);
 	else if (!flags->common.quiet)
-		log_choices(&init->draft);
+		print_choices(&init->draft, stderr);
 	return 0;
 }
 

@@ -182,10 +182,13 @@ static int dry_run(const struct probe *probe)
 	if (probe->flags->train.common.json)
 		output_json(json);
 	else
-		printf("%zu hosts: would measure %zu flows in %zu steps, take about %s and send %s "
-		       "on 1 Gbit/s links\n",
-		       probe->names.count, cost.flows, cost.steps,
-		       units_show_seconds(cost.seconds).text, units_show_bytes(cost.bytes).text);
+		output_lines(stdout,
+			     "%zu hosts: would measure %zu flows in %zu steps, take about %s and "
+			     "send %s "
+			     "on 1 Gbit/s links\n",
+			     probe->names.count, cost.flows, cost.steps,
+			     units_show_seconds(cost.seconds).text,
+			     units_show_bytes(cost.bytes).text);
 	survey_free(survey);
 	return EXIT_DONE;
 }

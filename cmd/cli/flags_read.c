@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/output.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
@@ -311,8 +312,8 @@ struct flags *flags_read(const struct command *command, int argc, char **argv)
 	check_operands(&r);
 	count = r.problems.count;
 	if (count)
-		fprintf(stderr, "%sdstrain: see `dstrain %s --help`\n", buf_text(&r.problems.text),
-			command->name);
+		output_lines(stderr, "%sdstrain: see `dstrain %s --help`\n",
+			     buf_text(&r.problems.text), command->name);
 	settings_release(&r.given);
 	problems_release(&r.problems);
 	if (count == 0)

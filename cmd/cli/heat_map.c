@@ -11,7 +11,7 @@
 
 enum { SHADES = 10, LABEL = 16, CELL_MOST = 3 };
 
-static const char ink[SHADES + 1] = "@%#*+=-:. ";
+static const char ink[SHADES + 1] = "@%#*+=-:._";
 /* Backgrounds of the terminal's 256 colours, from green to red. */
 static const int colors[SHADES] = { 34, 70, 106, 142, 178, 172, 166, 160, 124, 88 };
 

@@ -212,7 +212,7 @@ static struct buf name_pairs(const struct links *links, const int *streams, enum
 static void print_names(const char *title, struct buf names)
 {
 	if (names.length)
-		printf("%s: %s\n", title, buf_text(&names));
+		output_lines(stdout, "%s: %s\n", title, buf_text(&names));
 	buf_release(&names);
 }
 
@@ -234,10 +234,10 @@ void links_table_unsure(const struct links *links, const int *streams)
 	if (segments > NAMED)
 		buf_addf(&names, " and %zu more", segments - NAMED);
 	if (names.length)
-		printf("bandwidth is uncertain by more than %.0f %% (busy hosts or links, or too "
-		       "low a "
-		       "--seconds limit): %s\n",
-		       LINKS_PRECISION * 100, buf_text(&names));
+		output_lines(stdout,
+			     "bandwidth is uncertain by more than %.0f %% (busy hosts or links, or "
+			     "too low a --seconds limit): %s\n",
+			     LINKS_PRECISION * 100, buf_text(&names));
 }
 
 void links_table_changes(const struct links *before, const struct links *links)

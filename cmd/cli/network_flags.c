@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "cmd/cli/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -13,7 +14,7 @@
 
 static void print_problems(struct problems *problems)
 {
-	fputs(buf_text(&problems->text), stderr);
+	output_lines(stderr, "%s", buf_text(&problems->text));
 	problems_release(problems);
 }
 

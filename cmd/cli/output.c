@@ -80,16 +80,21 @@ void output_paragraph(const char *format, ...)
 	output_table(&table);
 }
 
-void output_lines(const char *text)
+void output_lines(FILE *out, const char *format, ...)
 {
-	while (*text) {
-		int length = (int)strcspn(text, "\n");
+	va_list args;
+	SCOPED_FREE char *text = NULL;
 
-		if (text[0] != ' ' && isatty(STDOUT_FILENO))
-			output_paragraph("%.*s", length, text);
-		else
-			printf("%.*s\n", length, text);
-		text += length + (text[length] != '\0');
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	for (const char *at = text; *at; at += *at == '\n') {
+		SCOPED_FREE char *line = xstrndup(at, strcspn(at, "\n"));
+		SCOPED_FREE char *wrapped =
+			log_wrap(line, out == stdout ? STDOUT_FILENO : STDERR_FILENO);
+
+		fprintf(out, "%s\n", line[0] == ' ' ? line : wrapped);
+		at += strlen(line);
 	}
 }
 

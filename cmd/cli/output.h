@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 
 struct error;
 struct json;
@@ -20,8 +21,8 @@ char *output_path(const char *path, bool home);
 void output_definition(size_t indent, int term_width, const char *term, const char *text);
 /* Prints a paragraph, wrapped at the terminal's width. */
 void output_paragraph(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* Prints lines. On a terminal, those that are not indented wrap like paragraphs. */
-void output_lines(const char *text);
+/* Prints whole lines to stdout or stderr. On a terminal, they wrap unless they are indented. */
+void output_lines(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns the lines of `text` as a JSON array of strings. Caller frees. */
 struct json *output_lines_json(const char *text);
 /* Fails with "unknown KIND 'WORD'", and suggests one of `names` or else the command `see`. */

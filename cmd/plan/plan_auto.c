@@ -155,6 +155,7 @@ static void print_choice(const struct query *query)
 	const struct choice *choice = &choices->entries[0];
 	SCOPED_JSON struct json *json = candidate_json(choices, 0, env, false);
 	double gain = choice->exact_s / choice_seconds(choice);
+	struct table flags = { .align = "ll" };
 
 	printf("\n");
 	query_print(query, "chosen: %s", choice->summary);
@@ -170,7 +171,8 @@ static void print_choice(const struct query *query)
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],
 		       rank + 1 == choice->world ? "\n" : "");
-	printf("to repeat this choice: %s\n", json_get_text(json, "flags"));
+	table_add_pair(&flags, "to repeat this choice:", "%s", json_get_text(json, "flags"));
+	output_table(&flags);
 	if (choice->plan.schedule.phases && !choice->keeps)
 		query_print_groups(query, &choice->plan);
 	if (!query->common->quiet)

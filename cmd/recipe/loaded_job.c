@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cmd/cli/output.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -24,7 +25,7 @@ void job_load_problem(struct job_load *load, const char *key, const char *format
 
 void job_load_report(const struct job_load *load)
 {
-	fputs(buf_text(&load->problems.text), stderr);
+	output_lines(stderr, "%s", buf_text(&load->problems.text));
 }
 
 void job_load_release(struct job_load *load)

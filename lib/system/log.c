@@ -53,7 +53,7 @@ void log_also(void (*also)(const char *text))
 }
 
 /* Length of the first word, or of what must stay on one line to be copied: a text in backquotes, a
- * flag with its value, a percentage, or a command after a colon. */
+ * flag with its value, a percentage, or a command or crontab entry after a colon. */
 static size_t unbroken(const char *text, bool follows_colon)
 {
 	size_t length = strcspn(text, " `");
@@ -61,6 +61,8 @@ static size_t unbroken(const char *text, bool follows_colon)
 
 	if (follows_colon && strncmp(text, "dstrain ", strlen("dstrain ")) == 0)
 		length = strcspn(text, ";[(") - 1;
+	else if (follows_colon && text[0] == '@')
+		length = strlen(text);
 	else if (closing)
 		length = (size_t)(closing - text);
 	else if (strncmp(text, "--set ", strlen("--set ")) == 0 ||
@@ -70,10 +72,9 @@ static size_t unbroken(const char *text, bool follows_colon)
 }
 
 /* Counts bytes, which are never fewer than columns. */
-void log_print(const char *text)
+char *log_wrap(const char *text, int fd)
 {
-	bool wraps = isatty(STDERR_FILENO) && !strchr(text, '\n');
-	size_t width = wraps ? terminal_width(STDERR_FILENO) : SIZE_MAX;
+	size_t width = isatty(fd) && !strchr(text, '\n') ? terminal_width(fd) : SIZE_MAX;
 	SCOPED_BUF struct buf out = { 0 };
 
 	for (size_t at = 0, start = 0, length; text[at]; at += length) {
@@ -89,7 +90,14 @@ void log_print(const char *text)
 		}
 		buf_add(&out, text + at, length);
 	}
-	fprintf(stderr, "%s\n", buf_text(&out)); /* one call, so that threads do not mix lines */
+	return xstrdup(buf_text(&out));
+}
+
+void log_print(const char *text)
+{
+	SCOPED_FREE char *wrapped = log_wrap(text, STDERR_FILENO);
+
+	fprintf(stderr, "%s\n", wrapped); /* one call, so that threads do not mix lines */
 }
 
 static void __attribute__((format(printf, 4, 0)))

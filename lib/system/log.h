@@ -19,7 +19,9 @@ void log_debug(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void log_warn_lines(const char *lines, enum log_repeat repeat);
 /* Makes later children omit them too, and the warnings in `log`, the log of an earlier child. */
 void log_warned_export(const char *log);
-void log_print(const char *text); /* a finished message; wrapped at spaces on a terminal */
+/* Returns a line, wrapped at spaces if `fd` is a terminal. Caller frees. */
+char *log_wrap(const char *text, int fd);
+void log_print(const char *text); /* a finished message, wrapped */
 
 /* Like log_info, for progress: not passed to log_also. */
 void log_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));

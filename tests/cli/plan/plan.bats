@@ -299,7 +299,7 @@ compressing() { # LINKS [FLAGS]
 	assert_line "  variant: overlap"
 	printf 'hosts: 4\nnic: 100mbit\noverrides: {h4: {nic: 100kbit}}\n' >one.yaml
 	run -0 plan r.yaml --links one.yaml --bytes 1MiB --compute 300ms --auto
-	assert_line --regexp "^to repeat this choice: --set sync=.* --set 'plan.hosts=\[h1, h2, h3\]'$"
+	assert_line --regexp "^to repeat this choice:  --set sync=.* --set 'plan.hosts=\[h1, h2, h3\]'$"
 	plan "$@" --compute 1ms --auto --json | python3 -c 'import json, sys
 it = json.load(sys.stdin)
 assert (it["decision"]["keeps"], it["decision"]["equivalent_steps"]) == ([0], 1000), it

@@ -4,6 +4,12 @@
 
 load ../../support/queue
 
+@test "a narrow terminal shows the crontab entry on one line" {
+	run -0 script -qec "stty cols 40; ./dstrain queue add --hosts local:1 -- true" /dev/null </dev/null
+	assert_line --regexp '^ *@reboot .* queue serve'
+	wait_for 60 are 'done'
+}
+
 @test "two recipes wait for a command, follow one another, and leave nothing behind" {
 	# shellcheck disable=SC2016 # expanded by the inner shell
 	run queue add --hosts local:2 -- sh -c 'until [ -e go ]; do sleep 0.1; done; echo "$DSTRAIN_QUEUE_JOB" >ran'
