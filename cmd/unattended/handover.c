@@ -19,6 +19,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/owners.h"
+#include "lib/provision/connection/addresses.h"
 #include "lib/provision/connection/agent.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/provision/upload/provision_program.h"
@@ -122,11 +123,13 @@ static void add_target(struct json *targets, struct host_endpoint at)
 	json_add_count(target, "port", at.port);
 }
 
-static struct json *targets_new(const struct host_session *session, const struct json *reply)
+static struct json *targets_new(const struct host_sessions *sessions, size_t i,
+				const struct json *reply)
 {
 	struct host_endpoint own = { json_get_text_or(reply, "address", ""),
 				     (uint16_t)json_get_count(reply, "port", 0) };
-	struct host_endpoint public = host_public(session->host, session->address, own.port);
+	struct host_endpoint public =
+		host_public(sessions->entries[i].host, addresses_dialled(sessions, i), own.port);
 	struct json *targets = json_array_new();
 
 	add_target(targets, own);
@@ -233,7 +236,7 @@ static int connect_hosts(struct handover *handover, struct error *err)
 	reply = agent_call(&handover->coordinator, request, clock_now() + REPLY_S, err);
 	if (!reply)
 		return explain_failure(handover, err);
-	handover->targets = targets_new(session, reply);
+	handover->targets = targets_new(handover->sessions, handover->first, reply);
 	return fanout_all(handover->sessions->count, handover->attempt->launched.fanout,
 			  start_keeper, handover, stop_flag(), err);
 }

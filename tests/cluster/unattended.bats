@@ -77,6 +77,13 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_undisturbed run
 }
 
+@test "a single host coordinates its own run" {
+	run -0 user run recipe.yaml --hosts h1:3 --run-dir run --unattended
+	assert_line --partial "'h1' coordinates the run and has its only copy"
+	assert_undisturbed run
+	assert_hosts_clean
+}
+
 @test "training and checkpoints go on while the starting machine is offline" {
 	begin run 20 "${often[@]}"
 	lab run -- ip link set eth0 down
