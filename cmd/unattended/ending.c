@@ -68,7 +68,7 @@ static char *localise(const char *text, const struct json *record, const char *r
 {
 	const char *store = json_get_text(record, "store");
 	SCOPED_FREE char *there = xasprintf("%s:%s", json_get_text(record, "coordinator"), store);
-	const char *path = strstr(text, "cannot write") || strstr(text, "space") ? there : run_dir;
+	const char *path = strstr(text, "cannot write") || strstr(text, " space") ? there : run_dir;
 	struct buf out = { 0 };
 
 	for (const char *at; (at = strstr(text, store)); text = at + strlen(store))
