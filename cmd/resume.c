@@ -304,7 +304,7 @@ static int resume_train(struct train *train)
 	int status = EXIT_FAILED;
 	struct error err;
 
-	train->amended = json_get_bool(result, "amended", false);
+	train->command.amended = json_get_bool(result, "amended", false);
 	if (read_before(train, before, &err) < 0) {
 		log_error("%s", err.text);
 	} else {

@@ -80,7 +80,7 @@ void command_read_totals(struct train *train)
 	result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	train->totals.elapsed_s = json_get_real(result, "elapsed_s", 0);
 	train->totals.parameters = json_get_count(result, "parameters", 0);
-	train->skipped = json_get_count(result, "skipped_samples", 0);
+	train->command.skipped = json_get_count(result, "skipped_samples", 0);
 	add_steps(&train->totals, train->rundir.path);
 	if (json_get(result, "bytes_sent")) /* includes the traffic after the last step */
 		train->totals.traffic = traffic_of(result);
@@ -107,7 +107,7 @@ void command_adjust_launch(const struct train *train, struct launch *launch)
 	launch->restarts = command_restarts(train);
 	launch->supervise.script.restarts = train->elastic;
 	launch->supervise.script.continues = job_continues(&train->load->job);
-	launch->supervise.script.restores = train->restores;
+	launch->supervise.script.restores = train->command.restores;
 	launch->supervise.script.shares = share_rule(train);
 	launch->supervise.steps_before = command_steps_before(train);
 }
@@ -143,8 +143,8 @@ void command_conclude(struct train *train, const struct supervise *supervise, bo
 	uint64_t skipped = supervise->script.skipped;
 
 	if (supervise->stepped > 0)
-		train->restores = stopped && supervise->script.has_checkpoint;
-	train->skipped += skipped;
+		train->command.restores = stopped && supervise->script.has_checkpoint;
+	train->command.skipped += skipped;
 	if (skipped)
 		log_info("skipped %llu sample%s of lost ranks", (unsigned long long)skipped,
 			 skipped == 1 ? "" : "s");

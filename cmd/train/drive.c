@@ -228,9 +228,9 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	train_inputs_add_result(train, json);
 	if (train->outputs)
 		outputs_add_result(train->outputs, json);
-	if (train->skipped || job_continues(&train->load->job))
-		json_add_count(json, "skipped_samples", train->skipped);
-	if (train->amended)
+	if (train->command.skipped || job_continues(&train->load->job))
+		json_add_count(json, "skipped_samples", train->command.skipped);
+	if (train->command.amended)
 		json_add_bool(json, "amended", true);
 	if (decisions)
 		json_add(json, "decisions", decisions);
@@ -370,7 +370,7 @@ int train_launch(struct train *train)
 	if (train->elastic)
 		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
 	if (drive.attempt.programs.began > 0 && train->load->recorded)
-		train->amended |= train->flags->common.operand_count > 1;
+		train->command.amended |= train->flags->common.operand_count > 1;
 	status = train->is_handed_over ? EXIT_DONE : drive_finish(&drive);
 	if (drive.attempt.programs.began > 0)
 		train->saved_step = 1;

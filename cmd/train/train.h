@@ -49,6 +49,19 @@ struct train_pool {
 	struct supervise_elastic hooks;
 };
 
+/* See train_privacy.h. */
+struct train_privacy {
+	bool unprotected; /* an epsilon would not cover the earlier steps */
+	double mu;	  /* of the private rounds before restore.step, replayed ones included */
+};
+
+/* The state of a command that outlasts each of its starts. */
+struct train_command {
+	uint64_t skipped; /* samples of dropped ranks, over all resumes */
+	bool amended;	  /* `resume` has changed the command, now or earlier */
+	bool restores;	  /* as in struct control_plan */
+};
+
 /* Lets a feature take part in the attempts of a run; see cmd/unattended. Both are optional. */
 struct train_hooks {
 	void (*launch)(void *arg, struct attempt *attempt); /* changes its settings */
@@ -77,8 +90,8 @@ struct train {
 	struct train_layout layout;
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
-	bool unprotected;  /* an epsilon would not cover the earlier steps */
-	double privacy_mu; /* of the private rounds before restore.step, replayed ones included */
+	struct train_privacy privacy;
+	struct train_command command;
 	struct control_server *server; /* set by train_open, like `alerts` and `started` */
 	struct alerts alerts;
 	struct metrics *metrics;
@@ -89,7 +102,6 @@ struct train {
 	struct outputs *outputs;       /* during train_launch; NULL: the recipe names none */
 	struct error gone;	       /* set if the run directory is no longer usable */
 	struct progress_totals totals; /* summed over all attempts */
-	uint64_t skipped;	       /* samples of a command's dropped ranks, over all resumes */
 	enum supervise_end gave_up;    /* how the run ends if no attempt can be launched */
 	struct error reason;	       /* see train_give_up */
 	struct train_advice advice;
@@ -98,8 +110,6 @@ struct train {
 	/* Another machine has prepared and logged the only attempt, and reports its end. */
 	bool is_adopted;
 	bool is_handed_over; /* out: a host supervises the attempt, so there is no result yet */
-	bool amended;	     /* `resume` has changed the command, now or earlier */
-	bool restores;	     /* as in struct control_plan */
 	bool begun;	     /* training has started */
 	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
 };

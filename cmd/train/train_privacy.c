@@ -24,9 +24,9 @@
 
 static void withhold_epsilon(struct train *train, const char *reason)
 {
-	if (train->unprotected)
+	if (train->privacy.unprotected)
 		return;
-	train->unprotected = true;
+	train->privacy.unprotected = true;
 	log_warn("no epsilon is reported, because %s; for an epsilon, start a new run", reason);
 }
 
@@ -70,8 +70,8 @@ static void resume_rounds(struct train *train)
 {
 	SCOPED_JSON struct json *record = run_file_json(train->rundir.path, RUNDIR_PRIVACY);
 
-	train->privacy_mu = json_get_real(record, "mu", -1);
-	if (!(train->privacy_mu >= 0) || !train->restore.is_private)
+	train->privacy.mu = json_get_real(record, "mu", -1);
+	if (!(train->privacy.mu >= 0) || !train->restore.is_private)
 		withhold_epsilon(train,
 				 "the earlier steps have no privacy guarantee, or " RUNDIR_PRIVACY
 				 " is missing or damaged");
@@ -110,12 +110,12 @@ void train_privacy_restart(struct train *train)
 
 bool train_is_private(const struct train *train)
 {
-	return job_privacy(&train->load->job) == JOB_SECRET_NOISE && !train->unprotected;
+	return job_privacy(&train->load->job) == JOB_SECRET_NOISE && !train->privacy.unprotected;
 }
 
 bool train_counts_rounds(const struct train *train)
 {
-	return job_has_noisy_rounds(&train->load->job) && !train->unprotected;
+	return job_has_noisy_rounds(&train->load->job) && !train->privacy.unprotected;
 }
 
 /* Returns the largest number of ranks that train on one client's samples. */
@@ -143,7 +143,7 @@ struct privacy_loss train_privacy_loss(const struct job *job, const struct hosts
 
 static struct privacy_loss loss_until(const struct train *train, uint64_t step)
 {
-	return train_privacy_loss(&train->load->job, &train->hosts, train->privacy_mu,
+	return train_privacy_loss(&train->load->job, &train->hosts, train->privacy.mu,
 				  train->restore.step, step);
 }
 

@@ -23,7 +23,7 @@ struct privacy_loss train_privacy_loss(const struct job *job, const struct hosts
 
 /* Fails if a resume would continue private rounds (sync.noise_multiplier) without noise. */
 int train_privacy_keep(const struct train *train, struct error *err);
-/* Sets train->unprotected, with a warning, if the recipe has secret noise but an earlier step had
+/* Withholds the epsilon, with a warning, if the recipe has secret noise but an earlier step had
  * no guarantee or other noise. `edited`: the recorded recipe is not that of the checkpoint. Call it
  * after the checkpoint has been chosen. */
 void train_privacy_resume(struct train *train, bool edited);

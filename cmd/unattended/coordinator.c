@@ -297,7 +297,7 @@ static int coordinator_load(struct coordinator *coordinator, struct error *err)
 	problems_release(&train->load->problems); /* about paths of the starting machine */
 	variables_resolve(&train->variables, train->load, err); /* only to mask the secrets */
 	train->subset = (struct train_subset){ .load = train->load, .hosts = &train->hosts };
-	train->unprotected = json_get_bool(request, "unprotected", false);
+	train->privacy.unprotected = json_get_bool(request, "unprotected", false);
 	train->snapshot.source.directory = xstrdup(train->rundir.path);
 	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
 		 json_get_text(coordinator->record, "work"));

@@ -154,7 +154,7 @@ static struct json *request_new(const struct handover *handover)
 	train_plan_hand_over(train, buf_text(&attempt->plan), request);
 	json_add_count(request, "step", train->restore_dir ? train->restore.step : 0);
 	json_add_count(request, "best_step", train->restore.best.step);
-	json_add_bool(request, "unprotected", train->unprotected);
+	json_add_bool(request, "unprotected", train->privacy.unprotected);
 	json_add_bool(request, "keeps_state", attempt->launched.handover.keeps_state);
 	json_add_real(request, "patience_s", attempt->launched.handover.patience_s);
 	json_add_real(request, "grace_s", train->flags->grace_s);
