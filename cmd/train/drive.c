@@ -369,8 +369,8 @@ int train_launch(struct train *train)
 	} while (action != DRIVER_END);
 	if (train->elastic)
 		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
-	if (drive.attempt.programs.began > 0 && train->load->recorded)
-		train->command.amended |= train->flags->common.operand_count > 1;
+	if (drive.attempt.programs.began > 0)
+		train->command.amended = train_is_amended(train);
 	status = train->is_handed_over ? EXIT_DONE : drive_finish(&drive);
 	if (drive.attempt.programs.began > 0)
 		train->saved_step = 1;

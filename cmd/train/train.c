@@ -53,6 +53,12 @@ bool train_is_remote(const struct train *train)
 	return hosts_remote(&pool->former);
 }
 
+bool train_is_amended(const struct train *train)
+{
+	return train->command.amended ||
+	       (train->load->recorded && train->flags->common.operand_count > 1);
+}
+
 void train_find_checkpoint(struct train *train, struct error *why)
 {
 	train->restore_dir = rundir_newest_checkpoint(train->rundir.path, &train->restore, why);

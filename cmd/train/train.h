@@ -119,6 +119,8 @@ struct network_env train_network(const struct train *train); /* of the hosts tha
 struct opt_texts train_rank_hosts(const struct train *train);
 /* Returns true if any current or former host is remote. */
 bool train_is_remote(const struct train *train);
+/* Returns true if `resume` has changed the command, or is about to start a changed one. */
+bool train_is_amended(const struct train *train);
 /* Sets restore_dir and restore to the newest valid checkpoint. If there is none, sets restore_dir
  * to NULL and `why` to the reason. */
 void train_find_checkpoint(struct train *train, struct error *why);

@@ -259,6 +259,17 @@ has_output() { # HOST FILE
 	assert_hosts_clean
 }
 
+@test "the result records that a resume has changed the command" {
+	mkdir code
+	cd code || return
+	echo 'exit 1' >fail.sh
+	run -1 user run --hosts h1 --run-dir ../run --unattended --launch -- sh fail.sh
+	refute_output --partial 'keeps your changes'
+	run -1 user resume ../run -- --again
+	assert_output --partial 'keeps your changes'
+	assert_equal "$(member_of ../run amended)" True
+}
+
 @test "a run that needs this machine says so, and one with data on the hosts is refused" {
 	run user run recipe.yaml --hosts local:1 --unattended
 	assert_success
