@@ -15,7 +15,6 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_privacy.h"
-#include "runtime/transport/transport.h"
 
 static void advise_on_strategy(const struct job *job, size_t ranks)
 {
@@ -112,7 +111,7 @@ static void advise_on_norm(const struct job_load *load, size_t ranks)
 
 static void advise_on_transport(const struct job *job, size_t ranks)
 {
-	if (ranks > 1 && PART_AS(&job->transport, struct transport)->nccl)
+	if (ranks > 1 && job_uses_nccl(job))
 		log_warn("transport=nccl: gradients between hosts are not encrypted; use it only "
 			 "on a "
 			 "network that you trust");

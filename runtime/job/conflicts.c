@@ -20,7 +20,6 @@
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/layer.h"
-#include "runtime/transport/transport_ops.h"
 
 /* No feature of `these` can be used with a feature of `others`. The message is at the key of the
  * first. */
@@ -225,11 +224,6 @@ static bool emulates(const struct job *job)
 	return job->params.emulate;
 }
 
-static bool uses_nccl(const struct job *job)
-{
-	return job->transport.entry && PART_AS(&job->transport, struct transport)->nccl;
-}
-
 static bool corrupts(const struct job *job)
 {
 	return job->fault.kind != FAULT_NONE;
@@ -320,7 +314,8 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 				   "which would put the whole model and all columns on each rank" },
 	[FEATURE_REPLAY] = { "plan.replay", "replayed decisions", "remove plan.replay", replays },
 	[FEATURE_EMULATE] = { "--emulate", "an emulated network", "remove --emulate", emulates },
-	[FEATURE_NCCL] = { "transport.name", "NCCL between hosts", "set transport=tcp", uses_nccl },
+	[FEATURE_NCCL] = { "transport.name", "NCCL between hosts", "set transport=tcp",
+			   job_uses_nccl },
 	[FEATURE_CORRUPTION] = { "fault.kind", "corrupted gradients", "remove fault.kind",
 				 corrupts },
 	[FEATURE_NOISE] = { "fault.aggregate.scale", "noise on the aggregate",

@@ -13,6 +13,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/sync/auto.h"
+#include "runtime/transport/transport_ops.h"
 
 bool job_has_command(const struct job *job)
 {
@@ -53,6 +54,11 @@ bool job_takes_shares(const struct job *job)
 bool job_finds_shares(const struct job *job)
 {
 	return job_adapts(job) && !job->plan.replay; /* a replay must have the same batches */
+}
+
+bool job_uses_nccl(const struct job *job)
+{
+	return job->transport.entry && PART_AS(&job->transport, struct transport)->nccl;
 }
 
 bool job_continues(const struct job *job)

@@ -298,7 +298,7 @@ static int join(struct joining *j, const struct job *job, const struct rank_stat
 int gpu_group_join(struct gpu_group *out, const struct job *job, const struct rank_state *own,
 		   const struct backend_peers *peers, struct error *err)
 {
-	bool all = PART_AS(&job->transport, struct transport)->nccl;
+	bool all = job_uses_nccl(job);
 	struct partition whole = { .ranks = peers->by_host->ranks,
 				   .sizes = (int[]){ peers->world->count },
 				   .groups = 1 };

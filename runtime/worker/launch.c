@@ -213,7 +213,7 @@ static void add_rendezvous(struct environment *environment, const struct launche
 	if (!adoption)
 		return;
 	add(environment, xasprintf("DSTRAIN_WORKER=%s", adoption->socket));
-	if (PART_AS(&env->job->transport, struct transport)->nccl)
+	if (job_uses_nccl(env->job))
 		add(environment, xstrdup("DSTRAIN_NCCL=all"));
 }
 

@@ -73,7 +73,7 @@ void rank_select_interface(const struct rank *rank)
 {
 	SCOPED_FREE char *interface = NULL;
 
-	if (!PART_AS(&rank->env->job->transport, struct transport)->nccl)
+	if (!job_uses_nccl(rank->env->job))
 		return;
 	interface = address_interface(rank->env->peers[rank->rank].address);
 	if (interface)
