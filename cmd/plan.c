@@ -120,7 +120,7 @@ static int describe_recipe(struct query *query, struct error *err)
 		return -1;
 	if (!job_selects_tensors(job))
 		query->rank_s = workload_rank_seconds(workload, env->compute_s);
-	if (job_method(job)->splits_model)
+	if (job_divides_model(job))
 		log_warn("the plans below exchange the whole model, so they do not predict '%s'; "
 			 "to measure it on this network, use `dstrain run --emulate`",
 			 job->sync.entry->name);
