@@ -62,9 +62,9 @@ static int listen_as(const struct json *wanted, struct json *facts, struct error
 				       .dialled = json_get_text(wanted, "dialled"),
 				       .towards = json_get_text(wanted, "towards") };
 	SCOPED_FREE char *address = address_pick(&hints, err);
-	const char *ports = json_get_text(wanted, "ports");
 
-	if (!address || path_check_listen(address, ports ? ports : "0", facts, err) < 0)
+	if (!address ||
+	    path_check_listen(address, json_get_text_or(wanted, "ports", "0"), facts, err) < 0)
 		return -1;
 	json_add_text(facts, "public_address", address_public(&hints, address));
 	return 0;

@@ -509,9 +509,7 @@ struct json *summary_json(const struct summary *summary)
 
 bool summary_is_done(const struct json *result)
 {
-	const char *state = json_get_text(result, "state");
-
-	return state && strcmp(state, end_name(SUPERVISE_DONE)) == 0;
+	return json_has_text(result, "state", end_name(SUPERVISE_DONE));
 }
 
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored)

@@ -185,9 +185,8 @@ static bool is_complete(const struct json *layout, size_t world)
 bool train_layout_restore(struct train *train, const struct json *plan)
 {
 	const struct json *layout = json_get(plan, "layout");
-	const char *saved = json_get_text(layout, "request");
 	SCOPED_FREE char *request = describe_request(train);
-	bool same = saved && strcmp(saved, request) == 0 &&
+	bool same = json_has_text(layout, "request", request) &&
 		    is_complete(layout, hosts_slots(&train->hosts));
 
 	if (same)

@@ -206,18 +206,13 @@ bool hosts_remote(const struct hosts *hosts)
 	return false;
 }
 
-static void release_texts(char **texts, size_t count)
-{
-	texts_free(texts, count);
-}
-
 void host_release(struct host *host)
 {
-	release_texts(host->identities, host->identity_count);
-	release_texts(host->certificates, host->certificate_count);
-	release_texts(host->known_hosts, host->known_hosts_count);
-	release_texts(host->global_known_hosts, host->global_known_hosts_count);
-	release_texts(host->env, host->env_count);
+	texts_free(host->identities, host->identity_count);
+	texts_free(host->certificates, host->certificate_count);
+	texts_free(host->known_hosts, host->known_hosts_count);
+	texts_free(host->global_known_hosts, host->global_known_hosts_count);
+	texts_free(host->env, host->env_count);
 	free(host->name);
 	free(host->written);
 	free(host->ssh_config_file);

@@ -143,9 +143,7 @@ void jsonl_write(const char *path, const struct json *row)
 
 enum backlog_kind jsonl_kind(const struct json *row)
 {
-	const char *kind = json_get_text(row, "kind");
-
-	return kind && strcmp(kind, "step") == 0 ? BACKLOG_STEP : BACKLOG_RECORD;
+	return json_has_text(row, "kind", "step") ? BACKLOG_STEP : BACKLOG_RECORD;
 }
 
 static void *sink_open(const struct metrics_env *env, struct error *err)

@@ -25,9 +25,7 @@ const char *eval_split(bool validation)
 
 bool eval_is_validation(const struct json *metrics)
 {
-	const char *split = json_get_text(metrics, "split");
-
-	return split && strcmp(split, eval_split(true)) == 0;
+	return json_has_text(metrics, "split", eval_split(true));
 }
 
 /* McNemar's test: the advantage in correct predictions, over the root of the number of samples that

@@ -165,9 +165,8 @@ static void notify_end(struct job_queue *queue, unsigned id)
 static bool is_complete(const struct queue_job *job)
 {
 	SCOPED_JSON struct json *result = job->starts > 1 && job->run_dir ? result_of(job) : NULL;
-	const char *state = json_get_text(result, "state");
-	bool complete =
-		state && strcmp(state, "done") == 0 && json_get_bool(job->facts, "new_run", false);
+	bool complete = json_has_text(result, "state", "done") &&
+			json_get_bool(job->facts, "new_run", false);
 
 	return complete;
 }

@@ -128,8 +128,8 @@ static void read_links(struct network *out, const struct queue_job *job, const c
  * `dstrain probe --save links.json` has left where the job was added. */
 static struct network find_network(const struct queue_job *job)
 {
-	const char *given = json_get_text(job->facts, "links");
-	char *paths[] = { xstrdup(given ? given : ""), path_join(job->run_dir, RUNDIR_LINKS),
+	char *paths[] = { xstrdup(json_get_text_or(job->facts, "links", "")),
+			  path_join(job->run_dir, RUNDIR_LINKS),
 			  path_join(json_get_text(job->facts, "directory"), RUNDIR_LINKS) };
 	struct network best = { 0 };
 

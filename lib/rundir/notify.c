@@ -31,9 +31,7 @@
 
 static char *text_fact(const char *name, const struct json *result, const char *key)
 {
-	const char *text = json_get_text(result, key);
-
-	return xasprintf("%s=%s", name, text ? text : "");
+	return xasprintf("%s=%s", name, json_get_text_or(result, key, ""));
 }
 
 /* The value is empty if the result has no such metric. */

@@ -200,9 +200,7 @@ void run_refresh(struct run *run)
 
 const char *run_state(const struct run *run)
 {
-	const char *state = json_get_text(run->facts, "state");
-
-	return state ? state : "unknown";
+	return json_get_text_or(run->facts, "state", "unknown");
 }
 
 const char *run_remote_host(const struct run *run)
