@@ -24,9 +24,8 @@
 struct lock *server_lock(const struct job_queue *queue)
 {
 	SCOPED_FREE char *path = path_join(queue->journal.dir, LOCK_FILE);
-	struct lock *lock = queue_lock_take(path, PROBE_S);
 
-	return lock;
+	return queue_lock_take(path, PROBE_S);
 }
 
 bool server_is_active(const struct job_queue *queue)

@@ -398,9 +398,8 @@ int download_describe(struct remote_file *out, const struct download_site *site,
 uint64_t download_stored(const char *path)
 {
 	SCOPED_FREE char *partial = xasprintf("%s" PARTIAL, path);
-	uint64_t bytes = size_or_zero(file_exists(path) ? path : partial);
 
-	return bytes;
+	return size_or_zero(file_exists(path) ? path : partial);
 }
 
 int download_file(const struct download_site *site, const char *resource, const char *path,

@@ -68,15 +68,13 @@ static const struct manifest_file *find_private(const struct restore *restore,
 						const struct channel *channel, uint32_t rank)
 {
 	size_t slot = rank - channel->first_rank;
-	const struct manifest_file *file;
 	SCOPED_FREE char *name = NULL;
 
 	for (const struct channel *other = restore->env.channels; other < channel; other++)
 		if (strcmp(other->host->name, channel->host->name) == 0)
 			slot += other->ranks;
 	name = private_file(channel->host->name, slot);
-	file = manifest_find(restore->env.manifest, name);
-	return file;
+	return manifest_find(restore->env.manifest, name);
 }
 
 /* The file of any rank has the strategy's shared arrays. */

@@ -165,10 +165,9 @@ static void notify_end(struct job_queue *queue, unsigned id)
 static bool is_complete(const struct queue_job *job)
 {
 	SCOPED_JSON struct json *result = job->starts > 1 && job->run_dir ? result_of(job) : NULL;
-	bool complete = json_has_text(result, "state", "done") &&
-			json_get_bool(job->facts, "new_run", false);
 
-	return complete;
+	return json_has_text(result, "state", "done") &&
+	       json_get_bool(job->facts, "new_run", false);
 }
 
 /* Makes one attempt, and returns its "end" event. */
@@ -221,9 +220,8 @@ static void record_end(struct job_queue *queue, unsigned id, const struct json *
 static struct lock *lock_job(const struct job_queue *queue, unsigned id, double wait_s)
 {
 	SCOPED_FREE char *path = job_queue_file(queue, id, QUEUE_JOB_LOCK);
-	struct lock *lock = queue_lock_take(path, wait_s);
 
-	return lock;
+	return queue_lock_take(path, wait_s);
 }
 
 int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
@@ -232,7 +230,6 @@ int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 	SCOPED_JSON struct json *limits = NULL, *event = NULL;
 	struct lock *lock;
 	struct error err;
-	int status;
 
 	stop_install(true);
 	limits = read_job_file(queue, id, PROCESS_LIMITS_FILE);
@@ -247,8 +244,7 @@ int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 		notify_end(queue, id);
 	}
 	lock_release(lock);
-	status = (int)json_get_count(event, "status", EXIT_DONE);
-	return status;
+	return (int)json_get_count(event, "status", EXIT_DONE);
 }
 
 void job_process_recover(struct job_queue *queue, unsigned id)

@@ -178,12 +178,10 @@ char *rundir_name(const char *path)
 {
 	SCOPED(settings_release) struct settings recipe = { 0 };
 	const struct setting *setting;
-	char *name;
 
 	read_recipe(&recipe, path);
 	setting = settings_find(&recipe, "name");
-	name = setting && setting->count == 1 ? xstrdup(setting->values[0]) : NULL;
-	return name;
+	return setting && setting->count == 1 ? xstrdup(setting->values[0]) : NULL;
 }
 
 bool rundir_launches(const char *path)

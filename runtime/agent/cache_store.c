@@ -42,9 +42,8 @@ static bool starts_with_digest(const char *text)
 static DIR *open_folder(const struct cache_store *store, const char *name)
 {
 	SCOPED_FREE char *path = path_join(store->directory, name);
-	DIR *folder = opendir(path);
 
-	return folder;
+	return opendir(path);
 }
 
 /* Returns the next name that starts with a digest and a dot; NULL at the end. */

@@ -514,7 +514,6 @@ char *npy_array_name(const struct part *format, enum data_part part, const char 
 	SCOPED(npz_file_release) struct npz_file archive = { 0 };
 	struct source source;
 	struct error ignored; /* reported when the data is loaded */
-	char *name;
 
 	if (format->entry != &format_npy.entry || (part == DATA_TEST && !has_test(format->params)))
 		return NULL;
@@ -523,6 +522,5 @@ char *npy_array_name(const struct part *format, enum data_part part, const char 
 		return NULL;
 	if (npz_file_open(&archive, path ? path : source.paths->values[0], &ignored) == 0)
 		array = npz_file_find(&archive, &source.query, &ignored);
-	name = array ? xstrdup(array->name) : NULL;
-	return name;
+	return array ? xstrdup(array->name) : NULL;
 }

@@ -186,10 +186,8 @@ static void note_plain(struct train *train, uint64_t step, char *const *hosts)
 static struct decision *add_decision(struct train *train, const struct choice *choice)
 {
 	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
-	struct decision *added =
-		decisions_add(&train_auto_of(train)->decisions, choice, hosts.values);
 
-	return added;
+	return decisions_add(&train_auto_of(train)->decisions, choice, hosts.values);
 }
 
 static void store_kept(struct train *train, const struct decision *decision)
