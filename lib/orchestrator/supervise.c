@@ -341,6 +341,7 @@ static void supervise_leave(struct watch *w, bool abort)
 	for (size_t i = 0; i < w->s->count; i++)
 		if (!w->s->channels[i].left)
 			channel_reap(&w->s->channels[i], w->s->channels[i].ended ? deadline : 0);
+	/* move_rest does not wait for stderr, whose end may have arrived since. */
 	for (size_t i = 0; i < w->s->count; i++)
 		if (w->s->channels[i].ended)
 			channel_read_log(&w->s->channels[i]);
