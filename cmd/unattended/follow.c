@@ -10,6 +10,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
+#include "cmd/train/summary.h"
 #include "cmd/train/train.h"
 #include "cmd/unattended/ending.h"
 #include "cmd/unattended/visit.h"
@@ -445,6 +446,9 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 	ending_collect(&ending);
 	heartbeat_back(follower->heartbeat);
 	heartbeat_free(TAKE(follower->heartbeat));
+	/* A short run may finish before any status has shown that it trains. */
+	if (follow->mode == FOLLOW_STARTED && summary_is_done(ending.result))
+		detach_follower(follower);
 	ending.is_stopped = follower->stop || stop_signal();
 	return ending_report(&ending);
 }

@@ -84,6 +84,13 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_hosts_clean
 }
 
+@test "--detach prints the run directory, even if the run finishes at once" {
+	user run recipe.yaml --hosts h1 --run-dir run --unattended --detach --set train.steps=1 >printed
+	assert_equal "$(cat printed)" run
+	user attach run
+	assert_hosts_clean
+}
+
 @test "training and checkpoints go on while the starting machine is offline" {
 	begin run 20 "${often[@]}"
 	lab run -- ip link set eth0 down
