@@ -153,12 +153,19 @@ def read_message(turn: Any, notes: set[str]) -> Record:
     return message
 
 
+def split_turn(turn: Record) -> list[Record]:
+    """Puts the prompt first, because programs that write JSON may sort the keys."""
+    places = {"system": 0, "developer": 0, "user": 1}
+    names = sorted(turn, key=lambda name: places.get(ROLES[name], 2))
+    return [{"role": name, "content": turn[name]} for name in names]
+
+
 def read_messages(turns: list[Any], notes: set[str]) -> list[Record]:
     messages = []
     for number, turn in enumerate(turns, 1):
         both = is_turn(turn) and turn.keys() <= ROLES.keys()  # {"human": ..., "assistant": ...}
         try:
-            for one in [{"role": k, "content": v} for k, v in turn.items()] if both else [turn]:
+            for one in split_turn(turn) if both else [turn]:
                 messages.append(read_message(one, notes))
         except InputError as error:
             raise InputError(f"message {number}: {error}") from None

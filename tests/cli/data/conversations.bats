@@ -66,6 +66,7 @@ with_model() {
 		{"system": "s", "query": "q", "answer": 4, "history": [["p", "b"]]}	s:s<end>u:p<end>a:[[b<end>]]u:q<end>a:[[4<end>]]
 		{"conversations": [{"from": "human", "value": "q"}, {"from": "gpt", "value": "a"}], "system": "s"}	s:s<end>u:q<end>a:[[a<end>]]
 		{"conversation": [{"human": "q", "assistant": "a"}]}	u:q<end>a:[[a<end>]]
+		{"conversation": [{"assistant": "a", "human": "q", "system": "s"}, {"assistant": "b", "human": "r"}]}	s:s<end>u:q<end>a:[[a<end>]]u:r<end>a:[[b<end>]]
 		{"messages": [{"role": "User", "content": [{"type": "text", "text": "q"}, {"type": "input_text", "text": "?"}]}, {"role": "model", "content": "a", "tool_calls": null}]}	u:q?<end>a:[[a<end>]]
 		{"messages": "[{\"role\": \"user\", \"content\": \"q\"}, {\"role\": \"assistant\", \"content\": \"a\"}]"}	u:q<end>a:[[a<end>]]
 		{"messages": [{"role": "developer", "content": "s"}, {"role": "user", "content": "q"}, {"role": "assistant", "content": "a"}]}	s:s<end>u:q<end>a:[[a<end>]]
