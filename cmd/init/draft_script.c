@@ -1,5 +1,7 @@
 /* Writes a TRL script, its requirements, its data and a recipe that runs it, for a model or a kind
  * of data that the runtime does not support. */
+#include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -77,7 +79,22 @@ static size_t count_lines(const struct buf *lines)
 	return text_stream_count_lines(buf_text(lines), lines->length);
 }
 
-static int save_files(const struct draft *draft, const struct buf *train, const struct buf *test,
+/* The script would use an earlier template. It is kept, because the user may have written it. */
+static int rename_template(struct draft *draft, struct error *err)
+{
+	SCOPED_FREE char *path = path_join(draft->script, "chat_template.jinja");
+	SCOPED_FREE char *old = xasprintf("%s.old", path);
+
+	if (!file_exists(path))
+		return 0;
+	if (rename(path, old) < 0)
+		return error_set(err, "cannot rename '%s': %s", path, strerror(errno));
+	buf_addf(&draft->notes,
+		 "moved the earlier chat template to '%s'; to use it, set data.template\n", old);
+	return 0;
+}
+
+static int save_files(struct draft *draft, const struct buf *train, const struct buf *test,
 		      struct error *err)
 {
 	const char *template = draft_given(draft, "data.template");
@@ -94,7 +111,7 @@ static int save_files(const struct draft *draft, const struct buf *train, const 
 		if (file_save(path, texts[i], strlen(texts[i]), err) < 0)
 			return -1;
 	}
-	return 0;
+	return template ? 0 : rename_template(draft, err);
 }
 
 static void add_command(struct draft *draft, const char *model, size_t samples, bool pairs)
@@ -130,6 +147,8 @@ int draft_script(struct draft *draft, const char *model, bool pairs, struct data
 	static const char *const keys[] = { "data.train",    "data.test",      "data.format",
 					    "data.user",     "data.assistant", "data.fields",
 					    "data.template", "data.context" };
+	struct opt_texts train_files = draft_given_list(draft, "data.train");
+	struct opt_texts test_files = draft_given_list(draft, "data.test");
 	SCOPED_BUF struct buf train = { 0 }, test = { 0 };
 	SCOPED_FREE char *stem =
 		xstrndup(draft->recipe, (size_t)(path_base(draft->recipe) - draft->recipe) +
@@ -143,9 +162,12 @@ int draft_script(struct draft *draft, const char *model, bool pairs, struct data
 	if (!draft->force && !draft->script_is_new)
 		return error_set(err, "'%s' already exists; use --force to overwrite its files",
 				 draft->script);
-	if (convert(draft, &draft->test_shards,
-		    draft->test ? draft->test : draft_given(draft, "data.test"), &test, err) < 0 ||
-	    convert(draft, &draft->shards, draft->path, &train, err) < 0)
+	if (train_files.count < 2) /* a single value may be a folder or a pattern */
+		train_files = draft->shards;
+	if (test_files.count == 0)
+		test_files = draft->test_shards;
+	if (convert(draft, &test_files, draft->test, &test, err) < 0 ||
+	    convert(draft, &train_files, draft->path, &train, err) < 0)
 		return -1;
 	if (!test.length && count_lines(&train) >= FEWEST_HELD_OUT)
 		hold_out(&train, &test);

@@ -314,3 +314,18 @@ with_model() {
 	python3 -c 'import json, sys; print(end="".join(json.loads(line)["text"] for line in sys.stdin))' \
 		<numbers-script/train.jsonl | cmp - numbers.txt
 }
+
+@test "a script gets all the files that --set lists, and no template of an earlier init" {
+	begin
+	with_model
+	for name in a b c d; do
+		echo '{"prompt": "'$name'", "chosen": "x", "rejected": "y"}' >$name.jsonl
+	done
+	./dstrain init --model llama -o pairs.yaml --set data.template=model/chat_template.jinja \
+		--set 'data.train=[a.jsonl, b.jsonl]' --set 'data.test=[c.jsonl, d.jsonl]'
+	assert_equal "$(grep -oh '"[a-d]"' pairs-script/{train,test}.jsonl | xargs)" "a b c d"
+	run -0 ./dstrain init a.jsonl --model llama -o pairs.yaml --force
+	assert_output --partial "chat_template.jinja.old"
+	assert [ ! -e pairs-script/chat_template.jinja ]
+	cmp model/chat_template.jinja pairs-script/chat_template.jinja.old
+}
