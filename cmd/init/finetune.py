@@ -82,11 +82,14 @@ parser.add_argument("--batch", type=int, default=16, help="samples per step, on 
 parser.set_defaults(output_dir="adapter", use_cpu=not gpu, bf16=bf16)
 parser.set_defaults(ddp_find_unused_parameters=False)
 parser.set_defaults(per_device_train_batch_size=1, per_device_eval_batch_size=1, disable_tqdm=True)
+parser.set_defaults(gradient_accumulation_steps=0)  # 0: as many as --batch needs
+if test:
+    parser.set_defaults(eval_strategy="steps", eval_steps=0.2, eval_on_start=True)
 config, options = parser.parse_args_into_dataclasses()
 per_pass = config.per_device_train_batch_size * config.world_size
-config.gradient_accumulation_steps = max(round(options.batch / per_pass), 1)
-if test:
-    config.eval_strategy, config.eval_steps, config.eval_on_start = "steps", 0.2, True
+if not config.gradient_accumulation_steps:
+    config.gradient_accumulation_steps = max(round(options.batch / per_pass), 1)
+config.eval_on_start &= config.eval_strategy != "no"
 saved = get_last_checkpoint(config.output_dir) if os.path.isdir(config.output_dir) else None
 restarted = int(os.environ.get("TORCHELASTIC_RESTART_COUNT", 0)) > 0
 if saved and not restarted and not config.resume_from_checkpoint:
