@@ -31,6 +31,7 @@ static int follow_main(const struct flags *common)
 	flags.detach = true;
 	flags.notify = notify;
 	flags.alert = alert;
+	flags.alert_s = json_get_real(record, "alert_after_s", 0);
 	/* Another process may have been faster. */
 	if (rundir_open(&follow.rundir, common->operands[0], &err) == 0 &&
 	    rundir_is_unattended(follow.rundir.path))

@@ -281,6 +281,7 @@ static int transfer(struct handover *handover, struct error *err)
 		return explain_failure(handover, err);
 	json_add_text(handover->record, "notify", train->flags->notify);
 	json_add_text(handover->record, "alert", train->flags->alert);
+	json_add_real(handover->record, "alert_after_s", train->flags->alert_s);
 	if (rundir_sync(&train->rundir, err) < 0 ||
 	    run_file_write_json(mirror.root, RUNDIR_UNATTENDED, handover->record, err) < 0)
 		return -1;

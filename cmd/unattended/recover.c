@@ -70,6 +70,7 @@ static int adopt_record(const struct rundir *rundir, const struct train_flags *f
 	rename_host(record, role, flags->from);
 	json_add_text(record, "notify", flags->notify);
 	json_add_text(record, "alert", flags->alert);
+	json_add_real(record, "alert_after_s", flags->alert_s);
 	if (json_get_text(record, "ranks"))
 		terms_record(rundir, flags, json_get_text(record, "ranks"));
 	if (run_file_write_json(rundir->path, RUNDIR_UNATTENDED, record, err) < 0)

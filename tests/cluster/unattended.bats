@@ -154,7 +154,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 }
 
 @test "a resume does not start a second set of workers, and an elastic run restarts after status" {
-	begin run 20 --unattended --ranks 1..3 --set checkpoint.every=0
+	begin run 20 --unattended --ranks 1..3 --set checkpoint.every=0 --alert true --alert-after 77s
 	worker=$(worker_of 2 run)
 	kill -9 "$pid"
 	run -2 user resume run --hosts h3 --detach
@@ -164,6 +164,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	until_true grep -q 'resuming from step' run/logs/orchestrator.log
 	until_true has_steps run $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 20))
 	user stop run
+	assert_regex "$(cat run/elastic.json)" '"alert_after_s": ?77'
 	assert_undisturbed run
 	assert_hosts_clean
 }
