@@ -144,7 +144,7 @@ def outer_size(node: Any, size: int) -> int:
     if len(shape) == 1:  # it may have been flattened
         shape = next((shape_of(source) for source in sources(node)
                       if kind_of(source) in ("ReshapeAlias", "UnsafeView", "View")), shape)
-    fits = math.prod(shape_of(node)) % math.prod(shape[:2]) == 0
+    fits = all(shape[:2]) and math.prod(shape_of(node)) % math.prod(shape[:2]) == 0
     return shape[0] if shape[0] != size and shape[1:2] == [size] and fits else 1
 
 

@@ -22,9 +22,9 @@ shared() { # "FLAGS" KIND...
 }
 
 @test "the hosts' shares give the weights of equal batches, for means over samples and over tokens" {
-	run -0 shared "-H three.yaml" mean tokens transposed classes mask global terms columns workers
+	run -0 shared "-H three.yaml" mean tokens transposed classes mask global terms columns empty workers
 	assert_line "dstrain: batch size per rank: 12 8 4"
-	for kind in mean tokens transposed classes mask global terms columns workers; do
+	for kind in mean tokens transposed classes mask global terms columns empty workers; do
 		assert_line "$kind same 12 12 12 12 12 12 12 12 5 12 12 12 12 12 12 12 12 5"
 	done
 	refute_output --partial warning
