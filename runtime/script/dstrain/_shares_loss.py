@@ -90,8 +90,13 @@ def sources(node: Any) -> Iterator[Any]:
         yield node
 
 
+def is_sum(node: Any) -> bool:
+    return kind_of(node) == "Sum" or getattr(node, "_saved_reduction", 0) == SUM
+
+
 def follows_batch_sum(node: Any, size: int) -> bool:
-    return any(kind_of(source) == "Sum" and 0 in getattr(source, "_saved_dim", ())
+    """A sum without dimensions covers all of them."""
+    return any(is_sum(source) and 0 in getattr(source, "_saved_dim", (0,))
                and shape_of(source)[:1] == [size] for source in sources(node))
 
 
@@ -127,7 +132,8 @@ def mask_of(node: Any, count: int) -> Any:
     if kind.startswith("NllLoss"):
         target = node._saved_target
         known = target != (node._saved_ignore_index + (1 << 63)) % (1 << 64) - (1 << 63)
-        return known if node._saved_weight is None else node._saved_weight[target * known] * known
+        weight = node._saved_weight
+        return known if weight is None else weight[target.long() * known] * known
     if kind == "Mul" and sum(child is not None for child in inputs) == 1:
         mask = node._saved_self if inputs[0] is None else node._saved_other
         return mask if getattr(mask, "numel", int)() == count else None
@@ -157,7 +163,7 @@ def summarise(node: Any, slope: float, owners: list[int]) -> Summary:
     by_owner: dict[str, float] = {}
     for owner, part in zip(map(str, owners), counts):
         by_owner[owner] = by_owner.get(owner, 0) + part
-    sums = kind_of(node) == "Sum" or getattr(node, "_saved_reduction", 0) == SUM
+    sums = is_sum(node)
     return Summary((1 if sums else sum(counts)) / slope if slope else math.nan, shape, sum(counts),
                    by_owner if rows == len(owners) else None)
 

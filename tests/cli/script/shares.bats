@@ -62,10 +62,12 @@ shared() { # "FLAGS" KIND...
 }
 
 @test "an unknown loss keeps equal batches, and says so" {
-	run -0 shared "-H local:2 --set train.share=measured" summed slow
-	assert_line --regexp '^summed same( [48])+$'
-	assert_output --partial "reduces a tensor that is already a sum over the batch"
-	rm -r run
+	for kind in summed stacked; do
+		run -0 shared "-H local:2 --set train.share=measured" "$kind" slow
+		assert_line --regexp "^$kind same( [48])+$"
+		assert_output --partial "reduces a tensor that is already a sum over the batch"
+		rm -r run
+	done
 	run -0 shared "-H local:2 --set train.share=measured" root slow
 	assert_line --regexp '^root same( [48])+$'
 	assert_output --partial "the script's loss, which ends in SqrtBackward0, depends on the batch size"
