@@ -96,8 +96,13 @@ def is_sum(node: Any) -> bool:
 
 def follows_batch_sum(node: Any, size: int) -> bool:
     """A sum without dimensions covers all of them."""
-    return any(is_sum(source) and 0 in getattr(source, "_saved_dim", (0,))
-               and shape_of(source)[:1] == [size] for source in sources(node))
+    level = {node}
+    for _ in range(NEAR):
+        level = {child for one in level for child, _ in one.next_functions if child is not None}
+        if any(is_sum(source) and 0 in getattr(source, "_saved_dim", (0,))
+               and shape_of(source)[:1] == [size] for source in level):
+            return True
+    return False
 
 
 def find_terms(loss: Any, size: int) -> dict[Any, float]:
