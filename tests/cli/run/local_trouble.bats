@@ -123,7 +123,7 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	fill
 	says 'keeping the checkpoint in memory'
 	inside ./dstrain resize mounted/run --ranks 1 --quiet
-	says 'dstrain: 1 rank, '
+	wait_for 60 grep -qz 'continuing with 1 rank.*keeping the checkpoint in memory' said
 	kill -TERM "$orchestrator"
 	says 'only in memory'
 	rm disk/filler

@@ -94,6 +94,7 @@ stops() { # EXPECTED [FLAGS] -- COMMAND...
 	assert_equal "$(grep -v '^dstrain: ' said)" $'\nerr'
 	assert_equal "$(grep -c 'out 0\|err' run/logs/rank-0.log)" 2
 	./dstrain run --run-dir detached --detach -- sh -c "$say; until [ -e go ]; do sleep 0.1; done" 3>&-
+	rm said # it still has the line of the first run
 	./dstrain attach detached >out 2>said 3>&- &
 	wait_for 60 grep -qx err said
 	touch go
