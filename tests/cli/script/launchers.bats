@@ -87,6 +87,7 @@ torch.distributed.run.main(["train.py", "--lr", "1"])'
 @test "accelerate launch keeps its variables and this machine's defaults, and starts no further ranks" {
 	write_show
 	mkdir -p packages/accelerate/commands hf/accelerate
+	touch packages/accelerate/__init__.py # hides an installed Accelerate
 	printf '# default\nbf16\n' >hf/accelerate/default_config.yaml
 	cat >packages/accelerate/commands/launch.py <<-'END'
 		import argparse, os, sys
