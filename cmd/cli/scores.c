@@ -123,7 +123,7 @@ static double chance_loss(const struct json *classes)
 		samples += count;
 		sum += count > 0 ? count * log(count) : 0;
 	}
-	return log(samples) - sum / samples;
+	return samples > 0 ? log(samples) - sum / samples : NAN;
 }
 
 /* Returns the likeliest remedy for a classifier that stayed at chance. */
