@@ -9,19 +9,15 @@ setup_file() {
 	lab_up four
 }
 
-# $took: the microseconds until it failed.
 fail_to_run() {
-	local began=${EPOCHREALTIME/./}
-
 	echo 'connect_timeout: 15s' >>hosts.yaml
-	run -1 user run recipe.yaml --hosts hosts.yaml --run-dir run "$@"
-	took=$((${EPOCHREALTIME/./} - began))
+	run -1 lab run -- strace -f --seccomp-bpf -e trace=connect -o connects \
+		"$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run "$@"
 }
 
-# Only those that answered were set up, and the run ended when the patience with h2 did: there was
-# not as much of it a second time.
+# Only the hosts that replied were set up, and the run waited for h2 only once.
 must_have_gone_on_without_h2() {
-	[ $took -lt 30000000 ] || fail "it took $took us"
+	assert_equal "$(grep -c 'htons(22).*"10[.]77[.]0[.]2"' connects)" 1
 	for host in h1 h3 h4; do
 		lab exec $host sh -c 'test -x /root/.cache/dstrain/bin/*/dstrain' || fail "nothing was sent to $host"
 		no_worker_on $host
