@@ -23,6 +23,7 @@ enum {
  * samples, which are long enough to be judged. */
 static const double SAMPLE_S = 0.2;
 static const double RANK_S = 2e-3;   /* shortest interval between reports, for each rank */
+static const double NOISE_S = 2e-3;  /* that cold caches and the scheduler add to the first steps */
 static const double HARMLESS = 1.02; /* step factor */
 static const double CHANGED = 1.15;  /* ratio of compute times that matters */
 static const double SLOW = 0.12, VERY_SLOW = 0.25;    /* unexpected waits, as fractions of a step */
@@ -219,6 +220,18 @@ static void clear_sample(struct choice_watch *watch)
 	memset(watch->sample, 0, (size_t)watch->env.world * sizeof(*watch->sample));
 }
 
+/* Ranks that are within noise of the fastest count as equally fast. */
+static void ignore_noise(struct choice_report *sample, int world)
+{
+	double least_s = INFINITY;
+
+	for (int rank = 0; rank < world; rank++)
+		least_s = fmin(least_s, sample[rank].compute_s);
+	for (int rank = 0; rank < world; rank++)
+		if (sample[rank].compute_s < least_s + NOISE_S)
+			sample[rank].compute_s = least_s;
+}
+
 /* The first steps are judged at once. */
 void choice_watch_add(struct choice_watch *watch, const struct choice_report *reports)
 {
@@ -235,6 +248,8 @@ void choice_watch_add(struct choice_watch *watch, const struct choice_report *re
 	}
 	if (sample->steps == 0 || (watch->samples > 0 && sample->step_s < SAMPLE_S))
 		return;
+	if (watch->samples == 0)
+		ignore_noise(sample, watch->env.world);
 	add_sample(watch, sample);
 	clear_sample(watch);
 }

@@ -436,6 +436,45 @@ static void noise_changes_nothing(void **state)
 	run_end(&run);
 }
 
+/* Returns the decision after two steps. The last rank takes `step_s` for one, a third of the
+ * others. */
+static struct choice first_decision(double step_s)
+{
+	struct run run = { 0 };
+	struct choice_report reports[4];
+	struct choice choice;
+
+	site_init(&run.site, switched(4, 0.01 * MBIT), 1e-3);
+	run.site.env.compute_s = NULL;
+	run.site.env.measured = true;
+	run.site.env.fewest = 1;
+	run.watch = choice_watch_new(&run.site.env, NULL);
+	judge(&run);
+	for (int rank = 0; rank < 4; rank++)
+		reports[rank] = (struct choice_report){
+			.steps = 2,
+			.step_s = 2 * (3 * step_s + run.current.comm_s),
+			.compute_s = 2 * step_s * (rank == 3 ? 1 : 3),
+			.comm_s = 2 * run.current.comm_s,
+		};
+	choice_watch_add(run.watch, reports);
+	judge(&run);
+	choice_copy(&choice, &run.current);
+	run_end(&run);
+	return choice;
+}
+
+static void noise_in_very_short_first_steps_does_not_select_a_host(void **state)
+{
+	struct choice noisy = first_decision(2e-4), clear = first_decision(2e-3);
+
+	(void)state;
+	assert_true(noisy.keeps && noisy.keeps[0] && !noisy.keeps[3]);
+	assert_true(clear.keeps && !clear.keeps[0] && clear.keeps[3]);
+	choice_release(&noisy);
+	choice_release(&clear);
+}
+
 /* With equal shares, rank `slow` computes `times` as long as the others, which take 0.1 s. */
 static void train_unevenly(struct run *run, int intervals, int slow, double times)
 {
@@ -608,6 +647,7 @@ int main(void)
 		cmocka_unit_test(a_choice_that_drops_hosts_keeps_its_shares),
 		cmocka_unit_test(every_choice_on_random_networks_is_usable),
 		cmocka_unit_test(noise_changes_nothing),
+		cmocka_unit_test(noise_in_very_short_first_steps_does_not_select_a_host),
 		cmocka_unit_test(shares_follow_only_lasting_changes),
 		cmocka_unit_test(shares_change_only_if_that_shortens_the_whole_step),
 		cmocka_unit_test(the_choice_follows_a_link_that_degrades_and_recovers),
