@@ -46,14 +46,23 @@ by_tier() { # QUICK THOROUGH
 
 # Retries a command until it succeeds. Fails after SECONDS.
 wait_for() { # SECONDS COMMAND...
-	local end=$((${EPOCHREALTIME/./} + $1 * 1000000)) tries=0 pause=0.05
+	local start=${EPOCHREALTIME/./} limit=$(($1 * 1000000)) waited tries=0 pause=0.05
 
 	shift
 	until "$@"; do
-		[ "${EPOCHREALTIME/./}" -lt "$end" ] || return 1
+		waited=$((${EPOCHREALTIME/./} - start))
+		[ "$waited" -lt "$limit" ] || [ "$waited" -lt $((limit * $(slowdown))) ] || return 1
 		[ $((++tries)) != 10 ] || pause=0.2
 		sleep $pause
 	done
+}
+
+# Prints the load per core, up to 5. The limits of wait_for grow by this factor.
+slowdown() {
+	local load
+
+	load=$(($(cut -d. -f1 /proc/loadavg) / $(getconf _NPROCESSORS_ONLN)))
+	echo $((load < 5 ? load : 5))
 }
 
 # Like wait_for, with a limit of one minute and without the command's output.
