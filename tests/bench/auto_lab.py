@@ -16,7 +16,6 @@ from markdown_table import head, row
 from runs import DSTRAIN, Record, follow, sets
 from unchanged_runs import (
     EXTRA_STEPS,
-    HOOKS,
     TOPOLOGIES,
     Run,
     final_evaluation,
@@ -144,7 +143,7 @@ class Contest:
 def ddp(args: argparse.Namespace) -> None:
     warm_up(args.torch, "from transformers import LlamaForCausalLM, Trainer")
     peers = {f"post-local SGD, period {args.period}": [f"--post-local-sgd={args.period}"]}
-    peers.update({name.replace("torchrun", DDP): flags for name, flags in HOOKS.items()})
+    peers[f"{DDP}, PowerSGD hook, rank 4"] = ["--powersgd-hook", "4"]
     contest = Contest(args)
     target = contest.measure(peers)
     print(f"The target loss is {target:.2f}.")

@@ -27,10 +27,6 @@ TOPOLOGIES = HERE.parent / "lab" / "topologies"
 ENVIRONMENT = ["env", "-u", "PYTHONDONTWRITEBYTECODE", "OMP_NUM_THREADS=1"]
 LIMIT_S = 3600
 EXTRA_STEPS = 2  # a row may take this many times the baseline's steps
-HOOKS = {
-    "torchrun, fp16 hook": ["--fp16-hook"],
-    "torchrun, PowerSGD hook, rank 4": ["--powersgd-hook", "4"],
-}
 
 
 @dataclasses.dataclass

@@ -15,11 +15,7 @@ from typing import Any
 
 import torch
 import transformers
-from torch.distributed.algorithms.ddp_comm_hooks import (
-    default_hooks,
-    post_localSGD_hook,
-    powerSGD_hook,
-)
+from torch.distributed.algorithms.ddp_comm_hooks import post_localSGD_hook, powerSGD_hook
 from torch.distributed.algorithms.model_averaging.averagers import PeriodicModelAverager
 
 LICENCES = pathlib.Path("/usr/share/common-licenses")
@@ -50,8 +46,6 @@ def report(**values: float) -> None:
 
 class Callback(transformers.TrainerCallback):
     def on_train_begin(self, *_: Any, **__: Any) -> None:
-        if args.fp16_hook:
-            trainer.model_wrapped.register_comm_hook(None, default_hooks.fp16_compress_hook)
         if args.powersgd_hook:  # by default, it would not compress the first 1000 steps
             state = powerSGD_hook.PowerSGDState(None, args.powersgd_hook, start_powerSGD_iter=2)
             trainer.model_wrapped.register_comm_hook(state, powerSGD_hook.powerSGD_hook)
@@ -78,7 +72,6 @@ parser.add_argument("--width", type=int, default=128)
 parser.add_argument("--steps", type=int, default=96)
 parser.add_argument("--lr", type=float, default=1.5e-3)
 parser.add_argument("--target", type=float, default=-math.inf, help="stop at this validation loss")
-parser.add_argument("--fp16-hook", action="store_true")
 parser.add_argument("--powersgd-hook", type=int, metavar="RANK")
 parser.add_argument("--post-local-sgd", type=int, metavar="PERIOD")
 args = parser.parse_args()
