@@ -8,8 +8,8 @@ struct problems;
  * Returns a copy of `name` if neither exists. Caller frees. */
 char *recipe_file_find(const char *name);
 /* Call when `path` could not be loaded as a recipe. If it exists and is named like a data file or a
- * script, or lacks only ".yaml", replaces `problems` with one that suggests the right command and
- * returns -1; otherwise returns 0. */
+ * script, or is a misspelling of a YAML file's name, replaces `problems` with one that suggests the
+ * right command and returns -1; otherwise returns 0. */
 int recipe_file_reject(const char *path, struct problems *problems);
 
 #endif

@@ -165,6 +165,18 @@ for it with \`dstrain init 'my data.csv'\`"
 	"$DSTRAIN" check recipe.data
 }
 
+@test "a mistyped recipe name suggests the nearest file" {
+	cp r.yaml digits.yaml
+	for name in digit.yaml digits.yml "$PWD/digti.yaml"; do
+		run -2 "$DSTRAIN" run "$name"
+		assert_output "dstrain: error: '$name' does not exist; did you mean '${name%dig*}digits.yaml'?"
+	done
+	for name in cat.yml x.yaml nowhere/digit.yaml; do
+		run -2 "$DSTRAIN" run "$name"
+		assert_output "dstrain: error: cannot open '$name': No such file or directory"
+	done
+}
+
 @test "--version" {
 	run --separate-stderr "$DSTRAIN" --version
 	assert_success
