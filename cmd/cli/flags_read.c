@@ -253,6 +253,7 @@ static void report_extra(struct reading *r)
 	/* The flag that a second operand of these commands is usually meant for. */
 	static const char *const meant[][2] = { { "eval", "--data" },
 						{ "sample", "--prompt" },
+						{ "plan", "--links" },
 						{ "export", "-o" } };
 	const char *extra = r->flags->operands[r->command->most];
 	SCOPED_BUF struct buf hint = { 0 };
@@ -260,7 +261,8 @@ static void report_extra(struct reading *r)
 	if (settings_find(&r->given, "--hosts"))
 		buf_addf(&hint, "; separate several hosts with commas");
 	for (size_t i = 0; i < ARRAY_SIZE(meant); i++)
-		if (strcmp(r->command->name, meant[i][0]) == 0)
+		if (strcmp(r->command->name, meant[i][0]) == 0 &&
+		    !settings_find(&r->given, meant[i][1]))
 			buf_addf(&hint, "; use %s %s", meant[i][1], shell_quote(extra).text);
 	problems_add(&r->problems, place, "unexpected argument '%s'%s", extra, buf_text(&hint));
 }

@@ -177,6 +177,13 @@ for it with \`dstrain init 'my data.csv'\`"
 	done
 }
 
+@test "a second operand of plan suggests --links, unless that is given" {
+	run -2 "$DSTRAIN" plan r.yaml links.json
+	assert_line "dstrain: error: unexpected argument 'links.json'; use --links links.json"
+	run -2 "$DSTRAIN" plan r.yaml extra --links links.json
+	assert_line "dstrain: error: unexpected argument 'extra'"
+}
+
 @test "--version" {
 	run --separate-stderr "$DSTRAIN" --version
 	assert_success
