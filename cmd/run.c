@@ -1,4 +1,6 @@
 /* dstrain run: trains the model of a recipe or a PyTorch script. */
+#include <string.h>
+
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
@@ -16,6 +18,7 @@
 #include "cmd/unattended/follow.h"
 #include "cmd/unattended/handover.h"
 #include "lib/base/error.h"
+#include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
 
@@ -63,6 +66,21 @@ static int run_start(struct train *train)
 	return train_launch(train);
 }
 
+/* Commas are valid in some values, so the hint requires a problem that quotes the value. */
+static void suggest_sweep(const struct opt_texts *set, const struct problems *problems)
+{
+	for (size_t i = 0; i < set->count; i++) {
+		const char *equals = strchr(set->values[i], '=');
+
+		if (equals && equals[1] != ',' && strchr(equals, ',') &&
+		    strstr(buf_text(&problems->text), equals + 1)) {
+			log_info("to train once with each value, use `dstrain sweep`; if the key "
+				 "takes a list, write it as [A,B]");
+			return;
+		}
+	}
+}
+
 static int run_main(const struct flags *common)
 {
 	const struct train_flags *flags = FLAGS_AS(common, struct train_flags);
@@ -80,6 +98,7 @@ static int run_main(const struct flags *common)
 	if (job_load_operands(&load, common, &flags->job) == 0)
 		status = run_start(&train);
 	job_load_report(&load);
+	suggest_sweep(&flags->job.set, &load.problems);
 	status = follow_train(&follow, &train, status);
 	train_release(&train);
 	job_load_release(&load);

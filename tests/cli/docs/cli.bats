@@ -184,6 +184,15 @@ for it with \`dstrain init 'my data.csv'\`"
 	assert_line "dstrain: error: unexpected argument 'extra'"
 }
 
+@test "several values for one key of a run suggest a sweep" {
+	for values in train.optimizer.lr=0.1,0.01 sync.strategy=bsp,asp; do
+		run -2 "$DSTRAIN" run r.yaml --set "$values"
+		assert_line --partial "to train once with each value, use \`dstrain sweep\`"
+	done
+	run -2 "$DSTRAIN" run r.yaml --set model=mlp --set 'model.hidden=[8,4]' --set train.batch=x
+	refute_output --partial sweep
+}
+
 @test "--version" {
 	run --separate-stderr "$DSTRAIN" --version
 	assert_success
