@@ -157,6 +157,12 @@ static bool has_flags_of_add(const struct queue_flags *flags)
 
 static int refuse_word(const char *word, struct error *err)
 {
+	if (strcmp(word, "logs") == 0 || strcmp(word, "log") == 0)
+		return error_set(err,
+				 "unknown queue subcommand '%s'; use `dstrain logs RUN` for a "
+				 "training job, or find any job's log file with "
+				 "`dstrain queue --json`",
+				 word);
 	for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
 		if (strcmp(word, synonyms[i].theirs) == 0)
 			return error_set(err, "unknown queue subcommand '%s'; use `%s`", word,

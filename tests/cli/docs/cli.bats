@@ -193,6 +193,12 @@ for it with \`dstrain init 'my data.csv'\`"
 	refute_output --partial sweep
 }
 
+@test "queue logs says how to see the log of a job" {
+	run -2 "$DSTRAIN" queue logs 1
+	assert_output --partial "use \`dstrain logs RUN\` for a training job"
+	assert_output --partial "log file with \`dstrain queue --json\`"
+}
+
 @test "--version" {
 	run --separate-stderr "$DSTRAIN" --version
 	assert_success
