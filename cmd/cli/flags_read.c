@@ -105,7 +105,8 @@ static bool suggest_set(struct reading *r, const char *text)
 	return true;
 }
 
-static void report_unknown(struct reading *r, const char *name)
+/* Also skips the value of the flag that was meant, which would be an unexpected operand. */
+static void report_unknown(struct reading *r, const char *name, bool has_value)
 {
 	SCOPED_FREE const char **names = NULL;
 	const char *near;
@@ -119,6 +120,11 @@ static void report_unknown(struct reading *r, const char *name)
 			     near);
 	else
 		problems_add(&r->problems, place, "unknown flag '--%s'", name);
+	if (!near || has_value || r->next == r->argc || r->argv[r->next][0] == '-')
+		return;
+	for (const struct flag *f = NULL; (f = flags_next(r->command, f));)
+		if (strcmp(f->opt.key, near) == 0 && f->opt.type != OPT_BOOL)
+			r->next++;
 }
 
 /* `value` is the text after '=' or right after a letter; NULL if there is none. */
@@ -162,7 +168,7 @@ static void read_long(struct reading *r, const char *text)
 		}
 	}
 	if (!suggest_set(r, text))
-		report_unknown(r, name);
+		report_unknown(r, name, text[length] == '=');
 }
 
 static void read_letters(struct reading *r, const char *letters)

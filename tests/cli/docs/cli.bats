@@ -199,6 +199,15 @@ for it with \`dstrain init 'my data.csv'\`"
 	assert_output --partial "log file with \`dstrain queue --json\`"
 }
 
+@test "a mistyped flag and its value are one error" {
+	for words in "r.yaml --host a" "--host a r.yaml" "--host=a r.yaml" "r.yaml --host" "--quite r.yaml"; do
+		# shellcheck disable=SC2086 # several words
+		run -2 "$DSTRAIN" check $words
+		assert_line --index 0 --partial "did you mean"
+		assert_line --index 1 "dstrain: see \`dstrain check --help\`"
+	done
+}
+
 @test "--version" {
 	run --separate-stderr "$DSTRAIN" --version
 	assert_success
