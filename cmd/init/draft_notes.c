@@ -1,4 +1,5 @@
 /* Reports the columns of a table as init reads them, and values that may be misread. */
+#include <math.h>
 #include <string.h>
 
 #include "cmd/init/draft.h"
@@ -10,7 +11,9 @@
 #include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/schema/column.h"
+#include "runtime/data/schema/label.h"
 #include "runtime/data/table/profile/profile.h"
+#include "runtime/data/text/vocabulary.h"
 
 enum { EXAMPLE_WIDTH = 40, LISTED = 5, SHOWN_COLUMNS = 20 };
 
@@ -261,6 +264,49 @@ static void note_dates(struct draft *draft, const struct profile *profile)
 		 draft->path, column_show(first->name, 0).text);
 }
 
+/* Counts the class of a label, unless it is missing. Among numbers, "1" and "1.0" are one class. */
+static uint32_t count_class(struct vocabulary *classes, const struct profile *profile,
+			    const char *label)
+{
+	const struct column_profile *column = &profile->columns[profile->label];
+	SCOPED_FREE char *name = NULL;
+
+	for (size_t i = 0; i < profile->rules.na_count; i++)
+		if (strcmp(label, profile->na[i]) == 0)
+			return VOCABULARY_NONE;
+	if (label_missing(label) || (!column->words && isnan(profile_number(profile, label))))
+		return VOCABULARY_NONE;
+	name = column->words || column->codes || column->strings
+		       ? xstrdup(label)
+		       : xasprintf("%.15g", profile_number(profile, label));
+	return vocabulary_add(classes, name, strlen(name));
+}
+
+/* Single rows are expected in a sample, and among small classes. The last row has its own warning.
+ */
+static void note_single_rows(struct draft *draft, const struct profile *profile)
+{
+	SCOPED(vocabulary_release) struct vocabulary classes = { 0 };
+	SCOPED_BUF struct buf list = { 0 };
+	uint32_t last = VOCABULARY_NONE;
+	size_t count = 0;
+
+	if (profile->sampled || !profile_classifies(profile))
+		return;
+	for (size_t i = 0; i < profile->count; i++)
+		last = count_class(&classes, profile, profile->records[i].fields[profile->label]);
+	for (size_t i = 0; i < classes.count; i++)
+		if (classes.words[i].times == 1 && i != last && count++ < LISTED)
+			buf_addf(&list, "%s'%s'", list.length ? ", " : "",
+				 clip_value(classes.words[i].text, EXAMPLE_WIDTH).text);
+	if (count > LISTED)
+		buf_addf(&list, " and %zu more", count - LISTED);
+	if (count && 5 * classes.count <= profile->count)
+		buf_addf(&draft->notes, "'%s': only one row has %s %s; check %s for typos\n",
+			 draft->path, count == 1 ? "the class" : "each of the classes", list.data,
+			 column_show(profile->columns[profile->label].name, profile->label).text);
+}
+
 void draft_note_columns(struct draft *draft, const struct profile *profile)
 {
 	for (size_t i = profile->na_given; i < profile->rules.na_count; i++)
@@ -272,5 +318,6 @@ void draft_note_columns(struct draft *draft, const struct profile *profile)
 		 "to read numbers, list the words in data.na_values");
 	note_all(draft, profile, profile_leaks, "the label is determined by",
 		 "if that is a leak, add it to data.omit");
+	note_single_rows(draft, profile);
 	note_dates(draft, profile);
 }

@@ -476,6 +476,18 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_line --partial "the label is determined by column 'cents'; if"
 }
 
+@test "a class with a single row gets a warning" {
+	table x,label 'a "," (i == 30 ? "dgo" : i == 40 ? "" : i == 50 ? " cat " : i % 2 ? "cat" : "dog")' >pets.csv
+	run -0 ./dstrain init pets.csv
+	assert_line --partial "warning: 'pets.csv': only one row has the class 'dgo'; check column 'label' for typos"
+	table x,label 'a "," (i == 30 ? "1.0" : i == 40 ? "NA" : i % 2)' >numbers.csv
+	table x,price 'b "," a' >prices.csv
+	for file in numbers.csv prices.csv; do
+		run -0 ./dstrain init "$file"
+		refute_output --partial "only one row"
+	done
+}
+
 @test "single quotes are detected, and apostrophes are not quotes" {
 	table 'label;text' '(i % 2 ? "a;" : "b;") (i == 30 ? "\047late; it\047\047s awful\047" : "it\047s parcel " i)' >quoted.csv
 	run -0 ./dstrain init quoted.csv
