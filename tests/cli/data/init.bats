@@ -488,6 +488,14 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	done
 }
 
+@test "single quotes are not advised when they are already set" {
+	table label,text 'i % 2 "," (i == 30 ? "\047\047\047tis\047\047\047,late" : "fine")' >t.csv
+	printf '%s\n' 'data: {format: csv, train: t.csv, label: label, text: [text], quote: single}' 'model: softmax' >t.yaml
+	run -2 ./dstrain check t.yaml
+	assert_output --partial "found 3 fields, expected 2"
+	refute_output --partial data.quote
+}
+
 @test "single quotes are detected, and apostrophes are not quotes" {
 	table 'label;text' '(i % 2 ? "a;" : "b;") (i == 30 ? "\047late; it\047\047s awful\047" : "it\047s parcel " i)' >quoted.csv
 	run -0 ./dstrain init quoted.csv

@@ -211,7 +211,7 @@ static int check_row(struct table_slice *slice, struct record *record, struct er
 		return error_set(
 			err, "found %zu %s, expected %zu%s", record->count,
 			record->count == 1 ? "field" : "fields", layout->width,
-			has_single_quote(record)
+			!slice->reader.single_quotes && has_single_quote(record)
 				? "; if fields are in single quotes, set data.quote: single"
 				: "");
 	return 1;
