@@ -19,6 +19,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
@@ -283,6 +284,14 @@ static size_t count_measured(const struct survey_report *report)
 	return count;
 }
 
+static void suggest_plan(const struct probe_flags *flags)
+{
+	const struct flags *common = &flags->train.common;
+
+	if (flags->save && !common->json && !common->quiet && isatty(STDOUT_FILENO))
+		printf("next: dstrain plan RECIPE --links %s\n", shell_path(flags->save).text);
+}
+
 /* Saves and prints the result; after a signal only the error. Returns the exit status. */
 static int report_result(const struct probe *probe, enum supervise_end end, const struct error *why)
 {
@@ -306,6 +315,8 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 		probe_print_json(probe, status, end == SUPERVISE_DONE ? NULL : why->text);
 	else
 		probe_print_text(probe, end == SUPERVISE_DONE ? NULL : why->text);
+	if (end == SUPERVISE_DONE && status == EXIT_DONE)
+		suggest_plan(probe->flags);
 	return status;
 }
 

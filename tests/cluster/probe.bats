@@ -59,6 +59,15 @@ probe() {
 	json out 'isinstance(d["changes"], list)'
 }
 
+@test "--save suggests a plan, only on a terminal and not in JSON" {
+	local command="./dstrain probe --seconds 600 -H local:2 --pairs-only --save saved.json"
+
+	run -0 script -qec "$command" /dev/null </dev/null
+	assert_line --partial "next: dstrain plan RECIPE --links saved.json"
+	run -0 script -qec "$command --json; $command | cat" /dev/null </dev/null
+	refute_output --partial "next:"
+}
+
 @test "probing an emulated network finds its two racks and the link between them" {
 	cat >racks.yaml <<-'END'
 		nic: 80mbit
