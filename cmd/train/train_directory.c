@@ -56,6 +56,10 @@ static void log_secrets(const struct provision_files *files)
 		log_warn("private keys are not copied to the hosts: %s; if the program needs one, "
 			 "name the file in the recipe key inputs",
 			 buf_text(&names));
+	if (list_names(&names, files, SECRECY_CREDENTIALS))
+		log_warn("files with credentials are not copied to the hosts: %s; if the program "
+			 "needs one, name the file in the recipe key inputs",
+			 buf_text(&names));
 	if (list_names(&names, files, SECRECY_OTHER_HOSTS))
 		log_info("hosts files are not copied to the hosts: %s", buf_text(&names));
 	if (list_names(&names, files, SECRECY_SSH))

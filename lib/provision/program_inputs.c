@@ -27,6 +27,7 @@
 enum {
 	PACK_BYTES = 16 << 20, /* on average; a file of this size travels by itself */
 	NAMED_BYTES = 1 << 20, /* so does one of this size that the user names */
+	LOCK_BYTES = 64 << 20, /* a larger file is data, whatever its name */
 	KEY_BYTES = 16 << 10,  /* a larger file is not searched for a private key */
 };
 
@@ -275,16 +276,33 @@ static int add_file(struct sending *sending, const struct member *member,
 	return ends_pack(file) ? end_pack(sending, err) : 0;
 }
 
+static bool has_credentials(const struct environment *environment, const struct pack_file *file)
+{
+	enum environment_secrecy secrecy = environment_secrecy(environment, file->name);
+	SCOPED_BUF struct buf content = { 0 };
+	size_t length;
+
+	if (secrecy != ENVIRONMENT_REDACT)
+		return secrecy == ENVIRONMENT_OMIT;
+	if (file_read(&content, file->path, LOCK_BYTES, IGNORE_ERROR) < 0)
+		return false;
+	length = content.length;
+	environment_redact(&content);
+	return content.length < length;
+}
+
 /* Code, and files with the credentials of package indexes, are left to provision_add_directory. */
 static int send_member(struct sending *sending, const struct member *member, struct error *err)
 {
 	struct pack_file file = { .path = member->path, .name = member->name };
 	enum secrecy secrecy;
 
-	if (!member->named &&
-	    (code_snapshot_find(sending->code, file.name) ||
-	     environment_secrecy(&sending->files->environment, file.name) != ENVIRONMENT_PLAIN))
+	if (!member->named && code_snapshot_find(sending->code, file.name))
 		return 0;
+	if (!member->named && has_credentials(&sending->files->environment, &file)) {
+		directory_add(&sending->inputs->withheld, xstrdup(file.name));
+		return 0;
+	}
 	if (stop_signal())
 		return error_set(err, "interrupted");
 	if (file_stamp_read(&file.stamp, file.path, err) < 0)
@@ -332,6 +350,7 @@ void program_inputs_release(struct program_inputs *inputs)
 	free(inputs->entries);
 	free(inputs->directory);
 	directory_release(&inputs->names);
+	directory_release(&inputs->withheld);
 	buf_release(&inputs->paths);
 	*inputs = (struct program_inputs){ 0 };
 }

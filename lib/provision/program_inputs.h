@@ -24,8 +24,9 @@ struct program_inputs {
 	char *directory; /* the program's; absolute */
 	struct program_input *entries;
 	size_t count;
-	struct directory names; /* of their files in the working directory, even if withheld */
-	struct buf paths;	/* the contents of SNAPSHOT_PATHS */
+	struct directory names;	   /* of their files in the working directory, even if withheld */
+	struct directory withheld; /* files with credentials, which are not in `names` */
+	struct buf paths;	   /* the contents of SNAPSHOT_PATHS */
 };
 
 /* Expands the patterns, which are relative to `directory`. Fails if one matches nothing. */

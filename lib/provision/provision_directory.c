@@ -191,6 +191,16 @@ static int put_all(struct package *package, struct error *err)
 	return status;
 }
 
+/* Lists the inputs with credentials of which the directory has no redacted copy. */
+static void list_withheld(const struct package *package)
+{
+	const struct directory *withheld = &package->inputs->withheld;
+
+	for (size_t i = 0; i < withheld->count; i++)
+		if (!directory_has(&package->directory, withheld->names[i]))
+			provision_list(package->out, withheld->names[i], SECRECY_CREDENTIALS);
+}
+
 /* The token makes the archive differ from those of other runs. */
 static int add_archive(struct package *package, struct error *err)
 {
@@ -229,8 +239,10 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 	}
 	if (status == 0)
 		status = put_all(&package, err);
-	if (status == 0)
+	if (status == 0) {
+		list_withheld(&package);
 		status = add_archive(&package, err);
+	}
 	buf_release(&package.archive);
 	directory_release(&package.directory);
 	free(package.about);

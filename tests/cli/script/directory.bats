@@ -111,6 +111,21 @@ files not copied from $PWD:
 	assert_equal "$(listed False --set 'inputs=[data, data/key, hosts.yaml]')" ''
 }
 
+@test "inputs that are named like requirements are sent, or reported if they have credentials" {
+	project
+	mkdir -p data ../far/requirements
+	echo data >.gitignore
+	echo 1 | tee data/constraints.txt ../far/setup.cfg >../far/requirements/a.txt
+	echo 'index-url = https://user:made-up@127.0.0.1/simple' | tee pip.conf data/pip.conf >../far/pip.conf
+	run -0 dry --set 'inputs=[data, ../far]'
+	assert_line '  data (1 file, 2 B)'
+	assert_line '  ../far (2 files, 4 B)'
+	assert_line '  data/pip.conf (credentials)'
+	assert_line --regexp "warning: files with credentials are not copied .*'data/pip.conf'"
+	assert_line --regexp '/far/pip.conf \(credentials\)$'
+	assert_equal "$(listed False --set inputs=.)" 'hosts.yaml data/pip.conf'
+}
+
 @test "bad inputs are refused, and paths in the command that are not sent get a hint" {
 	project
 	mkdir ../far
