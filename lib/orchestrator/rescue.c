@@ -214,6 +214,8 @@ static int rescue_commit(struct fetch *fetch, const struct view_kept *donor, str
 	status = rescue_store(fetch, &chunk, err);
 	for (uint32_t rank = 0; rank < collect->likeness.world && status == 0; rank++)
 		status = rescue_store(fetch, &(struct control_chunk){ 0 }, err);
+	if (status == 0 && collect->last_step != rescue->step)
+		return error_set(err, "the checkpoint could not be written to the disk");
 	return status;
 }
 

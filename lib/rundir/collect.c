@@ -380,7 +380,8 @@ int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct
 	*(pending->lost ? &collect->lost_step : &collect->last_step) = step;
 	pending_release(pending);
 	*pending = collect->pending[--collect->pending_count];
-	prune(collect);
+	if (collect->last_step == step) /* a discarded checkpoint does not replace the best */
+		prune(collect);
 	collect_remove_stale(collect);
 	return collect->last_step == step;
 }

@@ -112,6 +112,23 @@ static void assert_newest(unsigned step)
 	free(found);
 }
 
+static void a_discarded_checkpoint_does_not_replace_the_best(void **state)
+{
+	struct collect collect = new_collect(1, 1);
+	struct error err;
+
+	(void)state;
+	collect.likeness.best.step = 1;
+	save(&collect, 1);
+	save(&collect, 2);
+	collect.likeness.best.step = 3;
+	send_whole(&collect, 3, "model.safetensors", "model");
+	collect.pending[0].lost = true;
+	assert_int_equal(collect_end(&collect, 3, 1, &err), 0);
+	assert_true(is_there(1, "") && is_there(2, "") && !is_there(3, ""));
+	collect_release(&collect);
+}
+
 static void it_is_there_once_every_rank_has_ended(void **state)
 {
 	struct collect collect = new_collect(3, 3);
@@ -530,6 +547,8 @@ static void pruning_needs_a_mark_or_a_manifest(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_discarded_checkpoint_does_not_replace_the_best,
+					  empty_root),
 		cmocka_unit_test_teardown(it_is_there_once_every_rank_has_ended, empty_root),
 		cmocka_unit_test_teardown(chunks_of_files_and_steps_may_alternate, empty_root),
 		cmocka_unit_test_teardown(pieces_of_a_file_may_come_in_any_order, empty_root),
