@@ -583,7 +583,7 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 	const struct survivors *survivors = &elastic->views.survivors;
 	const struct train *train = elastic->train;
 
-	if (survivors->mark[0] && provision_has_directory(&train->files))
+	if (survivors->mark[0] && provision_archive(&train->files))
 		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
 				   train->flags->fanout);
 	provision_remove_archive(&survivors->sessions, provision_archive(&train->files),

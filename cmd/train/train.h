@@ -99,7 +99,7 @@ struct train {
 	struct json *result;	       /* set by train_close, for --notify */
 	struct elastic *elastic;       /* NULL: a fixed run */
 	const struct train_pool *pool; /* part of `elastic` */
-	struct outputs *outputs;       /* during train_launch; NULL: the recipe names none */
+	struct outputs *outputs;       /* during train_launch; NULL: nothing is collected */
 	struct error gone;	       /* set if the run directory is no longer usable */
 	struct progress_totals totals; /* summed over all attempts */
 	enum supervise_end gave_up;    /* how the run ends if no attempt can be launched */

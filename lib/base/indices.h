@@ -28,7 +28,7 @@ struct index_reader {
 	size_t next, count;
 };
 
-/* Returns the maximum bytes for `chosen` indices below `count`, which is at most 2^32. */
+/* Returns the maximum bytes for `chosen` indices below `count`, which is below 2^32. */
 size_t indices_bound(size_t chosen, size_t count);
 
 /* Exactly `chosen` calls of indices_put must follow, with ascending indices. */

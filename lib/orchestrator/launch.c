@@ -549,7 +549,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 	}
 	if (launch->outputs)
 		outputs_end(launch->outputs, end == SUPERVISE_DONE, supervision->server);
-	if (supervision->channels && !launch->survivors && provision_has_directory(launch->files))
+	if (supervision->channels && !launch->survivors && provision_archive(launch->files))
 		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
 	if (!launch->survivors)
 		provision_remove_archive(&start->sessions, provision_archive(launch->files),

@@ -18,7 +18,7 @@ struct ignore {
 
 /* Adds the rules in `file` of the directory `below`, an absolute path with a final slash. */
 void ignore_read(struct ignore *ignore, const char *below, const char *file);
-/* Adds the rules of all directories above an absolute path; for git, only within the repository. */
+/* Adds the rules of all directories above an absolute path; for git, none above a repository. */
 void ignore_read_parents(struct ignore *ignore, const char *path, const char *file);
 /* Removes the rules that would exclude everything in the directory `below`. */
 void ignore_admit(struct ignore *ignore, const char *below);

@@ -39,7 +39,7 @@ static char *literal_pattern(const char *name)
 	return buf_take(&pattern);
 }
 
-/* Patterns for owned_remove; free them with names_free. */
+/* Patterns for owned_remove; free them with argv_free. */
 static char **names_new(const char *dir)
 {
 	SCOPED(manifest_release) struct manifest manifest = { 0 };

@@ -34,6 +34,8 @@ const struct host *ssh_host(const struct ssh *ssh);
 
 struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy);
 
+enum { SSH_INPUT_S = 30 }; /* longest wait of a shell for its script */
+
 /*
  * Runs a command to completion with /bin/sh, regardless of the login shell. The command must not
  * contain single quotes, "!" (except "! "), backslashes or newlines. `input` (may be NULL) is sent
@@ -41,7 +43,6 @@ struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy);
  * character. Fails on a timeout, a lost connection, or a nonzero exit status, with stderr in err.
  * Output before the line `marker` (may be NULL) is dropped, because shells print banners.
  */
-enum { SSH_INPUT_S = 30 }; /* longest wait of a shell for its script */
 struct ssh_command {
 	const char *command, *marker;
 	const void *input;

@@ -29,7 +29,7 @@ static void (*also_to)(const char *text);
 static void (*status_to)(void *arg, const char *report);
 static void *status_arg;
 static atomic_bool bar_visible;
-static struct buf warned; /* lines that log_warn_once omits */
+static struct buf warned; /* lines that LOG_ONCE omits */
 
 static void erase_bar(void)
 {

@@ -200,14 +200,6 @@ int provision_collect(struct provision_files *out, char *const *paths, size_t co
 	return status;
 }
 
-bool provision_has_directory(const struct provision_files *files)
-{
-	for (size_t i = 1; i < files->count; i++)
-		if (files->entries[i].content.length)
-			return true;
-	return false;
-}
-
 void provision_files_release(struct provision_files *files)
 {
 	for (size_t i = 0; i < files->count; i++) {

@@ -41,7 +41,7 @@ const char *provision_file_source(const struct provision_file *file);
 /* A file in the program's directory, or an input that may be secret. It is sent unless
  * secrecy_withholds it. */
 struct listed_file {
-	char *name; /* relative to the directory */
+	char *name; /* relative to the directory; absolute for an input outside it */
 	enum secrecy secrecy;
 };
 
@@ -93,7 +93,6 @@ int provision_add_pack(struct provision_files *files, const char *path, struct p
 		       struct error *err);
 void provision_list(struct provision_files *files, const char *name, enum secrecy secrecy);
 
-bool provision_has_directory(const struct provision_files *files);
 /* True if a process on this machine has collected a file with this digest, or if that cannot be
  * determined. */
 bool provision_is_pinned(const char *digest);

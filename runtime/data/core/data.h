@@ -86,7 +86,7 @@ extern const char *const data_tasks[]; /* NULL-terminated */
 	  "classification or regression", .choices = data_tasks }
 /* clang-format on */
 
-/* A member of a format's params, at data_format.stored_offset; see table/stored.h. */
+/* A member of a format's params, at data_format.stored_offset; see schema/stored.h. */
 struct stored_schema {
 	const struct json *schema; /* borrowed; NULL: derive it from the training files */
 	bool without_train;	   /* the training files must not be read: see stored_load_train */
