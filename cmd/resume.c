@@ -474,11 +474,41 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 	flags->orphans_s = flags->orphans_s > 0 ? flags->orphans_s : terms->orphans_s;
 }
 
+/* Returns a copy of the --notify or --alert command, or NULL. */
+static char *copy_command(const char *given, const struct json *record, const char *key)
+{
+	const char *command = ending_command(given, record, key);
+
+	return command ? xstrdup(command) : NULL;
+}
+
+#define TO(field) offsetof(struct train_flags, field)
+
+/* Numbers that were not given are those of an unattended run's `record`, or else the defaults. */
+static void take_numbers(struct train_flags *flags, const struct json *record)
+{
+	const struct flag fanout = { FLAG_FANOUT(TO(fanout)) }, grace = { FLAG_GRACE(TO(grace_s)) };
+	struct train_flags usual = { 0 };
+
+	opt_defaults((const struct opt[]){ fanout.opt, grace.opt, { 0 } }, &usual);
+	if (flags->fanout == 0)
+		flags->fanout = json_get_count(record, "fanout", usual.fanout);
+	if (flags->grace_s == 0)
+		flags->grace_s = json_get_real(record, "grace_s", usual.grace_s);
+	if (flags->alert_s == 0)
+		flags->alert_s = json_get_real(record, "alert_after_s", 0);
+	flags->fanout = (size_t)fmin(fmax((double)flags->fanout, fanout.opt.min), fanout.opt.max);
+	flags->grace_s = fmin(fmax(flags->grace_s, grace.opt.min), grace.opt.max);
+}
+
 /* Takes the run directory from `follow`, and returns it if the run is handed over. */
 static int resume_once(struct follow *follow, const struct train_flags *flags)
 {
 	SCOPED_FREE char *recipe = rundir_file(&follow->rundir, RUNDIR_RECIPE);
 	SCOPED(job_load_release) struct job_load load = { .trained = true, .recorded = true };
+	SCOPED_JSON struct json *record = run_file_json(follow->rundir.path, RUNDIR_UNATTENDED);
+	SCOPED_FREE char *on_end = copy_command(flags->notify, record, "notify");
+	SCOPED_FREE char *on_alert = copy_command(flags->alert, record, "alert");
 	struct train_flags own = *flags;
 	struct train train = { .flags = &own,
 			       .load = &load,
@@ -488,6 +518,9 @@ static int resume_once(struct follow *follow, const struct train_flags *flags)
 	int status = EXIT_USAGE;
 
 	follow->rundir = (struct rundir){ 0 };
+	own.notify = on_end;
+	own.alert = on_alert;
+	take_numbers(&own, record);
 	handover_enable(&train, &own, train.rundir.path);
 	take_terms(&own, &terms, train.rundir.path);
 	if (job_load_resumed(&load, recipe, &own.common, &own.job) == 0)
@@ -551,8 +584,6 @@ static int resume(const struct flags *common)
 	return resume_again(&follow, flags, resume_once(&follow, flags));
 }
 
-#define TO(field) offsetof(struct train_flags, field)
-
 static const struct flag resume_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
 	{ FLAG_RANKS(TO(job.ranks)) },
@@ -562,9 +593,16 @@ static const struct flag resume_flag_table[] = {
 	{ FLAG_ENV(TO(job.env)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(allow_changes)) },
-	{ FLAG_FANOUT(TO(fanout)) },
+	{ { "fanout", OPT_COUNT, TO(fanout), "0",
+	    "number of hosts to connect to in parallel (default: 32, or as before if unattended)",
+	    .max = 1024 },
+	  .metavar = "COUNT" },
 	{ FLAG_DRY_RUN(TO(dry_run)) },
-	{ FLAG_GRACE(TO(grace_s)) },
+	{ { "grace", OPT_SECONDS, TO(grace_s), "0s",
+	    "time limit for saving a checkpoint when the run is stopped (default: 30s, or as "
+	    "before if unattended)",
+	    .max = 86400 },
+	  .metavar = "TIME" },
 	{ FLAG_DETACH(TO(detach)) },
 	{ FLAG_UNATTENDED(TO(unattended)) },
 	{ { "from", OPT_TEXT, TO(from), "",

@@ -26,6 +26,11 @@ member_of() { # RUN KEY
 	python3 -c 'import json, sys; print(json.load(open(sys.argv[1]))[sys.argv[2]])' "$1/result.json" "$2"
 }
 
+# The flags of the latest handover.
+handed_over() {
+	python3 -c 'import json; print("{grace_s:g} {fanout} {alert_after_s:g} {alert}".format(**json.load(open("run/unattended.json"))))'
+}
+
 # The step of the newest checkpoint that a host keeps.
 stored_step() { # HOST
 	lab exec "$1" sh -c 'ls /root/.cache/dstrain/runs/*/checkpoints' | sed -n 's/^step-//p' | sort -n | tail -n 1
@@ -75,6 +80,16 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	refute_output --partial 'was edited'
 	rm -r whole
 	assert_undisturbed run
+}
+
+@test "a resumed run keeps its flags, unless they are given again" {
+	user run recipe.yaml --hosts h1 --run-dir run --unattended --set train.steps=1 \
+		--grace 88s --fanout 2 --alert true --alert-after 77s --notify 'echo $DSTRAIN_STATE >>told'
+	user resume run --set train.steps=2
+	assert_equal "$(handed_over)" '88 2 77 true'
+	user resume run --set train.steps=3 --grace 30s --alert : --notify :
+	assert_equal "$(handed_over)" '30 2 77 :'
+	assert_equal "$(cat told)" $'done\ndone'
 }
 
 @test "a single host coordinates its own run" {
@@ -154,7 +169,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 }
 
 @test "a resume does not start a second set of workers, and an elastic run restarts after status" {
-	begin run 20 --unattended --ranks 1..3 --set checkpoint.every=0 --alert true --alert-after 77s
+	begin run 20 --unattended --ranks 1..3 --set checkpoint.every=0 --alert true --alert-after 77s --grace 88s --fanout 2
 	worker=$(worker_of 2 run)
 	kill -9 "$pid"
 	run -2 user resume run --hosts h3 --detach
@@ -165,6 +180,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	until_true has_steps run $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 20))
 	user stop run
 	assert_regex "$(cat run/elastic.json)" '"alert_after_s": ?77'
+	assert_equal "$(handed_over)" '88 2 77 true'
 	assert_undisturbed run
 	assert_hosts_clean
 }
