@@ -116,8 +116,8 @@ function lineDatasets(line, group, unit, log, bands) {
 		pointRadius: line.x.map((x, i) => i === line.marked ? 5.5 : dot) };
 
 	if (line.low && bands)
-		return [main, { ...plain, data: points(line.low) },
-			{ ...plain, data: points(line.high), fill: '-1', backgroundColor: paint(line.colour, 0.16) }];
+		return [main, { ...plain, band: true, data: points(line.low) },
+			{ ...plain, band: true, data: points(line.high), fill: '-1', backgroundColor: paint(line.colour, 0.16) }];
 	return line.raw ? [main, { ...plain, data: points(line.raw), borderWidth: 1, borderColor: paint(line.colour, 0.25) }] : [main];
 }
 
@@ -167,6 +167,16 @@ function thinLogTicks(scale, show) {
 		scale.ticks = scale.ticks.filter(({ value }) => round.test(value.toExponential(1)));
 }
 
+/* Fits the y axis to the visible lines. Bands are cut off, because one extreme value would flatten the lines. */
+function ignoreBands(scale) {
+	const ranges = scale.getMatchingVisibleMetas().filter(({ index }) => !scale.chart.data.datasets[index].band)
+		.map(({ controller }) => controller.getMinMax(scale, false));
+	const min = Math.min(...ranges.map(range => range.min)), max = Math.max(...ranges.map(range => range.max));
+
+	if (min < max)
+		Object.assign(scale, { min, max });
+}
+
 const verticals = values => ({
 	id: 'verticals',
 	beforeDatasetsDraw({ ctx, chartArea, scales }) {
@@ -196,7 +206,7 @@ function curves(parent, title, note, { lines, axis, show, log: wantsLog, ceiling
 		ticks: { callback: tickLabels(axis.show, unit), maxTicksLimit: 8, maxRotation: 0, includeBounds: false,
 			precision: axis.show === whole ? 0 : undefined } };
 	const y = { type: log ? 'logarithmic' : 'linear', bounds: log ? 'data' : 'ticks', grid: { drawBorder: false, tickLength: 0 },
-		ticks: { callback: tickLabels(show), maxTicksLimit: log ? 12 : 7, padding: 6 },
+		ticks: { callback: tickLabels(show), maxTicksLimit: log ? 12 : 7, padding: 6 }, afterDataLimits: ignoreBands,
 		afterBuildTicks(scale) {
 			scale.max = Math.min(scale.max, ceiling);
 			scale.min = Math.max(scale.min, negative ? -Infinity : 0);

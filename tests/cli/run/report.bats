@@ -144,6 +144,16 @@ print("\n".join(", ".join(map(str, group)) for phase in json.load(open("planned/
 	assert_output --partial 'missing is not defined'
 }
 
+@test "an extreme value in the band does not set the axis of the loss" {
+	train --hosts local:1 --set train.steps=1000
+	./dstrain report run
+	sed -Ei '/Content-Security-Policy/d; s/("loss_max": ?\[)[^,]*/\15000/
+		s|</body>|<script>figure(charts, "top " + Chart.getChart(charts.querySelector("[aria-label=Loss]")).scales.y.max)</script>&|' run.html
+	grep -q '"loss_max": *.5000,' run.html
+	run -0 render run.html
+	assert_line --regexp '^top [0-9](\.[0-9]+)?$'
+}
+
 # Prints a Python expression of the page's data, `page`.
 page_data() { # FILE EXPRESSION
 	python3 -c 'import json, re, sys
