@@ -11,6 +11,7 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_match.h"
 #include "lib/base/json.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/members.h"
@@ -21,6 +22,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
+#include "runtime/data/core/host_warnings.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/job/census.h"
 
@@ -201,7 +203,8 @@ static const char *changed_file(const struct json *before, const struct json *no
 	return NULL;
 }
 
-static int accept_change(struct train *train, const char *host, const char *path, struct error *err)
+static int accept_change(struct train *train, const char *host, const char *path,
+			 struct host_warnings *warnings, struct error *err)
 {
 	if (!accepts_changes(train))
 		return error_set(
@@ -209,56 +212,62 @@ static int accept_change(struct train *train, const char *host, const char *path
 			"host '%s': '%s' has changed since the run was trained; restore it, "
 			"or accept the change with `dstrain resume %s --allow-changes`",
 			host, path, shell_path(train->rundir.path).text);
-	log_warn("host '%s': '%s' has changed; the new data is encoded with the model's columns, "
-		 "classes and scaling",
-		 host, path);
+	host_warnings_add(warnings, host,
+			  "'%s' has changed; the new data is encoded with the model's columns, "
+			  "classes and scaling",
+			  path);
 	if (train->inputs.holdout)
-		log_warn(INPUTS_OVERLAP, path);
+		host_warnings_add(warnings, host, INPUTS_OVERLAP, path);
 	return 0;
 }
 
 /* A pattern for the training files may also match the test files. */
-static void warn_about_files(const char *host, const struct json *files)
+static void warn_about_files(const char *host, const struct json *files,
+			     struct host_warnings *warnings)
 {
 	for (size_t i = 0; i < json_size(files); i++) {
 		const struct json *test = json_at(files, i);
 		const char *key = json_get_text(test, "key");
 
 		if (json_get(test, "appended"))
-			log_warn("host '%s': ignoring the rows that were appended to '%s'; to use "
-				 "them, resume with --allow-changes",
-				 host, json_get_text(test, "path"));
+			host_warnings_add(warnings, host,
+					  "ignoring the rows that were appended to '%s'; to use "
+					  "them, resume with --allow-changes",
+					  json_get_text(test, "path"));
 		if (strcmp(key, "data.test") != 0 && strcmp(key, "data.test.x") != 0)
 			continue;
 		for (size_t k = 0; k < json_size(files); k++)
 			if (strstr(json_get_text(json_at(files, k), "key"), "data.train") &&
 			    strcmp(json_get_text(json_at(files, k), "sha256"),
 				   json_get_text(test, "sha256")) == 0)
-				log_warn("host '%s' also trains on the contents of the test file "
-					 "'%s'; test scores may be too optimistic",
-					 host, json_get_text(test, "path"));
+				host_warnings_add(warnings, host,
+						  "the training data includes the test file "
+						  "'%s'; test scores may be too optimistic",
+						  path_base(json_get_text(test, "path")));
 	}
 }
 
 static int enter_host(struct train *train, const char *name, const struct json *reply,
-		      struct error *err)
+		      struct host_warnings *warnings, struct error *err)
 {
 	struct json *census = train->load->census, *hosts;
 	const struct json *before = census_host(census, name);
 	const char *changed = before ? changed_file(before, reply) : NULL;
-	unsigned long long warnings = json_get_count(json_get(reply, "train"), "warnings", 0) +
-				      json_get_count(json_get(reply, "test"), "warnings", 0);
+	unsigned long long notes = json_get_count(json_get(reply, "train"), "warnings", 0) +
+				   json_get_count(json_get(reply, "test"), "warnings", 0);
 
-	if (changed && accept_change(train, name, changed, err) < 0)
+	if (changed && accept_change(train, name, changed, warnings, err) < 0)
 		return -1;
 	if (!before || changed)
 		log_info("host '%s' has %zu training and %zu test samples", name,
 			 split_samples(reply, "train"), split_samples(reply, "test"));
-	if (warnings && (!before || changed))
-		log_warn("host '%s' has %llu warning%s about its data, which may quote rows; to "
-			 "read them, run `dstrain check RECIPE --set data.where=here` there",
-			 name, warnings, warnings == 1 ? "" : "s");
-	warn_about_files(name, json_get(reply, "files"));
+	if (notes && (!before || changed))
+		host_warnings_add(
+			warnings, name,
+			"%llu warning%s about the data, which may quote rows; to "
+			"read them, run `dstrain check RECIPE --set data.where=here` there",
+			notes, notes == 1 ? "" : "s");
+	warn_about_files(name, json_get(reply, "files"), warnings);
 	hosts = json_get(census, "hosts") ? json_clone(json_get(census, "hosts"))
 					  : json_object_new();
 	json_add(hosts, name, json_clone(reply));
@@ -268,6 +277,7 @@ static int enter_host(struct train *train, const char *name, const struct json *
 
 static int count_samples(struct agents *agents, struct train *train, struct error *err)
 {
+	SCOPED(host_warnings_flush) struct host_warnings warnings = { 0 };
 	size_t samples = 0;
 
 	if (ask_all(agents, train, NULL, err) < 0)
@@ -277,7 +287,7 @@ static int count_samples(struct agents *agents, struct train *train, struct erro
 
 		if (agents->status[i] < 0)
 			continue;
-		if (enter_host(train, agents->hosts->entries[i].name, reply, err) < 0)
+		if (enter_host(train, agents->hosts->entries[i].name, reply, &warnings, err) < 0)
 			return -1;
 		samples += split_samples(reply, "train");
 	}
@@ -373,6 +383,7 @@ int train_census_record(const struct train *train, struct error *err)
 /* Asks a host that joins an elastic run. Returns an exit status. */
 static int admit_host(struct train *train, struct host *host)
 {
+	SCOPED(host_warnings_flush) struct host_warnings warnings = { 0 };
 	struct hosts one = { .entries = host, .count = 1 };
 	struct agents agents = open_agents(train, &one);
 	const struct supervise_elastic *hooks = &train->pool->hooks;
@@ -383,7 +394,7 @@ static int admit_host(struct train *train, struct host *host)
 	agents_call(&agents);
 	verdict = judge_reply(&agents, 0, &why);
 	if (verdict > 0)
-		enter_host(train, host->name, agents.messages[0], &why);
+		enter_host(train, host->name, agents.messages[0], &warnings, &why);
 	agents_finish(&agents);
 	agents_release(&agents);
 	if (verdict > 0)

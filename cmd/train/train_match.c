@@ -13,6 +13,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
+#include "runtime/data/core/host_warnings.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/data/table/syntax/table_params.h"
 #include "runtime/data/table/table_join.h"
@@ -142,6 +143,7 @@ static bool is_common(const struct id_count *exact, size_t hosts, const char *di
 struct host_rows {
 	const char *host;
 	struct json *matched, *unmatched, *dropped;
+	struct host_warnings *warnings; /* shared by all hosts */
 };
 
 /* A row whose ID is not on all hosts counts as unmatched, even if it also lacks a value. */
@@ -162,15 +164,17 @@ static void match_host(struct host_rows *out, const struct json *reply, const ch
 	json_add_count(out->unmatched, split, rows - exact->common);
 	json_add_count(out->dropped, split, dropped);
 	if (rows > exact->common && exact->common)
-		log_warn("host '%s': leaving out %zu of %zu rows of data.%s, whose IDs are not on "
-			 "all hosts",
-			 out->host, rows - exact->common, rows, split);
+		host_warnings_add(out->warnings, out->host,
+				  "leaving out %zu of %zu rows of data.%s, whose IDs are not on "
+				  "all hosts",
+				  rows - exact->common, rows, split);
 	if (dropped)
-		log_warn("host '%s': %zu of the %zu matched rows of data.%s lack%s a value or "
-			 "label; "
-			 "leaving %s out on all hosts",
-			 out->host, dropped, exact->common, split, dropped == 1 ? "s" : "",
-			 dropped == 1 ? "it" : "them");
+		host_warnings_add(out->warnings, out->host,
+				  "%zu of the %zu matched rows of data.%s lack%s a value or "
+				  "label; "
+				  "leaving %s out on all hosts",
+				  dropped, exact->common, split, dropped == 1 ? "s" : "",
+				  dropped == 1 ? "it" : "them");
 }
 
 static int match_split(struct host_rows *out, const struct hosts *hosts,
@@ -185,6 +189,7 @@ static int match_split(struct host_rows *out, const struct hosts *hosts,
 	count_ids(&loose, hosts->count, replies, split);
 	for (size_t i = 0; i < hosts->count; i++)
 		match_host(&out[i], replies[i], split, &exact, &usable, hosts->count);
+	host_warnings_flush(out->warnings);
 	if (loose.common > exact.common)
 		log_warn("data.%s: %zu more ID%s would match without differences in leading zeros, "
 			 "a final '.0', blanks or case; IDs are compared as text, so write them in "
@@ -209,6 +214,7 @@ int train_match_rows(struct json *census, const struct hosts *hosts, struct json
 {
 	struct json *matched, *unmatched, *dropped;
 	SCOPED_FREE struct host_rows *rows = xcalloc(hosts->count, sizeof(*rows));
+	struct host_warnings warnings = { 0 };
 
 	json_add(census, "matched", matched = json_object_new());
 	json_add(census, "unmatched", unmatched = json_object_new());
@@ -217,6 +223,7 @@ int train_match_rows(struct json *census, const struct hosts *hosts, struct json
 		json_add(matched, hosts->entries[i].name, rows[i].matched = json_object_new());
 		json_add(unmatched, hosts->entries[i].name, rows[i].unmatched = json_object_new());
 		json_add(dropped, hosts->entries[i].name, rows[i].dropped = json_object_new());
+		rows[i].warnings = &warnings;
 		rows[i].host = hosts->entries[i].name;
 	}
 	if (match_split(rows, hosts, replies, "train", err) < 0)

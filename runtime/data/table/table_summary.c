@@ -11,8 +11,8 @@
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/system/cache_file.h"
-#include "lib/system/log.h"
 #include "lib/system/spool.h"
+#include "runtime/data/core/host_warnings.h"
 #include "runtime/data/core/statistics.h"
 #include "runtime/data/schema/column.h"
 #include "runtime/data/schema/schema.h"
@@ -170,8 +170,14 @@ static int compare_columns(const struct json *summaries, size_t from, size_t to,
 	return 0;
 }
 
-static void compare_values(const struct json *own, const struct json *usual, const char *where,
-			   const char *other)
+/* A column of `host` is compared with that of `other`. */
+struct comparison {
+	const char *column, *host, *other;
+	struct host_warnings *warnings;
+};
+
+static void compare_values(const struct json *own, const struct json *usual,
+			   const struct comparison *at)
 {
 	struct statistics a = { 0 }, b = { 0 };
 	double x, y;
@@ -179,23 +185,25 @@ static void compare_values(const struct json *own, const struct json *usual, con
 	statistics_add(&a, own);
 	statistics_add(&b, usual);
 	if (json_get(own, "outliers"))
-		log_warn(
+		host_warnings_add(
+			at->warnings, at->host,
 			"%s has a few extreme values, which are left out of the scaling because it "
 			"would disclose them; check them for mistakes",
-			where);
+			at->column);
 	if (a.squares == 0 || b.squares == 0)
 		return;
 	x = sqrt(a.squares / a.count);
 	y = sqrt(b.squares / b.count);
 	if (fmax(x, y) > 10 * fmin(x, y) || fabs(a.mean - b.mean) > 2.5 * fmax(x, y))
-		log_warn(
+		host_warnings_add(
+			at->warnings, at->host,
 			"%s has mean %.3g and standard deviation %.3g, compared with %.3g and %.3g "
 			"on host '%s'; check that the hosts use the same unit",
-			where, a.mean, x, b.mean, y, other);
+			at->column, a.mean, x, b.mean, y, at->other);
 }
 
-static void compare_words(const struct json *own, const struct json *usual, const char *where,
-			  const char *other)
+static void compare_words(const struct json *own, const struct json *usual,
+			  const struct comparison *at)
 {
 	SCOPED(vocabulary_release) struct vocabulary a = { 0 }, b = { 0 };
 	const char *word = NULL, *twin = NULL;
@@ -214,18 +222,24 @@ static void compare_words(const struct json *own, const struct json *usual, cons
 				twin = b.words[k].text;
 	}
 	if (twin)
-		log_warn("%s has '%s' and host '%s' has '%s', which count as different values",
-			 where, word, other, twin);
+		host_warnings_add(
+			at->warnings, at->host,
+			"%s has '%s' and host '%s' has '%s', which count as different values",
+			at->column, word, at->other, twin);
 	else if (!shared && a.count > 1 && b.count > 1)
-		log_warn("%s has no value in common with host '%s' (for example '%s' and '%s'); "
-			 "check that the hosts use the same codes",
-			 where, other, a.words[0].text, b.words[0].text);
+		host_warnings_add(
+			at->warnings, at->host,
+			"%s has no value in common with host '%s' (for example '%s' and '%s'); "
+			"check that the hosts use the same codes",
+			at->column, at->other, a.words[0].text, b.words[0].text);
 }
 
 /* Warns about hosts that seem to record a column differently from the largest host. */
 static void compare_hosts(const struct json *summaries, size_t index)
 {
 	const struct json *first = json_at(columns_of_host(summaries, 0), index), *usual;
+	SCOPED_FREE char *column = xstrdup(column_show(json_get_text(first, "name"), index).text);
+	SCOPED(host_warnings_flush) struct host_warnings warnings = { 0 };
 	size_t largest = 0;
 
 	for (size_t host = 1; host < json_size(summaries); host++)
@@ -236,13 +250,11 @@ static void compare_hosts(const struct json *summaries, size_t index)
 	for (size_t host = 0; host < json_size(summaries); host++) {
 		const struct json *own =
 			counterpart(columns_of_host(summaries, host), first, index);
-		const char *other = json_key_at(summaries, largest);
-		SCOPED_FREE char *where =
-			xasprintf("host '%s': %s", json_key_at(summaries, host),
-				  column_show(json_get_text(first, "name"), index).text);
+		struct comparison at = { column, json_key_at(summaries, host),
+					 json_key_at(summaries, largest), &warnings };
 
-		compare_values(json_get(own, "values"), json_get(usual, "values"), where, other);
-		compare_words(json_get(own, "counts"), json_get(usual, "counts"), where, other);
+		compare_values(json_get(own, "values"), json_get(usual, "values"), &at);
+		compare_words(json_get(own, "counts"), json_get(usual, "counts"), &at);
 	}
 }
 

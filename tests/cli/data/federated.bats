@@ -235,7 +235,17 @@ refused() { # MESSAGE [FLAGS]
 	sites
 	run train --set 'data.train=*.csv' --set train.steps=1
 	assert_success
-	assert_output --partial "host 'b' also trains on the contents of the test file"
+	assert_output --partial "hosts 'a', 'b', 'c': the training data includes the test file 'test.csv'"
+}
+
+@test "a warning that applies to several hosts is printed once" {
+	sites
+	sed -i 's/,york,/,York,/' {b,c}/train.csv
+	sed -i '2s/,\(york\|bath\|hull\),/,leeds,/' {a,b,c}/test.csv
+	run -0 train --set train.steps=1
+	assert_line --partial "hosts 'b', 'c': column 'city' has 'York' and host 'a' has 'york'"
+	assert_line --partial "hosts 'a', 'b', 'c': 1 warning about the data"
+	assert_equal "$(grep -c 'York\|about the data' <<<"$output")" 2
 }
 
 @test "check refuses settings that would move data off the hosts" {
