@@ -299,7 +299,9 @@ static int drive_finish(struct drive *drive)
 		summary.totals.step = summary.checkpoint_step;
 	if (!summary.checkpoint_step)
 		summary.checkpoint_step = command_saved_step(train, summary.totals.step);
-	if (train->outputs && outputs_report(train->outputs, &missed) < 0 &&
+	if (train->outputs &&
+	    outputs_report(train->outputs, summary.end == SUPERVISE_DONE && train->load->command,
+			   &missed) < 0 &&
 	    summary.end == SUPERVISE_DONE) {
 		summary.end = SUPERVISE_FAILED;
 		summary.why = &missed;

@@ -276,7 +276,6 @@ static void print_command(const struct json *result)
 			   skipped = json_get_count(result, "skipped_samples", 0);
 	struct table table = { .align = "ll" };
 
-	table_add_pair(&table, "command", "%s", json_get_text(result, "command"));
 	table_add_pair(&table, "ran", "%llu process%s on %llu host%s for %s", world,
 		       world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
 		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text);

@@ -491,7 +491,7 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 	seat(outputs, &outputs->round, NULL);
 }
 
-int outputs_report(const struct outputs *outputs, struct error *err)
+int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err)
 {
 	const struct opt_texts *patterns = outputs->env.patterns;
 	const char *home = outputs->home;
@@ -511,7 +511,7 @@ int outputs_report(const struct outputs *outputs, struct error *err)
 	}
 	for (size_t i = 0; i < copies.count; i++)
 		bytes += copies.entries[i].size;
-	if (copies.count)
+	if (copies.count && (!has_summary || outputs->missed.text[0]))
 		log_info("outputs: %zu file%s (%s) in '%s'", copies.count,
 			 copies.count == 1 ? "" : "s", units_show_bytes((double)bytes).text, home);
 	output_files_release(&copies);

@@ -49,8 +49,9 @@ size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, in
  * cancels that. `finished`: the program has completed. Does nothing unless outputs_begin succeeded.
  */
 void outputs_end(struct outputs *outputs, bool finished, struct control_server *server);
-/* At the end of the run, logs where the outputs are. Fails if the last collection missed any. */
-int outputs_report(const struct outputs *outputs, struct error *err);
+/* At the end of the run, logs where the outputs are, unless a summary will say so. Fails if the
+ * last collection missed any. */
+int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err);
 /* Adds `outputs` to the result of the run, if there are any. */
 void outputs_add_result(const struct outputs *outputs, struct json *result);
 void outputs_free(struct outputs *outputs); /* accepts NULL */

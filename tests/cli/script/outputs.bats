@@ -21,10 +21,18 @@ files_in() { # DIR
 	assert_success
 	assert_equal "$(files_in run/outputs)" $'model.pt out/a/b out/x y\377'
 	[ -x run/outputs/out/x\ y$'\377' ]
-	assert_line "dstrain: outputs: 3 files (12 B) in 'run/outputs'"
+	assert_line 'saved files  3 in run/outputs'
 	assert_line "dstrain: warning: outputs: the program wrote no file that matches 'missing'"
 	assert_line --partial "not copying 1 symbolic link among the outputs, such as 'out/link'"
 	assert_equal "$(cat out/older out/a/b)" $'mine\n1'
+}
+
+@test "the command and the outputs are named once, whether the run finishes or fails" {
+	run -0 launch model.pt 'echo weights >model.pt'
+	assert_equal "$(grep -c 'echo weights' <<<"$output") $(grep -c run/outputs <<<"$output")" '1 1'
+	rm -r run model.pt
+	run ! launch model.pt 'echo weights >model.pt; false'
+	assert_line "dstrain: outputs: 1 file (8 B) in 'run/outputs'"
 }
 
 @test "outputs must be inside the program's directory" {
