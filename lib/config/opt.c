@@ -208,6 +208,8 @@ static const struct setting *effective(const struct opt *row, struct settings *g
 		found->used = true;
 		return expand_paths(row, settings_copy(resolved, key, found));
 	}
+	if (fallback && !fallback[0] && (row->type == OPT_COUNT || row->type == OPT_SECONDS))
+		return NULL; /* the default "" leaves zero, which need not be in the range */
 	if (fallback) {
 		if (row->type == OPT_COUNTS) {
 			SCOPED_FREE char *list = xasprintf("[%s]", fallback);

@@ -434,3 +434,11 @@ peak() { # COMMAND...
 	readelf --dyn-syms -W dstrain | grep -qE "__(asan|tsan|ubsan)_" || [ "$again" -lt $((first * 11 / 10)) ] ||
 		fail "$again KiB, $first KiB before"
 }
+
+@test "resume refuses a grace or fanout of zero" {
+	for flag in --grace=0s --fanout=0; do
+		run ./dstrain resume nowhere $flag
+		assert_failure 2
+		assert_output --partial -- "${flag%=*}"
+	done
+}
