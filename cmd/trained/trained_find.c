@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/checkpoint/private.h"
 #include "lib/rundir/result.h"
@@ -93,6 +94,10 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 		error_set(err, "no safetensors file '%s'", word);
 	if (!run)
 		return EXIT_USAGE;
+	if (rundir_is_unattended(run))
+		log_warn("the hosts of this unattended run may have a newer model; collect it with "
+			 "`dstrain status %s`",
+			 shell_path(run).text);
 	chosen = rundir_best_checkpoint(run, &manifest, err);
 	if (chosen) {
 		out->model = path_join(chosen, MODEL);

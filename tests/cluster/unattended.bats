@@ -92,6 +92,16 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_equal "$(cat told)" $'done\ndone'
 }
 
+@test "eval warns that the hosts may have a newer model, until the run is collected" {
+	begin run 20 "${often[@]}"
+	run user eval run
+	assert_output --partial 'may have a newer model'
+	user stop run
+	wait "$pid" || true
+	run -0 user eval run
+	refute_output --partial 'newer model'
+}
+
 @test "a single host coordinates its own run" {
 	run -0 user run recipe.yaml --hosts h1:3 --run-dir run --unattended
 	assert_line --partial "'h1' coordinates the run and has its only copy"
