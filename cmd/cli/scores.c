@@ -151,7 +151,7 @@ static const char *find_remedy(const struct json *result, double majority)
 		return "try --set data.standardise=yes";
 	if (!adam && settings_has(&recipe, "train.optimizer.name"))
 		return "try --set train.optimizer=adamw";
-	if (adam && (rate > 0.03 || rate < 1e-4))
+	if (adam && (rate > 0.03 || rate <= 1e-4))
 		return "try --set train.optimizer.lr=0.001";
 	if (adam && json_get_count(result, "step", 0) < 100)
 		return "train for more steps or epochs";

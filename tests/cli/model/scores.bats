@@ -219,6 +219,7 @@ train: {epochs: 10, batch: 10, optimizer: adamw}' >even.yaml
 		train.optimizer=sgd|train.optimizer=adamw
 		train.optimizer.lr=1|train.optimizer.lr=0.001
 		train.optimizer.lr=1e-9|train.optimizer.lr=0.001
+		train.optimizer.lr=1e-4|train.optimizer.lr=0.001
 		train.epochs=1|more steps
 		seed=1|features can predict the label
 	END
