@@ -90,7 +90,8 @@ static void add_kept(const struct decision *decision, struct buf *out)
 }
 
 /* True if only details differ, such as the groups, the collective, shares that have been
- * unequal before, or a part of the summary that does not fit in `width` characters. */
+ * unequal before, or a part of the summary that does not fit in `width` characters. A higher
+ * cost in quality is no detail. */
 static bool repeats(const struct decisions *decisions, size_t width)
 {
 	const struct decision *decision = decisions_last(decisions), *before = decision - 1;
@@ -105,6 +106,7 @@ static bool repeats(const struct decisions *decisions, size_t width)
 	choice_brief(&earlier, width, &then);
 	choice_brief(&decision->choice, width, &now);
 	return !decision_restarts(decision) && !decision_restarts(before) &&
+	       decision->choice.factor < CHOICE_FREE * before->choice.factor &&
 	       decision_is_for(before, decision->hosts, (size_t)decision->choice.world) &&
 	       ((same && divided) || strcmp(buf_text(&now), buf_text(&then)) == 0);
 }
