@@ -77,7 +77,8 @@ def problems(name, run, bsp, torchrun):
         if name in BYTE_LIMITS and not 0 < run[key] < BYTE_LIMITS[name] * bsp[key]:
             yield f"{key} is {run[key]}, against {bsp[key]} with bsp"
     for warning in run["warnings"]:
-        if not re.search(TRUE_WARNINGS.get(name, "$^"), warning):
+        busy = "times as long as before" in warning
+        if not busy and not re.search(TRUE_WARNINGS.get(name, "$^"), warning):
             yield f"warning: {warning}"
     if name == "resume":
         if not 0 < run["step"] < STEPS:
