@@ -241,3 +241,5 @@ def train_none():
 torch.manual_seed(args.seed)
 data = examples(args.steps * args.batch * int(os.environ.get("REPLICAS", world)), 1 + args.seed)
 globals()[f"train_{args.framework}"]()
+if dist.is_initialized():  # otherwise, a thread of gloo can abort the process at its exit
+    dist.destroy_process_group()
