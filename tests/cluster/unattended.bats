@@ -94,8 +94,8 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 
 @test "eval warns that the hosts may have a newer model, until the run is collected" {
 	begin run 20 "${often[@]}"
-	run user eval run
-	assert_output --partial 'may have a newer model'
+	user eval run 2>said || true # a checkpoint need not have arrived
+	assert grep -q 'may have a newer model' said
 	user stop run
 	wait "$pid" || true
 	run -0 user eval run
