@@ -51,6 +51,19 @@ const struct flag *flags_next(const struct command *command, const struct flag *
 	return flag == &common[ARRAY_SIZE(common) - 1] ? NULL : common;
 }
 
+static const struct flag *find_flag(const struct command *command, const char *key)
+{
+	for (const struct flag *f = NULL; (f = flags_next(command, f));)
+		if (strcmp(f->opt.key, key) == 0)
+			return f;
+	return NULL;
+}
+
+static bool value_follows(const struct reading *r)
+{
+	return r->next < r->argc && r->argv[r->next][0] != '-';
+}
+
 static void *flags_field(struct flags *flags, const struct flag *flag)
 {
 	return (char *)flags + flag->opt.offset;
@@ -89,15 +102,12 @@ static bool suggest_set(struct reading *r, const char *text)
 {
 	SCOPED_FREE char *name = xstrndup(text, strcspn(text, "=")), *assignment = NULL;
 	const char *key = recipe_key_of(name), *value = strchr(text, '=');
-	const struct flag *set = NULL;
 
-	while ((set = flags_next(r->command, set)) && strcmp(set->opt.key, "set") != 0)
-		;
-	if (!key || !set)
+	if (!key || !find_flag(r->command, "set"))
 		return false;
 	if (value)
 		value++;
-	else if (r->next < r->argc && r->argv[r->next][0] != '-')
+	else if (value_follows(r))
 		value = r->argv[r->next++];
 	assignment = xasprintf("%s=%s", key, value ? value : "VALUE");
 	problems_add(&r->problems, place, "unknown flag '--%s'; use --set %s", name,
@@ -120,11 +130,9 @@ static void report_unknown(struct reading *r, const char *name, bool has_value)
 			     near);
 	else
 		problems_add(&r->problems, place, "unknown flag '--%s'", name);
-	if (!near || has_value || r->next == r->argc || r->argv[r->next][0] == '-')
-		return;
-	for (const struct flag *f = NULL; (f = flags_next(r->command, f));)
-		if (strcmp(f->opt.key, near) == 0 && f->opt.type != OPT_BOOL)
-			r->next++;
+	if (near && !has_value && value_follows(r) &&
+	    find_flag(r->command, near)->opt.type != OPT_BOOL)
+		r->next++;
 }
 
 /* `value` is the text after '=' or right after a letter; NULL if there is none. */
@@ -158,16 +166,14 @@ static void read_long(struct reading *r, const char *text)
 {
 	size_t length = strcspn(text, "=");
 	SCOPED_FREE char *name = xstrndup(text, length);
+	const struct flag *flag;
 
 	for (char *c = name; (c = strchr(c, '_'));)
 		*c = '-';
-	for (const struct flag *f = NULL; (f = flags_next(r->command, f));) {
-		if (strcmp(f->opt.key, name) == 0) {
-			set_flag(r, f, text[length] ? text + length + 1 : NULL);
-			return;
-		}
-	}
-	if (!suggest_set(r, text))
+	flag = find_flag(r->command, name);
+	if (flag)
+		set_flag(r, flag, text[length] ? text + length + 1 : NULL);
+	else if (!suggest_set(r, text))
 		report_unknown(r, name, text[length] == '=');
 }
 
