@@ -271,10 +271,8 @@ static uint32_t count_class(struct vocabulary *classes, const struct profile *pr
 	const struct column_profile *column = &profile->columns[profile->label];
 	SCOPED_FREE char *name = NULL;
 
-	for (size_t i = 0; i < profile->rules.na_count; i++)
-		if (strcmp(label, profile->na[i]) == 0)
-			return VOCABULARY_NONE;
-	if (label_missing(label) || (!column->words && isnan(profile_number(profile, label))))
+	if (label_missing(label) || numeral_is_na(label, &profile->rules) ||
+	    (!column->words && isnan(profile_number(profile, label))))
 		return VOCABULARY_NONE;
 	name = column->words || column->codes || column->strings
 		       ? xstrdup(label)
