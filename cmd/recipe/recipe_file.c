@@ -30,8 +30,8 @@ char *recipe_file_find(const char *name)
 	return path ? path : xstrdup(name);
 }
 
-/* Returns the YAML file beside `path` with the most similar name, or NULL. Caller frees. Names are
- * compared without their extensions, which would make all short names similar. */
+/* Returns the YAML file with the most similar name in the same directory, or NULL. Caller frees.
+ * Names are compared without their extensions, which would make all short names similar. */
 static char *find_similar(const char *path)
 {
 	static const char *const extensions[] = { ".yaml", ".yml", NULL };

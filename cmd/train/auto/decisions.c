@@ -91,7 +91,7 @@ static void add_kept(const struct decision *decision, struct buf *out)
 
 /* True if only details differ, such as the groups, the collective, shares that have been
  * unequal before, or a part of the summary that does not fit in `width` characters. A higher
- * cost in quality is no detail. */
+ * cost in quality is never a repetition. */
 static bool repeats(const struct decisions *decisions, size_t width)
 {
 	const struct decision *decision = decisions_last(decisions), *before = decision - 1;
