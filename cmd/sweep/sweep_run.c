@@ -311,6 +311,19 @@ static struct opt_texts command_line(const struct sweep_run *run, const struct t
 	return words;
 }
 
+/* A quiet sweep does not announce its runs. Their logs have only the warnings that were shown. */
+static void attribute_warnings(const struct sweep_run *run, const char *log)
+{
+	size_t count = 0;
+
+	for (; (log = strstr(log, "dstrain: warning: ")); log += strcspn(log, "\n"))
+		count++;
+	if (count == 1)
+		log_warn("the last warning is from '%s'", run->dir);
+	else if (count)
+		log_warn("the last %zu warnings are from '%s'", count, run->dir);
+}
+
 int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags)
 {
 	SCOPED(opt_texts_release) struct opt_texts words = command_line(run, flags);
@@ -318,18 +331,21 @@ int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags
 	SCOPED_FREE char *path = path_join(run->dir, RUNDIR_LOG);
 	SCOPED_BUF struct buf log = { 0 };
 	struct process process = { 0 };
+	uint64_t earlier_bytes = 0;
 	struct error err;
 	int status;
 
-	if (sweep_run_prepare(run, &err) < 0 ||
-	    process_start_joining(&process, &program, &err) < 0) {
-		status = output_failure(EXIT_FAILED, &err);
-	} else {
-		status = await_end(&process);
-		process_release(&process);
-		file_read(&log, path, SIZE_MAX / 2, IGNORE_ERROR);
-		log_warned_export(buf_text(&log));
-	}
+	if (sweep_run_prepare(run, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	file_size(&earlier_bytes, path, IGNORE_ERROR);
+	if (process_start_joining(&process, &program, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	status = await_end(&process);
+	process_release(&process);
+	file_read(&log, path, SIZE_MAX / 2, IGNORE_ERROR);
+	log_warned_export(buf_text(&log));
+	if (flags->common.quiet && log.length > earlier_bytes)
+		attribute_warnings(run, log.data + earlier_bytes);
 	return status;
 }
 

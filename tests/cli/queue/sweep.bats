@@ -47,6 +47,11 @@ sweep() { # FLAGS
 	[[ $stderr == *"different recipe: train.clip is '0', not '1'; choose another --run-dir" ]]
 }
 
+@test "a quiet sweep names the runs that warn" {
+	run -0 --separate-stderr ./dstrain sweep recipe.yaml -q --set seed=3 --set train.optimizer.lr=1e-9,0.1
+	[[ $stderr == *"does not beat the baseline"*" from 'runs/small-sweep/lr=1e-9'" ]]
+}
+
 @test "a changed sweep takes the next directory, continues there, and is found by name" {
 	sweep --set seed=1,2
 	assert_success
