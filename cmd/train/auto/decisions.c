@@ -111,6 +111,18 @@ static bool repeats(const struct decisions *decisions, size_t width)
 	       ((same && divided) || strcmp(buf_text(&now), buf_text(&then)) == 0);
 }
 
+/* Omits the method from "N hosts, METHOD", and its cost, because those hosts choose again. */
+static void add_brief(struct choice choice, size_t width, struct buf *out)
+{
+	SCOPED_FREE char *hosts = xstrndup(choice.summary, strcspn(choice.summary, ","));
+
+	if (choice.keeps) {
+		choice.summary = hosts;
+		choice.factor = 1;
+	}
+	choice_brief(&choice, width, out);
+}
+
 void decisions_log(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions);
@@ -119,7 +131,7 @@ void decisions_log(const struct decisions *decisions)
 
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
 	width = LINE - text.length;
-	choice_brief(&decision->choice, width, &text);
+	add_brief(decision->choice, width, &text);
 	if (decisions->count > 1 && repeats(decisions, width))
 		log_debug("%s", buf_text(&text));
 	else

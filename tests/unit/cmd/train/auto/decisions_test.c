@@ -37,10 +37,34 @@ static void a_repeated_method_is_logged_only_if_it_costs_more_quality(void **sta
 	decisions_release(&decisions);
 }
 
+static void count_hosts_line(const char *text)
+{
+	lines += strstr(text, "auto: step 3: 2 hosts (") && !strstr(text, "more steps");
+}
+
+static void leaving_out_hosts_promises_no_method(void **state)
+{
+	char a[] = "a", b[] = "b", c[] = "c", summary[] = "2 hosts, local_sgd, period 4";
+	struct choice choice = decision_exact(3, 3, CHOICE_SPARSE);
+	struct decisions decisions = { 0 };
+
+	(void)state;
+	choice.summary = summary;
+	choice.factor = 1.1;
+	choice.keeps = (bool[]){ true, true, false };
+	decisions_add(&decisions, &choice, (char *[]){ a, b, c });
+	lines = 0;
+	log_also(count_hosts_line);
+	decisions_log(&decisions);
+	assert_int_equal(lines, 1);
+	decisions_release(&decisions);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_repeated_method_is_logged_only_if_it_costs_more_quality),
+		cmocka_unit_test(leaving_out_hosts_promises_no_method),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
