@@ -20,19 +20,24 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "lib/config/recipe.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
+#include "runtime/job/conflicts.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"
+#include "runtime/sync/registry.h"
 
 enum { PERIOD = 8, DEFAULT_BYTES = 4 << 20 };
 enum { OVERLAY_RANKS = 4096 }; /* the time grows with the cube, and memory with the square */
@@ -291,6 +296,39 @@ static int plan_layout(struct query *query)
 	return EXIT_USAGE;
 }
 
+/* True if the recipe has bsp, which would not follow the chosen plan, and allows auto. */
+static bool needs_sync_auto(const struct query *query)
+{
+	const struct job *job = &query->load.job;
+	const struct plan_list *list = &query->survey.list;
+	SCOPED(part_release) struct part strategy = part_default(&sync_strategies, "auto");
+	struct job changed = *job;
+
+	changed.sync = strategy;
+	return list->count > 0 && job_strategy(job)->only_sums && !job_selects_tensors(job) &&
+	       !job_chooses_scheme(job) && job_choose_plan(job, list) != &list->plans[0] &&
+	       !(job_features(job) & conflicts_of_strategy(&changed));
+}
+
+static void suggest_run(const struct query *query)
+{
+	const struct plan_flags *flags = flags_of(query);
+	const char *hosts = recipe_value(&query->load.given, "hosts", "local");
+	bool local = strcmp(hosts, "local") == 0 || strncmp(hosts, "local:", strlen("local:")) == 0;
+
+	printf("\nnext: dstrain run %s", shell_path(flags->common.operands[0]).text);
+	if (flags->job.hosts || (local && !query->load.job.params.emulate))
+		printf(" --hosts %s",
+		       shell_quote(flags->job.hosts ? flags->job.hosts : "HOSTS").text);
+	printf(" --links %s%s", shell_path(flags->job.links).text,
+	       flags->job.adapts ? " --auto" : "");
+	for (size_t i = 0; i < flags->job.set.count; i++)
+		printf(" --set %s", shell_quote(flags->job.set.values[i]).text);
+	if (flags->period > 0)
+		printf(" --set plan.consensus_period=%zu", flags->period);
+	printf("%s\n", needs_sync_auto(query) ? " --set sync.strategy=auto" : "");
+}
+
 static int plan_main(const struct flags *common)
 {
 	const struct plan_flags *flags = FLAGS_AS(common, struct plan_flags);
@@ -313,6 +351,8 @@ static int plan_main(const struct flags *common)
 		plan_print_json(&query);
 	else if (status == EXIT_DONE)
 		plan_print_text(&query);
+	if (status == EXIT_DONE && common->operand_count > 0 && !common->json && !common->quiet)
+		suggest_run(&query);
 	free(query.slots);
 	free(query.rank_s);
 	buf_release(&query.overlay);

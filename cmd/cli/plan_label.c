@@ -55,7 +55,8 @@ static const struct legend_row terms[] = {
 	{ " islands", "islands", "groups that stay together and sum their gradients exactly" },
 	{ " near,", "(N near, 1 ...)",
 	  "N steps in groups with fast links, then 1 step with all ranks (global) or in groups "
-	  "that cross slow links (far)" },
+	  "that cross slow links (far); a searched order can turn far steps into near ones, or the "
+	  "reverse" },
 	{ "local_sgd", "local_sgd",
 	  "ranks train independently between averages; shown for comparison and never chosen" },
 	{ "given order", "given order", "ranks in the order in which the hosts are listed" },

@@ -65,6 +65,20 @@ refused() { # TEXT FLAGS...
 	refute_line "Columns:"
 }
 
+@test "a recipe's plan ends with the command that trains with it" {
+	printf '%s\n' 'data: {format: synthetic, samples: 640}' 'model: mlp' >"a b.yaml"
+	set -- "a b.yaml" --links racks.yaml --compute 1ms
+	next="next: dstrain run 'a b.yaml' --hosts"
+	run -0 plan "$@" --period 4
+	assert_equal "${lines[-1]}" "$next HOSTS --links racks.yaml --set plan.consensus_period=4 --set sync.strategy=auto"
+	run -0 plan "$@" --set sync=local_sgd
+	assert_equal "${lines[-1]}" "$next HOSTS --links racks.yaml --set sync=local_sgd"
+	run -0 plan "$@" -H h1,h3 --auto --set 'model.hidden=[8, 8]'
+	assert_equal "${lines[-1]}" "$next h1,h3 --links racks.yaml --auto --set 'model.hidden=[8, 8]'"
+	run -0 plan "$@" --quiet
+	refute_output --partial next:
+}
+
 # The mean variance over 8 steps alone is 3.5 updates, less the part that 4 ranks have in common.
 @test "averages now and then are there to compare with, and are never chosen" {
 	plan --links racks.yaml --bytes 1MiB --compute 2ms --json >out
@@ -161,6 +175,7 @@ compressing() { # LINKS [FLAGS]
 	run -0 json '[it["chosen"]["compressed"], it["chosen"]["codec_s"] > 0]' < <(compressing slow.yaml --json)
 	assert_output "True True"
 	run -0 compressing slow.yaml --set compress=none
+	output=${output%next: *}
 	refute_output --partial compress
 	refute_output --partial codec
 }
@@ -200,7 +215,7 @@ compressing() { # LINKS [FLAGS]
 		assert_line --regexp '^ +[0-9.]+ .* \(baseline\)$|^ +\(baseline\)$'
 		assert_line --partial 'Add --all for every'
 		assert_regex "$(grep -cE '^ +[0-9]+\.[0-9]+ ' <<<"$output")" '^[56]$'
-		assert_equal "$(grep -v '^to repeat' <<<"$output" | awk 'length > 80')" ""
+		assert_equal "$(grep -vE '^(to repeat|next:)' <<<"$output" | awk 'length > 80')" ""
 	done
 }
 
