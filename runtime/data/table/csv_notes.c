@@ -100,16 +100,38 @@ static void note_last_class(const struct frame *train, size_t classes, struct bu
 	}
 }
 
+/* Advises replacing the label that appears later, and says where it first occurs. */
+static void add_replacement(const struct frame *train, const char *one, const char *other,
+			    struct buf *notes)
+{
+	const struct vocabulary *labels = &train->rows->strings[FIELD_LABEL];
+	uint32_t a = vocabulary_find(labels, one, strlen(one));
+	uint32_t b = vocabulary_find(labels, other, strlen(other));
+	const struct row_place *place;
+
+	if (a == VOCABULARY_NONE || b == VOCABULARY_NONE)
+		return;
+	place = &train->rows->label_places[a > b ? a : b];
+	buf_addf(notes, ": in that column, replace every '%s' with '%s'", a > b ? one : other,
+		 a > b ? other : one);
+	if (place->line && place->line != SIZE_MAX)
+		buf_addf(notes, ", starting at line %zu of '%s'", place->line, place->path);
+}
+
 static void note_alike(const struct frame *train, const char *const *words, size_t count,
 		       size_t column, struct buf *notes)
 {
 	const char *one, *other;
 
-	if (spelling_find_variants(words, count, &one, &other))
-		buf_addf(notes,
-			 "'%s': %s has both '%s' and '%s', which are treated as different "
-			 "categories; to merge them, use one spelling throughout the file\n",
-			 train->path, show(train, column).text, one, other);
+	if (!spelling_find_variants(words, count, &one, &other))
+		return;
+	buf_addf(notes,
+		 "'%s': %s has both '%s' and '%s', which are treated as different "
+		 "categories; to merge them, use one spelling throughout the file",
+		 train->path, show(train, column).text, one, other);
+	if (column == frame_label(train))
+		add_replacement(train, one, other, notes);
+	buf_addf(notes, "\n");
 }
 
 void csv_note_labels(const struct frame *train, const struct label_classes *classes,

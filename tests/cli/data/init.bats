@@ -476,6 +476,26 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_line --partial "the label is determined by column 'cents'; if"
 }
 
+@test "a constant column is left out, unless it is requested or the only feature" {
+	table x,form,year,gap,label 'a ",v1,2024," (i == 7 ? "" : "on") "," i % 2' >forms.csv
+	run -0 ./dstrain init forms.csv
+	assert_line --regexp '^  form +left out +0  v1 \(constant\)$'
+	grep -q '^  omit: \[form, year\] .*ignored: constant$' forms.yaml
+	./dstrain run forms.yaml --quiet --set train.epochs=1
+	./dstrain predict forms <<<$'x,gap\n1,on'
+	run -0 ./dstrain init forms.csv -o - --set data.categorical=form
+	assert_line --partial "omit: [year]"
+	cut -d , -f 2,3,5 forms.csv >only.csv
+	run -0 ./dstrain init only.csv -o -
+	refute_output --partial omit:
+}
+
+@test "a second spelling of a class is reported with its line and its replacement" {
+	table x,label 'a "," (i % 30 == 0 ? "Yes" : i % 2 ? "yes" : "no")' >case.csv
+	run -0 ./dstrain init case.csv
+	assert_line --partial "replace every 'Yes' with 'yes', starting at line 31 of 'case.csv'"
+}
+
 @test "a class with a single row gets a warning" {
 	table x,label 'a "," (i == 30 ? "dgo" : i == 40 ? "" : i == 50 ? " cat " : i % 2 ? "cat" : "dog")' >pets.csv
 	run -0 ./dstrain init pets.csv
@@ -514,7 +534,7 @@ recipe() { sed 's/ *#.*//' "$1"; }
 @test "the table of columns is bounded, fits 80 columns and masks control characters" {
 	awk 'BEGIN { for (i = 0; i <= 40; i++) {
 		for (c = 0; c < 100; c++)
-			printf "%s,", i ? "\033[2Ja-long-value-of-this-column-" (c % 2 ? i : i * c % 3) : "a_rather_long_name_of_column_" c
+			printf "%s,", i ? "\033[2Ja-long-value-of-this-column-" (c % 2 ? i : (i + c) % 3) : "a_rather_long_name_of_column_" c
 		print i ? i % 2 : "label" } }' >wide.csv
 	./dstrain init wide.csv 2>/dev/null | grep '^  ' >columns
 	run -1 grep -E $'.{81}|\033' columns
