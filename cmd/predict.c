@@ -28,11 +28,45 @@ struct predict_flags {
 	bool probabilities, keep, raw, skip_bad;
 };
 
-/* Why writing ended; 0: it has not. */
 struct output {
-	int failure;
+	int failure;   /* why writing ended; 0: it has not */
 	bool terminal; /* writes through stdout, which masks control characters */
+	bool csv;
+	size_t records; /* written so far, including the CSV header */
 };
+
+/* A line break in a quoted CSV cell does not end a record. */
+static size_t count_records(const char *text, size_t length, bool csv)
+{
+	size_t count = 0;
+	bool quoted = false;
+
+	for (size_t i = 0; i < length; i++) {
+		quoted ^= csv && text[i] == '"';
+		count += !quoted && text[i] == '\n';
+	}
+	return count;
+}
+
+/* False for standard output, links, devices and pipes, which are written directly. */
+static bool is_replaced(const char *path)
+{
+	struct stat old;
+
+	return path && strcmp(path, "-") != 0 && (lstat(path, &old) < 0 || S_ISREG(old.st_mode));
+}
+
+/* Appends the state of the output to an error. Always returns -1. */
+static int explain_output(const struct output *output, const char *path, struct error *err)
+{
+	struct error cause = *err;
+	size_t rows = output->records - output->csv;
+
+	if (is_replaced(path))
+		return error_set(err, "%s; '%s' was not written", cause.text, path);
+	return error_set(err, "%s; the output is incomplete (%zu row%s written)", cause.text, rows,
+			 rows == 1 ? "" : "s");
+}
 
 static bool print_lines(void *arg, const char *text, size_t length)
 {
@@ -44,6 +78,7 @@ static bool print_lines(void *arg, const char *text, size_t length)
 				   : file_write_all(STDOUT_FILENO, text, length) == 0;
 	if (!written)
 		output->failure = errno;
+	output->records += count_records(text, length, output->csv);
 	divert_begin();
 	return written;
 }
@@ -55,11 +90,12 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 	static const char *const json[] = { ".json", ".jsonl", ".ndjson", NULL };
 	const struct flags *common = &flags->trained.common;
 	bool named_json = flags->output && path_has_extension(flags->output, json);
-	struct output output = { .terminal = isatty(STDOUT_FILENO) };
+	struct output output = { .terminal = isatty(STDOUT_FILENO),
+				 .csv = !common->json && !named_json };
 	uint64_t bytes;
 	struct predict predict = { .paths = paths->values,
 				   .path_count = paths->count,
-				   .json = common->json || named_json,
+				   .json = !output.csv,
 				   .probabilities = flags->probabilities,
 				   .keep = flags->keep,
 				   .raw = flags->raw,
@@ -72,7 +108,7 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 	status = predict_file(&predict, job, trained->model, err);
 	divert_end();
 	if (status < 0)
-		return -1;
+		return output.records ? explain_output(&output, flags->output, err) : -1;
 	if (output.failure && output.failure != EPIPE)
 		return error_set(err, "cannot write to standard output: %s",
 				 strerror(output.failure));
@@ -105,8 +141,8 @@ static int predict_to_file(const struct trained *trained, const struct job *job,
 			   struct error *err)
 {
 	const char *path = flags->output;
-	struct stat old = { .st_mode = S_IFREG | file_user_mode(0666) };
-	bool replaces = lstat(path, &old) < 0 || S_ISREG(old.st_mode);
+	struct stat old;
+	bool replaces = is_replaced(path);
 	SCOPED_FREE char *written = xasprintf("%s%s", path, replaces ? FILE_TEMPORARY : "");
 	int fd = open(written, O_WRONLY | O_CREAT | O_TRUNC, 0600), status;
 
@@ -116,7 +152,7 @@ static int predict_to_file(const struct trained *trained, const struct job *job,
 	status = predict_paths(trained, job, flags, paths, err);
 	if (!replaces)
 		return status;
-	fchmod(STDOUT_FILENO, old.st_mode & 0777);
+	fchmod(STDOUT_FILENO, stat(path, &old) == 0 ? old.st_mode & 0777 : file_user_mode(0666));
 	if (status == 0 && rename(written, path) < 0)
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	if (status < 0)

@@ -171,6 +171,18 @@ assert abs(sum(line["probabilities"].values()) - 1) < 1e-5 and line["probabiliti
 	[[ $stderr == *"new.csv:6: column 'town' has unseen categories, such as 'Oslo'"* ]]
 }
 
+@test "an error says how many rows were written, and leaves no partial file" {
+	towns_model
+	printf 'town,area,said\nBern,20,"5"" old"\nBern,20,"old\nbig"\nBern,x,old\n' >new.csv
+	for flag in --quiet --raw --json; do
+		run -1 ./dstrain predict towns new.csv --keep "$flag"
+		assert_line --partial "; the output is incomplete (2 rows written)"
+	done
+	run -1 ./dstrain predict towns new.csv -o out.csv
+	assert_line --partial "; 'out.csv' was not written"
+	assert_equal "$(find . -name 'out.csv*')" ""
+}
+
 @test "a regression answers in the label's unit, with decimal commas and without names" {
 	printf '1,5;10;1.500,5\n2,5;20;2.500,5\n3,5;30;3.500,5\n4,5;40;4.500,5\n' >t.csv
 	model price "format: csv, train: t.csv, task: regress, standardise: yes, header: no" "{preset: mlp, hidden: []}" t.csv
