@@ -495,6 +495,8 @@ static void take_numbers(struct train_flags *flags, const struct json *record)
 		flags->fanout = json_get_count(record, "fanout", usual.fanout);
 	if (flags->grace_s == 0)
 		flags->grace_s = json_get_real(record, "grace_s", usual.grace_s);
+	if (flags->patience_s == 0)
+		flags->patience_s = fmax(json_get_real(record, "patience_s", 0), 0);
 	if (flags->alert_s == 0)
 		flags->alert_s = json_get_real(record, "alert_after_s", 0);
 	flags->fanout = (size_t)fmin(fmax((double)flags->fanout, fanout.opt.min), fanout.opt.max);

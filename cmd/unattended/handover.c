@@ -95,6 +95,7 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	json_add_count(record, "keep", params->checkpoint_keep);
 	json_add_real(record, "abandon_s", train->flags->abandon_s);
 	json_add_real(record, "grace_s", train->flags->grace_s);
+	json_add_real(record, "patience_s", train->flags->patience_s);
 	json_add_count(record, "fanout", train->flags->fanout);
 	json_add_text(record, "work", train->files.workdir.id);
 	json_add_bool(record, "has_outputs", train->files.workdir.has_outputs);

@@ -28,7 +28,7 @@ member_of() { # RUN KEY
 
 # The flags of the latest handover.
 handed_over() {
-	python3 -c 'import json; print("{grace_s:g} {fanout} {alert_after_s:g} {alert}".format(**json.load(open("run/unattended.json"))))'
+	python3 -c 'import json; print("{grace_s:g} {fanout} {patience_s:g} {alert_after_s:g} {alert}".format(**json.load(open("run/unattended.json"))))'
 }
 
 # The step of the newest checkpoint that a host keeps.
@@ -84,11 +84,11 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 
 @test "a resumed run keeps its flags, unless they are given again" {
 	user run recipe.yaml --hosts h1 --run-dir run --unattended --set train.steps=1 \
-		--grace 88s --fanout 2 --alert true --alert-after 77s --notify 'echo $DSTRAIN_STATE >>told'
+		--grace 88s --fanout 2 --patience 99s --alert true --alert-after 77s --notify 'echo $DSTRAIN_STATE >>told'
 	user resume run --set train.steps=2
-	assert_equal "$(handed_over)" '88 2 77 true'
+	assert_equal "$(handed_over)" '88 2 99 77 true'
 	user resume run --set train.steps=3 --grace 30s --alert : --notify :
-	assert_equal "$(handed_over)" '30 2 77 :'
+	assert_equal "$(handed_over)" '30 2 99 77 :'
 	assert_equal "$(cat told)" $'done\ndone'
 }
 
@@ -190,7 +190,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	until_true has_steps run $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 20))
 	user stop run
 	assert_regex "$(cat run/elastic.json)" '"alert_after_s": ?77'
-	assert_equal "$(handed_over)" '88 2 77 true'
+	assert_equal "$(handed_over)" '88 2 0 77 true'
 	assert_undisturbed run
 	assert_hosts_clean
 }
