@@ -194,13 +194,23 @@ static bool is_constant(const struct profile *profile, size_t at)
 	return true;
 }
 
-/* Omits constant features, unless they may vary in rows that were not read or no others remain. */
+static bool has_only_numbers(const struct profile *profile)
+{
+	for (size_t i = 0; i < profile->width; i++)
+		if (i != profile->label && (profile->columns[i].kind == CELL_CATEGORY ||
+					    profile->columns[i].kind == CELL_TEXT))
+			return false;
+	return true;
+}
+
+/* Omits constant features, unless they may vary in rows that were not read or no others remain.
+ * Rows of numbers stay whole, because they may be images or signals. */
 static void omit_constants(const struct draft *draft, struct profile *profile)
 {
 	bool others = false;
 
 	if (profile->sampled || settings_find(&draft->given, "data.train") ||
-	    draft_given(draft, "data.where"))
+	    draft_given(draft, "data.where") || has_only_numbers(profile))
 		return;
 	for (size_t i = 0; i < profile->width && !others; i++)
 		others = i != profile->label && profile->columns[i].kind != CELL_OMITTED &&

@@ -476,7 +476,7 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_line --partial "the label is determined by column 'cents'; if"
 }
 
-@test "a constant column is left out, unless it is requested or the only feature" {
+@test "a constant column is left out, unless it is requested, the only feature or among numbers" {
 	table x,form,year,gap,label 'a ",v1,2024," (i == 7 ? "" : "on") "," i % 2' >forms.csv
 	run -0 ./dstrain init forms.csv
 	assert_line --regexp '^  form +left out +0  v1 \(constant\)$'
@@ -485,9 +485,11 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	./dstrain predict forms <<<$'x,gap\n1,on'
 	run -0 ./dstrain init forms.csv -o - --set data.categorical=form
 	assert_line --partial "omit: [year]"
-	cut -d , -f 2,3,5 forms.csv >only.csv
-	run -0 ./dstrain init only.csv -o -
-	refute_output --partial omit:
+	for columns in 2,3,5 1,3,5; do
+		cut -d , -f $columns forms.csv >part.csv
+		run -0 ./dstrain init part.csv -o -
+		refute_output --partial omit:
+	done
 }
 
 @test "a second spelling of a class is reported with its line and its replacement" {
