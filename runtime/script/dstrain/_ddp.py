@@ -554,7 +554,8 @@ class Training:
             self.began = -math.inf  # report it once
             remedy = ("with the Transformers Trainer, set average_tokens_across_devices=False"
                       if "accelerate" in line and "transformers.trainer" in sys.modules
-                      else "call it less often")
+                      else "Lightning calls it in every step, so no rank can run ahead of rank 0"
+                      if "loops/training_epoch_loop.py" in line else "call it less often")
             warn(f"the script's own collective at {line} takes more than "
                  f"{WAIT_SHARE * 100:.0f} % of the training time, because it makes the ranks wait "
                  f"for each other whatever the sync strategy; {remedy}")

@@ -21,9 +21,11 @@ SETTINGS = {
 }
 # Relative to bsp. local_sgd averages 12 times, and also to evaluate, to save and at the end.
 BYTE_LIMITS = {"int8": 0.30, "local_sgd": 0.17}
-# Trainer gathers token counts in every step. Whether that takes a tenth of the time depends on the
-# machine.
-TRUE_WARNINGS = {"local_sgd": "own collective at .*accelerate/utils/operations.py"}
+# In every step, Trainer gathers token counts and Lightning broadcasts a stop flag. Whether that
+# takes a tenth of the time depends on the machine.
+TRUE_WARNINGS = {
+    "local_sgd": "own collective at .*(accelerate/utils/operations.py|Lightning calls it)",
+}
 
 # The command of each script, and its runs besides torchrun and bsp.
 SCRIPTS = {
