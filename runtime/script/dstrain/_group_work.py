@@ -269,3 +269,17 @@ def work_of(job: Job) -> Any:
     work = _c10d._create_work_from_future(job.get_future())
     _jobs[work] = job
     return work
+
+
+_set_join_work = _c10d.Reducer._set_forward_pass_work_handle
+
+
+def _set_native_join_work(reducer: Any, work: Any, static_world_size: bool) -> None:
+    """Under Join, DDP's reducer keeps only the C++ part of a Work, which would never complete."""
+    if isinstance(work, Work):
+        work = _c10d._create_work_from_future(work.job.get_future())
+    _set_join_work(reducer, work, static_world_size)
+
+
+if SUBCLASSES:
+    _c10d.Reducer._set_forward_pass_work_handle = _set_native_join_work
