@@ -92,14 +92,16 @@ setup() {
 }
 
 @test "strategies of every kind train an unchanged script" {
-	local strategies=(ds_sync fedprox ssp) strategy ranks=2 # adpsgd has its own test
+	local strategies=(ds_sync fedprox ssp) strategy steps ranks=2 # adpsgd has its own test
 
 	if [ "${PYTHON:-}" ]; then
 		mapfile -t strategies < <(batch_strategies | grep -vxE 'fedchain|fedgen|coded_reduce|ist')
 		ranks=3
 	fi
 	for strategy in "${strategies[@]}"; do
-		adopt "$strategy" "--hosts local:$ranks --set sync=$strategy" --steps 32 || fail "$strategy"
+		steps=32
+		[ "$strategy" != sparseloco ] || steps=96 # each average has only 3 % of the changes
+		adopt "$strategy" "--hosts local:$ranks --set sync=$strategy" --steps $steps || fail "$strategy"
 		assert_true "$(printed "$strategy" loss 1) < 1"
 	done
 }
