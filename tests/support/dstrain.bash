@@ -66,6 +66,24 @@ pid_of() { # RANK [RUN]
 	./dstrain status "${2:-run}" --json 2>/dev/null | rank_pid "$1"
 }
 
+waits_or_has_views() { # COUNT
+	status_shows run '^state +waiting' || has_views run "$1"
+}
+
+# Kills a rank's worker until the run waits for its host. A host is left out only after two losses in
+# quick succession, and at first only briefly, so a busy machine may need further losses.
+kill_until_waiting() { # RANK
+	local next
+
+	for _ in 1 2 3 4 5; do
+		next=$(($(grep -c '"kind":"members"' run/metrics.jsonl) + 1))
+		kill -9 "$(worker_of "$1")"
+		wait_for 60 waits_or_has_views "$next"
+		has_views run "$next" || return 0
+	done
+	fail "the run never waited for its host"
+}
+
 no_worker() {
 	[ -z "$(workers)" ]
 }

@@ -44,8 +44,7 @@ for line in map(json.loads, sys.stdin):
 	begin 20 --hosts local:3 --ranks 3..3 "${slow[@]}"
 	kill -9 "$(worker_of 1)"
 	wait_for 60 has_views run 2
-	kill -9 "$(worker_of 1)" # and so its host is left out for a while
-	wait_for 60 status_shows run '^state +waiting'
+	kill_until_waiting 1
 	./dstrain stop run
 	ends 143
 	last=$(basename "$(newest run)" | cut -d - -f 2)

@@ -64,8 +64,7 @@ survives() { # NAME FLAGS...
 	wait_for 60 has_views run 2
 	kill -9 "$(worker_of 0)"
 	wait_for 60 has_views run 3
-	kill -9 "$(worker_of 1)" # and so its host is left out for a while
-	wait_for 60 status_shows run '^state +waiting'
+	kill_until_waiting 1
 	./dstrain stop run
 	wait "$orchestrator" || true
 	assert_equal "$(array "$(newest run)/shared.safetensors" velocity)" "$before"

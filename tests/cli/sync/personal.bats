@@ -138,8 +138,7 @@ assert part * 676 == whole * 544, (part, whole)'
 	kill -9 "$(worker_of 0)"
 	wait_for 60 has_views run 2
 	wait_for 60 has_steps run $(($(steps_of run) + 2))
-	kill -9 "$(worker_of 3)"
-	wait_for 60 status_shows run '^state +waiting'
+	kill_until_waiting 3
 	./dstrain stop run
 	wait "$orchestrator" || true
 	refute grep -q "no saved private layers" said
