@@ -151,18 +151,18 @@ static void layers_print_table(const struct model *model)
 static void print_part(const char *name, double bytes)
 {
 	if (bytes > 0)
-		printf("%s %s, ", name, units_show_bytes(bytes).text);
+		printf("  %-16s %10s\n", name, units_show_bytes(bytes).text);
 }
 
 static void print_memory(const struct job *job, const struct job_memory *memory)
 {
-	printf("%s (", units_show_bytes(memory->host).text);
+	printf("%s\n", units_show_bytes(memory->host).text);
 	print_part("weights", memory->weights);
 	print_part("gradient", memory->gradient);
 	print_part(job->optimizer.entry->name, memory->slots);
 	print_part("activations", memory->gpu > 0 ? 0 : memory->arena);
 	print_part("synchronisation", memory->sync + memory->messages);
-	printf("process %s)", units_show_bytes(memory->process).text);
+	print_part("process", memory->process);
 }
 
 void layers_print(const struct job_load *load, const struct model *model, size_t ranks)
@@ -180,7 +180,7 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 		snprintf(parts, sizeof(parts), ", %zu at a time", part);
 	printf("memory per rank with %zu sample%s%s: ", samples, samples == 1 ? "" : "s", parts);
 	print_memory(job, &memory);
-	printf(", plus %s of training samples, mapped once per host\n",
+	printf("training samples: %s, mapped once per host\n",
 	       units_show_bytes(load->sample_bytes).text);
 	if (memory.gpu > 0)
 		printf("GPU memory per rank: %s\n", units_show_bytes(memory.gpu).text);

@@ -39,7 +39,13 @@ refused() {
 fc1    linear                      [10]           210    400    40 B
 all    loss softmax_cross_entropy                 210    400    40 B
 compute per step (batch size 32): 25.6 kFLOP
-memory per rank with 11 samples: 26.0 MiB (weights 840 B, gradient 840 B, adam 1.6 KiB, activations 448 B, process 26.0 MiB), plus 820.3 KiB of training samples, mapped once per host
+memory per rank with 11 samples: 26.0 MiB
+  weights               840 B
+  gradient              840 B
+  adam                1.6 KiB
+  activations           448 B
+  process            26.0 MiB
+training samples: 820.3 KiB, mapped once per host
 checkpoints: up to 2.5 KiB more per rank, only if that much is free
 r.yaml: ok"
 	assert_equal "$stderr" ""

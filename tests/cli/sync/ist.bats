@@ -79,7 +79,7 @@ assert a.std() > 0.1 and abs(a - b).max() < 1e-9' run plain
 	ist_recipe '{preset: mlp, hidden: [8192, 8192]}'
 	run -0 ./dstrain check recipe.yaml --hosts local:8
 	# The model has 256.5 MiB of weights: a shard has 32.1 MiB, and a subnet 4.1 MiB.
-	assert_output --partial "(weights 36.1 MiB, gradient 4.1 MiB, adamw 72.2 MiB,"
+	assert_output --regexp "weights +36\.1 MiB\s+gradient +4\.1 MiB\s+adamw +72\.2 MiB"
 }
 
 @test "commands that plan accept every way of dividing a model" {
