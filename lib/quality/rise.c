@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-enum { BLOCK = 16, HIGH_BLOCKS = 3 };
+enum { HIGH_BLOCKS = 3 };
 
 static const double OF_LOSS = 0.25, OF_FALL = 0.15, ERRORS = 3;
 
@@ -15,12 +15,13 @@ bool rise_add(struct rise *rise, uint64_t step, double loss)
 		return false;
 	rise->sum += loss;
 	rise->squares += loss * loss;
-	if (++rise->count < BLOCK)
+	if (++rise->count < RISE_BLOCK)
 		return false;
-	rise->last = rise->sum / BLOCK;
-	error = sqrt(fmax(rise->squares / BLOCK - rise->last * rise->last, 0) / (BLOCK - 1));
+	rise->last = rise->sum / RISE_BLOCK;
+	error = sqrt(fmax(rise->squares / RISE_BLOCK - rise->last * rise->last, 0) /
+		     (RISE_BLOCK - 1));
 	rise->sum = rise->squares = rise->count = 0;
-	if (rise->least_step == 0)
+	if (rise->first == 0)
 		rise->first = rise->last;
 	if (rise->least_step == 0 || rise->last < rise->least) {
 		rise->least = rise->last;

@@ -5,9 +5,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { RISE_BLOCK = 16 }; /* steps */
+
 /* The losses are means over blocks of steps. Zeroed is valid. */
 struct rise {
-	double first, least, last;
+	double first; /* 0: unknown. A resumed run sets it, because its fall lies in the past */
+	double least, last;
 	double least_error;  /* standard error of `least` */
 	uint64_t least_step; /* where its block ended; 0: no block has ended */
 	unsigned high;	     /* consecutive blocks that were clearly above `least` */

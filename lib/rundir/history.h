@@ -11,6 +11,7 @@ struct history {
 	struct json *last_step;
 	struct json *initial; /* evaluation before the first step */
 	struct json *model;   /* evaluation of the best step, or else the last evaluation */
+	double first_loss;    /* mean of the first RISE_BLOCK steps; 0: they have no loss */
 };
 
 /* `best_step` is 0 if there is none. A missing file has no rows. */

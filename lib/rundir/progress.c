@@ -134,6 +134,7 @@ static void restore_history(struct progress *progress)
 	progress->totals.epoch_targets = json_get_count(history.last_step, "epoch_targets", 0);
 	quality_restore(&progress->quality, progress->env.start_step,
 			json_get_real(history.last_step, "step_factor", 0));
+	progress->quality.rise.first = history.first_loss;
 	progress->totals.step_factor = quality_factor(&progress->quality);
 	if (history.model)
 		evaluations_restore(&progress->evaluations, history.model,

@@ -72,8 +72,7 @@ void quality_add(struct quality *quality, const struct control_step *sum,
 		return;
 	quality->warned_rise = true;
 	log_warn("the training loss has risen from %.3g at step %llu to %.3g at step %llu, and "
-		 "stays "
-		 "high; %slower the learning rate or clip the gradients",
+		 "stays high; %slower the learning rate or clip the gradients",
 		 rise->least, (unsigned long long)rise->least_step, rise->last,
 		 (unsigned long long)sum->step,
 		 parts->sketch.flags & SKETCH_INEXACT ? "use sync=bsp without compression, " : "");

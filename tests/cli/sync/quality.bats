@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The quality of relaxed strategies: islands, skewed shards, the step factor and its warnings.
+# Slow: most tests train eight ranks on emulated racks, and one starts PyTorch.
 
 bats_require_minimum_version 1.5.0
 
@@ -120,6 +121,18 @@ loss() { # DIRECTORY
 	assert_output --regexp "$RISEN from .* lower the learning rate"
 	run -0 train --hosts local:2 --run-dir good --set train.steps=400
 	refute_output --partial "$RISEN"
+}
+
+@test "after resume, a rise is still compared with the fall of the loss since the first steps" {
+	local easy=(--hosts local:1 -q --set data.noise=1 --set train.schedule=constant --set train.steps=400)
+
+	train --run-dir slight "${easy[@]}"
+	train --run-dir steep "${easy[@]}"
+	# The loss has fallen to 0.0002. Weight decay raises it to 0.01, or to more than 1.
+	run -0 ./dstrain resume slight --set train.steps=800 --set train.optimizer.weight_decay=0.01
+	refute_output --partial "$RISEN"
+	run -0 ./dstrain resume steep --set train.steps=800 --set train.optimizer.weight_decay=1
+	assert_output --partial "$RISEN"
 }
 
 @test "an unchanged script gets islands and a step factor with AdamW" {
