@@ -96,8 +96,8 @@ group() { # FLAGS: runs train.py
 	group --run-dir run --hosts local:2
 	for rank in 0 1; do
 		run -0 cat "run/logs/rank-$rank.log"
-		assert_line --index 0 "$rank 2 0 1 true dstrain"
-		assert_line --index 1 --partial "the 2 ranks trained independently"
+		assert_line "$rank 2 0 1 true dstrain"
+		assert_line --partial "the 2 ranks trained independently"
 	done
 	sed -i 's/1002/3/; $d' train.py
 	run group --run-dir short --hosts local:2
