@@ -29,10 +29,11 @@ static struct channel *channel_of(const struct watch *w, uint32_t rank)
 	return channel;
 }
 
-/* Returns the time since any rank completed a step or sent data to another. */
+/* Returns the time since training began, or since any rank completed a step or sent data to
+ * another. Heartbeats alone would include the time that a script took to attach. */
 static double idle_seconds(const struct watch *w)
 {
-	double seconds = w->s->stepped > 0 ? clock_now() - w->s->stepped : INFINITY;
+	double seconds = clock_now() - fmax(w->s->stepped, w->stall.started);
 
 	for (size_t i = 0; i < w->s->count; i++)
 		seconds = fmin(seconds, w->s->channels[i].beat.idle_s);
@@ -144,14 +145,16 @@ static bool has_new_straggler(struct watch *w)
 	return true;
 }
 
-/* Long pauses may be normal, so each report needs twice the time of the one before. */
+/* Long pauses may be normal, so each report needs twice the time of the one before, up to half
+ * of the timeout. */
 static void check_idle(struct watch *w)
 {
 	struct stall *stall = &w->stall;
 	double idle_s = w->started ? idle_seconds(w) : w->polled - stall->listened;
 	double limit_s = w->s->script.stall_s;
 	bool reports = w->s->world > 1 || (w->s->stepped == 0 && stall->idle_s == 0);
-	double report_s = limit_s > 0 ? fmin(IDLE_S, limit_s / 2) : IDLE_S;
+	double report_s =
+		fmin(fmax(IDLE_S, 2 * stall->idle_s), limit_s > 0 ? limit_s / 2 : INFINITY);
 
 	if (!w->started && (w->listening < w->s->world || stall->listened == 0)) {
 		stall->listened = w->polled;
@@ -161,7 +164,7 @@ static void check_idle(struct watch *w)
 		stall->reported = false;
 	if (w->started && limit_s > 0 && idle_s >= limit_s) {
 		ask(w, STALL_TIMEOUT);
-	} else if (reports && !stall->reported && idle_s >= fmax(report_s, 2 * stall->idle_s)) {
+	} else if (reports && !stall->reported && idle_s >= report_s) {
 		stall->reported = true;
 		stall->idle_s = idle_s;
 		if (w->s->stepped > 0)

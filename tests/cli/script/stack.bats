@@ -49,7 +49,9 @@ uses() { # MIB, at least
 }
 
 @test "train.stall_timeout fails a run whose script hangs, even in native code that keeps the GIL" {
-	begin_hanging 'import ctypes; any(ctypes.PyDLL(None).pause() == 0 for _ in iter(int, 1))' \
+	# A slow start must neither count towards the timeout nor postpone the report before it.
+	PREPARE='import time; time.sleep(7)' \
+		begin_hanging 'import ctypes; any(ctypes.PyDLL(None).pause() == 0 for _ in iter(int, 1))' \
 		--set train.stall_timeout=6s
 	status=0
 	wait "$orchestrator" || status=$?
