@@ -205,7 +205,7 @@ counts() { # [FLAGS]
 @test "check shows repeated blocks once, and the sample after them" {
 	begin_chat
 	run -0 ./dstrain check recipe.yaml --set model.layers=30
-	((${#lines[@]} < 30))
+	(($(sed '/^compute per step/,$d' <<<"$output" | wc -l) < 20))
 	assert_output --regexp "h\.0\.mlp\.add.*29 more such blocks +$((29 * 872)) .*ln_f.*memory per rank.*sample from"
 	run -0 ./dstrain check recipe.yaml --set model.layers=3
 	assert_line --partial h.2.attn
