@@ -121,7 +121,7 @@ if run.step == 79:
 	runs=0 script=arrays.py # without PyTorch, where that makes no difference
 	ranks=2 assert_fails "the script failed: ValueError: no more pictures (arrays.py, line" "" \
 		"if run.step == 5 and run.rank == 1: raise ValueError('no more pictures')"
-	run -0 sed -n '/^Traceback/,$p' 1/logs/rank-1.log
+	run -0 grep -A 1000 '^Traceback' 1/logs/rank-1.log
 	assert_line --index 0 "Traceback (most recent call last):"
 	assert_line --index 1 --partial "File \"$PWD/arrays.py\", line"
 	assert_line "ValueError: no more pictures"
