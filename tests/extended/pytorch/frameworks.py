@@ -11,6 +11,8 @@ from pathlib import Path
 TIMEOUT_S = 900
 STEPS = 100  # as in scripts/task.py
 UNTRAINED_LOSS = math.log(32)
+# A rank with PyTorch's own gloo backend occasionally aborts with this message as Python exits.
+ABORT_AT_EXIT = "terminate called without an active exception"
 
 SETTINGS = {
     "bsp": [],
@@ -49,12 +51,19 @@ def execute(command, directory):
     return json.loads((directory / "result.json").read_text())
 
 
-def run_torchrun(python, command, directory):
+def run_torchrun(python, command, directory, attempts=3):
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
     # With Python 3.11, PyTorch 1.13 cannot parse the default values of --redirects and --tee.
-    return execute([python, "-m", "torch.distributed.run", "--nproc_per_node=2", "--redirects=1",
-                    "--tee=1", "--log_dir=logs", f"--master_port={port}", *command], directory)
+    launcher = [python, "-m", "torch.distributed.run", "--nproc_per_node=2", "--redirects=1",
+                "--tee=1", "--log_dir=logs", f"--master_port={port}"]
+    try:
+        return execute([*launcher, *command], directory)
+    except RuntimeError:
+        if attempts == 1 or ABORT_AT_EXIT not in (directory / "output").read_text():
+            raise
+    print("torchrun aborted; repeating the reference run")
+    return run_torchrun(python, command, directory, attempts - 1)
 
 
 def run_dstrain(dstrain, command, directory):
