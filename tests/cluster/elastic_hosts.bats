@@ -93,7 +93,7 @@ trains_on() { # RUN HOST
 @test "a resume on other hosts takes the weights from the workers that wait on the former ones" {
 	echo 'hosts: {h1: {}}' >hosts.yaml
 	begin taken 20 "${steady[@]}" --ranks 1 --orphans 5m
-	kill -9 "$pid"
+	kill_run "$pid"
 	done=$(grep -c '"kind":"step"' taken/metrics.jsonl)
 	(exec lab run -- "$DSTRAIN" resume taken --hosts local:1 >taken.out 2>&1 3>&-) &
 	pid=$!

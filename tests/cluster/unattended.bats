@@ -141,7 +141,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 
 @test "another machine recovers a run whose directory is gone, after the run has ended" {
 	begin run 1 "${often[@]}" --orphans 2s
-	kill -9 "$pid"
+	kill_run "$pid"
 	rm -r run
 	until_true all_ended
 	run -0 user clean --hosts hosts.yaml
@@ -159,7 +159,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 @test "the weights are saved when a worker is lost in the starting machine's absence" {
 	begin run 20 --unattended --set checkpoint.every=0
 	worker=$(worker_of 2 run)
-	kill -9 "$pid"
+	kill_run "$pid"
 	lab exec h3 sh -c "kill -9 $worker"
 	until_true all_ended
 	assert [ "$(stored_step h2)" -ge 20 ]
@@ -181,7 +181,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 @test "a resume does not start a second set of workers, and an elastic run restarts after status" {
 	begin run 20 --unattended --ranks 1..3 --set checkpoint.every=0 --alert true --alert-after 77s --grace 88s --fanout 2
 	worker=$(worker_of 2 run)
-	kill -9 "$pid"
+	kill_run "$pid"
 	run -2 user resume run --hosts h3 --detach
 	assert_output --partial 'still training'
 	user status run
@@ -197,7 +197,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 
 @test "the copy recovers a run whose coordinator is lost with its disk" {
 	begin run 1 "${often[@]}"
-	kill -9 "$pid"
+	kill_run "$pid"
 	rm -r run
 	until_true has_stored h2 40
 	for worker in $(workers_on h1); do
@@ -217,7 +217,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 @test "a coordinator that returns does not continue a run that went on from its copy" {
 	echo '{hosts: {h1: {}, h2: {}, h3: {}}, connect_timeout: 5s}' >hosts.yaml
 	begin run 1 "${often[@]}" --patience 5s
-	kill -9 "$pid"
+	kill_run "$pid"
 	until_true has_stored h2 20
 	lab link h1 down
 	until_true no_worker_on h2
@@ -248,7 +248,7 @@ has_handovers() { # RUN COUNT
 
 @test "clean spares an active run, and ends it with --force" {
 	begin run 1 --unattended
-	kill -9 "$pid"
+	kill_run "$pid"
 	run user clean --hosts hosts.yaml
 	assert_failure 1
 	assert_output --partial 'h3: nothing was removed because a run is active'

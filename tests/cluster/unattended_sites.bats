@@ -18,7 +18,7 @@ teardown() {
 		--set train.steps=300 --set fault.compute=10ms >run.out 2>&1 3>&-) &
 	pid=$!
 	wait_for 120 has_steps run 1
-	kill -9 "$pid"
+	kill_run "$pid"
 	grep -q "'h1' coordinates the run, and 'h3' keeps a copy" run.out
 	grep -q "relaying their traffic through 'h1'" run/logs/coordinator.log
 	until_true no_worker_on h1

@@ -59,6 +59,12 @@ begin() { # DIR STEPS [FLAGS]
 	until_true has_steps "$dir" "$steps"
 }
 
+# Kills a background dstrain and waits for it, because it holds the run's lock until it has exited.
+kill_run() { # PID
+	kill -9 "$1"
+	wait "$1" || [ $? = 137 ]
+}
+
 has_steps() { # DIR COUNT
 	[ "$(grep -c '"kind":"step"' "$1/metrics.jsonl")" -ge "$2" ]
 }
