@@ -97,7 +97,7 @@ both_idle() {
 	both_idle
 	rm -r run
 	begin_launched -- sh stubborn
-	kill -9 "$pid"
+	kill_run "$pid"
 	both_idle
 	printf 'echo once more\n' >stubborn
 	user resume run --quiet
@@ -107,8 +107,7 @@ both_idle() {
 @test "resume warns when ranks move to other hosts, and ends the previous start's processes" {
 	echo '[ -e started ] || { touch started; setsid sleep 4321 & echo ready; wait; }' >once.sh
 	begin_launched --set outputs_limit=0 -- sh once.sh
-	kill -9 "$pid"
-	wait "$pid" || assert_equal $? 137
+	kill_run "$pid"
 	DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config run user resume run --hosts h2,h1
 	assert_success
 	assert_output --partial "warning: the first rank on host 'h1' is now 1 instead of 0"

@@ -62,7 +62,7 @@ begin() { # DIR STEPS [FLAGS]
 # Kills a background dstrain and waits for it, because it holds the run's lock until it has exited.
 kill_run() { # PID
 	kill -9 "$1"
-	wait "$1" || [ $? = 137 ]
+	wait "$1" || assert_equal $? 137
 }
 
 has_steps() { # DIR COUNT
