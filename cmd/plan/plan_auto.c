@@ -95,7 +95,7 @@ static void print_reason(const struct query *query, const struct choice *exact)
 		    "reason: exchanging uncompressed gradients takes %s per step, compared with %s "
 		    "of compute",
 		    units_show_step(exact->comm_s).text, units_show_step(exact->compute_s).text);
-	query_print(query, "%s", exact->why);
+	query_print(query, "baseline %s", exact->why);
 }
 
 static void print_quality(const struct query *query, const struct choice *choice)

@@ -308,6 +308,7 @@ compressing() { # LINKS [FLAGS]
 	assert_line --index 2 --regexp ' 1\.00  overlapped '
 	assert_line --regexp '^ +1200\.0 +1\.00 .* h1 alone$'
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
+	assert_line --regexp '^baseline bottleneck: '
 	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'
 	read -ra flags <<<"$(sed -n 's/^to repeat this choice: //p' <<<"$output")"
 	run -0 "$DSTRAIN" check r.yaml "${flags[@]}" --print
