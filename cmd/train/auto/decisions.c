@@ -89,26 +89,32 @@ static void add_kept(const struct decision *decision, struct buf *out)
 	buf_addf(out, "]");
 }
 
+/* True if the run has trained with unequal shares before its last decision. */
+static bool had_shares(const struct decisions *decisions)
+{
+	for (size_t i = 0; i + 1 < decisions->count; i++)
+		if (decisions->entries[i].choice.shares && !decisions->entries[i].choice.keeps)
+			return true;
+	return false;
+}
+
 /* True if only details differ, such as the groups, the collective, shares that have been
  * unequal before, or a part of the summary that does not fit in `width` characters. A higher
  * cost in quality is never a repetition. */
 static bool repeats(const struct decisions *decisions, size_t width)
 {
 	const struct decision *decision = decisions_last(decisions), *before = decision - 1;
-	bool same = strcmp(decision->choice.settings, before->choice.settings) == 0,
-	     divided = false;
+	bool same = strcmp(decision->choice.settings, before->choice.settings) == 0;
 	struct choice earlier = decision->choice;
 	SCOPED_BUF struct buf now = { 0 }, then = { 0 };
 
-	for (size_t i = 0; i + 1 < decisions->count; i++)
-		divided |= decisions->entries[i].choice.shares != NULL;
 	earlier.summary = before->choice.summary;
 	choice_brief(&earlier, width, &then);
 	choice_brief(&decision->choice, width, &now);
 	return !decision_restarts(decision) && !decision_restarts(before) &&
 	       decision->choice.factor < CHOICE_FREE * before->choice.factor &&
 	       decision_is_for(before, decision->hosts, (size_t)decision->choice.world) &&
-	       ((same && divided) || strcmp(buf_text(&now), buf_text(&then)) == 0);
+	       ((same && had_shares(decisions)) || strcmp(buf_text(&now), buf_text(&then)) == 0);
 }
 
 /* Omits the method from "N hosts, METHOD", and its cost, because those hosts choose again. */
@@ -136,6 +142,9 @@ void decisions_log(const struct decisions *decisions)
 		log_debug("%s", buf_text(&text));
 	else
 		log_info("%s", buf_text(&text));
+	if (decision->choice.shares && !decision->choice.keeps && !had_shares(decisions) &&
+	    !strstr(buf_text(&text), CHOICE_SHARES_TEXT))
+		log_info("auto: faster ranks now get larger shares of each batch");
 	for (size_t i = 0; i < decisions->count; i++)
 		drops += decisions->entries[i].choice.keeps != NULL;
 	if (decision->choice.keeps && drops == 1)

@@ -60,11 +60,41 @@ static void leaving_out_hosts_promises_no_method(void **state)
 	decisions_release(&decisions);
 }
 
+static void count_shares_line(const char *text)
+{
+	lines += strstr(text, "shares") != NULL;
+}
+
+static void unequal_shares_are_logged_once_whatever_the_length_of_the_summary(void **state)
+{
+	char a[] = "a", b[] = "b";
+	char summaries[][80] = { "bsp" CHOICE_SHARES_TEXT,
+				 "streaming local_sgd, period 16, 4 bits" CHOICE_SHARES_TEXT };
+	struct choice choice = decision_exact(3, 2, CHOICE_SPARSE);
+
+	(void)state;
+	choice.shares = (size_t[]){ 5, 3 };
+	log_also(count_shares_line);
+	for (size_t i = 0; i < 2; i++) {
+		struct decisions decisions = { 0 };
+
+		choice.summary = summaries[i];
+		lines = 0;
+		while (decisions.count < 2) {
+			decisions_add(&decisions, &choice, (char *[]){ a, b });
+			decisions_log(&decisions);
+			assert_int_equal(lines, 1);
+		}
+		decisions_release(&decisions);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_repeated_method_is_logged_only_if_it_costs_more_quality),
 		cmocka_unit_test(leaving_out_hosts_promises_no_method),
+		cmocka_unit_test(unequal_shares_are_logged_once_whatever_the_length_of_the_summary),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
