@@ -31,13 +31,11 @@
 #include "lib/system/terminal.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/conflicts.h"
-#include "runtime/job/job_auto.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/sync/registry.h"
 
 enum { PERIOD = 8, DEFAULT_BYTES = 4 << 20 };
 enum { OVERLAY_RANKS = 4096 }; /* the time grows with the cube, and memory with the square */
@@ -301,13 +299,9 @@ static bool needs_sync_auto(const struct query *query)
 {
 	const struct job *job = &query->load.job;
 	const struct plan_list *list = &query->survey.list;
-	SCOPED(part_release) struct part strategy = part_default(&sync_strategies, "auto");
-	struct job changed = *job;
 
-	changed.sync = strategy;
 	return list->count > 0 && job_strategy(job)->only_sums && !job_selects_tensors(job) &&
-	       !job_chooses_scheme(job) && job_choose_plan(job, list) != &list->plans[0] &&
-	       !(job_features(job) & conflicts_of_strategy(&changed));
+	       job_allows_fixed_plan(job) && job_choose_plan(job, list) != &list->plans[0];
 }
 
 static void suggest_run(const struct query *query)

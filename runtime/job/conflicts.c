@@ -20,6 +20,7 @@
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
 #include "runtime/model/layer.h"
+#include "runtime/sync/registry.h"
 
 /* No feature of `these` can be used with a feature of `others`. The message is at the key of the
  * first. */
@@ -718,4 +719,13 @@ int conflicts_check(const struct job *job, uint64_t added, struct error *err)
 bool job_allows(const struct job *job, uint64_t added)
 {
 	return conflicts_check(job, added, IGNORE_ERROR) == 0;
+}
+
+bool job_allows_fixed_plan(const struct job *job)
+{
+	SCOPED(part_release) struct part strategy = part_default(&sync_strategies, "auto");
+	struct job changed = *job;
+
+	changed.sync = strategy;
+	return !job_chooses_scheme(job) && !(job_features(job) & conflicts_of_strategy(&changed));
 }

@@ -37,5 +37,7 @@ void conflicts_report(const struct job *job, const struct settings *resolved,
 /* Fails if the job cannot also have the features `added`, such as those of flags. */
 int conflicts_check(const struct job *job, uint64_t added, struct error *err);
 bool job_allows(const struct job *job, uint64_t added); /* likewise, without a message */
+/* Returns true if the job would be valid with `sync: auto`, and would then follow a fixed plan. */
+bool job_allows_fixed_plan(const struct job *job);
 
 #endif
