@@ -132,8 +132,10 @@ assert part * 676 == whole * 544, (part, whole)'
 
 # Each rank has one class, which a private output layer of another slot would never predict.
 @test "after failures each slot has its own private layers, also in a checkpoint of waiting ranks" {
-	begin 30 --hosts local:4 --ranks 4..4 "${head[@]}" "${endless[@]}" --set checkpoint.every=20 \
-		--set checkpoint.keep=999 --set sync.strategy=fedavg
+	local classes=(2 0 3) # of the slots, with the default seed
+
+	begin 30 --hosts local:4 --ranks 4..4 --set 'sync.only=fc1.*' --set data.shard.classes=1 "${endless[@]}" \
+		--set checkpoint.every=20 --set checkpoint.keep=999 --set sync.strategy=fedavg
 	wait_for 60 has_checkpoint run
 	kill -9 "$(worker_of 0)"
 	wait_for 60 has_views run 2
@@ -144,7 +146,7 @@ assert part * 676 == whole * 544, (part, whole)'
 	refute grep -q "no saved private layers" said
 	for slot in 0 1 2; do
 		./dstrain eval run --host "local/$slot" --json | python3 -c 'import json, sys
-assert json.load(sys.stdin)["classes"][int(sys.argv[1])]["recall"] > 0.9' "$slot"
+assert json.load(sys.stdin)["classes"][int(sys.argv[1])]["recall"] > 0.9' "${classes[slot]}"
 	done
 }
 
