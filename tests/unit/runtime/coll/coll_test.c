@@ -484,7 +484,7 @@ static void *wait_for_nobody(void *arg)
 	return NULL;
 }
 
-/* Rank 0 takes no part, so the others cannot get further before they are aborted. */
+/* Only one rank takes part, so it waits, and no other abort closes its connections first. */
 static void blocked_body(int rank, struct net *net, void *arg)
 {
 	struct waiter waiter = { .net = net };
@@ -492,7 +492,7 @@ static void blocked_body(int rank, struct net *net, void *arg)
 	double begin = clock_now();
 	pthread_t thread;
 
-	if (rank != 0) {
+	if (rank == 1) {
 		assert(pthread_create(&thread, NULL, wait_for_nobody, &waiter) == 0);
 		net_abort(net, "stopped by test");
 		pthread_join(thread, NULL);
