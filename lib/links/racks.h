@@ -1,0 +1,23 @@
+/* Finds the racks of a network: sets of hosts behind a shared link or, if the links have no such
+ * segment, sets with much faster links inside than to any other host. Ties go by host name, so the
+ * result does not depend on the order of the hosts. Pure. */
+#ifndef DSTRAIN_LIB_LINKS_RACKS_H
+#define DSTRAIN_LIB_LINKS_RACKS_H
+
+struct links;
+struct segment_index;
+
+/* A division of members, which are hosts or ranks. Zeroed is valid. */
+struct racks {
+	int count;    /* 1 if the network has no racks */
+	int *order;   /* [members] rack after rack, with the racks of a site together */
+	int *sizes;   /* [count] */
+	int *rack_of; /* [members] racks are numbered as they appear in `order` */
+};
+
+struct racks racks_of_hosts(const struct links *links);
+/* If the hosts form no racks, the ranks of each host form one. */
+struct racks racks_of_ranks(const struct segment_index *index, const int *host_of, int world);
+void racks_release(struct racks *racks);
+
+#endif
