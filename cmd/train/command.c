@@ -86,17 +86,17 @@ void command_read_totals(struct train *train)
 		train->totals.traffic = traffic_of(result);
 }
 
+/* Unequal batches can change what a script computes, so the user must ask for them. */
 static char *share_rule(const struct train *train)
 {
 	const struct job *job = &train->load->job;
 	SCOPED_FREE char *given = hosts_shares(&train->hosts);
-	const char *rule = job->params.share == SHARE_MEASURED ? "measured"
-			   : given			       ? "given"
-							       : "auto";
+	bool measures = job->params.share == SHARE_MEASURED;
 
-	if (!job_takes_shares(job) || (strcmp(rule, "auto") == 0 && !job_finds_shares(job)))
+	if (!job_takes_shares(job) || (!measures && !given))
 		return NULL;
-	return xasprintf("%s %g %s", rule, job->params.max_share, given ? given : "");
+	return xasprintf("%s %g %s", measures ? "measured" : "given", job->params.max_share,
+			 given ? given : "");
 }
 
 void command_adjust_launch(const struct train *train, struct launch *launch)

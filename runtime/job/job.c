@@ -51,11 +51,6 @@ bool job_takes_shares(const struct job *job)
 	       (job_adapts(job) || job_strategy(job)->only_sums);
 }
 
-bool job_finds_shares(const struct job *job)
-{
-	return job_adapts(job) && !job->plan.replay; /* a replay must have the same batches */
-}
-
 bool job_uses_nccl(const struct job *job)
 {
 	return job->transport.entry && PART_AS(&job->transport, struct transport)->nccl;

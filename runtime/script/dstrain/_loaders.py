@@ -12,7 +12,6 @@ import functools
 import heapq
 import itertools
 import os
-import sys
 import threading
 import zlib
 from collections.abc import Callable, Iterator, Mapping
@@ -114,18 +113,6 @@ def all_parts(batches: Any, world: int) -> Iterator[Parts]:
                 yield [chunk[rank::world] for rank in range(world)]
 
 
-def tolerates_any_size(batches: Any) -> bool:
-    """Returns whether the script must already cope with batches of other sizes than the usual."""
-    if _is_of_accelerate(batches, "SkipBatchSampler"):
-        return tolerates_any_size(batches.batch_sampler)
-    if batches.drop_last:
-        return False
-    if _is_of_accelerate(batches, "BatchSamplerShard"):
-        return "transformers.trainer" in sys.modules
-    return (len(batches.sampler) % batches.batch_size > 0
-            or bool({"lightning.pytorch", "pytorch_lightning"} & sys.modules.keys()))
-
-
 def leading_sizes(value: Any, depth: int = 4) -> list[int]:
     """Returns the first dimension of each tensor in a model's arguments."""
     if isinstance(value, (Mapping, list, tuple)) and depth:
@@ -139,7 +126,7 @@ class Epoch:
     """An iteration over a loader's batches of indices. Its workers fetch ahead of the script."""
 
     def __init__(self, loaders: Loaders, dataset: int, batches: Any) -> None:
-        self.dataset, self.batches = dataset, batches
+        self.dataset = dataset
         self._rank, self._parts = loaders.rank, all_parts(batches, loaders.world)
         self._lock, self.normalises = loaders.lock, loaders.normalises()
         # Each division, with the number of the first batch to which it applies.

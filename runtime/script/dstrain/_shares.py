@@ -6,59 +6,32 @@ the first batch that no rank has begun to load.
 
 from __future__ import annotations
 
-import contextlib
-import functools
 import os
-import re
 import statistics
-import sys
 import time
 from typing import Any, NamedTuple
 
 from ._connection import inform, warn
 from ._group_usage import usage
-from ._loaders import Batch, Division, Loaders, divide, tolerates_any_size
+from ._loaders import Batch, Division, Loaders, divide
 from ._process_group import gather_values
 from ._shares_loss import UnknownLoss, Weights, compares_samples, find_terms
 
 FIRST_REVIEW = 3  # as for --auto, which must know the result before it relaxes anything
 WINDOW = 8  # most steps that are timed before a review
-LONGEST, LONGEST_EQUAL = 32, 512  # steps between reviews; under --auto with equal batches
+LONGEST = 32  # steps between reviews
 GAIN = 1.05  # required of a new division
-AUTO_GAIN, AUTO_GAIN_S = 1.15, 0.005  # required by --auto of the first
 GPU_MEMORY = 0.9  # the part that a larger batch may fill
-GATHERS = (rb"all_gather\w*(?<!_object)\(|gather_for_metrics"
-           rb"|(accelerator|dist|distributed)\.gather\(")
-LIBRARIES = r"-packages/|/lib/python|/dstrain/_"
 
 
 class Report(NamedTuple):
     problem: str  # why the batches must stay equal
-    risk: str  # why --auto should leave them equal
     digest: int  # see Epoch
     issued: int
     limit: float
     on_gpu: bool
-    busy: list[float]  # seconds per sample, without waits; the quartiles
-    forward: list[float]  # the same for the forward pass
-    wait_s: float  # in a step
-
-
-def quartiles(values: list[float]) -> list[float]:
-    ordered, outer = sorted(values), len(values) // 4
-    return [ordered[outer], statistics.median(ordered), ordered[-1 - outer]] if ordered else []
-
-
-def mentions_gathers() -> bool:
-    """Searches the script's own modules, because a gather may first run long after the division."""
-    root = os.path.join(os.getcwd(), "")
-    for name, module in list(sys.modules.items()):
-        path = getattr(module, "__dict__", {}).get("__file__") or ""
-        if name == "__main__" or (path.startswith(root) and not re.search(LIBRARIES, path)):
-            with contextlib.suppress(OSError), open(path, "rb") as file:
-                if re.search(GATHERS, file.read()):
-                    return True
-    return False
+    busy: float  # median seconds per sample, without waits; 0: not timed
+    forward: float  # the same for the forward pass
 
 
 def slowest(sizes: tuple[int, ...], times: list[float]) -> float:
@@ -79,17 +52,13 @@ class Shares:
         self._noted: set[str] = set()
         self._shown: tuple[int, ...] = ()
         self._largest = 1.0  # this rank's batch, as a multiple of the equal one
-        self._times: list[tuple[float, float, float]] = []  # as in Report
+        self._times: list[tuple[float, float]] = []  # as in Report
         self._began, self._waited = time.monotonic(), 0.0
         self._forward_s = self._forward_began = 0.0
 
     @property
     def needs_sums(self) -> bool:
         return self._loaders.division is not None
-
-    @functools.cached_property
-    def _gathers(self) -> bool:
-        return mentions_gathers()
 
     def _is_timed(self) -> bool:
         return not self._ended and self._steps > 0 and 0 < self._due - self._steps <= WINDOW
@@ -143,8 +112,7 @@ class Shares:
         now, samples = time.monotonic(), sum(s[self._loaders.rank] for s in self._loaders.taken)
         if self._is_timed() and samples:
             waited = waited_s - self._waited
-            self._times.append(((now - self._began - waited) / samples,
-                                self._forward_s / samples, waited))
+            self._times.append(((now - self._began - waited) / samples, self._forward_s / samples))
         self._began, self._waited, self._forward_s = now, waited_s, 0.0
         self._steps += 1
         if self._ended:
@@ -155,8 +123,7 @@ class Shares:
             with self._loaders.lock:
                 self._review(obstacle)
         if self._steps == self._due and self._rule != "given":
-            watches = self._rule == "measured" or self._weighs
-            self._due += min(self._steps + 1, LONGEST if watches else LONGEST_EQUAL)
+            self._due += min(self._steps + 1, LONGEST)
             self._times.clear()
 
     # Reviews.
@@ -167,8 +134,7 @@ class Shares:
             warn(text)
 
     def _end(self, problem: str) -> None:
-        if self._rule != "auto" or self._weighs:
-            self._say(f"all ranks take equal batches, because {problem}")
+        self._say(f"all ranks take equal batches, because {problem}")
         self._ended = True
 
     def _limit(self) -> float:
@@ -185,20 +151,14 @@ class Shares:
         import torch
 
         loaders = self._loaders
-        batch, epoch, risk = loaders.batch, loaders.epoch, self._risk
+        batch, epoch = loaders.batch, loaders.epoch
         problem = loaders.problem or self._problem
         if batch and batch.sizes[loaders.rank] in usage.gathered - {1} and not self._weighs:
             problem = problem or "the script gathers tensors that have the size of its batch"
-        if epoch and epoch.normalises:
-            risk = "its model has batch normalisation"
-        elif epoch and not tolerates_any_size(epoch.batches):
-            risk = "it may rely on a fixed batch size"
-        elif self._rule == "auto" and self._gathers:
-            risk = "it may gather tensors that have the size of its batch"
-        busy, forward, waits = zip(*self._times) if self._times else ((), (), (0.0,))
-        return Report(obstacle or problem, risk, epoch.digest if epoch else 0,
+        busy, forward = map(statistics.median, zip(*self._times)) if self._times else (0.0, 0.0)
+        return Report(obstacle or problem, epoch.digest if epoch else 0,
                       epoch.issued if epoch else 0, self._limit(), torch.cuda.is_initialized(),
-                      quartiles(list(busy)), quartiles(list(forward)), statistics.median(waits))
+                      busy, forward)
 
     def _review(self, obstacle: str) -> None:
         loaders = self._loaders
@@ -229,25 +189,11 @@ class Shares:
         """A GPU's waits cannot be told from its work, so only its forward passes count."""
         current, normalises = self._loaders.division, self._loaders.normalises()
         times = [r.forward if any(r.on_gpu for r in reports) else r.busy for r in reports]
-        if not all(times) or any(quartile[0] <= 0 for quartile in times):
+        if min(times) <= 0:
             return current
-        low, middle, high = ([quartile[i] for quartile in times] for i in range(3))
-        best = Division(tuple(1 / seconds for seconds in middle), tuple(r.limit for r in reports))
+        best = Division(tuple(1 / seconds for seconds in times), tuple(r.limit for r in reports))
         before, after = (divide(batch.equal, d, normalises) for d in (current, best))
-        if slowest(before, middle) < GAIN * slowest(after, middle):
-            return current
-        if self._rule != "auto" or current:
-            return best
-        # Shares rule out the levels that hide the exchange, so they must beat even those.
-        now_s = slowest(before, low)
-        then_s = slowest(after, high) + min(report.wait_s for report in reports)
-        if now_s < max(AUTO_GAIN * then_s, then_s + AUTO_GAIN_S):
-            return None
-        risk = next((report.risk for report in reports if report.risk), "")
-        if risk:
-            self._say(f"the ranks differ in speed, but --auto keeps the script's batches equal, "
-                      f"because {risk}; to divide them by speed, set train.share=measured")
-        return None if risk else best
+        return current if slowest(before, times) < GAIN * slowest(after, times) else best
 
     def _announce(self, division: Division | None, batch: Batch) -> None:
         normalises = self._loaders.normalises()

@@ -44,15 +44,14 @@ shared() { # "FLAGS" KIND...
 	assert_line --regexp '^workers same 8 8 8 8 8 (9|1[0-4]) '
 }
 
-@test "--auto divides the batches of a script that copes with any size" {
-	run -0 shared "-H local:2 --auto --set plan.max_level=exact" tokens slow
+@test "--auto divides the batches by speed with train.share=measured" {
+	run -0 shared "-H local:2 --auto --set plan.max_level=exact --set train.share=measured" tokens slow
 	assert_line --regexp '^tokens same 8 8 8 (9|1[0-4]) '
 }
 
-@test "--auto leaves batches of a fixed size alone, and names the option" {
-	run -0 shared "-H local:2 --auto --set plan.max_level=exact" fixed slow
-	assert_line --regexp '^fixed same( 8)+$'
-	assert_output --partial "because it may rely on a fixed batch size; to divide them by speed, set train.share=measured"
+@test "--auto alone keeps the batches equal, so a script that skips other sizes takes all its steps" {
+	run -0 shared "-H local:2 --auto --set plan.max_level=exact" skips slow
+	assert_line --regexp '^skips same( 8){24}$'
 }
 
 @test "an unknown sampler keeps equal batches, and says so" {
