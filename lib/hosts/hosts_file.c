@@ -51,43 +51,51 @@ static struct settings level_settings(const struct reading *r, const char *prefi
 	return own;
 }
 
-static void read_host(struct reading *r, const struct setting *entry, const char *component,
-		      const struct settings *inherited)
+/* The colon of "node1:4", which may follow a bracket; NULL if there is none, as in an address. */
+static char *slots_colon(char *name)
 {
-	SCOPED_FREE char *prefix = xasprintf("%s.", entry->key);
-	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
-	bool item = strspn(name, "0123456789") == strlen(name);
-	SCOPED(settings_release) struct settings own = level_settings(r, prefix, inherited);
-	const struct setting *named = settings_find(&own, "name");
+	char *bracket = strrchr(name, ']'), *colon = strchr(bracket ? bracket : name, ':');
 
-	if (entry->kind == SETTING_SCALAR && item) {
-		hosts_add(r->hosts, entry->values[0], entry->value_location, &own, r->problems);
-	} else if (entry->kind != SETTING_SECTION) {
-		problems_add(r->problems, entry->value_location,
-			     "host '%s' must be followed by indented settings, such as 'slots: 4'",
-			     name);
-	} else if (named && named->kind == SETTING_SCALAR) {
-		SCOPED_FREE char *given = xstrdup(named->values[0]);
-		struct location place = named->value_location;
-
-		settings_remove(&own, "name");
-		hosts_add(r->hosts, given, place, &own, r->problems);
-	} else {
-		hosts_add(r->hosts, name, entry->place, &own, r->problems);
-	}
+	return colon && !strchr(colon + 1, ':') ? colon : NULL;
 }
 
-static void read_list(struct reading *r, const struct setting *list,
-		      const struct settings *inherited)
+/* Adds a host of a YAML file. Its name may end with slots, as in "node1:4", or with a number that
+ * can only be a port. With an address or a proxy, the name is just a label. */
+static void add_host(struct reading *r, const char *text, struct location place,
+		     struct settings *given)
 {
-	struct settings own = { 0 };
+	SCOPED_FREE char *name = xstrdup(text);
+	char *colon = slots_colon(name);
+	uint64_t number;
 
-	for (size_t i = 0; i < list->count; i++) {
-		for (size_t j = 0; j < inherited->count; j++)
-			copy_setting(&own, &inherited->entries[j], inherited->entries[j].key);
-		hosts_add(r->hosts, list->values[i], list->value_location, &own, r->problems);
-		settings_release(&own);
+	if (colon && !settings_find(given, "address") && !settings_find(given, "local") &&
+	    !settings_find(given, "proxy_command")) {
+		*colon = '\0';
+		if (units_count(&number, colon + 1, IGNORE_ERROR) < 0 || number == SSH_PORT) {
+			problems_add(r->problems, place,
+				     "'%s' is ambiguous; write '{name: %s, port: NUMBER}' or "
+				     "'{name: %s, slots: NUMBER}'",
+				     text, name, name);
+			return;
+		}
+		settings_set(given, number >= FIRST_USER_PORT ? "port" : "slots", colon + 1, place);
 	}
+	hosts_add(r->hosts, name, place, given, r->problems);
+}
+
+/* Returns the key that names a host, or NULL. An item of a list may also use `host` or `hostname`.
+ */
+static const char *name_key(const struct settings *own, bool item)
+{
+	static const char *const keys[] = { "name", "host", "hostname" };
+
+	for (size_t i = 0; i < (item ? ARRAY_SIZE(keys) : 1); i++) {
+		const struct setting *setting = settings_find(own, keys[i]);
+
+		if (setting && setting->kind == SETTING_SCALAR)
+			return keys[i];
+	}
+	return NULL;
 }
 
 typedef void read_child(struct reading *r, const struct setting *entry, const char *component,
@@ -105,6 +113,55 @@ static void each_child(struct reading *r, const char *section, const struct sett
 
 		if (starts(entry->key, prefix) && !strchr(component, '.'))
 			child(r, entry, component, inherited);
+	}
+}
+
+static void read_host(struct reading *r, const struct setting *entry, const char *component,
+		      const struct settings *inherited)
+{
+	SCOPED_FREE char *prefix = xasprintf("%s.", entry->key);
+	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
+	bool item = strspn(name, "0123456789") == strlen(name);
+	SCOPED(settings_release) struct settings own = level_settings(r, prefix, inherited);
+	const char *key = name_key(&own, item);
+
+	if (entry->kind == SETTING_SCALAR && item) {
+		add_host(r, entry->values[0], entry->value_location, &own);
+	} else if (entry->kind != SETTING_SECTION) {
+		problems_add(r->problems, entry->value_location,
+			     "host '%s' must be followed by indented settings, such as 'slots: 4'",
+			     name);
+	} else if (key) {
+		const struct setting *named = settings_find(&own, key);
+		SCOPED_FREE char *given = xstrdup(named->values[0]);
+		struct location place = named->value_location;
+
+		settings_remove(&own, key);
+		add_host(r, given, place, &own);
+	} else if (item && own.count && own.entries[0].kind == SETTING_SECTION &&
+		   !hosts_options_has(own.entries[0].key) &&
+		   !settings_find(inherited, own.entries[0].key)) {
+		each_child(r, entry->key, inherited, read_host); /* "- node1: {slots: 4}" */
+	} else if (strcmp(name, "0") == 0 && !settings_find(&own, "address") &&
+		   !settings_find(&own, "local")) {
+		problems_add(
+			r->problems, entry->place,
+			"the host has no name; write each item as '- {name: node1, slots: 4}'");
+	} else {
+		add_host(r, name, entry->place, &own);
+	}
+}
+
+static void read_list(struct reading *r, const struct setting *list,
+		      const struct settings *inherited)
+{
+	struct settings own = { 0 };
+
+	for (size_t i = 0; i < list->count; i++) {
+		for (size_t j = 0; j < inherited->count; j++)
+			copy_setting(&own, &inherited->entries[j], inherited->entries[j].key);
+		add_host(r, list->values[i], list->value_location, &own);
+		settings_release(&own);
 	}
 }
 
@@ -212,14 +269,6 @@ static void close_up(char *line)
 		memset(key + 1 + length, ' ', (size_t)(value - key) - 1);
 		equals = key;
 	}
-}
-
-/* The colon of "node1:4", which may follow a bracket; NULL if there is none, as in an address. */
-static char *slots_colon(char *name)
-{
-	char *bracket = strrchr(name, ']'), *colon = strchr(bracket ? bracket : name, ':');
-
-	return colon && !strchr(colon + 1, ':') ? colon : NULL;
 }
 
 /* Reads the slots of "node1:4", the form of MPICH, and cuts them off. A number that is rather that

@@ -58,6 +58,14 @@ static void add_inline(struct hosts *hosts, const char *item, const char *what,
 			     item, what, strcmp(what, "port") == 0 ? "PORT" : "SLOTS");
 		return;
 	}
+	if (colon && strchr(name, '@') && strlen(colon + 1) >= 4 && strcmp(what, "slots") == 0) {
+		problems_add(
+			problems, place,
+			"the number in '%s' would be a slot count; set a port in a hosts file or "
+			"in ~/.ssh/config",
+			item);
+		return;
+	}
 	if (colon)
 		settings_set(&given, what, colon + 1, place);
 	if (strcasecmp(name, "local") == 0 && strcmp(what, "slots") == 0)

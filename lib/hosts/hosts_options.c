@@ -264,7 +264,12 @@ static void check_texts(const struct host_options *options, const struct setting
 			struct problems *problems)
 {
 	const char *key = options->host_key;
+	const char *colon = options->address ? strchr(options->address, ':') : NULL;
 
+	if (colon && port_number(colon + 1) && !options->proxy_command)
+		hosts_options_report(problems, given, "address",
+				     "includes a port; move it to the key 'port'",
+				     options->address);
 	if (options->python && !is_program(options->python))
 		hosts_options_report(problems, given, "python",
 				     "must be a command name such as python3, or a path that "

@@ -372,6 +372,44 @@ static void mpi_mistakes_come_all_at_once_with_places(void **state)
 	outcome_release(&o);
 }
 
+static void a_list_item_has_several_forms(void **state)
+{
+	struct outcome o;
+	const struct host *h;
+
+	(void)state;
+	load_text(&o, "h.yaml",
+		  "hosts:\n- root@ant:2222\n- bee:4\n- host: cow\n- dog: {slots: 3}\n"
+		  "- {name: 'elk:1', address: elk}\n- '2001:db8::5'\n");
+	h = must(&o, 6);
+	assert_string_equal(h[0].user, "root");
+	assert_string_equal(h[0].address, "ant");
+	assert_int_equal(h[0].port, 2222);
+	assert_int_equal(h[0].slots, 1);
+	assert_string_equal(h[1].address, "bee");
+	assert_int_equal(h[1].slots, 4);
+	assert_string_equal(h[2].name, "cow");
+	assert_string_equal(h[3].name, "dog");
+	assert_int_equal(h[3].slots, 3);
+	assert_string_equal(h[4].name, "elk:1");
+	assert_string_equal(h[5].address, "2001:db8::5");
+	outcome_release(&o);
+}
+
+static void a_misplaced_port_or_a_missing_name_is_refused(void **state)
+{
+	(void)state;
+	expect("hosts: ['ant:22']\n", "bad.yaml:1:8: 'ant:22' is ambiguous; write '{name: ant, "
+				      "port: NUMBER}' or '{name: ant, slots: NUMBER}'\n");
+	expect("hosts:\n  a: {address: 'ant:2222'}\n",
+	       "bad.yaml:2:16: address: 'ant:2222' includes a port; move it to the key 'port'\n");
+	expect("hosts:\n- slots: 2\n", "bad.yaml:2:3: the host has no name; write each item as '- "
+				       "{name: node1, slots: 4}'\n");
+	expect_error("root@ant:2222",
+		     "hosts 'root@ant:2222': the number in 'root@ant:2222' would be a slot count; "
+		     "set a port in a hosts file or in ~/.ssh/config");
+}
+
 static void a_binary_file_is_refused(void **state)
 {
 	static const char bytes[] = "\x7f"
@@ -647,6 +685,8 @@ int main(void)
 		cmocka_unit_test(a_file_without_hosts_is_refused),
 		cmocka_unit_test(mpi_files_are_read),
 		cmocka_unit_test(mpi_mistakes_come_all_at_once_with_places),
+		cmocka_unit_test(a_list_item_has_several_forms),
+		cmocka_unit_test(a_misplaced_port_or_a_missing_name_is_refused),
 		cmocka_unit_test(a_binary_file_is_refused),
 		cmocka_unit_test(control_characters_are_refused),
 		cmocka_unit_test(ssh_config_is_below_the_file_and_above_the_defaults),
