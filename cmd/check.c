@@ -399,6 +399,8 @@ static int check_main(const struct flags *common)
 static const struct flag check_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_SYNC(TO(job.set)) },
+	{ FLAG_COMPRESS(TO(job.set)) },
 	{ FLAG_ENV(TO(job.env)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },
@@ -410,8 +412,7 @@ static const struct flag check_flag_table[] = {
 static const struct help_item check_examples[] = {
 	{ "check recipe.yaml", "Validate a recipe and show the model" },
 	{ "check recipe.yaml --print", "Print the recipe with all defaults filled in" },
-	{ "check --set sync.strategy=diloco -- python train.py",
-	  "Validate the settings for a script" },
+	{ "check --sync diloco -- python train.py", "Validate the settings for a script" },
 	{ 0 },
 };
 

@@ -19,7 +19,8 @@ enum offer { OFFER_NOTHING, OFFER_FILES, OFFER_DIRECTORIES, OFFER_WORDS };
 
 static enum offer offer_for(const struct flag *flag)
 {
-	if (flag->opt.choices || flag->completion == OPERAND_KEY)
+	if (flag->opt.choices || flag->completion == OPERAND_KEY ||
+	    flag->completion == OPERAND_ENTRY)
 		return OFFER_WORDS;
 	if (flag->completion == OPERAND_DIRECTORY)
 		return OFFER_DIRECTORIES;
@@ -71,6 +72,16 @@ static void add_recipe_keys(struct buf *out)
 		buf_addf(out, "%s%s", out->length ? " " : "", keys.entries[i].key);
 }
 
+static void add_entries(struct buf *out, const char *category)
+{
+	for (size_t i = 0; job_registries[i]; i++) {
+		if (strcmp(job_registries[i]->category, category) != 0)
+			continue;
+		for (const struct entry *const *at = job_registries[i]->entries; *at; at++)
+			buf_addf(out, "%s%s", out->length ? " " : "", (*at)->name);
+	}
+}
+
 /* Words for OFFER_WORDS, separated by blanks; caller releases. */
 static struct buf words_for(const struct flag *flag)
 {
@@ -78,6 +89,8 @@ static struct buf words_for(const struct flag *flag)
 
 	if (flag->completion == OPERAND_KEY)
 		add_recipe_keys(&words);
+	else if (flag->completion == OPERAND_ENTRY)
+		add_entries(&words, flag->opt.key);
 	else
 		add_words(&words, flag->opt.choices);
 	return words;

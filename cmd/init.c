@@ -412,6 +412,8 @@ static const struct flag init_flag_table[] = {
 	  "KEY=VALUE",
 	  .repeat = FLAG_LIST,
 	  .completion = OPERAND_KEY },
+	{ FLAG_SYNC(TO(set)) },
+	{ FLAG_COMPRESS(TO(set)) },
 	{ FLAG_JSON },
 	{ { 0 } },
 };

@@ -362,6 +362,8 @@ static int plan_main(const struct flags *common)
 static const struct flag plan_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_SYNC(TO(job.set)) },
+	{ FLAG_COMPRESS(TO(job.set)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_LINKS(TO(job.links)) },
 	{ FLAG_RTT(TO(rtt)) },

@@ -270,6 +270,8 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_PATIENCE(TO(train.patience_s)) },
 	{ FLAG_ORPHANS(TO(train.orphans_s)) },
 	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_SYNC(TO(train.job.set)) },
+	{ FLAG_COMPRESS(TO(train.job.set)) },
 	{ FLAG_ENV(TO(train.job.env)) },
 	{ FLAG_AUTO(TO(train.job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(train.allow_changes)) },

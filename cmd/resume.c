@@ -592,6 +592,8 @@ static const struct flag resume_flag_table[] = {
 	{ FLAG_PATIENCE(TO(patience_s)) },
 	{ FLAG_ORPHANS(TO(orphans_s)) },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_SYNC(TO(job.set)) },
+	{ FLAG_COMPRESS(TO(job.set)) },
 	{ FLAG_ENV(TO(job.env)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(allow_changes)) },

@@ -116,6 +116,8 @@ static const struct flag run_flag_table[] = {
 	    "only start the command after --, as torchrun does; dstrain does not synchronise it" },
 	  .takes_command = true },
 	{ FLAG_SET(TO(job.set)) },
+	{ FLAG_SYNC(TO(job.set)) },
+	{ FLAG_COMPRESS(TO(job.set)) },
 	{ FLAG_ENV(TO(job.env)) },
 	{ FLAG_AUTO(TO(job.adapts)) },
 	{ FLAG_EMULATE(TO(job.emulate)) },

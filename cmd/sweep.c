@@ -181,6 +181,8 @@ static const struct flag sweep_flag_table[] = {
 	{ FLAG_HOSTS(TO(train.job.hosts)) },
 	{ FLAG_RANKS(TO(train.job.ranks)) },
 	{ FLAG_SET(TO(train.job.set)) },
+	{ FLAG_SYNC(TO(train.job.set)) },
+	{ FLAG_COMPRESS(TO(train.job.set)) },
 	{ FLAG_ENV(TO(train.job.env)) },
 	{ FLAG_AUTO(TO(train.job.adapts)) },
 	{ FLAG_ALLOW_CHANGES(TO(train.allow_changes)) },

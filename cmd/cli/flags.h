@@ -36,6 +36,7 @@ enum operand_kind {
 	OPERAND_WORD,
 	OPERAND_CATEGORY, /* of `dstrain list` */
 	OPERAND_KEY,	  /* of a recipe */
+	OPERAND_ENTRY,	  /* of the category that the flag is named after */
 };
 
 /* A table of flags ends with a zeroed row. */
@@ -46,6 +47,8 @@ struct flag {
 	enum flag_repeat repeat;
 	enum operand_kind completion; /* OPERAND_NONE: follows from the type */
 	bool takes_command; /* when this switch is set, the operands are a command after "--" */
+	const char
+		*recipe_key; /* a FLAG_LIST flag is short for --set RECIPE_KEY=VALUE; may be NULL */
 };
 
 /* Rows of flag tables; `at` is the offset of the field. */

@@ -87,7 +87,6 @@ static const char *recipe_key_of(const char *name)
 		{ "learning-rate", "train.optimizer.lr" },
 		{ "optimizer", "train.optimizer.name" },
 		{ "device", "train.device" },
-		{ "strategy", "sync.strategy" },
 		{ "seed", "seed" },
 	};
 
@@ -151,7 +150,9 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 		return;
 	}
 	if (flag->repeat == FLAG_LIST) {
-		opt_texts_add(flags_field(r->flags, flag), value);
+		text = flag->recipe_key ? xasprintf("%s=%s", flag->recipe_key, value)
+					: xstrdup(value);
+		opt_texts_add(flags_field(r->flags, flag), text);
 		return;
 	}
 	key = flags_name_of(flag);

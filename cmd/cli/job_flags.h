@@ -40,6 +40,17 @@ static inline struct opt_texts job_flags_set_with(const struct job_flags *flags,
 #define FLAG_SET(at)                                                                  \
 	.opt = { "set", OPT_TEXT, at, "", "override a recipe key; can be repeated" }, \
 	.metavar = "KEY=VALUE", .repeat = FLAG_LIST, .completion = OPERAND_KEY
+/* These two share the field of --set. */
+#define FLAG_SYNC(at)                                                                 \
+	.opt = { "sync", OPT_TEXT, at, "",                                            \
+		 "sync strategy, such as ring or ds_sync; see `dstrain list sync`" }, \
+	.metavar = "STRATEGY", .repeat = FLAG_LIST, .completion = OPERAND_ENTRY,      \
+	.recipe_key = "sync.strategy"
+#define FLAG_COMPRESS(at)                                                                    \
+	.opt = { "compress", OPT_TEXT, at, "",                                               \
+		 "compression scheme, such as dq_sgd or cat; see `dstrain list compress`" }, \
+	.metavar = "SCHEME", .repeat = FLAG_LIST, .completion = OPERAND_ENTRY,               \
+	.recipe_key = "compress.scheme"
 #define FLAG_ENV(at)                                                                           \
 	.opt = { "env", OPT_TEXT, at, "",                                                      \
 		 "pass a variable to all ranks; without VALUE, its current value is sent and " \

@@ -327,3 +327,12 @@ r.yaml: ok"
 	run -2 "$DSTRAIN" run --auto --launch -- true
 	assert_output --partial "--auto: cannot be used with --launch"
 }
+
+@test "--sync and --compress replace the names, and keep the options that still apply" {
+	recipe <<<'sync: {strategy: local_sgd, period: 4, bucket: 2MiB}'
+	run -0 "$DSTRAIN" check r.yaml --sync bsp --compress dq_sgd --print
+	assert_line "  strategy: bsp"
+	assert_line "  bucket: 2MiB"
+	assert_line "  scheme: dq_sgd"
+	assert_output --partial "ignoring sync.period, which 'bsp' does not have"
+}
