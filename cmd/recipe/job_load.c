@@ -17,6 +17,7 @@
 #include "cmd/recipe/job_pretrained.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/recipe/recipe_file.h"
+#include "cmd/recipe/spelling.h"
 #include "cmd/recipe/variables.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -251,10 +252,12 @@ static void apply_sets(struct job_load *load, const struct opt_texts *set)
 		return;
 	job_expand(&load->given);
 	for (size_t i = 0; i < set->count; i++) {
-		discarded_add(load, set->values[i]);
-		if (strncmp(set->values[i], "env.", strlen("env.")) == 0)
-			variables_set(&load->given, set->values[i] + strlen("env."), place);
-		else if (recipe_set(&load->given, set->values[i], &err) < 0)
+		SCOPED_FREE char *assignment = spelling_rewrite_assignment(set->values[i]);
+
+		discarded_add(load, assignment);
+		if (strncmp(assignment, "env.", strlen("env.")) == 0)
+			variables_set(&load->given, assignment + strlen("env."), place);
+		else if (recipe_set(&load->given, assignment, &err) < 0)
 			problems_add(&load->problems, place, "%s", err.text);
 		job_expand(&load->given);
 	}
@@ -272,6 +275,7 @@ static void follow_schedule(struct settings *given)
 
 static void read_flags(struct job_load *load, const struct job_flags *flags)
 {
+	spelling_rewrite_keys(&load->given, &load->problems);
 	if (flags->adapts)
 		set_auto(load, flags);
 	variables_read(&load->given, &load->problems);
@@ -281,6 +285,7 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 		emulate(&load->given, flags->emulate);
 	if (flags->hosts && !is_part(flags->hosts))
 		set_hosts(&load->given, flags->hosts, "--hosts");
+	spelling_rewrite_values(&load->given, &load->problems);
 	if (load->allocated)
 		use_allocation(&load->given);
 	if (flags->ranks && !flags->launch && !settings_has(&load->given, "model.command") &&

@@ -21,7 +21,8 @@ static size_t suggest_distance(const char *a, const char *b)
 	for (size_t i = 1; i <= m; i++) {
 		row[2][0] = i;
 		for (size_t j = 1; j <= n; j++) {
-			size_t best = row[1][j - 1] + (a[i - 1] != b[j - 1]);
+			size_t best =
+				row[1][j - 1] + (suggest_fold(a[i - 1]) != suggest_fold(b[j - 1]));
 
 			if (row[1][j] + 1 < best)
 				best = row[1][j] + 1;
@@ -42,8 +43,12 @@ static size_t suggest_distance(const char *a, const char *b)
 static bool is_synonym(const char *word, const char *name)
 {
 	static const char *const synonyms[][2] = {
-		{ "gpu", "cuda" },	{ "train", "run" },	{ "fit", "run" },
-		{ "evaluate", "eval" }, { "infer", "predict" }, { "generate", "sample" }
+		{ "gpu", "cuda" },	{ "train", "run" },	      { "fit", "run" },
+		{ "evaluate", "eval" }, { "infer", "predict" },	      { "generate", "sample" },
+		{ "strategy", "sync" }, { "compressor", "compress" }, { "dataset", "data" },
+		{ "ip", "address" },	{ "hostname", "address" },    { "host", "address" },
+		{ "username", "user" }, { "key", "identity" },	      { "rack", "group" },
+		{ "workers", "slots" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)

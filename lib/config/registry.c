@@ -2,9 +2,9 @@
 #include "lib/config/registry.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -12,10 +12,45 @@
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
 
+/* Names in papers and in other tools that differ from an entry's in more than case and separators.
+ */
+static const struct {
+	const char *alias, *name;
+} aliases[] = {
+	{ "allreduce", "bsp" },	   { "ring", "bsp" },	    { "ring-allreduce", "bsp" },
+	{ "CHOCO-SGD", "choco" },  { "signSGD", "sign" },   { "1-bit", "onebit" },
+	{ "1-bit SGD", "onebit" }, { "random-k", "randk" }, { "float16", "fp16" },
+	{ "bfloat16", "bf16" },
+};
+
+/* Ignores case and separators: "DS-Sync" is ds_sync, and "Top-k" is topk. */
+static bool is_spelling(const char *a, const char *b)
+{
+	for (;; a++, b++) {
+		a += strspn(a, "-_ ");
+		b += strspn(b, "-_ ");
+		if (tolower((unsigned char)*a) != tolower((unsigned char)*b))
+			return false;
+		if (!*a)
+			return true;
+	}
+}
+
+/* DP-SGD is differentially private, so it must not select D-PSGD, which has the same letters. */
+static bool is_private_sgd(const char *name)
+{
+	return suggest_same(name, "DP-SGD");
+}
+
 const struct entry *registry_find(const struct registry *registry, const char *name)
 {
+	if (is_private_sgd(name))
+		return NULL;
+	for (size_t i = 0; i < ARRAY_SIZE(aliases); i++)
+		if (is_spelling(aliases[i].alias, name))
+			name = aliases[i].name;
 	for (size_t i = 0; registry->entries[i]; i++)
-		if (strcasecmp(registry->entries[i]->name, name) == 0)
+		if (is_spelling(registry->entries[i]->name, name))
 			return registry->entries[i];
 	return NULL;
 }
@@ -32,7 +67,13 @@ void registry_report_unknown(const struct registry *registry, const struct setti
 		count++;
 	}
 	near = suggest(name, names, count);
-	if (near)
+	if (is_private_sgd(name))
+		problems_add(
+			problems, setting->value_location,
+			"unknown %s '%s'; for differential privacy, use the strategy fedavg with "
+			"sync.noise_multiplier; for decentralised SGD, use dpsgd",
+			registry->noun, name);
+	else if (near)
 		problems_add(problems, setting->value_location,
 			     "unknown %s '%s'; did you mean '%s'?", registry->noun, name, near);
 	else
@@ -62,7 +103,7 @@ void registry_read(const struct registry *registry, struct settings *given, cons
 	};
 	SCOPED_FREE char *full = xasprintf("%s.%s", prefix, key);
 	size_t before = problems->count;
-	const struct setting *name;
+	struct setting *name;
 
 	registry_expand(given, prefix, key);
 	opt_read(row, given, prefix, NULL, resolved, problems);
@@ -70,6 +111,7 @@ void registry_read(const struct registry *registry, struct settings *given, cons
 	if (problems->count == before && name->kind == SETTING_SCALAR) {
 		part->entry = registry_find(registry, name->values[0]);
 		if (part->entry) {
+			setting_replace(name, part->entry->name);
 			part->params = xcalloc(1, part->entry->params_size);
 			opt_read(part->entry->options, given, prefix, part->params, resolved,
 				 problems);

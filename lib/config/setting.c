@@ -489,6 +489,35 @@ static const char *as_written(const struct setting *entry, const char *near)
 	return strncmp(near, entry->key, skip) == 0 ? near + skip : near;
 }
 
+/* Lists the known keys of the innermost known section around the entry. */
+static void report_unknown_key(const struct setting *entry, const struct settings *known,
+			       struct problems *problems)
+{
+	SCOPED_FREE char *section = xstrdup(entry->key);
+	SCOPED_BUF struct buf names = { 0 };
+	char *dot;
+
+	do {
+		size_t skip;
+
+		dot = strrchr(section, '.');
+		skip = dot ? (size_t)(dot + 1 - section) : 0;
+		for (size_t i = 0; i < known->count; i++) {
+			const char *other = known->entries[i].key;
+			SCOPED_FREE char *key = NULL;
+
+			if (strncmp(other, section, skip) != 0)
+				continue;
+			key = xstrndup(other, skip + strcspn(other + skip, "."));
+			if (settings_first(known, key) == &known->entries[i])
+				buf_addf(&names, "%s%s", names.length ? ", " : "", key + skip);
+		}
+		*(dot ? dot : section) = '\0';
+	} while (dot && names.length == 0);
+	problems_add(problems, entry->place, "unknown key '%s'; valid keys%s%s: %s", entry->key,
+		     dot ? " of " : "", section, buf_text(&names));
+}
+
 void settings_report_unused(const struct settings *settings, const struct settings *known,
 			    struct problems *problems)
 {
@@ -511,7 +540,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 			problems_add(problems, entry->place, "unknown key '%s'; did you mean '%s'?",
 				     entry->key, as_written(entry, near));
 		else
-			problems_add(problems, entry->place, "unknown key '%s'", entry->key);
+			report_unknown_key(entry, known, problems);
 	}
 }
 

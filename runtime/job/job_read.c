@@ -6,9 +6,11 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/suggest.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/protocol/output_files.h"
+#include "lib/schedule/policy.h"
 #include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/feedback.h"
@@ -142,6 +144,59 @@ static void suggest_selector(const struct job_section *s, const struct settings 
 	}
 }
 
+/* Returns the setting or command that selects `name`, or NULL. Caller frees. */
+static char *find_usage(const char *name)
+{
+	const struct entry *entry = registry_find(&schedule_policies, name);
+
+	if (entry)
+		return xasprintf("dstrain simulate --policy %s", entry->name);
+	for (const struct job_section *s = job_sections; s->prefix; s++)
+		if (s->registry && (entry = registry_find(s->registry, name)))
+			return xasprintf("%s: {%s: %s}", s->prefix, s->key, entry->name);
+	return NULL;
+}
+
+/* Like registry_read, but recognises a name of another section, as in `sync: dq_sgd`. */
+static void read_part(const struct job_section *s, struct part *part, struct settings *given,
+		      struct settings *resolved, struct problems *problems)
+{
+	SCOPED(problems_release) struct problems found = { 0 };
+	SCOPED_FREE char *key = xasprintf("%s.%s", s->prefix, s->key), *usage = NULL;
+	const char *name;
+
+	registry_read(s->registry, given, s->prefix, s->key, s->fallback, part, resolved, &found);
+	name = recipe_value(resolved, key, "");
+	if (!registry_find(s->registry, name) && !suggest_same(name, "auto") &&
+	    !suggest_same(name, "none"))
+		usage = find_usage(name);
+	if (usage)
+		problems_add(problems, settings_find(resolved, key)->value_location,
+			     "unknown %s '%s'; did you mean `%s`?", s->registry->noun, name, usage);
+	else
+		problems_move(problems, &found, key, IGNORE_ERROR);
+}
+
+/* Other tools have a number of workers, whereas here the hosts determine it. */
+static void suggest_hosts(struct settings *given, struct problems *problems)
+{
+	static const char *const keys[] = { "workers",	  "num_workers", "ranks",
+					    "world_size", "nodes",	 "train.workers" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		const struct setting *setting = settings_find(given, keys[i]);
+
+		if (!setting)
+			continue;
+		problems_add(
+			problems, setting->place,
+			"unknown key '%s'; use `hosts: local:4` for four workers on this machine, "
+			"or `hosts: [node1, node2]`",
+			keys[i]);
+		settings_remove(given, keys[i]);
+	}
+}
+
 static void read_section(const struct job_section *s, struct job *job, struct settings *given,
 			 struct settings *resolved, struct problems *problems)
 {
@@ -150,8 +205,8 @@ static void read_section(const struct job_section *s, struct job *job, struct se
 	if (s->registry == &models && layer_list_given(given, s->prefix)) {
 		layer_list_read(&job->layers, given, s->prefix, resolved, problems);
 	} else if (s->registry) {
-		registry_read(s->registry, given, s->prefix, s->key, s->fallback,
-			      (struct part *)(void *)(base + s->part_offset), resolved, problems);
+		read_part(s, (struct part *)(void *)(base + s->part_offset), given, resolved,
+			  problems);
 		if (!s->fallback)
 			suggest_selector(s, given, problems);
 	}
@@ -197,6 +252,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	}
 	if (owner != JOB_LAUNCH)
 		sync_report_misplaced(given, problems);
+	suggest_hosts(given, problems);
 	settings_report_unused(given, resolved, problems);
 	sync_resolve(&job->sync);
 	job_auto_read(job);

@@ -144,8 +144,8 @@ dstrain: see \`dstrain $command --help\`"
 	assert_output --partial "'3' is not a host name; for that many workers on this machine, use local:3"
 	run -2 "$DSTRAIN" check r.yaml --hosts a b
 	assert_output --partial "unexpected argument 'b'; separate several hosts with commas"
-	run -2 "$DSTRAIN" check r.yaml --set train.batch_size=8
-	assert_output --partial "unknown key 'train.batch_size'; did you mean 'train.batch'?"
+	run -2 "$DSTRAIN" check r.yaml --set train.batch_samples=8
+	assert_output --partial "unknown key 'train.batch_samples'; did you mean 'train.batch'?"
 }
 
 @test "a data file given as a recipe is an error that suggests init" {
@@ -341,6 +341,8 @@ complete_words() {
 	assert_equal "$(complete_words dstrain resu)" resume
 	assert_equal "$(complete_words dstrain check --pr)" --print
 	assert_equal "$(complete_words dstrain list tr)" transport
+	assert_equal "$(complete_words dstrain run --sync ds_s)" ds_sync
+	assert_equal "$(complete_words dstrain plan --compress dq)" dq_sgd
 	assert_equal "$(complete_words dstrain check --color al)" always
 	assert_equal "$(complete_words dstrain check --set train.optimizer.mo)" train.optimizer.momentum=
 	assert_equal "$(complete_words dstrain check r.y)" r.yaml

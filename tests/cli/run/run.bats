@@ -252,8 +252,8 @@ print(it["world"], [h["first_rank"] for h in it["hosts"]], it["hosts"][1]["user"
 	done
 	run -0 ./dstrain check adamw.yaml --set compress.share=0.01 --set compress=topk
 	refute_output --partial 'replaces the whole section' # 0.01 is the default
-	run -2 ./dstrain check adamw.yaml --set train.lr=0.1
-	assert_output --partial "unknown key 'train.lr'; did you mean 'train.optimizer.lr'?"
+	run -2 ./dstrain check adamw.yaml --set train.weight_decay=0.1
+	assert_output --partial "unknown key 'train.weight_decay'; did you mean 'train.optimizer.weight_decay'?"
 }
 
 @test "--set of a name drops only the recipe's options that the new choice lacks" {

@@ -50,7 +50,9 @@ static void an_unknown_key_suggests_the_nearest(void **state)
 		{ "train:\n  optimizer: {name: sgd, momentun: 0.9}",
 		  "r.yaml:4:26: unknown key 'train.optimizer.momentun'; did you mean "
 		  "'momentum'?\n" },
-		{ "quantum: 1", "r.yaml:3:1: unknown key 'quantum'\n" },
+		{ "sync: {quantum: 1}",
+		  "r.yaml:3:8: unknown key 'sync.quantum'; valid keys of sync: strategy, "
+		  "allreduce, order, bucket, by_host, only\n" },
 		{ "sync: {strategy: bsp, period: 4}",
 		  "r.yaml:3:23: unknown key 'sync.period'; it needs one of these strategies: "
 		  "local_sgd, diloco, sparseloco, fedavg, fedprox, scaffold, fedgen, fedchain, "
@@ -221,14 +223,15 @@ static void the_name_must_suit_a_directory(void **state)
 
 static void problems_of_set_name_the_flag(void **state)
 {
-	char *problems = recipe_problems(VALID_RECIPE, "train.epochs=x train.x=1 foo a..b=1");
+	char *problems = recipe_problems(VALID_RECIPE, "train.epochs=x sync.x=1 foo a..b=1");
 
 	(void)state;
 	assert_string_equal(problems,
 			    "--set: 'foo' is not of the form KEY=VALUE\n"
 			    "--set: invalid key 'a..b'; expected a key such as train.epochs\n"
 			    "--set: train.epochs: 'x' is not a whole number\n"
-			    "--set: unknown key 'train.x'\n");
+			    "--set: unknown key 'sync.x'; valid keys of sync: strategy, allreduce, "
+			    "order, bucket, by_host, only\n");
 	free(problems);
 }
 
@@ -286,6 +289,81 @@ static void a_strategy_supplies_the_keys_of_its_own_scheme(void **state)
 	assert_resolves(text, "compress=qsgd", "compress.bits", "4");
 }
 
+static void other_spellings_are_stored_in_canonical_form(void **state)
+{
+	static const char *const cases[][4] = {
+		{ "sync: DS-Sync", "", "sync.strategy", "ds_sync" },
+		{ "sync: {name: DSGD-AAU}", "", "sync.strategy", "dsgd_aau" },
+		{ "sync: D-PSGD", "", "sync.strategy", "dpsgd" },
+		{ "sync: Local SGD", "", "sync.strategy", "local_sgd" },
+		{ "sync: AllReduce", "", "sync.strategy", "bsp" },
+		{ "sync: {name: diloco, period: 4}", "sync.name=bsp", "sync.strategy", "bsp" },
+		{ "sync: SparseLoCo", "compress=Top-k", "compress.bits", "2" },
+		{ "compress: DQ-SGD", "", "compress.scheme", "dq_sgd" },
+		{ "compress: {name: CAT, bandwidth: 10mbit}", "", "compress.bandwidth", "1250000" },
+		{ "compress: cat", "compress.bandwidth=1.5MB/s", "compress.bandwidth", "1500000" },
+		{ "train: {optimizer: AdamW, learning_rate: 0.5}", "", "train.optimizer.lr",
+		  "0.5" },
+		{ "train: {lr: 0.5, optimizer: AdamW}", "", "train.optimizer.name", "adamw" },
+		{ "train: {batch: 8}", "train.batch_size=16", "train.batch", "16" },
+		{ "hosts: [ant, 'bee:2']", "", "hosts", "ant,bee:2" },
+		{ "hosts: ['[::1]', '[::2]']", "", "hosts", "[::1],[::2]" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		char *text = xasprintf(VALID_RECIPE "%s\n", cases[i][0]);
+
+		assert_resolves(text, cases[i][1], cases[i][2], cases[i][3]);
+		free(text);
+	}
+}
+
+static void no_entry_is_a_spelling_of_another(void **state)
+{
+	(void)state;
+	for (size_t i = 0; job_registries[i]; i++)
+		for (const struct entry *const *at = job_registries[i]->entries; *at; at++)
+			assert_ptr_equal(registry_find(job_registries[i], (*at)->name), *at);
+}
+
+static void ring_is_bsp_with_a_ring_allreduce(void **state)
+{
+	const char *tree = VALID_RECIPE "sync: {strategy: local_sgd, period: 4, allreduce: tree}";
+
+	(void)state;
+	assert_resolves(tree, "sync.strategy=ring", "sync.strategy", "bsp");
+	assert_resolves(tree, "sync.strategy=ring", "sync.allreduce", "ring");
+	assert_resolves(VALID_RECIPE "sync: ring", "", "sync.allreduce", "ring");
+	assert_resolves(VALID_RECIPE "sync: ring", "sync.strategy=ds_sync", "sync.allreduce",
+			"auto");
+}
+
+static void a_misplaced_or_ambiguous_form_names_the_right_one(void **state)
+{
+	static const struct refusal_case cases[] = {
+		{ "sync=DQ-SGD", "did you mean `compress: {scheme: dq_sgd}`?" },
+		{ "compress=ds_sync", "did you mean `sync: {strategy: ds_sync}`?" },
+		{ "sync=Aryl", "did you mean `dstrain simulate --policy aryl`?" },
+		{ "sync=DS-SYNCH", "did you mean 'ds_sync'?" },
+		{ "sync=DP-SGD", "for differential privacy, use" },
+		{ "train.optimizer=auto", "see `dstrain list optim`" },
+		{ "workers=4", "use `hosts: local:4`" },
+		{ "hosts=[]", "expected a list such as [node1, node2]" },
+		{ "compress=cat compress.bandwidth=10mb", "'10mb' is not a rate" },
+		{ "quantum.leap=1", "unknown key 'quantum.leap'; valid keys: " },
+	};
+	static const char *const twice[][2] = {
+		{ "train: {lr: 1, optimizer: {lr: 2}}",
+		  "r.yaml:3:9: 'train.lr' is another name for 'train.optimizer.lr'; set only one "
+		  "of them\n" },
+	};
+
+	(void)state;
+	assert_refusals(VALID_RECIPE, cases, ARRAY_SIZE(cases));
+	assert_problems(twice, ARRAY_SIZE(twice));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -306,6 +384,10 @@ int main(void)
 		cmocka_unit_test(the_batch_may_be_a_mapping_with_its_share),
 		cmocka_unit_test(auto_replaces_sync_and_compress_before_set),
 		cmocka_unit_test(a_strategy_supplies_the_keys_of_its_own_scheme),
+		cmocka_unit_test(other_spellings_are_stored_in_canonical_form),
+		cmocka_unit_test(no_entry_is_a_spelling_of_another),
+		cmocka_unit_test(ring_is_bsp_with_a_ring_allreduce),
+		cmocka_unit_test(a_misplaced_or_ambiguous_form_names_the_right_one),
 	};
 
 	return cmocka_run_group_tests(tests, scratch_make, scratch_remove);
