@@ -14,57 +14,76 @@
 #include "lib/config/opt.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
+#include "runtime/compress/core/compress.h"
 #include "runtime/job/job.h"
+#include "runtime/sync/registry.h"
+
+enum { NAME_WIDTH = 12 }; /* a longer name shifts its own line only */
 
 struct list_flags {
 	struct flags common;
-	bool markdown;
+	bool markdown, options;
 };
 
-/* The manual page of each category, and its recommended entries, best first. */
-static const struct category {
-	const char *name, *page;
-	const char *recommended[7];
-} categories[] = {
-	{ "sync", "sync", { "bsp", "auto", "ds_sync", "diloco", "adpsgd", "fedavg" } },
-	{ "compress", "compress", { "none", "auto", "qsgd", "powersgd" } },
-	{ "transport", "transport", { NULL } },
-	{ "model", "models", { NULL } },
-	{ "layer", "models", { NULL } },
-	{ "loss", "models", { NULL } },
-	{ "optim", "training", { "sgd", "adamw", "muon" } },
-	{ "schedule", "training", { NULL } },
-	{ "device", "training", { NULL } },
-	{ "data", "data", { NULL } },
-	{ "policy", "network", { "least" } },
-	{ NULL, "recipe", { NULL } },
+/* The recommended entries, best first, and the situations that they suit. */
+static const struct recommendation {
+	const char *category, *name, *use;
+} recommendations[] = {
+	{ "sync", "bsp", "exact allreduce in every step, for fast networks" },
+	{ "sync", "ds_sync", "DS-Sync: groups that avoid a slow link between racks" },
+	{ "sync", "diloco", "DiLoCo: rare averages, for long runs on very slow links" },
+	{ "sync", "adpsgd", "AD-PSGD: asynchronous pairs, a first choice for stragglers" },
+	{ "sync", "dsgd_aau", "DSGD-AAU: gossip among ready ranks, for changing stragglers" },
+	{ "sync", "fedavg", "FedAvg: federated learning, for hosts with their own data" },
+	{ "compress", "none", "exact float32, for fast networks" },
+	{ "compress", "qsgd", "QSGD: 2 to 8 bits per value, a safe first choice" },
+	{ "compress", "powersgd", "PowerSGD: strong compression of large weight matrices" },
+	{ "compress", "dq_sgd", "DQ-SGD: a bit width that adapts during training" },
+	{ "compress", "cat", "CAT: top-k that adapts to the cost of a message" },
+	{ "optim", "sgd", "stochastic gradient descent with optional momentum" },
+	{ "optim", "adamw", "Adam with decoupled weight decay" },
+	{ "optim", "muon", "orthogonalised momentum, for hidden weight matrices" },
+	{ "policy", "least", "least attained service first, for jobs of unknown length" },
+	{ "policy", "aryl", "Aryl: borrowed hosts and elastic jobs, if lengths are known" },
 };
 
-static const struct category *category_of(const struct registry *registry)
+static const char *manual_page(const struct registry *registry)
 {
-	const struct category *category = categories;
+	static const char *const pages[][2] = {
+		{ "sync", "sync" },	 { "compress", "compress" }, { "transport", "transport" },
+		{ "model", "models" },	 { "layer", "models" },	     { "loss", "models" },
+		{ "optim", "training" }, { "schedule", "training" }, { "device", "training" },
+		{ "data", "data" },	 { "policy", "network" },
+	};
 
-	while (category->name && strcmp(category->name, registry->category) != 0)
-		category++;
-	return category;
+	for (size_t i = 0; i < ARRAY_SIZE(pages); i++)
+		if (strcmp(pages[i][0], registry->category) == 0)
+			return pages[i][1];
+	return "recipe";
 }
 
-static bool is_recommended(const struct registry *registry, const struct entry *entry)
+/* Returns NULL if the entry is not recommended. */
+static const char *recommended_use(const struct registry *registry, const struct entry *entry)
 {
-	for (const char *const *name = category_of(registry)->recommended; *name; name++)
-		if (strcmp(*name, entry->name) == 0)
-			return true;
-	return false;
+	for (size_t i = 0; i < ARRAY_SIZE(recommendations); i++)
+		if (strcmp(recommendations[i].category, registry->category) == 0 &&
+		    strcmp(recommendations[i].name, entry->name) == 0)
+			return recommendations[i].use;
+	return NULL;
 }
 
 /* Returns entry i in the order of the listing, or NULL past the last one. */
 static const struct entry *listed(const struct registry *registry, size_t i)
 {
-	for (const char *const *name = category_of(registry)->recommended; *name; name++)
-		if (i-- == 0)
-			return registry_find(registry, *name);
+	for (size_t k = 0; k < ARRAY_SIZE(recommendations); k++) {
+		const struct recommendation *row = &recommendations[k];
+		const struct entry *entry = registry_find(registry, row->name);
+
+		if (entry && strcmp(row->category, registry->category) == 0 && i-- == 0)
+			return entry;
+	}
 	for (const struct entry *const *at = registry->entries; *at; at++)
-		if (!is_recommended(registry, *at) && i-- == 0)
+		if (!recommended_use(registry, *at) && i-- == 0)
 			return *at;
 	return NULL;
 }
@@ -74,13 +93,13 @@ static void add_entry(struct table *table, const struct registry *registry,
 {
 	table_add(table, "%s", entry->name);
 	table_add(table, "%s%s", entry->summary,
-		  is_recommended(registry, entry) ? " (recommended)" : "");
+		  recommended_use(registry, entry) ? " (recommended)" : "");
 }
 
 static const struct job_section *section_of(const struct registry *registry)
 {
 	for (const struct job_section *s = job_sections; s->prefix; s++)
-		if (s->registry == registry)
+		if (s->registry && strcmp(s->registry->category, registry->category) == 0)
 			return s;
 	return NULL;
 }
@@ -94,15 +113,50 @@ static void print_entries(const struct registry *registry)
 	output_table(&table);
 }
 
-static void print_overview(const struct style *style)
+/* Prints one line per entry, and cuts a summary that does not fit after a word. */
+static void print_brief(const struct registry *registry)
+{
+	size_t width = terminal_width(STDOUT_FILENO);
+	const struct entry *entry;
+
+	for (size_t i = 0; (entry = listed(registry, i)); i++) {
+		const char *use = recommended_use(registry, entry);
+		SCOPED_FREE char *line = xasprintf("%c %-*s  %s", use ? '*' : ' ', NAME_WIDTH,
+						   entry->name, use ? use : entry->summary);
+		const char *end = strlen(line) > width ? " ..." : "";
+		char *blank;
+
+		while (strlen(line) + strlen(end) > width && (blank = strrchr(line + 2, ' ')))
+			*blank = '\0';
+		printf("%s%s\n", line, end);
+	}
+}
+
+/* Prints one category, or all if `only` is NULL. */
+static void print_overview(const struct registry *only, bool brief, const struct style *style)
 {
 	for (size_t i = 0; job_registries[i]; i++) {
-		printf("%s", i ? "\n" : "");
+		if (only && only != job_registries[i])
+			continue;
 		terminal_print_styled(style->bold, job_registries[i]->category);
 		printf("\n");
-		print_entries(job_registries[i]);
+		if (brief)
+			print_brief(job_registries[i]);
+		else
+			print_entries(job_registries[i]);
+		printf("\n");
 	}
-	printf("\nSee `dstrain list CATEGORY` for the options of each entry.\n");
+	if (!brief) {
+		printf("See `dstrain list CATEGORY` for the options of each entry.\n");
+		return;
+	}
+	if (!only || recommended_use(only, listed(only, 0)))
+		printf("* recommended\n");
+	if (!only || only == &sync_strategies || only == &compressors)
+		output_paragraph(
+			"Select with --sync NAME and --compress NAME, or let --auto choose both.");
+	output_paragraph("See `dstrain list %s NAME` for the options of an entry.",
+			 only ? only->category : "CATEGORY");
 }
 
 /* Adds "[auto, ring, tree; default: auto]". */
@@ -166,7 +220,7 @@ static void print_category(const struct registry *registry, const struct style *
 	if (section)
 		printf("In a recipe: `%s: {%s: %s}`\n", section->prefix, section->key,
 		       registry->entries[0]->name);
-	printf("See `man dstrain-%s` for details.\n", category_of(registry)->page);
+	printf("See `man dstrain-%s` for details.\n", manual_page(registry));
 }
 
 static void print_markdown(const struct registry *registry)
@@ -215,7 +269,8 @@ static struct json *registry_json(const struct registry *registry)
 
 		json_add_text(item, "name", registry->entries[i]->name);
 		json_add_text(item, "summary", registry->entries[i]->summary);
-		json_add_bool(item, "recommended", is_recommended(registry, registry->entries[i]));
+		json_add_bool(item, "recommended",
+			      recommended_use(registry, registry->entries[i]) != NULL);
 		json_add(item, "options", options_json(registry->entries[i]->options));
 	}
 	return list;
@@ -226,10 +281,10 @@ static void list_print_json(const struct registry *only)
 {
 	SCOPED_JSON struct json *result = json_object_new();
 
-	for (size_t i = 0; job_registries[i]; i++)
-		if (!only || only == job_registries[i])
-			json_add(result, job_registries[i]->category,
-				 registry_json(job_registries[i]));
+	if (only)
+		json_add(result, only->category, registry_json(only));
+	for (size_t i = 0; !only && job_registries[i]; i++)
+		json_add(result, job_registries[i]->category, registry_json(job_registries[i]));
 	output_json(result);
 }
 
@@ -246,9 +301,11 @@ static const struct registry *find_category(const char *word)
 			return job_registries[count];
 	}
 	for (size_t i = 0; i < count; i++) {
-		if (registry_find(job_registries[i], word)) {
-			log_error("'%s' is not a category; it is listed in `dstrain list %s`", word,
-				  names[i]);
+		const struct entry *entry = registry_find(job_registries[i], word);
+
+		if (entry) {
+			log_error("'%s' is not a category; use `dstrain list %s %s`", word,
+				  names[i], entry->name);
 			return NULL;
 		}
 	}
@@ -262,30 +319,47 @@ static int list(const struct flags *common)
 	const struct list_flags *flags = FLAGS_AS(common, struct list_flags);
 	struct style style = terminal_style(STDOUT_FILENO, flags->common.color);
 	const struct registry *registry = NULL;
+	const struct entry *selected[] = { NULL, NULL };
+	struct registry single;
+	bool brief = isatty(STDOUT_FILENO) && !flags->options && common->operand_count < 2;
 
 	if (flags->common.operand_count) {
 		registry = find_category(flags->common.operands[0]);
 		if (!registry)
 			return EXIT_USAGE;
 	}
-	if (flags->markdown && !registry) {
-		log_error("'--markdown' needs a category, such as `dstrain list sync --markdown`");
+	if (registry && common->operand_count == 2) {
+		selected[0] = registry_find(registry, common->operands[1]);
+		if (!selected[0]) {
+			log_error("unknown %s '%s'; see `dstrain list %s`", registry->noun,
+				  common->operands[1], registry->category);
+			return EXIT_USAGE;
+		}
+		single = (struct registry){ registry->category, registry->noun, selected };
+		registry = &single;
+	}
+	if ((flags->markdown || flags->options) && !registry) {
+		const char *flag = flags->markdown ? "--markdown" : "--options";
+
+		log_error("'%s' needs a category, such as `dstrain list sync %s`", flag, flag);
 		return EXIT_USAGE;
 	}
 	if (flags->common.json)
 		list_print_json(registry);
 	else if (flags->markdown)
 		print_markdown(registry);
-	else if (registry)
+	else if (registry && !brief)
 		print_category(registry, &style);
 	else
-		print_overview(&style);
+		print_overview(registry, brief, &style);
 	return EXIT_DONE;
 }
 
 #define TO(field) offsetof(struct list_flags, field)
 
 static const struct flag list_flag_table[] = {
+	{ { "options", OPT_BOOL, TO(options), "no",
+	    "show the options of every entry of CATEGORY" } },
 	{ FLAG_MARKDOWN(TO(markdown)) },
 	{ FLAG_JSON },
 	{ { 0 } },
@@ -293,20 +367,22 @@ static const struct flag list_flag_table[] = {
 
 static const struct help_item list_examples[] = {
 	{ "list", "List everything that a recipe can use" },
-	{ "list sync", "Show the sync strategies and their options" },
+	{ "list sync", "List the sync strategies" },
+	{ "list sync ds_sync", "Show the options of one strategy" },
 	{ 0 },
 };
 
 const struct command list_command = {
 	.name = "list",
-	.operands = "[CATEGORY]",
-	.most = 1,
+	.operands = "[CATEGORY [NAME]]",
+	.most = 2,
 	.operand_kind = OPERAND_CATEGORY,
 	.flags = list_flag_table,
 	.flags_size = sizeof(struct list_flags),
 	.summary = "List the strategies, compressors, models and other options",
-	.details = "With a CATEGORY, also shows the options of each entry, with their ranges and "
-		   "defaults.",
+	.details = "Prints one line per entry, with the recommended ones first. With a NAME or "
+		   "--options, shows the options with their ranges and defaults. Redirected output "
+		   "of a CATEGORY always includes them.",
 	.examples = list_examples,
 	.manual = "dstrain",
 	.run = list,

@@ -83,7 +83,35 @@ for category, entries in json.load(sys.stdin).items():
 @test "an entry given as a category is an error that names its category" {
 	run "$DSTRAIN" list diloco
 	assert_failure 2
-	assert_output --partial "\`dstrain list sync\`"
+	assert_output --partial "\`dstrain list sync diloco\`"
+}
+
+on_a_terminal() { # COLUMNS ARGUMENT...
+	set -o pipefail
+	script -qec "stty cols $1; $DSTRAIN list --color never ${*:2}" /dev/null </dev/null | tr -d '\r'
+}
+
+@test "a terminal gets one line per entry, and the options on request" {
+	for columns in 80 50; do
+		run -0 on_a_terminal "$columns"
+		assert_equal "$(grep -cE '^[* ] .* ' <<<"$output")" "$(entries | wc -l)"
+		assert_equal "$(grep -E "^.{$columns}." <<<"$output")" ""
+	done
+	run -0 on_a_terminal 80 sync
+	assert_line --index 2 --regexp '^\* ds_sync +DS-Sync'
+	refute_output --partial "default:"
+	run -0 on_a_terminal 80 sync --options
+	assert_output "$("$DSTRAIN" list sync)"
+}
+
+@test "a name selects one entry with its options" {
+	run -0 on_a_terminal 80 compress DQ-SGD
+	assert_equal "$(awk '/^[a-z]/ { print $1 }' <<<"$output")" dq_sgd
+	assert_line --regexp '^    mode +[a-z]'
+	assert_line "In a recipe: \`compress: {scheme: dq_sgd}\`"
+	assert_equal "$("$DSTRAIN" list policy Aryl --json | json '[e["name"] for e in it["policy"]]')" "['aryl']"
+	run -2 "$DSTRAIN" list sync cat
+	assert_output --partial "unknown sync strategy 'cat'"
 }
 
 @test "the JSON of a category equals that part of the full list" {
