@@ -40,7 +40,9 @@ static const char *heading_before(const struct command *command)
 
 void help_overview(void)
 {
-	output_paragraph("dstrain trains a model on this machine or on many hosts over SSH.");
+	output_paragraph(
+		"dstrain reads a YAML recipe, starts workers over SSH, measures the links between "
+		"them, and trains in groups that avoid the network's bottlenecks.");
 	printf("\nUsage: dstrain COMMAND [FLAGS]\n");
 	for (size_t i = 0; commands[i]; i++) {
 		const char *heading = heading_before(commands[i]);
@@ -50,9 +52,13 @@ void help_overview(void)
 		if (!commands[i]->hidden)
 			output_definition(2, NAME_WIDTH, commands[i]->name, commands[i]->summary);
 	}
-	printf("\n");
-	output_paragraph("To get started: `dstrain init data.csv`, then `dstrain run data.yaml`.");
-	output_paragraph("For a PyTorch script: `dstrain run -H local:2 -- python train.py`.");
+	printf("\nTo get started, write a recipe, find the bottlenecks, and train:\n"
+	       "  $ dstrain init data.csv\n"
+	       "  $ dstrain probe -H node1,node2,node3,node4\n"
+	       "  $ dstrain run data.yaml -H node1,node2,node3,node4 --sync ds_sync\n\n");
+	output_paragraph("Omit -H to train on this machine. Replace --sync with --auto to let "
+			 "dstrain choose. A script that works with torchrun needs no recipe:");
+	printf("  $ dstrain run -H node1,node2 -- python train.py\n\n");
 	output_paragraph("See `dstrain COMMAND --help`, `man dstrain` and `man dstrain-recipe`.");
 }
 

@@ -136,12 +136,16 @@ static const struct flag run_flag_table[] = {
 };
 
 static const struct help_item run_examples[] = {
-	{ "run -H hosts.yaml --auto -- python train.py",
-	  "Run a torchrun script with automatic settings" },
+	{ "run recipe.yaml -H hosts.yaml --sync ds_sync",
+	  "Measure the links, and train in groups that avoid bottlenecks" },
+	{ "run recipe.yaml -H hosts.yaml --auto",
+	  "Let dstrain choose the strategy and compression" },
 	{ "run recipe.yaml --set train.epochs=20",
 	  "Train on this machine, overriding a recipe key" },
 	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },
 	{ "run recipe.yaml -H hosts.yaml --ranks 2..8", "Keep training when hosts fail" },
+	{ "run -H hosts.yaml --auto -- python train.py",
+	  "Run a torchrun script with automatic settings" },
 	{ "run --launch -H local:4 -- python train.py",
 	  "Launch any program, without dstrain's strategies" },
 	{ 0 },
@@ -162,7 +166,7 @@ const struct command run_command = {
 		   "starts one worker per slot. The model, metrics and logs are written to the run "
 		   "directory.\n"
 		   "COMMAND starts one rank of a PyTorch script that works with torchrun. dstrain "
-		   "exchanges its gradients with the strategy and compression of --auto, --set or "
+		   "exchanges its gradients with the strategy and compression of the flags or of "
 		   "RECIPE.\n"
 		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
 		   "Ctrl-C within a second aborts. A COMMAND is asked to exit instead.",

@@ -144,6 +144,5 @@ void draft_training(struct draft *draft, const struct dataset *train)
 		train_text(draft, train);
 	else
 		train_table(draft, train);
-	draft_add(&draft->rest, "choose both to suit the network between hosts", "sync: auto");
-	draft_add(&draft->rest, NULL, "compress: auto");
+	draft_add(&draft->rest, "exact; on a slow network, run with --auto", "sync: bsp");
 }

@@ -212,7 +212,7 @@ static void explain_compression(struct planning *out, const struct job *job,
 	out->compression =
 		xasprintf("%s%s", costs,
 			  out->warns ? "; training is faster with compress.scheme=none, or let "
-				       "sync.strategy=auto choose"
+				       "--auto choose"
 				     : "");
 }
 

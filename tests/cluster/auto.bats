@@ -186,7 +186,7 @@ compressed() { # RATE [FLAGS]
 	local much=(--set sync.order=planned --set model.hidden=8000) # to encode takes longer than a ring's messages
 	run compressed 1000gbit "${much[@]}"
 	assert_success
-	assert_line --regexp "warning: compressing with qsgd makes a step .* ms longer here .*; training is faster with compress.scheme=none, or let sync.strategy=auto choose$"
+	assert_line --regexp "warning: compressing with qsgd makes a step .* ms longer here .*; training is faster with compress.scheme=none, or let --auto choose$"
 	assert_equal "$(json run/plan.json 'it["compressed"]')" True
 	run grep "scheme: qsgd" run/recipe.yaml
 	assert_success
