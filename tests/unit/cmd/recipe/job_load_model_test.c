@@ -72,7 +72,7 @@ static void ist_refuses_what_it_cannot_divide(void **state)
 		{ "--auto", "'ist' does not support --auto" },
 		{ "train.device=cuda", "'ist' does not support GPUs" },
 		{ "parallel.tensor=3",
-		  "'ist' does not support split matrices; remove parallel.tensor" },
+		  "'ist' does not support tensor parallelism; remove parallel.tensor" },
 		{ "sync.only=fc1.*", "'ist' does not support private layers" },
 		{ "model=softmax", "the model has no hidden layer" },
 	};
@@ -99,7 +99,7 @@ static void fedbcd_needs_tables_and_a_linear_first_layer(void **state)
 		{ "", NULL },
 		{ "data.id=y", "two different columns" },
 		{ "compress=int8", "'fedbcd' does not support compression" },
-		{ "parallel.tensor=3", "does not support split matrices" },
+		{ "parallel.tensor=3", "does not support tensor parallelism" },
 		{ "train.device=cuda", "does not support GPUs" },
 		{ "train.clip=1", "does not support gradient clipping" },
 		{ "data.group=g", "name the test rows in data.test" },
@@ -188,8 +188,8 @@ static void scripts_refuse_what_needs_a_built_in_model(void **state)
 {
 	static const struct refusal_case cases[] = {
 		{ "", NULL },
-		{ "sync=gadmm",
-		  "does not support scripts; use a built-in model, or set sync.strategy=bsp" },
+		{ "sync=gadmm", "does not support scripts that import dstrain; use a built-in "
+				"model, or set sync.strategy=bsp" },
 		{ "sync=ist", "'ist' does not support scripts" },
 		{ "sync=fedbcd", "'fedbcd' does not support scripts" },
 		{ "sync=coded_reduce", "'coded_reduce' does not support scripts" },
@@ -207,8 +207,9 @@ static void scripts_refuse_what_needs_a_built_in_model(void **state)
 static void commands_refuse_with_the_reason(void **state)
 {
 	static const struct refusal_case cases[] = {
-		{ "sync=fedchain", "'fedchain' does not support commands, because it compares the "
-				   "losses of several models" },
+		{ "sync=fedchain",
+		  "'fedchain' does not support torchrun scripts, because it compares the "
+		  "losses of several models" },
 		{ "train.share=measured", NULL },
 		{ "train.batch=8", "set the batch size in the script" },
 		{ "train.epochs=2", "which decides how long to train" },
@@ -261,7 +262,7 @@ static void divided_models_refuse_by_name(void **state)
 		{ "parallel.stages=2 sync=asp",
 		  "'asp' does not support pipeline stages, because it is asynchronous" },
 		{ "parallel.tensor=2 train.optimizer=muon",
-		  "parallel.tensor: split matrices cannot be used with optimizers of whole "
+		  "parallel.tensor: tensor parallelism cannot be used with optimizers of whole "
 		  "matrices, such as muon" },
 		{ "parallel.shard=optimizer sync=diloco",
 		  "parallel.shard: sync.strategy 'diloco' does not support sharded optimizer "
@@ -282,8 +283,9 @@ static void only_transformers_can_be_divided(void **state)
 {
 	static const struct refusal_case cases[] = {
 		{ "parallel.stages=2", "parallel.stages: model 'softmax' cannot be divided" },
-		{ "parallel.tensor=2", "parallel.tensor: split matrices cannot be used with models "
-				       "other than gpt and llama" },
+		{ "parallel.tensor=2",
+		  "parallel.tensor: tensor parallelism cannot be used with models "
+		  "other than gpt and llama" },
 	};
 
 	(void)state;
