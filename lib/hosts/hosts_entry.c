@@ -284,6 +284,11 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 	struct host_names names = { 0 };
 	struct error err;
 
+	if (strstr(name, "://")) {
+		problems_add(problems, place, "'%s' is a URL; write a host as NAME or USER@NAME",
+			     name);
+		return;
+	}
 	if (at && !settings_find(given, "user")) {
 		struct setting *user = settings_add(given, "user", SETTING_SCALAR, place);
 

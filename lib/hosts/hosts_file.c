@@ -56,7 +56,7 @@ static char *slots_colon(char *name)
 {
 	char *bracket = strrchr(name, ']'), *colon = strchr(bracket ? bracket : name, ':');
 
-	return colon && !strchr(colon + 1, ':') ? colon : NULL;
+	return colon && colon[1] != '/' && !strchr(colon + 1, ':') ? colon : NULL;
 }
 
 /* Adds a host of a YAML file. Its name may end with slots, as in "node1:4", or with a number that
@@ -334,7 +334,7 @@ static void read_mpi(struct hosts *hosts, char *text, const char *path, struct p
 }
 
 /* True if the first line that is no comment is "key:" or "key: value", or another beginning of
- * YAML. */
+ * YAML. A pasted Markdown fence counts, so that it causes one error instead of one per line. */
 static bool is_yaml(const char *text)
 {
 	size_t word;
@@ -345,7 +345,7 @@ static bool is_yaml(const char *text)
 			break;
 		text += strcspn(text, "\n");
 	}
-	if (starts(text, "---") || *text == '{' || *text == '-' || *text == '%')
+	if (starts(text, "```") || *text == '{' || *text == '-' || *text == '%')
 		return true;
 	word = strcspn(text, ": \t\r\n#");
 	if (text[word] == ' ') /* "key : value" */

@@ -396,7 +396,7 @@ static void a_list_item_has_several_forms(void **state)
 	outcome_release(&o);
 }
 
-static void a_misplaced_port_or_a_missing_name_is_refused(void **state)
+static void malformed_hosts_are_refused_with_the_right_form(void **state)
 {
 	(void)state;
 	expect("hosts: ['ant:22']\n", "bad.yaml:1:8: 'ant:22' is ambiguous; write '{name: ant, "
@@ -405,6 +405,10 @@ static void a_misplaced_port_or_a_missing_name_is_refused(void **state)
 	       "bad.yaml:2:16: address: 'ant:2222' includes a port; move it to the key 'port'\n");
 	expect("hosts:\n- slots: 2\n", "bad.yaml:2:3: the host has no name; write each item as '- "
 				       "{name: node1, slots: 4}'\n");
+	expect("hosts: ['ssh://me@ant']\n",
+	       "bad.yaml:1:8: 'ssh://me@ant' is a URL; write a host as NAME or USER@NAME\n");
+	expect("```yaml\nhosts: [ant]\n```\n",
+	       "bad.yaml:1:1: an unquoted value cannot begin with this character; quote it\n");
 	expect_error("root@ant:2222",
 		     "hosts 'root@ant:2222': the number in 'root@ant:2222' would be a slot count; "
 		     "set a port in a hosts file or in ~/.ssh/config");
@@ -686,7 +690,7 @@ int main(void)
 		cmocka_unit_test(mpi_files_are_read),
 		cmocka_unit_test(mpi_mistakes_come_all_at_once_with_places),
 		cmocka_unit_test(a_list_item_has_several_forms),
-		cmocka_unit_test(a_misplaced_port_or_a_missing_name_is_refused),
+		cmocka_unit_test(malformed_hosts_are_refused_with_the_right_form),
 		cmocka_unit_test(a_binary_file_is_refused),
 		cmocka_unit_test(control_characters_are_refused),
 		cmocka_unit_test(ssh_config_is_below_the_file_and_above_the_defaults),
