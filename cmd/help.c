@@ -43,7 +43,7 @@ void help_overview(void)
 	output_paragraph(
 		"dstrain reads a YAML recipe, starts workers over SSH, measures the links between "
 		"them, and trains in groups that avoid the network's bottlenecks.");
-	printf("\nUsage: dstrain COMMAND [FLAGS]\n");
+	printf("Usage: dstrain COMMAND [FLAGS]\n");
 	for (size_t i = 0; commands[i]; i++) {
 		const char *heading = heading_before(commands[i]);
 
@@ -52,13 +52,11 @@ void help_overview(void)
 		if (!commands[i]->hidden)
 			output_definition(2, NAME_WIDTH, commands[i]->name, commands[i]->summary);
 	}
-	printf("\nTo get started, write a recipe, find the bottlenecks, and train:\n"
-	       "  $ dstrain init data.csv\n"
-	       "  $ dstrain probe -H node1,node2,node3,node4\n"
-	       "  $ dstrain run data.yaml -H node1,node2,node3,node4 --sync ds_sync\n\n");
-	output_paragraph("Omit -H to train on this machine. Replace --sync with --auto to let "
-			 "dstrain choose. A script that works with torchrun needs no recipe:");
-	printf("  $ dstrain run -H node1,node2 -- python train.py\n\n");
+	printf("\n");
+	output_paragraph(
+		"To start: `dstrain init my.csv`, `dstrain run my.yaml [-H HOSTS] [--auto]`.");
+	output_paragraph(
+		"For a torchrun script: `dstrain run -H HOSTS --auto -- python train.py`.");
 	output_paragraph("See `dstrain COMMAND --help`, `man dstrain` and `man dstrain-recipe`.");
 }
 

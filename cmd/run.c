@@ -136,8 +136,7 @@ static const struct flag run_flag_table[] = {
 };
 
 static const struct help_item run_examples[] = {
-	{ "run recipe.yaml -H hosts.yaml --sync ds_sync",
-	  "Measure the links, and train in groups that avoid bottlenecks" },
+	{ "run recipe.yaml -H hosts.yaml --sync ds_sync", "Train in groups that avoid slow links" },
 	{ "run recipe.yaml -H hosts.yaml --auto",
 	  "Let dstrain choose the strategy and compression" },
 	{ "run recipe.yaml --set train.epochs=20",

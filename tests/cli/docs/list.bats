@@ -109,7 +109,7 @@ on_a_terminal() { # COLUMNS ARGUMENT...
 	assert_equal "$(awk '/^[a-z]/ { print $1 }' <<<"$output")" dq_sgd
 	assert_line --regexp '^    mode +[a-z]'
 	assert_line "In a recipe: \`compress: {scheme: dq_sgd}\`"
-	assert_equal "$("$DSTRAIN" list policy Aryl --json | json '[e["name"] for e in it["policy"]]')" "['aryl']"
+	assert_equal "$("$DSTRAIN" list policy Aryl --json | json '[e["name"] for e in it["policy"]]')" aryl
 	run -2 "$DSTRAIN" list sync cat
 	assert_output --partial "unknown sync strategy 'cat'"
 }
