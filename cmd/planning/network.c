@@ -277,7 +277,7 @@ int network_find_rates(struct links *links, const struct network_env *env, doubl
 	int status = network_given(&all, env, err);
 
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
-		links_cache_load(&all, env->hosts, max_age_s);
+		links_cache_load(&all, env->hosts, max_age_s, LINKS_BRIEF);
 	if (status == 0 && all.hosts && network_take_rates(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	network_drop_times(links, job);

@@ -94,7 +94,9 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 	/* Threads have no real network, and pairs alone would hide the shared links. */
 	if (end == SUPERVISE_DONE && probe->report.has_links && !probe->threads &&
 	    !probe->params.pairs_only)
-		links_cache_store(&probe->report.links, probe->hosts);
+		links_cache_store(&probe->report.links, probe->hosts,
+				  probe->params.adaptive || probe->report.searched ? LINKS_PROBED
+										   : LINKS_BRIEF);
 	probe->failures = launched.supervise.report;
 	return end;
 }

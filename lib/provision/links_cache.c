@@ -1,5 +1,6 @@
 /* An entry is a links.json in which each host's name is a digest of its identity. It is named after
- * the digest of those names, and its modification time is that of the measurement. */
+ * the digest of those names and its quality, and its modification time is that of the measurement.
+ */
 #include "lib/provision/links_cache.h"
 
 #include <dirent.h>
@@ -11,12 +12,15 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/config/opt.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
+#include "lib/ssh/ssh_known.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -38,20 +42,24 @@ static char *short_digest(const struct buf *text)
 	return xstrndup(hex, DIGITS);
 }
 
-/* Digests everything that selects the machine and the network interface. Caller frees. */
+/* Digests everything that selects the machine and the network interface. A host without SSH belongs
+ * to this machine or its cluster. Returns NULL if the machine is not known. Caller frees. */
 static char *host_identity(const struct host *host)
 {
 	struct utsname here = { 0 };
-	const char *address = host->address ? host->address : host->name;
-	const char *parts[] = { host->local && uname(&here) == 0 ? here.nodename : address,
-				host->proxy_jump, host->proxy_command, host->network,
-				host->data_addr };
+	bool has_ssh = !host->local && host->client != HOST_CLIENT_SRUN &&
+		       host->client != HOST_CLIENT_MPIRUN;
+	SCOPED_FREE char *keys = has_ssh ? ssh_known_identity(host) : NULL;
+	const char *machine = !has_ssh && uname(&here) == 0 ? here.nodename : keys;
+	const char *parts[] = { machine,	  host->address,
+				host->proxy_jump, host->proxy_command,
+				host->network,	  host->data_addr };
 	SCOPED_BUF struct buf text = { 0 };
 
 	buf_addf(&text, "%d", host->port);
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		buf_addf(&text, "\n%s", parts[i] ? parts[i] : "");
-	return short_digest(&text);
+	return machine ? short_digest(&text) : NULL;
 }
 
 /* Renames a host, and its segments "NAME.up" and "NAME.down". */
@@ -125,22 +133,26 @@ static void remove_old_entries(const char *dir)
 	}
 }
 
-static void write_entry(const struct links *links, const char *dir)
+static void write_entry(const struct links *links, const char *dir, enum links_quality quality)
 {
+	SCOPED_JSON struct json *json = links_json(links);
 	SCOPED_BUF struct buf names = { 0 }, text = { 0 };
 	SCOPED_FREE char *name = NULL, *path = NULL;
 
 	for (size_t i = 0; i < links->hosts; i++)
 		buf_addf(&names, "%s\n", links->names[i]);
+	buf_addf(&names, "%d", (int)quality);
 	name = short_digest(&names);
 	path = path_join(dir, name);
-	links_print(links, &text);
+	json_add_count(json, "quality", quality);
+	json_print(json, 0, &text);
 	if (text.length <= ENTRY_BYTES && dir_make(dir, IGNORE_ERROR) == 0 &&
 	    file_write_unsynced(path, text.data, text.length, IGNORE_ERROR) == 0)
 		remove_old_entries(dir);
 }
 
-void links_cache_store(const struct links *links, const struct hosts *hosts)
+void links_cache_store(const struct links *links, const struct hosts *hosts,
+		       enum links_quality quality)
 {
 	SCOPED_FREE char *dir = cache_path("links", "", IGNORE_ERROR);
 	SCOPED(links_release) struct links copy = { 0 };
@@ -155,22 +167,24 @@ void links_cache_store(const struct links *links, const struct hosts *hosts)
 		size_t host = links_find(links, hosts->entries[i].name);
 		SCOPED_FREE char *identity = host_identity(&hosts->entries[i]);
 
-		if (host < links->hosts) {
+		if (identity && host < links->hosts) {
 			rename_host(&copy, host, identity);
 			renamed++;
 		}
 	}
 	if (dir && renamed == links->hosts && is_usable(&copy))
-		write_entry(&copy, dir);
+		write_entry(&copy, dir, quality);
 }
 
-static bool read_entry(struct links *out, const char *path, char **identities, size_t count)
+static bool read_entry(struct links *out, const char *path, const struct opt_texts *identities,
+		       enum links_quality least)
 {
 	SCOPED_JSON struct json *json = file_read_json(path, ENTRY_BYTES);
 	struct links all = { 0 }, selected = { 0 };
-	bool found = json && links_from_json(&all, json, IGNORE_ERROR) == 0 &&
-		     links_select(&selected, &all, (const char *const *)identities, count,
-				  IGNORE_ERROR) == 0 &&
+	bool found = json && json_get_count(json, "quality", LINKS_BRIEF) >= least &&
+		     links_from_json(&all, json, IGNORE_ERROR) == 0 &&
+		     links_select(&selected, &all, (const char *const *)identities->values,
+				  identities->count, IGNORE_ERROR) == 0 &&
 		     is_usable(&selected);
 
 	if (found)
@@ -181,25 +195,35 @@ static bool read_entry(struct links *out, const char *path, char **identities, s
 	return found;
 }
 
-bool links_cache_load(struct links *out, const struct hosts *hosts, double age_s)
+static bool identify_hosts(struct opt_texts *identities, const struct hosts *hosts)
+{
+	while (identities->count < hosts->count) {
+		SCOPED_FREE char *identity = host_identity(&hosts->entries[identities->count]);
+
+		if (!identity)
+			return false;
+		opt_texts_add(identities, identity);
+	}
+	return true;
+}
+
+double links_cache_load(struct links *out, const struct hosts *hosts, double max_age_s,
+			enum links_quality least)
 {
 	SCOPED_FREE char *dir = cache_path("links", "", IGNORE_ERROR);
-	SCOPED_FREE char **identities = xcalloc(hosts->count, sizeof(*identities));
+	SCOPED(opt_texts_release) struct opt_texts identities = { 0 };
 	size_t count;
 	SCOPED_FREE struct cached *entries = list_entries(dir, &count);
-	bool found = false;
+	double age_s = -1;
 
-	for (size_t i = 0; i < hosts->count; i++)
-		identities[i] = host_identity(&hosts->entries[i]);
 	for (size_t i = 0; i < count; i++) {
-		found = found || (entries[i].age_s <= age_s &&
-				  read_entry(out, entries[i].path, identities, hosts->count));
+		if (age_s < 0 && entries[i].age_s <= max_age_s &&
+		    identify_hosts(&identities, hosts) &&
+		    read_entry(out, entries[i].path, &identities, least))
+			age_s = entries[i].age_s;
 		free(entries[i].path);
 	}
-	for (size_t i = 0; i < hosts->count; i++) {
-		if (found)
-			rename_host(out, i, hosts->entries[i].name);
-		free(identities[i]);
-	}
-	return found;
+	for (size_t i = 0; age_s >= 0 && i < hosts->count; i++)
+		rename_host(out, i, hosts->entries[i].name);
+	return age_s;
 }

@@ -37,7 +37,7 @@ enum { KEY_BYTES = 1 << 20 };
 
 #define FRESH_S 2.0 /* hosts that were just loaded are not resolved again, one by one */
 
-static pthread_once_t library_once = PTHREAD_ONCE_INIT, srun_once = PTHREAD_ONCE_INIT;
+static pthread_once_t srun_once = PTHREAD_ONCE_INIT;
 
 enum { JUMPS = 8 };
 
@@ -71,6 +71,13 @@ static pthread_once_t jumps_once = PTHREAD_ONCE_INIT;
 static void library_start(void)
 {
 	libssh2_init(0);
+}
+
+void ssh_library_start(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&once, library_start);
 }
 
 /* libssh2 uses our callbacks for the agent too, and expects them to block. The agent may be asking
@@ -647,7 +654,7 @@ static int connect_ssh(struct ssh **out, const struct host *host, struct ssh_wai
 		reason = advantage;
 	if (reason)
 		return connect_openssh(out, host, until, reason, err);
-	pthread_once(&library_once, library_start);
+	ssh_library_start();
 	if (ssh_open(out, host, &opening, err) == 0)
 		return 0;
 	error_prefix(err, "%s", host->name);

@@ -1,4 +1,6 @@
 /* Checks a host's key against known_hosts or the hosts file. */
+#include "lib/ssh/ssh_known.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -34,7 +36,7 @@ struct known_key {
 struct known_keys {
 	struct known_key *entries;
 	size_t count;
-	bool authority; /* a certificate of the host's key would do */
+	struct buf authorities; /* keys whose certificates of the host's key would do */
 };
 
 /* Host key of the server. */
@@ -138,7 +140,7 @@ static void read_known_line(struct ssh *ssh, char *text, const char *name, struc
 			    : !patterns_match(hosts, name))
 		return;
 	if (authority) {
-		out->authority = true;
+		buf_addf(&out->authorities, "%s\n", key);
 		return;
 	}
 	place.type = xstrdup(type);
@@ -193,7 +195,45 @@ static void known_keys_release(struct known_keys *keys)
 		free(keys->entries[i].file);
 	}
 	free(keys->entries);
+	buf_release(&keys->authorities);
 	*keys = (struct known_keys){ 0 };
+}
+
+/* A server has one key of each type, so two such keys belong to different machines. */
+static char *join_keys(const struct known_keys *keys)
+{
+	SCOPED_BUF struct buf text = { 0 };
+
+	for (size_t i = 0; i < keys->count; i++) {
+		const struct known_key *known = &keys->entries[i];
+
+		if (known->revoked || strstr(buf_text(&text), known->key))
+			continue;
+		if (strstr(buf_text(&text), known->type))
+			return NULL;
+		buf_addf(&text, "%s %s\n", known->type, known->key);
+	}
+	buf_addf(&text, "%s", buf_text(&keys->authorities));
+	return text.length ? buf_take(&text) : NULL;
+}
+
+char *ssh_known_identity(const struct host *host)
+{
+	SCOPED(known_keys_release) struct known_keys keys = { 0 };
+	SCOPED_FREE char *name = known_name(host);
+	struct ssh ssh = { .host = host };
+
+	if (host->host_key)
+		return xstrdup(host->host_key);
+	if (host->host_key_check == HOST_KEY_NO_CHECK)
+		return NULL;
+	ssh_library_start();
+	ssh.session = libssh2_session_init(); /* for hashed names */
+	if (!ssh.session)
+		return NULL;
+	find_known(&ssh, name, &keys);
+	libssh2_session_free(ssh.session);
+	return join_keys(&keys);
 }
 
 /* Adds an algorithm that libssh2 supports and `list` lacks. Unsupported ones must stay out: libssh2
@@ -431,7 +471,7 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 		if (match_key(&plain, shown, &which) == KEY_KNOWN)
 			verdict = KEY_KNOWN;
 	}
-	authority = keys.authority || plain.authority;
+	authority = keys.authorities.length || plain.authorities.length;
 	if (verdict == KEY_REVOKED)
 		status = error_set(err, "host key %s is marked as revoked in '%s' line %d",
 				   shown->fingerprint, which->file, which->line);

@@ -76,6 +76,7 @@ struct ssh {
 /* Resolves the host and opens a non-blocking TCP connection before the deadline. */
 int ssh_dial(const struct host *host, struct ssh_wait until, struct error *err);
 
+void ssh_library_start(void); /* before any use of libssh2; thread-safe */
 /* Prefers the key types that known_hosts has for the host. Called before the handshake. */
 void ssh_prefer_known_keys(struct ssh *ssh);
 int ssh_check_host_key(struct ssh *ssh, struct error *err);

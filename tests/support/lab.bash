@@ -38,8 +38,7 @@ setup() {
 	lab_setup
 }
 
-# Runs dstrain on the user's side of the lab. All labs have the same addresses, so they must not
-# share the cache of measured links.
+# Runs dstrain on the user's side of the lab, with a cache for each test file.
 user() {
 	XDG_CACHE_HOME=${XDG_CACHE_HOME:-$BATS_FILE_TMPDIR/cache} lab run -- "$DSTRAIN" "$@"
 }

@@ -503,7 +503,7 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 		return -1;
 	name_racks(train, &reported, choice);
 	if (!train->load->job.params.emulate && !train->is_adopted && has_changed(links, &reported))
-		links_cache_store(&reported, &train->hosts);
+		links_cache_store(&reported, &train->hosts, LINKS_BRIEF);
 	status = network_take_rates(links, &reported, err);
 	links_release(&reported);
 	if (status < 0)

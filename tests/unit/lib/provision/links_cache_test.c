@@ -13,9 +13,10 @@
 #include "tests/support/scratch.h"
 
 static char a[] = "a", b[] = "b", c[] = "c", one[] = "10.0.0.1", two[] = "10.0.0.2";
-static struct host three[] = { { .name = a, .address = one, .port = 22 },
-			       { .name = b, .address = two, .port = 22 },
-			       { .name = c, .address = two, .port = 2222 } };
+static char pin[] = "SHA256:one";
+static struct host three[] = { { .name = a, .address = one, .port = 22, .host_key = pin },
+			       { .name = b, .address = two, .port = 22, .host_key = pin },
+			       { .name = c, .address = two, .port = 2222, .host_key = pin } };
 
 /* The rate from host i to host j is unit * (10 i + j); host 2 has a segment. */
 static void store(struct host *entries, size_t count, double unit)
@@ -33,7 +34,8 @@ static void store(struct host *entries, size_t count, double unit)
 
 		up->from[2] = up->to[0] = up->to[1] = true;
 	}
-	links_cache_store(&links, &(struct hosts){ .entries = entries, .count = count });
+	links_cache_store(&links, &(struct hosts){ .entries = entries, .count = count },
+			  LINKS_PROBED);
 	links_release(&links);
 }
 
@@ -42,7 +44,7 @@ static double load(struct host *entries, size_t count)
 {
 	struct links links = { 0 };
 	bool found = links_cache_load(&links, &(struct hosts){ .entries = entries, .count = count },
-				      LINKS_CACHE_LIFETIME_S);
+				      LINKS_CACHE_LIFETIME_S, LINKS_PROBED) >= 0;
 	double rate = found ? links_pair(&links, 0, 1)->bytes_per_s : 0;
 
 	links_release(&links);
@@ -82,7 +84,7 @@ static void hosts_are_found_by_address_in_any_order(void **state)
 	renamed[1].name = b;
 	store(three, 3, 1);
 	assert_true(links_cache_load(&links, &(struct hosts){ .entries = renamed, .count = 2 },
-				     LINKS_CACHE_FRESH_S));
+				     LINKS_CACHE_FRESH_S, LINKS_BRIEF) >= 0);
 	assert_string_equal(links.names[0], "a");
 	assert_true(links_rate(&links, 0, 1) == 20 && links_rate(&links, 1, 0) == 2);
 	assert_string_equal(links.segments[0].name, "a.up");
@@ -94,6 +96,64 @@ static void hosts_are_found_by_address_in_any_order(void **state)
 	assert_true(load(renamed, 2) == 0);
 }
 
+static void other_machines_at_the_same_addresses_share_nothing(void **state)
+{
+	static char file[] = "known_hosts", other[] = "SHA256:other";
+	struct host pair[] = { three[0], three[1] };
+
+	(void)state;
+	store(pair, 2, 1);
+	pair[0].host_key = other;
+	assert_true(load(pair, 2) == 0);
+	pair[0].host_key = NULL;
+	pair[0].known_hosts = pair[0].global_known_hosts = (char *[]){ file };
+	pair[0].known_hosts_count = pair[0].global_known_hosts_count = 1;
+	write_text(file, "10.0.0.1 ssh-ed25519 AAAA\n");
+	store(pair, 2, 2);
+	write_text(file, "10.0.0.1 ssh-ed25519 BBBB\n");
+	assert_true(load(pair, 2) == 0);
+	write_text(file, "@cert-authority 10.* ssh-ed25519 CCCC\n");
+	store(pair, 2, 3);
+	assert_true(load(pair, 2) == 3);
+	write_text(file, "10.0.0.9 ssh-ed25519 BBBB\n10.0.0.1 ssh-ed25519 AAAA\n");
+	assert_true(load(pair, 2) == 2);
+}
+
+static void hosts_with_unknown_ambiguous_or_unchecked_keys_are_not_cached(void **state)
+{
+	static char file[] = "known_hosts";
+	struct host pair[] = { three[0], three[1] };
+
+	(void)state;
+	pair[0].host_key = NULL;
+	pair[0].known_hosts = pair[0].global_known_hosts = (char *[]){ file };
+	pair[0].known_hosts_count = pair[0].global_known_hosts_count = 1;
+	write_text(file, "");
+	store(pair, 2, 1);
+	write_text(file, "10.0.0.1 ssh-ed25519 AAAA\n10.0.0.1 ssh-ed25519 BBBB\n");
+	store(pair, 2, 1);
+	write_text(file, "10.0.0.1 ssh-ed25519 AAAA\n");
+	pair[0].host_key_check = HOST_KEY_NO_CHECK;
+	store(pair, 2, 1);
+	assert_int_equal(age_entries(0), 0);
+}
+
+static void a_brief_measurement_does_not_replace_a_probe(void **state)
+{
+	struct hosts hosts = { .entries = three, .count = 3 };
+	struct links links;
+
+	(void)state;
+	store(three, 3, 1);
+	age_entries(60);
+	assert_true(links_cache_load(&links, &hosts, LINKS_CACHE_LIFETIME_S, LINKS_BRIEF) >= 60);
+	links_pair(&links, 0, 1)->bytes_per_s = 7;
+	links_cache_store(&links, &hosts, LINKS_BRIEF);
+	links_release(&links);
+	assert_true(load(three, 3) == 1);
+	assert_int_equal(age_entries(0), 2);
+}
+
 static void a_measurement_is_fresh_for_minutes(void **state)
 {
 	struct links links;
@@ -102,7 +162,7 @@ static void a_measurement_is_fresh_for_minutes(void **state)
 	store(three, 3, 1);
 	age_entries(3600);
 	assert_false(links_cache_load(&links, &(struct hosts){ .entries = three, .count = 3 },
-				      LINKS_CACHE_FRESH_S));
+				      LINKS_CACHE_FRESH_S, LINKS_BRIEF) >= 0);
 	assert_true(load(three, 3) == 1);
 }
 
@@ -149,6 +209,11 @@ int main(void)
 		cmocka_unit_test_setup(hosts_are_found_by_address_in_any_order, empty_cache),
 		cmocka_unit_test_setup(the_latest_complete_measurement_counts_for_a_week,
 				       empty_cache),
+		cmocka_unit_test_setup(other_machines_at_the_same_addresses_share_nothing,
+				       empty_cache),
+		cmocka_unit_test_setup(
+			hosts_with_unknown_ambiguous_or_unchecked_keys_are_not_cached, empty_cache),
+		cmocka_unit_test_setup(a_brief_measurement_does_not_replace_a_probe, empty_cache),
 		cmocka_unit_test_setup(a_measurement_is_fresh_for_minutes, empty_cache),
 		cmocka_unit_test_setup(the_number_of_entries_is_bounded, empty_cache),
 		cmocka_unit_test_setup(a_damaged_cache_is_ignored, empty_cache),
