@@ -133,6 +133,26 @@ static int describe_recipe(struct query *query, struct error *err)
 	return 0;
 }
 
+/* Without --links and --hosts, the recipe names the hosts whose probe is reused. */
+static int read_network(struct query *query)
+{
+	const struct plan_flags *flags = flags_of(query);
+	SCOPED(job_load_release) struct job_load load = { 0 };
+	struct job_flags job = flags->job;
+	struct error err;
+
+	if (!job.links && !job.hosts && flags->common.operand_count > 0) {
+		if (job_load(&load, flags->common.operands[0], &job) < 0) {
+			job_load_report(&load);
+			return EXIT_USAGE;
+		}
+		job.hosts = load.job.params.hosts;
+	}
+	if (network_from_flags(&query->network, &query->slots, &job, flags->rtt, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	return EXIT_DONE;
+}
+
 static int read_recipe(struct query *query, const char *path)
 {
 	struct job_load *load = &query->load;
@@ -252,10 +272,9 @@ static int make_plan(struct query *query)
 	struct rank_plan *network = &query->network;
 	struct plan_env *env = &query->workload.plan;
 	int status = EXIT_DONE;
-	struct error err;
 
-	if (network_from_flags(network, &query->slots, &flags->job, flags->rtt, &err) < 0)
-		return output_failure(EXIT_USAGE, &err);
+	if (read_network(query) != EXIT_DONE)
+		return EXIT_USAGE;
 	if (network->world > UINT16_MAX) {
 		log_error("too many ranks: %d; the limit is %d", network->world, UINT16_MAX);
 		return EXIT_USAGE;
@@ -314,8 +333,10 @@ static void suggest_run(const struct query *query)
 	if (flags->job.hosts || (local && !query->load.job.params.emulate))
 		printf(" --hosts %s",
 		       shell_quote(flags->job.hosts ? flags->job.hosts : "HOSTS").text);
-	printf(" --links %s%s", shell_path(flags->job.links).text,
-	       flags->job.adapts ? " --auto" : "");
+	if (flags->job.links)
+		printf(" --links %s", shell_path(flags->job.links).text);
+	if (flags->job.adapts)
+		printf(" --auto");
 	for (size_t i = 0; i < flags->job.set.count; i++)
 		printf(" --set %s", shell_quote(flags->job.set.values[i]).text);
 	if (flags->period > 0)
@@ -329,11 +350,6 @@ static int plan_main(const struct flags *common)
 	struct query query = { .common = common, .all = flags->all };
 	int status;
 
-	if (!flags->job.links) {
-		log_error("no network given; measure it with `dstrain probe --save links.json`, "
-			  "and plan with --links links.json");
-		return EXIT_USAGE;
-	}
 	if ((flags->job.set.count > 0 || flags->job.adapts) && flags->common.operand_count == 0) {
 		log_error("%s needs a RECIPE argument", flags->job.adapts ? "--auto" : "--set");
 		return EXIT_USAGE;
@@ -408,7 +424,8 @@ const struct command plan_command = {
 	.summary = "Choose the fastest way to synchronise on a network",
 	.details = "Predicts the step time and bottleneck of each allreduce algorithm, and of "
 		   "ds_sync (averaging in small groups that change every step), on the network in "
-		   "--links. Does not start workers or connect to hosts, so it also works for "
+		   "--links, or in the latest probe of the hosts. Does not start workers or "
+		   "connect to hosts, so it also works for "
 		   "networks you do not have. --hosts selects hosts and sets their slots.\n"
 		   "The compute time per step comes from --compute, the links file, or a short "
 		   "measurement on this machine. If the recipe has a compressor, its ratio and "

@@ -36,12 +36,6 @@ struct probe_flags {
 	bool pairs_only, ssh_only;
 };
 
-/* A recipe has to name a model and data; the workers of a probe build neither. */
-static const char recipe[] = "data: {format: synthetic, samples: 1, features: 1, classes: 2}\n"
-			     "model: {preset: softmax}\n"
-			     "train: {batch: 10000000}\n"
-			     "transport: {look: 0s}\n";
-
 /* Default time limit on a fast local network: a constant, and a part for each host. */
 #define FEW_S  3.5
 #define HOST_S 1.0
@@ -138,7 +132,7 @@ static int probe_prepare(struct probe *probe, struct error *err)
 	const struct probe_flags *flags = probe->flags;
 
 	probe->load.allocated = true;
-	if (job_load_text(&probe->load, recipe, "probe", &flags->train.job) < 0) {
+	if (job_load_text(&probe->load, probe_recipe, "probe", &flags->train.job) < 0) {
 		job_load_report(&probe->load);
 		return error_set(err, "the probe was not started");
 	}

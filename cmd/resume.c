@@ -20,6 +20,7 @@
 #include "cmd/train/train_memory.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_privacy.h"
+#include "cmd/train/train_probe.h"
 #include "cmd/train/train_setup.h"
 #include "cmd/unattended/follow.h"
 #include "cmd/unattended/handover.h"
@@ -367,6 +368,7 @@ static int launch_again(struct train *train)
 	train_privacy_resume(train, false);
 	if (!train->flags->dry_run)
 		return resume_train(train);
+	train_probe_reuse(train);
 	train_dry_run(train);
 	return EXIT_DONE;
 }
@@ -412,6 +414,7 @@ static int show_plan(struct train *train)
 		return output_failure(EXIT_USAGE, &err);
 	if (train_memory_admit(train, NULL, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
+	train_probe_reuse(train);
 	train_dry_run(train);
 	return EXIT_DONE;
 }

@@ -14,6 +14,7 @@
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_memory.h"
 #include "cmd/train/train_plan.h"
+#include "cmd/train/train_probe.h"
 #include "cmd/train/train_setup.h"
 #include "cmd/unattended/follow.h"
 #include "cmd/unattended/handover.h"
@@ -25,7 +26,9 @@
 /* Prints a plan only if the links and the model are known. */
 static int dry_run(struct train *train)
 {
-	bool known = train->plan.source != NETWORK_PROBE && !job_data_on_hosts(&train->load->job);
+	bool has_links = train->plan.source != NETWORK_PROBE ||
+			 (train_probe_reuse(train) && train->load->job.data.entry);
+	bool known = has_links && !job_data_on_hosts(&train->load->job);
 	int status = known ? train_plan_choose(train) : EXIT_DONE;
 	struct error err;
 

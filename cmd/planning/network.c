@@ -9,11 +9,13 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/provision/links_cache.h"
+#include "lib/system/log.h"
 #include "runtime/job/job.h"
 #include "runtime/transport/emulate.h"
 
@@ -223,13 +225,43 @@ static int select_hosts(struct links *links, size_t **slots, const struct job_fl
 	return 0;
 }
 
+void network_log_reuse(double age_s)
+{
+	log_info("reusing the probe of %s ago; to measure again: dstrain probe",
+		 units_show_seconds(age_s).text);
+}
+
+static int read_probed(struct rank_plan *out, size_t **slots, const char *spec, struct error *err)
+{
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
+	double age_s = -1;
+
+	if (spec && network_flags_hosts(&hosts, spec, err) < 0)
+		return -1;
+	if (hosts.count > 1)
+		age_s = links_cache_load(&out->links, &hosts, LINKS_CACHE_LIFETIME_S, LINKS_PROBED);
+	if (age_s < 0)
+		return error_set(err, "no network given; measure it with `dstrain probe --save "
+				      "links.json`, and plan with --links links.json");
+	network_log_reuse(age_s);
+	*slots = xcalloc(hosts.count, sizeof(size_t));
+	for (size_t i = 0; i < hosts.count; i++)
+		(*slots)[i] = hosts.entries[i].slots;
+	out->host_of = rank_plan_spread(*slots, hosts.count, &out->world);
+	return 0;
+}
+
 int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_flags *flags,
 		       const char *rtt, struct error *err)
 {
 	struct links *links = &out->links;
 	struct links_script script = { 0 };
-	int status = network_flags_classes(links, &script, flags->links, rtt, err);
+	int status;
 
+	if (!flags->links)
+		return rtt ? error_set(err, "--rtt needs --links")
+			   : read_probed(out, slots, flags->hosts, err);
+	status = network_flags_classes(links, &script, flags->links, rtt, err);
 	if (status == 0) {
 		*slots = xcalloc(links->hosts, sizeof(size_t));
 		for (size_t h = 0; h < links->hosts; h++)
@@ -270,14 +302,14 @@ void network_drop_times(struct links *links, const struct job *job)
 }
 
 int network_find_rates(struct links *links, const struct network_env *env, double max_age_s,
-		       struct error *err)
+		       double *age_s, struct error *err)
 {
 	const struct job *job = env->job;
 	SCOPED(links_release) struct links all = { 0 };
 	int status = network_given(&all, env, err);
 
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
-		links_cache_load(&all, env->hosts, max_age_s, LINKS_BRIEF);
+		*age_s = links_cache_load(&all, env->hosts, max_age_s, LINKS_BRIEF);
 	if (status == 0 && all.hosts && network_take_rates(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	network_drop_times(links, job);

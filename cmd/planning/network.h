@@ -54,17 +54,19 @@ int network_measured(struct rank_plan *out, const struct network_env *env,
 		     const struct links *measured, struct error *err);
 /* Leaves the rates unknown, and also sets out->world. With one host, sets only out->host_of. */
 void network_outline(struct rank_plan *out, const struct network_env *env);
-/* Reads --links for the hosts of --hosts, and also sets out->world and the ranks of each host.
- * `rtt` may be NULL. The caller releases both outputs, also after an error. */
+/* Reads --links, or else the latest probe, for the hosts of --hosts. Also sets out->world and the
+ * ranks of each host. `rtt` may be NULL. The caller releases both outputs, also after an error. */
 int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_flags *flags,
 		       const char *rtt, struct error *err);
 
 /* Replaces the rates between the hosts of `links` by those of `from`, which must have them all. */
 int network_take_rates(struct links *links, const struct links *from, struct error *err);
-/* Likewise from network_given, or from cached links of at most `max_age_s`. Leaves the rates
- * unknown if neither has them. */
+/* Likewise from network_given, or from cached links of at most `max_age_s`, whose age goes to
+ * *age_s. Leaves the rates unknown if neither has them. */
 int network_find_rates(struct links *links, const struct network_env *env, double max_age_s,
-		       struct error *err);
+		       double *age_s, struct error *err);
+/* Logs that the links come from the cache. */
+void network_log_reuse(double age_s);
 /* Drops compute times that may be those of another model, because the job's is not known yet. */
 void network_drop_times(struct links *links, const struct job *job);
 

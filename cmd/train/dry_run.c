@@ -60,7 +60,7 @@ static void print_variables(const struct opt_texts *env)
 /* True if the links have to be measured before a plan can be made. */
 static bool measures(const struct train *train)
 {
-	return train->plan.source == NETWORK_PROBE;
+	return train->plan.source == NETWORK_PROBE && train->plan.rank_plan.links.hosts == 0;
 }
 
 static bool plans_later(const struct train *train)

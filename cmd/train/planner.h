@@ -53,7 +53,7 @@ extern const struct planner auto_planner;
 struct train_plan {
 	const struct planner *planner; /* set by train_plan_open */
 	void *state;
-	struct links known; /* links of all measured hosts, for train_plan_renew */
+	struct links known; /* links of all measured hosts, for train_plan_renew and uploads */
 
 	/* For the current hosts. */
 	enum network_source source;

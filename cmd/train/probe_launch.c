@@ -15,6 +15,12 @@
 
 #define PLAIN_S 5.0 /* seconds between progress lines where none can be rewritten */
 
+/* A recipe has to name a model and data; the workers of a probe build neither. */
+const char probe_recipe[] = "data: {format: synthetic, samples: 1, features: 1, classes: 2}\n"
+			    "model: {preset: softmax}\n"
+			    "train: {batch: 10000000}\n"
+			    "transport:\n  look: 0s\n";
+
 static void probe_launch_show(struct probe_launch *probe, const struct survey_report *now)
 {
 	SCOPED_FREE char *full = NULL, *narrow = NULL;
@@ -93,10 +99,10 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 	progress_hide();
 	/* Threads have no real network, and pairs alone would hide the shared links. */
 	if (end == SUPERVISE_DONE && probe->report.has_links && !probe->threads &&
-	    !probe->params.pairs_only)
+	    !probe->params.pairs_only && !probe->params.compute_only)
 		links_cache_store(&probe->report.links, probe->hosts,
-				  probe->params.adaptive || probe->report.searched ? LINKS_PROBED
-										   : LINKS_BRIEF);
+				  !probe->is_brief || probe->report.searched ? LINKS_PROBED
+									     : LINKS_BRIEF);
 	probe->failures = launched.supervise.report;
 	return end;
 }

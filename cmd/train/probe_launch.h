@@ -14,6 +14,9 @@ struct hosts;
 struct control_server;
 struct provision_files;
 
+/* For a probe without a job that synchronises. Keys of `transport` may be appended. */
+extern const char probe_recipe[];
+
 /* All borrowed; zeroed except for the fields marked `in`. */
 struct probe_launch {
 	const struct hosts *hosts;	     /* in: one rank per slot */
@@ -25,7 +28,8 @@ struct probe_launch {
 	const size_t *slots;	     /* in: training ranks per host, for trial steps; NULL: none */
 	struct control_server *server;		 /* in: as in struct launch; NULL: none */
 	const struct supervise_elastic *elastic; /* in: as in struct supervise */
-	bool live, quiet;			 /* in: rewrite one line; print nothing */
+	bool is_brief;	  /* in: the time limit may be too short for a plan */
+	bool live, quiet; /* in: rewrite one line; print nothing */
 
 	struct survey_report report; /* out: the latest, complete or not */
 	struct buf failures;	     /* out: as supervise.report */

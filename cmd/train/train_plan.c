@@ -88,7 +88,8 @@ static void choose_scheme(struct train *train)
 		return;
 	network_outline(&network, &env);
 	if (network.world)
-		network_find_rates(&network.links, &env, LINKS_CACHE_LIFETIME_S, &ignored);
+		network_find_rates(&network.links, &env, LINKS_CACHE_LIFETIME_S, &(double){ 0 },
+				   &ignored);
 	planning_choose_scheme(&(struct workload_env){
 		.load = train->load,
 		.links = planned->hosts == network.links.hosts ? planned : &network.links,
@@ -431,7 +432,7 @@ static int write_files(const struct train *train, struct error *err)
 int train_plan_make(struct train *train)
 {
 	struct error err;
-	int status = train->plan.source == NETWORK_PROBE ? train_probe(train) : EXIT_DONE;
+	int status = train_probe(train);
 
 	if (status == EXIT_DONE)
 		status = train_plan_choose(train);

@@ -380,6 +380,42 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 	return count_failed(&upload);
 }
 
+uint64_t provision_data_bytes(const struct provision_files *files)
+{
+	uint64_t bytes = 0;
+
+	for (size_t i = 1; i < files->count; i++)
+		bytes += files->entries[i].bytes;
+	return bytes;
+}
+
+size_t provision_count_lacking(const struct hosts *hosts, const struct provision_files *files,
+			       size_t width)
+{
+	SCOPED_FREE struct provision_file *entries = xcalloc(files->count, sizeof(*entries));
+	struct provision_files large = { .entries = entries, .programs = files->programs };
+	SCOPED(host_sessions_release)
+	struct host_sessions sessions = {
+		.entries = xcalloc(hosts->count, sizeof(*sessions.entries)),
+		.count = hosts->count,
+		.stop = stop_flag(),
+	};
+	struct opening opening = { .sessions = &sessions, .files = &large };
+	uint64_t bytes = provision_data_bytes(files);
+	size_t lacking = 0;
+
+	for (size_t i = 0; i < files->count; i++)
+		if (i == 0 || files->entries[i].bytes >= bytes / (files->count - 1))
+			entries[large.count++] = files->entries[i];
+	for (size_t i = 0; i < hosts->count; i++)
+		sessions.entries[i].host = &hosts->entries[i];
+	if (fanout_all(hosts->count, width, open_one, &opening, sessions.stop, IGNORE_ERROR) < 0)
+		return 0;
+	for (size_t i = 0; i < hosts->count; i++)
+		lacking += sessions.entries[i].lacks_data;
+	return lacking;
+}
+
 struct removal {
 	const struct host_sessions *sessions;
 	const char *digest;

@@ -29,6 +29,11 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 		       const struct provision_files *files, size_t width, int *status,
 		       struct error *errors);
+/* Counts the hosts that lack a data file of at least the mean size. Uploads nothing, and returns 0
+ * if a host fails. */
+size_t provision_count_lacking(const struct hosts *hosts, const struct provision_files *files,
+			       size_t width);
+uint64_t provision_data_bytes(const struct provision_files *files); /* without the binary */
 /* Returns the digest of the archive of the program's directory; NULL if there is none. */
 const char *provision_archive(const struct provision_files *files);
 /* Deletes that archive from the reachable hosts. `digest` may be NULL. */

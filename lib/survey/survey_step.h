@@ -12,6 +12,7 @@ struct survey_params {
 	double precision;  /* 95 % interval of a rate, relative: 0.05 */
 	size_t concurrent; /* limit of concurrent flows; 0: none */
 	bool pairs_only;   /* no competing flows */
+	bool compute_only; /* the links are known, so the workers skip the survey */
 	const char *const
 		*groups; /* [hosts] racks or sites if known, entries may be NULL; or NULL */
 };

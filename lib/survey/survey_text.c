@@ -18,6 +18,7 @@ static const struct field params_fields[] = {
 	JSON_FIELD(survey_params, precision, "precision", .fallback = 0.05),
 	JSON_FIELD(survey_params, concurrent, "concurrent"),
 	JSON_FIELD(survey_params, pairs_only, "pairs_only"),
+	JSON_FIELD(survey_params, compute_only, "compute_only"),
 	{ 0 },
 };
 

@@ -36,6 +36,7 @@ struct probe {
 	size_t hosts;
 	char **names, **groups; /* [hosts] */
 	struct survey *survey;	/* NULL except on rank 0 */
+	bool compute_only;
 	struct survey_report report;
 	double *compute_s;	    /* [hosts] of a training step; NULL: not measured */
 	struct link_host *machines; /* [hosts], instead of compute_s for stages; may be NULL */
@@ -74,6 +75,7 @@ static int build_survey(struct probe *probe, struct error *err)
 		return -1;
 	for (size_t i = 0; i < probe->hosts; i++)
 		probe->names[i] = probe_name_of(env, i);
+	probe->compute_only = params.compute_only;
 	probe->survey = survey_new((const char *const *)probe->names, probe->hosts, &params);
 	return 0;
 }
@@ -136,7 +138,7 @@ static int run_survey(struct probe *probe, struct error *err)
 	int status = 0;
 
 	probe->began = clock_now();
-	while (status == 0 && survey_next(probe->survey, &step)) {
+	while (status == 0 && !probe->compute_only && survey_next(probe->survey, &step)) {
 		SCOPED_FREE struct survey_result *results = xcalloc(step.count, sizeof(*results));
 
 		probe_report(probe, step.why);

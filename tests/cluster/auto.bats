@@ -212,7 +212,7 @@ compressed() { # RATE [FLAGS]
 
 @test "an interrupt ends the measurement immediately, and leaves nothing behind" {
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
-		--set plan.probe_seconds=600s >out 2>&1 3>&-) &
+		--set plan.probe_seconds=600s --links probe >out 2>&1 3>&-) &
 	pid=$!
 	until_true grep -q 'probe: ' out
 	kill -INT $pid
@@ -226,7 +226,7 @@ compressed() { # RATE [FLAGS]
 
 @test "a run that measures links can be seen, and stopped from elsewhere" {
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
-		--set plan.probe_seconds=600s >out 2>&1 3>&-) &
+		--set plan.probe_seconds=600s --links probe >out 2>&1 3>&-) &
 	pid=$!
 	until_true grep -q 'probe: ' out
 	run "$DSTRAIN" status run --json

@@ -14,6 +14,7 @@ struct train_auto {
 	struct links known;	 /* as the ranks last reported them */
 	struct links given;	 /* by the user, for the names of the racks */
 	struct opt_texts hosts;	 /* of the ranks of the last attempt */
+	double cached_s;	 /* age of the links, if positive: they come from the cache */
 	bool measures;		 /* a host has joined, so only rates from this run's ranks count */
 	bool replans;		 /* flags of `resume` ask for a new decision */
 	bool plain;		 /* the attempt has one host, and runs bsp without compression */

@@ -65,7 +65,7 @@ static int read_decisions(struct train *train, struct error *err)
  * may be unknown. The world stays 0 if there is only one host. */
 static int find_network(struct train *train, struct error *err)
 {
-	const struct train_auto *state = train_auto_of(train);
+	struct train_auto *state = train_auto_of(train);
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	struct network_env env = train_network(train);
 
@@ -75,7 +75,8 @@ static int find_network(struct train *train, struct error *err)
 	train->plan.outlook = "the strategy and compression are chosen during the run";
 	if (network_take_rates(&rank_plan->links, &state->known, err) == 0 || state->measures)
 		return 0;
-	return network_find_rates(&rank_plan->links, &env, LINKS_CACHE_FRESH_S, err);
+	return network_find_rates(&rank_plan->links, &env, LINKS_CACHE_FRESH_S, &state->cached_s,
+				  err);
 }
 
 static int auto_prepare(struct train *train, struct error *err)
@@ -262,6 +263,8 @@ static void auto_begin(struct train *train)
 	struct choice choice;
 	struct decision *added;
 
+	if (train_auto_of(train)->cached_s > 0)
+		network_log_reuse(train_auto_of(train)->cached_s);
 	if (train->load->recorded || !choose_hosts(train, &choice))
 		return;
 	added = add_decision(train, &choice);

@@ -17,6 +17,7 @@ struct upload_sources {
 	struct host *hosts;
 	size_t count, next;
 	size_t begun, ended; /* uploads */
+	bool is_deferred;
 };
 
 struct upload_sources *upload_sources_new(void)
@@ -34,6 +35,13 @@ void upload_sources_free(struct upload_sources *sources)
 	pthread_mutex_destroy(&sources->lock);
 	free(sources->hosts);
 	free(sources);
+}
+
+void upload_sources_defer(struct upload_sources *sources, bool is_deferred)
+{
+	pthread_mutex_lock(&sources->lock);
+	sources->is_deferred = is_deferred;
+	pthread_mutex_unlock(&sources->lock);
 }
 
 void upload_sources_begin(struct upload_sources *sources)
@@ -70,6 +78,8 @@ bool upload_sources_join(struct upload_sources *sources, const struct host *join
 		pthread_mutex_unlock(&sources->lock);
 		clock_sleep(look_s);
 		pthread_mutex_lock(&sources->lock);
+		if (sources->is_deferred)
+			first = clock_now() + first_s;
 	}
 	found = sources->count > 0;
 	if (found)

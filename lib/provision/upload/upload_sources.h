@@ -14,6 +14,8 @@ void upload_sources_free(struct upload_sources *sources); /* may be NULL */
 /* Call these around every upload, so that joining hosts can wait for it to finish. */
 void upload_sources_begin(struct upload_sources *sources);
 void upload_sources_end(struct upload_sources *sources);
+/* Joining hosts also wait while the first upload is deferred until after a probe. */
+void upload_sources_defer(struct upload_sources *sources, bool is_deferred);
 /* Like upload_sources_begin, for a joining host: while there is no source, first waits for other
  * uploads. Returns true and a source other than `joiner`, if there is one. */
 bool upload_sources_join(struct upload_sources *sources, const struct host *joiner,
