@@ -9,6 +9,7 @@
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
+#include "lib/links/racks.h"
 #include "lib/links/segment_index.h"
 #include "lib/provision/connection/host_session.h"
 
@@ -33,6 +34,15 @@ static float guess_rate(const struct host *a, const struct host *b)
 									  : 1;
 }
 
+static void find_racks(struct upload_tree *tree, const struct links *links, const size_t *positions)
+{
+	SCOPED(racks_release) struct racks racks = racks_of_hosts(links);
+
+	for (size_t i = 0; i < tree->count; i++)
+		while (racks.rack_of[positions[tree->rack_of[i]]] != racks.rack_of[positions[i]])
+			tree->rack_of[i]++;
+}
+
 void upload_tree_init(struct upload_tree *tree, const struct host_session *sessions, size_t count,
 		      const struct links *links)
 {
@@ -41,7 +51,10 @@ void upload_tree_init(struct upload_tree *tree, const struct host_session *sessi
 
 	*tree = (struct upload_tree){ .nodes = xcalloc(count, sizeof(*tree->nodes)),
 				      .count = count,
-				      .rates = xcalloc(count * count, sizeof(*tree->rates)) };
+				      .rates = xcalloc(count * count, sizeof(*tree->rates)),
+				      .rack_of = xcalloc(count, sizeof(*tree->rack_of)) };
+	if (positions && links_have_any_rate(links))
+		find_racks(tree, links, positions);
 	for (size_t from = 0; from < count; from++)
 		for (size_t to = 0; to < count; to++) {
 			double rate =
@@ -71,8 +84,9 @@ static bool is_reached(const struct upload_node *node)
 }
 
 /* Adds the fastest edge from a reached host; of equal ones that between the closest neighbours in
- * the list of hosts, which is usually in rack order. */
-static bool add_edge(struct upload_tree *tree, size_t *children)
+ * the list of hosts, which is usually in rack order. `exits` counts the edges that leave each rack.
+ */
+static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
 {
 	size_t parent = 0, child = 0, best_distance = 0;
 	float best = 0;
@@ -81,8 +95,10 @@ static bool add_edge(struct upload_tree *tree, size_t *children)
 		if (!is_waiting(&tree->nodes[to]) || tree->nodes[to].direct)
 			continue;
 		for (size_t from = 0; from < tree->count; from++) {
-			float rate =
-				tree->rates[from * tree->count + to] / (float)(1 + children[from]);
+			size_t rack = tree->rack_of[from];
+			size_t leaving = rack == tree->rack_of[to] ? 0 : exits[rack];
+			size_t flows = leaving > children[from] ? leaving : children[from];
+			float rate = tree->rates[from * tree->count + to] / (float)(1 + flows);
 			size_t distance = from < to ? to - from : from - to;
 
 			if (!is_reached(&tree->nodes[from]) || rate < best ||
@@ -98,6 +114,8 @@ static bool add_edge(struct upload_tree *tree, size_t *children)
 		return false;
 	tree->nodes[child].parent = parent;
 	children[parent]++;
+	if (tree->rack_of[parent] != tree->rack_of[child])
+		exits[tree->rack_of[parent]]++;
 	return true;
 }
 
@@ -132,10 +150,11 @@ static bool add_root(struct upload_tree *tree)
 void upload_tree_build(struct upload_tree *tree)
 {
 	SCOPED_FREE size_t *children = xcalloc(tree->count, sizeof(*children));
+	SCOPED_FREE size_t *exits = xcalloc(tree->count, sizeof(*exits));
 
 	for (size_t i = 0; i < tree->count; i++)
 		tree->nodes[i].parent = UPLOAD_NONE;
-	while (add_edge(tree, children) || add_root(tree))
+	while (add_edge(tree, children, exits) || add_root(tree))
 		;
 }
 
@@ -143,5 +162,6 @@ void upload_tree_release(struct upload_tree *tree)
 {
 	free(tree->nodes);
 	free(tree->rates);
+	free(tree->rack_of);
 	*tree = (struct upload_tree){ 0 };
 }

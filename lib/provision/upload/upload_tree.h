@@ -25,7 +25,8 @@ struct upload_node {
 struct upload_tree {
 	struct upload_node *nodes; /* [count]; the caller fills them before each build */
 	size_t count;
-	float *rates; /* [count * count], from * count + to; relative; 0: the edge is unusable */
+	float *rates;	 /* [count * count], from * count + to; relative; 0: the edge is unusable */
+	size_t *rack_of; /* [count]: the first host of the same rack */
 };
 
 /* Takes the rates from `links` (may be NULL) if they cover all hosts. Otherwise assumes that links
@@ -35,9 +36,9 @@ void upload_tree_init(struct upload_tree *tree, const struct host_session *sessi
 /* Excludes an edge that has failed, in both directions. */
 void upload_tree_cut(struct upload_tree *tree, size_t a, size_t b);
 /*
- * Sets the parents: a maximum spanning forest, in which the children of a host share its rate.
- * Equal links give a chain, and a slow link between racks is crossed once. This machine sends only
- * to hosts that no other can reach.
+ * Sets the parents: a maximum spanning forest, in which the children of a host share its rate, and
+ * the edges that leave a rack share its uplink. Equal links give a chain, and a slow link between
+ * racks is crossed once. This machine sends only to hosts that no other can reach.
  */
 void upload_tree_build(struct upload_tree *tree);
 void upload_tree_release(struct upload_tree *tree);

@@ -99,12 +99,43 @@ static void a_slow_link_is_crossed_once_and_a_slow_sender_is_a_leaf(void **state
 	links_release(&links);
 }
 
+/* Host i is in rack i % 3. Rack 0 has the file, and its uplink was measured a little faster. */
+static void each_uplink_is_crossed_once_with_several_sources(void **state)
+{
+	const char *list[HOSTS];
+	struct upload_tree tree;
+	struct links links;
+	size_t exits[3] = { 0 };
+
+	(void)state;
+	for (size_t i = 0; i < HOSTS; i++)
+		list[i] = names[i];
+	links_init(&links, list, HOSTS);
+	for (size_t from = 0; from < HOSTS; from++)
+		for (size_t to = 0; to < HOSTS; to++)
+			links_pair(&links, from, to)->bytes_per_s = from % 3 == to % 3 ? 1e8
+								    : from % 3	       ? 1e6
+										       : 1.1e6;
+	tree = tree_of(&links);
+	for (size_t i = 0; i < HOSTS; i += 3)
+		tree.nodes[i].role = UPLOAD_HAS;
+	upload_tree_build(&tree);
+	for (size_t i = 0; i < HOSTS; i++)
+		if (tree.nodes[i].parent < HOSTS && tree.nodes[i].parent % 3 != i % 3)
+			exits[tree.nodes[i].parent % 3]++;
+	assert_int_equal(exits[0], 1);
+	assert_int_equal(exits[1] + exits[2], 1);
+	upload_tree_release(&tree);
+	links_release(&links);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(unknown_links_give_a_chain_from_the_host_that_has_most),
 		cmocka_unit_test(failed_edges_are_avoided),
 		cmocka_unit_test(a_slow_link_is_crossed_once_and_a_slow_sender_is_a_leaf),
+		cmocka_unit_test(each_uplink_is_crossed_once_with_several_sources),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
