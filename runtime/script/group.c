@@ -13,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -53,6 +54,8 @@ struct reply {
 	struct buf body;
 	int fd; /* passed to the script; -1: none */
 };
+
+static const char *(*classify_file)(const char *directory, const char *name);
 
 static int channel_start(struct group_service *service, int socket, struct error *err);
 
@@ -132,6 +135,19 @@ static void put_layout(const struct net *net, struct buf *out)
 	}
 }
 
+static int put_secrecy(const struct buf *body, struct buf *out, struct error *err)
+{
+	struct wire wire = wire_reader(body->data, body->length);
+	SCOPED_FREE char *directory = wire_get_text(&wire), *name = wire_get_text(&wire);
+	const char *secret;
+
+	if (wire.failed || !classify_file)
+		return error_set(err, "cannot check a file for secrets (protocol error)");
+	secret = classify_file(directory, name);
+	buf_addf(out, "%s", secret ? secret : "");
+	return 0;
+}
+
 static void count_direct(struct group_service *service, const struct group_request *request)
 {
 	struct error ignored;
@@ -185,6 +201,7 @@ static int channel_run(struct group_channel *channel, struct reply *reply, struc
 		return group_mail_post(service->mail, peer, &coll->body, err);
 	case GROUP_COLLECT: return group_mail_collect(service->mail, &reply->body, err);
 	case GROUP_QUERY: return group_mail_query(service->mail, &coll->body, &reply->body, err);
+	case GROUP_SECRECY: return put_secrecy(&coll->body, &reply->body, err);
 	default: return channel_collective(channel, &reply->body, err);
 	}
 }
@@ -299,6 +316,11 @@ static int channel_start(struct group_service *service, int socket, struct error
 	file_close(&channel->socket);
 	free(channel);
 	return error_set(err, "cannot start a thread for the process group: %s", strerror(problem));
+}
+
+void group_secrecy_set(const char *(*classify)(const char *directory, const char *name))
+{
+	classify_file = classify;
 }
 
 int group_service_start(struct group_service **out, int socket, struct net *net,

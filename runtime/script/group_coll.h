@@ -19,6 +19,7 @@ enum group_request_kind {
 	GROUP_COLLECT, /* reply: see group_mail_collect */
 	GROUP_QUERY,   /* body and reply: see group_store_query */
 	GROUP_COUNT,   /* the script sent `bytes` directly, in `total` nanoseconds; no reply */
+	GROUP_SECRECY, /* body: a directory and a name, as texts; reply: see group_secrecy_set */
 
 	/* Collectives. The body lists the members, as u32. */
 	GROUP_SUM,	 /* of the float32 values in `bytes` at offset `total` */

@@ -43,3 +43,35 @@ setup_file() {
 	assert_equal "$(grep ^read run/logs/rank-1.log)" 'read trained trained'
 	assert_equal "$(cat model.txt notes.txt)" $'mine\nmine'
 }
+
+@test "secrets are neither announced nor served" {
+	echo '  here: {local: yes}' >>hosts.yaml
+	sed -i '/h2: {/d' hosts.yaml
+	cat >train.py <<-'END'
+		import os, pathlib, torch.distributed as dist
+		dist.init_process_group("gloo")
+		key = "-----BEGIN PRIVATE" + " KEY-----" + "A" * 64
+		files = {"known_hosts": "h1", "account.json": f'{{"key": "{key}"}}', ".netrc": "machine h1",
+		         "more.yaml": "hosts: {a: {address: h1}}", "pip.conf": "https://me:word@index.invalid/",
+		         "constraints.txt": "numpy", "later.yaml": "rate: 1"}
+		is_here = dist.get_rank() == 1
+		for _ in range(2):
+		    if is_here:
+		        for name, text in files.items():
+		            pathlib.Path(name).write_text(text)
+		    dist.barrier()
+		if is_here:
+		    pathlib.Path("later.yaml").write_text(key)
+		dist.broadcast_object_list([None], src=1)
+		print("found", *sorted(files.keys() & os.listdir()))
+		try:
+		    open("later.yaml")
+		except RuntimeError as error:
+		    print("refused", error)
+	END
+	run -0 user run --hosts hosts.yaml --run-dir run -- /usr/bin/python3 train.py
+	assert_line 'found constraints.txt later.yaml'
+	assert_line --regexp '^refused .*later.yaml.*it is secret \(private key\)'
+	assert_line --partial "not sharing 'known_hosts' with other hosts, because it is secret (SSH file)"
+	assert_equal "$(grep -c "not sharing 'account.json'" run/logs/rank-1.log)" 1
+}

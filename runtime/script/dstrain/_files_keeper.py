@@ -22,7 +22,7 @@ from . import _files_hooks as hooks
 from . import _files_transfer as transfer
 from ._connection import notify, warn
 from ._files_watch import Change, Watcher, is_shareable, stamp
-from ._group_channel import adopt
+from ._group_channel import SECRECY, adopt
 from ._group_host import CREDENTIALS
 from ._group_messages import Mail
 
@@ -69,10 +69,12 @@ class Keeper:
     def __init__(self, mail: Mail, root: str, is_copy: bool, watcher: Watcher) -> None:
         self._root, self._is_copy, self._watcher = root, is_copy, watcher
         self._port = transfer.Port(mail)
+        self._channel = mail.channel.open()
         self._address = f"dstrain-files-{os.urandom(16).hex()}"
         self._lock = threading.Lock()
         self._written: set[str] = set()  # by this host
         self._contested: set[str] = set()  # also by another host
+        self._withheld: set[str] = set()  # secrets that have caused a warning
         self._placed: dict[str, int | None] = {}  # the stamps of what came from other hosts
         self._pending: dict[str, tuple[int, Entry]] = {}  # the owners of placeholders
         self._aside: dict[str, str] = {}  # names that are used instead of those of the user's files
@@ -83,7 +85,8 @@ class Keeper:
         listener.listen(socket.SOMAXCONN)
         threading.Thread(target=self._answer, args=(listener,), name="dstrain-fetch",
                          daemon=True).start()
-        threading.Thread(target=transfer.serve, args=(transfer.Port(mail), self._find),
+        threading.Thread(target=transfer.serve,
+                         args=(transfer.Port(mail), self._find, self._refusal),
                          name="dstrain-serve", daemon=True).start()
 
     def _path(self, name: str) -> str:
@@ -92,9 +95,24 @@ class Keeper:
     def _find(self, name: str) -> tuple[str, int | None]:
         return self._path(name) if name in self._written else "", self._watcher.known(name)
 
+    def _refusal(self, name: str) -> str:
+        """Returns why a file must stay on this host, or "". The worker has the upload's rules."""
+        texts = map(os.fsencode, (self._root, name))
+        body = b"".join(len(text).to_bytes(4, "little") + text for text in texts)
+        kind = self._channel.request(SECRECY, body).decode()
+        return kind and f"it is secret ({kind})"
+
+    def _withholds(self, entry: Entry) -> bool:
+        refusal = self._refusal(entry.name) if entry.kind in (FILE, DEFERRED) else ""
+        if refusal and entry.name not in self._withheld:
+            self._withheld.add(entry.name)
+            warn(f"not sharing '{entry.name}' with other hosts, because {refusal}; if other ranks "
+                 "need it, broadcast its contents")
+        return bool(refusal)
+
     def _defers(self, name: str, size: int, rewritten: bool) -> bool:
         """Checkpoints and logs are rarely read, and only through functions that have hooks. The
-        user's settings and keys leave this machine only if the script reads them."""
+        user's settings leave this machine only if the script reads them."""
         start = b""
         with contextlib.suppress(OSError), open(posix.open(self._path(name), 0), "rb") as file:
             start = file.read(16)
@@ -137,7 +155,8 @@ class Keeper:
                     self._written.add(name)
                 else:
                     self._written.discard(name)
-                entries += [entry] if entry else []
+                if entry and not self._withholds(entry):
+                    entries.append(entry)
             return entries
 
     @contextlib.contextmanager

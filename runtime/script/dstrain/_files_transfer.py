@@ -6,6 +6,7 @@ collective and after the script has ended, when Python cannot start threads.
 
 from __future__ import annotations
 
+import functools
 import io
 import itertools
 import json
@@ -84,7 +85,8 @@ class Stream:
         return value, self._input.read(length)
 
 
-def _send(stream: Stream, path: str, expected: int | None, patient: bool) -> Any:
+def _send(stream: Stream, path: str, expected: int | None, patient: bool,
+          refusal: Callable[[], str]) -> Any:
     """Writes a file's blocks. Returns its mode and time, why it failed, or None if it is gone."""
     deadline = time.monotonic() + PATIENCE_S * patient
     try:
@@ -93,6 +95,8 @@ def _send(stream: Stream, path: str, expected: int | None, patient: bool) -> Any
                 return CHANGING
             expected = found
             time.sleep(QUIET_S)
+        if reason := refusal():  # the file may have changed since it was announced
+            return reason
         with io.FileIO(posix.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)) as file:
             while stamp(status := os.fstat(file.fileno())) == expected:
                 block = file.read(CHUNK)
@@ -106,15 +110,17 @@ def _send(stream: Stream, path: str, expected: int | None, patient: bool) -> Any
         return error.strerror
 
 
-def serve(port: Port, find: Callable[[str], tuple[str, int | None]]) -> None:
-    """Answers requests. `find` returns the path and the announced stamp of a name."""
+def serve(port: Port, find: Callable[[str], tuple[str, int | None]],
+          refusal: Callable[[str], str]) -> None:
+    """Answers requests. `find` returns the path and the announced stamp of a name, and `refusal`
+    the reason not to send it, if any."""
     while True:
         try:
             peer, request = port.get(None, REQUEST)
             tag, names, patient = json.loads(request)
             stream = Stream(port, peer, tag)
             for name in names:
-                stream.write(_send(stream, *find(name), patient))
+                stream.write(_send(stream, *find(name), patient, functools.partial(refusal, name)))
             stream.flush()
         except (OSError, RuntimeError):  # the worker has ended the service
             return

@@ -17,7 +17,8 @@ import torch
 from ._tensors import pin
 
 # Request types, as in runtime/script/group_coll.h.
-LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, SUM, BROADCAST, BARRIER, EXCHANGE = range(11)
+LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, SECRECY = range(8)
+SUM, BROADCAST, BARRIER, EXCHANGE = range(8, 12)
 REQUEST, REPLY, TRANSFER = struct.Struct("=IIQQQQ"), struct.Struct("=QQ"), struct.Struct("<QQQQ")
 ALIGNMENT = 64  # of tensors in shared memory
 TICK_S = 0.1  # interval between checks of a request that has not been answered
