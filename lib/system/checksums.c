@@ -1,6 +1,7 @@
 /* A list of file names with their SHA-256 digests, in the format of sha256sum(1). */
 #include "lib/system/checksums.h"
 
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,7 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
-enum { DIGITS = DIGEST_HEX - 1, LARGEST = 1 << 28 };
+enum { DIGITS = DIGEST_HEX - 1 };
 
 void checksums_add(struct checksums *list, const char *name, const char digest[DIGEST_HEX])
 {
@@ -31,7 +32,7 @@ static int checksum_has_name(const void *name, const void *entry)
 	return strcmp(name, ((const struct checksum *)entry)->name);
 }
 
-static void checksums_sort(struct checksums *list)
+void checksums_sort(struct checksums *list)
 {
 	if (list->count)
 		qsort(list->entries, list->count, sizeof(*list->entries), checksum_compare);
@@ -50,7 +51,7 @@ int checksums_read(struct checksums *out, const char *path, struct error *err)
 {
 	struct checksums list = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	int status = file_read(&text, path, LARGEST, err);
+	int status = file_read(&text, path, SIZE_MAX / 2, err);
 
 	for (char *line = text.data, *end; status == 0 && line && *line; line = end + 1) {
 		end = strchr(line, '\n');

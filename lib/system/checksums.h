@@ -21,7 +21,8 @@ struct checksums {
 
 /* Ignores a name that contains a newline. */
 void checksums_add(struct checksums *list, const char *name, const char digest[DIGEST_HEX]);
-/* Returns the digest of `name`, or NULL. The list must have been read or written. */
+void checksums_sort(struct checksums *list);
+/* Returns the digest of `name`, or NULL. The list must be sorted. */
 const char *checksums_find(const struct checksums *list, const char *name);
 /* Both sort the list by name. */
 int checksums_read(struct checksums *out, const char *path, struct error *err);

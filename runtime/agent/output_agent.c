@@ -58,9 +58,10 @@ static int take_setup(struct output_agent *agent, struct error *err)
 
 /* An output stays listed even if the user has since uploaded the same file, or it would seem
  * removed. */
-static void omit_uploads(const struct output_agent *agent, struct output_files *files)
+static int omit_uploads(const struct output_agent *agent, struct output_files *files,
+			struct error *err)
 {
-	struct output_files outputs = { 0 };
+	SCOPED(output_files_release) struct output_files outputs = { 0 };
 	size_t kept = 0;
 
 	for (size_t i = 0; i < files->count; i++) {
@@ -74,11 +75,12 @@ static void omit_uploads(const struct output_agent *agent, struct output_files *
 		}
 	}
 	files->count = kept;
-	work_copy_omit_installed(files, agent->root);
+	if (work_copy_omit_installed(files, agent->root, err) < 0)
+		return -1;
 	for (size_t i = 0; i < outputs.count; i++)
 		output_files_add(files, &outputs.entries[i]);
 	output_files_sort(files);
-	output_files_release(&outputs);
+	return 0;
 }
 
 /* A dangling link stands for another host's file until a rank reads it, and may outlive the ranks.
@@ -111,8 +113,8 @@ static int send_listing(struct output_agent *agent, struct error *err)
 	struct output_files files = { 0 };
 	int status = output_files_list(&files, agent->root, &agent->patterns, err);
 
-	if (agent->is_copy)
-		omit_uploads(agent, &files);
+	if (status == 0 && agent->is_copy)
+		status = omit_uploads(agent, &files, err);
 	clear_placeholders(agent, &files);
 	output_state_find(&files, agent->root, agent->since_ns);
 	for (size_t i = 0; i < files.count && status == 0; i++)

@@ -1,5 +1,5 @@
 /* A host's copy of the directory of a run's program, which is the program's working directory. */
-#define _DEFAULT_SOURCE /* flock */
+#define _DEFAULT_SOURCE /* flock, strsep */
 #include "runtime/agent/work_copy.h"
 
 #include <errno.h>
@@ -34,6 +34,8 @@
 #define INSTALLED ".dstrain-installed"
 #define START	  "."
 #define RESTORED  ".dstrain-restored" /* exists until the first update */
+/* Until an update has finished, has a line "DIGEST NAME" for each file that it began to install. */
+#define JOURNAL ".dstrain-installing"
 
 enum {
 	DATED_BYTES = 1 << 20,	/* larger files, like all inputs, are compared by snapshot_time */
@@ -46,6 +48,7 @@ struct update {
 	const char *copy;
 	struct checksums before, after;
 	uint64_t copied;
+	int journal;
 };
 
 /* A file to install. */
@@ -146,8 +149,13 @@ static int write_entry(struct update *update, const char *path, const struct sen
 		       struct error *err)
 {
 	SCOPED_FREE char *temporary = temporary_path(update);
+	/* The newline comes first, to end a line that a full disk has cut short. */
+	SCOPED_FREE char *line = xasprintf("\n%s %s", sent->digest, sent->entry.name);
 	int status = 0;
 
+	/* ESTALE: another host has finished the same update, and removed the journal. */
+	if (file_write_all(update->journal, line, strlen(line)) < 0 && errno != ESTALE)
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
 	unlink(temporary);
 	if (sent->entry.kind == SNAPSHOT_LINK)
 		status = make_link(temporary, &sent->entry, err);
@@ -175,6 +183,46 @@ static bool is_unchanged(const char *path, const char *digest)
 	else if ((length = readlink(path, target, sizeof(target))) >= 0)
 		digest_bytes(found, target, (size_t)length);
 	return strcmp(found, digest) == 0;
+}
+
+/* Adds the files that unfinished updates have put in place. */
+static int read_journal(struct checksums *list, const char *copy, struct error *err)
+{
+	SCOPED_FREE char *journal = path_join(copy, JOURNAL);
+	SCOPED_BUF struct buf text = { 0 };
+	char *rest;
+
+	if (file_exists(journal) && file_read(&text, journal, SIZE_MAX / 2, err) < 0)
+		return file_exists(journal) ? -1 : 0;
+	rest = text.data;
+	for (char *name; (name = strsep(&rest, "\n"));) {
+		const char *digest = strsep(&name, " ");
+		SCOPED_FREE char *path = name ? path_join(copy, name) : NULL;
+
+		if (path && strlen(digest) == DIGEST_HEX - 1 && is_unchanged(path, digest))
+			checksums_add(list, name, digest);
+	}
+	checksums_sort(list);
+	return 0;
+}
+
+/* Needs no lock: an update replaces INSTALLED before it removes the journal, which is read first.
+ */
+static int read_installed(struct checksums *out, const char *copy, struct error *err)
+{
+	SCOPED_FREE char *list_path = path_join(copy, INSTALLED);
+	SCOPED(checksums_release) struct checksums older = { 0 }, newer = { 0 };
+
+	if (read_journal(&newer, copy, err) < 0 ||
+	    (file_exists(list_path) && checksums_read(&older, list_path, err) < 0))
+		return -1;
+	for (size_t i = 0; i < older.count; i++)
+		if (!checksums_find(&newer, older.entries[i].name))
+			checksums_add(out, older.entries[i].name, older.entries[i].digest);
+	for (size_t i = 0; i < newer.count; i++)
+		checksums_add(out, newer.entries[i].name, newer.entries[i].digest);
+	checksums_sort(out);
+	return 0;
 }
 
 /* In a new copy, existing files are restored outputs. */
@@ -263,10 +311,10 @@ static void remove_obsolete(const struct update *update)
 	}
 }
 
-static int install_all(struct update *update, const char *directory, const char *list_path,
-		       struct error *err)
+static int install_all(struct update *update, const char *directory, struct error *err)
 {
 	SCOPED_FREE char *temporary = temporary_path(update);
+	SCOPED_FREE char *list_path = path_join(update->copy, INSTALLED);
 
 	for (uint32_t i = 0; i < update->plan->files; i++)
 		if (install_sent(update, i, directory, err) < 0)
@@ -291,19 +339,27 @@ static void digest_start(char digest[DIGEST_HEX], const struct control_plan *pla
 
 static int update_locked(struct update *update, const char *directory, struct error *err)
 {
-	SCOPED_FREE char *list_path = path_join(update->copy, INSTALLED);
+	SCOPED_FREE char *journal = path_join(update->copy, JOURNAL);
 	char start[DIGEST_HEX];
 	const char *latest;
+	int status;
 
 	if (owned_create(update->copy, "work", err) < 0 ||
-	    (file_exists(list_path) && checksums_read(&update->before, list_path, err) < 0))
+	    read_installed(&update->before, update->copy, err) < 0)
 		return -1;
 	digest_start(start, update->plan);
 	checksums_add(&update->after, START, start);
 	latest = checksums_find(&update->before, START);
 	if (latest && strcmp(latest, start) == 0)
 		return 0;
-	return install_all(update, directory, list_path, err);
+	update->journal = open(journal, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+	if (update->journal < 0)
+		return error_set(err, "cannot write '%s': %s", journal, strerror(errno));
+	status = install_all(update, directory, err);
+	file_close(&update->journal);
+	if (status == 0)
+		unlink(journal);
+	return status;
 }
 
 /* A new copy is absent, or has nothing but restored outputs. */
@@ -357,13 +413,13 @@ int work_copy_create(const char *copy, struct error *err)
 	return file_write_unsynced(mark, "", 0, err);
 }
 
-void work_copy_omit_installed(struct output_files *files, const char *copy)
+int work_copy_omit_installed(struct output_files *files, const char *copy, struct error *err)
 {
-	SCOPED_FREE char *list_path = path_join(copy, INSTALLED);
 	SCOPED(checksums_release) struct checksums installed = { 0 };
 	size_t kept = 0;
 
-	checksums_read(&installed, list_path, IGNORE_ERROR);
+	if (read_installed(&installed, copy, err) < 0)
+		return -1;
 	for (size_t i = 0; i < files->count; i++) {
 		const char *sent = checksums_find(&installed, files->entries[i].name);
 		SCOPED_FREE char *path = path_join(copy, files->entries[i].name);
@@ -374,6 +430,7 @@ void work_copy_omit_installed(struct output_files *files, const char *copy)
 			files->entries[kept++] = files->entries[i];
 	}
 	files->count = kept;
+	return 0;
 }
 
 /* A path may follow an option, a key or a separator, as in data.dirs=[/a,/b]. Caller frees. */
