@@ -228,7 +228,10 @@ void ending_collect(struct ending *ending)
 		log_warn("the copy on '%s' is gone, so the run has probably been continued from "
 			 "there; resuming this directory would start a second, separate run",
 			 json_get_text(ending->record, "copy"));
-	ending_close_record(dir, ending->record);
+	if (rundir_check(&ending->follow->rundir, &err) == 0) /* the clean-up may take long */
+		ending_close_record(dir, ending->record);
+	else
+		ending->is_ours = false;
 }
 
 /* `resume` continues a run that it finds unfinished, whatever has ended it. */

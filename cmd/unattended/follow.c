@@ -71,8 +71,20 @@ struct follower {
 	bool is_stop_sent; /* on the current connection */
 	double stop_time;  /* of the request */
 	int signal;	   /* the first one; 0: none */
-	bool leaves;	   /* without stopping the run */
+	bool leaves;	   /* without collecting the run */
+	struct error gone; /* why the run directory is no longer this run's; empty: it is */
 };
+
+/* Another run may have taken the path, so nothing must be written there any more. */
+static bool is_gone(struct follower *follower)
+{
+	if (!follower->gone.text[0] &&
+	    rundir_check(&follower->follow->rundir, &follower->gone) == 0)
+		return false;
+	control_server_end_log(follower->follow->server);
+	follower->leaves = true;
+	return true;
+}
 
 /* Lets the command return that has started this process in the background. */
 static void detach_follower(struct follower *follower)
@@ -80,7 +92,8 @@ static void detach_follower(struct follower *follower)
 	struct follow *follow = follower->follow;
 	SCOPED_FREE char *log = NULL;
 
-	if (!follower->flags->detach || follow->is_detached || follow->mode == FOLLOW_CHANGED)
+	if (!follower->flags->detach || follow->is_detached || follow->mode == FOLLOW_CHANGED ||
+	    is_gone(follower))
 		return;
 	follow->is_detached = true;
 	log = rundir_file(&follow->rundir, RUNDIR_LOG);
@@ -213,7 +226,8 @@ static int tick(void *arg, double seconds, struct error *err)
 	struct follower *follower = arg;
 
 	take_signals(follower);
-	backlog_retry(err);
+	if (!is_gone(follower))
+		backlog_retry(err);
 	control_server_poll(follower->follow->server);
 	if (follower->watch.process.ops)
 		exchange(follower);
@@ -237,7 +251,7 @@ static enum finding pull_round(struct follower *follower)
 	int status = visit_pull(visit, &follower->why);
 	bool gives_up = follower->stop || json_get_text(follower->record, "ranks");
 
-	if (status < 0)
+	if (status < 0 || is_gone(follower))
 		return FOUND_NOTHING;
 	ending_relay_log(follower->follow, follower->record, &follower->logged);
 	follower->newest_step = visit->mirror.newest_step;
@@ -303,6 +317,22 @@ static int attach_coordinator(struct follower *follower)
 	return 0;
 }
 
+/* No command could find a run without a directory. If the path still has this run's record, another
+ * process has taken over. */
+static void stop_abandoned(struct follower *follower)
+{
+	SCOPED_JSON struct json *there =
+		run_file_json(follower->follow->rundir.path, RUNDIR_UNATTENDED);
+
+	if (json_has_text(there, "id", json_get_text(follower->record, "id")))
+		return;
+	request_stop(follower, NAN, false);
+	while (follower->watch.process.ops && clock_now() < follower->stop_time + SILENT_S) {
+		exchange(follower);
+		clock_sleep(LOOK_S);
+	}
+}
+
 /* Stays with the coordinator while the run is live, but takes only one round from the copy. */
 static enum finding visit_host(struct follower *follower, const char *role)
 {
@@ -328,6 +358,8 @@ static enum finding visit_host(struct follower *follower, const char *role)
 					    : STATUS_S / 2);
 	}
 	pause_for(follower, 0);
+	if (is_gone(follower))
+		stop_abandoned(follower);
 	follower->is_connected = false;
 	child_release(&follower->watch);
 	visit_end(&follower->visit);
@@ -361,6 +393,8 @@ static enum finding follow_hosts(struct follower *follower)
 		bool is_known = follow->mode == FOLLOW_STARTED || follower->was_live;
 
 		take_signals(follower);
+		if (is_gone(follower))
+			return FOUND_NOTHING;
 		if (found == FOUND_ABSENT || found == FOUND_ENDED || follower->leaves ||
 		    !is_known || follow->mode == FOLLOW_CHANGED ||
 		    (follower->stop &&
@@ -373,6 +407,8 @@ static enum finding follow_hosts(struct follower *follower)
 		follower->reported = follower->why;
 		detach_follower(follower);
 		pause_for(follower, RETRY_S);
+		if (is_gone(follower))
+			continue; /* one more try to stop the run, with its own hosts */
 		hosts_release(&follower->hosts);
 		run_file_hosts(&follower->hosts, follow->rundir.path, RUNDIR_HOSTS, &follower->why);
 	}
@@ -384,6 +420,13 @@ static int follow_leave(struct follower *follower, enum finding found)
 	struct follow *follow = follower->follow;
 	const char *dir = follow->rundir.path;
 
+	if (is_gone(follower)) {
+		log_error("%s; to recover the run from its hosts: dstrain resume --from %s %s",
+			  follower->gone.text,
+			  shell_quote(json_get_text(follower->record, "coordinator")).text,
+			  json_get_text(follower->record, "id"));
+		return EXIT_FAILED;
+	}
 	if (follower->leaves) {
 		log_info("the run continues on its hosts; to follow it: dstrain attach %s",
 			 shell_path(dir).text);
@@ -466,7 +509,7 @@ int follow_run(struct follow *follow, const struct train_flags *flags, const str
 	} else if ((found = follow_hosts(&follower)) == FOUND_ABSENT || found == FOUND_ENDED) {
 		status = follow_finish(&follower, found, train);
 	} else if (!follower.was_found && !follower.signal && follow->mode == FOLLOW_CHANGED &&
-		   flags->job.hosts) {
+		   flags->job.hosts && !is_gone(&follower)) {
 		log_warn("%s; continuing from the files on this machine", follower.why.text);
 		follow->again = ending_close_record(follow->rundir.path, follower.record);
 	} else {

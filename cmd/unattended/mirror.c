@@ -352,6 +352,15 @@ static uint64_t newest_step(const struct output_files *files)
 	return newest;
 }
 
+/* The root may have been replaced during the wait, so `waits` can cancel before anything is
+ * written. */
+static int receive_next(struct output_stream *stream, struct error *err)
+{
+	int type = output_receive(stream, err);
+
+	return type >= 0 && stream->waits && stream->waits(stream->arg, 0, err) < 0 ? -1 : type;
+}
+
 int mirror_receive(struct mirror *mirror, struct error *err)
 {
 	struct round round = { .mirror = mirror };
@@ -361,7 +370,7 @@ int mirror_receive(struct mirror *mirror, struct error *err)
 			       : send_wants(&round, &own, err);
 	int type = missing < 0 ? -1 : 0;
 
-	while (type >= 0 && (type = output_receive(&mirror->stream, err)) == OUTPUT_FILE) {
+	while (type >= 0 && (type = receive_next(&mirror->stream, err)) == OUTPUT_FILE) {
 		type = stage_one(&round, err);
 		missing -= type == 0;
 	}

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -38,6 +39,7 @@ struct client {
 struct control_server {
 	char *dir;
 	int listener;
+	ino_t inode; /* of the socket's file */
 	struct client clients[CONTROL_SERVER_CLIENTS];
 	size_t count;
 	struct control_handlers handlers;
@@ -244,6 +246,14 @@ static void accept_clients(struct control_server *server)
 	}
 }
 
+static ino_t socket_inode(const char *dir)
+{
+	SCOPED_FREE char *path = path_join(dir, RUNDIR_SOCKET);
+	struct stat about;
+
+	return lstat(path, &about) == 0 ? about.st_ino : 0;
+}
+
 struct control_server *control_server_open(const char *dir, const char *log_path, struct error *err)
 {
 	struct control_server *server = xcalloc(1, sizeof(*server));
@@ -253,6 +263,7 @@ struct control_server *control_server_open(const char *dir, const char *log_path
 		return NULL;
 	}
 	server->dir = path_absolute(dir);
+	server->inode = socket_inode(dir);
 	server->opened = clock_wall();
 	server->log = log_path ? xstrdup(log_path) : NULL;
 	pthread_mutex_init(&server->lock, NULL);
@@ -404,7 +415,8 @@ void control_server_close(struct control_server *server, const struct json *resu
 	while (server->count)
 		drop(server, 0);
 	path = path_join(server->dir, RUNDIR_SOCKET);
-	unlink(path);
+	if (socket_inode(server->dir) == server->inode) /* a new run may have the same path */
+		unlink(path);
 	close(server->listener);
 	control_server_end_log(server);
 	pthread_mutex_destroy(&server->lock);

@@ -156,6 +156,25 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_hosts_clean
 }
 
+@test "a run whose directory is replaced stops, and leaves the new run's files alone" {
+	user run recipe.yaml --hosts local --run-dir new --quiet --set train.steps=3
+	touch new/socket
+	cp -a new expected
+	begin run 20 "${often[@]}"
+	mv run old
+	mv -T new run
+	until_true grep -q "'run' was removed or renamed.*dstrain resume --from h1 " run.out
+	status=0
+	wait "$pid" || status=$?
+	assert_equal "$status" 1
+	until_true all_ended
+	diff -r expected run
+	user resume --from h1 run --detach
+	user stop runs/run
+	assert_undisturbed runs/run
+	assert_hosts_clean
+}
+
 @test "the weights are saved when a worker is lost in the starting machine's absence" {
 	begin run 20 --unattended --set checkpoint.every=0
 	worker=$(worker_of 2 run)
