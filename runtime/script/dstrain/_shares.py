@@ -155,10 +155,10 @@ class Shares:
         problem = loaders.problem or self._problem
         if batch and batch.sizes[loaders.rank] in usage.gathered - {1} and not self._weighs:
             problem = problem or "the script gathers tensors that have the size of its batch"
-        busy, forward = map(statistics.median, zip(*self._times)) if self._times else (0.0, 0.0)
+        busy, forward = zip(*self._times) if self._times else ((0.0,), (0.0,))
         return Report(obstacle or problem, epoch.digest if epoch else 0,
                       epoch.issued if epoch else 0, self._limit(), torch.cuda.is_initialized(),
-                      busy, forward)
+                      statistics.median(busy), statistics.median(forward))
 
     def _review(self, obstacle: str) -> None:
         loaders = self._loaders
