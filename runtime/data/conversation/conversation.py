@@ -15,8 +15,9 @@ Record = dict[str, Any]
 
 ROLES = {
     **{name: name for name in ("system", "developer", "user", "assistant", "tool")},
-    **dict.fromkeys(("gpt", "chatgpt", "model", "bot", "function_call"), "assistant"),
+    **dict.fromkeys(("gpt", "chatgpt", "model", "bot", "chatbot", "ai"), "assistant"),
     **dict.fromkeys(("function", "observation", "function_response"), "tool"),
+    "function_call": "assistant",
     "human": "user",
 }
 QUESTIONS = ("instruction", "question", "prompt", "query", "problem", "user", "human")
@@ -27,7 +28,9 @@ PAIRS = (
     ("chosen_messages", "rejected_messages"),
     ("preferred_output", "non_preferred_output"),
 )
-SYSTEMS = ("system", "system_prompt")
+SYSTEMS = ("system", "system_prompt", "system_instruction", "systeminstruction")
+CONTENTS = ("content", "parts", "message", "text")  # of a message
+INSTANCE = "instances.0."  # the path to the input and output in Self-Instruct
 MEDIA = ("image", "images", "video", "videos", "audio", "audios")
 METADATA = ("id", "idx", "uuid", "url", "source", "category", "type", "license", "metadata")
 REASONING = ("reasoning_content", "thinking", "reasoning")
@@ -110,7 +113,8 @@ def join_parts(message: Record) -> None:
     texts = []
     for part in message["content"]:
         part = {"text": part} if not isinstance(part, dict) else without_nulls(part)
-        kind = str(part.get("type", "text"))
+        untyped = "text" if part.keys() & {"text", "value"} else next(iter(part), "text")
+        kind = "thinking" if part.get("thought") is True else str(part.get("type", untyped))
         text = part.get("text", part.get("value", part.get(kind)))
         if kind in ("text", "input_text", "output_text") and isinstance(text, str):
             texts.append(text)
@@ -118,6 +122,8 @@ def join_parts(message: Record) -> None:
             message[REASONING[0]] = message.get(REASONING[0], "") + text
         elif kind == "tool_call":
             message.setdefault("tool_calls", []).extend(wrapped(objects(text, kind)))
+        elif kind == "text":
+            raise InputError("it has a part without the string 'text'")
         else:
             raise InputError(f"it has a part of type {listed([kind])}, but only text is supported")
     message["content"] = "".join(texts)
@@ -130,6 +136,8 @@ def read_message(turn: Any, notes: set[str]) -> Record:
     message = {names.get(key, key): value for key, value in turn.items() if value is not None}
     role = message["role"].lower().replace("-", "_")
     message["role"] = ROLES.get(role, message["role"])
+    if content := next((key for key in CONTENTS if key in message), None):
+        message["content"] = message.pop(content)
     if isinstance(message.get("content"), list):
         join_parts(message)
     if role == "function_call":
@@ -180,6 +188,15 @@ def as_text(value: Any, name: str) -> str:
     return "" if value is None else str(value)
 
 
+def system_text(value: Any) -> str:
+    """Gemini and Bedrock store the system prompt as a list of parts."""
+    if isinstance(value, dict):
+        value = value.get("parts", value.get("text", value))
+    if isinstance(value, list):
+        return "\n".join(system_text(part) for part in value)
+    return as_text(value, "system")
+
+
 def is_prose(name: str, value: Any) -> bool:
     if name.lower() in ("choices", "options"):
         return bool(value)
@@ -200,14 +217,16 @@ class Fields:
 
     def named(self, names: tuple[str, ...]) -> list[str]:
         """Returns the unread fields that have one of the names, in any case."""
-        found = [key for key in self.record if key not in self.used]
-        return [key for name in names for key in found if key.lower().strip() == name]
+        found = {k: k.lower().strip() for k in self.record if k not in self.used}
+        return [key for name in names for key in found if found[key] in (name, INSTANCE + name)]
 
     def take(self, name: str) -> Any:
-        """Raises KeyError if there is no such field. A dot selects a member of an object."""
+        """Raises KeyError if there is no such field. A dot selects a member or a list item."""
         value: Any = self.record
         keys = [name] if name in value else name.split(".")
         for key in keys:
+            if isinstance(value, list):
+                value = {str(index): item for index, item in enumerate(value)}
             value = (value if isinstance(value, dict) else {})[key]
         self.used.add(keys[0])
         return value
@@ -251,7 +270,18 @@ class Reader:
             raise InputError(f"each of {listed(questions)} could be the question; {ASSIGN}")
         return questions and questions + [n for n in fields.named(CONTEXTS) if n not in questions]
 
+    def add_instance(self, fields: Fields) -> None:
+        """Makes the members of the first instance fields of the record, if it has the answer."""
+        answers = self.given["assistant"] or fields.named(ANSWERS)
+        if "instances" not in fields.record or not all(n.startswith(INSTANCE) for n in answers):
+            return
+        first, *others = objects(fields.take("instances"), "instances") or [{}]
+        fields.record.update({INSTANCE + key: value for key, value in first.items()})
+        if others:
+            self.notes.add("using only the first of several 'instances'; give each its own record")
+
     def read_table(self, fields: Fields, lists: list[str]) -> list[Record] | None:
+        self.add_instance(fields)
         fields.used.update(self.given["user"] + self.given["assistant"])
         assistant = self.given["assistant"] or fields.named(ANSWERS)
         if not self.given["assistant"] and len(assistant) > 1:
@@ -335,7 +365,7 @@ class Reader:
     def add_context(self, chat: Record, fields: Fields) -> None:
         """Adds the system prompt, the reasoning and the template's arguments."""
         messages = chat.get("messages") or chat["prompt"]
-        system = as_text(fields.take_any(*SYSTEMS), "system")
+        system = system_text(fields.take_any(*SYSTEMS))
         if system and messages[0]["role"] != "system":
             messages.insert(0, {"role": "system", "content": system})
         elif system and system != messages[0]["content"]:

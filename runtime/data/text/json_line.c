@@ -224,7 +224,9 @@ int json_line_refuse_chat(const struct json *record, const char *path, struct er
 		const struct json *value = json_get(record, key);
 		const struct json *turn = json_list(value) ? json_at(value, 0) : NULL;
 
-		if ((json_get(turn, "role") && json_get(turn, "content")) ||
+		if ((json_get(turn, "role") &&
+		     (json_get(turn, "content") || json_get(turn, "parts") ||
+		      json_get(turn, "message"))) ||
 		    (json_get(turn, "from") && json_get(turn, "value")))
 			return error_set(
 				err,

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # The layouts and file types of conversations, what templates omit, and `init --model`.
+# Slow: each layout starts Python to read the record and to render the template.
 
 bats_require_minimum_version 1.5.0
 
@@ -71,6 +72,27 @@ with_model() {
 		{"messages": "[{\"role\": \"user\", \"content\": \"q\"}, {\"role\": \"assistant\", \"content\": \"a\"}]"}	u:q<end>a:[[a<end>]]
 		{"messages": [{"role": "developer", "content": "s"}, {"role": "user", "content": "q"}, {"role": "assistant", "content": "a"}]}	s:s<end>u:q<end>a:[[a<end>]]
 	END
+}
+
+@test "the layouts of Cohere, Gemini and Self-Instruct are read, and paths index lists" {
+	begin
+	expect_samples <<-'END'
+		{"messages": [{"role": "User", "content": "q"}, {"role": "Chatbot", "content": "a"}]}	u:q<end>a:[[a<end>]]
+		{"chat_history": [{"role": "USER", "message": "q"}, {"role": "CHATBOT", "message": "a"}]}	u:q<end>a:[[a<end>]]
+		{"instruction": "q", "instances": [{"input": "c", "output": "a"}]}	u:q||c<end>a:[[a<end>]]
+		{"systemInstruction": {"parts": [{"text": "s"}]}, "contents": [{"role": "user", "parts": [{"text": "q"}]}, {"role": "model", "parts": [{"text": "a"}]}]}	s:s<end>u:q<end>a:[[a<end>]]
+	END
+	run -1 ./dstrain init chats.jsonl
+	assert_output --partial "has chat conversations in the field 'contents'"
+	expect_messages 2 <<-'END'
+		{"contents": [{"role": "user", "parts": [{"fileData": {"fileUri": "a.png"}}]}]}	a part of type 'fileData'
+		{"contents": [{"role": "user", "parts": [{"text": null}]}]}	a part without the string 'text'
+	END
+	expect_messages 0 <<-'END'
+		{"instruction": "q", "instances": [{"input": "c", "output": "a"}, {"output": "b"}]}	only the first of several 'instances'
+	END
+	assert_equal "$(sample --set data.assistant=instances.0.output)" 'u:q||c<end>a:[[a<end>]]'
+	assert_equal "$(sample --set data.assistant=instances.1.output)" 'u:q<end>a:[[b<end>]]'
 }
 
 @test "tools and their calls are decoded, and encoded only for a template that needs a string" {
