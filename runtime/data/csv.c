@@ -24,6 +24,7 @@
 #include "runtime/data/table/frame_encode.h"
 #include "runtime/data/table/frame_read.h"
 #include "runtime/data/table/syntax/dialect.h"
+#include "runtime/data/table/syntax/table_layout.h"
 #include "runtime/data/table/syntax/table_sample.h"
 #include "runtime/data/table/table_join.h"
 #include "runtime/data/table/table_summary.h"
@@ -105,10 +106,10 @@ static const struct opt table_options[] = {
 	  .max = SCHEMA_LONGEST_NGRAM },
 	{ "normalise", OPT_BOOL, ROW(normalise), "no",
 	  "take the logarithm of a row's word counts, and scale them to unit length" },
-	{ "version", OPT_COUNT, ROW(frame.version), "5",
+	{ "version", OPT_COUNT, ROW(frame.version), "6",
 	  "version of the parsing rules for headers, labels and numbers; existing runs keep their "
 	  "version",
-	  .min = 1, .max = 5, .was = "1" },
+	  .min = 1, .max = TABLE_VERSION, .was = "1" },
 	{ 0 }
 };
 
@@ -253,6 +254,8 @@ static int learn_words(struct tables *tables, struct error *err)
 			tables->params->min_frequency > 1
 				? ", or no word reaches data.min_frequency"
 				: "");
+	if (tables->params->frame.version >= 6)
+		schema_table_ignore_case(&tables->schema);
 	csv_note_categories(train, &tables->schema, &tables->notes[DATA_TRAIN]);
 	return 0;
 }
@@ -317,6 +320,8 @@ static int restore_schema(struct schema_table *schema, const struct csv_params *
 	for (size_t k = 0; k < schema->numbers; k++)
 		if (isnan(schema->scaling[k].missing))
 			schema->scaling[k].missing = schema->scaling[k].shift;
+	if (keys->version >= 6)
+		schema_table_ignore_case(schema);
 	return 0;
 }
 

@@ -10,9 +10,16 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "runtime/data/text/spelling.h"
 
 enum { NUMBER = 32, MOST_WIDTH = 1 << 20 };
+
+struct folded_categories {
+	struct vocabulary texts; /* case-folded */
+	uint32_t *ids; /* [texts.count] of their categories; VOCABULARY_NONE: there are several */
+};
 
 static const struct scaling unscaled = { .scale = 1, .missing = NAN };
 
@@ -91,8 +98,42 @@ size_t schema_table_inputs(const struct schema_table *schema)
 	return inputs;
 }
 
+void schema_table_ignore_case(struct schema_table *schema)
+{
+	schema->folded = xcalloc(schema->words, sizeof(*schema->folded));
+	for (size_t j = 0; j < schema->words; j++) {
+		const struct vocabulary *known = &schema->categories[j];
+		struct folded_categories *folded = &schema->folded[j];
+
+		folded->ids = xcalloc(known->count, sizeof(*folded->ids));
+		for (uint32_t id = 0; id < known->count; id++) {
+			SCOPED_FREE char *text = spelling_casefold(known->words[id].text);
+			uint32_t at = vocabulary_add(&folded->texts, text, strlen(text));
+
+			folded->ids[at] = folded->texts.words[at].times == 1 ? id : VOCABULARY_NONE;
+		}
+	}
+}
+
+uint32_t schema_table_category(const struct schema_table *schema, size_t slot, const char *text)
+{
+	uint32_t id = vocabulary_find(&schema->categories[slot], text, strlen(text));
+	SCOPED_FREE char *key = NULL;
+
+	if (id != VOCABULARY_NONE || !schema->folded)
+		return id;
+	key = spelling_casefold(text);
+	id = vocabulary_find(&schema->folded[slot].texts, key, strlen(key));
+	return id == VOCABULARY_NONE ? id : schema->folded[slot].ids[id];
+}
+
 void schema_table_release(struct schema_table *schema)
 {
+	for (size_t j = 0; schema->folded && j < schema->words; j++) {
+		vocabulary_release(&schema->folded[j].texts);
+		free(schema->folded[j].ids);
+	}
+	free(schema->folded);
 	for (size_t j = 0; j < schema->words; j++)
 		vocabulary_release(&schema->categories[j]);
 	columns_free(schema->columns, schema->width + schema->unplaced);

@@ -47,9 +47,10 @@ struct schema_table {
 	struct opt_texts na_values;
 
 	bool standardises;
-	struct scaling *scaling;       /* [numbers] */
-	struct vocabulary *categories; /* [words]; empty for text columns */
-	struct vocabulary texts;       /* shared by all text columns */
+	struct scaling *scaling;	  /* [numbers] */
+	struct vocabulary *categories;	  /* [words]; empty for text columns */
+	struct folded_categories *folded; /* [words]; NULL: letter case must match */
+	struct vocabulary texts;	  /* shared by all text columns */
 	size_t ngrams;	 /* characters in the longest n-gram of `texts`; 0: they are words */
 	bool normalises; /* the counts of `texts`, as for data.normalise */
 
@@ -74,6 +75,11 @@ void schema_table_learn_number(struct schema_table *schema, size_t slot, double 
 void schema_table_learn_words(struct schema_table *schema, const struct vocabulary *counted,
 			      size_t most_words, size_t min_frequency);
 size_t schema_table_inputs(const struct schema_table *schema); /* their number */
+/* Lets an unseen category stand for the only known one that differs just in letter case. Call it
+ * once the vocabularies are complete. */
+void schema_table_ignore_case(struct schema_table *schema);
+/* Returns the ID of a category in a word column, or VOCABULARY_NONE. */
+uint32_t schema_table_category(const struct schema_table *schema, size_t slot, const char *text);
 
 /*
  * Returns the stored form; caller frees. "label" has the column and either its "classes" in order

@@ -175,7 +175,7 @@ void csv_note_categories(const struct frame *train, const struct schema_table *s
 }
 
 struct unknown {
-	const struct vocabulary *found, *known;
+	const struct vocabulary *found;
 	bool *is_unknown; /* [found->count] */
 	const char *first;
 	size_t times;
@@ -191,8 +191,8 @@ static int count_unknown(void *arg, double id, struct error *err)
 	return 0;
 }
 
-static int find_unknown(struct unknown *unknown, const struct frame *test, size_t field,
-			struct error *err)
+static int find_unknown(struct unknown *unknown, const struct frame *test,
+			const struct schema_table *schema, size_t slot, struct error *err)
 {
 	const struct vocabulary *found = unknown->found;
 	bool any = false;
@@ -200,9 +200,11 @@ static int find_unknown(struct unknown *unknown, const struct frame *test, size_
 
 	unknown->is_unknown = xcalloc(found->count, sizeof(*unknown->is_unknown));
 	for (size_t i = 0; i < found->count; i++)
-		if (!vocabulary_has(unknown->known, found->words[i].text))
+		if (schema_table_category(schema, slot, found->words[i].text) == VOCABULARY_NONE)
 			any = unknown->is_unknown[i] = true;
-	status = any ? frame_each(test, test->numbers + field, count_unknown, unknown, err) : 0;
+	status = any ? frame_each(test, test->numbers + FIELD_CATEGORY + slot, count_unknown,
+				  unknown, err)
+		     : 0;
 	free(unknown->is_unknown);
 	return status;
 }
@@ -229,8 +231,7 @@ int csv_note_unknown(const struct frame *test, const struct schema_table *schema
 		if (test->columns[c].kind != CELL_CATEGORY)
 			continue;
 		unknown.found = &test->rows->strings[FIELD_CATEGORY + slot];
-		unknown.known = &schema->categories[slot];
-		if (find_unknown(&unknown, test, FIELD_CATEGORY + slot, err) < 0)
+		if (find_unknown(&unknown, test, schema, slot, err) < 0)
 			return -1;
 		if (unknown.times && columns++ == 0)
 			buf_addf(notes,

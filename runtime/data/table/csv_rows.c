@@ -18,6 +18,12 @@
 #include "runtime/data/table/syntax/table_reader.h"
 #include "runtime/device/thread_pool.h"
 
+/* Missing numbers in columns for which training imputed none. */
+struct gaps {
+	size_t count;
+	size_t line, column; /* of the first */
+};
+
 /* The state of the thread that parses one slice of the table. */
 struct slice {
 	/* The current record. */
@@ -25,7 +31,9 @@ struct slice {
 	char **strings;	      /* [schema.words] its categories and texts */
 	uint32_t *categories; /* [schema.words] as in struct cells */
 	struct buf words;     /* likewise */
+	bool incomplete;      /* it lacks a number, and the model has no mean to impute */
 
+	struct gaps *gaps;
 	size_t unknown;		       /* rows whose text has no known term */
 	struct sparse_builder samples; /* dense samples have only values */
 	struct unseen {
@@ -51,6 +59,8 @@ struct csv_rows {
 	struct buf notes;	   /* not yet returned */
 	struct table_slice *texts; /* [threads] */
 	struct unseen *unseen;	   /* [threads][schema.words] */
+	struct gaps *gaps;	   /* [threads] */
+	struct gaps all_gaps;	   /* of the finished slices */
 	struct rows *rows;	   /* [threads] */
 	size_t threads;
 };
@@ -70,6 +80,7 @@ static void csv_rows_close(struct rows_reader *reader)
 		table_slice_release(&r->texts[i]);
 	free(r->texts);
 	free(r->unseen);
+	free(r->gaps);
 	free(r->rows);
 	buf_release(&r->notes);
 	for (size_t i = 0; r->keys && i < r->layout->width; i++)
@@ -109,18 +120,24 @@ static int refuse_number(const struct csv_rows *r, size_t at, const char *why, s
 			 column_show(r->layout->names ? r->layout->names[at] : NULL, at).text, why);
 }
 
-static int parse_number(const struct csv_rows *r, size_t at, const char *text, double *out,
-			struct error *err)
+static int parse_number(const struct csv_rows *r, struct slice *slice, const struct record *record,
+			size_t at, struct error *err)
 {
+	const struct scaling *scaling = &r->schema.scaling[r->columns[at].slot];
+	double *out = &slice->numbers[r->columns[at].slot];
 	struct numeral_unit unit = r->columns[at].unit;
 	struct error why;
 
-	if (numeral_cell(out, text, &r->rules, &unit, &why) < 0)
+	if (numeral_cell(out, record->fields[at], &r->rules, &unit, &why) < 0)
 		return refuse_number(r, at, why.text, err);
-	if (isnan(*out) && isnan(r->schema.scaling[r->columns[at].slot].missing))
-		return refuse_number(
-			r, at, "missing value; fill it in, or retrain with data.missing: mean",
-			err);
+	if (!isnan(*out) || !isnan(scaling->missing))
+		return 0;
+	if (slice->gaps->count++ == 0)
+		*slice->gaps = (struct gaps){ 1, record->line, at };
+	if (r->schema.standardises)
+		*out = scaling->shift; /* the training mean */
+	else
+		slice->incomplete = true;
 	return 0;
 }
 
@@ -128,7 +145,7 @@ static uint32_t find_category(const struct csv_rows *r, struct slice *slice, siz
 			      size_t line)
 {
 	const char *category = slice->strings[slot];
-	uint32_t id = vocabulary_find(&r->schema.categories[slot], category, strlen(category));
+	uint32_t id = schema_table_category(&r->schema, slot, category);
 
 	if (id == VOCABULARY_NONE && !slice->unseen[slot].category)
 		slice->unseen[slot] = (struct unseen){ category, line };
@@ -180,18 +197,25 @@ static void add_sample(const struct csv_rows *r, struct slice *slice, size_t lin
 	cells_encode(&cells, schema, &slice->samples.index, &slice->samples.value);
 }
 
+/* Returns 0, 1 if the record is incomplete, or -1. */
 static int add_record(const struct csv_rows *r, struct slice *slice, const struct record *record,
 		      struct error *err)
 {
+	slice->incomplete = false;
 	for (size_t i = 0; i < record->count; i++) {
 		const struct column *column = &r->columns[i];
 
 		if (column_has_words(column))
 			slice->strings[column->slot] = record->fields[i];
-		else if (column->kind == CELL_NUMBER &&
-			 parse_number(r, i, record->fields[i], &slice->numbers[column->slot], err) <
-				 0)
+		else if (column->kind == CELL_NUMBER && parse_number(r, slice, record, i, err) < 0)
 			return error_prefix(err, "%s:%zu", r->layout->name, record->line);
+	}
+	if (slice->incomplete) {
+		error_set(err,
+			  "%s:%zu: a number is missing, and the model file has no column means; "
+			  "fill it in, or retrain with data.missing: mean",
+			  r->layout->name, record->line);
+		return 1;
 	}
 	add_sample(r, slice, record->line);
 	return 0;
@@ -210,7 +234,7 @@ static void read_slice(const struct csv_rows *r, struct table_slice *text, struc
 			got = add_record(r, slice, &record, &rows->err);
 		if (got == 0)
 			rows->data.count++;
-		else if (r->env.skips)
+		else if (got > 0 || r->env.skips)
 			rows_add_bad(rows, rows->data.count);
 		else
 			break;
@@ -226,10 +250,12 @@ static void parse_slice(void *arg, size_t i, size_t member)
 	struct slice slice = { .numbers = xcalloc(r->schema.numbers, sizeof(*slice.numbers)),
 			       .strings = xcalloc(words, sizeof(*slice.strings)),
 			       .categories = xcalloc(words, sizeof(*slice.categories)),
+			       .gaps = &r->gaps[i],
 			       .unseen = r->unseen + i * words };
 	struct dataset *data = &r->rows[i].data;
 
 	(void)member;
+	*slice.gaps = (struct gaps){ 0 };
 	memset(slice.unseen, 0, words * sizeof(*slice.unseen));
 	read_slice(r, &r->texts[i], &slice, &r->rows[i]);
 	r->unknown += slice.unknown;
@@ -335,6 +361,27 @@ static void note_unknown(struct csv_rows *r)
 	r->unknown = 0;
 }
 
+static void add_gaps(struct gaps *sum, const struct gaps *more)
+{
+	if (sum->count)
+		sum->count += more->count;
+	else
+		*sum = *more;
+}
+
+static void note_gaps(struct csv_rows *r)
+{
+	struct gaps *gaps = &r->all_gaps;
+
+	if (gaps->count)
+		buf_addf(&r->notes, "%s:%zu: %s has a missing value (%zu in the file); %s\n",
+			 r->layout->name, gaps->line,
+			 column_show(r->columns[gaps->column].name, gaps->column).text, gaps->count,
+			 r->schema.standardises ? "using the mean of the training data"
+						: "such rows have no prediction");
+	gaps->count = 0;
+}
+
 /* Skipped rows are reported at the end of the input, when their number is known. */
 static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t *count,
 			 struct error *err)
@@ -353,6 +400,7 @@ static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t 
 	if (got == 0) {
 		table_reader_notes(r->reader, &r->notes);
 		note_unknown(r);
+		note_gaps(r);
 		r->rows[0].data.shape = r->env.about->shape;
 		*count = r->notes.length > 0;
 	} else {
@@ -362,6 +410,7 @@ static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t 
 	for (size_t i = 0; i < *count; i++) {
 		if (got > 0) {
 			table_reader_count(r->reader, &r->texts[i]);
+			add_gaps(&r->all_gaps, &r->gaps[i]);
 			note_unseen(r, r->unseen + i * r->schema.words);
 		}
 		if (r->notes.length)
@@ -384,9 +433,11 @@ int csv_rows_open(const struct table_params *params, const struct rows_env *env,
 	    numeral_set_na(&r->rules, r->schema.na_values.values, r->schema.na_values.count, err) <
 		    0)
 		return -1;
+	schema_table_ignore_case(&r->schema);
 	r->threads = thread_pool_threads(env->pool);
 	r->texts = xcalloc(r->threads, sizeof(*r->texts));
 	r->rows = xcalloc(r->threads, sizeof(*r->rows));
+	r->gaps = xcalloc(r->threads, sizeof(*r->gaps));
 	r->unseen = xcalloc(r->threads * r->schema.words, sizeof(*r->unseen));
 	return 0;
 }

@@ -136,12 +136,17 @@ static int write_block(void *arg, const struct row_block *block, size_t thread, 
 	return 0;
 }
 
-static uint32_t *map_strings(const struct vocabulary *found, const struct vocabulary *known)
+/* The slot after the last is that of the texts. */
+static uint32_t *map_strings(const struct vocabulary *found, const struct schema_table *schema,
+			     size_t slot)
 {
 	uint32_t *ids = xcalloc(found->count, sizeof(*ids));
 
 	for (size_t i = 0; i < found->count; i++)
-		ids[i] = vocabulary_find(known, found->words[i].text, found->words[i].length);
+		ids[i] = slot < schema->words
+				 ? schema_table_category(schema, slot, found->words[i].text)
+				 : vocabulary_find(&schema->texts, found->words[i].text,
+						   found->words[i].length);
 	return ids;
 }
 
@@ -160,9 +165,8 @@ static int encode_rows(struct encoder *encoder, const struct frame_rows *rows, s
 
 	encoder->rows = rows;
 	encoder->ids = xcalloc(words + 1, sizeof(*encoder->ids));
-	for (size_t j = 0; j < words; j++)
-		encoder->ids[j] = map_strings(&strings[j], &schema->categories[j]);
-	encoder->ids[words] = map_strings(&strings[words], &schema->texts);
+	for (size_t j = 0; j <= words; j++)
+		encoder->ids[j] = map_strings(&strings[j], schema, j);
 	status = row_store_scan(&rows->store, &scan, err);
 	for (size_t j = 0; j <= words; j++)
 		free(encoder->ids[j]);

@@ -79,6 +79,21 @@ void spelling_compose(struct buf *text)
 	text->length -= (size_t)(from - to);
 }
 
+char *spelling_casefold(const char *word)
+{
+	const unsigned char *at = (const unsigned char *)word;
+	unsigned char *folded = (unsigned char *)xstrdup(word), *to = folded;
+	size_t length = strlen(word), taken;
+	uint32_t code;
+
+	for (; length > 0 && (taken = utf8_next(at, length, &code)) > 0; length -= taken) {
+		to += utf8_put(to, unicode_casefold(code));
+		at += taken;
+	}
+	memcpy(to, at, length + 1);
+	return (char *)folded;
+}
+
 struct folded {
 	char *text;
 	const char *word;

@@ -279,3 +279,44 @@ for (name, p), (other, q) in zip(ours[1:], theirs):
 	assert_success
 	assert_output "$(cat expected)"
 }
+
+@test "an empty line of a single column, and a row of empty cells, keep their place" {
+	printf 'review,sold\ngood film,yes\nbad film,no\ngood,yes\nbad,no\n' >t.csv
+	model texts "format: csv, train: t.csv, text: review" softmax t.csv
+	printf 'review\n""\ngood\n""\nbad\n""\n' | ./dstrain predict texts >expected
+	assert_equal "$(wc -l <expected)" 6
+	for rows in 'review\n\ngood\n\nbad\n\n' 'review\r\n\r\ngood\r\n \r\nbad\r\n\r\n' \
+		'review,\n,\ngood,\n,\nbad,\n,\n' 'id,review\n,\n2,good\n,\n\n4,bad\n,\n'; do
+		printf %b "$rows" >new.csv
+		predict texts new.csv
+		assert_success
+		assert_output "$(<expected)"
+		[[ $stderr == *"found 3 rows without values (first on line 2)"* ]]
+	done
+}
+
+@test "a missing number takes the training mean, or leaves its row empty if the model has none" {
+	printf 'x,z,y\n1,1,a\n2,5,b\n3,1,a\n6,5,b\n' | tee t.csv >u.csv
+	model scaled "format: csv, train: t.csv" softmax t.csv
+	model plain "format: csv, train: u.csv, standardise: no" softmax u.csv
+	printf 'x,z\n1,1\n2,\nNA,5\n6,5\n' >new.csv
+	predict scaled new.csv
+	assert_success
+	assert_output "$(./dstrain predict scaled <<<$'x,z\n1,1\n2,3\n3,5\n6,5')"
+	[[ $stderr == *"new.csv:3: column 'z' has a missing value (2 in the file); using the mean"* ]]
+	assert_equal "$(./dstrain predict scaled <<<$'x,z\nNA,NA\n1,1' | wc -l)" 3
+	predict plain new.csv --keep
+	assert_success
+	assert_line --index 2 2,,,
+	assert_line --index 4 --regexp '^6,5,[ab],'
+	[[ $stderr == *"new.csv:3: a number is missing, and the model file has no column means"* ]]
+}
+
+@test "a category matches in any letter case, also for a model of an earlier data version" {
+	towns
+	model towns "format: csv, train: towns.csv, omit: [id, said], categorical: town, version: 5" softmax towns.csv
+	predict towns <<<$'town,area\nZÜRICH,50\nbern,50'
+	assert_success
+	assert_output "$(./dstrain predict towns <<<$'town,area\nZürich,50\nBern,50')"
+	[[ $stderr != *warning* ]]
+}

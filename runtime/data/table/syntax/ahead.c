@@ -208,6 +208,15 @@ static bool is_title_of_texts(const struct ahead *ahead)
 	return blanks > 0 && !strchr(ahead->records[0].fields[0], ' ');
 }
 
+/* A line of units may be "-" in all columns. */
+static bool is_dashes(const struct record *record)
+{
+	for (size_t i = 0; i < record->count; i++)
+		if (record->fields[i][strspn(record->fields[i], "-")])
+			return false;
+	return record->count > 1;
+}
+
 static struct header model_header(const struct ahead *ahead, const struct table_layout *layout)
 {
 	const struct table_params *params = layout->params;
@@ -219,11 +228,13 @@ static struct header model_header(const struct ahead *ahead, const struct table_
 		header = guess_header(ahead, params, names,
 				      (const char *const *)records[names].fields,
 				      records[names].count);
+		/* Rows with one text and otherwise empty cells look like titles. */
+		if (header.names > 0 && layout->model->feature_count == 1)
+			header.samples = 1;
 		header.samples = names + (header.samples ? header.samples : 1);
 		header.names = names;
 		header.doubt = NULL;
-		/* A line of units may be "-" in all columns. */
-		while (header.samples + 1 < ahead->count && is_missing(&records[header.samples]))
+		while (header.samples + 1 < ahead->count && is_dashes(&records[header.samples]))
 			header.samples++;
 	} else if (params->header == HEADER_YES) {
 		header = first_as_header(ahead);

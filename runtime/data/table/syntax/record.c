@@ -173,7 +173,7 @@ const char *record_peek(struct record_reader *reader)
 		char *at = record_skip_blanks(reader, reader->next);
 		int end = line_end(reader, at);
 
-		if (end < 0)
+		if (end < 0 || reader->blank_lines)
 			return reader->next;
 		reader->next = at + end;
 		reader->next_line += end > 0;

@@ -21,6 +21,7 @@ struct record_reader {
 	char delimiter;	    /* ' ': one or more blanks */
 	bool plain_quotes;  /* quotes are ordinary characters */
 	bool single_quotes; /* fields are quoted with ' instead of " */
+	bool blank_lines;   /* a blank line is a record of one empty field */
 	bool marks;	  /* skip byte order marks, which concatenated files have at a line start */
 	size_t swallowed; /* output: first line of a quoted field that seems to span rows */
 	bool unterminated; /* output: the text ends within a quoted field */

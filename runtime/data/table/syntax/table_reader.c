@@ -383,6 +383,8 @@ void table_reader_notes(struct table_reader *reader, struct buf *notes)
 		const char *verb, *noun, *rest, *remedy;
 	} texts[TABLE_EVENTS] = {
 		[TABLE_EMPTY] = { "skipped", "row", " without values", "" },
+		[TABLE_EMPTY_INPUT] = { "found", "row", " without values",
+					"; such rows also get a line of output" },
 		[TABLE_COMMENT] = { "skipped", "comment line", "", "" },
 		[TABLE_HEADER] = { "skipped", "repeated header line", "", "" },
 		[TABLE_FOOTER] = { "skipped", "footer line", "", "" },

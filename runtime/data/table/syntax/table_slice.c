@@ -47,6 +47,8 @@ void table_slice_fill(struct table_slice *slice, const struct table_layout *layo
 					.plain_quotes = !layout->params->quote,
 					.single_quotes = layout->params->quote == QUOTE_SINGLE,
 					.marks = layout->params->version >= 4,
+					.blank_lines = layout->model && !layout->syntax &&
+						       layout->width == 1,
 					.next_line = lines,
 					.width = layout->width };
 	record_reserve(&slice->reader, layout->width);
@@ -112,17 +114,16 @@ static int split_delimited(struct table_slice *slice, struct error *err)
 	return record_next(reader, err);
 }
 
-/* Every row of an inference input gets a result, except the empty rows below a spreadsheet. */
 static bool is_empty_row(const struct table_slice *slice)
 {
 	const struct record_reader *reader = &slice->reader;
 
-	if (slice->layout->model)
-		return !slice->layout->syntax && record_is_empty(reader);
 	for (size_t i = 0; i < reader->count; i++) {
 		const char *field = reader->fields[i];
 
 		if (isdigit((unsigned char)field[*field == '-']) || !numeral_missing(field))
+			return false;
+		if (slice->layout->model && field[0]) /* "none" may be a known word */
 			return false;
 	}
 	return true;
@@ -190,6 +191,12 @@ static int check_row(struct table_slice *slice, struct record *record, struct er
 
 	if (slice->reader.swallowed)
 		table_slice_event(slice, TABLE_SWALLOWED);
+	if (empty && layout->model) { /* skipping it would shift the later predictions */
+		table_slice_event(slice, TABLE_EMPTY_INPUT);
+		pad_fields(&slice->reader, layout->width);
+		record->count = layout->width;
+		return 1;
+	}
 	if (empty || repeats_header(layout, record)) {
 		table_slice_event(slice, empty ? TABLE_EMPTY : TABLE_HEADER);
 		return 0;

@@ -16,13 +16,14 @@ enum { TABLE_SLICE = 1 << 20 }; /* usual size in bytes; a single record may be l
 
 /* Irregular rows, which are reported. */
 enum table_event {
-	TABLE_EMPTY,	 /* skipped: all values are missing */
-	TABLE_COMMENT,	 /* skipped */
-	TABLE_HEADER,	 /* skipped: repeats the header */
-	TABLE_FOOTER,	 /* skipped */
-	TABLE_SHORT,	 /* padded with empty fields */
-	TABLE_SWALLOWED, /* a quoted field seems to span several rows */
-	TABLE_NEW_KEY,	 /* has a key that the first records lack, which is ignored */
+	TABLE_EMPTY,	   /* skipped: all values are missing */
+	TABLE_EMPTY_INPUT, /* the same in an inference input, where it is kept */
+	TABLE_COMMENT,	   /* skipped */
+	TABLE_HEADER,	   /* skipped: repeats the header */
+	TABLE_FOOTER,	   /* skipped */
+	TABLE_SHORT,	   /* padded with empty fields */
+	TABLE_SWALLOWED,   /* a quoted field seems to span several rows */
+	TABLE_NEW_KEY,	   /* has a key that the first records lack, which is ignored */
 	TABLE_EVENTS
 };
 

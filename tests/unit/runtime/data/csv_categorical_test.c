@@ -34,6 +34,24 @@ static void words_become_sparse_rows(void **state)
 	dataset_release(&test);
 }
 
+static void categories_match_in_any_case_since_version_6(void **state)
+{
+	struct dataset test;
+
+	(void)state;
+	write_text("train.csv", "city,kind\nZürich,a\nZürich,b\nrome,a\nRome,b\n");
+	write_text("test.csv", "city,kind\nZÜRICH,a\nrome,a\nROME,b\n");
+	test = format_read("csv", "train=train.csv test=test.csv categorical=city", DATA_TEST);
+	assert_memory_equal(test.sparse.start, ((size_t[]){ 0, 1, 2, 2 }), 4 * sizeof(size_t));
+	assert_memory_equal(test.sparse.index, ((uint32_t[]){ 0, 2 }), 2 * sizeof(uint32_t));
+	assert_non_null(strstr(test.notes, "in 1 of 3 samples, such as 'ROME'"));
+	dataset_release(&test);
+	test = format_read("csv", "train=train.csv test=test.csv categorical=city version=5",
+			   DATA_TEST);
+	assert_memory_equal(test.sparse.start, ((size_t[]){ 0, 0, 1, 1 }), 4 * sizeof(size_t));
+	dataset_release(&test);
+}
+
 static void invalid_column_lists_are_refused(void **state)
 {
 	(void)state;
@@ -73,6 +91,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(words_become_sparse_rows),
+		cmocka_unit_test(categories_match_in_any_case_since_version_6),
 		cmocka_unit_test(invalid_column_lists_are_refused),
 		cmocka_unit_test(a_column_of_ids_is_refused_as_categories),
 	};
