@@ -40,7 +40,8 @@ struct init {
 	struct dataset train;
 	struct dataset whole; /* shallow copy of `train`, with the estimated count of all samples */
 	char *text;
-	struct buf preview; /* of a conversation */
+	struct buf preview;	/* of a conversation */
+	struct opt_texts files; /* of the training samples */
 };
 
 /* Endings of data files that a directory may have. */
@@ -207,6 +208,28 @@ static char *describe_samples(const struct draft *draft, const struct dataset *t
 	return buf_take(&text);
 }
 
+/* Prefers the files of the loaded recipe, which --set may change. That of a script has none. */
+static void list_files(struct init *init, const struct settings *recipe)
+{
+	static const char *const keys[] = { "data.train", "data.train.images", "data.train.x" };
+	struct opt_texts files = init->draft.shards;
+	SCOPED_FREE char *here = path_absolute("");
+
+	if (init->data && !files.count)
+		files = (struct opt_texts){ &init->data, 1 };
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		const struct setting *setting = settings_find(recipe, keys[i]);
+
+		if (setting && setting->count)
+			files = (struct opt_texts){ setting->values, setting->count };
+	}
+	for (size_t i = 0; i < files.count; i++) {
+		bool inside = strncmp(files.values[i], here, strlen(here)) == 0;
+
+		opt_texts_add(&init->files, files.values[i] + (inside ? strlen(here) : 0));
+	}
+}
+
 /* Checks the recipe as `dstrain run` will. */
 static int check_text(struct init *init, struct error *err)
 {
@@ -218,6 +241,7 @@ static int check_text(struct init *init, struct error *err)
 
 	if (job_load_text(&load, init->text, init->recipe, &none) < 0)
 		return draft_problem(&load, err);
+	list_files(init, &load.resolved);
 	if (init->draft.script)
 		return 0;
 	if (*batch > init->train.count && *batch <= init->whole.count)
@@ -234,8 +258,23 @@ static int check_text(struct init *init, struct error *err)
 	return report ? 0 : -1;
 }
 
-static void print_choices(const struct draft *draft, FILE *out)
+static void print_files(const struct opt_texts *files, FILE *out)
 {
+	enum { SHOWN = 10 };
+	SCOPED_BUF struct buf list = { 0 };
+
+	for (size_t i = 0; i < files->count && i < SHOWN; i++)
+		buf_addf(&list, "%s%s", i ? ", " : "", files->values[i]);
+	if (files->count > SHOWN)
+		buf_addf(&list, " and %zu more (--json lists all)", files->count - SHOWN);
+	if (files->count)
+		output_lines(out, "training data: %s\n", list.data);
+}
+
+static void print_choices(const struct init *init, FILE *out)
+{
+	const struct draft *draft = &init->draft;
+
 	if (draft->classes.length)
 		output_lines(out, "classes: %s\n", draft->classes.data);
 	fputs(buf_text(&draft->columns), out);
@@ -244,6 +283,7 @@ static void print_choices(const struct draft *draft, FILE *out)
 	if (draft->script)
 		output_lines(out, "wrote %s/: a TRL script and a copy of the data, because %s\n",
 			     draft->script, draft->script_reason);
+	print_files(&init->files, out);
 	if (draft->test)
 		output_lines(out, "evaluation data: %s (%s)\n", draft->test,
 			     draft->test_reason ? draft->test_reason
@@ -262,7 +302,7 @@ static void print_result(const struct init *init, const char *samples)
 			stdout,
 			"read a sample of the data (%.2g%%); `dstrain run` will check the rest\n",
 			fmin(100 / draft->scale, 99));
-	print_choices(draft, stdout);
+	print_choices(init, stdout);
 	if (draft->target)
 		output_lines(stdout, "label column: %s (%s)%s\n", draft->target, draft->reason,
 			     draft->candidates ? "; change it with --label COLUMN" : "");
@@ -300,6 +340,7 @@ static void init_print_json(const struct init *init)
 	json_add(result, "candidates",
 		 init->draft.candidates ? json_clone(init->draft.candidates) : json_array_new());
 	json_add_text(result, "script", init->draft.script);
+	json_add_texts(result, "train", init->files.values, init->files.count);
 	output_json(result);
 }
 
@@ -337,7 +378,7 @@ static int write_recipe(struct init *init, struct error *err)
 	else if (!flags->common.quiet && !prints)
 		print_result(init, samples);
 	else if (!flags->common.quiet)
-		print_choices(&init->draft, stderr);
+		print_choices(init, stderr);
 	return 0;
 }
 
@@ -383,6 +424,7 @@ static int init_main(const struct flags *common)
 	draft_release(&init.draft);
 	dataset_release(&init.train);
 	buf_release(&init.preview);
+	opt_texts_release(&init.files);
 	free(init.text);
 	free(init.recipe);
 	free(init.name);

@@ -73,9 +73,13 @@ static bool find_splits_in(struct split_folders *out, const char *parent, const 
 {
 	struct folder all = folder_subfolders(parent);
 	bool others = false;
+	bool nested = false; /* if not, "bullet_train" and "test_tube" are classes */
 
-	*out = (struct split_folders){ all, split_names_find(all.paths, all.count, all.root_length),
-				       .inside = !wanted };
+	for (size_t i = 0; i < all.count && !nested; i++)
+		nested = shard_files_subfolders(all.paths[i]) > 0;
+	*out = (struct split_folders){ .folders = all, .inside = !wanted };
+	out->splits = nested ? split_names_guess(all.paths, all.count, all.root_length)
+			     : split_names_find(all.paths, all.count, all.root_length);
 	for (size_t i = 0; i < all.count; i++)
 		others = others || out->splits[i] > SPLIT_TRAIN;
 	for (; out->train < all.count; out->train++) {

@@ -15,7 +15,9 @@
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 
-static const struct file_pattern_rules rules = { .folders = true, .natural = true };
+static const struct file_pattern_rules rules = { .folders = true,
+						 .natural = true,
+						 .guess_splits = true };
 
 static size_t common_prefix(const char *const *paths, size_t count)
 {
@@ -159,7 +161,7 @@ static void choose_splits(struct draft *draft)
 {
 	struct opt_texts splits[SPLIT_COUNT] = { 0 }, *all = &draft->shards;
 	SCOPED_FREE enum shard_split *found =
-		split_names_find(all->values, all->count, common_folder(all));
+		split_names_guess(all->values, all->count, common_folder(all));
 	enum shard_split tested;
 
 	for (size_t i = 0; i < all->count; i++)
@@ -184,6 +186,21 @@ static void choose_splits(struct draft *draft)
 		opt_texts_release(&splits[i]);
 }
 
+static void note_test_names(struct draft *draft)
+{
+	const struct opt_texts *files = &draft->shards;
+	size_t root = common_folder(files);
+
+	for (size_t i = 0; i < files->count; i++)
+		if (split_names_suggests_test(files->values[i] + root)) {
+			buf_addf(&draft->notes,
+				 "training on '%s', whose name suggests test data; to hold it out, "
+				 "pass only the training files, and --set data.test=FILE\n",
+				 files->values[i]);
+			return;
+		}
+}
+
 int draft_shards(struct draft *draft, struct error *err)
 {
 	struct opt_texts *files = &draft->shards;
@@ -201,6 +218,8 @@ int draft_shards(struct draft *draft, struct error *err)
 	    shard_files_check_types(files->values, files->count, err) < 0)
 		return -1;
 	choose_splits(draft);
+	if (!draft->test_shards.count)
+		note_test_names(draft);
 	if (draft->alone)
 		opt_texts_release(&draft->test_shards);
 	draft->path = files->values[0];

@@ -16,24 +16,27 @@
 #include "runtime/job/job.h"
 
 enum { NATURAL_VERSION = 4 }; /* first data.version with natural order */
+enum { GUESS_VERSION = 6 };   /* first in which hosts guess the splits of a folder */
 
 bool file_pattern_is(const char *path)
 {
 	return strpbrk(path, "*?[") != NULL;
 }
 
-/* A run with data.where: hosts records its patterns, so their order must not change. */
+/* A run with data.where: hosts records its patterns, so their files and order must not change. */
 struct file_pattern_rules file_pattern_rules(const struct job *job)
 {
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 	const struct opt *version = format ? recipe_option(format->entry.options, "version") : NULL;
+	size_t number =
+		version ? *(size_t *)(void *)((char *)job->data.params + version->offset) : 0;
 	struct file_pattern_rules rules = { .folders = format && !format->folders,
 					    .natural = job->params.version != 1 &&
 						       !job_data_on_hosts(job) };
 
 	if (version)
-		rules.natural = *(size_t *)(void *)((char *)job->data.params + version->offset) >=
-				NATURAL_VERSION;
+		rules.natural = number >= NATURAL_VERSION;
+	rules.guess_splits = !job_data_on_hosts(job) || number >= GUESS_VERSION;
 	return rules;
 }
 
@@ -49,7 +52,7 @@ static int add_path(struct opt_texts *out, const char *path, const struct file_p
 	}
 	status = shard_files_list(&shards, path, err);
 	if (status == 0)
-		status = shard_files_check_split(&shards, err);
+		status = shard_files_check_split(&shards, rules->guess_splits, err);
 	for (size_t i = 0; status == 0 && i < shards.count; i++)
 		opt_texts_add(out, shards.paths[i]);
 	return status;

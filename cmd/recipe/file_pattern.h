@@ -13,6 +13,7 @@ struct file_pattern_rules {
 	const char *recipe; /* relative names are also tried in its directory; may be NULL */
 	bool folders;	    /* a folder stands for its shards */
 	bool natural;	    /* natural order, without auxiliary files; otherwise as in a shell */
+	bool guess_splits;  /* checks a folder with split_names_guess, not split_names_find */
 };
 
 /* Returns the rules for the data files of a job, without `recipe`. */

@@ -192,11 +192,12 @@ int shard_files_list(struct folder *out, const char *root, struct error *err)
 	return status;
 }
 
-int shard_files_check_split(const struct folder *shards, struct error *err)
+int shard_files_check_split(const struct folder *shards, bool guess, struct error *err)
 {
 	const char *train = NULL, *other = NULL;
 	SCOPED_FREE enum shard_split *splits =
-		split_names_find(shards->paths, shards->count, shards->root_length);
+		guess ? split_names_guess(shards->paths, shards->count, shards->root_length)
+		      : split_names_find(shards->paths, shards->count, shards->root_length);
 
 	for (size_t i = shards->count; i-- > 0;) {
 		const char *path = shards->paths[i];

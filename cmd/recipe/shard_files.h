@@ -18,7 +18,7 @@ int shard_files_check_types(char *const *paths, size_t count, struct error *err)
 /* Fails if the file is part of a Delta Lake, Iceberg or Hudi table. */
 int shard_files_check_table(const char *path, struct error *err);
 /* Fails if the folder has training files as well as files of another split. */
-int shard_files_check_split(const struct folder *shards, struct error *err);
+int shard_files_check_split(const struct folder *shards, bool guess, struct error *err);
 /* Warns if the files are in Hive partitions, such as "year=2024", whose column will be lost. */
 void shard_files_warn_partitions(char *const *paths, size_t count);
 size_t shard_files_subfolders(const char *path); /* their number */

@@ -1,15 +1,16 @@
 /*
- * Words such as "test" also occur in ordinary names, so they name splits only in two cases:
+ * Words such as "test" also occur in ordinary names, so splits are certain only in two cases:
  * - A name is plain: it has no other meaningful word, as in "test-01.csv" or "split=train".
  * - Two names differ only in that word, as "seg_train" and "seg_test" do.
  * Names that are not plain, and the words "valid" and "dev", also need a name with "train".
  */
 #include "cmd/recipe/split_names.h"
 
-#include <stdbool.h>
+#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
@@ -138,4 +139,79 @@ enum shard_split *split_names_find(char *const *paths, size_t count, size_t root
 	opt_texts_release(&seen[false]);
 	opt_texts_release(&seen[true]);
 	return splits;
+}
+
+/* Returns the length of the first word, which is 4 in "loanTest" and in "testdata". */
+static size_t word_length(const char *text)
+{
+	size_t length = strspn(text, letters);
+
+	for (size_t i = 1; i < length; i++)
+		if ((islower((unsigned char)text[i - 1]) && isupper((unsigned char)text[i])) ||
+		    (find_split_word(text, i) && is_filler(text + i, length - i)))
+			return i;
+	return length ? length : 1;
+}
+
+/* Separates joined words and replaces synonyms before it reads the name. */
+static enum shard_split guess_split(const char *path)
+{
+	static const struct {
+		const char *from, *to;
+	} synonyms[] = {
+		{ "eval", "val" },     { "evaluation", "val" }, { "holdout", "test" },
+		{ "heldout", "test" }, { "t10k", "test" },
+	};
+	SCOPED_BUF struct buf words = { 0 };
+	const struct split_word *word;
+
+	for (size_t length; *path; path += length) {
+		length = word_length(path);
+		if (equals_word(path, length, "the")) /* a title, such as "The Test of Time" */
+			break;
+		for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
+			if (length <= strlen(synonyms[i].from) &&
+			    equals_word(path, strlen(synonyms[i].from), synonyms[i].from))
+				buf_addf(&words, "%s_", synonyms[i].to);
+		buf_addf(&words, "%.*s_", (int)length, path);
+	}
+	word = read_split_name(buf_text(&words)).word;
+	return word ? word->split : SPLIT_NONE;
+}
+
+/* True if all names include the stem of `path`, as "loans_test.csv" does for "loans.csv". */
+static bool is_common_stem(const char *path, char *const *paths, size_t count, size_t root)
+{
+	SCOPED_FREE char *stem = xstrndup(path + root, strcspn(path + root, "."));
+
+	for (size_t i = 0; i < count; i++)
+		if (!strstr(paths[i] + root, stem))
+			return false;
+	return true;
+}
+
+enum shard_split *split_names_guess(char *const *paths, size_t count, size_t root)
+{
+	SCOPED_FREE enum shard_split *splits = xcalloc(count, sizeof(*splits));
+	size_t found[SPLIT_COUNT] = { 0 }, unnamed = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		splits[i] = guess_split(paths[i] + root);
+		found[splits[i]]++;
+		if (splits[i] == SPLIT_NONE)
+			unnamed = i;
+	}
+	if (found[SPLIT_TEST] + found[SPLIT_VALIDATION] == 0 || 2 * found[SPLIT_NONE] > count)
+		return split_names_find(paths, count, root);
+	if (found[SPLIT_TRAIN])
+		return TAKE(splits);
+	if (found[SPLIT_NONE] != 1 || !is_common_stem(paths[unnamed], paths, count, root))
+		return split_names_find(paths, count, root);
+	splits[unnamed] = SPLIT_TRAIN;
+	return TAKE(splits);
+}
+
+bool split_names_suggests_test(const char *path)
+{
+	return guess_split(path) > SPLIT_TRAIN;
 }

@@ -118,6 +118,39 @@ print(*(os.path.relpath(f["path"]) for f in json.load(sys.stdin)["history"][0]["
 	done
 }
 
+@test "a test file with an irregular name does not train, and init lists the files that do" {
+	shard d/train_a81f.csv 1
+	shard d/test_c07e.csv 2
+	run -0 ./dstrain init d -o -
+	assert_line 'training data: d/train_a81f.csv'
+	assert_line --partial 'evaluation data: d/test_c07e.csv (held out'
+	recipe d
+	run -2 ./dstrain check recipe.yaml
+	assert_output --partial "'d/train_a81f.csv' and 'd/test_c07e.csv' belong to different splits"
+	sed -i 's/,[a-z]*$//' d/test_c07e.csv
+	run -0 ./dstrain init d
+	assert_line --partial 'not using the test file'
+	assert_line 'training data: d/train_a81f.csv'
+	assert_line --partial 'label column: label'
+
+	for name in {1..10} blood_test; do shard "e/$name.csv" 1; done
+	run -0 ./dstrain init e -o -
+	assert_line --partial "training on 'e/blood_test.csv', whose name suggests test data"
+	assert_line --regexp '^training data: e/1.csv, .* e/10.csv and 1 more'
+	assert_equal "$(./dstrain init e --json | json 'it["train"][10]')" e/blood_test.csv
+}
+
+@test "hosts keep reading the whole folder for an earlier data version" {
+	shard d/train_a81f.csv 1
+	shard d/test_c07e.csv 2
+	recipe d
+	run ! ./dstrain run recipe.yaml --set data.where=hosts --set data.label=label
+	assert_output --partial 'belong to different splits'
+	./dstrain run recipe.yaml --set data.where=hosts --set data.label=label --set data.version=5 --run-dir run
+	run -0 ./dstrain resume run --set train.steps=3
+	assert_output --partial '40 training'
+}
+
 @test "tables that keep removed files, and texts in class folders, are refused" {
 	shard delta/year=2024/0.csv 1
 	mkdir delta/_delta_log && echo '{}' >delta/_delta_log/0.json

@@ -9,7 +9,8 @@
 #include "lib/base/memory.h"
 
 /* `expected` has a letter for each path: train, test (e), validation or none. */
-static void assert_splits(const char *line, size_t root, const char *expected)
+static void assert_found(enum shard_split *(*find)(char *const *, size_t, size_t), const char *line,
+			 size_t root, const char *expected)
 {
 	char *copy = xstrdup(line), *paths[8], *rest, found[9] = "";
 	enum shard_split *splits;
@@ -17,12 +18,44 @@ static void assert_splits(const char *line, size_t root, const char *expected)
 
 	for (char *path = strtok_r(copy, " ", &rest); path; path = strtok_r(NULL, " ", &rest))
 		paths[count++] = path;
-	splits = split_names_find(paths, count, root);
+	splits = find(paths, count, root);
 	for (size_t i = 0; i < count; i++)
 		found[i] = "-tev"[splits[i]];
 	assert_string_equal(found, expected);
 	free(splits);
 	free(copy);
+}
+
+static void assert_splits(const char *line, size_t root, const char *expected)
+{
+	assert_found(split_names_find, line, root, expected);
+}
+
+static void assert_guess(const char *line, const char *expected)
+{
+	assert_found(split_names_guess, line, 0, expected);
+}
+
+static void irregular_names_are_guessed(void **state)
+{
+	(void)state;
+	assert_guess("train_a81f.csv test_c07e.csv sample_submission.csv", "te-");
+	assert_guess("2023_loan_train.csv loans-test-final.csv", "te");
+	assert_guess("LoanTrain.csv TestData.csv", "te");
+	assert_guess("trainset.csv testdata.csv", "te");
+	assert_guess("train.csv eval.csv holdout.csv", "tve");
+	assert_guess("train-images-idx3-ubyte t10k-images-idx3-ubyte", "te");
+	assert_guess("loans.csv loans_test.csv val_loans.csv", "tev");
+	assert_guess("train/a.txt train/the_end.txt test/b.txt", "tte");
+}
+
+static void incidental_words_are_not_guessed(void **state)
+{
+	(void)state;
+	assert_guess("night_train.txt turing_test.txt a.txt b.txt c.txt", "-----");
+	assert_guess("the_train_robbery.txt the_test_of_time.txt", "--");
+	assert_guess("blood_test.csv scans.csv", "--");
+	assert_guess("train.csv testimony.csv evaluator.csv", "t--");
 }
 
 static void plain_names_are_splits(void **state)
@@ -60,6 +93,8 @@ int main(void)
 		cmocka_unit_test(plain_names_are_splits),
 		cmocka_unit_test(other_names_need_a_twin),
 		cmocka_unit_test(valid_and_dev_need_a_training_file),
+		cmocka_unit_test(irregular_names_are_guessed),
+		cmocka_unit_test(incidental_words_are_not_guessed),
 		cmocka_unit_test(the_root_is_ignored),
 	};
 
