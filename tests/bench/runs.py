@@ -22,12 +22,25 @@ BASELINE = os.environ.get("BASELINE") and os.path.abspath(os.environ["BASELINE"]
 FASHION = "/usr/share/datasets/fashion-mnist"
 POLL_S = 0.02
 STOP_S = 60
+PLAN_TERMS = {  # in JSON, and on the screen
+    " near,": " local,",
+    " of all)": " global)",
+    " far)": " across)",
+    "rack-major": "rack order",
+    "own order": "searched order",
+}
 
 Record = dict[str, Any]
 
 
 def sets(*settings: str) -> list[str]:
     return [f"--set={setting}" for setting in settings]
+
+
+def plan_label(name: str) -> str:
+    for stored, shown in PLAN_TERMS.items():
+        name = name.replace(stored, shown)
+    return name
 
 
 def builds() -> list[str]:

@@ -29,6 +29,7 @@ from claims.experiment import (
 from claims.network_time import HOSTS, NETWORKS, RACKS, Method, Network, Schedule, links, seconds
 from claims.workloads import images
 from markdown_table import head, row
+from runs import plan_label
 
 CLAIMED = 1.94
 STEPS = 300  # of the baseline
@@ -132,7 +133,7 @@ def ds_sync(runs: Runs) -> None:
                 training, steps = trained(planned_settings(network))
                 schedule = schedule_of(training.runs[0])
                 assert all(schedule_of(run) == schedule for run in training.runs)
-                plan = training.runs[0].result["plan"]["name"]
+                plan = plan_label(training.runs[0].result["plan"]["name"])
                 quality[f"planned: `{plan}`"] = training, steps
             ours = times(Method("ring", schedule), steps, network)
             ratios = [a / b for a, b in zip(faster, ours)]
