@@ -2,9 +2,7 @@
 
 WAY: plain, in one process; ddp, DistributedDataParallel over gloo; group, the same over dstrain's
 connections; attach, any strategy of dstrain's.
-SETTINGS are JSON: model, batch (of a rank), lr, out (a folder); steps, without dstrain's samples;
-optional: pause (seconds for each sample, as on a slower device), slow ({rank: times as long}) and
-hook (of DDP: PowerSGD).
+SETTINGS are JSON: model, batch (of a rank), lr, out (a folder); steps, without dstrain's samples.
 Each rank writes a line with the time, the loss and the number of samples after every step; the
 first is that before training.
 """
@@ -17,7 +15,6 @@ import time
 
 import torch
 from torch import nn
-from torch.distributed.algorithms.ddp_comm_hooks import powerSGD_hook
 from torch.nn import functional as F
 
 DATA = "/usr/share/datasets/fashion-mnist"
@@ -78,20 +75,10 @@ def main():
             torch.distributed.init_process_group("gloo")
         rank, world = torch.distributed.get_rank(), torch.distributed.get_world_size()
         model = nn.parallel.DistributedDataParallel(model, gradient_as_bucket_view=True)
-        if settings.get("hook"):  # as dstrain's compress.rank
-            model.register_comm_hook(
-                powerSGD_hook.PowerSGDState(
-                    None, matrix_approximation_rank=4, start_powerSGD_iter=2
-                ),
-                powerSGD_hook.powerSGD_hook,
-            )
         batches = shuffled(data, settings["batch"], settings["steps"], rank, world)
-    pause = settings.get("pause", 0) * settings.get("slow", {}).get(str(rank), 1)
-    with open(f"{settings['out']}/{rank}", "w", buffering=1 if pause else -1) as out:
+    with open(f"{settings['out']}/{rank}", "w") as out:
         print(time.time(), 0, 0, file=out)
         for x, y in batches:
-            if pause:
-                time.sleep(pause * len(x))
             optimizer.zero_grad()
             loss = F.cross_entropy(model(x), y)
             loss.backward()
