@@ -26,7 +26,7 @@ from unchanged_runs import (
 
 LATER_STEP = 10  # shows work that is only postponed until after the first step
 START_LIMIT_S = 120
-DDP, AUTO = "DDP", "dstrain, `--auto`"
+DDP, ALONE, AUTO = "DDP", "torchrun, one host", "dstrain, `--auto`"
 
 
 def time_steps(
@@ -108,6 +108,8 @@ class Contest:
             self.add(DDP, *train(args, [f"--steps={args.steps}"]))
         target = target_of(Run(**self.stored(DDP)["run"]))
         words = [f"--steps={EXTRA_STEPS * args.steps}", f"--target={target}"]
+        if not self.stored(ALONE):
+            self.add(ALONE, *train(args, words, alone=True))
         for name, flags in peers.items():
             if not self.stored(name) and args.only != "auto":
                 best_s = min(self.seconds(peer, target) for peer in peers)
@@ -151,11 +153,11 @@ def ddp(args: argparse.Namespace) -> None:
         *("contestant", "time to target, s", "startup, s", "step time, ms", "steps", "last loss"),
         "sent per host, MB",
     )
-    for name in filter(contest.stored, [DDP, *peers, AUTO]):
+    for name in filter(contest.stored, [DDP, *peers, ALONE, AUTO]):
         contest.show(name, target)
     if auto := contest.stored(AUTO):
         best = min(peers, key=lambda name: contest.seconds(name, target))
         head("auto, compared with", "speedup", "speedup without startup")
-        for name in DDP, best:
+        for name in DDP, best, ALONE:
             row(name, *contest.speedups(name, target))
         print(f"\nAuto's decisions: {'; '.join(auto['decisions']) or 'none'}.")

@@ -5,6 +5,7 @@ The hosts share this machine's CPUs, so a cgroup limits each to a fixed part of 
 measures them, as on real hosts. Polling is turned off, because it would use up a host's quota.
 
 Equal cuts are tried with the slow host at each place in the ring, and their best result counts.
+The simple alternative is a pipeline of only the fast hosts.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ import tempfile
 from pathlib import Path
 
 import testbed
+import yaml
 from markdown_table import head, row
 from runs import DSTRAIN
 
@@ -28,22 +30,33 @@ SPEEDS = (1, 1, 0.5, 1)
 SLOW, BLOCKS, MICRO_BATCHES = 2, 28, 32
 
 
-def train(bed: testbed.Testbed, *settings: str) -> tuple[str, float, float]:
+def train(bed: testbed.Testbed, *settings: str, hosts: str = "") -> tuple[str, float, float]:
     """Returns the cuts, and the predicted and measured step times, without the first step."""
     flags = [word for setting in settings for word in ("--set", setting)]
-    subprocess.run([*bed.on_client, DSTRAIN, "run", "recipe.yaml", "--hosts", bed.hosts_file,
-                    "--run-dir", "run", "-q", *flags], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([*bed.on_client, DSTRAIN, "run", "recipe.yaml", "--run-dir", "run", "-q",
+                    "--hosts", hosts or bed.hosts_file, *flags],
+                   check=True, stdout=subprocess.DEVNULL)
     layout = json.loads(Path("run/plan.json").read_text())["layout"]
     records = map(json.loads, Path("run/metrics.jsonl").read_text().splitlines())
     seconds = [record["step_s"] for record in records if record["kind"] == "step"]
     shutil.rmtree("run")
-    cuts = ", ".join(f"{rank['blocks']}{' (slow)' if rank['rank'] == SLOW else ''}"
+    slow = None if hosts else SLOW
+    cuts = ", ".join(f"{rank['blocks']}{' (slow)' if rank['rank'] == slow else ''}"
                      for rank in layout["ranks"])
     return cuts, layout["step_s"], statistics.median(seconds[1:])
 
 
+def write_fast_hosts(bed: testbed.Testbed) -> str:
+    inventory = yaml.safe_load(Path(bed.hosts_file).read_text())
+    del inventory["hosts"][list(bed.addresses)[SLOW]]
+    Path("fast.yaml").write_text(yaml.safe_dump(inventory, sort_keys=False))
+    return "fast.yaml"
+
+
 def compare(bed: testbed.Testbed, stages: list[int], rounds: int) -> None:
     cases = [("planned", train(bed)) for _ in range(rounds)]
+    cases.append(("without the slow host",
+                  train(bed, f"parallel.stages={len(SPEEDS) - 1}", hosts=write_fast_hosts(bed))))
     for stage in stages:
         order = [rank for rank in range(len(SPEEDS)) if rank != SLOW]
         order.insert(stage, SLOW)

@@ -26,6 +26,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 TOPOLOGIES = HERE.parent / "lab" / "topologies"
 ENVIRONMENT = ["env", "-u", "PYTHONDONTWRITEBYTECODE", "OMP_NUM_THREADS=1"]
 LIMIT_S = 3600
+BATCH = 4  # of each host; a host that trains alone takes the batches of all
 EXTRA_STEPS = 2  # a row may take this many times the baseline's steps
 
 
@@ -91,8 +92,9 @@ def torchrun(
     words: list[str],
     cut_s: float = math.inf,
     slots: int = 1,
+    alone: bool = False,
 ) -> Run:
-    """Starts torchrun on every host by SSH. Copying the script is not timed."""
+    """Starts torchrun by SSH on every host, or the first alone. Copying the script is not timed."""
     launcher = [python, "-m", "torch.distributed.run"]
     with project(script) as directory:
         if not lab:
@@ -100,10 +102,11 @@ def torchrun(
             command = [*ENVIRONMENT, "GLOO_SOCKET_IFNAME=lo", *launcher, *flags, "train.py", *words]
             return execute([command], directory, "output", cut_s)
         commands, master = [], next(iter(lab.addresses.values()))
-        for rank, host in enumerate(lab.addresses):
+        nodes = list(lab.addresses)[: 1 if alone else None]
+        for rank, host in enumerate(nodes):
             copy = [*lab.on_host(host), "sh", "-c", "cat >train.py"]
             subprocess.run(copy, input=(HERE / "programs" / script).read_bytes(), check=True)
-            flags = [f"--nnodes={len(lab.addresses)}", f"--node_rank={rank}"]
+            flags = [f"--nnodes={len(nodes)}", f"--node_rank={rank}"]
             flags += [f"--nproc_per_node={slots}", f"--master_addr={master}", "train.py", *words]
             command = shlex.join([*ENVIRONMENT, "GLOO_SOCKET_IFNAME=eth0", *launcher, *flags])
             commands.append([*lab.on_client, "ssh", "-F", lab.ssh_config, host, command])
@@ -163,6 +166,8 @@ def train(
     """Runs the Trainer script on new hosts, so that dstrain has nothing cached on them."""
     script, words = "unchanged_trainer.py", [f"--width={args.width}", *words]
     with hosts(args.topology, args.torch) as lab:
+        merged = len(lab.addresses) if lab and options.get("alone") else 1
+        words += [f"--batch={merged * BATCH}"]
         if settings:
             run = dstrain(lab, args.torch, script, words, settings.split(), **options)
         else:

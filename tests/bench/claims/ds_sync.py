@@ -26,7 +26,18 @@ from claims.experiment import (
     reaches,
     word,
 )
-from claims.network_time import HOSTS, NETWORKS, RACKS, Method, Network, Schedule, links, seconds
+from claims.network_time import (
+    HOST_NAMES,
+    HOSTS,
+    NETWORKS,
+    RACKS,
+    Method,
+    Network,
+    Schedule,
+    links,
+    ring_of,
+    seconds,
+)
 from claims.workloads import images
 from markdown_table import head, row
 from runs import plan_label
@@ -151,3 +162,21 @@ def ds_sync(runs: Runs) -> None:
         plot.bars(axes, names, dict(speedups), ylabel="speed-up at equal loss")
     verdicts = (f"{name}: {word(reaches(max(each), CLAIMED))}" for name, each in speedups.items())
     print(f"\nReproduces: {'; '.join(verdicts)}.")
+
+
+@paper
+def fewer_hosts(_: Runs) -> None:
+    """An allreduce of the same global batch needs the same steps on any number of hosts."""
+
+    def mean_s(method: Method, network: Network) -> float:
+        return statistics.fmean(seconds(method, STEPS, network, seed) for seed in SEEDS)
+
+    head("network", "ring, s", "best simple alternative", "its time, s", "speed-up")
+    for network in NETWORKS:
+        fast = [rank for rank, name in enumerate(HOST_NAMES) if name not in network.permanent]
+        choices = {"one host": [0], "ring in one rack": RACKS[0]}
+        if len(fast) < HOSTS:
+            choices["ring without the slow host"] = fast
+        best_s, best = min((mean_s(ring_of(each), network), name) for name, each in choices.items())
+        ring_s = mean_s(RING, network)
+        row(network.name, f"{ring_s:.0f}", best, f"{best_s:.0f}", f"{ring_s / best_s:.2f}")

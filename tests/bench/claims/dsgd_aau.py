@@ -9,7 +9,7 @@ import numpy
 from claims import plot
 from claims.comparisons import POINTS
 from claims.experiment import Runs, paper, reaches, word
-from claims.simulation import Goal, Setup, fastest, final
+from claims.simulation import FAST_ONLY, Goal, Setup, fastest, final
 from markdown_table import head, row
 
 METHODS = {
@@ -93,3 +93,10 @@ def dsgd_aau(_: Runs) -> None:
         reason = f", as it does not beat {' or '.join(unbeaten)}" if unbeaten else ""
         print(f"\n{METHODS[name]}. Linear speed-up: {word(linear)}.", end=" ")
         print(f"Best accuracy: {word(not unbeaten)}{reason}.")
+
+
+@paper
+def fewer_workers(_: Runs) -> None:
+    head("method", "accuracy with permanent stragglers, %")
+    for name, label in ("dsgd_aau", "DSGD-AAU"), (FAST_ONLY, "allreduce without the slow workers"):
+        row(label, spread(accuracies(name, STRAGGLERS["permanent"])))

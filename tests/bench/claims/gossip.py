@@ -8,7 +8,7 @@ from pathlib import Path
 
 from claims.comparisons import LOSS, as_accurate, better
 from claims.experiment import FASTER, Json, Outcome, Run, Runs, claim, held_out_loss, mean, verdict
-from claims.simulation import Goal, Setup, fastest
+from claims.simulation import FAST_ONLY, Goal, Setup, fastest
 from claims.workloads import RANKS, RATES, SKEWED, TARGET, images
 from runs import dataset
 
@@ -19,13 +19,15 @@ PERMANENT = "one worker 10 times slower", Setup(RANKS, batch=64, slow=1)
 
 def sooner(method: str, baseline: str, label: str, setup: Setup) -> Outcome:
     goal = Goal(lambda point: point.accuracy >= 100 * TARGET, ("validation", "test"), 60, 20000)
-    results = [fastest(name, setup, (0.2, 0.1, 0.4), goal)[1] for name in (method, baseline)]
-    ours, theirs = (statistics.fmean(point.time for point in each) for each in results)
+    names = [method, baseline, FAST_ONLY] if setup.slow else [method, baseline]
+    results = [fastest(name, setup, (0.2, 0.1, 0.4), goal)[1] for name in names]
+    ours, theirs, *fewer = (statistics.fmean(point.time for point in each) for each in results)
     steps = [statistics.fmean(point.steps for point in each) for each in results]
     holds = FASTER * ours < theirs
     text = f"virtual time, {label}: {100 * TARGET:.0f} % accuracy after {ours:.0f} step times, "
     reason = "" if holds else f", as it needs {steps[0] / steps[1]:.1f} times as many steps"
-    return f"{text}compared with {theirs:.0f}{reason}", holds
+    simple = f" ({fewer[0]:.0f} without that worker)" if fewer else ""
+    return f"{text}compared with {theirs:.0f}{simple}{reason}", holds
 
 
 def modelled_seconds(runs: Runs, settings: str, models: int) -> float:

@@ -59,6 +59,13 @@ NETWORKS = (
 class Method:
     algorithm: str  # "ring" within each group, or "hierarchical" over all groups
     schedule: Schedule
+    compute_s: float = COMPUTE_S
+
+
+def ring_of(ranks: list[int]) -> Method:
+    """These ranks divide the whole batch, and the others send nothing."""
+    others = [[rank] for rank in range(HOSTS) if rank not in ranks]
+    return Method("ring", [[ranks, *others]], COMPUTE_S * HOSTS / len(ranks))
 
 
 @functools.cache
@@ -124,7 +131,7 @@ def seconds(method: Method, steps: float, network: Network, seed: int) -> float:
     for step in range(round(steps)):
         phase = step % len(method.schedule)
         for group, ranks in enumerate(method.schedule[phase]):
-            done = finish(max(ready[rank] for rank in ranks) + COMPUTE_S, phase, group)
+            done = finish(max(ready[rank] for rank in ranks) + method.compute_s, phase, group)
             for rank in ranks:
                 ready[rank] = done
     return max(ready)

@@ -27,6 +27,7 @@ from virtual_time import Array, Method, metropolis, undirected
 
 INPUTS, HIDDEN, CLASSES = 14 * 14, 32, 10
 FIRST = (INPUTS + 1) * HIDDEN  # weights of the first layer
+FAST_ONLY = "bsp without the slow workers"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -123,6 +124,13 @@ def train(
     start = (scales * random.normal(size=len(scales))).astype("f4")
     slow = random.permutation(setup.workers)[: setup.slow].tolist()
     durations = virtual_time.step_times(setup.workers, seed, slow, setup.probability)
+    if name == FAST_ONLY:  # the others keep the global batch, but have only their own data
+        fast = [worker for worker in range(setup.workers) if worker not in slow]
+        growth = setup.workers / len(fast)
+        rows = [rows[worker] for worker in fast]
+        durations = [(growth * time for time in durations[worker]) for worker in fast]
+        setup = dataclasses.replace(setup, workers=len(fast), batch=round(growth * setup.batch))
+        name = "bsp"
     draws = [numpy.random.default_rng([seed, worker, 1]) for worker in range(setup.workers)]
 
     def update(worker: int, weights: Array, now: float) -> Array:

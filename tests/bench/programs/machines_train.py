@@ -17,8 +17,7 @@ from torch import nn
 from torch.utils.data import DataLoader, DistributedSampler
 
 parser = argparse.ArgumentParser()
-parser.add_argument("framework", choices=["ddp", "trainer", "lightning", "fsdp", "torchft", "none"],
-                    help="none: print the validation loss of the weights that trainer saved")
+parser.add_argument("framework", choices=["ddp", "trainer", "lightning", "fsdp", "torchft"])
 parser.add_argument("--text", required=True)
 parser.add_argument("--folder", type=Path, required=True)
 parser.add_argument("--steps", type=int, required=True)
@@ -230,12 +229,6 @@ def train_torchft():
         optimizer.step()
         if manager.current_step() == before + 1:
             record(manager.current_step(), loss.detach())
-
-
-def train_none():
-    net = gpt2()
-    net.load_state_dict(torch.load(args.folder / "weights.pt"))
-    print(net(**next(iter(DataLoader(examples(1024, 0), 1024)))).loss.item())
 
 
 torch.manual_seed(args.seed)

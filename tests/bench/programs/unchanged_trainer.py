@@ -70,6 +70,7 @@ class Callback(transformers.TrainerCallback):
 parser = argparse.ArgumentParser()
 parser.add_argument("--width", type=int, default=128)
 parser.add_argument("--steps", type=int, default=96)
+parser.add_argument("--batch", type=int, default=4, help="of a rank")
 parser.add_argument("--lr", type=float, default=1.5e-3)
 parser.add_argument("--target", type=float, default=-math.inf, help="stop at this validation loss")
 parser.add_argument("--powersgd-hook", type=int, metavar="RANK")
@@ -98,7 +99,7 @@ trainer = transformers.Trainer(
         ddp_find_unused_parameters=False,
         ddp_bucket_cap_mb=1024,  # with gloo, the PowerSGD hook needs a single bucket
         max_steps=args.steps,
-        per_device_train_batch_size=4,
+        per_device_train_batch_size=args.batch,
         per_device_eval_batch_size=64,
         learning_rate=args.lr,
         lr_scheduler_type="constant_with_warmup",
