@@ -55,8 +55,10 @@ def write_fast_hosts(bed: testbed.Testbed) -> str:
 
 def compare(bed: testbed.Testbed, stages: list[int], rounds: int) -> None:
     cases = [("planned", train(bed)) for _ in range(rounds)]
-    cases.append(("without the slow host",
-                  train(bed, f"parallel.stages={len(SPEEDS) - 1}", hosts=write_fast_hosts(bed))))
+    fast = len(SPEEDS) - 1
+    blocks = [(BLOCKS + i) // fast for i in range(fast)]
+    layout = f"parallel.stages={fast}", f"parallel.blocks={blocks}"
+    cases.append(("without the slow host", train(bed, *layout, hosts=write_fast_hosts(bed))))
     for stage in stages:
         order = [rank for rank in range(len(SPEEDS)) if rank != SLOW]
         order.insert(stage, SLOW)
