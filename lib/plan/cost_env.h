@@ -28,6 +28,7 @@ struct cost_codec {
 	double encode_s, decode_s; /* per byte of float32 */
 	bool feedback;		   /* error feedback: a rank decodes its own message */
 	double chosen;		   /* fraction of the coordinates sent; 0: all */
+	bool very_sparse;	   /* few coordinates are sent, even if their number varies */
 	enum cost_method way;
 	double bucket_bytes; /* float32 bytes per exchange; 0: the whole vector */
 };

@@ -106,9 +106,17 @@ static void keep_if_better(const struct choice *choice, struct plan_shape *slot,
 		*slot = *shape;
 }
 
-/* Repeats give way to islands, which cross the slow links as rarely, and are more accurate. */
-static bool allows_repeats(const struct plan_env *env)
+/*
+ * Repeats give way to islands, which cross the slow links as rarely, and are more accurate. They
+ * also need a far phase that reconciles the racks. A sparse average leaves most weights untouched,
+ * so racks that rarely meet train different models, whose mean is worse than each of them.
+ */
+static bool allows_repeats(const struct choice *choice)
 {
+	const struct plan_env *env = choice->draft->env;
+
+	if (choice->compressed && env->codec.very_sparse)
+		return false;
 	return !env->skewed && !(env->adam && env->islands);
 }
 
@@ -123,7 +131,7 @@ static void consider(struct choice *choice, struct plan_shape shape, const struc
 		plan_shape_plain(&shape);
 		keep_if_better(choice, choice->plain, &shape, costs);
 	}
-	for (int repeats = 1; repeats <= REPEATS && allows_repeats(choice->draft->env); repeats++)
+	for (int repeats = 1; repeats <= REPEATS && allows_repeats(choice); repeats++)
 		if (plan_shape_repeat(&shape, seconds, repeats))
 			keep_if_better(choice, choice->repeated, &shape, costs);
 }

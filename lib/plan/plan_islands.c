@@ -69,6 +69,8 @@ static void add_best_period(struct plan_draft *draft, const struct partition *is
 	/* These islands diverge faster, which shows in the final model. */
 	int longest = env->consensus_period / (env->adam || env->skewed ? 2 : 1);
 
+	if (compressed && env->codec.very_sparse) /* an average leaves most weights untouched */
+		longest = 2;
 	for (int period = 4; period <= longest; period *= 2) {
 		struct plan plan = plan_of(draft, islands, &cost, period);
 

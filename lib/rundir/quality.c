@@ -21,6 +21,15 @@ static const char *const remedies[ESTIMATE_CAUSES] = {
 				 "with compress=qsgd",
 };
 
+/* Compression leaves the replicas apart even if they average in every step. */
+static const char *remedy_for(enum estimate_cause cause, unsigned flags)
+{
+	if (cause == ESTIMATE_DRIFT && flags & SKETCH_COMPRESSED && !(flags & SKETCH_ASYNCHRONOUS))
+		return "compressed averages leave the ranks with different weights; compress less, "
+		       "or lower sync.period if the strategy has one";
+	return remedies[cause];
+}
+
 void quality_restore(struct quality *quality, uint64_t steps, double factor)
 {
 	quality->measured = factor >= 1;
@@ -55,7 +64,7 @@ static void add_sketches(struct quality *quality, const struct estimate_step *st
 	quality->warned_behind = true;
 	log_warn("so far, this run needs about %.1f times the steps of bsp for the same loss, "
 		 "because %s",
-		 quality_factor(quality), remedies[cause]);
+		 quality_factor(quality), remedy_for(cause, step->first->flags));
 }
 
 void quality_add(struct quality *quality, const struct control_step *sum,

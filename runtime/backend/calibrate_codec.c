@@ -103,6 +103,21 @@ static double chosen_part(const struct trial *trial)
 	return chosen < trial->count ? (double)chosen / (double)trial->count : 0;
 }
 
+/* Encodes a step after any warm-up. A tenth of the coordinates is just above the limit. */
+static bool is_very_sparse(struct trial *trial)
+{
+	struct coder_piece piece;
+	size_t span = 0;
+
+	while (coder_next(trial->coder, 0, trial->count, &span, &piece)) {
+		if (!piece.compressor->sparse)
+			continue;
+		once(trial, INT32_MAX);
+		return trial->length < trial->count * sizeof(float) / 10;
+	}
+	return false;
+}
+
 static bool has_payload(const struct coder *coder, size_t count, enum payload payload)
 {
 	struct coder_piece piece;
@@ -200,6 +215,7 @@ void calibrate_codec(struct cost_codec *out, const struct job *job, const struct
 			calibrate_codec_run(&trial, out);
 		out->feedback = looks_back(job);
 		out->chosen = chosen_part(&trial);
+		out->very_sparse = is_very_sparse(&trial);
 		out->way = ways[job->exchange_params.collective];
 		out->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	}

@@ -242,6 +242,12 @@ static bool starves(const struct part *part)
 	       scheme->sparse->chosen(part->params, 100) < ENOUGH_PERCENT;
 }
 
+/* True if groups average their weights in every step, and the momentum follows these averages. */
+static bool averages_in_groups(const struct sync_strategy *strategy)
+{
+	return strategy->payload == SYNC_PAYLOAD_GROUP_DELTAS && strategy->follows;
+}
+
 void feedback_advise(const struct job *job, const struct compress_conditions *conditions,
 		     struct buf *out)
 {
@@ -252,6 +258,12 @@ void feedback_advise(const struct job *job, const struct compress_conditions *co
 	if (scheme->planning.advise &&
 	    (sync_adds_up(strategy) || sync_targets_updates(strategy) || has_votes))
 		scheme->planning.advise(job->compressor.params, conditions, out);
+	if (!out->length && scheme->sparse && averages_in_groups(strategy) &&
+	    conditions->uneven_labels && conditions->ranks > 1)
+		buf_addf(out,
+			 "with sync.strategy '%s' on non-IID data, sparse averages can make "
+			 "training diverge; set compress.scheme=qsgd",
+			 strategy->entry.name);
 	if (!out->length && conditions->adaptive && conditions->ranks > 1)
 		advise_on_adaptive(job, conditions->ranks, out);
 	if (!out->length && conditions->ranks > 1 && starves(&job->compressor))

@@ -52,6 +52,29 @@ loss() { # DIRECTORY
 	assert_equal "$(factor exact)" None
 }
 
+@test "racks of equal or unequal size meet in every second step if their averages are very sparse" {
+	period() { # HOSTS_OF_THE_SECOND_RACK SCHEME [FLAGS]
+		printf '%s\n' 'nic: 40gbit' 'uplink: 2mbit' "racks: {r1: 'h[1-2]', r2: '$1'}" >racks.yaml
+		rm -rf run
+		racks run -q --set train.steps=1 --set sync=ds_sync --set "compress=$2" "${@:3}" >&2
+		json 'it["exact_after"]' <run/plan.json
+	}
+	assert_equal "$(period 'h[3-4]' cat)" 2
+	assert_equal "$(period 'h[3-5]' topk)" 2
+	assert_equal "$(period 'h[3-4]' dgc --set compress.share=0.01 --set compress.warmup=100000)" 2
+	assert_true "$(period 'h[3-4]' topk --set compress.share=0.2) > 2"
+	assert_true "$(period 'h[3-4]' sign) > 2"
+}
+
+@test "warnings about ds_sync with sparse averages name the compression" {
+	local flags=(--hosts local:8 --set sync=ds_sync --set compress=topk)
+
+	run -0 train "${flags[@]}"
+	assert_output --partial "$BEHIND compressed averages"
+	run -0 ./dstrain check recipe.yaml "${flags[@]}" "${SKEWED[@]}"
+	assert_output --regexp 'compress.scheme=topk: .* can make training diverge; set compress.scheme=qsgd'
+}
+
 @test "islands resume to the same bits, and the factor covers the whole run" {
 	local flags=("${ADAM[@]}" --set sync=ds_sync --set train.schedule=constant -q)
 
