@@ -117,13 +117,13 @@ static void advise_on_transport(const struct job *job, size_t ranks)
 			 "network that you trust");
 }
 
-static void advise_on_method(const struct job_load *load)
+static void advise_on_method(const struct job_load *load, size_t ranks)
 {
 	const struct method *method = job_method(&load->job);
 	SCOPED_BUF struct buf text = { 0 };
 
 	if (method->rules.advise)
-		method->rules.advise(&load->job, &load->resolved, &text);
+		method->rules.advise(&load->job, &load->resolved, ranks, &text);
 	if (text.length)
 		log_warn("sync.strategy=%s: %s", load->job.sync.entry->name, buf_text(&text));
 }
@@ -177,7 +177,7 @@ void job_load_advise(const struct job_load *load, size_t ranks)
 	advise_on_auto(load);
 	advise_on_length(load);
 	advise_on_strategy(&load->job, ranks);
-	advise_on_method(load);
+	advise_on_method(load, ranks);
 	advise_on_optimizer(&load->job, ranks);
 	advise_on_scheme(load, ranks);
 	advise_on_privacy(&load->job);

@@ -46,7 +46,8 @@ struct method_rules {
 	int (*check_model)(const struct job *job, const struct model *model, size_t ranks,
 			   struct error *err);
 	/* Appends a warning about the settings of a valid job. */
-	void (*advise)(const struct job *job, const struct settings *resolved, struct buf *out);
+	void (*advise)(const struct job *job, const struct settings *resolved, size_t ranks,
+		       struct buf *out);
 	/* Appends a warning if a completed run has not converged. */
 	void (*review)(const struct loss_trend *trend, struct buf *out);
 };

@@ -110,10 +110,12 @@ static void list_unused(const struct settings *resolved, struct buf *out)
 	job_release(&empty);
 }
 
-static void solver_advise(const struct job *job, const struct settings *resolved, struct buf *out)
+static void solver_advise(const struct job *job, const struct settings *resolved, size_t ranks,
+			  struct buf *out)
 {
 	SCOPED_BUF struct buf keys = { 0 };
 
+	(void)ranks;
 	(void)job;
 	list_unused(resolved, &keys);
 	if (keys.length)

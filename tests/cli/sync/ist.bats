@@ -29,6 +29,17 @@ assert split["accuracy"] == whole["accuracy"], (split, whole)'
 	/usr/bin/python3 "$REPO/tests/reference/ist_iterates.py" adam tanh 8
 }
 
+@test "check warns about a rate that is too high for the ranks and momentum, and suggests a lower one" {
+	local check=(./dstrain check "$REPO/recipes/ist.yaml" --set train.optimizer.momentum=0.9)
+
+	run -0 "${check[@]}"
+	assert_output --partial "on 4 ranks, training can diverge with learning rate 0.1 and momentum 0.9; set train.optimizer.lr=0.05"
+	for setting in train.optimizer.lr=0.05 train.optimizer.momentum=0 hosts=local:2; do
+		run -0 "${check[@]}" --set $setting
+		refute_output --partial warning
+	done
+}
+
 @test "one rank trains exactly as with bsp" {
 	ist_recipe
 	train --quiet --hosts local:1
