@@ -209,9 +209,10 @@ compressing() { # LINKS [FLAGS]
 }
 
 @test "without --all, the best plans and the baseline fit 80 columns" {
+	cat "$root/recipes/auto.yaml" - <<<'sync: auto' >auto.yaml
 	for flags in "" "--set compress=qsgd" "--auto"; do
 		# shellcheck disable=SC2086 # several words
-		run -0 "$DSTRAIN" plan "$root/recipes/auto.yaml" --links racks.yaml --search 0 --compute 1ms $flags
+		run -0 "$DSTRAIN" plan auto.yaml --links racks.yaml --search 0 --compute 1ms $flags
 		assert_line --regexp '^ +[0-9.]+ .* \(baseline\)$|^ +\(baseline\)$'
 		assert_line --partial 'Add --all for every'
 		assert_regex "$(grep -cE '^ +[0-9]+\.[0-9]+ ' <<<"$output")" '^[56]$'

@@ -74,7 +74,9 @@ r.yaml: ok"
 
 @test "every sync strategy has a recipe of its name" {
 	for name in $("$DSTRAIN" list sync --json | json '[e["name"] for e in it["sync"]]'); do
-		run "$DSTRAIN" check --json "$root/recipes/${name//_/-}.yaml"
+		flags=()
+		[ "$name" != auto ] || flags=(--auto)
+		run "$DSTRAIN" check --json "$root/recipes/${name//_/-}.yaml" "${flags[@]}"
 		assert_success
 		assert_equal "$(json 'it["recipe"]["sync"]["strategy"]' <<<"$output")" "$name"
 	done
