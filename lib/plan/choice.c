@@ -180,6 +180,11 @@ void choice_brief(const struct choice *choice, size_t width, struct buf *out)
 	buf_addf(out, "%s%s", buf_text(&text), buf_text(&cost));
 }
 
+bool choice_has_order(const struct choice *choice)
+{
+	return choice->plan.schedule.phases && choice->plan.kind == PLAN_RING;
+}
+
 void choice_flags(const struct choice *choice, struct buf *out)
 {
 	for (const char *at = choice->settings; *at; at += strspn(at, " ")) {
@@ -190,6 +195,8 @@ void choice_flags(const struct choice *choice, struct buf *out)
 			 at, quote);
 		at += length;
 	}
+	if (choice_has_order(choice))
+		buf_addf(out, " --set sync.order=planned");
 	if (choice->shares)
 		buf_addf(out, " --set train.share=measured");
 }

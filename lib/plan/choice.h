@@ -54,6 +54,7 @@ struct choice {
 
 /* Returns the time for the progress that bsp makes in one step. */
 double choice_seconds(const struct choice *choice);
+bool choice_has_order(const struct choice *choice); /* its plan is only an order of all ranks */
 struct json *choice_json(const struct choice *choice);
 /* Validates untrusted JSON. `out` is zeroed after a failure. */
 int choice_from_json(struct choice *out, const struct json *json, struct error *err);

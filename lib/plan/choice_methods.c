@@ -41,6 +41,7 @@ struct pricing {
 	struct plan_env plan_env;
 	struct plan_draft draft;
 	struct partition all;
+	bool reorders;			 /* `all` is in rack order instead of the given one */
 	const struct partition *islands; /* NULL: there are none */
 	double sums_s;			 /* time of env->sums */
 	bool timed;			 /* the compute time is known */
@@ -144,6 +145,14 @@ static struct plan plan_of_islands(const struct partition *islands, int world)
 	return plan;
 }
 
+static struct plan plan_of_order(const struct pricing *pricing)
+{
+	return (struct plan){ .kind = PLAN_RING,
+			      .name = xstrdup("ring, rack-major"),
+			      .bottleneck = xstrdup(""),
+			      .schedule = schedule_flat(pricing->env->world, pricing->all.ranks) };
+}
+
 /* Returns pricing_local for weights that stay on GPUs. Each average uploads the change, and either
  * downloads floats, or uploads the reference and downloads codes. The host decodes. */
 static double pricing_offloaded(const struct pricing *pricing, const struct offer *offer)
@@ -226,6 +235,10 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 		plan_copy(&choice.plan, offer->plan);
 	else if (offer->islands)
 		choice.plan = plan_of_islands(pricing->islands, env->world);
+	else if (pricing->reorders)
+		choice.plan = plan_of_order(pricing);
+	if (pricing->reorders)
+		choice.plan.network = pricing->draft.cost.measured;
 	choice_release(best);
 	*best = choice;
 }
@@ -490,6 +503,21 @@ static void offer_measured(struct choice *best, const struct choice_env *env, do
 	}
 }
 
+/* Uses the rack order if the given one splits a rack. A searched order would change with the noise
+ * of every measurement. */
+static void order_ranks(struct pricing *pricing)
+{
+	struct plan_draft *draft = &pricing->draft;
+	int world = pricing->env->world, runs = 1;
+
+	for (int rank = 1; rank < world; rank++)
+		runs += draft->layout.rack_of[rank] != draft->layout.rack_of[rank - 1];
+	pricing->reorders = runs > draft->layout.rack.groups;
+	pricing->all = partition_flat(world, pricing->reorders ? draft->layout.rack.ranks : NULL);
+	draft->cost.measured = pricing->reorders ? cost_measure(&draft->cost, &pricing->all)
+						 : draft->given_network;
+}
+
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s)
 {
 	struct plan_list unused = { 0 };
@@ -505,13 +533,13 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 			      .ds_overlap = 1,
 			      .bucket_bytes = env->bucket_bytes,
 			      .consensus_period = CONSENSUS_PERIOD },
-		.all = partition_flat(env->world, NULL),
 		.timed = !isnan(compute_s),
 	};
 
 	plan_draft_begin(&pricing.draft, &pricing.plan_env, &unused);
 	if (pricing.draft.layout.racks > 1 && pricing.draft.layout.racks < env->world)
 		pricing.islands = &pricing.draft.layout.rack;
+	order_ranks(&pricing);
 	tiny = pricing.draft.cost;
 	tiny.bytes = SUM_BYTES;
 	pricing.sums_s = env->sums ? (double)env->sums * cost_auto(&tiny, &pricing.all).seconds : 0;

@@ -294,19 +294,20 @@ void schedule_copy(struct schedule *to, const struct schedule *from)
 		partition_copy(&to->phase[p], &from->phase[p]);
 }
 
+bool partition_equal(const struct partition *a, const struct partition *b)
+{
+	return a->groups == b->groups &&
+	       memcmp(a->sizes, b->sizes, (size_t)a->groups * sizeof(int)) == 0 &&
+	       memcmp(a->ranks, b->ranks, (size_t)partition_world(a) * sizeof(int)) == 0;
+}
+
 bool schedule_equal(const struct schedule *a, const struct schedule *b)
 {
-	if (a->world != b->world || a->phases != b->phases)
-		return false;
-	for (int p = 0; p < a->phases; p++) {
-		const struct partition *x = &a->phase[p], *y = &b->phase[p];
+	bool equal = a->world == b->world && a->phases == b->phases;
 
-		if (x->groups != y->groups ||
-		    memcmp(x->sizes, y->sizes, (size_t)x->groups * sizeof(int)) != 0 ||
-		    memcmp(x->ranks, y->ranks, (size_t)a->world * sizeof(int)) != 0)
-			return false;
-	}
-	return true;
+	for (int p = 0; equal && p < a->phases; p++)
+		equal = partition_equal(&a->phase[p], &b->phase[p]);
+	return equal;
 }
 
 void schedule_release(struct schedule *schedule)
@@ -412,7 +413,7 @@ double schedule_contraction(const struct schedule *schedule)
 		return 0;
 	x = xcalloc((size_t)world, sizeof(*x));
 	for (int i = 0; i < world; i++)
-		x[i] = (double)draw_below(&draw, (uint64_t)i, PRIME);
+		x[schedule->phase[0].ranks[i]] = (double)draw_below(&draw, (uint64_t)i, PRIME);
 	centre(x, world);
 	for (int i = 0; i < ITERATIONS && fabs(square - before) > 1e-12 * square; i++) {
 		before = square;
@@ -551,14 +552,15 @@ struct walks {
 	int world;
 };
 
-/* Each rank's weights move by an update of variance 1. */
-static void move_walks(struct walks *walks, uint64_t step)
+/* Each rank's weights move by an update of variance 1. The draws follow `order`, so that
+ * renumbering the ranks changes nothing. */
+static void move_walks(struct walks *walks, const int *order, uint64_t step)
 {
-	for (int rank = 0; rank < walks->world; rank++) {
-		uint64_t signs = draw_u64(&(struct draw){ .stream = step }, (uint64_t)rank);
+	for (int i = 0; i < walks->world; i++) {
+		uint64_t signs = draw_u64(&(struct draw){ .stream = step }, (uint64_t)i);
 
 		for (int k = 0; k < WALKS; k++)
-			walks->x[rank][k] += 2 * (int)(signs >> k & 1) - 1;
+			walks->x[order[i]][k] += 2 * (int)(signs >> k & 1) - 1;
 	}
 }
 
@@ -601,7 +603,7 @@ double schedule_distance(const struct schedule *schedule)
 
 	walks.x = xcalloc((size_t)schedule->world, sizeof(*walks.x));
 	for (int step = 0; step < before + phases; step++) {
-		move_walks(&walks, (uint64_t)step);
+		move_walks(&walks, schedule->phase[0].ranks, (uint64_t)step);
 		average_walks(&walks, &schedule->phase[step % phases]);
 		sum += step < before ? 0 : variance(&walks);
 	}

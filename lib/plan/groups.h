@@ -43,6 +43,7 @@ void partition_draw(struct partition *partition, uint64_t seed, uint64_t step);
 /* Finds a rank's group: *ranks (borrowed), *count. Returns the rank's index in it. */
 int partition_group(const struct partition *partition, int rank, const int **ranks, int *count);
 void partition_copy(struct partition *to, const struct partition *from);
+bool partition_equal(const struct partition *a, const struct partition *b);
 void partition_release(struct partition *partition);
 
 /* Returns a schedule of zeroed partitions for the caller to fill in. */

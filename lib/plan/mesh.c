@@ -87,7 +87,7 @@ static void find_starts(struct planner *planner)
 	const struct mesh_env *env = planner->env;
 	const int *ring = planner->draft.orders[ORDER_BEST].ranks;
 
-	add_start(planner, planner->draft.orders[ORDER_GIVEN].ranks, NULL);
+	add_start(planner, planner->draft.orders[ORDER_MAJOR].ranks, NULL);
 	for (size_t i = 0; env->order && i < env->world; i++)
 		planner->starts[0][i] = (int)env->order[i];
 	if (env->order)

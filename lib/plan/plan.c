@@ -139,6 +139,15 @@ bool plan_is_in_given_order(const struct plan *plan)
 	return true;
 }
 
+const struct plan *plan_best_ring(const struct plan_list *list)
+{
+	const struct plan *plan = list->plans;
+
+	while (plan->kind != PLAN_RING || plan->compressed || plan->on_request)
+		plan++;
+	return plan;
+}
+
 void plan_copy(struct plan *to, const struct plan *from)
 {
 	*to = *from;

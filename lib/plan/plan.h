@@ -29,6 +29,9 @@ struct plan {
 	enum plan_kind kind;
 	bool compressed; /* compressed messages; if hierarchical, only those across groups */
 	bool automatic;	 /* bsp runs this algorithm with `allreduce: auto`, in this order */
+	/* Only for `sync.order: given`, and as a baseline. No other plan depends on the order of
+	 * the hosts. */
+	bool on_request;
 	/* ds_sync: the groups of the first phase sum their gradients in every step, and the last
 	 * phase averages the weights of these islands. */
 	bool islands;
@@ -100,6 +103,8 @@ char *plan_advice(const struct plan_env *env, const struct plan *chosen);
 
 /* Returns the first eligible plan whose compression matches `compressed`, or NULL. */
 const struct plan *plan_first(const struct plan_list *list, bool compressed);
+/* Returns the uncompressed ring in its best order. */
+const struct plan *plan_best_ring(const struct plan_list *list);
 /* Cost or saving of compression: "compressing with qsgd would make a step 3.2 ms longer here (codec
  * 5.1 ms, saves 1.9 ms on the wire)", with "makes" if `done`. Caller frees. */
 char *plan_compression(const char *scheme, const struct plan *dense, const struct plan *compressed,

@@ -155,7 +155,7 @@ char *plan_advice(const struct plan_env *env, const struct plan *chosen)
 const struct plan *plan_first(const struct plan_list *list, bool compressed)
 {
 	for (size_t i = 0; i < list->count; i++)
-		if (list->plans[i].compressed == compressed &&
+		if (list->plans[i].compressed == compressed && !list->plans[i].on_request &&
 		    list->plans[i].kind != PLAN_LOCAL_SGD)
 			return &list->plans[i];
 	return NULL;

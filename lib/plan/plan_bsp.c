@@ -54,24 +54,21 @@ static struct cost step_cost(const struct plan_draft *draft, const struct way *w
 	return cost;
 }
 
-static bool is_automatic(const struct plan_draft *draft, const struct way *way,
-			 const struct partition *all)
+static bool is_automatic(const struct plan_draft *draft, const struct way *way)
 {
 	static const int chosen[] = {
 		[COLL_RING] = RING, [COLL_DIRECT] = DIRECT, [COLL_FLAT] = FLAT
 	};
-	struct cost_measured measured;
 
 	if (way->compressed || way->kind > PLAN_FLAT)
 		return way == &ways[OPAQUE];
-	measured = cost_measure(&draft->cost, all);
-	return way == &ways[chosen[cost_choose(&measured, draft->env->world,
+	return way == &ways[chosen[cost_choose(&draft->cost.measured, draft->env->world,
 					       draft->cost.bytes / batches_of(draft, way))]];
 }
 
 /* Takes ownership of the schedule; `of` becomes part of the plan's name. */
-static void add_bsp(struct plan_draft *draft, const struct way *way, struct schedule schedule,
-		    const char *of)
+static struct plan plan_of(const struct plan_draft *draft, const struct way *way,
+			   struct schedule schedule, const char *of)
 {
 	struct cost cost = step_cost(draft, way, &schedule.phase[0], false);
 	double last_batch_s = draft->env->buckets > 0 ? cost.seconds / batches_of(draft, way) : 0;
@@ -79,7 +76,7 @@ static void add_bsp(struct plan_draft *draft, const struct way *way, struct sche
 		fmax(plan_exposed(draft, cost.seconds, draft->env->bsp_overlap), last_batch_s);
 	struct plan plan = { .kind = way->kind,
 			     .compressed = way->compressed,
-			     .automatic = is_automatic(draft, way, &schedule.phase[0]),
+			     .automatic = is_automatic(draft, way),
 			     .name = xasprintf("%s, %s%s", plan_kind_name(way->kind), of,
 					       way->suffix),
 			     .schedule = schedule,
@@ -93,13 +90,31 @@ static void add_bsp(struct plan_draft *draft, const struct way *way, struct sche
 			     .bytes_sent = cost.bytes_sent,
 			     .bottleneck = plan_bottleneck(&draft->cost, &cost) };
 
-	plan_list_add(draft->out, &plan);
+	return plan;
 }
 
+/* Also adds the given order, which a recipe may ask for. It replaces an order with equal costs. */
 static void add_ordered(struct plan_draft *draft, const struct way *way,
 			const struct plan_order *order)
 {
-	add_bsp(draft, way, schedule_flat(draft->env->world, order->ranks), order->name);
+	int world = draft->env->world;
+	struct plan_draft unordered = *draft;
+	struct plan given;
+
+	unordered.cost.measured = draft->given_network;
+	given = plan_of(&unordered, way, schedule_flat(world, NULL), draft->given.name);
+	if (!plan_orders_equal(draft, order, &draft->given)) {
+		struct plan plan =
+			plan_of(draft, way, schedule_flat(world, order->ranks), order->name);
+
+		given.on_request = plan.automatic != given.automatic ||
+				   fabs(plan.comm_s - given.comm_s) > 1e-9 * plan.comm_s;
+		if (given.on_request)
+			plan_list_add(draft->out, &plan);
+		else
+			plan_release(&plan);
+	}
+	plan_list_add(draft->out, &given);
 }
 
 static double seconds_of(const struct plan_draft *draft, const struct way *way,
@@ -120,22 +135,11 @@ static double ordered_seconds(const struct plan_draft *draft, const struct way *
 	return seconds;
 }
 
-/* Adds a ring in the given order, and in the best one if that is faster. */
-static void add_rings(struct plan_draft *draft, const struct way *way)
-{
-	const struct plan_order *given = &draft->orders[ORDER_GIVEN];
-	const struct plan_order *best = &draft->orders[ORDER_BEST];
-
-	add_ordered(draft, way, given);
-	if (ordered_seconds(draft, way, best) * PLAN_TIE < ordered_seconds(draft, way, given))
-		add_ordered(draft, way, best);
-}
-
-/* Adds the algorithm in its best order, and in the given one, which a recipe may ask for. */
+/* Adds the algorithm in its best order. */
 static void add_rounds(struct plan_draft *draft, const struct way *way)
 {
 	double least = INFINITY;
-	size_t best = ORDER_GIVEN;
+	size_t best = ORDER_MAJOR;
 
 	for (size_t o = 0; o < ORDERS; o++) {
 		double seconds;
@@ -149,16 +153,18 @@ static void add_rounds(struct plan_draft *draft, const struct way *way)
 		}
 	}
 	add_ordered(draft, way, &draft->orders[best]);
-	if (best != ORDER_GIVEN)
-		add_ordered(draft, way, &draft->orders[ORDER_GIVEN]);
 }
 
-static struct schedule schedule_of_one(int world, struct partition phase)
+/* Takes ownership of the groups. */
+static void add_grouped(struct plan_draft *draft, const struct way *way, struct partition groups,
+			const char *of)
 {
-	struct schedule schedule = schedule_new(world, 1);
+	struct schedule schedule = schedule_new(draft->env->world, 1);
+	struct plan plan;
 
-	schedule.phase[0] = phase;
-	return schedule;
+	schedule.phase[0] = groups;
+	plan = plan_of(draft, way, schedule, of);
+	plan_list_add(draft->out, &plan);
 }
 
 /* Groups of `size`, cut from the best ring. */
@@ -188,7 +194,7 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 		partition_copy(&racks, &draft->layout.rack);
 		least = seconds_of(draft, way, &racks) / PLAN_TIE;
 		snprintf(of, sizeof(of), "%d racks", draft->layout.racks);
-		add_bsp(draft, way, schedule_of_one(world, racks), of);
+		add_grouped(draft, way, racks, of);
 	}
 	for (int size = 2; size <= world / 2; size++) {
 		struct partition groups;
@@ -207,18 +213,20 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 	if (best == 0)
 		return;
 	snprintf(of, sizeof(of), "groups of %d", best);
-	add_bsp(draft, way, schedule_of_one(world, chunks(draft, best)), of);
+	add_grouped(draft, way, chunks(draft, best), of);
 }
 
 void plan_add_bsp(struct plan_draft *draft, bool compressed)
 {
-	add_rings(draft, &ways[compressed ? OPAQUE : RING]);
+	const struct plan_order *best = &draft->orders[ORDER_BEST];
+
+	add_ordered(draft, &ways[compressed ? OPAQUE : RING], best);
 	if (draft->env->world > 1 && !compressed)
-		add_ordered(draft, &ways[FLAT], &draft->orders[ORDER_GIVEN]);
+		add_ordered(draft, &ways[FLAT], best);
 	if (draft->env->world <= 2)
 		return;
 	if (!compressed) {
-		add_ordered(draft, &ways[DIRECT], &draft->orders[ORDER_GIVEN]);
+		add_ordered(draft, &ways[DIRECT], best);
 		add_rounds(draft, &ways[HALVING_DOUBLING]);
 		add_rounds(draft, &ways[TREE]);
 	}

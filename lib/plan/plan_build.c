@@ -40,57 +40,59 @@ static double ring_seconds(void *arg, const int *order)
 	return seconds;
 }
 
-/* Searches the best order for a ring, orders[ORDER_BEST]. */
-static void search_ring(struct plan_draft *draft)
+/* Searches the best order for a ring. The rack order stays unless another is clearly faster. */
+static int *search_ring(struct plan_draft *draft)
 {
+	const int *major = draft->layout.rack.ranks;
 	int world = draft->env->world;
 	size_t bytes = (size_t)world * sizeof(int);
-	int *best = xmalloc(bytes), *greedy = xmalloc(bytes);
+	int *best = memcpy(xmalloc(bytes), major, bytes);
 	struct plan_search search = { .order = best,
 				      .world = world,
 				      .ring = true,
 				      .seconds = ring_seconds,
 				      .arg = draft,
 				      .seed = draft->env->seed };
-	double left = draft->deadline - clock_now();
+	double left = draft->deadline - clock_now(), major_s = ring_seconds(draft, major);
 
-	plan_greedy_order(greedy, draft->cost.links, draft->rates, draft->cost.host_of, world);
-	memcpy(best, draft->orders[ORDER_GIVEN].ranks, bytes);
-	if (ring_seconds(draft, draft->layout.major) < ring_seconds(draft, best))
-		memcpy(best, draft->layout.major, bytes);
-	if (ring_seconds(draft, greedy) < ring_seconds(draft, best))
-		memcpy(best, greedy, bytes);
+	plan_greedy_order(best, draft->cost.links, draft->rates, draft->cost.host_of, world);
+	if (ring_seconds(draft, best) >= major_s)
+		memcpy(best, major, bytes);
 	search.deadline = clock_now() + left * RING_PART;
-	plan_search_run(&search);
-	free(greedy);
-	draft->orders[ORDER_BEST] = (struct plan_order){
-		memcmp(best, draft->layout.major, bytes) == 0 ? "rack-major" : "searched order",
-		best
-	};
+	if (plan_search_run(&search) * PLAN_TIE >= major_s)
+		memcpy(best, major, bytes);
+	return best;
 }
 
-static void measure(struct plan_draft *draft, const int *order)
+static struct cost_measured measure(const struct plan_draft *draft, const int *order)
 {
 	SCOPED(partition_release) struct partition all = partition_flat(draft->env->world, order);
 
-	draft->cost.measured = cost_measure(&draft->cost, &all);
+	return cost_measure(&draft->cost, &all);
 }
 
 static void find_orders(struct plan_draft *draft)
 {
-	int world = draft->env->world, *given = xcalloc((size_t)world, sizeof(*given));
+	struct plan_order *major = &draft->orders[ORDER_MAJOR], *best = &draft->orders[ORDER_BEST];
+	int world = draft->env->world;
 
+	draft->given = (struct plan_order){ "given order", xcalloc((size_t)world, sizeof(int)) };
 	for (int i = 0; i < world; i++)
-		given[i] = i;
-	draft->orders[ORDER_GIVEN] = (struct plan_order){ "given order", given };
-	measure(draft, given);
+		draft->given.ranks[i] = i;
+	*major = (struct plan_order){ "searched order", draft->layout.rack.ranks };
 	if (draft->layout.racks > 0) {
-		draft->orders[ORDER_MAJOR] =
-			(struct plan_order){ "rack-major", draft->layout.major };
+		major->name = "rack-major";
 		draft->orders[ORDER_INTERLEAVED] =
 			(struct plan_order){ "interleaved", draft->layout.interleaved };
+	} else if (plan_orders_equal(draft, major, &draft->given)) {
+		major->name = draft->given.name;
 	}
-	search_ring(draft);
+	*best = (struct plan_order){ "searched order", search_ring(draft) };
+	if (plan_orders_equal(draft, best, major))
+		best->name = major->name;
+	draft->given_network = draft->cost.measured = measure(draft, best->ranks);
+	if (!plan_orders_equal(draft, best, &draft->given))
+		draft->given_network = measure(draft, draft->given.ranks);
 }
 
 /* Steps until consensus. */
@@ -103,6 +105,8 @@ static int period(const struct plan *plan)
  * of a large model needs too much memory. */
 static bool may_win(const struct plan *plan, const struct plan_env *env, bool defaults_only)
 {
+	if (plan->on_request)
+		return false;
 	if (defaults_only)
 		return plan->automatic && !plan->compressed;
 	if (plan->kind == PLAN_DS_SYNC)
@@ -269,9 +273,7 @@ static void set_networks(const struct plan_draft *draft)
 	for (size_t i = 0; i < draft->out->count; i++) {
 		struct plan *plan = &draft->out->plans[i];
 
-		plan->network = plan->kind == PLAN_RING && !plan->compressed
-					? cost_measure(&draft->cost, &plan->schedule.phase[0])
-					: draft->cost.measured;
+		plan->network = plan->on_request ? draft->given_network : draft->cost.measured;
 	}
 }
 
@@ -298,7 +300,7 @@ void plan_draft_begin(struct plan_draft *draft, const struct plan_env *env, stru
 
 void plan_draft_release(struct plan_draft *draft)
 {
-	free(draft->orders[ORDER_GIVEN].ranks);
+	free(draft->given.ranks);
 	free(draft->orders[ORDER_BEST].ranks);
 	free(draft->rates);
 	plan_layout_release(&draft->layout);

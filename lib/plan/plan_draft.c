@@ -2,10 +2,17 @@
 #include "lib/plan/plan_draft.h"
 
 #include <math.h>
+#include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
+
+bool plan_orders_equal(const struct plan_draft *draft, const struct plan_order *a,
+		       const struct plan_order *b)
+{
+	return memcmp(a->ranks, b->ranks, (size_t)draft->env->world * sizeof(int)) == 0;
+}
 
 double plan_exposed(const struct plan_draft *draft, double comm_s, double overlap)
 {

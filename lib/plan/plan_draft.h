@@ -15,7 +15,7 @@ struct plan_order {
 	const char *name; /* "rack-major" */
 	int *ranks;	  /* [world]; NULL: unavailable */
 };
-enum plan_order_name { ORDER_GIVEN, ORDER_MAJOR, ORDER_INTERLEAVED, ORDER_BEST, ORDERS };
+enum plan_order_name { ORDER_MAJOR, ORDER_INTERLEAVED, ORDER_BEST, ORDERS };
 
 struct plan_draft {
 	const struct plan_env *env;
@@ -23,7 +23,9 @@ struct plan_draft {
 	struct cost_env cost; /* cost model of the parameters, with the codec of the slowest host */
 	double *rates;	      /* result of segment_index_rates */
 	struct plan_layout layout;
-	struct plan_order orders[ORDERS];
+	struct plan_order orders[ORDERS]; /* these do not depend on the order of the hosts */
+	struct plan_order given;
+	struct cost_measured given_network; /* cost.measured is that of ORDER_BEST */
 	double compute_s, deadline;
 	struct plan_list *out;
 };
@@ -32,6 +34,8 @@ struct plan_draft {
 void plan_draft_begin(struct plan_draft *draft, const struct plan_env *env, struct plan_list *out);
 void plan_draft_release(struct plan_draft *draft);
 
+bool plan_orders_equal(const struct plan_draft *draft, const struct plan_order *a,
+		       const struct plan_order *b);
 /* Part of `comm_s` that the fraction `overlap` of the compute time does not hide. */
 double plan_exposed(const struct plan_draft *draft, double comm_s, double overlap);
 /* Decrease of ln(distance from the mean) per second, for averaged weights. */
@@ -41,7 +45,7 @@ char *plan_bottleneck(const struct cost_env *env, const struct cost *cost);
 /* Appends a plan and takes ownership of its contents. */
 void plan_list_add(struct plan_list *list, const struct plan *plan);
 
-/* Appends the plans for bsp, the first of them in the given order. */
+/* Appends the plans for bsp. */
 void plan_add_bsp(struct plan_draft *draft, bool compressed);
 /* Appends the best plans for ds_sync. */
 void plan_add_ds_sync(struct plan_draft *draft, bool compressed);

@@ -233,12 +233,12 @@ static bool is_prime(int n)
 	return true;
 }
 
-/* Equal orders may have several names: that of racks is preferred, then the first. */
-static bool is_repeated(const struct plan_order *orders, size_t order, int world)
+/* Equal orders may have several names, of which the first is used. */
+static bool is_repeated(const struct plan_draft *draft, size_t order)
 {
-	for (size_t o = 0; o < ORDERS && order != ORDER_MAJOR; o++)
-		if (orders[o].ranks && (o < order || o == ORDER_MAJOR) &&
-		    memcmp(orders[o].ranks, orders[order].ranks, (size_t)world * sizeof(int)) == 0)
+	for (size_t o = 0; o < order; o++)
+		if (draft->orders[o].ranks &&
+		    plan_orders_equal(draft, &draft->orders[o], &draft->orders[order]))
 			return true;
 	return false;
 }
@@ -249,7 +249,7 @@ static void consider_order(struct choice *choice, size_t order)
 	struct phase_cost costs[SHAPE_AXES + 1];
 
 	choice->order = &choice->draft->orders[order];
-	if (!choice->order->ranks || is_repeated(choice->draft->orders, order, choice->env.world))
+	if (!choice->order->ranks || is_repeated(choice->draft, order))
 		return;
 	choice->plain = &choice->slots[2 * order];
 	choice->repeated = choice->plain + 1;
@@ -331,7 +331,7 @@ static void improve(const struct choice *choice, size_t slot, double seconds)
 				      .deadline = clock_now() + seconds };
 
 	memcpy(search.order, from->ranks, bytes);
-	if (plan_search_run(&search) < shape->step_s * (1 - 1e-6))
+	if (plan_search_run(&search) * PLAN_TIE < shape->step_s)
 		add_plan(choice, shape, search.order, "own order");
 	free(search.order);
 }

@@ -1,5 +1,4 @@
-/* Rank orderings for the planner: by rack (or site, or host) as derived from the segments, and by
- * the rates between hosts. Pure. */
+/* Rank orderings for the planner: by rack and by the rates between hosts. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 #define DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 
@@ -12,17 +11,16 @@ struct plan_layout {
 	int world;
 	int racks;	       /* 0: none found */
 	int *rack_of;	       /* [world] */
-	int *major;	       /* [world] ranks, rack after rack, racks of a site together */
 	int *interleaved;      /* [world] one of each rack in turn */
-	struct partition rack; /* the racks as groups; unless racks is 0 */
+	struct partition rack; /* the racks as groups, or one group; its ranks are in rack order */
 };
 
 struct plan_layout plan_layout_new(const struct segment_index *index, const int *host_of,
 				   int world);
 void plan_layout_release(struct plan_layout *layout);
 
-/* Builds a ring greedily from rank 0. The next rank is the one with the fastest link; near ties go
- * to the lowest latency. `rates` are those of segment_index_rates. */
+/* Reorders a ring greedily from its first rank. The next rank is the one with the fastest link;
+ * near ties go to the lowest latency. `rates` are those of segment_index_rates. */
 void plan_greedy_order(int *order, const struct links *links, const double *rates,
 		       const int *host_of, int world);
 

@@ -50,13 +50,24 @@ static struct schedule radix_and_all(int world, const int *order, const struct p
 	return schedule;
 }
 
+/* Rotates positions in the order, because schedule_rotating breaks ties by rank. */
+static struct schedule rotation(int world, const int *order, const struct plan_shape *shape)
+{
+	struct schedule schedule = schedule_rotating(world, NULL, shape->size, shape->bases);
+
+	for (int p = 0; p < schedule.phases; p++)
+		for (int i = 0; i < world; i++)
+			schedule.phase[p].ranks[i] = order[schedule.phase[p].ranks[i]];
+	return schedule;
+}
+
 struct schedule plan_shape_bases(const struct plan_shape *shape, int world, const int *order,
 				 const struct partition *racks)
 {
 	switch (shape->kind) {
 	case SHAPE_RADIX: return schedule_radix(world, order, shape->radix, shape->bases);
 	case SHAPE_RADIX_AND_ALL: return radix_and_all(world, order, shape);
-	case SHAPE_ROTATION: return schedule_rotating(world, order, shape->size, shape->bases);
+	case SHAPE_ROTATION: return rotation(world, order, shape);
 	case SHAPE_RACKS: break;
 	}
 	return racks_and_columns(racks, order, world);

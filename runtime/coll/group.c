@@ -21,3 +21,12 @@ int group_index(const struct group *group, int rank)
 		index++;
 	return index;
 }
+
+void group_reorder(struct group *world, const int *ranks)
+{
+	int own = world->ranks[world->index];
+
+	world->id = 1; /* group 0 has the ranks in the order of their numbers */
+	world->ranks = ranks;
+	world->index = group_index(world, own);
+}

@@ -19,6 +19,8 @@ struct group {
 /* The ranks 0 .. world-1 as group 0. The caller provides the array ranks[world]. */
 struct group group_world(int *ranks, int world, int rank);
 int group_index(const struct group *group, int rank); /* index of a member */
+/* Gives the group of all ranks another order, `ranks` [count], which it borrows. */
+void group_reorder(struct group *world, const int *ranks);
 /* Returns the rank `distance` positions after this rank; negative distances go backwards. */
 int group_neighbour(const struct group *group, int distance);
 

@@ -67,7 +67,7 @@ static bool follows(const struct sync_wish *wish, const struct plan *plan)
 	const struct candidate *candidate = candidate_of(plan);
 	const struct sync_strategy *needed = strategy_of(candidate);
 
-	if (!needed)
+	if (!needed || (plan->on_request && params->order == SYNC_ORDER_PLANNED))
 		return false;
 	if (chooses(wish))
 		return true;

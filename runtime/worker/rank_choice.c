@@ -48,8 +48,11 @@ struct rank_choice *rank_choice_new(const struct choice *choice, const struct jo
 		rank_choice_free(chosen);
 		return NULL;
 	}
-	if (choice && choice->plan.schedule.world == world->count)
-		plan_copy(&chosen->plan, &choice->plan);
+	if (!choice || choice->plan.schedule.world != world->count)
+		return chosen;
+	plan_copy(&chosen->plan, &choice->plan);
+	if (choice_has_order(choice))
+		group_reorder(&chosen->world, chosen->plan.schedule.phase[0].ranks);
 	if (chosen->plan.kind == PLAN_HIERARCHICAL)
 		chosen->world.parts = chosen->islands =
 			coll_parts_new(&chosen->plan.schedule.phase[0]);

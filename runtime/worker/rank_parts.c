@@ -22,8 +22,6 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/rank_choice.h"
 
-enum { PLANNED_WORLD = 1 }; /* a group id; group 0 has the ranks in order of numbers */
-
 static void group_replicas(const struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = rank->env->rank_plan;
@@ -33,11 +31,8 @@ static void group_replicas(const struct rank *rank, struct parts *parts)
 	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
 	parts->cost = coll_cost_default;
 	parts->loop.world = parts->world = group_world(parts->ranks, world, own);
-	if (first && rank->env->job->sync_params.order == SYNC_ORDER_PLANNED) {
-		parts->world = (struct group){ .ranks = first->ranks, .count = world };
-		parts->world.id = PLANNED_WORLD;
-		parts->world.index = group_index(&parts->world, own);
-	}
+	if (first && rank->env->job->sync_params.order == SYNC_ORDER_PLANNED)
+		group_reorder(&parts->world, first->ranks);
 	group_by_host(&parts->by_host, &parts->world, parts->net);
 	parts->by_part = coll_parts_new(
 		rank_plan && rank_plan->plan.kind == PLAN_HIERARCHICAL ? first : &parts->by_host);
@@ -135,6 +130,16 @@ static int add_head(struct rank *rank, struct parts *parts, struct error *err)
 	return 0;
 }
 
+/* On long paths, the ranks have timed a ring in the given order, which a decision may replace. */
+static void take_chosen_ring(struct parts *parts)
+{
+	const struct cost_measured *network = &parts->chosen->plan.network;
+
+	if (network->alpha_s > 0 && parts->cost.ring_beta_s > 0)
+		parts->cost.ring_beta_s =
+			parts->cost.beta_s * network->ring_beta_s / network->beta_s;
+}
+
 static void take_choice(struct parts *parts, const struct rank_choice *chosen, struct sync_env *env)
 {
 	struct loop *loop = &parts->loop;
@@ -143,6 +148,7 @@ static void take_choice(struct parts *parts, const struct rank_choice *chosen, s
 	env->plan = chosen->plan.schedule.phases ? &chosen->plan : NULL;
 	env->links = NULL;
 	env->switches = true;
+	take_chosen_ring(parts);
 	if (chosen->count == 0)
 		return;
 	env->share = chosen->share;
@@ -313,6 +319,8 @@ int parts_measure(const struct rank *rank, struct parts *parts, size_t most, str
 	parts->loop.net = parts->net;
 	if (!job_adapts(rank->env->job) || !rank->env->rank_plan)
 		return 0;
+	if (parts->chosen)
+		take_chosen_ring(parts);
 	return controller_links(&parts->links, rank->env->rank_plan, &parts->loop, err);
 }
 

@@ -172,7 +172,7 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 	describe(decision, &text);
 	json_add_text(json, "text", buf_text(&text));
 	if (!choice.keeps || decision->predicted) /* in a run, the remaining ranks choose again */
-		choice_flags(&choice, &flags);
+		choice_flags(&decision->choice, &flags);
 	if (subset || choice.keeps) {
 		buf_addf(&flags, "%s--set 'plan.hosts=", flags.length ? " " : "");
 		add_kept(decision, &flags);
