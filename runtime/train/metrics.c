@@ -1,6 +1,8 @@
 /* Metrics of a rank's steps and evaluations, sent to the orchestrator. */
 #include "runtime/train/metrics.h"
 
+#include <math.h>
+
 #include "lib/base/buf.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/class_scores.h"
@@ -71,6 +73,8 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 {
 	struct sync_times times = sync_times(metrics->sync);
 	struct coder_report coded = exchange_report(metrics->exchange);
+	/* An asynchronous rank waits for its partners before the step begins. */
+	double before_s = fmin(times.waited_s, fmax(metrics->begun - metrics->ended, 0));
 	struct control_step record = {
 		.step = step,
 		.loss_sum = score->loss_sum * metrics->loss_scale,
@@ -84,7 +88,7 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 		.compute_s = metrics->compute_s - times.sums_s - metrics->other_exposed_s,
 		.comm_s = times.comm_s + metrics->other_comm_s,
 		.exposed_comm_s = times.exposed_s + metrics->other_exposed_s,
-		.step_s = clock_now() - metrics->begun,
+		.step_s = clock_now() - metrics->begun + before_s,
 		.traffic = traffic_of(metrics, &coded),
 		.level = coded.level,
 		.epsilon = coded.epsilon,
@@ -97,6 +101,7 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 	record.queued_s = net_queue_delay(metrics->net, &sender);
 	record.queued_from = (uint32_t)sender;
 	metrics->last = record;
+	metrics->ended = clock_now();
 	control_put_step(&frame, CONTROL_STEP, metrics->rank, &record);
 	outbox_send(metrics->outbox, &frame);
 }

@@ -30,6 +30,7 @@ struct metrics {
 	uint64_t start;	      /* payload bytes of the start and of measurements; counted as control
 				 traffic */
 	struct sketch sketch; /* of this step */
+	double ended;	      /* time at which the last step ended */
 	struct control_step last; /* record of the last step */
 	struct traffic before;	  /* totals at the previous record */
 };
