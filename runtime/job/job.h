@@ -205,9 +205,8 @@ bool job_adapts(const struct job *job);
 bool job_changes_shares(const struct job *job);
 /* Returns true if a command's batches may be divided unequally; see dstrain/_shares.py. */
 bool job_takes_shares(const struct job *job);
-bool job_finds_shares(const struct job *job); /* train.share: auto measures the ranks */
-bool job_continues(const struct job *job);    /* on_failure is `continue` */
-bool job_uses_nccl(const struct job *job);    /* between hosts too */
+bool job_continues(const struct job *job); /* on_failure is `continue` */
+bool job_uses_nccl(const struct job *job); /* between hosts too */
 bool job_data_on_hosts(const struct job *job);
 
 /* Returns true if the job's strategy or compression needs a plan. */

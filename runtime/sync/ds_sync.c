@@ -19,7 +19,9 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/plan/pattern.h"
 #include "lib/plan/plan.h"
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
@@ -364,6 +366,19 @@ static struct sync_memory ds_sync_memory(const void *params, const struct sync_s
 					     allows_islands(given) && sizes->slots > 1 ? 3 : 0 };
 }
 
+static void ds_sync_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct params *given = params;
+	SCOPED(ds_schedule_release) struct ds_schedule schedule = { 0 };
+
+	if (ds_schedule_init(&schedule, &given->schedule, env, IGNORE_ERROR) < 0)
+		return; /* the ranks report it */
+	if (schedule.fixed.phases)
+		pattern_add_schedule(out, &schedule.fixed);
+	else
+		pattern_add_text(out, 1, "new random groups of %d ranks", schedule.drawn.sizes[0]);
+}
+
 const struct sync_strategy sync_ds_sync = {
 	.entry = { .name = "ds_sync",
 		   .summary = "divide and shuffle: averages weights in changing groups",
@@ -374,7 +389,9 @@ const struct sync_strategy sync_ds_sync = {
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
 	.own_samples = true,
 	.memory = ds_sync_memory,
-	.planning = { .advise = ds_sync_advise,
+	.planning = { .pattern = ds_sync_pattern,
+		      .imply = ds_schedule_imply,
+		      .advise = ds_sync_advise,
 		      .wants_plan = wants_plan,
 		      .configure = configure_plan },
 	.specialise = ds_sync_specialise,

@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/plan/pattern.h"
 #include "runtime/device/cpu.h"
 #include "runtime/sync/core/velocity.h"
 #include "runtime/sync/rounds/reference.h"
@@ -244,6 +245,14 @@ static struct sync_memory local_sgd_memory(const void *params, const struct sync
 	return (struct sync_memory){ .arrays = sizes->lossy * (sizes->ranks > 1 ? 2 : 1) };
 }
 
+static void local_sgd_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	if (adapts_period(params, NULL))
+		pattern_add_group(out, 0, env->world->ranks, env->world->count);
+	else
+		streaming_pattern(params, env, out);
+}
+
 const struct sync_strategy sync_local_sgd = {
 	.entry = { .name = "local_sgd",
 		   .summary = "local SGD: weights are averaged every `period` steps",
@@ -255,7 +264,8 @@ const struct sync_strategy sync_local_sgd = {
 	.own_samples = true,
 	.weighs = true,
 	.memory = local_sgd_memory,
-	.planning = { .advise = round_advise,
+	.planning = { .pattern = local_sgd_pattern,
+		      .advise = round_advise,
 		      .check = local_sgd_check,
 		      .wants_groups = streaming_wants_groups },
 	.specialise = local_sgd_specialise,

@@ -12,6 +12,7 @@
 #include "runtime/sync/core/strategy.h"
 
 #include "lib/base/numbers.h"
+#include "lib/plan/pattern.h"
 #include "runtime/sync/gossip/group_average.h"
 #include "runtime/sync/gossip/prague_groups.h"
 
@@ -63,6 +64,14 @@ static struct sync_memory prague_memory(const void *params, const struct sync_si
 	return (struct sync_memory){ .arrays = 1 + partners, .messages = 2 * partners };
 }
 
+static void prague_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct params *given = params;
+
+	pattern_add_text(out, 0, "random groups of %zu ranks",
+			 numbers_min(given->group, (size_t)env->world->count));
+}
+
 const struct sync_strategy sync_prague = {
 	.entry = { .name = "prague",
 		   .summary = "partial allreduce: averages in small random groups",
@@ -78,4 +87,5 @@ const struct sync_strategy sync_prague = {
 	.report = group_average_report,
 	.serve = group_average_serve,
 	.fini = prague_fini,
+	.planning = { .pattern = prague_pattern },
 };

@@ -89,21 +89,11 @@ void sync_report_conflicts(const struct part *strategy, const struct settings *r
 			     "%s", err.text);
 }
 
-void sync_default_scheme(struct settings *given)
+static void add_default_scheme(struct settings *given, const char *const *pair,
+			       struct location place)
 {
-	const struct setting *named, *scheme;
-	struct part part = { 0 };
-	const char *const *pair;
-	struct location place;
+	const struct setting *scheme;
 
-	registry_expand(given, "sync", "strategy");
-	named = settings_find(given, "sync.strategy");
-	if (named && named->count == 1)
-		part.entry = registry_find(&sync_strategies, named->values[0]);
-	pair = part.entry ? PART_AS(&part, struct sync_strategy)->compress : NULL;
-	if (!pair)
-		return;
-	place = named->value_location;
 	registry_expand(given, "compress", "scheme");
 	scheme = settings_find(given, "compress.scheme");
 	if (scheme && (scheme->count != 1 || strcmp(scheme->values[0], pair[1]) != 0))
@@ -114,4 +104,22 @@ void sync_default_scheme(struct settings *given)
 		if (!settings_find(given, key))
 			settings_set(given, key, pair[1], place);
 	}
+}
+
+void sync_add_implied(struct settings *given, struct problems *problems)
+{
+	const struct sync_strategy *strategy;
+	const struct setting *named;
+	struct part part = { 0 };
+
+	registry_expand(given, "sync", "strategy");
+	named = settings_find(given, "sync.strategy");
+	if (!named || named->count != 1)
+		return;
+	part.entry = registry_find(&sync_strategies, named->values[0]);
+	strategy = PART_AS(&part, struct sync_strategy);
+	if (strategy && strategy->compress)
+		add_default_scheme(given, strategy->compress, named->value_location);
+	if (strategy && strategy->planning.imply)
+		strategy->planning.imply(given, problems);
 }

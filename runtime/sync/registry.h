@@ -11,7 +11,8 @@ void sync_report_misplaced(struct settings *given, struct problems *problems);
 /* Reports options of the strategy that contradict each other. Its entry may be NULL. */
 void sync_report_conflicts(const struct part *strategy, const struct settings *resolved,
 			   struct problems *problems);
-/* Adds the missing keys of the named strategy's own scheme, unless another scheme is named. */
-void sync_default_scheme(struct settings *given);
+/* Adds the missing keys that the named strategy implies. Its own scheme applies unless another is
+ * named. */
+void sync_add_implied(struct settings *given, struct problems *problems);
 
 #endif

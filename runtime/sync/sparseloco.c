@@ -53,7 +53,8 @@ const struct sync_strategy sync_sparseloco = {
 	.weighs = true,
 	.planning = { .advise = round_advise,
 		      .check = streaming_check,
-		      .wants_groups = streaming_wants_groups },
+		      .wants_groups = streaming_wants_groups,
+		      .pattern = streaming_pattern },
 	.specialise = streaming_specialise,
 	.init = sparseloco_init,
 };

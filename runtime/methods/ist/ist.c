@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/config/setting.h"
+#include "lib/plan/pattern.h"
 #include "runtime/job/method.h"
 #include "runtime/methods/ist/subnet_job.h"
 #include "runtime/methods/ist/subnets.h"
@@ -59,6 +60,13 @@ static const struct method method = {
 	.memory = subnet_job_memory,
 };
 
+static void ist_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct ist_params *given = params;
+
+	pattern_add_group(out, given->period, env->world->ranks, env->world->count);
+}
+
 const struct sync_strategy sync_ist = {
 	.entry = { .name = "ist",
 		   .summary = "independent subnet training: each rank trains a part of an MLP",
@@ -72,4 +80,5 @@ const struct sync_strategy sync_ist = {
 	.alternative = "set sync.strategy=local_sgd",
 	.replicated = true,
 	.method = &method,
+	.planning = { .pattern = ist_pattern },
 };

@@ -16,6 +16,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/plan/pattern.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/device/rng.h"
@@ -350,6 +351,12 @@ static const struct solver solver = { .iterations = 300,
 				      .needs_convex = true,
 				      .iterate = gadmm_iterate };
 
+static void gadmm_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	(void)params;
+	pattern_add_text(out, 1, "neighbours in a chain of %d ranks", env->world->count);
+}
+
 const struct sync_strategy sync_gadmm = {
 	.entry = { .name = "gadmm",
 		   .summary = "solver: ADMM for linear models, between neighbours in a chain",
@@ -361,7 +368,8 @@ const struct sync_strategy sync_gadmm = {
 	.own_samples = true,
 	.weighs = true,
 	.memory = gadmm_memory,
-	.planning = { .advise = gadmm_advise,
+	.planning = { .pattern = gadmm_pattern,
+		      .advise = gadmm_advise,
 		      .check = gadmm_check,
 		      .wants_links = gadmm_wants_links },
 	SOLVER_MEMBERS(&solver),

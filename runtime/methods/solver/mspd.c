@@ -238,6 +238,11 @@ static const struct solver solver = { .iterations = 200,
 				      .needs_convex = true,
 				      .iterate = mspd_iterate };
 
+static void mspd_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	topology_undirected_pattern(&((const struct params *)params)->topology, env, out);
+}
+
 const struct sync_strategy sync_mspd = {
 	.entry = { .name = "mspd",
 		   .summary = "solver: local subgradient steps and gossip, for non-smooth losses",
@@ -249,7 +254,9 @@ const struct sync_strategy sync_mspd = {
 	.own_samples = true,
 	.weighs = true,
 	.memory = mspd_memory,
-	.planning = { .wants_links = mspd_wants_links, .describe = mspd_describe },
+	.planning = { .pattern = mspd_pattern,
+		      .wants_links = mspd_wants_links,
+		      .describe = mspd_describe },
 	SOLVER_MEMBERS(&solver),
 	.init = mspd_init,
 	.fini = mspd_fini,

@@ -22,9 +22,12 @@ struct exchange;
 struct links;
 struct method;
 struct net;
+struct pattern;
 struct plan;
 struct plan_env;
+struct problems;
 struct score;
+struct settings;
 struct sync;
 
 enum sync_stop {
@@ -168,6 +171,11 @@ struct sync_planning {
 	/* Appends what the strategy will derive from the links, if anything. Only `links`,
 	 * `host_of`, `count` and the size of `world` are set. */
 	void (*describe)(const void *params, const struct sync_env *env, struct buf *out);
+	/* Adds the ranks that synchronise, unless all do so in every step or at their own pace.
+	 * Also has the ranks of `world`, `plan` and `seed`; `samples` is only NULL or not. */
+	void (*pattern)(const void *params, const struct sync_env *env, struct pattern *out);
+	/* Adds the keys that the user's keys imply, before they are read. */
+	void (*imply)(struct settings *given, struct problems *problems);
 	/* Sets the `mode` and `memory` with which the aggregators of rounds are planned. */
 	void (*aggregation)(const void *params, struct aggregation_env *env);
 	struct sync_noise (*noise)(const void *params); /* set together with `published` */

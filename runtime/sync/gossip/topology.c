@@ -10,6 +10,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/plan/pattern.h"
 #include "runtime/sync/core/strategy.h"
 #include "runtime/sync/gossip/overlay.h"
 
@@ -173,6 +174,46 @@ struct graph topology_directed(const struct topology_params *params, const struc
 size_t topology_period(const struct topology_params *params, int world)
 {
 	return params->kind == ONE_PEER ? graph_powers(world) : 1;
+}
+
+static void add_neighbours(const struct graph *graph, const struct group *world,
+			   struct pattern *out)
+{
+	SCOPED_FREE int *ranks = xcalloc((size_t)world->count, sizeof(*ranks));
+
+	for (int v = 0, degree; v < graph->count; v++) {
+		const int *ends = graph_ends(graph, v, &degree);
+
+		for (int i = 0; i < degree; i++)
+			ranks[i] = world->ranks[ends[i]];
+		if (degree > 0)
+			pattern_add_neighbours(out, world->ranks[v], ranks, degree);
+	}
+}
+
+void topology_undirected_pattern(const void *params, const struct sync_env *env,
+				 struct pattern *out)
+{
+	const struct topology_params *given = params;
+	SCOPED(graph_release) struct graph graph = { 0 };
+
+	if (topology_undirected(&graph, given, env, IGNORE_ERROR) < 0)
+		return; /* the ranks report it */
+	pattern_add_text(out, 1, "neighbours in the %s graph:", topology_names[given->kind]);
+	add_neighbours(&graph, env->world, out);
+}
+
+void topology_directed_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct topology_params *given = params;
+	SCOPED(graph_release) struct graph graph = topology_directed(given, env, 0);
+
+	if (given->kind == ONE_PEER) {
+		pattern_add_text(out, 1, "one peer, at the distances 1, 2, 4, ... in turn");
+		return;
+	}
+	pattern_add_text(out, 1, "receivers in the %s graph:", topology_varied_names[given->kind]);
+	add_neighbours(&graph, env->world, out);
 }
 
 static int most_ends(struct graph *graph)

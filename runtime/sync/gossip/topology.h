@@ -11,6 +11,7 @@
 
 struct buf;
 struct error;
+struct pattern;
 struct sync_env;
 
 struct topology_params {
@@ -42,14 +43,19 @@ extern const char *const topology_varied_names[]; /* directed, including `one_pe
 /* clang-format on */
 
 /* Members of sync_planning, for a strategy whose params begin with a struct topology_params. */
-#define TOPOLOGY_UNDIRECTED_PLANNING \
-	.wants_links = topology_undirected_wants_links, .describe = topology_undirected_describe
-#define TOPOLOGY_DIRECTED_PLANNING \
-	.wants_links = topology_directed_wants_links, .describe = topology_directed_describe
+#define TOPOLOGY_UNDIRECTED_PLANNING                                                              \
+	.wants_links = topology_undirected_wants_links, .describe = topology_undirected_describe, \
+	.pattern = topology_undirected_pattern
+#define TOPOLOGY_DIRECTED_PLANNING                                                            \
+	.wants_links = topology_directed_wants_links, .describe = topology_directed_describe, \
+	.pattern = topology_directed_pattern
 bool topology_undirected_wants_links(const void *params);
 bool topology_directed_wants_links(const void *params);
 void topology_undirected_describe(const void *params, const struct sync_env *env, struct buf *out);
 void topology_directed_describe(const void *params, const struct sync_env *env, struct buf *out);
+void topology_undirected_pattern(const void *params, const struct sync_env *env,
+				 struct pattern *out);
+void topology_directed_pattern(const void *params, const struct sync_env *env, struct pattern *out);
 
 /* Builds the graph for TOPOLOGY_UNDIRECTED, which the caller releases. Fails if it needs links
  * that are unknown. */

@@ -6,6 +6,8 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/recipe.h"
+#include "lib/config/setting.h"
 #include "lib/plan/plan.h"
 #include "runtime/sync/core/strategy.h"
 
@@ -55,6 +57,26 @@ static int given_radix(struct schedule *out, const struct group *world,
 		radix[i] = (int)given->values[i];
 	*out = schedule_radix(world->count, world->ranks, radix, (int)given->count);
 	return 0;
+}
+
+void ds_schedule_imply(struct settings *given, struct problems *problems)
+{
+	const struct setting *group = settings_find(given, "sync.group");
+	bool named = settings_find(given, "sync.schedule") || settings_find(given, "sync.radix");
+
+	if (!group || recipe_is(given, "sync.schedule", "random") ||
+	    recipe_is(given, "sync.schedule", "rotating"))
+		return;
+	/* A stored recipe lists every key, also those that have no effect. */
+	if (named && group->place.line > 0 && settings_find(given, "sync.variant") &&
+	    settings_find(given, "sync.bucket"))
+		return;
+	if (named)
+		problems_add(problems, group->place,
+			     "sync.group: not used by planned or radix groups; remove it, or set "
+			     "sync.schedule: rotating");
+	else
+		settings_set(given, "sync.schedule", "rotating", group->place);
 }
 
 bool ds_schedule_wants_plan(const struct ds_schedule_params *params)

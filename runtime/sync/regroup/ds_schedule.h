@@ -9,6 +9,8 @@
 #include "lib/plan/groups.h"
 
 struct error;
+struct problems;
+struct settings;
 struct sync_env;
 
 enum ds_schedule_kind {
@@ -33,6 +35,8 @@ struct ds_schedule {
 	uint64_t seed;
 };
 
+/* Makes sync.group select rotating groups. Reports a schedule that would ignore it. */
+void ds_schedule_imply(struct settings *given, struct problems *problems);
 /* Returns false if a radix is set, because it overrides any plan. */
 bool ds_schedule_wants_plan(const struct ds_schedule_params *params);
 /* Fails if the groups do not fit the number of ranks, or if the schedule takes no radix. */

@@ -13,15 +13,24 @@ enum { LEADERS = 4, BROADCASTS, GRADIENTS }; /* group ids */
 
 const char *const islands_names[] = { "none", "hosts", "planned", NULL };
 
-static struct partition find_islands(enum islands_kind kind, const struct sync_env *env)
+const struct partition *islands_planned(enum islands_kind kind, const struct sync_env *env)
 {
 	const struct plan *plan = env->plan;
+
+	if (kind == ISLANDS_PLANNED && plan && (plan->kind == PLAN_HIERARCHICAL || plan->islands))
+		return &plan->schedule.phase[0];
+	return NULL;
+}
+
+static struct partition find_islands(enum islands_kind kind, const struct sync_env *env)
+{
+	const struct partition *planned = islands_planned(kind, env);
 	struct partition partition;
 
 	if (kind == ISLANDS_NONE)
 		return partition_alone(env->world->count);
-	if (kind == ISLANDS_PLANNED && plan && (plan->kind == PLAN_HIERARCHICAL || plan->islands)) {
-		partition_copy(&partition, &plan->schedule.phase[0]);
+	if (planned) {
+		partition_copy(&partition, planned);
 		return partition;
 	}
 	if (kind == ISLANDS_PLANNED && env->world->index == 0)

@@ -18,6 +18,8 @@ struct islands {
 	struct group leaders; /* for the background thread; valid if own.index is 0 */
 };
 
+/* Returns the groups of the plan if they are the islands, otherwise NULL. */
+const struct partition *islands_planned(enum islands_kind kind, const struct sync_env *env);
 struct islands islands_new(enum islands_kind kind, const struct sync_env *env);
 /* Returns the island's weight in a mean over the leaders, which averages 1. Measured shares are
  * known only from the first step on. */

@@ -8,6 +8,7 @@
 #include "lib/base/draw.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/plan/pattern.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/velocity.h"
@@ -44,6 +45,20 @@ void round_advise(const void *params, const struct sync_conditions *conditions, 
 			 "set sync.period=0 to use the default of %d, which sends %g times as "
 			 "much",
 			 given->period, PERIOD_SHARDED, (double)given->period / PERIOD_SHARDED);
+}
+
+void round_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct round_params *given = params;
+	size_t period = round_period(given, env);
+
+	if (given->clients > 0 && given->clients < (size_t)env->world->count)
+		pattern_add_text(out, period, "a random sample of %zu of the ranks",
+				 given->clients);
+	else if (round_is_open(given))
+		pattern_add_text(out, period, "the ranks that finish the round in time");
+	else
+		pattern_add_group(out, period, env->world->ranks, env->world->count);
 }
 
 bool round_is_open(const struct round_params *params)

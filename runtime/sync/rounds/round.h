@@ -47,8 +47,9 @@ struct round_params {
 #define ROUND_STALENESS                                                                \
 	"max_staleness", OPT_COUNT, offsetof(struct round_params, max_staleness), "1", \
 		"rounds that an update may miss and still count", .min = 0, .max = 1e9
-#define ROUND_PLANNING \
-	.check = round_check, .wants_links = round_aggregates, .aggregation = round_aggregation
+#define ROUND_PLANNING                                                                           \
+	.check = round_check, .wants_links = round_aggregates, .aggregation = round_aggregation, \
+	.pattern = round_pattern
 
 /* Must be the first member of the strategy's state. A zeroed struct is valid. */
 struct round {
@@ -101,6 +102,7 @@ int round_begin(void *state, size_t step, const float *weight, struct error *err
 int round_weights(void *state, size_t step, float *weight, struct error *err);
 bool round_skips(const void *state, size_t step);
 void round_advise(const void *params, const struct sync_conditions *conditions, struct buf *out);
+void round_pattern(const void *params, const struct sync_env *env, struct pattern *out);
 int round_check(const void *params, struct error *err);
 void round_aggregation(const void *params, struct aggregation_env *env);
 struct sync_memory round_memory(const void *params, const struct sync_sizes *sizes);

@@ -13,6 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
+#include "lib/plan/pattern.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/exchange/offload.h"
@@ -456,4 +457,16 @@ void streaming_specialise(const void *params, struct sync_strategy *strategy)
 	strategy->report = streaming_report;
 	strategy->drain = streaming_drain;
 	strategy->fini = streaming_fini;
+}
+
+void streaming_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct streaming_params *given = params;
+	const struct partition *planned = islands_planned((enum islands_kind)given->islands, env);
+
+	if (planned)
+		pattern_add_groups(out, 1, planned);
+	else if (given->islands != ISLANDS_NONE)
+		pattern_add_text(out, 1, "the ranks of each host");
+	round_pattern(params, env, out);
 }

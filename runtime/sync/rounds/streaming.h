@@ -61,5 +61,6 @@ int streaming_init(void *state, const struct streaming_params *params,
 /* Callbacks of struct sync_planning. */
 int streaming_check(const void *params, struct error *err);
 bool streaming_wants_groups(const void *params);
+void streaming_pattern(const void *params, const struct sync_env *env, struct pattern *out);
 
 #endif
