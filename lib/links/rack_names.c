@@ -7,6 +7,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/links/racks.h"
 
 /* Returns ".up" or ".down" within the name of a rack's segment; NULL for any other segment. */
 static const char *rack_suffix(const struct links *links, const struct link_segment *segment)
@@ -83,4 +84,20 @@ void rack_names_restore(struct links *links, const struct links *named)
 		free(segment->name);
 		segment->name = name;
 	}
+}
+
+char *rack_names_find(const struct links *links, const struct racks *racks, int rack)
+{
+	for (size_t i = 0; i < links->segment_count; i++) {
+		const struct link_segment *segment = &links->segments[i];
+		const char *dot = strrchr(segment->name, '.');
+		const bool *side = dot && strcmp(dot, ".up") == 0 ? segment->from : segment->to;
+		bool same = segment->name[0] != '{'; /* a probe names a rack by its hosts */
+
+		for (size_t host = 0; same && host < links->hosts; host++)
+			same = side[host] == (racks->rack_of[host] == rack);
+		if (same && rack_suffix(links, segment))
+			return xstrndup(segment->name, (size_t)(dot - segment->name));
+	}
+	return NULL;
 }
