@@ -210,6 +210,8 @@ static void plan_print_text(const struct query *query)
 		    units_show_bytes(query->workload.plan.bytes).text,
 		    units_show_step(compute_s).text, source);
 	printf("\n");
+	report_of(query)->print_diagram(query);
+	printf("\n");
 	if (query->survey.aggregation.world) {
 		SCOPED_FREE char *why =
 			aggregation_explain(&query->survey.aggregation, &query->survey.rounds);
@@ -313,14 +315,25 @@ static int plan_layout(struct query *query)
 	return EXIT_USAGE;
 }
 
-/* True if the recipe has bsp, which would not follow the chosen plan, and allows auto. */
-static bool needs_sync_auto(const struct query *query)
+/* True if the recipe has bsp, which would not follow the best plan, and allows any plan. */
+static bool needs_other_plan(const struct query *query)
 {
 	const struct job *job = &query->load.job;
 	const struct plan_list *list = &query->survey.list;
 
 	return list->count > 0 && job_strategy(job)->only_sums && !job_selects_tensors(job) &&
 	       job_allows_fixed_plan(job) && job_choose_plan(job, list) != &list->plans[0];
+}
+
+static void print_plan_flags(const struct plan *plan, const struct job *job)
+{
+	if (plan->kind == PLAN_DS_SYNC)
+		printf(" --sync ds_sync");
+	else
+		printf(" --set sync.allreduce=%s --set sync.order=planned",
+		       plan_kind_name(plan->kind));
+	if (job_compresses(job) && !plan->compressed)
+		printf(" --compress none");
 }
 
 static void suggest_run(const struct query *query)
@@ -341,7 +354,9 @@ static void suggest_run(const struct query *query)
 		printf(" --set %s", shell_quote(flags->job.set.values[i]).text);
 	if (flags->period > 0)
 		printf(" --set plan.consensus_period=%zu", flags->period);
-	printf("%s\n", needs_sync_auto(query) ? " --set sync.strategy=auto" : "");
+	if (needs_other_plan(query))
+		print_plan_flags(&query->survey.list.plans[0], &query->load.job);
+	printf("\n");
 }
 
 static int plan_main(const struct flags *common)

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cmd/check/hosts_check.h"
+#include "cmd/cli/diagram.h"
 #include "cmd/cli/heat_map.h"
 #include "cmd/cli/links_table.h"
 #include "cmd/cli/network_flags.h"
@@ -22,6 +23,7 @@
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
+#include "lib/links/racks.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -37,12 +39,14 @@ struct probe_flags {
 };
 
 /* Default time limit on a fast local network: a constant, and a part for each host. */
-#define FEW_S  3.5
+#define FEW_S  6.0
 #define HOST_S 1.0
 
 /* Links that a dry run assumes. */
 #define USUAL_BYTES_S 125e6
 #define USUAL_RTT_S   1e-3
+
+enum { MAP_HOSTS = 24 }; /* a larger heat map needs --verbose */
 
 struct probe {
 	const struct probe_flags *flags;
@@ -225,23 +229,39 @@ static void probe_print_json(const struct probe *probe, int status, const char *
 	output_json(json);
 }
 
+/* Prints the heat map with the hosts in rack order. */
+static void print_map(const struct links *links, const struct flags *common)
+{
+	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)common->color);
+	SCOPED(racks_release) struct racks racks = racks_of_hosts(links);
+	SCOPED_FREE const char **names = xcalloc(links->hosts, sizeof(*names));
+	SCOPED(links_release) struct links sorted = { 0 };
+	SCOPED_BUF struct buf map = { 0 };
+
+	for (size_t i = 0; i < links->hosts; i++)
+		names[i] = links->names[racks.order[i]];
+	links_select(&sorted, links, names, links->hosts, IGNORE_ERROR);
+	heat_map_print(&sorted, terminal_width(STDOUT_FILENO), style.bold[0], &map);
+	terminal_write_trusted(STDOUT_FILENO, buf_text(&map));
+	printf("\n");
+}
+
 static void probe_print_text(const struct probe *probe, const char *why)
 {
 	const struct probe_flags *flags = probe->flags;
 	const struct survey_report *report = &probe->launched.report;
-	struct style style =
-		terminal_style(STDOUT_FILENO, (enum terminal_color)flags->train.common.color);
-	SCOPED_BUF struct buf map = { 0 };
+	bool verbose = flags->train.common.verbose;
 
 	if (!report->has_links)
 		return;
-	links_table_pairs(&report->links, report->streams, flags->train.common.verbose);
-	heat_map_print(&report->links, terminal_width(STDOUT_FILENO), style.bold[0], &map);
+	diagram_print(&(struct diagram){ .links = &report->links, .complete = verbose });
 	printf("\n");
-	terminal_write_trusted(STDOUT_FILENO, buf_text(&map));
+	if (verbose || report->links.hosts <= MAP_HOSTS)
+		print_map(&report->links, &flags->train.common);
+	links_table_pairs(&report->links, report->streams, verbose);
 	printf("\n");
 	if (!flags->pairs_only && !why)
-		links_table_segments(&report->links, report->searched);
+		links_table_segments(&report->links, report->searched, verbose);
 	links_table_unsure(&report->links, report->streams);
 	if (flags->against)
 		links_table_changes(&probe->before, &report->links);
@@ -282,8 +302,12 @@ static void suggest_plan(const struct probe_flags *flags)
 {
 	const struct flags *common = &flags->train.common;
 
-	if (flags->save && !common->json && !common->quiet && isatty(STDOUT_FILENO))
+	if (common->json || common->quiet || !isatty(STDOUT_FILENO))
+		return;
+	if (flags->save)
 		printf("next: dstrain plan RECIPE --links %s\n", shell_path(flags->save).text);
+	else if (flags->train.job.hosts && !flags->train.job.emulate)
+		printf("next: dstrain run RECIPE --hosts %s\n", shell_quote(flags->train.job.hosts).text);
 }
 
 /* Saves and prints the result; after a signal only the error. Returns the exit status. */
@@ -400,7 +424,8 @@ const struct command probe_command = {
 		   "of every pair. Then sends several flows at once to find shared segments such "
 		   "as NICs, rack uplinks and switches. With a single host, such as local:4, "
 		   "measures between its slots.\n"
-		   "In the tables, +-% is the 95% confidence interval of the bandwidth.",
+		   "Shows the racks and the bottleneck first; --verbose adds every pair and "
+		   "segment. In the tables, +-% is the 95% confidence interval of the bandwidth.",
 	.examples = probe_examples,
 	.manual = "dstrain-network",
 	.run = probe_main,

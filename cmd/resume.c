@@ -242,9 +242,9 @@ static void log_complete(const struct train *train)
 }
 
 /* Files of a run directory that define its training. The recipe comes first. */
-static const char *const records[] = { RUNDIR_RECIPE, RUNDIR_HOSTS,   RUNDIR_LINKS,
-				       RUNDIR_PLAN,   RUNDIR_ELASTIC, RUNDIR_POOL,
-				       RUNDIR_INPUTS, RUNDIR_CENSUS,  RUNDIR_TEMPLATE };
+static const char *const records[] = { RUNDIR_RECIPE,	RUNDIR_HOSTS,  RUNDIR_LINKS,  RUNDIR_PLAN,
+				       RUNDIR_ELASTIC,	RUNDIR_POOL,   RUNDIR_INPUTS, RUNDIR_CENSUS,
+				       RUNDIR_TEMPLATE, RUNDIR_DIAGRAM };
 
 struct before {
 	bool there;

@@ -18,10 +18,15 @@
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/base/units.h"
+#include "lib/base/utf8.h"
 #include "lib/rundir/inputs.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/runs.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
+
+enum { DIAGRAM_BYTES = 64 << 10 };
 
 static void add_seconds(struct table *table, const struct json *facts, const char *key,
 			const char *label)
@@ -114,6 +119,22 @@ static void print_run(const struct run *run)
 	output_table(&table);
 }
 
+static void print_diagram(const struct run *run)
+{
+	SCOPED_FREE char *path = path_join(run->dir, RUNDIR_DIAGRAM);
+	SCOPED_BUF struct buf text = { 0 };
+	char *rest;
+
+	if (file_read(&text, path, DIAGRAM_BYTES, IGNORE_ERROR) < 0 || text.length == 0)
+		return;
+	printf("\n");
+	for (char *line = strtok_r(text.data, "\n", &rest); line;
+	     line = strtok_r(NULL, "\n", &rest)) {
+		utf8_mask_controls(line);
+		puts(line);
+	}
+}
+
 static void log_remedy(const struct run *run)
 {
 	bool killed = strcmp(run_state(run), "killed") == 0;
@@ -204,6 +225,7 @@ static int status(const struct flags *flags)
 		output_json(run.facts);
 	} else {
 		print_run(&run);
+		print_diagram(&run);
 		print_ranks(json_get(run.facts, "ranks"));
 		changes_print(run.facts);
 		print_decisions(&run);

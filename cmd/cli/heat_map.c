@@ -77,6 +77,7 @@ static void heat_map_add_row(const struct links *links, size_t from, double most
 static void add_legend(const struct links *links, double most, bool color, struct buf *out)
 {
 	bool used[SHADES] = { false };
+	int shown = 0;
 
 	for (size_t i = 0; i < links->hosts * links->hosts; i++)
 		if (isfinite(links->pairs[i].bytes_per_s) && i % (links->hosts + 1) != 0)
@@ -85,7 +86,7 @@ static void add_legend(const struct links *links, double most, bool color, struc
 	for (size_t i = 0; i < SHADES; i++) {
 		if (!used[i])
 			continue;
-		buf_addf(out, "  ");
+		buf_addf(out, shown++ % 7 == 3 ? "\n  " : "  ");
 		add_cell(out, ink[i], i, 2, color);
 		if (i + 1 == SHADES)
 			buf_addf(out, " 0");

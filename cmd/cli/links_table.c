@@ -12,7 +12,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
 
-enum { SMALL = 8, EXTREMES = 8, NAMED = 6 };
+enum { SMALL = 3, NAMED = 6 };
 
 #define LEAST_CHANGE 0.1
 
@@ -52,7 +52,7 @@ static int by_rate(const void *a, const void *b)
 	return (x->bytes_per_s > y->bytes_per_s) - (x->bytes_per_s < y->bytes_per_s);
 }
 
-/* Adds the slowest pairs, the median and the fastest, of those that are known. */
+/* Adds the slowest pair, the median and the fastest, of those that are known. */
 static void add_extremes(struct table *table, const struct links *links, const int *streams)
 {
 	SCOPED_FREE const struct link_pair **pairs =
@@ -66,7 +66,7 @@ static void add_extremes(struct table *table, const struct links *links, const i
 	for (size_t i = 0; i < count; i++) {
 		size_t at = (size_t)(pairs[i] - links->pairs);
 
-		if (i < EXTREMES || i == count / 2 || i + 1 == count)
+		if (i == 0 || i == count / 2 || i + 1 == count)
 			add_pair(table, links, streams, at);
 	}
 }
@@ -87,9 +87,7 @@ void links_table_pairs(const struct links *links, const int *streams, bool all)
 			if (i % (links->hosts + 1) != 0)
 				add_pair(&table, links, streams, i);
 	} else {
-		printf("showing the %d slowest pairs, the median and the fastest; use --verbose "
-		       "for all\n",
-		       EXTREMES);
+		printf("the slowest, median and fastest pair (--verbose shows all):\n");
 		add_extremes(&table, links, streams);
 	}
 	output_table(&table);
@@ -133,9 +131,9 @@ static void print_segments(const struct links *links)
 	output_table(&table);
 }
 
-void links_table_segments(const struct links *links, bool complete)
+void links_table_segments(const struct links *links, bool complete, bool all)
 {
-	if (links->segment_count > 0)
+	if (all && links->segment_count > 0)
 		print_segments(links);
 	if (!complete)
 		printf("the search for shared bottlenecks is incomplete; increase --seconds or "

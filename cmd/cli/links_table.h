@@ -12,8 +12,8 @@ struct json;
 
 /* Prints a row for every pair; with many hosts, prints only the extremes unless `all` is set. */
 void links_table_pairs(const struct links *links, const int *streams, bool all);
-/* `complete`: the search for segments was completed. */
-void links_table_segments(const struct links *links, bool complete);
+/* `complete`: the search for segments was completed. Lists them only with `all`. */
+void links_table_segments(const struct links *links, bool complete, bool all);
 /* Prints the links that were not measured, or whose interval is wider than LINKS_PRECISION. */
 #define LINKS_PRECISION 0.05
 void links_table_unsure(const struct links *links, const int *streams);

@@ -11,12 +11,13 @@
 #include "lib/base/scoped.h"
 #include "lib/plan/plan.h"
 
-enum { TERM_WIDTH = 16 };
+enum { TERM_WIDTH = 17 };
 
 static const struct {
 	const char *stored, *shown;
 } spellings[] = {
-	{ " near, 1 of all)", " near, 1 global)" },
+	{ " near, 1 of all)", " local, 1 global)" },
+	{ " near, 1 far)", " local, 1 across)" },
 	{ "rack-major", "rack order" },
 	{ "own order", "searched order" },
 	{ "compressed across", "compressed across groups" },
@@ -50,13 +51,11 @@ static const struct legend_row terms[] = {
 	{ "ring,", "ring, tree, ...", "allreduce algorithms: all ranks average in every step" },
 	{ "hierarchical", "hierarchical", "allreduce within each rack or group, then across them" },
 	{ "ds_sync", "ds_sync 2x4",
-	  "ranks average in small groups that change every step; 2x4 means groups of 2, then "
-	  "groups of 4" },
+	  "ranks form a grid, here of 2 by 4, and average along one of its axes in each step" },
 	{ " islands", "islands", "groups that stay together and sum their gradients exactly" },
-	{ " near,", "(N near, 1 ...)",
+	{ " local,", "(N local, 1 ...)",
 	  "N steps in groups with fast links, then 1 step with all ranks (global) or in groups "
-	  "that cross slow links (far); a searched order can turn far steps into near ones, or the "
-	  "reverse" },
+	  "that cross slow links (across)" },
 	{ "local_sgd", "local_sgd",
 	  "ranks train independently between averages; shown for comparison and never chosen" },
 	{ "given order", "given order", "ranks in the order in which the hosts are listed" },
@@ -127,30 +126,4 @@ void plan_label_brief_legend(const struct plan *chosen)
 		if (strstr(label, row->needle))
 			output_definition(2, TERM_WIDTH, row->term, row->text);
 	printf("\nAdd --all for every plan and column.\n");
-}
-
-bool plan_label_same_groups(const struct schedule *schedule, int p, int q)
-{
-	const struct partition *a = &schedule->phase[p], *b = &schedule->phase[q];
-
-	return a->groups == b->groups &&
-	       memcmp(a->sizes, b->sizes, (size_t)a->groups * sizeof(int)) == 0 &&
-	       memcmp(a->ranks, b->ranks, (size_t)schedule->world * sizeof(int)) == 0;
-}
-
-bool plan_label_steps(const struct schedule *schedule, int p, struct buf *out)
-{
-	SCOPED_BUF struct buf steps = { 0 };
-	int count = 0;
-
-	for (int i = 0; i < schedule->phases; i++) {
-		if (!plan_label_same_groups(schedule, i, p))
-			continue;
-		if (i < p)
-			return false;
-		buf_addf(&steps, " %d", i + 1);
-		count++;
-	}
-	buf_addf(out, "step%s%s: ", count > 1 ? "s" : "", buf_text(&steps));
-	return true;
 }

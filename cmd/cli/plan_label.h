@@ -2,12 +2,9 @@
 #ifndef DSTRAIN_CMD_CLI_PLAN_LABEL_H
 #define DSTRAIN_CMD_CLI_PLAN_LABEL_H
 
-#include <stdbool.h>
-
 struct buf;
 struct plan;
 struct plan_list;
-struct schedule;
 
 /* Returns the display form of a plan's name; JSON keeps the name itself. Caller frees. */
 char *plan_label(const char *name);
@@ -16,9 +13,5 @@ void plan_label_add(struct buf *out, const char *name);
 void plan_label_legend(const struct plan_list *list);
 /* Explains the step factor and the terms of one label, and mentions --all. */
 void plan_label_brief_legend(const struct plan *chosen);
-bool plan_label_same_groups(const struct schedule *schedule, int p, int q); /* of two phases */
-/* Adds "steps 1 2 3 5", the steps of a period with the groups of phase p; false: an earlier phase
- * has the same groups. */
-bool plan_label_steps(const struct schedule *schedule, int p, struct buf *out);
 
 #endif

@@ -19,6 +19,7 @@
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
+#include "runtime/job/job_pattern.h"
 
 enum { TERM_WIDTH = 16 };
 
@@ -115,7 +116,7 @@ static void print_quality(const struct query *query, const struct choice *choice
 		    100 * (choice->factor - 1), buf_text(&remedy));
 }
 
-/* The gain is relative to bsp in the given rank order, which a planned allreduce may beat, too. */
+/* The gain is relative to the bsp of `--auto`, which a planned allreduce may beat, too. */
 static void print_planned_bsp(const struct query *query, double exact_s)
 {
 	const struct plan_list *plans = &query->survey.list;
@@ -173,17 +174,26 @@ static void print_choice(const struct query *query)
 		       rank + 1 == choice->world ? "\n" : "");
 	table_add_pair(&flags, "to repeat this choice:", "%s", json_get_text(json, "flags"));
 	output_table(&flags);
-	if (choice->plan.schedule.phases && !choice->keeps)
-		query_print_groups(query, &choice->plan);
 	if (!query->common->quiet)
 		print_legend();
 	if (!query->common->quiet && !query->all && choices->count > QUERY_ROWS)
 		printf("\nAdd --all for every choice.\n");
 }
 
+static void print_diagram(const struct query *query)
+{
+	struct compress_network network = query_network(query);
+	SCOPED(pattern_release)
+	struct pattern pattern =
+		job_pattern_chosen(&query->load.job, &query->survey.choices.entries[0], &network);
+
+	query_print_diagram(query, &pattern, NULL);
+}
+
 const struct query_report *plan_auto_report(const struct job *job)
 {
-	static const struct query_report report = { .table = fill_table,
+	static const struct query_report report = { .print_diagram = print_diagram,
+						    .table = fill_table,
 						    .print_choice = print_choice,
 						    .add_json = add_json };
 

@@ -1,6 +1,7 @@
 /* The output of `dstrain plan` for a run with a fixed plan. */
 #include "cmd/plan/plan_candidates.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include "lib/base/units.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
+#include "runtime/job/job_pattern.h"
 
 #define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
 
@@ -109,28 +111,62 @@ static char *find_speedup(const struct query *query)
 	if (survey->choices.count == 0 || query->network.links.hosts == 1)
 		return NULL;
 	return speedup_advice(&survey->choices.entries[0], plan_seconds(&survey->list.plans[0]),
-			      WORTH_NOTE);
+			      WORTH_NOTE, INFINITY);
+}
+
+static void print_diagram(const struct query *query)
+{
+	const struct plan_list *list = &query->survey.list;
+	const struct job *job = query->workload.job;
+	SCOPED(pattern_release)
+	struct pattern best = job_pattern_planned(&list->plans[0]), own = { 0 };
+	struct compress_network network;
+	bool differs = query_followed(query) != &list->plans[0] && !query->survey.aggregation.world;
+
+	if (!job || job_strategy(job)->chosen_by_plan) {
+		query_print_diagram(query, &best, NULL);
+		return;
+	}
+	network = query_network(query);
+	own = job_pattern(job, job_choose_plan(job, list), &network);
+	query_print_diagram(query, &own, differs ? &best : NULL);
+}
+
+static void print_best(const struct query *query, const char *title)
+{
+	const struct plan *best = &query->survey.list.plans[0];
+	const struct plan *ring = plan_best_ring(&query->survey.list);
+	SCOPED_BUF struct buf text = { 0 };
+
+	plan_label_add(&text, best->name);
+	if (!query_is_reference(best))
+		buf_addf(&text, ", %.2f times as fast as a ring in the given order",
+			 query_gain(query));
+	if (ring != best && !query_is_reference(ring))
+		buf_addf(&text, " (%.2f in its best order)", ring->step_s / best->step_s);
+	query_print(query, "%s: %s", title, buf_text(&text));
 }
 
 static void print_choice(const struct query *query)
 {
-	const struct plan *chosen = &query->survey.list.plans[0];
+	const struct plan *chosen = &query->survey.list.plans[0], *followed = query_followed(query);
 	SCOPED_FREE char *speedup = find_speedup(query);
-	SCOPED_FREE char *label = plan_label(chosen->name);
+	SCOPED_FREE char *label = followed ? plan_label(followed->name) : NULL;
 
 	printf("\n");
-	if (query_is_reference(chosen))
-		query_print(query, "chosen: %s", label);
-	else
-		query_print(query, "chosen: %s, %.2f times as fast as a ring in the given order",
-			    label, query_gain(query));
+	if (!followed)
+		query_print(query, "the recipe runs: %s, whose step time is not predicted",
+			    query->load.job.sync.entry->name);
+	else if (followed != chosen)
+		query_print(query, "the recipe runs: %s, %s per step", label,
+			    units_show_step(followed->step_s).text);
+	print_best(query, followed == chosen ? "chosen" : "fastest plan");
 	if (!query->all && query->network.world > 1)
-		query_print(query, "bottleneck: %s", chosen->bottleneck);
+		query_print(query, "limited by: %s", chosen->bottleneck);
 	if (chosen->factor >= CHOICE_FREE)
 		printf("quality: expect about %.0f %% more steps than bsp needs for the same "
 		       "loss\n",
 		       100 * (chosen->factor - 1));
-	query_print_groups(query, chosen);
 	if (query->overlay.length)
 		query_print(query, "sync.graph: %s", query->overlay.data);
 	if (query->survey.verdict)
@@ -138,8 +174,7 @@ static void print_choice(const struct query *query)
 	if (query->survey.advice)
 		query_print(query, "note: %s", query->survey.advice);
 	if (speedup)
-		query_print(query, "note: %s than the chosen plan; add --auto for details",
-			    speedup);
+		query_print(query, "note: %s than this plan; add --auto for details", speedup);
 	if (query->common->quiet)
 		return;
 	if (query->all)
@@ -156,6 +191,7 @@ static void add_json(struct json *to, const struct query *query)
 		json_add_text(to, "advice", speedup);
 }
 
-const struct query_report plan_candidates_report = { .table = fill_table,
+const struct query_report plan_candidates_report = { .print_diagram = print_diagram,
+						     .table = fill_table,
 						     .print_choice = print_choice,
 						     .add_json = add_json };

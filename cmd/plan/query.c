@@ -4,48 +4,11 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "cmd/cli/diagram.h"
 #include "cmd/cli/flags.h"
 #include "cmd/cli/output.h"
-#include "cmd/cli/plan_label.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-
-enum { GROUPS_SHOWN = 8, RANKS_SHOWN = 8 };
-
-/* "h1", or "h1:0" where a host has several. */
-static void add_rank(const struct query *query, int rank, struct buf *out)
-{
-	int host = query->network.host_of[rank], first = rank;
-
-	buf_addf(out, "%s", query->network.links.names[host]);
-	while (first > 0 && query->network.host_of[first - 1] == host)
-		first--;
-	if (query->slots[host] > 1)
-		buf_addf(out, ":%d", rank - first);
-}
-
-/* "h1 h2 | h3 h4", truncated unless --verbose. */
-static void add_groups(const struct query *query, const struct partition *phase, struct buf *out)
-{
-	const int *ranks = phase->ranks;
-	bool all = query->common->verbose;
-
-	PARTITION_GROUPS (phase, g, ranks) {
-		if (g == GROUPS_SHOWN && !all) {
-			buf_addf(out, " | and %d more", phase->groups - g);
-			return;
-		}
-		buf_addf(out, "%s", g ? " | " : "");
-		for (int i = 0; i < phase->sizes[g]; i++) {
-			if (i == RANKS_SHOWN && phase->groups > 1 && !all) {
-				buf_addf(out, " and %d more", phase->sizes[g] - i);
-				break;
-			}
-			buf_addf(out, "%s", i ? " " : "");
-			add_rank(query, ranks[i], out);
-		}
-	}
-}
 
 bool query_is_reference(const struct plan *plan)
 {
@@ -78,18 +41,30 @@ void query_print(const struct query *query, const char *format, ...)
 		output_paragraph("%s", text);
 }
 
-void query_print_groups(const struct query *query, const struct plan *chosen)
+const struct plan *query_followed(const struct query *query)
 {
-	if (chosen->kind == PLAN_DS_SYNC)
-		printf("averaging groups, separated by |:\n");
-	for (int p = 0; p < chosen->schedule.phases; p++) {
-		SCOPED_BUF struct buf out = { 0 };
+	const struct job *job = query->workload.job;
+	const struct plan *plan;
 
-		if (chosen->kind != PLAN_DS_SYNC)
-			buf_addf(&out, "order: ");
-		else if (!plan_label_steps(&chosen->schedule, p, &out))
-			continue;
-		add_groups(query, &chosen->schedule.phase[p], &out);
-		query_print(query, "%s", buf_text(&out));
-	}
+	if (!job)
+		return &query->survey.list.plans[0];
+	plan = job_choose_plan(job, &query->survey.list);
+	return plan && planning_predicts(plan, job) ? plan : NULL;
+}
+
+struct compress_network query_network(const struct query *query)
+{
+	return job_network(&query->load.job, &query->network, query->network.world,
+			   (size_t)query->workload.plan.bytes / sizeof(float));
+}
+
+void query_print_diagram(const struct query *query, const struct pattern *pattern,
+			 const struct pattern *faster)
+{
+	diagram_print(&(struct diagram){ .links = &query->network.links,
+					 .pattern = pattern,
+					 .faster = faster,
+					 .host_of = query->network.host_of,
+					 .world = query->network.world,
+					 .complete = query->common->verbose });
 }

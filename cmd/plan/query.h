@@ -7,8 +7,10 @@
 #include "cmd/recipe/job_load.h"
 #include "lib/base/buf.h"
 #include "lib/protocol/rank_plan.h"
+#include "runtime/job/job_network.h"
 
 struct flags;
+struct pattern;
 struct table;
 
 enum { QUERY_ROWS = 5 }; /* best candidates shown without --all */
@@ -28,6 +30,7 @@ struct query {
 
 /* Prints the candidates that a run of the recipe would choose among. */
 struct query_report {
+	void (*print_diagram)(const struct query *query);
 	void (*table)(struct table *table, const struct query *query); /* the chosen row first */
 	void (*print_choice)(const struct query *query);
 	void (*add_json)(struct json *to, const struct query *query);
@@ -38,6 +41,11 @@ double query_gain(const struct query *query);	  /* speed-up of the best plan ove
 /* Prints a line, which is wrapped at the terminal's width without --all. */
 void query_print(const struct query *query, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-void query_print_groups(const struct query *query, const struct plan *chosen);
+/* Returns the plan that predicts a run of the recipe, or NULL; without a recipe, the best plan. */
+const struct plan *query_followed(const struct query *query);
+struct compress_network query_network(const struct query *query); /* requires a recipe */
+/* `faster` may be NULL. */
+void query_print_diagram(const struct query *query, const struct pattern *pattern,
+			 const struct pattern *faster);
 
 #endif

@@ -26,6 +26,7 @@
 #define MOST_FLOPS	2e9   /* of a step that can be timed within a second */
 #define MOST_BYTES	64e6  /* likewise, of its parameters */
 #define REMOTE_FACTOR	2.0   /* other hosts may be this much slower than this machine */
+#define ORDER_GAIN	1.1   /* of a planned order, for a hint */
 #define SEARCH_S	2.0
 #define SCHEME_SEARCH_S 0.2
 
@@ -85,50 +86,45 @@ static struct json *record_of(const struct plan_list *list, const struct plan *c
 	return record;
 }
 
-/* The best plan of another kind; NULL: none. */
-static const struct plan *rival_of(const struct plan_list *list, const struct plan *chosen)
-{
-	for (size_t i = 0; i < list->count; i++)
-		if (list->plans[i].kind != chosen->kind)
-			return &list->plans[i];
-	return NULL;
-}
-
 bool planning_predicts(const struct plan *plan, const struct job *job)
 {
 	const struct sync_strategy *strategy = job_strategy(job);
 
 	if (plan->kind == PLAN_DS_SYNC)
-		return strategy->planning.wants_plan || strategy->chosen_by_plan;
+		return strategy->chosen_by_plan ||
+		       (strategy->planning.wants_plan &&
+			strategy->planning.wants_plan(job->sync.params));
 	return strategy->only_sums || strategy->chosen_by_plan;
 }
 
 static char *reason(const struct plan_list *list, const struct plan *chosen, const struct job *job)
 {
-	const struct plan *rival = rival_of(list, chosen);
+	const struct plan *ring = plan_best_ring(list);
+	SCOPED_FREE char *ring_label = plan_label(ring->name);
 	struct buf text = { 0 };
 
 	if (job_aggregation(job).mode != AGGREGATION_ALLREDUCE)
 		return xstrdup("the aggregation is chosen from the links");
+	if (!planning_predicts(chosen, job) && !job_has_layout(job))
+		return xasprintf("%s, step time not predicted", job->sync.entry->name);
 	plan_label_add(&text, chosen->name);
 	if (job_has_layout(job)) {
 		buf_addf(&text, " between the replicas");
 		return buf_take(&text);
 	}
-	if (isnan(chosen->step_s) || !planning_predicts(chosen, job)) {
+	if (isnan(chosen->step_s)) {
 		buf_addf(&text, ", step time not predicted");
 		return buf_take(&text);
 	}
-	buf_addf(&text, ", predicted %.3g s%s per step, bottleneck %s", chosen->step_s,
-		 job_kind(job)->model_is_known ? "" : " of communication", chosen->bottleneck);
+	buf_addf(&text, ", predicted %.3g s%s per step", chosen->step_s,
+		 job_kind(job)->model_is_known ? "" : " of communication");
 	if (chosen->factor >= CHOICE_FREE)
 		buf_addf(&text, ", expect about %.0f %% more steps than bsp for the same loss",
 			 100 * (chosen->factor - 1));
-	if (rival) {
-		buf_addf(&text, "; ");
-		plan_label_add(&text, rival->name);
-		buf_addf(&text, ": %.3g s", rival->step_s);
-	}
+	if (ring != chosen)
+		buf_addf(&text, "; %s: %.3g s", ring_label, ring->step_s);
+	if (chosen->on_request && chosen->step_s > ORDER_GAIN * ring->step_s)
+		buf_addf(&text, ", with --set sync.order=planned");
 	return buf_take(&text);
 }
 
@@ -229,6 +225,8 @@ static int choose_from(struct planning *out, struct plan *plan, struct job_load 
 	plan_copy(plan, chosen);
 	set_why(out, reason(list, chosen, job));
 	out->record = record_of(list, chosen, out->why);
+	if (!planning_predicts(chosen, job))
+		json_add_text(out->record, "strategy", job->sync.entry->name);
 	json_add_count(out->record, "parameters", out->count);
 	if (!isnan(chosen->step_s))
 		explain_compression(out, job, list, chosen);

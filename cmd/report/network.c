@@ -72,7 +72,8 @@ struct json *network_plan_json(const struct json *plan)
 	struct json *json, *shown;
 	const struct json *candidates = json_get(plan, "candidates");
 
-	if (!json_get_text(plan, "name"))
+	/* A strategy that takes only the links or the order does not follow the plan. */
+	if (!json_get_text(plan, "name") || json_get(plan, "strategy"))
 		return NULL;
 	json = json_object_new();
 	add_label(json, plan);

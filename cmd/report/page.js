@@ -333,6 +333,8 @@ function addRunSection(parent, run, open) {
 function draw(container) {
 	const { runs } = state.report, only = runs.length === 1 && runs[0], split = splitOf(runs), best = only || runs[state.report.best];
 
+	if (only)
+		section(container, '', grid => addTopology(grid, only));
 	section(container, '', grid => {
 		addCurves(grid, `${split} accuracy`, 'evals', 'accuracy', { show: percent, ceiling: 1 });
 		addCurves(grid, `${split} R²`, 'evals', 'r2', { show: short, ceiling: 1 });
@@ -343,8 +345,6 @@ function draw(container) {
 	});
 	if (best && !only)
 		section(container, `Best run: ${best.name}`, grid => addResults(grid, best));
-	if (only)
-		section(container, '', grid => addTopology(grid, only));
 	section(container, 'Performance', grid => {
 		addTimeToAccuracy(grid);
 		addStepTimes(grid);

@@ -4,7 +4,6 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-#include "cmd/cli/plan_label.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
@@ -25,7 +24,7 @@ static void add_phase(struct json *phases, const struct schedule *schedule, int 
 	struct json *steps = json_array_new(), *json;
 
 	for (int i = 0; i < schedule->phases; i++)
-		if (plan_label_same_groups(schedule, i, phase))
+		if (partition_equal(&schedule->phase[i], &schedule->phase[phase]))
 			json_add_count(steps, NULL, (uint64_t)i + 1);
 	if (json_count(json_at(steps, 0), 0) <= (uint64_t)phase) {
 		json_free(steps);

@@ -13,6 +13,7 @@
 #include "cmd/train/command.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_diagram.h"
 #include "cmd/train/train_layout.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_privacy.h"
@@ -253,6 +254,8 @@ static void log_choices(const struct train *train)
 {
 	SCOPED_FREE char *layout = train_layout_describe(train);
 
+	if (!train->plan.pending && !train->plan.planner->decisions)
+		train_diagram_show(train, NULL);
 	if (layout)
 		log_info("layout: %s", layout);
 	if (train->plan.result.why)
@@ -294,6 +297,7 @@ static int complete_plan(struct attempt *attempt, struct buf *answer, struct err
 
 	if (train_plan_complete(train, err) < 0)
 		return -1;
+	train_diagram_show(train, NULL);
 	if (train->plan.result.why)
 		log_info("plan: %s", train->plan.result.why);
 	log_derived(train);

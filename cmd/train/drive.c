@@ -24,6 +24,7 @@
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_unsent.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
 #include "lib/elastic/owners.h"
@@ -210,6 +211,14 @@ static void drive_train(struct drive *drive)
 	driver_abandon(&drive->driver, train->gave_up);
 }
 
+static size_t count_emulated(const struct train *train)
+{
+	SCOPED(opt_texts_release) struct opt_texts ranks = train_rank_hosts(train), hosts = { 0 };
+
+	free(network_group(&hosts, &ranks));
+	return train->load->job.params.emulate ? hosts.count : 0;
+}
+
 /* Result of the run as JSON; caller frees. */
 static struct json *train_result(const struct train *train, struct summary *summary)
 {
@@ -218,6 +227,7 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	summary->name = train->load->job.params.name;
 	summary->rundir = train->rundir.path;
 	summary->hosts = train->hosts.count;
+	summary->emulated_hosts = count_emulated(train);
 	summary->world = hosts_slots(&train->hosts);
 	summary->plan = train_plan_chosen(train);
 	summary->strategy = train_plan_prediction(train) ? NULL : train->load->job.sync.entry->name;

@@ -10,6 +10,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_diagram.h"
 #include "cmd/train/train_directory.h"
 #include "cmd/train/train_environment.h"
 #include "cmd/train/train_layout.h"
@@ -71,6 +72,7 @@ static bool plans_later(const struct train *train)
 static void dry_run_print_text(const struct train *train)
 {
 	SCOPED_FREE char *layout = train_layout_describe(train);
+	SCOPED_FREE char *diagram = measures(train) ? NULL : train_diagram(train, NULL);
 	size_t rank = 0;
 
 	for (size_t i = 0; i < train->hosts.count; i++) {
@@ -96,6 +98,8 @@ static void dry_run_print_text(const struct train *train)
 	if (measures(train))
 		printf("the links between %zu hosts will be measured first (about %g s)\n",
 		       train->hosts.count, train->load->job.plan.probe_s);
+	if (diagram)
+		fputs(diagram, stdout);
 	if (plans_later(train))
 		printf("plan: chosen once the script has built its model\n");
 	if (train->plan.outlook)

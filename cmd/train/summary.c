@@ -142,7 +142,7 @@ static void print_decision(struct table *table, const struct json *result)
 static void print_plan(struct table *table, const struct json *result)
 {
 	const struct json *plan = json_get(result, "plan");
-	double measured = json_get_real(plan, "measured_s", NAN);
+	double measured = json_get_real(plan, "mean_s", json_get_real(plan, "measured_s", NAN));
 	double predicted = json_get_real(plan, "predicted_s", NAN);
 	const char *name;
 	SCOPED_FREE char *label = NULL;
@@ -336,7 +336,8 @@ static void print_model(struct table *table, const struct json *result)
 static void print_training(const struct json *result)
 {
 	unsigned long long world = json_get_count(result, "world", 0),
-			   hosts = json_get_count(result, "hosts", 0);
+			   emulated = json_get_count(result, "emulated_hosts", 0),
+			   hosts = emulated ? emulated : json_get_count(result, "hosts", 0);
 	struct table table = { .align = "ll" };
 
 	print_per_host(result);
@@ -348,9 +349,9 @@ static void print_training(const struct json *result)
 		output_table(&table);
 		return;
 	}
-	table_add_pair(&table, "model", "%llu parameters, %llu rank%s on %llu host%s",
+	table_add_pair(&table, "model", "%llu parameters, %llu rank%s on %llu %shost%s",
 		       json_get_count(result, "parameters", 0), world, world == 1 ? "" : "s", hosts,
-		       hosts == 1 ? "" : "s");
+		       emulated ? "emulated " : "", hosts == 1 ? "" : "s");
 	print_left_out(&table, result, "unmatched", "ID not on all hosts");
 	print_left_out(&table, result, "dropped", "missing value or label");
 	print_trained(&table, result);
@@ -402,12 +403,15 @@ static struct json *plan_result(const struct summary *summary, const struct prog
 		other && totals->step_count ? totals->step_count : (size_t)plan->schedule.phases;
 	struct json *json = json_object_new();
 
-	json_add_text(json, "name", other && plan->kind == PLAN_DS_SYNC ? other : plan->name);
+	json_add_text(json, "name", other ? other : plan->name);
 	json_add_real(json, "predicted_s", other ? NAN : plan->step_s);
 	/* The plan of a command predicts only its communication. */
 	json_add_real(json, "measured_s",
 		      totals->command ? totals->times.comm_s / (double)totals->step_count
 				      : measured_step(totals, period));
+	if (!totals->command &&
+	    totals->step_count) /* unlike a median, it includes rare long waits */
+		json_add_real(json, "mean_s", measured_step(totals, totals->step_count));
 	return json;
 }
 
@@ -492,6 +496,8 @@ struct json *summary_json(const struct summary *summary)
 	json_add_real(json, "ended", clock_wall());
 	json_add_count(json, "world", summary->world);
 	json_add_count(json, "hosts", summary->hosts);
+	if (summary->emulated_hosts)
+		json_add_count(json, "emulated_hosts", summary->emulated_hosts);
 	if (!totals->launched) {
 		json_add_count(json, "parameters", totals->parameters);
 		json_add_count(json, "checkpoint_step", summary->checkpoint_step);

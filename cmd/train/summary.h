@@ -24,6 +24,7 @@ struct summary {
 	uint64_t checkpoint_step; /* 0: none */
 	struct progress_totals totals;
 	size_t patience;	 /* train.patience of the recipe */
+	size_t emulated_hosts;	 /* 0: the network is real */
 	const struct plan *plan; /* NULL: none */
 	const char *strategy;	 /* set only if the plan does not predict this strategy */
 	double started;		 /* start of this attempt, in Unix time */

@@ -241,8 +241,7 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 	train_layout_replicas(train);
 	rank_plan->world = (int)world;
 	train->plan.result.count = (size_t)json_get_real(json, "parameters", 0);
-	if (rank_plan->plan.kind == PLAN_DS_SYNC &&
-	    !planning_predicts(&rank_plan->plan, &train->load->job))
+	if (!planning_predicts(&rank_plan->plan, &train->load->job))
 		train->plan.result.why =
 			xasprintf("reusing only the saved rank order, because sync.strategy is %s",
 				  train->load->job.sync.entry->name);

@@ -38,8 +38,8 @@ void mirror_select(struct mirror *mirror, unsigned parts)
 	static const char *const names[][16] = {
 		{ RUNDIR_RECIPE, RUNDIR_INPUTS, RUNDIR_TOKENS, RUNDIR_TEMPLATE, RUNDIR_SNAPSHOTS,
 		  RUNDIR_ENVIRONMENT },
-		{ RUNDIR_LINKS, RUNDIR_PLAN, RUNDIR_METRICS, RUNDIR_RANK_TIMES, "metrics.prom",
-		  "events.out.tfevents.*", RUNDIR_RESULT, RUNDIR_LOGS "/rank-*.log",
+		{ RUNDIR_LINKS, RUNDIR_PLAN, RUNDIR_DIAGRAM, RUNDIR_METRICS, RUNDIR_RANK_TIMES,
+		  "metrics.prom", "events.out.tfevents.*", RUNDIR_RESULT, RUNDIR_LOGS "/rank-*.log",
 		  RUNDIR_COORDINATOR_LOG, RUNDIR_OUTPUTS "*", RUNDIR_WORK "/outputs", RUNDIR_STARTS,
 		  RUNDIR_ENDING },
 		{ RUNDIR_CHECKPOINTS "/step-*" },

@@ -14,7 +14,7 @@ const struct choice *speedup_baseline(const struct choices *choices)
 	return &choices->entries[0];
 }
 
-char *speedup_advice(const struct choice *best, double step_s, double least)
+char *speedup_advice(const struct choice *best, double step_s, double least, double most)
 {
 	double auto_s = best->step_s * best->factor;
 	bool single = best->single_s <= auto_s;
@@ -22,8 +22,9 @@ char *speedup_advice(const struct choice *best, double step_s, double least)
 
 	if (!isfinite(gain) || gain < least)
 		return NULL;
+	gain = fmin(gain, most);
 	unit = pow(10, floor(log10(gain)) - 1); /* two significant digits */
-	gain = round(gain / unit) * unit;
+	gain = fmin(round(gain / unit), floor(most / unit)) * unit;
 	return xasprintf("%s would be about %.*f times faster",
 			 single ? "one host alone" : "--auto", gain < 10, gain);
 }

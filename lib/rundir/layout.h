@@ -13,6 +13,7 @@
 #define RUNDIR_TEMPLATE	   "chat_template.jinja" /* a copy of data.template */
 #define RUNDIR_LINKS	   "links.json"
 #define RUNDIR_PLAN	   "plan.json"
+#define RUNDIR_DIAGRAM	   "network.txt"  /* the racks and groups, for `dstrain status` */
 #define RUNDIR_ELASTIC	   "elastic.json" /* options of an elastic run */
 #define RUNDIR_POOL	   "pool.yaml"	  /* all of its hosts, including excluded ones */
 #define RUNDIR_SNAPSHOTS   "snapshots"	  /* see lib/provision/code_snapshot.h */

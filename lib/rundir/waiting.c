@@ -165,7 +165,7 @@ static void search(struct choices *out, const struct waiting *waiting, struct ch
 char *waiting_advice(const struct waiting *waiting, const struct choice_env *env)
 {
 	double total_s = shortest_s(waiting), step_s = total_s / waiting->steps;
-	double network = 1 - waiting->slowest_s / total_s, idle = 1;
+	double network = 1 - waiting->slowest_s / total_s, idle = 1, percent;
 	bool slow_links = network > MOSTLY;
 	SCOPED_FREE char *gain = NULL;
 	char *advice = NULL;
@@ -175,6 +175,7 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 		idle -= waiting->ranks[i].busy_s / total_s / waiting->world;
 	if (idle <= MOSTLY)
 		return NULL;
+	percent = round(100 * (slow_links ? network : idle));
 	search(&choices, waiting, *env);
 	/* Known links limit the gain: any further waiting has another cause, such as busy CPUs. */
 	if (env->links)
@@ -182,15 +183,18 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 					      speedup_baseline(&choices)->comm_s);
 	if (!slow_links)
 		choices.entries[0].single_s = NAN;
+	/* Nothing saves more time than the ranks have waited. */
 	if (slow_links || choices.entries[0].shares)
-		gain = speedup_advice(&choices.entries[0], step_s, LEAST_GAIN);
+		gain = speedup_advice(&choices.entries[0], step_s, LEAST_GAIN,
+				      100 / (100 - percent));
 	if (gain && slow_links)
-		advice = xasprintf("ranks spend %.0f %% of their time waiting for the network; %s",
-				   fmin(100 * network, 99), gain);
+		advice =
+			xasprintf("ranks spend %s%.0f %% of their time waiting for the network; %s",
+				  percent > 99 ? "over " : "", fmin(percent, 99), gain);
 	else if (gain)
 		advice = xasprintf("ranks spend %.0f %% of their time waiting, as some compute "
 				   "more slowly; %s by giving those smaller shares of the batch",
-				   100 * idle, gain);
+				   percent, gain);
 	choices_release(&choices);
 	return advice;
 }

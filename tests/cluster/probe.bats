@@ -30,7 +30,8 @@ probe() {
 
 @test "probing one host's slots prints a row for each ordered pair, a map and the cost" {
 	run -0 probe -H local:3 --quiet --pairs-only
-	assert_line --index 0 --regexp '^from +to +rtt ms +Mbit/s +\+-%$'
+	assert_line --index 0 --regexp '^network +3 hosts'
+	assert_line --regexp '^from +to +rtt ms +Mbit/s +\+-%$'
 	for pair in '0 +local/1' '0 +local/2' '1 +local/0' '1 +local/2' '2 +local/0' '2 +local/1'; do
 		assert_line --regexp "^local/$pair +[0-9.]+ +[0-9.]+ +[0-9.-]+$"
 	done
@@ -88,7 +89,8 @@ probe() {
 
 @test "links that a limit left out are listed, and nothing is claimed about segments" {
 	printf '%s\n' 'hosts: 4' 'nic: 10mbit' 'delay: 25ms' >far.yaml
-	run -0 probe --emulate far.yaml --quiet --bytes 1KiB
+	run -0 probe --emulate far.yaml --verbose --bytes 1KiB
+	refute_output --partial 'no link is much slower'
 	assert_line --regexp '^h[1-4] +h[1-4] +[0-9.]+ +- +-$'
 	assert_line --partial 'not measured (increase --seconds or --bytes): h1 to h'
 	assert_line --partial 'the search for shared bottlenecks is incomplete'
@@ -106,7 +108,7 @@ probe() {
 @test "the number of streams is reported" {
 	run -0 probe -H local:2 --quiet --set transport.shared_memory=no \
 		--set transport.streams=3
-	assert_line --index 0 --regexp ' streams$'
+	assert_line --regexp ' streams$'
 	assert_line --regexp '^local/0 +local/1 .* 3$'
 }
 

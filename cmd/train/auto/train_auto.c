@@ -13,6 +13,7 @@
 #include "cmd/train/auto/train_replay.h"
 #include "cmd/train/auto/train_return.h"
 #include "cmd/train/command.h"
+#include "cmd/train/train_diagram.h"
 #include "cmd/train/train_files.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_plan.h"
@@ -397,6 +398,14 @@ static void write_rows(struct train *train)
 
 static void auto_watch(struct train *train, struct progress_env *env)
 {
+	const struct rank_plan *rank_plan = &train->plan.rank_plan;
+	const struct choice *choice = choices_at(&rank_plan->choices, train->restore.step);
+	bool continues = choice && choice->world == rank_plan->world && !choice->keeps;
+
+	if (continues && !train->is_adopted)
+		train_diagram_show(train, choice);
+	else
+		train_diagram_store(train, continues ? choice : NULL);
 	env->adapts = true;
 	write_rows(train);
 }
@@ -409,6 +418,18 @@ static bool may_shrink(const struct train *train, const struct decision *decisio
 		kept += decision->choice.keeps[rank];
 	return !train_auto_of(train)->shrinks && fewest > 0 && kept >= fewest &&
 	       decision_keeps_hosts(decision);
+}
+
+/* True if the last decision has other hosts or groups than the one before. */
+static bool regroups(const struct decisions *decisions)
+{
+	const struct decision *last = decisions_last(decisions);
+
+	if (last->choice.keeps)
+		return false;
+	return decisions->count == 1 ||
+	       !decision_is_for(last - 1, last->hosts, (size_t)last->choice.world) ||
+	       !schedule_equal(&last[-1].choice.plan.schedule, &last->choice.plan.schedule);
 }
 
 /* The recipe names the kept hosts at once, so that a run that ends first resumes on them. A file
@@ -425,6 +446,10 @@ static int record(struct train *train, const struct choice *choice)
 		return 0;
 	}
 	decisions_log(&state->decisions);
+	if (regroups(&state->decisions))
+		train_diagram_show(train, choice);
+	else
+		train_diagram_store(train, choice);
 	if (choice->keeps) {
 		state->shrinks = true;
 		store_kept(train, added);

@@ -41,12 +41,12 @@ refused() { # TEXT FLAGS...
 	run plan --links racks.yaml --bytes 1MiB --compute 2ms
 	assert_success
 	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, 2 ms of compute per step"
-	assert_line --index 1 --regexp "^plan +step ms +comm ms +sent/step +sync steps +drift +step factor +bottleneck$"
-	assert_line --index 2 --regexp "^ds_sync 2x2 \(7 near, 1 global\), rack order .* crossed by 1 flow$"
+	assert_line --index 8 --regexp "^plan +step ms +comm ms +sent/step +sync steps +drift +step factor +bottleneck$"
+	assert_line --index 9 --regexp "^ds_sync 2x2 \(7 local, 1 global\), rack order .* crossed by 1 flow$"
 	assert_line --regexp "^ring, given order .* 1 +0\.0 +1\.00  a.up, 191 Mbit/s, crossed by 1 flow$"
 	assert_line --regexp "^chosen: ds_sync 2x2 .* times as fast as a ring in the given order$"
-	assert_line "steps 1 2 3 4 5 6 7: h1 h2 | h3 h4"
-	assert_line "step 8: h1 h2 h3 h4"
+	assert_line "  7 of 8 steps  h1 h2 | h3 h4 (avoids the bottleneck)"
+	assert_line "  1 of 8 steps  h1 h2 h3 h4 (crosses the bottleneck)"
 	refute_output --partial "note:"
 }
 
@@ -70,7 +70,7 @@ refused() { # TEXT FLAGS...
 	set -- "a b.yaml" --links racks.yaml --compute 1ms
 	next="next: dstrain run 'a b.yaml' --hosts"
 	run -0 plan "$@" --period 4
-	assert_equal "${lines[-1]}" "$next HOSTS --links racks.yaml --set plan.consensus_period=4 --set sync.strategy=auto"
+	assert_equal "${lines[-1]}" "$next HOSTS --links racks.yaml --set plan.consensus_period=4 --sync ds_sync"
 	run -0 plan "$@" --set sync=local_sgd
 	assert_equal "${lines[-1]}" "$next HOSTS --links racks.yaml --set sync=local_sgd"
 	run -0 plan "$@" -H h1,h3 --auto --set 'model.hidden=[8, 8]'
@@ -185,7 +185,7 @@ compressing() { # LINKS [FLAGS]
 	run compressing thin.yaml --period 1
 	assert_success
 	assert_line --regexp "^chosen: hierarchical, 2 racks, compressed across groups, "
-	assert_line "order: h1 h2 h3 h4 | h5 h6 h7 h8"
+	assert_line "  every step  h1 h2 h3 h4 | h5 h6 h7 h8 (avoids the bottleneck)"
 }
 
 @test "hosts are chosen with their slots" {
@@ -193,7 +193,7 @@ compressing() { # LINKS [FLAGS]
 	run -0 json 'it["ranks"]' <out
 	assert_output "h4 h4 h1 h1"
 	run -0 plan --links racks.yaml -H h4:2,h1:2
-	assert_line --regexp "h4:0 h4:1 \| h1:0 h1:1"
+	assert_line --regexp "h1:0 h1:1 \| h4:0 h4:1"
 }
 
 @test "where groups do not help, it says so" {
@@ -205,7 +205,7 @@ compressing() { # LINKS [FLAGS]
 @test "computing that takes longer than all else leaves a ring" {
 	run -0 plan --links racks.yaml --compute 100s
 	assert_line "chosen: ring, given order"
-	assert_line "order: h1 h2 h3 h4"
+	assert_line "  every step  h1 h2 h3 h4 (crosses the bottleneck)"
 }
 
 @test "without --all, the best plans and the baseline fit 80 columns" {
@@ -221,7 +221,7 @@ compressing() { # LINKS [FLAGS]
 }
 
 @test "searches that give plans of one name have one row, and all of them are in the JSON" {
-	printf '%s\n' Mbit/s,a,b,c,d a,,189,38,41 b,200,,50,46 c,30,44,,199 d,37,50,153, >rates.csv
+	printf '%s\n' Mbit/s,a,b,c,d a,,116,23,74 b,98,,182,141 c,30,85,,28 d,98,164,128, >rates.csv
 	run -0 "$DSTRAIN" plan --links rates.csv --search 1m --json
 	assert_equal "$(grep -c '"ds_sync 2x2, own order"' <<<"$output")" 2
 	run -0 "$DSTRAIN" plan --links rates.csv --search 1m --all
@@ -230,7 +230,7 @@ compressing() { # LINKS [FLAGS]
 
 @test "colour marks the choice where it is wanted, and nowhere else" {
 	run -0 plan --links racks.yaml --color always
-	assert_line --index 2 --regexp $'^\e\\[1mds_sync.*\e\\[0m$'
+	assert_line --index 9 --regexp $'^\e\\[1mds_sync.*\e\\[0m$'
 	run -0 plan --links racks.yaml
 	refute_output --partial $'\e'
 	NO_COLOR=1 run -0 script -qec "$DSTRAIN plan --links racks.yaml --search 0" /dev/null
@@ -305,8 +305,9 @@ compressing() { # LINKS [FLAGS]
 	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000}\nplan: {max_level: overlap}\n' >r.yaml
 	set -- r.yaml --links slow.yaml --bytes 1MiB
 	run -0 plan "$@" --compute 300ms --auto
-	assert_line --index 1 --regexp '^step ms +step factor +time to loss +choice$'
-	assert_line --index 2 --regexp ' 1\.00  overlapped '
+	assert_line --regexp '^step ms +step factor +time to loss +choice$'
+	assert_regex "$(grep -A1 '^step ms' <<<"$output")" ' 1\.00  overlapped '
+	assert_line --regexp '^sync +--auto: overlapped '
 	assert_line --regexp '^ +1200\.0 +1\.00 .* h1 alone$'
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^baseline bottleneck: '
@@ -323,7 +324,7 @@ assert (it["decision"]["keeps"], it["decision"]["equivalent_steps"]) == ([0], 10
 assert it["alternatives"][0]["relative_time"] > 1, it'
 
 	run -0 plan "$@" --compute 300ms
-	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than the chosen plan'
+	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than this plan'
 	run -0 plan "$@" --compute 1ms
 	assert_line --regexp '^note: one host alone would be about [0-9]+ times faster'
 	run -0 plan "$@" --compute 60s
@@ -355,10 +356,12 @@ assert it["alternatives"][0]["relative_time"] > 1, it'
 @test "long lists of groups and of their ranks are shortened" {
 	printf 'nic: 1gbit\nuplink: 10mbit\nracks:\n  a: a[1-9]\n  b: b[1-9]\n' >many.yaml
 	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms --period 1
-	assert_line "order: a1 a2 a3 a4 a5 a6 a7 a8 and 1 more | b1 b2 b3 b4 b5 b6 b7 b8 and 1 more"
+	assert_line --partial "a1 a2 a3 a4 a5 a6 a7 a8 a9 b1 and 8 more"
 	echo '  c: c[1-9]' >>many.yaml
 	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms
-	assert_line --regexp '^steps .*: a1 a2 a3 \| .* \| c4 c5 c6 \| and 1 more$'
+	assert_output --regexp 'steps  a1 a2 a3 \| [^(]* \| and 3 more groups'
+	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms --verbose
+	refute_output --regexp 'and [0-9]+ more'
 }
 
 @test "a list in place of a rate is refused with its place" {

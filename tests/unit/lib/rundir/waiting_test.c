@@ -90,8 +90,19 @@ static void a_slow_network_gets_the_gain_of_auto_or_of_one_host(void **state)
 	contains(advice_on((struct steps){ .compute_s = 0.08, .network_s = 0.42 }, &job),
 		 "ranks spend 84 % of their time waiting for the network; --auto would be about ");
 	contains(advice_on((struct steps){ .compute_s = 1e-4, .network_s = 0.9996 }, &job),
-		 "99 % of their time waiting for the network; one host alone would be about "
+		 "over 99 % of their time waiting for the network; one host alone would be about "
 		 "2500 times faster");
+}
+
+static void the_gain_is_at_most_what_the_waiting_allows(void **state)
+{
+	const struct steps steps = {
+		.compute_s = 0.001, .network_s = 0.3, .extra_s = 0.099, .rotates = true
+	};
+
+	(void)state;
+	contains(advice_on(steps, &job), "75 % of their time waiting for the network; --auto would "
+					 "be about 4.0 times faster");
 }
 
 static void ranks_that_mostly_compute_get_no_advice(void **state)
@@ -141,12 +152,12 @@ static void known_links_limit_the_gain_from_the_network_only(void **state)
 static void the_gain_counts_the_extra_steps(void **state)
 {
 	const struct choice best = { .step_s = 0.1, .factor = 1.25, .single_s = NAN };
-	char *advice = speedup_advice(&best, 0.525, 1.3);
+	char *advice = speedup_advice(&best, 0.525, 1.3, INFINITY);
 
 	(void)state;
 	assert_string_equal(advice, "--auto would be about 4.2 times faster");
-	assert_null(speedup_advice(&best, 0.16, 1.3));
-	assert_null(speedup_advice(&best, NAN, 1.3));
+	assert_null(speedup_advice(&best, 0.16, 1.3, INFINITY));
+	assert_null(speedup_advice(&best, NAN, 1.3, INFINITY));
 	free(advice);
 }
 
@@ -155,6 +166,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(intervals_double_and_cover_whole_periods),
 		cmocka_unit_test(a_slow_network_gets_the_gain_of_auto_or_of_one_host),
+		cmocka_unit_test(the_gain_is_at_most_what_the_waiting_allows),
 		cmocka_unit_test(ranks_that_mostly_compute_get_no_advice),
 		cmocka_unit_test(stragglers_are_reported_only_if_shares_help),
 		cmocka_unit_test(known_links_limit_the_gain_from_the_network_only),
