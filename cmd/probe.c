@@ -233,14 +233,10 @@ static void probe_print_json(const struct probe *probe, int status, const char *
 static void print_map(const struct links *links, const struct flags *common)
 {
 	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)common->color);
-	SCOPED(racks_release) struct racks racks = racks_of_hosts(links);
-	SCOPED_FREE const char **names = xcalloc(links->hosts, sizeof(*names));
 	SCOPED(links_release) struct links sorted = { 0 };
 	SCOPED_BUF struct buf map = { 0 };
 
-	for (size_t i = 0; i < links->hosts; i++)
-		names[i] = links->names[racks.order[i]];
-	links_select(&sorted, links, names, links->hosts, IGNORE_ERROR);
+	racks_sort_links(&sorted, links);
 	heat_map_print(&sorted, terminal_width(STDOUT_FILENO), style.bold[0], &map);
 	terminal_write_trusted(STDOUT_FILENO, buf_text(&map));
 	printf("\n");
@@ -307,7 +303,8 @@ static void suggest_plan(const struct probe_flags *flags)
 	if (flags->save)
 		printf("next: dstrain plan RECIPE --links %s\n", shell_path(flags->save).text);
 	else if (flags->train.job.hosts && !flags->train.job.emulate)
-		printf("next: dstrain run RECIPE --hosts %s\n", shell_quote(flags->train.job.hosts).text);
+		printf("next: dstrain run RECIPE --hosts %s\n",
+		       shell_quote(flags->train.job.hosts).text);
 }
 
 /* Saves and prints the result; after a signal only the error. Returns the exit status. */

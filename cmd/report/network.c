@@ -10,13 +10,14 @@
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/links/racks.h"
 #include "lib/links/segment_index.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 
 enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8 };
 
-/* Lowest known rate from `width` hosts, in the order of the file, to as many others; NAN: none is
+/* Lowest known rate from `width` consecutive hosts to as many others; NAN: none is
  * known. */
 static double slowest_between(const struct links *links, const double *rates, size_t from,
 			      size_t to, size_t width)
@@ -51,10 +52,11 @@ static struct json *bandwidth_json(const struct links *links)
 void network_add_links(struct json *to, const char *dir)
 {
 	SCOPED_JSON struct json *json = run_file_json(dir, RUNDIR_LINKS);
-	SCOPED(links_release) struct links links = { 0 };
+	SCOPED(links_release) struct links links = { 0 }, sorted = { 0 };
 
 	if (json && links_from_json(&links, json, IGNORE_ERROR) == 0) {
-		json_add(to, "network", bandwidth_json(&links));
+		racks_sort_links(&sorted, &links);
+		json_add(to, "network", bandwidth_json(&sorted));
 		json_add(to, "topology", racks_json(&links));
 	}
 }

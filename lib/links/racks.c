@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
@@ -71,45 +72,35 @@ static int by_count(const void *left, const void *right)
 	return 0;
 }
 
-/* Returns one set for each host. */
-static struct sets sets_of_hosts(size_t count, const int *host_of, int world)
+/* Sets of the ranks of each host. */
+static struct sets sets_of_hosts(const int *host_of, int world)
 {
-	struct sets hosts = { xcalloc(count, sizeof(*hosts.sets)), count };
+	struct sets sets = { 0 };
 
-	for (int rank = 0; rank < world; rank++)
-		set_add(&hosts.sets[host_of[rank]], rank);
-	return hosts;
+	for (int rank = 0; rank < world;) {
+		struct set set = { 0 };
+
+		for (int host = host_of[rank]; rank < world && host_of[rank] == host; rank++)
+			set_add(&set, rank);
+		sets_add(&sets, set, world);
+	}
+	return sets;
 }
 
-static struct set set_copy(const struct set *set)
-{
-	struct set copy = { 0 };
-
-	for (int i = 0; i < set->count; i++)
-		set_add(&copy, set->ranks[i]);
-	return copy;
-}
-
-/* Sets of ranks behind an uplink: all of one side, and none of the other. */
-static struct sets sets_of_segments(const struct segment_index *index, const struct sets *hosts,
-				    const int *host_of, int world)
+/* Sets of ranks behind an uplink: all of one side, and none of the other. A host's own link is no
+ * uplink. */
+static struct sets sets_of_segments(const struct segment_index *index, const int *host_of,
+				    int world)
 {
 	struct sets sets = { 0 };
 
 	for (size_t s = 0; s < index->count; s++) {
 		const struct link_segment *segment = &index->links->segments[s];
-		const struct segment_side *side = &index->sides[s];
-		const bool *inner = side->receives ? segment->to : segment->from;
-		const bool *outer = side->receives ? segment->from : segment->to;
-		struct set set;
 
-		if (side->overlaps)
+		if (index->sides[s].overlaps || index->sides[s].count == 1)
 			continue;
-		set = side->count == 1 ? set_copy(&hosts->sets[side->hosts[0]])
-				       : set_of_side(inner, host_of, world);
-		if (!side->is_cut || side->count > 1 || world - set.count <= world / 2)
-			sets_add(&sets, set_of_side(outer, host_of, world), world);
-		sets_add(&sets, set, world);
+		sets_add(&sets, set_of_side(segment->from, host_of, world), world);
+		sets_add(&sets, set_of_side(segment->to, host_of, world), world);
 	}
 	return sets;
 }
@@ -155,14 +146,12 @@ static struct sets sets_of_rates(const struct segment_index *index, const int *h
 /* Returns the candidates for racks, smallest first. */
 static struct sets find_sets(const struct segment_index *index, const int *host_of, int world)
 {
-	SCOPED(sets_release) struct sets hosts = sets_of_hosts(index->links->hosts, host_of, world);
-	struct sets sets = sets_of_segments(index, &hosts, host_of, world);
+	struct sets sets = sets_of_segments(index, host_of, world);
 
 	if (sets.count == 0 && !index->links->class_of)
 		sets = sets_of_rates(index, host_of, world);
 	if (sets.count == 0)
-		for (size_t h = 0; h < hosts.count; h++)
-			sets_add(&sets, set_copy(&hosts.sets[h]), world);
+		sets = sets_of_hosts(host_of, world);
 	if (sets.count > 0)
 		qsort(sets.sets, sets.count, sizeof(*sets.sets), by_count);
 	return sets;
@@ -280,6 +269,16 @@ struct racks racks_of_hosts(const struct links *links)
 	for (size_t h = 0; h < links->hosts; h++)
 		hosts[h] = (int)h;
 	return racks_of_ranks(&index, hosts, (int)links->hosts);
+}
+
+void racks_sort_links(struct links *out, const struct links *links)
+{
+	SCOPED(racks_release) struct racks racks = racks_of_hosts(links);
+	SCOPED_FREE const char **names = xcalloc(links->hosts, sizeof(*names));
+
+	for (size_t i = 0; i < links->hosts; i++)
+		names[i] = links->names[racks.order[i]];
+	links_select(out, links, names, links->hosts, IGNORE_ERROR);
 }
 
 void racks_release(struct racks *racks)

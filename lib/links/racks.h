@@ -18,6 +18,8 @@ struct racks {
 struct racks racks_of_hosts(const struct links *links);
 /* If the hosts form no racks, the ranks of each host form one. */
 struct racks racks_of_ranks(const struct segment_index *index, const int *host_of, int world);
+/* Copies the links with their hosts in rack order. */
+void racks_sort_links(struct links *out, const struct links *links);
 void racks_release(struct racks *racks);
 
 #endif

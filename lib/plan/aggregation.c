@@ -199,18 +199,20 @@ static void consider_allreduce(struct search *search)
 	best->seconds_of[best->mode] = best->seconds;
 }
 
-/* The best connected rank of each rack collects the updates of that rack. */
+/* The best connected rank of each rack collects its updates; of each host, if hosts have several.
+ */
 static void consider_racks(struct search *search)
 {
 	const struct aggregation_env *env = search->env;
 	struct plan_layout layout =
 		plan_layout_new(flow_net_index(search->net), env->host_of, env->world);
 	const int *order = search->trial.order;
+	const int *island_of = 2 * layout.host.groups <= env->world ? env->host_of : layout.rack_of;
 
 	for (int i = 0; i < env->world && layout.racks > 0; i++) {
 		int first = 0;
 
-		while (layout.rack_of[order[first]] != layout.rack_of[order[i]])
+		while (island_of[order[first]] != island_of[order[i]])
 			first++;
 		search->trial.parent[order[i]] = first == i ? -1 : order[first];
 	}

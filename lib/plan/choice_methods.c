@@ -521,7 +521,9 @@ static void order_ranks(struct pricing *pricing)
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s)
 {
 	struct plan_list unused = { 0 };
+	const struct partition *islands[2] = { NULL };
 	struct cost_env tiny;
+	int divisions;
 	struct pricing pricing = {
 		.env = env,
 		.plan_env = { .links = env->links,
@@ -537,14 +539,19 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 	};
 
 	plan_draft_begin(&pricing.draft, &pricing.plan_env, &unused);
-	if (pricing.draft.layout.racks > 1 && pricing.draft.layout.racks < env->world)
-		pricing.islands = &pricing.draft.layout.rack;
+	divisions = plan_layout_islands(&pricing.draft.layout, islands);
 	order_ranks(&pricing);
 	tiny = pricing.draft.cost;
 	tiny.bytes = SUM_BYTES;
 	pricing.sums_s = env->sums ? (double)env->sums * cost_auto(&tiny, &pricing.all).seconds : 0;
-	offer_gradients(&pricing);
-	offer_weights(&pricing);
+	for (int i = 0; i == 0 || i < divisions; i++) {
+		pricing.islands = islands[i];
+		offer_gradients(&pricing);
+	}
+	for (int i = 0; i == 0 || i < divisions; i++) {
+		pricing.islands = islands[i];
+		offer_weights(&pricing);
+	}
 	offer_measured(pricing.best, env, pricing.draft.compute_s);
 	for (int level = 0; level < CHOICE_LEVELS; level++) {
 		pricing.best[level].exact_s = pricing.best[CHOICE_EXACT].step_s;

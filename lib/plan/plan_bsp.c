@@ -180,21 +180,24 @@ static struct partition chunks(const struct plan_draft *draft, int size)
 	return rows;
 }
 
-/* Adds racks as groups, and groups cut from the best ring, in their best size, if that is
+/* Adds hosts and racks as groups, and groups cut from the best ring, in their best size, if that is
  * faster. */
 static void add_groups(struct plan_draft *draft, const struct way *way)
 {
 	int world = draft->env->world, best = 0;
 	double least = INFINITY;
+	const struct partition *divisions[2];
+	int known = plan_layout_islands(&draft->layout, divisions);
 	char of[64];
 
-	if (draft->layout.racks > 1 && draft->layout.racks < world) {
-		struct partition racks;
+	for (int i = 0; i < known; i++) {
+		struct partition groups;
 
-		partition_copy(&racks, &draft->layout.rack);
-		least = seconds_of(draft, way, &racks) / PLAN_TIE;
-		snprintf(of, sizeof(of), "%d racks", draft->layout.racks);
-		add_grouped(draft, way, racks, of);
+		partition_copy(&groups, divisions[i]);
+		least = fmin(least, seconds_of(draft, way, &groups) / PLAN_TIE);
+		snprintf(of, sizeof(of), "%d %s", groups.groups,
+			 divisions[i] == &draft->layout.host ? "hosts" : "racks");
+		add_grouped(draft, way, groups, of);
 	}
 	for (int size = 2; size <= world / 2; size++) {
 		struct partition groups;

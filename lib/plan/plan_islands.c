@@ -108,15 +108,17 @@ void plan_add_islands(struct plan_draft *draft)
 {
 	const struct plan_order *order = &draft->orders[ORDER_BEST];
 	const struct plan_env *env = draft->env;
-	int world = env->world, racks = draft->layout.racks;
+	int world = env->world;
+	const struct partition *divisions[2];
+	int known = plan_layout_islands(&draft->layout, divisions);
 
 	if (env->consensus_period < 2 ||
 	    !(env->adam || env->skewed || has_unequal_racks(&draft->layout)))
 		return;
-	if (racks > 1 && racks < world) {
-		add_division(draft, &draft->layout.rack, "rack-major");
+	for (int i = 0; i < known; i++)
+		add_division(draft, divisions[i], "rack-major");
+	if (known > 0)
 		return;
-	}
 	for (int count = 2; count <= MOST_ISLANDS && 2 * count <= world; count *= 2) {
 		struct partition islands = partition_flat(world, order->ranks);
 

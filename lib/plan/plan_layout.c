@@ -24,6 +24,20 @@ static void interleave(struct plan_layout *layout)
 	}
 }
 
+static struct partition host_groups(const int *order, const int *host_of, int world)
+{
+	struct partition hosts = { .ranks = xcalloc((size_t)world, sizeof(int)),
+				   .sizes = xcalloc((size_t)world, sizeof(int)) };
+
+	for (int i = 0; i < world; i++) {
+		if (i == 0 || host_of[order[i]] != host_of[order[i - 1]])
+			hosts.groups++;
+		hosts.ranks[i] = order[i];
+		hosts.sizes[hosts.groups - 1]++;
+	}
+	return hosts;
+}
+
 struct plan_layout plan_layout_new(const struct segment_index *index, const int *host_of, int world)
 {
 	struct racks racks = racks_of_ranks(index, host_of, world);
@@ -31,10 +45,24 @@ struct plan_layout plan_layout_new(const struct segment_index *index, const int 
 				      .racks = racks.count > 1 ? racks.count : 0,
 				      .rack_of = racks.rack_of,
 				      .rack = { racks.order, racks.sizes, racks.count },
+				      .host = host_groups(racks.order, host_of, world),
 				      .interleaved = xcalloc((size_t)world, sizeof(int)) };
 
 	interleave(&layout);
 	return layout;
+}
+
+int plan_layout_islands(const struct plan_layout *layout, const struct partition *islands[2])
+{
+	int count = 0;
+
+	if (layout->racks == 0)
+		return 0;
+	if (layout->host.groups < layout->world)
+		islands[count++] = &layout->host;
+	if (layout->rack.groups < layout->host.groups)
+		islands[count++] = &layout->rack;
+	return count;
 }
 
 void plan_layout_release(struct plan_layout *layout)
@@ -42,6 +70,7 @@ void plan_layout_release(struct plan_layout *layout)
 	free(layout->rack_of);
 	free(layout->interleaved);
 	partition_release(&layout->rack);
+	partition_release(&layout->host);
 	*layout = (struct plan_layout){ 0 };
 }
 

@@ -186,6 +186,26 @@ static void racks_are_found_from_segments_or_from_pairs(void **state)
 	assert_racks(&links, "h0 h1 h2 h3 h4 | h5 h6 | h7 | ");
 }
 
+static void ranks_that_share_hosts_are_grouped_by_host_and_by_rack(void **state)
+{
+	SCOPED(links_release) struct links links = racks_of((size_t[]){ 3, 2 }, 2, 25e6, 1e6);
+	SCOPED(rank_plan_release) struct rank_plan network = shuffled(&links, 1, 2);
+	struct plan_env env = { .links = &network.links,
+				.host_of = network.host_of,
+				.world = network.world,
+				.bytes = 1e6,
+				.consensus_period = 1 };
+	SCOPED(plan_list_release) struct plan_list list = { 0 };
+	SCOPED_BUF struct buf names = { 0 };
+
+	(void)state;
+	assert_int_equal(plan_build(&list, &env, IGNORE_ERROR), 0);
+	for (size_t i = 0; i < list.count; i++)
+		buf_addf(&names, "%s;", list.plans[i].name);
+	assert_non_null(strstr(names.data, "hierarchical, 2 racks;"));
+	assert_non_null(strstr(names.data, "hierarchical, 5 hosts;"));
+}
+
 static void slow_hosts_on_one_switch_form_no_rack(void **state)
 {
 	SCOPED(links_release) struct links links = racks_of((size_t[]){ 5 }, 1, 25e6, 0);
@@ -202,6 +222,7 @@ int main(void)
 		cmocka_unit_test(plans_are_equal_for_every_order_of_the_hosts),
 		cmocka_unit_test(decisions_of_auto_are_equal_for_every_order_of_the_hosts),
 		cmocka_unit_test(racks_are_found_from_segments_or_from_pairs),
+		cmocka_unit_test(ranks_that_share_hosts_are_grouped_by_host_and_by_rack),
 		cmocka_unit_test(slow_hosts_on_one_switch_form_no_rack),
 	};
 
