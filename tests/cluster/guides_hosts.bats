@@ -5,7 +5,8 @@ load ../support/lab
 load ../support/guides
 
 setup_file() {
-	echo 'hosts: node[1-3]' >"$BATS_FILE_TMPDIR/nodes.yaml"
+	printf '%s\n' 'nic: 200mbit' 'uplink: 30mbit' 'racks: {r1: [node1, node3, node5], r2: [node2, node4, node6]}' \
+		>"$BATS_FILE_TMPDIR/nodes.yaml"
 	lab_up "$BATS_FILE_TMPDIR/nodes.yaml"
 	export DSTRAIN_SSH_CONFIG=$LAB_DIR/$LAB_NAME/ssh_config
 }

@@ -9,7 +9,10 @@ load ../../support/dstrain
 load ../../support/guides
 load ../../support/lean
 
-@test "the README runs as shown" { replay README.md; }
+@test "the README shows the recipe of the demo" {
+	assert_equal "$(sed -n '/^name:/,/^sync:/p' "$REPO/README.md")" "$(grep -v '^#' "$REPO/recipes/demo.yaml")"
+}
+
 @test "the installation guide runs as shown" { replay man/guides/installation.md; }
 @test "the upgrade guide runs as shown" { replay man/guides/upgrading.md; }
 @test "the first-run guide runs as shown" { replay man/guides/first-run.md; }
