@@ -16,6 +16,7 @@
 
 /* Round trips of a step apart from its window. The first flow of a pair is in slow start longer. */
 enum { PING_TRIPS = 4, FLOW_TRIPS = 8, SLOW_START_TRIPS = 7 };
+enum { THOROUGH_HOSTS = 16 };
 enum { APART = 6 }; /* number of hosts from which none has to both send and receive */
 
 /* A precision of 3 % takes longer on a slow link, though in fewer packets: 60 ms at 100 Mbit/s,
@@ -238,6 +239,24 @@ size_t survey_short_flows(struct survey *survey, size_t trials, struct survey_fl
 	return worst->step.count;
 }
 
+/* True if a small network has a shared link, and a pair that is unread or may have competed for it.
+ * Such a pair would pass for the bottleneck. */
+static bool has_doubtful_pair(const struct survey *survey)
+{
+	if (survey->hosts > THOROUGH_HOSTS || survey_is_wide(survey) ||
+	    survey->model.segment_count == 2 * survey->hosts)
+		return false;
+	for (int from = 0; from < (int)survey->hosts; from++)
+		for (int to = 0; to < (int)survey->hosts; to++) {
+			const struct measured *measured = survey_measured(survey, from, to);
+
+			if (survey_works(survey, from, to) && !measured->settled &&
+			    !(measured->best >= SURVEY_FULL * survey_room(survey, from, to)))
+				return true;
+		}
+	return false;
+}
+
 /* An adaptive limit allows about as many steps as on a fast local network, up to a maximum. */
 void survey_set_limit(struct survey *survey)
 {
@@ -250,6 +269,8 @@ void survey_set_limit(struct survey *survey)
 		rate = fmax(rate, survey->measured[i].best);
 	step.seconds = survey_window(rate, survey->longest_rtt_s);
 	scale = survey_step_cost(&step, survey->longest_rtt_s) / LOCAL_STEP_S;
+	if (has_doubtful_pair(survey))
+		scale = INFINITY;
 	survey->limit_s = fmin(scale * seconds, HOST_MOST_S * (double)survey->hosts);
 	survey->limit_s = fmax(survey->limit_s, fmax(seconds, survey->least_s));
 }

@@ -473,6 +473,36 @@ static void an_adaptive_limit_lets_the_search_finish(void **state)
 	net_release(&net);
 }
 
+/* A pair that has only competed for the slow uplink reads half its rate. */
+static void an_adaptive_limit_lets_every_pair_of_uneven_racks_be_read(void **state)
+{
+	static const int rack[] = { 2, 0, 1, 0, 2, 1, 0 };
+	double nics[ARRAY_SIZE(rack)];
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(rack); i++)
+		nics[i] = (i == 3 ? 100 : 200) * NET_MBIT;
+	for (uint64_t seed = 0; seed < 10; seed++) {
+		struct survey *survey;
+		struct net_sim net;
+
+		net_init(&net, ARRAY_SIZE(rack), seed);
+		net_nics(&net, nics, nics);
+		for (int r = 0; r < 3; r++)
+			net_rack(&net, rack, r, (r < 2 ? 80 : 10) * NET_MBIT,
+				 (r < 2 ? 80 : 10) * NET_MBIT);
+		survey = net_survey(&net,
+				    &(struct survey_params){ .seconds = 13, .adaptive = true });
+		for (size_t from = 0; from < ARRAY_SIZE(rack); from++)
+			for (size_t to = 0; to < ARRAY_SIZE(rack); to++)
+				assert_true(from == to ||
+					    links_rate(survey_links(survey), from, to) >
+						    0.8 * links_rate(&net.truth, from, to));
+		survey_free(survey);
+		net_release(&net);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -489,6 +519,7 @@ int main(void)
 		cmocka_unit_test(the_cost_is_told_before),
 		cmocka_unit_test(many_hosts_take_few_steps),
 		cmocka_unit_test(an_adaptive_limit_lets_the_search_finish),
+		cmocka_unit_test(an_adaptive_limit_lets_every_pair_of_uneven_racks_be_read),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
