@@ -119,17 +119,18 @@ static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
 	return true;
 }
 
-static float best_rate_from(const struct upload_tree *tree, size_t from)
+/* Logarithms make one slow link count for more than small differences between fast ones. */
+static double connectivity(const struct upload_tree *tree, size_t from)
 {
-	float best = 0;
+	double sum = 0;
 
 	for (size_t to = 0; to < tree->count; to++)
 		if (to != from && is_waiting(&tree->nodes[to]))
-			best = fmaxf(best, tree->rates[from * tree->count + to]);
-	return best;
+			sum += log1pf(tree->rates[from * tree->count + to]);
+	return sum;
 }
 
-/* This machine sends to the host that lacks the fewest bytes, and of those to the fastest sender.
+/* This machine sends to the host that lacks the fewest bytes, and of those to the best connected.
  */
 static bool add_root(struct upload_tree *tree)
 {
@@ -140,7 +141,7 @@ static bool add_root(struct upload_tree *tree)
 		if (is_waiting(&nodes[i]) &&
 		    (root == UPLOAD_NONE || nodes[i].held > nodes[root].held ||
 		     (nodes[i].held == nodes[root].held &&
-		      best_rate_from(tree, i) > best_rate_from(tree, root))))
+		      connectivity(tree, i) > connectivity(tree, root))))
 			root = i;
 	if (root != UPLOAD_NONE)
 		tree->nodes[root].parent = UPLOAD_USER;

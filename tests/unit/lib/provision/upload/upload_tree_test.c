@@ -129,6 +129,27 @@ static void each_uplink_is_crossed_once_with_several_sources(void **state)
 	links_release(&links);
 }
 
+/* h0 and h1 have the fastest pair, behind a slow uplink. */
+static void the_upload_starts_outside_a_remote_rack(void **state)
+{
+	const char *list[HOSTS];
+	struct upload_tree tree;
+	struct links links;
+
+	(void)state;
+	for (size_t i = 0; i < HOSTS; i++)
+		list[i] = names[i];
+	links_init(&links, list, HOSTS);
+	for (size_t i = 0; i < HOSTS * HOSTS; i++)
+		links.pairs[i].bytes_per_s = (i / HOSTS < 2) == (i % HOSTS < 2) ? 1e8 : 1e6;
+	links_pair(&links, 0, 1)->bytes_per_s = 1.1e8;
+	tree = tree_of(&links);
+	upload_tree_build(&tree);
+	assert_int_equal(tree.nodes[2].parent, UPLOAD_USER);
+	upload_tree_release(&tree);
+	links_release(&links);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -136,6 +157,7 @@ int main(void)
 		cmocka_unit_test(failed_edges_are_avoided),
 		cmocka_unit_test(a_slow_link_is_crossed_once_and_a_slow_sender_is_a_leaf),
 		cmocka_unit_test(each_uplink_is_crossed_once_with_several_sources),
+		cmocka_unit_test(the_upload_starts_outside_a_remote_rack),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
