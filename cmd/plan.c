@@ -288,6 +288,7 @@ static int make_plan(struct query *query)
 							       .faults = &query->load.job.fault });
 	env->bytes = DEFAULT_BYTES;
 	env->consensus_period = PERIOD;
+	env->islands = true;
 	env->search_s = flags->search_s;
 	if (flags->compute_s > 0)
 		env->compute_s = flags->compute_s;

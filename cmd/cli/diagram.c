@@ -21,7 +21,9 @@ enum {
 	NAME_LENGTH = 26,  /* longer names lose their middle */
 	GROUP_LENGTH = 28, /* a list of names ends once it is this long */
 	ROW_LENGTH = 56,   /* likewise, a list of groups */
-	ROWS = 6,	   /* racks, or rows of a pattern */
+	RACK_ROWS = 6,
+	PATTERN_ROWS = 8,
+	NAMED = 3, /* racks or hosts behind the bottleneck */
 };
 
 static const double CLEARLY = 1.5; /* rates that differ by less count as equal */
@@ -162,7 +164,7 @@ static void draw_racks(struct drawing *d)
 		buf_addf(&text, ", round trips of up to %s", units_show_step(d->all.rtt_s).text);
 	table_add_pair(&d->table, "network", "%s", buf_text(&text));
 	for (int rack = 0; rack < d->racks.count; hosts += d->racks.sizes[rack++]) {
-		if (is_cut(d, rack >= ROWS, d->racks.count - rack)) {
+		if (is_cut(d, rack >= RACK_ROWS, d->racks.count - rack)) {
 			table_add_pair(&d->table, "  ...", "and %d more racks",
 				       d->racks.count - rack);
 			return;
@@ -171,45 +173,77 @@ static void draw_racks(struct drawing *d)
 	}
 }
 
-/* Returns the smaller side of the segment that limits the slowest pair, or NULL. */
-static const struct segment_side *limiting_side(const struct drawing *d)
+/* Returns the segment that limits the slowest pair and all others across it, or -1. */
+static int limiting_cut(const struct drawing *d)
 {
-	const struct segment_side *found = NULL;
 	double least = CLEARLY * d->all.slowest;
+	int found = -1;
 
 	for (size_t s = 0; s < d->index.count; s++) {
 		const struct link_segment *segment = &d->links->segments[s];
 
-		if (segment->bytes_per_s < least && link_crosses(segment, d->all.from, d->all.to)) {
+		if (d->index.sides[s].is_cut && segment->bytes_per_s < least &&
+		    link_crosses(segment, d->all.from, d->all.to)) {
 			least = segment->bytes_per_s;
-			found = &d->index.sides[s];
+			found = (int)s;
 		}
 	}
 	return found;
 }
 
+/* Marks the members of the smaller sides of all segments like `cut`: racks, or else hosts. */
+static void mark_slow(const struct drawing *d, int cut, bool *slow)
+{
+	const struct segment_side *sides = d->index.sides;
+
+	for (size_t s = 0; s < d->index.count; s++) {
+		bool is_half = 2 * (size_t)sides[s].count == d->links->hosts;
+
+		if (!sides[s].is_cut || (sides[s].count > 1) != d->between_racks ||
+		    (is_half && (int)s != cut) ||
+		    !(d->links->segments[s].bytes_per_s < CLEARLY * d->all.slowest))
+			continue;
+		for (int i = 0; i < sides[s].count; i++)
+			slow[d->between_racks ? d->racks.rack_of[sides[s].hosts[i]]
+					      : sides[s].hosts[i]] = true;
+	}
+}
+
+/* Names the racks or hosts behind the slow links. */
+static void describe_cut(const struct drawing *d, int cut, struct buf *out)
+{
+	SCOPED_FREE bool *slow = xcalloc(d->links->hosts, sizeof(*slow));
+	SCOPED_BUF struct buf names = { 0 };
+	int all = d->between_racks ? d->racks.count : (int)d->links->hosts, count = 0;
+
+	mark_slow(d, cut, slow);
+	for (int i = 0; i < all; i++)
+		if (slow[i] && count++ < NAMED)
+			buf_addf(&names, "%s%s", count > 1 ? ", " : "",
+				 d->between_racks ? rack_name(d, i).text : host_name(d, i).text);
+	if (count > NAMED)
+		buf_addf(&names, ", %d more", count - NAMED);
+	if (count == all || all == 2)
+		buf_addf(out, "between the %s", d->between_racks ? "racks" : "hosts");
+	else
+		buf_addf(out, "between %s and the rest", buf_text(&names));
+}
+
 static void describe_slow_link(struct drawing *d, struct buf *out)
 {
-	const struct segment_side *side = limiting_side(d);
 	int from = d->racks.rack_of[d->all.from], to = d->racks.rack_of[d->all.to];
+	int cut = d->links->hosts > 2 ? limiting_cut(d) : -1;
+	bool is_host = cut >= 0 && d->index.sides[cut].count == 1;
 
+	d->between_racks = from != to && !is_host;
 	buf_addf(out, "%s ", units_show_bits(d->all.slowest).text);
-	if (side && side->count == 1 && side->is_cut) {
-		buf_addf(out, "on the %s of %s", side->receives ? "downlink" : "uplink",
-			 host_name(d, side->hosts[0]).text);
-		return;
-	}
-	if (from == to) {
+	if (is_host || (d->between_racks && cut >= 0))
+		describe_cut(d, cut, out);
+	else if (d->between_racks)
+		buf_addf(out, "from %s to %s", rack_name(d, from).text, rack_name(d, to).text);
+	else
 		buf_addf(out, "from %s to %s", host_name(d, d->all.from).text,
 			 host_name(d, d->all.to).text);
-		return;
-	}
-	d->between_racks = true;
-	if (d->racks.count == 2)
-		buf_addf(out, "between the racks");
-	else
-		buf_addf(out, "between racks, lowest from %s to %s", rack_name(d, from).text,
-			 rack_name(d, to).text);
 }
 
 /* Pairs that are equally fast by themselves may still compete for a segment. */
@@ -253,10 +287,11 @@ static void draw_bottleneck(struct drawing *d)
 	table_add_pair(&d->table, "bottleneck", "%s", buf_text(&text));
 }
 
-/* Returns true if a group spans racks, and has a link that is about as slow as the bottleneck. */
-static bool crosses_bottleneck(const struct drawing *d, const struct partition *groups)
+/* Only groups that stay inside racks are certain to avoid the bottleneck. */
+static const char *crossing(const struct drawing *d, const struct partition *groups)
 {
 	const int *ranks = groups->ranks, *host_of = d->diagram->host_of;
+	const char *text = "avoids the bottleneck";
 
 	PARTITION_GROUPS (groups, g, ranks) {
 		bool spans = false;
@@ -264,11 +299,14 @@ static bool crosses_bottleneck(const struct drawing *d, const struct partition *
 		for (int i = 1; i < groups->sizes[g]; i++)
 			spans |= d->racks.rack_of[host_of[ranks[i]]] !=
 				 d->racks.rack_of[host_of[ranks[0]]];
-		if (spans && extremes_of(d, ranks, groups->sizes[g], host_of).slowest <=
-				     CLEARLY * d->all.slowest)
-			return true;
+		if (!spans)
+			continue;
+		if (extremes_of(d, ranks, groups->sizes[g], host_of).slowest <=
+		    CLEARLY * d->all.slowest)
+			return "crosses the bottleneck";
+		text = "crosses racks";
 	}
-	return false;
+	return text;
 }
 
 static void draw_row(struct drawing *d, const struct pattern_row *row)
@@ -286,8 +324,7 @@ static void draw_row(struct drawing *d, const struct pattern_row *row)
 		add_names(d, ranks, groups->sizes[g], true, &text);
 	}
 	if (row->when && d->between_racks)
-		buf_addf(&text, " (%s the bottleneck)",
-			 crosses_bottleneck(d, groups) ? "crosses" : "avoids");
+		buf_addf(&text, " (%s)", crossing(d, groups));
 	table_add(&d->table, "  %s", row->when ? row->when : rank_name(d, row->rank).text);
 	table_add(&d->table, "%s", row->text ? row->text : buf_text(&text));
 }
@@ -296,12 +333,16 @@ static void draw_pattern(struct drawing *d, const char *label, const struct patt
 {
 	table_add_pair(&d->table, label, "%s", pattern->title);
 	for (size_t i = 0; i < pattern->count; i++) {
-		if (is_cut(d, i >= ROWS, pattern->count - i)) {
+		if (is_cut(d, i >= PATTERN_ROWS, pattern->count - i)) {
 			table_add_pair(&d->table, "  ...", "and %zu more", pattern->count - i);
 			return;
 		}
 		draw_row(d, &pattern->rows[i]);
 	}
+	if (pattern->keeps_order && d->between_racks &&
+	    racks_are_split(d->racks.rack_of, (int)d->links->hosts, d->racks.count))
+		table_add_pair(&d->table, "  note",
+			       "to cross it less often, add --set sync.order=planned");
 }
 
 char *diagram_text(const struct diagram *diagram)

@@ -26,7 +26,6 @@
 #define MOST_FLOPS	2e9   /* of a step that can be timed within a second */
 #define MOST_BYTES	64e6  /* likewise, of its parameters */
 #define REMOTE_FACTOR	2.0   /* other hosts may be this much slower than this machine */
-#define ORDER_GAIN	1.1   /* of a planned order, for a hint */
 #define SEARCH_S	2.0
 #define SCHEME_SEARCH_S 0.2
 
@@ -123,8 +122,6 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 			 100 * (chosen->factor - 1));
 	if (ring != chosen)
 		buf_addf(&text, "; %s: %.3g s", ring_label, ring->step_s);
-	if (chosen->on_request && chosen->step_s > ORDER_GAIN * ring->step_s)
-		buf_addf(&text, ", with --set sync.order=planned");
 	return buf_take(&text);
 }
 

@@ -139,7 +139,7 @@ static void advise_on_length(const struct job_load *load)
 static void advise_on_auto(const struct job_load *load)
 {
 	if (load->has_auto_flag && !job_adapts(&load->job))
-		log_info("--auto: because --set names the strategy or the compression, the run "
+		log_info("--auto: because a flag names the strategy or the compression, the run "
 			 "will not adapt; any remaining choice is made once, at its start");
 }
 

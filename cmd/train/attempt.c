@@ -255,7 +255,7 @@ static void log_choices(const struct train *train)
 	SCOPED_FREE char *layout = train_layout_describe(train);
 
 	if (!train->plan.pending && !train->plan.planner->decisions)
-		train_diagram_show(train, NULL);
+		train_diagram_show(train, NULL, DIAGRAM_ALL);
 	if (layout)
 		log_info("layout: %s", layout);
 	if (train->plan.result.why)
@@ -297,7 +297,7 @@ static int complete_plan(struct attempt *attempt, struct buf *answer, struct err
 
 	if (train_plan_complete(train, err) < 0)
 		return -1;
-	train_diagram_show(train, NULL);
+	train_diagram_show(train, NULL, DIAGRAM_ALL);
 	if (train->plan.result.why)
 		log_info("plan: %s", train->plan.result.why);
 	log_derived(train);

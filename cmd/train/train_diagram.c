@@ -57,28 +57,20 @@ char *train_diagram(const struct train *train, const struct choice *choice)
 					       .world = hosts.world });
 }
 
-static void store(const struct train *train, const char *text)
+void train_diagram_show(const struct train *train, const struct choice *choice,
+			enum diagram_part logged)
 {
+	SCOPED_FREE char *text = train_diagram(train, choice);
+	bool logs = logged == DIAGRAM_ALL;
 	struct error err;
 
+	for (const char *line = text; line && *line; line = strchr(line, '\n') + 1) {
+		logs |= logged == DIAGRAM_GROUPS && strncmp(line, "sync ", strlen("sync ")) == 0;
+		if (logs)
+			log_info("%.*s", (int)strcspn(line, "\n"), line);
+	}
 	if (!text)
 		run_file_remove(train->rundir.path, RUNDIR_DIAGRAM);
 	else if (rundir_write(&train->rundir, RUNDIR_DIAGRAM, text, strlen(text), &err) < 0)
 		log_warn("%s", err.text);
-}
-
-void train_diagram_store(const struct train *train, const struct choice *choice)
-{
-	SCOPED_FREE char *text = train_diagram(train, choice);
-
-	store(train, text);
-}
-
-void train_diagram_show(const struct train *train, const struct choice *choice)
-{
-	SCOPED_FREE char *text = train_diagram(train, choice);
-
-	for (const char *line = text; line && *line; line = strchr(line, '\n') + 1)
-		log_info("%.*s", (int)strcspn(line, "\n"), line);
-	store(train, text);
 }

@@ -9,8 +9,9 @@ struct train;
 
 /* Returns NULL if the run has only one host, or if dstrain only launches it. Caller frees. */
 char *train_diagram(const struct train *train, const struct choice *choice);
-/* Logs the diagram, and stores it for `dstrain status`. */
-void train_diagram_show(const struct train *train, const struct choice *choice);
-void train_diagram_store(const struct train *train, const struct choice *choice);
+enum diagram_part { DIAGRAM_NOTHING, DIAGRAM_GROUPS, DIAGRAM_ALL };
+/* Stores the diagram for `dstrain status`, and logs a part of it. */
+void train_diagram_show(const struct train *train, const struct choice *choice,
+			enum diagram_part logged);
 
 #endif

@@ -271,6 +271,15 @@ struct racks racks_of_hosts(const struct links *links)
 	return racks_of_ranks(&index, hosts, (int)links->hosts);
 }
 
+bool racks_are_split(const int *rack_of, int count, int racks)
+{
+	int runs = 1;
+
+	for (int i = 1; i < count; i++)
+		runs += rack_of[i] != rack_of[i - 1];
+	return runs > racks;
+}
+
 void racks_sort_links(struct links *out, const struct links *links)
 {
 	SCOPED(racks_release) struct racks racks = racks_of_hosts(links);

@@ -4,6 +4,8 @@
 #ifndef DSTRAIN_LIB_LINKS_RACKS_H
 #define DSTRAIN_LIB_LINKS_RACKS_H
 
+#include <stdbool.h>
+
 struct links;
 struct segment_index;
 
@@ -18,6 +20,8 @@ struct racks {
 struct racks racks_of_hosts(const struct links *links);
 /* If the hosts form no racks, the ranks of each host form one. */
 struct racks racks_of_ranks(const struct segment_index *index, const int *host_of, int world);
+/* True if the `count` members of `rack_of` are not numbered rack after rack. */
+bool racks_are_split(const int *rack_of, int count, int racks);
 /* Copies the links with their hosts in rack order. */
 void racks_sort_links(struct links *out, const struct links *links);
 void racks_release(struct racks *racks);

@@ -10,6 +10,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
+#include "lib/links/racks.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_quality.h"
 #include "lib/plan/plan_bits.h"
@@ -508,11 +509,10 @@ static void offer_measured(struct choice *best, const struct choice_env *env, do
 static void order_ranks(struct pricing *pricing)
 {
 	struct plan_draft *draft = &pricing->draft;
-	int world = pricing->env->world, runs = 1;
+	int world = pricing->env->world;
 
-	for (int rank = 1; rank < world; rank++)
-		runs += draft->layout.rack_of[rank] != draft->layout.rack_of[rank - 1];
-	pricing->reorders = runs > draft->layout.rack.groups;
+	pricing->reorders =
+		racks_are_split(draft->layout.rack_of, world, draft->layout.rack.groups);
 	pricing->all = partition_flat(world, pricing->reorders ? draft->layout.rack.ranks : NULL);
 	draft->cost.measured = pricing->reorders ? cost_measure(&draft->cost, &pricing->all)
 						 : draft->given_network;

@@ -17,6 +17,7 @@ struct pattern {
 	char *title;
 	struct pattern_row *rows;
 	size_t count;
+	bool keeps_order; /* an allreduce of all ranks follows the order of the hosts */
 };
 
 /* These add a row that occurs every `period` steps; 0: at no fixed steps. */

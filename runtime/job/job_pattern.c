@@ -11,11 +11,9 @@
 
 static void add_plan(struct pattern *pattern, const struct plan *plan)
 {
-	const struct partition *first = &plan->schedule.phase[0];
-
 	pattern_add_schedule(pattern, &plan->schedule);
 	if (plan->kind == PLAN_HIERARCHICAL)
-		pattern_add_group(pattern, 1, first->ranks, plan->schedule.world);
+		pattern_add_text(pattern, 1, "then the groups exchange their sums with each other");
 }
 
 struct pattern job_pattern(const struct job *job, const struct plan *plan,
@@ -47,6 +45,8 @@ struct pattern job_pattern(const struct job *job, const struct plan *plan,
 		add_plan(&pattern, plan);
 	else
 		pattern_add_groups(&pattern, 1, &all);
+	pattern.keeps_order =
+		strategy->only_sums && !ordered && job->sync_params.allreduce <= COLL_RING;
 	return pattern;
 }
 
@@ -64,6 +64,7 @@ struct pattern job_pattern_chosen(const struct job *job, const struct choice *ch
 		pattern = job_pattern(&chosen, plan, network);
 	}
 	job_chosen_release(&chosen);
+	pattern.keeps_order = false;
 	free(pattern.title);
 	pattern.title = xasprintf("--auto: %s", choice->summary);
 	return pattern;

@@ -402,10 +402,8 @@ static void auto_watch(struct train *train, struct progress_env *env)
 	const struct choice *choice = choices_at(&rank_plan->choices, train->restore.step);
 	bool continues = choice && choice->world == rank_plan->world && !choice->keeps;
 
-	if (continues && !train->is_adopted)
-		train_diagram_show(train, choice);
-	else
-		train_diagram_store(train, continues ? choice : NULL);
+	train_diagram_show(train, continues ? choice : NULL,
+			   continues && !train->is_adopted ? DIAGRAM_ALL : DIAGRAM_NOTHING);
 	env->adapts = true;
 	write_rows(train);
 }
@@ -420,16 +418,19 @@ static bool may_shrink(const struct train *train, const struct decision *decisio
 	       decision_keeps_hosts(decision);
 }
 
-/* True if the last decision has other hosts or groups than the one before. */
-static bool regroups(const struct decisions *decisions)
+/* Compares the hosts and groups of the last decision with those of the one before. */
+static enum diagram_part changed_part(const struct decisions *decisions)
 {
 	const struct decision *last = decisions_last(decisions);
 
 	if (last->choice.keeps)
-		return false;
-	return decisions->count == 1 ||
-	       !decision_is_for(last - 1, last->hosts, (size_t)last->choice.world) ||
-	       !schedule_equal(&last[-1].choice.plan.schedule, &last->choice.plan.schedule);
+		return DIAGRAM_NOTHING;
+	if (decisions->count == 1 ||
+	    !decision_is_for(last - 1, last->hosts, (size_t)last->choice.world))
+		return DIAGRAM_ALL;
+	return schedule_equal(&last[-1].choice.plan.schedule, &last->choice.plan.schedule)
+		       ? DIAGRAM_NOTHING
+		       : DIAGRAM_GROUPS;
 }
 
 /* The recipe names the kept hosts at once, so that a run that ends first resumes on them. A file
@@ -446,10 +447,7 @@ static int record(struct train *train, const struct choice *choice)
 		return 0;
 	}
 	decisions_log(&state->decisions);
-	if (regroups(&state->decisions))
-		train_diagram_show(train, choice);
-	else
-		train_diagram_store(train, choice);
+	train_diagram_show(train, choice, changed_part(&state->decisions));
 	if (choice->keeps) {
 		state->shrinks = true;
 		store_kept(train, added);

@@ -54,7 +54,7 @@ shows() { # REGEXP FLAGS...
 @test "each family of strategies shows who synchronises, and how often" {
 	prepare
 	shows 'every step +ant dog bee elk cow fox ' --sync ring
-	assert_line --regexp '^plan: ring, given order.* with --set sync.order=planned$'
+	assert_line --regexp '^  note .* add --set sync.order=planned$'
 	shows 'every step +ant bee cow dog elk fox ' --sync ring --set sync.order=planned
 	shows 'every 16 steps +ant dog bee elk cow fox ' --sync local_sgd
 	shows 'every 4 steps +a random sample of 2 ' --sync fedavg --set sync.clients=2 --set data.shard=by_label

@@ -356,10 +356,11 @@ assert it["alternatives"][0]["relative_time"] > 1, it'
 @test "long lists of groups and of their ranks are shortened" {
 	printf 'nic: 1gbit\nuplink: 10mbit\nracks:\n  a: a[1-9]\n  b: b[1-9]\n' >many.yaml
 	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms --period 1
-	assert_line --partial "a1 a2 a3 a4 a5 a6 a7 a8 a9 b1 and 8 more"
+	assert_line --partial "a1 a2 a3 a4 a5 a6 a7 a8 a9 | b1 b2 b3 b4 b5 b6 b7 b8 b9"
 	echo '  c: c[1-9]' >>many.yaml
 	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms
 	assert_output --regexp 'steps  a1 a2 a3 \| [^(]* \| and 3 more groups'
+	assert_line --partial 'a1 a2 a3 a4 a5 a6 a7 a8 a9 b1 and 17 more'
 	run -0 plan --links many.yaml --bytes 1MiB --compute 2ms --verbose
 	refute_output --regexp 'and [0-9]+ more'
 }

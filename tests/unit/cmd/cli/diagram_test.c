@@ -58,7 +58,21 @@ static void the_bottleneck_may_be_a_host_a_pair_or_a_shared_uplink(void **state)
 	links_pair(&flat, 1, 3)->bytes_per_s = 5e6;
 	assert_bottleneck(&flat, "40 Mbit/s from h1 to h3\n");
 	flat.segments[5].bytes_per_s = 1e6;
-	assert_bottleneck(&flat, "8 Mbit/s on the downlink of h2\n");
+	assert_bottleneck(&flat, "8 Mbit/s between h2 and the rest\n");
+}
+
+static void the_slow_one_of_several_racks_is_named(void **state)
+{
+	SCOPED(links_release) struct links links = racks_of((size_t[]){ 2, 2, 2 }, 3, 25e6, 10e6);
+	SCOPED_FREE char *text = NULL;
+
+	(void)state;
+	assert_bottleneck(&links, "80 Mbit/s between the racks\n");
+	links.segments[16].bytes_per_s = links.segments[17].bytes_per_s = 1e6;
+	assert_bottleneck(&links, "8 Mbit/s between rack2 and the rest\n");
+	links_pair(&links, 4, 1)->bytes_per_s = 0.5e6; /* as a disturbed probe may report */
+	text = draw_grid(&links, 2);
+	assert_non_null(strstr(text, "h0 h2 h4 | h1 h3 h5 (crosses racks)"));
 }
 
 static void two_hundred_long_names_fit_one_screen(void **state)
@@ -94,6 +108,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(two_racks_show_the_groups_that_avoid_their_uplink),
 		cmocka_unit_test(the_bottleneck_may_be_a_host_a_pair_or_a_shared_uplink),
+		cmocka_unit_test(the_slow_one_of_several_racks_is_named),
 		cmocka_unit_test(two_hundred_long_names_fit_one_screen),
 	};
 
