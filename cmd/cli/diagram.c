@@ -275,7 +275,7 @@ static void draw_bottleneck(struct drawing *d)
 	SCOPED_BUF struct buf text = { 0 };
 
 	if (isnan(d->all.slowest))
-		buf_addf(&text, "unknown; `dstrain probe` measures the links");
+		buf_addf(&text, "unknown; find it with `dstrain probe`");
 	else if (is_uneven(&d->all))
 		describe_slow_link(d, &text);
 	else if (d->all.has_unknown)

@@ -83,13 +83,13 @@ static void choose_scheme(struct train *train)
 	const struct links *planned = &train->plan.rank_plan.links; /* they may be measured */
 	struct rank_plan network = { 0 };
 	struct error ignored; /* without links, there is no comparison */
+	double age_s;
 
 	if (!job_chooses_scheme(env.job))
 		return;
 	network_outline(&network, &env);
 	if (network.world)
-		network_find_rates(&network.links, &env, LINKS_CACHE_LIFETIME_S, &(double){ 0 },
-				   &ignored);
+		network_find_rates(&network.links, &env, LINKS_CACHE_LIFETIME_S, &age_s, &ignored);
 	planning_choose_scheme(&(struct workload_env){
 		.load = train->load,
 		.links = planned->hosts == network.links.hosts ? planned : &network.links,

@@ -66,7 +66,7 @@ struct pattern job_pattern_chosen(const struct job *job, const struct choice *ch
 	job_chosen_release(&chosen);
 	pattern.keeps_order = false;
 	free(pattern.title);
-	pattern.title = xasprintf("--auto: %s", choice->summary);
+	pattern.title = xasprintf("%s, chosen by --auto", choice->summary);
 	return pattern;
 }
 

@@ -400,7 +400,8 @@ static void auto_watch(struct train *train, struct progress_env *env)
 {
 	const struct rank_plan *rank_plan = &train->plan.rank_plan;
 	const struct choice *choice = choices_at(&rank_plan->choices, train->restore.step);
-	bool continues = choice && choice->world == rank_plan->world && !choice->keeps;
+	bool continues = train_auto_of(train)->decisions.count > 0 && choice &&
+			 choice->world == rank_plan->world && !choice->keeps;
 
 	train_diagram_show(train, continues ? choice : NULL,
 			   continues && !train->is_adopted ? DIAGRAM_ALL : DIAGRAM_NOTHING);

@@ -307,7 +307,7 @@ compressing() { # LINKS [FLAGS]
 	run -0 plan "$@" --compute 300ms --auto
 	assert_line --regexp '^step ms +step factor +time to loss +choice$'
 	assert_regex "$(grep -A1 '^step ms' <<<"$output")" ' 1\.00  overlapped '
-	assert_line --regexp '^sync +--auto: overlapped '
+	assert_line --regexp '^sync +overlapped .* chosen by --auto$'
 	assert_line --regexp '^ +1200\.0 +1\.00 .* h1 alone$'
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^baseline bottleneck: '
