@@ -56,7 +56,8 @@ digests() { # DIR: of its last checkpoint
 
 # The name in plan.json, as the terminal spells it.
 plan_label() {
-	json run/plan.json 'it["name"]' | sed 's/1 of all/1 global/; s/rack-major/rack order/; s/own order/searched order/'
+	json run/plan.json 'it["name"]' | sed 's/ near,/ local,/; s/1 far/1 across/
+		s/1 of all/1 global/; s/rack-major/rack order/; s/own order/searched order/'
 }
 
 @test "strategy auto follows the chosen plan, and reports its prediction" {

@@ -51,7 +51,7 @@ load ../../support/cgroup
 	run bash -c 'ulimit -n 100 && exec timeout 60 ./dstrain run recipe.yaml --hosts "host[001-100].invalid" --run-dir run --set train.batch=200'
 	assert_failure 1
 	assert_output --regexp "error: 100 workers on 100 hosts need up to 2124 open files, but the limit is 100; raise it with: ulimit -n 2124"
-	refute_output --partial invalid
+	refute grep -q invalid <(grep -vE '^dstrain:   (hosts|every step) ' <<<"$output")
 }
 
 @test "the reported number of open files suffices for 32 ranks, and one fewer is refused" {

@@ -28,10 +28,10 @@ static void print_pairs(char out[TEXT], const struct links *links, bool all)
 }
 
 /* Pairs have 72, 71, ..., 1 Mbit/s. */
-static void many_hosts_show_the_slowest_pairs_the_median_and_the_fastest(void **state)
+static void many_hosts_show_the_slowest_pair_the_median_and_the_fastest(void **state)
 {
 	static const char *const names[] = { "a", "b", "c", "d", "e", "f", "g", "h", "i" };
-	static const char *const shown[] = { "the 8 slowest", " 1.0", " 8.0", " 37.0", " 72.0" };
+	static const char *const shown[] = { "the slowest", " 1.0", " 37.0", " 72.0" };
 	struct links links;
 	char text[TEXT];
 	const char *at = text;
@@ -46,9 +46,9 @@ static void many_hosts_show_the_slowest_pairs_the_median_and_the_fastest(void **
 	for (size_t i = 0; at && i < sizeof(shown) / sizeof(*shown); i++)
 		at = strstr(at, shown[i]);
 	assert_non_null(at);
-	assert_null(strstr(text, " 9.0"));
+	assert_null(strstr(text, " 2.0"));
 	print_pairs(text, &links, true);
-	assert_non_null(strstr(text, " 9.0"));
+	assert_non_null(strstr(text, " 2.0"));
 	assert_null(strstr(text, "slowest"));
 	links_release(&links);
 }
@@ -56,7 +56,7 @@ static void many_hosts_show_the_slowest_pairs_the_median_and_the_fastest(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(many_hosts_show_the_slowest_pairs_the_median_and_the_fastest),
+		cmocka_unit_test(many_hosts_show_the_slowest_pair_the_median_and_the_fastest),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -491,8 +491,8 @@ static void an_adaptive_limit_lets_every_pair_of_uneven_racks_be_read(void **sta
 		for (int r = 0; r < 3; r++)
 			net_rack(&net, rack, r, (r < 2 ? 80 : 10) * NET_MBIT,
 				 (r < 2 ? 80 : 10) * NET_MBIT);
-		survey = net_survey(&net,
-				    &(struct survey_params){ .seconds = 13, .adaptive = true });
+		survey =
+			net_survey(&net, &(struct survey_params){ .seconds = 7, .adaptive = true });
 		for (size_t from = 0; from < ARRAY_SIZE(rack); from++)
 			for (size_t to = 0; to < ARRAY_SIZE(rack); to++)
 				assert_true(from == to ||
