@@ -8,8 +8,13 @@
 
 enum { LONGEST = 48 };
 
+static bool differ(char a, char b, bool folds)
+{
+	return folds ? suggest_fold(a) != suggest_fold(b) : a != b;
+}
+
 /* Optimal string alignment distance: edits plus swaps of neighbours ("sycn" is 1 from "sync"). */
-static size_t suggest_distance(const char *a, const char *b)
+static size_t suggest_distance(const char *a, const char *b, bool folds)
 {
 	size_t row[3][LONGEST + 1] = { { 0 } };
 	size_t m = strlen(a), n = strlen(b);
@@ -21,8 +26,7 @@ static size_t suggest_distance(const char *a, const char *b)
 	for (size_t i = 1; i <= m; i++) {
 		row[2][0] = i;
 		for (size_t j = 1; j <= n; j++) {
-			size_t best =
-				row[1][j - 1] + (suggest_fold(a[i - 1]) != suggest_fold(b[j - 1]));
+			size_t best = row[1][j - 1] + differ(a[i - 1], b[j - 1], folds);
 
 			if (row[1][j] + 1 < best)
 				best = row[1][j] + 1;
@@ -63,11 +67,15 @@ const char *suggest(const char *word, const char *const *names, size_t count)
 	const char *found = NULL;
 
 	for (size_t i = 0; i < count; i++) {
-		size_t d = suggest_distance(word, names[i]);
+		size_t d = suggest_distance(word, names[i], true);
+		/* Case and separators only break ties. */
+		bool wins_tie = found && d == nearest &&
+				suggest_distance(word, names[i], false) <
+					suggest_distance(word, found, false);
 
 		if (is_synonym(word, names[i]))
 			return names[i];
-		if (d < nearest && d < strlen(names[i])) {
+		if ((d < nearest || wins_tie) && d < strlen(names[i])) {
 			nearest = d;
 			found = names[i];
 		}
