@@ -18,6 +18,34 @@ setup_file() {
 	assert_equal "$(grep -h '^final' run/logs/rank-[12].log)" $'final 3\nfinal 3'
 }
 
+@test "offered files are listed from the start, copied when opened, and removed from their holder" {
+	lean_torch_on_hosts
+	cat >train.py <<-'END'
+		import glob, os, pathlib, shutil, time
+		holds = os.environ["RANK"] == "1"
+		names = ["step-1/state.bin", "step-2/state.bin", "best/state.bin", "both/state.bin"]
+		for name in names if holds else names[3:]:
+		    os.mkdir(os.path.dirname(name))
+		    pathlib.Path(name).write_text(name * 9999)
+		if holds:
+		    pathlib.Path(".dstrain-offered").write_text("\n".join([*names, "absent", "../x", ""]))
+		os.environ["DSTRAIN_STARTED"] = str(time.time())  # as if a restart had written them
+		import torch.distributed as dist
+		dist.init_process_group("gloo")
+		if not holds:
+		    assert sorted(glob.glob("*/*.bin")) == sorted(names)
+		    assert open(names[1]).read() == names[1] * 9999
+		    shutil.rmtree("step-1")
+		    pathlib.Path(names[2]).write_text("better")
+		    open(names[3]).close()
+		    assert open(".dstrain-received").read().split()[1::2] == [names[1]]
+		dist.barrier()
+		assert glob.glob("step-*") == ["step-2"] and open(names[2]).read() == "better"
+	END
+	run user run --hosts hosts.yaml --run-dir run -- /usr/bin/python3 train.py
+	assert_success
+}
+
 @test "on this machine, the user's files stay, and a path outside the directory is explained" {
 	echo '  here: {local: yes}' >>hosts.yaml
 	sed -i '/h2: {/d' hosts.yaml

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import posix  # os has the hooks
 import socket
 import time
 from collections.abc import Callable
@@ -59,15 +60,19 @@ class Files:
                 os.unlink(paths[self._mail.rank])
 
     def _start(self, gather: Gather) -> None:
+        def filled(value: Any) -> list[Any]:  # a lost rank counts as sharing the first's directory
+            values = gather(value)
+            return [values[0] if entry is None else entry for entry in values]
+
         rank, status = self._mail.rank, os.stat(self._root)
         boot = ""
         with contextlib.suppress(OSError), open("/proc/sys/kernel/random/boot_id") as file:
             boot = file.read()
-        identities, roots, tokens, switches = zip(*gather([
+        identities, roots, tokens, switches = zip(*filled([
             f"{boot} {socket.gethostname()} {status.st_dev} {status.st_ino}", self._root,
             os.urandom(8).hex(), os.environ.get("DSTRAIN_SHARE_FILES")]))
         if len(set(identities)) > 1 and "0" not in switches:
-            for first in self._probe(gather, list(tokens)):
+            for first in self._probe(filled, list(tokens)):
                 self._keepers.append(self._keepers[first] if first < len(self._keepers) else first)
         self.active = len(set(self._keepers)) > 1
         if self.active and self._keepers[rank] == rank:
@@ -80,23 +85,32 @@ class Files:
         if self.active:
             hooks.install([self._root, *sorted(set(roots) - {self._root}, reverse=True)])
 
+    def offer(self, gather: Gather) -> None:
+        """Announces the older checkpoints that a restart has given to only one host."""
+        names = []
+        with contextlib.suppress(OSError), open(f"{self._root}/.dstrain-offered", "rb") as file:
+            names = [os.fsdecode(line) for line in file.read().splitlines()]
+        if self.active and any(gather(bool(names))):
+            self._start(gather)
+            self._share(gather, self._keeper and self._keeper.offer(names), replaces=False)
+
     def barrier(self, gather: Gather) -> None:
         """Returns when all ranks have called it, and can read the files that they wrote before."""
-        def filled(value: Any) -> list[Any]:  # a lost rank counts as sharing the first's directory
-            values = gather(value)
-            return [values[0] if entry is None else entry for entry in values]
-
         if not self._keepers:
-            self._start(filled)
+            self._start(gather)
         elif len(set(self._keepers)) < len(self._keepers):
             gather(None)  # a keeper's neighbours must have finished writing
-        listings = gather(self._keeper and self._keeper.announce()) if self.active else []
+        self._share(gather, self._keeper and self._keeper.announce(), replaces=True)
+
+    def _share(self, gather: Gather, own: list[Entry] | None, replaces: bool) -> None:
+        listings = gather(own) if self.active else []
         if not any(listings):
             return
         self._announced = True
         entries = [(owner, entry) for owner, listing in enumerate(listings)
                    for entry in map(Entry._make, listing or ()) if owner != self._mail.rank
-                   and is_shareable(entry.name) and is_shareable(entry.target or entry.name)]
+                   and is_shareable(entry.name) and is_shareable(entry.target or entry.name)
+                   and (replaces or not posix.access(f"{self._root}/{entry.name}", os.F_OK))]
         notes = gather(self._keeper and self._keeper.apply(entries, self._defers))
         hooks.aliases, outdated = notes[self._keepers[self._mail.rank]]
         hooks.outdated.update(outdated)

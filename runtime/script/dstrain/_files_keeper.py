@@ -73,7 +73,8 @@ class Keeper:
         self._address = f"dstrain-files-{os.urandom(16).hex()}"
         self._lock = threading.Lock()
         self._written: set[str] = set()  # by this host
-        self._contested: set[str] = set()  # also by another host
+        self._offered: set[str] = set()  # served like those, but other hosts may replace them
+        self._contested: set[str] = set()  # written by this host and by another
         self._withheld: set[str] = set()  # secrets that have caused a warning
         self._placed: dict[str, int | None] = {}  # the stamps of what came from other hosts
         self._pending: dict[str, tuple[int, Entry]] = {}  # the owners of placeholders
@@ -93,7 +94,8 @@ class Keeper:
         return os.path.join(self._root, self._aside.get(name, name))
 
     def _find(self, name: str) -> tuple[str, int | None]:
-        return self._path(name) if name in self._written else "", self._watcher.known(name)
+        serves = name in self._written or name in self._offered
+        return self._path(name) if serves else "", self._watcher.known(name)
 
     def _refusal(self, name: str) -> str:
         """Returns why a file must stay on this host, or "". The worker has the upload's rules."""
@@ -137,6 +139,13 @@ class Keeper:
         parent, target = os.path.dirname(self._path(name)), hooks.link_target(self._path(name))
         target = target and os.path.relpath(os.path.join(parent, target), self._root)
         return Entry(name, LINK, 0, status.st_mtime_ns, target) if is_shareable(target) else None
+
+    def offer(self, names: list[str]) -> list[Entry]:
+        """Only names that the watcher knows are inside the directory."""
+        self._offered = {name for name in names if self._watcher.known(name)}
+        entries = (self._describe(name, Change(self._watcher.status(name), existed=True))
+                   for name in self._offered)
+        return [entry for entry in entries if entry and not self._withholds(entry)]
 
     def announce(self) -> list[Entry]:
         with self._lock:

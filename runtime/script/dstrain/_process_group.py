@@ -200,6 +200,8 @@ def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, pref
         session.close_groups()
         session.generation += 1
         session.device = options.get("device_id")
+        if session.generation == 1:
+            session.files.offer(lambda value: gather_values("init_process_group", value))
         if backend == "mpi":  # PyTorch leaves these to MPI
             size, rank = session.world, session.rank
             prefixed = PrefixStore(f"mpi/{session.generation}", session.store)
