@@ -490,20 +490,19 @@ static char *copy_command(const char *given, const struct json *record, const ch
 /* Numbers that were not given are those of an unattended run's `record`, or else the defaults. */
 static void take_numbers(struct train_flags *flags, const struct json *record)
 {
-	const struct flag fanout = { FLAG_FANOUT(TO(fanout)) }, grace = { FLAG_GRACE(TO(grace_s)) };
+	const struct flag fanout = { FLAG_FANOUT(TO(fanout)) };
 	struct train_flags usual = { 0 };
 
-	opt_defaults((const struct opt[]){ fanout.opt, grace.opt, { 0 } }, &usual);
+	opt_defaults((const struct opt[]){ fanout.opt, { 0 } }, &usual);
 	if (flags->fanout == 0)
 		flags->fanout = json_get_count(record, "fanout", usual.fanout);
 	if (flags->grace_s == 0)
-		flags->grace_s = json_get_real(record, "grace_s", usual.grace_s);
+		flags->grace_s = fmax(json_get_real(record, "grace_s", 0), 0);
 	if (flags->patience_s == 0)
 		flags->patience_s = fmax(json_get_real(record, "patience_s", 0), 0);
 	if (flags->alert_s == 0)
 		flags->alert_s = json_get_real(record, "alert_after_s", 0);
 	flags->fanout = (size_t)fmin(fmax((double)flags->fanout, fanout.opt.min), fanout.opt.max);
-	flags->grace_s = fmin(fmax(flags->grace_s, grace.opt.min), grace.opt.max);
 }
 
 /* Takes the run directory from `follow`, and returns it if the run is handed over. */
@@ -605,11 +604,7 @@ static const struct flag resume_flag_table[] = {
 	    .min = 1, .max = 1024 },
 	  .metavar = "COUNT" },
 	{ FLAG_DRY_RUN(TO(dry_run)) },
-	{ { "grace", OPT_SECONDS, TO(grace_s), "",
-	    "time limit for saving a checkpoint when the run is stopped (default: 30s, or as "
-	    "before if unattended)",
-	    .min = 1, .max = 86400 },
-	  .metavar = "TIME" },
+	{ FLAG_GRACE(TO(grace_s)) },
 	{ FLAG_DETACH(TO(detach)) },
 	{ FLAG_UNATTENDED(TO(unattended)) },
 	{ { "from", OPT_TEXT, TO(from), "",

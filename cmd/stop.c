@@ -1,5 +1,4 @@
 /* dstrain stop: asks a run to save a checkpoint and end. */
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,6 +8,7 @@
 #include "cmd/unattended/recover.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/rundir/control_client.h"
@@ -17,6 +17,7 @@
 #include "lib/system/log.h"
 
 #define ANSWER_S 5.0
+#define SHOW_S	 1.0
 #define LEAVE_S	 10.0 /* time to end after the result, or after the loss of the connection */
 
 struct stop_flags {
@@ -92,17 +93,34 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 	return EXIT_FAILED;
 }
 
-/* Returns 0 once the orchestrator has sent the result or closed the connection. */
-static int await_result(struct control_client *client, struct error *err)
+static void show_saving(const char *dir)
 {
-	/* Once it has answered, it limits its own grace time. */
-	for (double deadline = clock_now() + ANSWER_S;; deadline = INFINITY) {
+	SCOPED_JSON struct json *status = NULL;
+	SCOPED_FREE char *text = NULL;
+	double bytes, total;
+
+	control_client_ask(dir, control_client_request("status"), SHOW_S, &status);
+	bytes = json_get_real(json_get(status, "saving"), "bytes", 0);
+	total = json_get_real(json_get(status, "saving"), "total", 0);
+	text = xasprintf("saving: %s %s%s", units_show_bytes(bytes).text,
+			 total > 0 ? "of " : "so far",
+			 total > 0 ? units_show_bytes(total).text : "");
+	log_status(total > 0 ? bytes / total : 0, bytes > 0 ? text : "");
+}
+
+/* Returns 0 once the orchestrator has sent the result or closed the connection. */
+static int await_result(struct control_client *client, const char *dir, struct error *err)
+{
+	for (bool answered = false;; answered = true) {
 		SCOPED_JSON struct json *answer = NULL;
-		int got = control_client_next(client, deadline, &answer, err);
+		int got = control_client_next(client, clock_now() + (answered ? SHOW_S : ANSWER_S),
+					      &answer, err);
 
 		if (got < 0 || json_has_text(answer, "kind", "result"))
 			return 0;
-		if (got == 0)
+		if (got == 0 && answered)
+			show_saving(dir);
+		else if (got == 0)
 			return error_set(err, "its orchestrator is not responding");
 		if (json_has_text(answer, "kind", "error"))
 			return error_set(err, "%s", json_get_text(answer, "text"));
@@ -120,7 +138,8 @@ static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct e
 	json_add_bool(question, "now", flags->now);
 	status = run_request(run, question, &client, err);
 	if (status == 0) {
-		status = await_result(&client, err);
+		status = await_result(&client, run->dir, err);
+		log_status(1, "");
 		control_client_close(&client);
 	}
 	if (!run_await_end(run, status == 0 ? LEAVE_S : 0) && status == 0)

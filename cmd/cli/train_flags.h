@@ -10,7 +10,7 @@ struct train_flags {
 	struct job_flags job;
 	char *run_dir, *notify, *alert;
 	size_t fanout;
-	double grace_s;
+	double grace_s;	   /* 0: not given */
 	double patience_s; /* 0: not given */
 	double orphans_s;  /* 0: workers exit with the orchestrator */
 	double alert_s;	   /* 0: not given */
@@ -49,14 +49,14 @@ struct train_flags {
 	.metavar = "COUNT"
 #define FLAG_DRY_RUN(at) \
 	.opt = { "dry-run", OPT_BOOL, at, "no", "show what would be done without doing it" }
-#define FLAG_GRACE(at)                                                         \
-	.opt = { "grace",                                                      \
-		 OPT_SECONDS,                                                  \
-		 at,                                                           \
-		 "30s",                                                        \
-		 "time limit for saving a checkpoint when the run is stopped", \
-		 .min = 1,                                                     \
-		 .max = 86400 },                                               \
+#define FLAG_GRACE(at)                                                                    \
+	.opt = { "grace",                                                                 \
+		 OPT_SECONDS,                                                             \
+		 at,                                                                      \
+		 "",                                                                      \
+		 "time limit for a stop (default: 30s, plus the time that saving takes)", \
+		 .min = 1,                                                                \
+		 .max = 86400 },                                                          \
 	.metavar = "TIME"
 #define FLAG_DETACH(at)                        \
 	.opt = { "detach", OPT_BOOL, at, "no", \

@@ -13,10 +13,8 @@
 
 #define SECOND_S 1.0 /* a second interrupt within this time aborts */
 #define LEAVE_S	 1.0 /* part of the grace time for workers to exit */
-#define KILL_S	 1.0 /* and for killing them, also on remote hosts */
 
-/* A repeated request can only make the deadline earlier. */
-static void halt_hold(struct halt *halt, double grace_s)
+void halt_pause(struct halt *halt, double grace_s)
 {
 	double deadline = clock_now() + grace_s;
 
@@ -47,7 +45,8 @@ void halt_take_signal(struct halt *halt, bool begun)
 	else
 		log_info("finishing the step and saving a checkpoint; press Ctrl-C twice within a "
 			 "second to abort");
-	halt_hold(halt, halt->usual_s);
+	halt->patient &= signal == SIGINT;
+	halt_pause(halt, halt->usual_s);
 }
 
 void halt_ask(struct halt *halt, bool begun, double grace_s, bool now)
@@ -59,17 +58,11 @@ void halt_ask(struct halt *halt, bool begun, double grace_s, bool now)
 	log_info("stop requested: %s", halt->launched
 					       ? "asked the processes to exit"
 					       : "finishing the step and saving a checkpoint");
-	halt_hold(halt, isnan(grace_s) ? halt->usual_s : grace_s);
-}
-
-void halt_pause(struct halt *halt, double grace_s)
-{
-	halt_hold(halt, grace_s);
-}
-
-static double halt_part_of(const struct halt *halt, double seconds)
-{
-	return fmin(seconds, halt->grace_s / 4);
+	if (halt->patient && !isnan(grace_s)) {
+		halt->patient = false;
+		halt->deadline = INFINITY; /* the first limit may be longer than the default */
+	}
+	halt_pause(halt, isnan(grace_s) ? halt->usual_s : grace_s);
 }
 
 bool halt_is_due(const struct halt *halt)
@@ -79,7 +72,7 @@ bool halt_is_due(const struct halt *halt)
 
 double halt_leave_s(const struct halt *halt)
 {
-	return halt_part_of(halt, LEAVE_S);
+	return fmin(LEAVE_S, halt->grace_s / 4);
 }
 
 bool halt_aborts(const struct halt *halt, struct error *err)

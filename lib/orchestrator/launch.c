@@ -5,6 +5,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <math.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -585,6 +586,7 @@ enum supervise_end launch(struct launch *launch, struct error *err)
 			       .plan.world = (uint32_t)hosts_slots(launch->hosts) };
 	enum supervise_end end = SUPERVISE_FAILED;
 
+	launch->supervise.stop_deadline = INFINITY;
 	if (check_hosts(launch, err) < 0)
 		return SUPERVISE_FAILED;
 	limit_core_dumps();

@@ -1,4 +1,4 @@
-/* Reports stalls, and the scripts and GPUs that cause them. Enforces train.stall_timeout. */
+/* Tells stalls from progress, in training and in a stop. Enforces train.stall_timeout. */
 #include "lib/orchestrator/stall.h"
 
 #include <math.h>
@@ -9,15 +9,21 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/supervise_env.h"
-#include "lib/orchestrator/watch.h"
 #include "lib/rundir/notify.h"
+#include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 
 #define IDLE_S	 30.0 /* time without progress after which all ranks log their stacks */
 #define ANSWER_S 5.0
 #define GRACE_S	 3.0 /* ranks are asked so long before the end of the grace period */
+#define STEP_S	 5.0 /* time after a script's step that counts as training */
+#define FILE_S	 1.5 /* longest time between two files of a save */
+#define SHOW_S	 5.0
 
+/* Traffic between ranks counts from so many bytes per heartbeat, up to so many per parameter. */
+enum { LEAST_SENT = 1 << 14, MOST_SENT = 64 };
 enum { PLACES_SHOWN = 8 };
 
 static struct channel *channel_of(const struct watch *w, uint32_t rank)
@@ -255,4 +261,53 @@ void stall_explain(struct watch *w, struct error *err)
 			  "aborted: rank %u did not finish its step within the grace period of %s; "
 			  "it is at %s",
 			  slow->rank, units_show_seconds(w->halt.grace_s).text, place);
+}
+
+int stall_take_beat(struct watch *w, struct channel *channel, const struct control_frame *frame,
+		    struct error *err)
+{
+	struct control_beat *beat = &channel->beat;
+
+	if (control_get_beat(beat, frame, err) < 0)
+		return -1;
+	w->stop.bytes += beat->written_bytes;
+	if (w->holding && w->s->progress && beat->sent_bytes >= LEAST_SENT &&
+	    w->stop.bytes / w->s->world < MOST_SENT * progress_totals(w->s->progress).parameters) {
+		w->stop.bytes += beat->sent_bytes;
+		w->stop.moved = w->polled;
+	}
+	return 0;
+}
+
+/* The grace period stands still, but is never renewed, so a program that trains on uses it up. */
+bool stall_follow_stop(struct watch *w)
+{
+	struct watch_stop *stop = &w->stop;
+	struct halt *halt = &w->halt;
+	double now = clock_now(), left;
+	bool waits = halt->holding && halt->patient && stop_signal();
+
+	for (size_t i = 0; i < w->s->count; i++)
+		if (w->s->channels[i].beat.writes && w->s->channels[i].last_received > now - FILE_S)
+			stop->wrote = now;
+	if (!halt->holding) {
+		*stop = (struct watch_stop){ .began = now, .shown = now, .wrote = stop->wrote };
+		return false;
+	}
+	if (waits && stop->saves)
+		halt->deadline += now - stop->checked;
+	stop->checked = now;
+	stop->saves = (stop->wrote == now || now < stop->moved + halt->usual_s) &&
+		      (!w->s->programs || now > w->s->stepped + STEP_S);
+	if (stop->saves && now > stop->shown + SHOW_S) {
+		log_info("saving: %s so far", units_show_bytes((double)stop->bytes).text);
+		stop->shown = now;
+	}
+	left = (halt->deadline - now) / halt->grace_s;
+	if (!stop->hurries && w->s->programs && left < (waits ? 0.25 : 0.5)) {
+		stop->hurries = true;
+		watch_broadcast(w, CONTROL_HURRY);
+	}
+	return waits && w->s->programs && now < stop->wrote + FILE_S &&
+	       w->s->stepped < stop->began && left > 0.7;
 }

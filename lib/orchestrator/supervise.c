@@ -106,7 +106,7 @@ static void handle_halt(struct watch *w)
 {
 	halt_take_signal(&w->halt, w->started && !w->s->measured);
 	apply_changes(w);
-	if (w->holding || !halt_is_due(&w->halt))
+	if (stall_follow_stop(w) || w->holding || !halt_is_due(&w->halt))
 		return;
 	if (!w->saving) /* else they hold already */
 		watch_broadcast(w, CONTROL_HOLD);
@@ -206,7 +206,7 @@ static const char *state_of(const struct watch *w, const struct channel *channel
 
 static const char *state_of_run(const struct watch *w)
 {
-	if (w->holding || w->halt.abort)
+	if (halt_is_due(&w->halt) || w->halt.abort)
 		return "stopping";
 	if (w->s->measured)
 		return "probing";
@@ -238,6 +238,12 @@ static void report_status(void *arg, struct json *out)
 					state_of(w, channel, &w->rank_states[rank]));
 	}
 	json_add(out, "ranks", ranks);
+	if (w->stop.saves) {
+		struct json *saving = json_object_new();
+
+		json_add_count(saving, "bytes", w->stop.bytes);
+		json_add(out, "saving", saving);
+	}
 	if (w->saver.count || w->unwritten.text[0])
 		json_add_text(out, "advice",
 			      w->saver.count ? w->saver.why.text : w->unwritten.text);
@@ -485,7 +491,10 @@ static enum supervise_end save_rest(struct watch *w, enum supervise_end end, str
 
 enum supervise_end supervise(struct supervise *s, struct error *err)
 {
-	struct watch w = { .s = s, .halt = { .usual_s = s->grace_s, .launched = s->programs } };
+	struct watch w = { .s = s,
+			   .halt = { .usual_s = s->grace_s > 0 ? s->grace_s : HALT_GRACE_S,
+				     .launched = s->programs,
+				     .patient = s->grace_s == 0 } };
 	const struct control_handlers handlers = { .status = report_status,
 						   .stop = stop_by_server,
 						   .arg = &w };
@@ -508,6 +517,10 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 	supervise_leave(&w, end != SUPERVISE_DONE && end != SUPERVISE_STOPPED);
 	watch_echo(&w, true);
 	end = save_rest(&w, end, err);
+	if (w.halt.abort || (w.halt.holding && !w.halt.patient && stop_signal()))
+		s->stop_deadline = w.halt.abort ? clock_now() : w.halt.deadline;
+	s->script.exited_cleanly = w.done == s->world && !w.interrupted &&
+				   (s->programs || !w.holding || has_checkpoints(&w));
 	for (uint32_t i = 0; i < s->world; i++)
 		control_address_release(&w.rank_states[i].address);
 	restore_free(w.restore);

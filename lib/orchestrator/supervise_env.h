@@ -75,6 +75,7 @@ struct supervise_script {
 	bool restores;	     /* as in struct control_plan, like the next member */
 	char *shares;	     /* owned by the caller; may be NULL */
 	bool has_checkpoint; /* out: the command has saved one */
+	bool exited_cleanly; /* out: all ranks exited with status 0, or stopped between steps */
 	uint64_t skipped;    /* out: samples that dropped ranks would have trained on */
 };
 
@@ -110,7 +111,8 @@ struct supervise {
 	double save_s;		      /* checkpoint interval; 0: the ranks schedule checkpoints */
 	double max_interval_s;	      /* checkpoint.max_interval */
 	struct supervise_timer timer; /* in and out */
-	double grace_s; /* grace period for saving a checkpoint and exiting after a stop request */
+	double grace_s;		      /* --grace; 0: not given */
+	double stop_deadline; /* out: clock_now at which a stop must be over; INFINITY: no limit */
 	struct control_server *server; /* NULL: no control clients */
 	struct alerts *alerts;	       /* may be NULL */
 	void (*begun)(void *arg);      /* called once, when training begins; may be NULL */

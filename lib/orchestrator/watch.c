@@ -15,6 +15,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/heartbeat.h"
+#include "lib/orchestrator/stall.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/rundir/progress.h"
@@ -172,6 +173,8 @@ static int take_file(struct watch *w, const struct control_frame *frame, struct 
 	if (control_get_chunk(&chunk, frame, err) < 0)
 		return -1;
 	progress_checkpoint(w->s->progress);
+	w->stop.bytes += chunk.length;
+	w->stop.moved = w->polled;
 	bytes = xmalloc(chunk.length); /* a copy, as further input may move the frame */
 	chunk.bytes = memcpy(bytes, chunk.bytes, chunk.length);
 	save_chunk(w, &chunk);
@@ -288,7 +291,7 @@ static bool is_expected(const struct watch *w, enum control_type type)
 	case CONTROL_CLASSES:
 	case CONTROL_FILE:
 	case CONTROL_FILES_END: return w->s->progress && w->started;
-	case CONTROL_REPORT:
+	case CONTROL_REPORT: return w->s->programs && w->started;
 	case CONTROL_OUTLINE: return w->s->outlined && w->started;
 	case CONTROL_DECISION: return w->s->decided && w->started;
 	case CONTROL_STDOUT:
@@ -390,7 +393,7 @@ static int watch_take_out(struct watch *w, struct channel *channel,
 }
 
 /* A run that can continue without the host leaves it. */
-static int take_owner(const struct watch *w, const struct channel *channel,
+static int take_owner(struct watch *w, const struct channel *channel,
 		      const struct control_frame *frame)
 {
 	const struct supervise_elastic *elastic = w->s->elastic;
@@ -399,6 +402,7 @@ static int take_owner(const struct watch *w, const struct channel *channel,
 			  (int)frame->length, (const char *)frame->payload);
 
 	if (elastic) {
+		w->halt.patient &= !w->halt.holding;
 		elastic->owned(elastic->arg, channel->host, why);
 		eviction_begin(w->s->channels, w->s->count, channel->host);
 	}
@@ -465,9 +469,9 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_SUSPENDED: return take_suspended(channel, state, frame, err);
 	case CONTROL_ROW:
 	case CONTROL_SURVEY: return w->s->measured(w->s->measured_arg, frame, err);
-	case CONTROL_BEAT: return control_get_beat(&channel->beat, frame, err);
+	case CONTROL_BEAT: return stall_take_beat(w, channel, frame, err);
 	case CONTROL_TRIAL:
-		return trial_take(&w->halt.trial, frame, channel->host->name, w->s->grace_s, err);
+		return trial_take(&w->halt.trial, frame, channel->host->name, w->halt.usual_s, err);
 	case CONTROL_WARNING: watch_take_warning(frame); return 0;
 	case CONTROL_STDOUT:
 	case CONTROL_STDERR: watch_take_output(w, channel, frame); return 0;

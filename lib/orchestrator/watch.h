@@ -56,6 +56,13 @@ struct watch_arrival {
 	bool timed;		       /* the run's timer has been updated */
 };
 
+struct watch_stop {
+	double began, checked, shown;
+	double wrote, moved; /* last time that a worker was writing; that data was transferred */
+	uint64_t bytes;	     /* written or transferred since the request */
+	bool saves, hurries; /* a save makes progress; HURRY was sent */
+};
+
 struct watch {
 	struct supervise *s;
 	struct watch_rank *rank_states; /* [world] */
@@ -78,6 +85,7 @@ struct watch {
 	bool moved;		/* the last poll found worker messages or exits */
 	bool transfers;		/* much has just been read, or there is something to send */
 	struct halt halt;
+	struct watch_stop stop;
 	struct straggler straggler;
 	double converting; /* until this time, a worker counts as converting data */
 	struct stall stall;
@@ -90,6 +98,7 @@ struct watch {
 	bool broken;	      /* the orchestrator itself failed: it handles no more messages */
 	bool peer_failure;    /* a rank reported that a peer is lost */
 	bool explained;	      /* a rank was killed, or reported why it left */
+	bool interrupted;     /* a stopped program did not exit with status 0 */
 	bool outlined;	      /* a rank has reported the model of its command */
 	bool checkpointed;    /* the command has saved since changes of hosts were last applied */
 	bool saves_on_signal; /* its script handles SIGTERM */

@@ -83,7 +83,7 @@ static void record_shares(struct watch *w, const struct json *sizes)
 	log_info("batch size per rank:%s", buf_text(&text));
 }
 
-/* All keys are optional; dstrain/_shares.py and dstrain/_ddp_recovery.py send them. */
+/* All keys are optional; the worker, _shares.py and _ddp_recovery.py send them. */
 int watch_take_report(struct watch *w, const struct control_frame *frame, struct error *err)
 {
 	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);
@@ -93,10 +93,11 @@ int watch_take_report(struct watch *w, const struct control_frame *frame, struct
 		return error_prefix(err, "malformed report of the script (protocol error)");
 	state->survives = json_get_bool(json, "survives", state->survives);
 	w->saves_on_signal = json_get_bool(json, "saves_on_signal", w->saves_on_signal);
+	w->interrupted |= json_get_bool(json, "interrupted", false);
 	w->checkpointed |= json_get_bool(json, "checkpointed", false);
 	w->s->script.has_checkpoint |= w->checkpointed;
 	w->s->script.skipped += json_get_count(json, "skipped", 0);
-	if (json_get(json, "shares"))
+	if (w->s->progress && json_get(json, "shares"))
 		record_shares(w, json_get(json, "shares"));
 	return 0;
 }

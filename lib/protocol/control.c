@@ -137,11 +137,10 @@ static const struct field failure_fields[] = {
 };
 
 static const struct field beat_fields[] = {
-	FIELD(control_beat, resident_bytes),
-	FIELD(control_beat, available_bytes),
-	FIELD(control_beat, kills),
-	FIELD(control_beat, idle_s),
-	{ 0 },
+	FIELD(control_beat, resident_bytes), FIELD(control_beat, available_bytes),
+	FIELD(control_beat, kills),	     FIELD(control_beat, idle_s),
+	FIELD(control_beat, sent_bytes),     FIELD(control_beat, written_bytes),
+	FIELD(control_beat, writes),	     { 0 },
 };
 
 static const struct field row_fields[] = {

@@ -95,6 +95,7 @@ enum control_type {
 	CONTROL_STDERR,
 	CONTROL_REPORT, /* text: JSON from the rank's command; see watch_take_report */
 	CONTROL_DROP,	/* u64 rank, to a worker: that rank is lost, and the others continue */
+	CONTROL_HURRY,	/* empty, to a worker: a stop leaves no time for averaging the weights */
 	CONTROL_TYPES
 };
 
@@ -245,6 +246,8 @@ struct control_beat {
 	uint64_t resident_bytes, available_bytes; /* memory in use, and free on the host */
 	uint64_t kills;				  /* OOM kill count, from kills_file */
 	double idle_s; /* time since a rank of a script last stepped or sent data */
+	uint64_t sent_bytes, written_bytes; /* to ranks and to large files, since the last one */
+	bool writes;			    /* see runtime/worker/writing.h */
 };
 
 /* Appends a frame with this payload. */

@@ -53,7 +53,7 @@ int trial_take(struct trial *trial, const struct control_frame *frame, const cha
 	trial->needs_s = bytes / (double)frame->length * (now - trial->begun);
 	if (trial->needs_s > grace_s)
 		log_warn("transferring a %s checkpoint from '%s' takes about %s, but the grace "
-			 "period for stopping is only %s; set --grace %.0fs to avoid losing steps",
+			 "period after SIGTERM is only %s; set --grace %.0fs to avoid losing steps",
 			 units_show_bytes(bytes).text, host,
 			 units_show_seconds(trial->needs_s).text, units_show_seconds(grace_s).text,
 			 ceil(SPARE * trial->needs_s));

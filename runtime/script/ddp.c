@@ -235,10 +235,10 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 	return 0;
 }
 
-void ddp_note_stop(struct ddp *ddp)
+void ddp_note_stop(struct ddp *ddp, bool hurries)
 {
 	if (ddp->status)
-		ddp->status->stopping = true;
+		ddp->status->stopping = hurries ? 2 : 1;
 }
 
 void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct backend_step *out)

@@ -24,7 +24,7 @@ struct metrics;
 /* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp_exchange.py. */
 struct ddp_status {
 	_Atomic uint64_t final_steps; /* from the script: `mean` is the average after so many */
-	_Atomic uint64_t stopping;    /* to the script */
+	_Atomic uint64_t stopping;    /* to the script: 1, or 2 once it must hurry */
 	uint64_t unused[6];
 	float mean[]; /* only if the ranks' weights may differ */
 };
@@ -72,8 +72,8 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 int ddp_take_slice(struct ddp *ddp, int index, double share, struct error *err);
 /* Takes the script's steps until it ends, then reports to ddp->finish. */
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err);
-/* From any thread. Limits the time that the script spends on averages from now on. */
-void ddp_note_stop(struct ddp *ddp);
+/* From any thread. With `hurries`, the script no longer waits for slow averages. */
+void ddp_note_stop(struct ddp *ddp, bool hurries);
 /* Saves the average of the ranks' weights, if the script has left one. */
 int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err);
 /* Returns true if the job does more than sum uncompressed gradients. */

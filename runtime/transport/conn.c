@@ -35,7 +35,7 @@ struct conn {
 	struct mailbox *box;
 	struct stream stream;
 	int peer, number;
-	uint32_t view;
+	const struct net_env *env;
 	bool tuned;    /* result of tcp_path_tune */
 	size_t window; /* limit of the receive window; 0: none */
 	uint64_t payload_sent;
@@ -76,7 +76,7 @@ struct conn {
 	unsigned char in[INPUT_BYTES];
 };
 
-struct conn *conn_new(struct mailbox *box, int peer, int number, uint32_t view,
+struct conn *conn_new(struct mailbox *box, int peer, int number, const struct net_env *env,
 		      const struct stream *stream)
 {
 	struct conn *conn = xcalloc(1, sizeof(*conn));
@@ -84,7 +84,7 @@ struct conn *conn_new(struct mailbox *box, int peer, int number, uint32_t view,
 	conn->box = box;
 	conn->peer = peer;
 	conn->number = number;
-	conn->view = view;
+	conn->env = env;
 	conn->stream = *stream;
 	conn->overhead.control = stream_wire_sent(stream);
 	conn->more = true; /* TLS may have read ahead during the handshake */
@@ -257,7 +257,8 @@ int conn_write(struct conn *conn, struct error *err)
 
 		if (!conn->sending)
 			frame_put(&conn->header_out,
-				  &(struct envelope){ conn->view, request->tag, request->length });
+				  &(struct envelope){ conn->env->view, request->tag,
+						      request->length });
 		conn->sending = true;
 		put = write_some(conn, request, &whole, err);
 		if (whole)
@@ -266,6 +267,8 @@ int conn_write(struct conn *conn, struct error *err)
 			mailbox_sent(conn->box, conn->peer, conn->number, false);
 		if (put < 0)
 			return -1;
+		if (conn->env->sent)
+			*conn->env->sent += (uint64_t)put;
 		total += (size_t)put;
 		conn->blocked = put == 0 || total >= FAIR_BYTES || owes_confirmation(conn);
 	}
@@ -474,7 +477,7 @@ void conn_keep(struct conn *conn, double stall_s)
 	conn->stall_s = stall_s;
 	conn->resumable = true;
 	conn->resend.box = conn->box;
-	conn->resend.view = conn->view;
+	conn->resend.view = conn->env->view;
 }
 
 /* The peer has received the last header, and closes. The end of a stream counts as a byte. */

@@ -10,15 +10,16 @@
 struct conn;
 struct error;
 struct mailbox;
+struct net_env;
 struct net_overhead;
 struct net_request;
 struct pipe_end;
 struct pollfd;
 struct stream;
 
-/* Takes ownership of the stream. `box` is borrowed. `number`: index among the connections to the
- * peer. */
-struct conn *conn_new(struct mailbox *box, int peer, int number, uint32_t view,
+/* Takes ownership of the stream. `box` and `env` are borrowed. `number`: index among the
+ * connections to the peer. */
+struct conn *conn_new(struct mailbox *box, int peer, int number, const struct net_env *env,
 		      const struct stream *stream);
 void conn_free(struct conn *conn); /* may be NULL; after mailbox_lose, or with the mailbox unused */
 void conn_close(struct conn *conn); /* call after the connection is lost; idempotent */

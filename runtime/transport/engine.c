@@ -463,7 +463,7 @@ void engine_add(struct engine *engine, int rank, int number, const struct stream
 	struct peer *peer = &engine->peers[rank];
 
 	lock_peer(engine, peer);
-	peer->conns[number] = conn_new(engine->box, rank, number, engine->env->view, stream);
+	peer->conns[number] = conn_new(engine->box, rank, number, engine->env, stream);
 	if (peer->lost) /* an earlier connection to it has ended */
 		conn_close(peer->conns[number]);
 	else if (resumes)

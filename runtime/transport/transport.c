@@ -213,7 +213,7 @@ static void count_sent(struct net *net, size_t length)
 {
 	atomic_fetch_add(&net->payload_sent, length);
 	if (net->env.sent)
-		atomic_store_explicit(net->env.sent, true, memory_order_relaxed);
+		atomic_fetch_add_explicit(net->env.sent, 1, memory_order_relaxed);
 }
 
 /* A send to a lost peer skips the emulator, so that the transport reports it at once. */

@@ -74,7 +74,7 @@ struct net_env {
 	/* Silence after which a peer's host counts as lost. Broken connections to other hosts are
 	 * resumed within half this time. 0: use the kernel default, and never resume. */
 	double silence_s;
-	_Atomic bool *sent; /* set whenever the rank sends a payload; may be NULL */
+	_Atomic uint64_t *sent; /* counts messages, plus their bytes as they leave; may be NULL */
 };
 
 /* Ownership of a send buffer after its last byte is written. The first transition wins. */

@@ -1,13 +1,19 @@
 /* A thread that observes the scripts or commands of a worker. */
+#define _GNU_SOURCE /* statx, FNM_EXTMATCH */
 #include "runtime/worker/inspector.h"
 
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <glob.h>
 #include <math.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -22,6 +28,9 @@
 #define MEMORY_S 1.0  /* shortest interval between measurements of the memory */
 #define RARE_S	 10.0 /* the longest */
 #define PAUSES	 200  /* between those limits, they take at most 0.5 % of the time */
+#define WRITE_S	 15.0 /* longest pause in writing a file */
+
+enum { LEAST_BYTES = 1 << 18 }; /* that a save writes per heartbeat; logs grow more slowly */
 
 /* The stack that a rank last logged, and when. */
 struct logged {
@@ -62,10 +71,8 @@ static void *inspector_main(void *arg)
 		}
 		for (size_t i = 0; i < inspector->count; i++) {
 			struct rank *rank = &inspector->ranks[i];
-			bool sent = atomic_exchange(&rank->sent, false);
 
-			inspector->progressed =
-				fmax(inspector->progressed, sent ? now : rank->activity.since);
+			inspector->progressed = fmax(inspector->progressed, rank->activity.since);
 			if (atomic_exchange(&rank->stack_wanted, false))
 				answer(inspector, rank->rank, &logged[i]);
 		}
@@ -94,11 +101,59 @@ void inspector_request(struct inspector *inspector, unsigned rank)
 			inspector->ranks[i].stack_wanted = true;
 }
 
-void inspector_report(const struct inspector *inspector, struct control_beat *beat)
+/* Averages sizes and blocks: NFS updates only sizes, and some writers set the size in advance.
+ * Shared memory has no links. Never waits for a file server. */
+static uint64_t open_bytes(int pid)
 {
-	uint64_t bytes = inspector->memory_bytes;
-	double progressed = inspector->progressed;
+	SCOPED_FREE char *pattern = xasprintf("/proc/%d/fd/*", pid);
+	glob_t links = { 0 };
+	uint64_t sum = 0;
+	struct statx file;
+	struct stat link;
 
-	beat->resident_bytes = bytes ? bytes : process_resident((int)getpid());
-	beat->idle_s = progressed > 0 ? clock_now() - progressed : 0;
+	glob(pattern, GLOB_NOSORT, NULL, &links);
+	for (char **path = links.gl_pathv; path && *path; path++) {
+		char name[4096] = "";
+
+		if (statx(AT_FDCWD, *path, AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &file) == 0 &&
+		    S_ISREG(file.stx_mode) && file.stx_nlink > 0 && lstat(*path, &link) == 0 &&
+		    (link.st_mode & S_IWUSR) && readlink(*path, name, sizeof(name) - 1) > 0 &&
+		    fnmatch("*[./]@(log|txt|out|err|csv|jsonl)", name, FNM_EXTMATCH) != 0)
+			sum += (file.stx_size + 512 * file.stx_blocks) / 2;
+	}
+	globfree(&links);
+	return sum;
+}
+
+/* Files are being written while they grow or are flushed, until one is closed. */
+static void report_writes(struct inspector *inspector, struct control_beat *beat)
+{
+	uint64_t bytes = 0, unsaved_kib = file_number("/proc/meminfo", "Dirty:") +
+					  file_number("/proc/meminfo", "Writeback:");
+	size_t count;
+	SCOPED_FREE int *pids = process_tree(&count);
+
+	for (size_t i = 0; i < count; i++)
+		bytes += open_bytes(pids[i]);
+	if (bytes + LEAST_BYTES / 2 < inspector->open_bytes) {
+		inspector->writes_until = 0;
+	} else if (bytes >= inspector->open_bytes + LEAST_BYTES ||
+		   (clock_now() < inspector->writes_until &&
+		    unsaved_kib < inspector->unsaved_kib)) {
+		beat->written_bytes = bytes - numbers_min(bytes, inspector->open_bytes);
+		inspector->writes_until = clock_now() + WRITE_S;
+		inspector->unsaved_kib = unsaved_kib;
+	}
+	inspector->open_bytes = bytes;
+	beat->writes = clock_now() < inspector->writes_until;
+}
+
+void inspector_report(struct inspector *inspector, struct control_beat *beat)
+{
+	if (beat->sent_bytes && inspector->count)
+		inspector->progressed = clock_now();
+	beat->resident_bytes =
+		inspector->memory_bytes ? inspector->memory_bytes : process_resident((int)getpid());
+	beat->idle_s = inspector->progressed > 0 ? clock_now() - inspector->progressed : 0;
+	report_writes(inspector, beat);
 }

@@ -18,13 +18,16 @@ struct inspector {
 	struct outbox *outbox;
 	_Atomic uint64_t memory_bytes; /* 0: not measured */
 	_Atomic double progressed;     /* clock_now of the last step or message of any rank */
+	uint64_t open_bytes;  /* size of the files that were open for writing at the last report */
+	uint64_t unsaved_kib; /* least data waiting for the host's disks since they last grew */
+	double writes_until;
 };
 
 void inspector_start(struct inspector *inspector, struct rank *ranks, size_t count,
 		     struct outbox *outbox);
 /* Makes the thread log the stack of a rank, and answer with CONTROL_PLACE. Does not block. */
 void inspector_request(struct inspector *inspector, unsigned rank);
-/* Sets the memory and the idle time in a heartbeat. Does not block. */
-void inspector_report(const struct inspector *inspector, struct control_beat *beat);
+/* Sets the memory, idle time and writes in a heartbeat that has sent_bytes. Does not block. */
+void inspector_report(struct inspector *inspector, struct control_beat *beat);
 
 #endif

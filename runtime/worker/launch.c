@@ -319,7 +319,7 @@ static void request_exit(struct launched *launched, struct gate *gate)
 		clock_sleep(AGREE_S / 100);
 	launched->stopping = true;
 	if (launched->adoption)
-		ddp_note_stop(launched->adoption->ddp);
+		ddp_note_stop(launched->adoption->ddp, false);
 	interrupt_begin(&launched->interrupt, process_pid(&launched->process),
 			launched->adoption ? launched->adoption->script : 0);
 }
@@ -374,6 +374,8 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 		report_suspension(launched);
 		if (launched->adoption)
 			note_collective(&rank->activity, launched->adoption->service);
+		if (launched->adoption && launched->stopping)
+			ddp_note_stop(launched->adoption->ddp, rank->hurries);
 		if (launched->stopping)
 			interrupt_continue(&launched->interrupt);
 		else if (gate_is_interrupted(gate))
@@ -383,6 +385,9 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 	}
 	if (launched->adoption) /* it may have lost a peer that was stopped first */
 		launched->stopping |= gate_is_interrupted(gate);
+	if (launched->stopping && (!status.exited || status.code != 0))
+		outbox_send_text(rank->env->outbox, CONTROL_REPORT, rank->rank,
+				 "{\"interrupted\": true}");
 	return judge_end(launched, &status, err);
 }
 

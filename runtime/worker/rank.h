@@ -55,7 +55,9 @@ struct rank {
 	struct checkpoint_reader *_Atomic reader;
 	pthread_t thread;
 	struct net_relay relay_service; /* see relay_client.h */
-	atomic_bool sent, stack_wanted; /* set for the inspector, which clears them */
+	_Atomic uint64_t sent;		/* since the last heartbeat */
+	atomic_bool stack_wanted;	/* set for the inspector, which clears it */
+	atomic_bool hurries;		/* HURRY has arrived */
 
 	/* For the next view. */
 	struct checkpoint_memory

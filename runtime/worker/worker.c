@@ -96,6 +96,8 @@ static void send_beat(struct worker *worker)
 	};
 	struct buf frame = { 0 };
 
+	for (uint32_t i = 0; i < worker->plan.ranks; i++)
+		beat.sent_bytes += atomic_exchange(&worker->ranks[i].sent, 0);
 	inspector_report(&worker->inspector, &beat);
 	control_put_beat(&frame, &beat);
 	for (uint32_t i = 0; i < worker->plan.ranks && !worker->reexec.begun; i++)
@@ -460,6 +462,7 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_START: take_start(worker); return 0;
 	case CONTROL_SETTLED:
 		return announce_take(&worker->announcement, frame, (int)worker->plan.world, err);
+	case CONTROL_HURRY: worker->ranks[0].hurries = true; return 0;
 	case CONTROL_HOLD: take_hold(worker); return 0;
 	case CONTROL_UNTIL:
 	case CONTROL_SAVE:

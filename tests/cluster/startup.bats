@@ -91,7 +91,7 @@ no_shell_on() { # HOST
 	lab rate h1.up 4mbit
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --grace 10s >out 2>&1 3>&-) &
 	pid=$!
-	until_true grep -q "transferring a .* checkpoint from 'h1' takes about .*, but the grace period for stopping is only 10.0s; set --grace" out
+	until_true grep -q "transferring a .* checkpoint from 'h1' takes about .*, but the grace period after SIGTERM is only 10.0s; set --grace" out
 	status=0
 	kill -TERM $pid
 	wait $pid || status=$?

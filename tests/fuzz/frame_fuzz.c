@@ -74,7 +74,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 	box = mailbox_new(&env, (const int[]){ 1, 1 }, deliver, NULL);
 	stream_init(&stream, fds[0]);
 	stream.plain_in = stream.plain_out = true;
-	conn = conn_new(box, PEER, 0, VIEW, &stream);
+	conn = conn_new(box, PEER, 0, &env, &stream);
 	for (size_t i = 0; i < RECEIVES; i++) {
 		requests[i] = (struct net_request){
 			.bytes = room[i], .length = 4 * i, .tag = i, .peer = PEER, .receive = true

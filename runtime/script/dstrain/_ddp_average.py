@@ -28,7 +28,7 @@ BATCH = 1 << 23  # elements that are averaged at a time, unless one tensor has m
 FARTHEST, PASSES = 6, 3
 POLL_S = 0.25
 SILENT_S = 10.0  # after which a rank that may never reach the requested step answers anyway
-STOP_S = 15.0  # longest wait once the run is stopping; half of the default grace period
+STOP_S = 2.0  # longest wait once the grace period of a stop is running out
 
 
 class Averages:
@@ -84,7 +84,7 @@ class Averages:
         return bool(self.averaged) and (self._step == step or self._final)
 
     def _gives_up(self) -> bool:
-        if self._exchange.is_stopping():
+        if self._exchange.must_hurry():
             self._stop_by = min(self._stop_by, time.monotonic() + STOP_S)
         return time.monotonic() > self._stop_by
 

@@ -247,6 +247,9 @@ class Exchange:
     def is_stopping(self) -> bool:
         return bool(self._status[STOPPING])
 
+    def must_hurry(self) -> bool:
+        return self._status[STOPPING] > 1
+
     def publish_mean(self, steps: int) -> None:
         self._status[FINAL_STEPS] = 0 if self.ranks else steps  # a shard is no model
 

@@ -86,6 +86,29 @@ stops() { # EXPECTED [FLAGS] -- COMMAND...
 	stops "2 2" -H local:2 --set compress=int8 -- "${PYTHON:-/usr/bin/python3}" train.py
 }
 
+@test "a stop shows a save that is under way, and interrupts the program only afterwards" {
+	cat >slow.py <<-'END'
+		import os, time
+		with open("model.bin", "wb") as file:
+		    while not os.path.exists("go"):
+		        file.write(bytes(1 << 20))
+		        time.sleep(0.3)
+		        if file.tell() == 10 << 20:
+		            open("ready", "w").close()
+		    open("saved", "w").close()
+		time.sleep(600)
+	END
+	./dstrain run --run-dir run --launch -- python3 slow.py >out 2>said 3>&- &
+	wait_for 60 test -e ready
+	./dstrain stop run 2>shown 3>&- &
+	wait_for 60 grep -q 'saving: .* MiB so far' shown
+	wait_for 60 grep -q 'saving: .* MiB so far' said
+	touch go
+	wait $!
+	is_state run stopped
+	assert test -e saved
+}
+
 @test "the streams of rank 0 stay apart, also in an attached terminal, and the log has both" {
 	local say='echo "out $RANK"; printf "\n\r1 %%\033[A\n\r2 %%\033[A\r3 %%\rerr\n" >&2'
 

@@ -149,6 +149,7 @@ static const struct row {
 	[CONTROL_DETACH] = NEVER,
 	[CONTROL_FETCH] = NEVER,
 	[CONTROL_DROP] = NEVER,
+	[CONTROL_HURRY] = NEVER,
 	[CONTROL_RELAY] = { "dfddddddsslll0f", "invalid request for a relay to rank 1" },
 	[FAILED_PEER] = { "d2222d222222l02" },
 	[KILLED] = { "d2222d222222l02" },

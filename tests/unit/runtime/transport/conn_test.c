@@ -51,7 +51,7 @@ static void resuming_fails_once_no_bytes_arrive_for_the_stall_time(void **state)
 	struct error err;
 	int other;
 	struct stream stream = plain_stream(&other);
-	struct conn *conn = conn_new(box, 1, 0, 0, &stream);
+	struct conn *conn = conn_new(box, 1, 0, &env, &stream);
 
 	(void)state;
 	conn_keep(conn, stall_s);
