@@ -10,7 +10,6 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/rundir/notify.h"
-#include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -22,8 +21,6 @@
 #define FILE_S	 1.5 /* longest time between two files of a save */
 #define SHOW_S	 5.0
 
-/* Traffic between ranks counts from so many bytes per heartbeat, up to so many per parameter. */
-enum { LEAST_SENT = 1 << 14, MOST_SENT = 64 };
 enum { PLACES_SHOWN = 8 };
 
 static struct channel *channel_of(const struct watch *w, uint32_t rank)
@@ -261,22 +258,6 @@ void stall_explain(struct watch *w, struct error *err)
 			  "aborted: rank %u did not finish its step within the grace period of %s; "
 			  "it is at %s",
 			  slow->rank, units_show_seconds(w->halt.grace_s).text, place);
-}
-
-int stall_take_beat(struct watch *w, struct channel *channel, const struct control_frame *frame,
-		    struct error *err)
-{
-	struct control_beat *beat = &channel->beat;
-
-	if (control_get_beat(beat, frame, err) < 0)
-		return -1;
-	w->stop.bytes += beat->written_bytes;
-	if (w->holding && w->s->progress && beat->sent_bytes >= LEAST_SENT &&
-	    w->stop.bytes / w->s->world < MOST_SENT * progress_totals(w->s->progress).parameters) {
-		w->stop.bytes += beat->sent_bytes;
-		w->stop.moved = w->polled;
-	}
-	return 0;
 }
 
 /* The grace period stands still, but is never renewed, so a program that trains on uses it up. */

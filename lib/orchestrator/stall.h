@@ -7,8 +7,6 @@
 void stall_check(struct watch *w); /* call after each poll */
 /* After the grace period has expired, names a rank that hangs instead of advising more time. */
 void stall_explain(struct watch *w, struct error *err);
-int stall_take_beat(struct watch *w, struct channel *channel, const struct control_frame *frame,
-		    struct error *err);
 /* Call it after every poll. True while a signal would interrupt a save that a program has begun. */
 bool stall_follow_stop(struct watch *w);
 

@@ -15,7 +15,6 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/heartbeat.h"
-#include "lib/orchestrator/stall.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/rundir/progress.h"
@@ -435,6 +434,25 @@ static int take_state(struct watch *w, const struct channel *channel,
 	return straggler_take(&w->straggler, frame, channel->host->name, err);
 }
 
+/* Traffic between ranks counts from so many bytes per heartbeat, up to so many per parameter. */
+enum { LEAST_SENT = 1 << 14, MOST_SENT = 64 };
+
+static int take_beat(struct watch *w, struct channel *channel, const struct control_frame *frame,
+		     struct error *err)
+{
+	struct control_beat *beat = &channel->beat;
+
+	if (control_get_beat(beat, frame, err) < 0)
+		return -1;
+	w->stop.bytes += beat->written_bytes;
+	if (w->holding && w->s->progress && beat->sent_bytes >= LEAST_SENT &&
+	    w->stop.bytes / w->s->world < MOST_SENT * progress_totals(w->s->progress).parameters) {
+		w->stop.bytes += beat->sent_bytes;
+		w->stop.moved = w->polled;
+	}
+	return 0;
+}
+
 int watch_take(struct watch *w, struct channel *channel, const struct control_frame *frame,
 	       struct error *err)
 {
@@ -469,7 +487,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_SUSPENDED: return take_suspended(channel, state, frame, err);
 	case CONTROL_ROW:
 	case CONTROL_SURVEY: return w->s->measured(w->s->measured_arg, frame, err);
-	case CONTROL_BEAT: return stall_take_beat(w, channel, frame, err);
+	case CONTROL_BEAT: return take_beat(w, channel, frame, err);
 	case CONTROL_TRIAL:
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->halt.usual_s, err);
 	case CONTROL_WARNING: watch_take_warning(frame); return 0;

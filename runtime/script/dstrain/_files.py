@@ -92,7 +92,7 @@ class Files:
             names = [os.fsdecode(line) for line in file.read().splitlines()]
         if self.active and any(gather(bool(names))):
             self._start(gather)
-            self._share(gather, self._keeper and self._keeper.offer(names), replaces=False)
+            self._share(gather, self._keeper.offer(names) if self._keeper else [], replaces=False)
 
     def barrier(self, gather: Gather) -> None:
         """Returns when all ranks have called it, and can read the files that they wrote before."""
@@ -100,9 +100,9 @@ class Files:
             self._start(gather)
         elif len(set(self._keepers)) < len(self._keepers):
             gather(None)  # a keeper's neighbours must have finished writing
-        self._share(gather, self._keeper and self._keeper.announce(), replaces=True)
+        self._share(gather, self._keeper.announce() if self._keeper else [], replaces=True)
 
-    def _share(self, gather: Gather, own: list[Entry] | None, replaces: bool) -> None:
+    def _share(self, gather: Gather, own: list[Entry], replaces: bool) -> None:
         listings = gather(own) if self.active else []
         if not any(listings):
             return
