@@ -83,6 +83,14 @@ send_program() {
 	assert_equal "$(cached h8)" 8000000
 }
 
+@test "each host serves the program at most twice, and it enters a group once" {
+	send_program
+	for host in h2 h4 h5 h7 h8; do lab exec $host rm -r /root/.cache/dstrain/bin; done
+	echo 'hosts: {h1: {group: a}, h2: {group: b}, h4: {group: b}, h5: {group: b}, h7: {group: b}, h8: {group: b}}' >groups.yaml
+	run -0 user run --launch -H groups.yaml --run-dir run -- true
+	assert_equal "$(sed -n 's/.* MiB received from //p' <<<"$output" | sort | xargs)" 'h1 h2 h2 h5 h5'
+}
+
 @test "a host that has a file passes it on, and text is compressed" {
 	send_program
 	make_file 0

@@ -1,6 +1,6 @@
 /*
- * Brings the program to the hosts that lack it. One host gets it from this machine and serves it.
- * The others cannot run dstrain yet, so they fetch it with `openssl s_client`, and check its
+ * Brings the program to the hosts that lack it. It passes down a tree, one level at a time.
+ * The receivers cannot run dstrain yet, so they fetch it with `openssl s_client`, and check its
  * digest. That command line shows the key to other users of the host; the key protects nothing but
  * this transfer of the program.
  */
@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/upload/provision_program.h"
@@ -28,7 +29,7 @@ enum { FEWEST_FETCHERS = 2, FETCH_S = 3600 };
 static const double serving_s = 1;
 
 /* Variables: p is the path, b its size, d its digest, k the key, peers the addresses. A watchdog
- * ends a connection that delivers nothing for three seconds. */
+ * ends a connection that delivers nothing in its first three seconds, or later for twenty. */
 static const char fetch_script[] =
 	"{\n"
 	"[ -f \"$p\" ] && [ $(wc -c <\"$p\") -eq $b ] && exit 0\n"
@@ -37,8 +38,8 @@ static const char fetch_script[] =
 	"for a in $peers; do\n"
 	"openssl s_client -quiet -tls1_3 -psk $k -psk_identity dstrain -connect $a \\\n"
 	"</dev/null >\"$t.gz\" 2>/dev/null & c=$!\n"
-	"(end() { kill $s; exit; }; trap end TERM; o=0\n"
-	"while sleep 3 & s=$!; wait $s; n=$(wc -c <\"$t.gz\"); [ $n -gt $o ]; do o=$n; done\n"
+	"(end() { kill $s; exit; }; trap end TERM; o=0 q=3\n"
+	"while sleep $q & s=$!; wait $s; n=$(wc -c <\"$t.gz\"); [ $n -gt $o ]; do o=$n q=20; done\n"
 	"kill $c) </dev/null >/dev/null 2>&1 & w=$!\n"
 	"wait $c; kill $w 2>/dev/null\n"
 	"gzip -dc <\"$t.gz\" >\"$t\" 2>/dev/null &&\n"
@@ -53,7 +54,9 @@ static const char fetch_script[] =
 struct sharing {
 	struct upload *upload;
 	struct provision_program *program;
-	struct upload_agent seed; /* without a peer: no host serves it */
+	struct upload_agent *agents; /* [count]; without a peer: the host does not serve it */
+	struct upload_tree tree;
+	size_t depth; /* of the hosts that receive it now */
 	char key[DIGEST_HEX], digest[DIGEST_HEX];
 };
 
@@ -95,10 +98,10 @@ static int send_program(struct sharing *sharing, size_t host, struct error *err)
 	return status;
 }
 
-static bool fetch_program(struct sharing *sharing, size_t host)
+static bool fetch_program(struct sharing *sharing, size_t host, const struct upload_agent *source)
 {
 	struct host_session *session = &sharing->upload->sessions[host];
-	const struct json *addresses = json_get(sharing->seed.peer, "addresses");
+	const struct json *addresses = json_get(source->peer, "addresses");
 	struct ssh_command command = { .timeout_s = FETCH_S, .stop = sharing->upload->stop };
 	SCOPED_BUF struct buf script = { 0 }, output = { 0 };
 	struct error err;
@@ -118,9 +121,9 @@ static bool fetch_program(struct sharing *sharing, size_t host)
 	session->lacks_program = ssh_run(session->ssh, &command, &output, &err) < 0;
 	if (session->lacks_program)
 		log_debug("%s: cannot fetch the dstrain binary from %s", session->host->name,
-			  sharing->seed.session->host->name);
+			  source->session->host->name);
 	else
-		upload_show(sharing->upload, host, sharing->seed.session->host->name,
+		upload_show(sharing->upload, host, source->session->host->name,
 			    sharing->program->bytes, sharing->program->bytes);
 	return !session->lacks_program;
 }
@@ -136,99 +139,115 @@ static bool can_fetch(const struct host_session *session)
 	return session->lacks_program && session->has_gzip && session->has_openssl;
 }
 
-static int provide(void *arg, size_t host, struct error *err)
+/* Tries the parent, the grandparent, the root, and then this machine. */
+static void provide(struct sharing *sharing, size_t host)
+{
+	struct upload *upload = sharing->upload;
+	const struct host_session *session = &upload->sessions[host];
+	const struct upload_node *nodes = sharing->tree.nodes;
+
+	if (!runs_it(sharing, host) || !session->lacks_program)
+		return;
+	for (size_t from = host, up = 1; (from = nodes[from].parent) < upload->count; up++)
+		if ((up <= 2 || nodes[from].depth == 0) && sharing->agents[from].peer &&
+		    can_fetch(session) && fetch_program(sharing, host, &sharing->agents[from]))
+			return;
+	upload->status[host] = send_program(sharing, host, &upload->errors[host]);
+}
+
+static int provide_and_serve(void *arg, size_t host, struct error *err)
 {
 	struct sharing *sharing = arg;
 	struct upload *upload = sharing->upload;
-	const struct host_session *session = &upload->sessions[host];
+	struct json *request;
+	bool is_parent = false;
 
-	(void)err;
-	if (runs_it(sharing, host) && session->lacks_program &&
-	    !(sharing->seed.peer && can_fetch(session) && fetch_program(sharing, host)))
-		upload->status[host] = send_program(sharing, host, &upload->errors[host]);
+	if (sharing->tree.nodes[host].depth != sharing->depth)
+		return 0;
+	provide(sharing, host);
+	for (size_t i = 0; i < upload->count; i++)
+		is_parent |= sharing->tree.nodes[i].parent == host;
+	if (!is_parent || !runs_it(sharing, host))
+		return 0;
+	request = json_object_new();
+	json_add_text(request, "key", sharing->key);
+	json_add_text(request, "ports", upload_ports(upload, host));
+	json_add_bool(request, "program", true);
+	sharing->agents[host].session = &upload->sessions[host];
+	sharing->agents[host].stop = upload->stop;
+	if (upload_agent_open(&sharing->agents[host], request, err) < 0)
+		log_debug("%s", err->text);
 	return 0;
 }
 
-/* The seed is the source or root of the tree that a data file would take. */
-static size_t choose_seed(const struct sharing *sharing)
+static int finish(void *arg, size_t host, struct error *err)
 {
-	const struct upload *upload = sharing->upload;
-	struct upload_tree tree;
-	size_t seed = 0;
+	struct sharing *sharing = arg;
 
-	upload_tree_init(&tree, upload->sessions, upload->count, upload_links(upload));
-	for (size_t i = 0; i < upload->count; i++)
-		if (runs_it(sharing, i))
-			tree.nodes[i].role =
-				upload->sessions[i].lacks_program ? UPLOAD_NEEDS : UPLOAD_HAS;
-	upload_tree_build(&tree);
-	while (tree.nodes[seed].role != UPLOAD_NEEDS)
-		seed++;
-	while (tree.nodes[seed].parent < upload->count)
-		seed = tree.nodes[seed].parent;
-	upload_tree_release(&tree);
-	return seed;
+	(void)err;
+	provide(sharing, host);
+	upload_agent_free_port(&sharing->agents[host]);
+	upload_agent_release(&sharing->agents[host]);
+	return 0;
 }
 
-/* Returns the seconds that the transfer took. */
-static double send_first(struct sharing *sharing, size_t seed)
-{
-	double began;
-
-	provision_program_packed(sharing->program, IGNORE_ERROR);
-	began = clock_now();
-	provide(sharing, seed, IGNORE_ERROR);
-	return clock_now() - began;
-}
-
-static void open_seed(struct sharing *sharing)
+/* Sends the program to the root, if no host has it. Returns false unless serving it pays. */
+static bool begin(struct sharing *sharing)
 {
 	struct upload *upload = sharing->upload;
-	size_t fetchers = 0, fewest = upload->joins ? 1 : FEWEST_FETCHERS, seed;
-	struct json *request;
-	struct error err;
+	size_t fetchers = 0, root = UPLOAD_NONE;
+	double began;
 
 	for (size_t i = 0; i < upload->count; i++)
-		fetchers += runs_it(sharing, i) && can_fetch(&upload->sessions[i]);
-	if (fetchers < fewest)
-		return;
-	seed = choose_seed(sharing);
-	if (fetchers - can_fetch(&upload->sessions[seed]) < fewest)
-		return;
-	if (upload->sessions[seed].lacks_program &&
-	    send_first(sharing, seed) * (double)fetchers < serving_s)
-		return;
+		if (sharing->tree.nodes[i].parent == UPLOAD_USER)
+			root = i;
+		else
+			fetchers += runs_it(sharing, i) && can_fetch(&upload->sessions[i]);
 	memcpy(sharing->digest, sharing->program->digest, DIGEST_HEX);
-	if (upload->status[seed] < 0 || upload_key(sharing->key, &err) < 0 ||
+	if (fetchers < (upload->joins ? 1 : FEWEST_FETCHERS) ||
+	    upload_key(sharing->key, IGNORE_ERROR) < 0 ||
 	    (!sharing->program->content.length &&
-	     digest_file(sharing->digest, sharing->program->path, &err) < 0))
-		return;
-	request = json_object_new();
-	json_add_text(request, "key", sharing->key);
-	json_add_text(request, "ports", upload_ports(upload, seed));
-	json_add_bool(request, "program", true);
-	sharing->seed.session = &upload->sessions[seed];
-	if (upload_agent_open(&sharing->seed, request, &err) < 0)
-		log_debug("%s", err.text);
+	     digest_file(sharing->digest, sharing->program->path, IGNORE_ERROR) < 0))
+		return false;
+	if (root == UPLOAD_NONE)
+		return true;
+	provision_program_packed(sharing->program, IGNORE_ERROR);
+	began = clock_now();
+	provide(sharing, root);
+	return (clock_now() - began) * (double)(fetchers + 1) >= serving_s;
+}
+
+static bool is_needed(const struct sharing *sharing)
+{
+	for (size_t i = 0; i < sharing->upload->count; i++)
+		if (runs_it(sharing, i) && sharing->upload->sessions[i].lacks_program)
+			return true;
+	return false;
 }
 
 void upload_program(struct upload *upload)
 {
 	const struct provision_programs *programs = upload->files->programs;
+	SCOPED_FREE struct upload_agent *agents = xcalloc(upload->count, sizeof(*agents));
 
 	for (size_t k = 0; programs && k < programs->count; k++) {
-		struct sharing sharing = { .upload = upload,
-					   .program = &programs->entries[k],
-					   .seed = { .stop = upload->stop } };
-		bool needed = false;
+		struct sharing sharing = { upload, &programs->entries[k], .agents = agents };
+		struct upload_tree *tree = &sharing.tree;
 
-		for (size_t i = 0; i < upload->count; i++)
-			needed |= runs_it(&sharing, i) && upload->sessions[i].lacks_program;
-		if (!needed)
+		if (!is_needed(&sharing))
 			continue;
-		open_seed(&sharing);
-		fanout_all(upload->count, upload->width, provide, &sharing, NULL, IGNORE_ERROR);
-		upload_agent_free_port(&sharing.seed);
-		upload_agent_release(&sharing.seed);
+		upload_tree_init(tree, upload->sessions, upload->count, upload_links(upload));
+		tree->is_shallow = true;
+		for (size_t i = 0; i < upload->count; i++)
+			if (runs_it(&sharing, i))
+				tree->nodes[i].role = upload->sessions[i].lacks_program
+							      ? UPLOAD_NEEDS
+							      : UPLOAD_HAS;
+		upload_tree_build(tree);
+		for (bool serves = begin(&sharing); serves && is_needed(&sharing); sharing.depth++)
+			fanout_all(upload->count, upload->width, provide_and_serve, &sharing, NULL,
+				   IGNORE_ERROR);
+		fanout_all(upload->count, upload->width, finish, &sharing, NULL, IGNORE_ERROR);
+		upload_tree_release(tree);
 	}
 }

@@ -83,6 +83,16 @@ static bool is_reached(const struct upload_node *node)
 	return node->role == UPLOAD_HAS || node->parent != UPLOAD_NONE;
 }
 
+/* In a shallow tree, each level costs time. All wait for a root, so it gets only one child. */
+static size_t cost_of(const struct upload_tree *tree, size_t from, size_t flows)
+{
+	size_t depth = tree->nodes[from].depth;
+
+	if (!tree->is_shallow)
+		return 1 + flows;
+	return (8 + depth) * (flows < (depth ? 2 : 1) ? 1 : 2 + flows);
+}
+
 /* Adds the fastest edge from a reached host; of equal ones that between the closest neighbours in
  * the list of hosts, which is usually in rack order. `exits` counts the edges that leave each rack.
  */
@@ -98,7 +108,8 @@ static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
 			size_t rack = tree->rack_of[from];
 			size_t leaving = rack == tree->rack_of[to] ? 0 : exits[rack];
 			size_t flows = leaving > children[from] ? leaving : children[from];
-			float rate = tree->rates[from * tree->count + to] / (float)(1 + flows);
+			float rate = tree->rates[from * tree->count + to] /
+				     (float)cost_of(tree, from, flows);
 			size_t distance = from < to ? to - from : from - to;
 
 			if (!is_reached(&tree->nodes[from]) || rate < best ||
@@ -113,6 +124,7 @@ static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
 	if (best == 0)
 		return false;
 	tree->nodes[child].parent = parent;
+	tree->nodes[child].depth = tree->nodes[parent].depth + 1;
 	children[parent]++;
 	if (tree->rack_of[parent] != tree->rack_of[child])
 		exits[tree->rack_of[parent]]++;

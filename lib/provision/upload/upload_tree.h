@@ -16,9 +16,9 @@ enum upload_role { UPLOAD_IDLE, UPLOAD_HAS, UPLOAD_NEEDS };
 
 struct upload_node {
 	enum upload_role role;
-	uint64_t held; /* bytes that it has already */
-	bool direct;   /* it must receive from this machine */
-	size_t parent; /* result */
+	uint64_t held;	      /* bytes that it has already */
+	bool direct;	      /* it must receive from this machine */
+	size_t parent, depth; /* results */
 };
 
 /* Zeroed is valid. */
@@ -27,6 +27,7 @@ struct upload_tree {
 	size_t count;
 	float *rates;	 /* [count * count], from * count + to; relative; 0: the edge is unusable */
 	size_t *rack_of; /* [count]: the first host of the same rack */
+	bool is_shallow; /* hosts forward only whole files, so equal links give a binary tree */
 };
 
 /* Takes the rates from `links` (may be NULL) if they cover all hosts. Otherwise assumes that links
