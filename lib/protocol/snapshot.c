@@ -37,13 +37,15 @@ static bool is_inside(const char *name)
 	return inside;
 }
 
-int snapshot_next(struct wire *part, struct snapshot_entry *entry, struct error *err)
+int snapshot_next(struct wire *part, struct snapshot_entry *entry, bool has_bytes,
+		  struct error *err)
 {
 	if (part->left == 0 && !part->failed)
 		return 0;
 	entry->kind = wire_get_u8(part);
 	entry->name = wire_get_text(part);
-	entry->bytes = wire_get_bytes(part, &entry->length);
+	entry->length = has_bytes ? 0 : wire_get_u32(part);
+	entry->bytes = has_bytes ? wire_get_bytes(part, &entry->length) : NULL;
 	if (!part->failed && entry->kind < SNAPSHOT_KINDS && is_inside(entry->name))
 		return 1;
 	free(entry->name);

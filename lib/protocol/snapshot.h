@@ -39,8 +39,9 @@ void snapshot_put(struct buf *part, const struct snapshot_entry *entry);
 void snapshot_put_head(struct buf *part, const struct snapshot_entry *entry);
 
 /* Returns 1 with the next entry of a part, 0 at its end, or -1 if it is malformed. `part` must
- * cover the whole part. The entry's bytes point into the part; the caller frees its name. */
-int snapshot_next(struct wire *part, struct snapshot_entry *entry, struct error *err);
+ * cover the whole part. The entry's bytes, if any, point into it; the caller frees its name. */
+int snapshot_next(struct wire *part, struct snapshot_entry *entry, bool has_bytes,
+		  struct error *err);
 
 /* Returns the suffix of `path` (absolute, or relative to `directory`) that names the file within
  * the directory, or NULL if the file is outside it. */

@@ -297,7 +297,7 @@ int code_snapshot_unpack(struct code_snapshot *out, const char *path, struct err
 	int status = file_read(&packed, path, SIZE_MAX / 2, err);
 	struct wire wire = wire_reader(buf_text(&packed), packed.length);
 
-	while (status == 0 && (status = snapshot_next(&wire, &entry, err)) > 0) {
+	while (status == 0 && (status = snapshot_next(&wire, &entry, true, err)) > 0) {
 		struct buf content = { 0 };
 
 		buf_add(&content, entry.bytes, entry.length);

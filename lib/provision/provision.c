@@ -47,50 +47,26 @@ static const char memory_script[] =
 	"case $dstrain_g in */*) dstrain_g=${dstrain_g%/*} ;; *) break ;; esac; done\n"
 	"done </proc/self/cgroup; } 2>/dev/null\n";
 
-/* There may be thousands of inputs, so each test covers many. Their time proves them unchanged. */
-static void ask_inputs(const struct provision_files *files, struct buf *script)
+/* Compares the times of the `inputs`, or the sizes of the other files, many in each test. */
+static void ask_files(const struct provision_files *files, bool inputs, struct buf *script)
 {
 	for (size_t i = 1; i < files->count;) {
-		SCOPED_BUF struct buf names = { 0 }, times = { 0 };
-
-		for (; i < files->count && names.length < NAMES_BYTES; i++) {
-			const char *digest = files->entries[i].digest;
-
-			if (!files->entries[i].input)
-				continue;
-			buf_addf(&names, " %s", digest);
-			buf_addf(&times, " %lld", (long long)snapshot_time(digest));
-		}
-		if (names.length)
-			buf_addf(script,
-				 "[ \"$(echo $(cd \"$dstrain_c/data\" && stat -c %%Y%s "
-				 "2>/dev/null))\" = '%s' ] &&\n",
-				 names.data, times.data + 1);
-	}
-}
-
-/* Compares the sizes of the other files. With /dev/null, wc always prints a total. */
-static void ask_data(const struct provision_files *files, struct buf *script)
-{
-	for (size_t i = 1; i < files->count;) {
-		SCOPED_BUF struct buf names = { 0 }, sizes = { 0 };
-		unsigned long long total = 0;
+		SCOPED_BUF struct buf names = { 0 }, values = { 0 };
 
 		for (; i < files->count && names.length < NAMES_BYTES; i++) {
 			const struct provision_file *file = &files->entries[i];
 
-			if (file->input)
+			if ((file->input != NULL) != inputs)
 				continue;
 			buf_addf(&names, " %s", file->digest);
-			buf_addf(&sizes, "%llu %s ", (unsigned long long)file->bytes, file->digest);
-			total += file->bytes;
+			buf_addf(&values, " %lld",
+				 inputs ? snapshot_time(file->digest) : (long long)file->bytes);
 		}
 		if (names.length)
-			buf_addf(
-				script,
-				"[ \"$(echo $(cd \"$dstrain_c/data\" && LC_ALL=C wc -c%s /dev/null "
-				"2>/dev/null))\" = '%s0 /dev/null %llu total' ] &&\n",
-				names.data, sizes.data, total);
+			buf_addf(script,
+				 "[ \"$(echo $(cd \"$dstrain_c/data\" && stat -Lc %%%c%s "
+				 "2>/dev/null))\" = '%s' ] &&\n",
+				 inputs ? 'Y' : 's', names.data, values.data + 1);
 	}
 }
 
@@ -127,8 +103,8 @@ static void write_query(const struct host *host, const struct provision_files *f
 
 		buf_addf(script, "[ -d \"%s\" ] && echo workdir\n", path);
 	}
-	ask_inputs(files, script);
-	ask_data(files, script);
+	ask_files(files, true, script);
+	ask_files(files, false, script);
 	buf_addf(script,
 		 "true || echo lacks data\n"
 		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"

@@ -7,16 +7,23 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/base/wire.h"
 #include "lib/protocol/control.h"
-#include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
+
+struct packing {
+	size_t bytes;
+	int fd;
+};
 
 /* Locks a file against removal by uploads of newer versions, until this process ends. The mapping
  * keeps the lock without using up a descriptor. */
@@ -81,4 +88,63 @@ int cache_map_files(const struct control_plan *plan, struct job *job, struct err
 		}
 	}
 	return status;
+}
+
+bool cache_has_input(const struct sent_file *file, struct stat *about)
+{
+	return file->cached && stat(file->cached, about) == 0 &&
+	       (size_t)about->st_size == file->entry.length &&
+	       about->st_mtime == snapshot_time(file->digest) && about->st_mode & S_IRUSR;
+}
+
+char *cache_folder_of(const char *path)
+{
+	SCOPED_FREE char *data = path_parent(path), *cache = path_parent(data);
+
+	return xasprintf("%s/inputs/%s", cache, path_base(path));
+}
+
+int cache_visit(const char *path, sent_file_visit *visit, void *arg, struct error *err)
+{
+	SCOPED_FREE char *folder = cache_folder_of(path);
+	SCOPED_BUF struct buf part = { 0 };
+	int status = file_read(&part, path, SIZE_MAX / 2, err);
+	bool is_index = strncmp(buf_text(&part), CACHE_INDEX, strlen(CACHE_INDEX)) == 0;
+	size_t start = is_index ? strlen(CACHE_INDEX) : 0, count = 0;
+	struct wire wire = wire_reader(buf_text(&part) + start, part.length - start);
+	struct sent_file file = { 0 };
+
+	while (status == 0 && (status = snapshot_next(&wire, &file.entry, !is_index, err)) > 0) {
+		SCOPED_FREE char *identity = path_join(path_base(path), file.entry.name);
+		SCOPED_FREE char *cached = xasprintf("%s/%zu", folder, count++);
+
+		digest_bytes(file.digest, identity, strlen(identity));
+		file.cached = cached;
+		status = visit(arg, &file, err);
+		free(file.entry.name);
+	}
+	return status;
+}
+
+static int pack_file(void *arg, const struct sent_file *file, struct error *err)
+{
+	struct packing *packing = arg;
+	SCOPED_BUF struct buf entry = { 0 };
+	struct stat about;
+
+	snapshot_put_head(&entry, &file->entry);
+	packing->bytes += entry.length + file->entry.length;
+	if (packing->fd >= 0 && (file_read(&entry, file->cached, SIZE_MAX / 2, err) < 0 ||
+				 file_write_all(packing->fd, entry.data, entry.length) < 0))
+		return -1;
+	return cache_has_input(file, &about) ? 0 : -1;
+}
+
+bool cache_repack(const char *path, size_t bytes, int fd)
+{
+	SCOPED_FREE char *folder = cache_folder_of(path);
+	struct packing packing = { .fd = fd };
+
+	return file_exists(folder) && cache_visit(path, pack_file, &packing, IGNORE_ERROR) == 0 &&
+	       packing.bytes == bytes;
 }

@@ -3,6 +3,7 @@
  * {to, round, serves}, and the other side confirms with {}: private addresses are not unique,
  * so a connection may lead to another host of the upload. Then the receiver sends its request.
  */
+#define _GNU_SOURCE /* memfd_create */
 #include "runtime/agent/cache_peer.h"
 
 #include <fcntl.h>
@@ -10,6 +11,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -23,6 +25,7 @@
 #include "lib/system/file.h"
 #include "lib/system/sock.h"
 #include "runtime/agent/address.h"
+#include "runtime/agent/cache.h"
 #include "runtime/agent/cache_link.h"
 #include "runtime/agent/cache_store.h"
 #include "runtime/transport/tls.h"
@@ -82,17 +85,21 @@ static int await_bytes(struct cache_peers *peers, struct cache_link *link, uint6
 	}
 }
 
+/* While a partial file is arriving, the file that it will replace is damaged. */
 static int open_file(const struct store_file *file)
 {
-	int fd = open(file->partial_path, O_RDONLY | O_CLOEXEC);
-	int complete = open(file->path, O_RDONLY | O_CLOEXEC);
+	int fd = file->partial >= 0 ? open(file->partial_path, O_RDONLY | O_CLOEXEC) : -1;
 
-	if (complete < 0 || (uint64_t)lseek(complete, 0, SEEK_END) != file->bytes) {
-		file_close(&complete);
+	if (fd >= 0)
 		return fd;
-	}
+	fd = open(file->path, O_RDONLY | O_CLOEXEC);
+	if ((uint64_t)lseek(fd, 0, SEEK_END) == file->bytes)
+		return fd;
 	file_close(&fd);
-	return complete;
+	fd = memfd_create("part", MFD_CLOEXEC);
+	if (!cache_repack(file->path, file->bytes, fd))
+		file_close(&fd);
+	return fd;
 }
 
 static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64_t round,

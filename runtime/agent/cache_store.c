@@ -19,10 +19,11 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/block.h"
-#include "lib/protocol/snapshot.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/owned.h"
+#include "runtime/agent/cache.h"
 #include "runtime/agent/cache_lease.h"
 
 enum {
@@ -174,8 +175,11 @@ static bool find_complete(struct store_file *file)
 {
 	struct stat about;
 
-	file->complete = stat(file->path, &about) == 0 && (uint64_t)about.st_size == file->bytes &&
-			 (!file->dated || about.st_mtime == snapshot_time(file->digest));
+	file->complete =
+		stat(file->path, &about) == 0 && about.st_mode & S_IRUSR &&
+		(!file->dated || about.st_mtime == snapshot_time(file->digest)) &&
+		((uint64_t)about.st_size == file->bytes ||
+		 (file->dated && (file->complete || cache_repack(file->path, file->bytes, -1))));
 	if (file->complete)
 		file->held = file->bytes;
 	return file->complete;
@@ -319,11 +323,12 @@ void cache_store_remove(const struct cache_store *store, const struct store_file
 {
 	SCOPED_FREE char *record = record_path(store, file->origin, digest);
 	SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, digest);
-	SCOPED_FREE char *partial = xasprintf("%s.part", path);
+	SCOPED_FREE char *partial = xasprintf("%s.part", path), *folder = cache_folder_of(path);
 
 	if (file_exists(record) &&
-	    (count_origins(store, digest) > 1 || (!cache_lease_covers(store->directory, digest) &&
-						  remove_unused(path) && remove_unused(partial))))
+	    (count_origins(store, digest) > 1 ||
+	     (!cache_lease_covers(store->directory, digest) && remove_unused(path) &&
+	      remove_unused(partial) && owned_remove(folder, "inputs", NULL, IGNORE_ERROR) >= 0)))
 		rmdir(record);
 }
 
@@ -360,6 +365,8 @@ static int publish(const struct store_file *file)
 	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
 					  { .tv_sec = snapshot_time(file->digest) } };
 
+	if (file->dated && file_exists(file->path))
+		chmod(file->partial_path, 0600 | CACHE_WRITTEN);
 	if (rename(file->partial_path, file->path) < 0)
 		return -1;
 	return file->dated ? utimensat(AT_FDCWD, file->path, times, 0) : 0;

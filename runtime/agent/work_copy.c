@@ -1,4 +1,6 @@
-/* A host's copy of the directory of a run's program, which is the program's working directory. */
+/* A host's copy of the directory of a run's program, which is the program's working directory.
+ * Nothing stops root from writing through a hard link, so the cache lends each input to one copy at
+ * a time, and checks it before the next use. */
 #define _DEFAULT_SOURCE /* flock, strsep */
 #include "runtime/agent/work_copy.h"
 
@@ -19,44 +21,41 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/base/wire.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/output_files.h"
-#include "lib/protocol/snapshot.h"
 #include "lib/system/checksums.h"
+#include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
 #include "runtime/agent/cache.h"
+#include "runtime/agent/cache_lease.h"
 #include "runtime/job/job.h"
 
 /* Lists the digests of the installed files. Its entry START identifies the latest update. */
 #define INSTALLED ".dstrain-installed"
 #define START	  "."
 #define RESTORED  ".dstrain-restored" /* exists until the first update */
+#define LEASED	  ".dstrain-leased"   /* a lease names this copy while it is in use */
 /* Until an update has finished, has a line "DIGEST NAME" for each file that it began to install. */
 #define JOURNAL ".dstrain-installing"
+#define DAMAGED "cached input '%s' has been modified or removed; run again to upload it"
 
 enum {
 	DATED_BYTES = 1 << 20,	/* larger files, like all inputs, are compared by snapshot_time */
 	HASHED_BYTES = 1 << 30, /* earlier releases installed smaller files without that time */
-	COPIED_BYTES = 1 << 30, /* of large inputs; the others become hard links into the cache */
+	COPIED_BYTES = 1 << 30, /* of large inputs that another copy has; the rest are shared */
+	SPARE_BYTES = 1 << 20,	/* smaller parts stay in the cache after unpacking */
+	NANO = 1000000000,
 };
 
 struct update {
 	const struct control_plan *plan;
 	const char *copy;
 	struct checksums before, after;
+	struct buf index; /* of the current part */
 	uint64_t copied;
 	int journal;
-};
-
-/* A file to install. */
-struct sent {
-	struct snapshot_entry entry;
-	char digest[DIGEST_HEX];
-	bool is_input;
-	const char *cached; /* has the bytes of a large input; or NULL */
 };
 
 /* Returns the name under which this worker prepares a file: on some network file systems, another
@@ -92,22 +91,27 @@ static int make_link(const char *path, const struct snapshot_entry *entry, struc
 	return 0;
 }
 
-/* Python reuses a compiled module if the source has the same size and time in whole seconds. */
-static void distinguish_time(int fd, const char *replaced)
+/* A small source gets a recent time, whose nanoseconds stand for its digest. Python reuses a
+ * compiled module if the source has the same size and time in whole seconds. */
+static void set_time(int fd, const char *replaced, const struct sent_file *sent)
 {
-	struct stat was, is;
+	struct timespec time = { .tv_sec = snapshot_time(sent->digest) };
+	struct stat about;
 
-	if (stat(replaced, &was) == 0 && fstat(fd, &is) == 0 && is.st_mtime <= was.st_mtime)
-		futimens(fd, (const struct timespec[]){ { .tv_nsec = UTIME_OMIT },
-							{ .tv_sec = was.st_mtime + 1 } });
+	if (!sent->cached && sent->entry.length < DATED_BYTES && fstat(fd, &about) == 0) {
+		time = (struct timespec){ about.st_mtime - 1, time.tv_sec % NANO + 1 };
+		if (stat(replaced, &about) == 0 && time.tv_sec <= about.st_mtime)
+			time.tv_sec = about.st_mtime + 1;
+	}
+	futimens(fd, (const struct timespec[]){ { .tv_nsec = UTIME_OMIT }, time });
 }
 
-static int fill(int fd, const struct sent *sent)
+static int fill(int fd, const struct sent_file *sent)
 {
-	int from = sent->cached ? open(sent->cached, O_RDONLY | O_CLOEXEC) : -1;
+	int from = sent->entry.bytes ? -1 : open(sent->cached, O_RDONLY | O_CLOEXEC);
 	ssize_t copied = from < 0 ? -1 : ioctl(fd, FICLONE, from) != 0;
 
-	if (!sent->cached)
+	if (sent->entry.bytes)
 		return file_write_all(fd, sent->entry.bytes, sent->entry.length);
 	while (copied > 0)
 		copied = sendfile(fd, from, NULL, COPIED_BYTES);
@@ -115,52 +119,95 @@ static int fill(int fd, const struct sent *sent)
 	return (int)copied;
 }
 
-static int make_file(const char *temporary, const char *path, const struct sent *sent,
+static int make_file(const char *temporary, const char *path, const struct sent_file *sent,
 		     struct error *err)
 {
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	unsigned mode = sent->entry.kind == SNAPSHOT_PROGRAM ? 0777 : 0666;
 	int status = 0;
 
-	if (fd >= 0)
-		fchmod(fd, file_user_mode(mode) | (mode & 0700));
 	if (fd < 0 || fill(fd, sent) < 0)
 		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	else if (sent->is_input || sent->entry.length >= DATED_BYTES)
-		futimens(fd,
-			 (const struct timespec[]){ { .tv_nsec = UTIME_OMIT },
-						    { .tv_sec = snapshot_time(sent->digest) } });
 	else
-		distinguish_time(fd, path);
+		set_time(fd, path, sent);
 	file_close(&fd);
 	return status;
 }
 
-/* A write through a hard link changes the cached file's time, so the next run replaces the file. */
-static bool share(struct update *update, const struct sent *sent, const char *temporary)
+/* The count of links decides between runs that borrow a file at the same moment. */
+static bool borrow(const struct sent_file *sent, const char *path, struct stat *about)
 {
-	if (update->copied + sent->entry.length > COPIED_BYTES)
-		return link(sent->cached, temporary) == 0;
-	update->copied += sent->entry.length;
+	if (about->st_nlink > 1 || link(sent->cached, path) < 0)
+		return false;
+	if (cache_has_input(sent, about) && about->st_nlink == 2)
+		return true;
+	unlink(path);
 	return false;
 }
 
-static int write_entry(struct update *update, const char *path, const struct sent *sent,
+static bool share(struct update *update, const struct sent_file *sent, const char *temporary)
+{
+	if (!sent->is_large || (update->copied += sent->entry.length) <= COPIED_BYTES)
+		return false;
+	if (update->copied - sent->entry.length <= COPIED_BYTES)
+		log_warn("other runs on this host share large inputs such as '%s'; do not modify "
+			 "them",
+			 sent->entry.name);
+	return link(sent->cached, temporary) == 0;
+}
+
+/* The check is repeated, because another run may write to the file while it is being copied. */
+static int make_input(struct update *update, const char *temporary, const char *path,
+		      const struct sent_file *sent, struct error *err)
+{
+	struct stat before, after;
+
+	if (cache_has_input(sent, &before)) {
+		bool is_linked =
+			!(before.st_mode & CACHE_WRITTEN) &&
+			(borrow(sent, temporary, &before) || share(update, sent, temporary));
+
+		if (!is_linked && make_file(temporary, path, sent, err) < 0)
+			return -1;
+		if (cache_has_input(sent, &after) && after.st_ino == before.st_ino)
+			return 0;
+		unlink(temporary);
+	}
+	if (!sent->entry.bytes)
+		return error_set(err, DAMAGED, sent->entry.name);
+	if (make_file(temporary, path, sent, err) < 0)
+		return -1;
+	unlink(sent->cached);
+	if (link(temporary, sent->cached) < 0)
+		log_debug("cannot cache '%s': %s", path, strerror(errno));
+	return 0;
+}
+
+static int write_entry(struct update *update, const char *path, const struct sent_file *sent,
 		       struct error *err)
 {
 	SCOPED_FREE char *temporary = temporary_path(update);
 	/* The newline comes first, to end a line that a full disk has cut short. */
 	SCOPED_FREE char *line = xasprintf("\n%s %s", sent->digest, sent->entry.name);
-	int status = 0;
+	unsigned mode = sent->entry.kind == SNAPSHOT_PROGRAM ? file_user_mode(0777) | 0700
+							     : file_user_mode(0666) | 0600;
+	struct stat about;
+	int status;
 
 	/* ESTALE: another host has finished the same update, and removed the journal. */
 	if (file_write_all(update->journal, line, strlen(line)) < 0 && errno != ESTALE)
 		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	if (cache_has_input(sent, &about) && about.st_mode == (S_IFREG | mode) &&
+	    borrow(sent, path, &about))
+		return 0;
 	unlink(temporary);
 	if (sent->entry.kind == SNAPSHOT_LINK)
 		status = make_link(temporary, &sent->entry, err);
-	else if (!sent->cached || !share(update, sent, temporary))
+	else if (sent->cached)
+		status = make_input(update, temporary, path, sent, err);
+	else
 		status = make_file(temporary, path, sent, err);
+	if (sent->entry.kind != SNAPSHOT_LINK)
+		chmod(temporary, mode);
 	if (status == 0)
 		status = move_into_place(temporary, path, err);
 	unlink(temporary);
@@ -179,7 +226,7 @@ static bool is_unchanged(const char *path, const char *digest)
 	if (S_ISREG(about.st_mode) && about.st_mtime == snapshot_time(digest))
 		return true;
 	if (S_ISREG(about.st_mode) && about.st_size < HASHED_BYTES)
-		digest_file(found, path, IGNORE_ERROR);
+		digest_cached(found, &(struct file_stamp){ 0 }, path, IGNORE_ERROR);
 	else if ((length = readlink(path, target, sizeof(target))) >= 0)
 		digest_bytes(found, target, (size_t)length);
 	return strcmp(found, digest) == 0;
@@ -206,15 +253,15 @@ static int read_journal(struct checksums *list, const char *copy, struct error *
 	return 0;
 }
 
-/* Needs no lock: an update replaces INSTALLED before it removes the journal, which is read first.
- */
+/* Needs no lock: an update replaces INSTALLED before removing the journal, which is read first. */
 static int read_installed(struct checksums *out, const char *copy, struct error *err)
 {
 	SCOPED_FREE char *list_path = path_join(copy, INSTALLED);
 	SCOPED(checksums_release) struct checksums older = { 0 }, newer = { 0 };
 
 	if (read_journal(&newer, copy, err) < 0 ||
-	    (file_exists(list_path) && checksums_read(&older, list_path, err) < 0))
+	    (file_exists(list_path) &&
+	     checksums_read(newer.count ? &older : out, list_path, err) < 0))
 		return -1;
 	for (size_t i = 0; i < older.count; i++)
 		if (!checksums_find(&newer, older.entries[i].name))
@@ -226,16 +273,18 @@ static int read_installed(struct checksums *out, const char *copy, struct error 
 }
 
 /* In a new copy, existing files are restored outputs. */
-static int install(struct update *update, const struct sent *sent, struct error *err)
+static int install(void *arg, const struct sent_file *sent, struct error *err)
 {
+	struct update *update = arg;
 	const char *name = sent->entry.name, *installed = checksums_find(&update->before, name);
 	SCOPED_FREE char *path = path_join(update->copy, name);
-	struct stat about;
+	bool exists = lstat(path, &(struct stat){ 0 }) == 0;
 
+	snapshot_put_head(&update->index, &sent->entry);
 	checksums_add(&update->after, name, sent->digest);
-	if (is_unchanged(path, sent->digest))
+	if (exists && is_unchanged(path, sent->digest))
 		return 0;
-	if (lstat(path, &about) < 0 || snapshot_is_source(name) || is_unchanged(path, installed))
+	if (!exists || snapshot_is_source(name) || is_unchanged(path, installed))
 		return write_entry(update, path, sent, err);
 	if (installed ? strcmp(sent->digest, installed) != 0 : update->before.count > 0)
 		log_warn("not replacing '%s' with your newer version, because the training "
@@ -244,43 +293,47 @@ static int install(struct update *update, const struct sent *sent, struct error 
 	return 0;
 }
 
-/* Small inputs are not hashed again: the part's digest and the name identify each of them. */
-static int install_part(struct update *update, const char *cached, bool is_input, struct error *err)
+static int install_source(void *update, const struct sent_file *file, struct error *err)
 {
-	SCOPED_BUF struct buf part = { 0 };
-	int status = file_read(&part, cached, SIZE_MAX / 2, err);
-	struct wire wire = wire_reader(part.data, part.length);
-	struct sent sent = { .is_input = is_input };
+	struct sent_file sent = { .entry = file->entry };
 
-	while (status == 0 && (status = snapshot_next(&wire, &sent.entry, err)) > 0) {
-		SCOPED_FREE char *identity = path_join(path_base(cached), sent.entry.name);
+	digest_bytes(sent.digest, sent.entry.bytes, sent.entry.length);
+	return install(update, &sent, err);
+}
 
-		if (is_input)
-			digest_bytes(sent.digest, identity, strlen(identity));
-		else
-			digest_bytes(sent.digest, sent.entry.bytes, sent.entry.length);
-		status = install(update, &sent, err);
-		free(sent.entry.name);
-	}
-	return status;
+/* Afterwards replaces the part with its index, so that the data take their space only once. */
+static int install_part(struct update *update, struct sent_file part, mode_t mode,
+			struct error *err)
+{
+	SCOPED_FREE char *folder = cache_folder_of(part.cached),
+			 *temporary = temporary_path(update);
+	size_t bytes = part.entry.length;
+
+	buf_addf(&update->index, CACHE_INDEX);
+	if (dir_make(folder, err) < 0 || owned_create(folder, "inputs", err) < 0 ||
+	    cache_visit(part.cached, install, update, err) < 0)
+		return -1;
+	part.entry.bytes = update->index.data;
+	part.entry.length = update->index.length;
+	if (!(mode & CACHE_WRITTEN) && bytes >= part.entry.length + SPARE_BYTES &&
+	    cache_repack(part.cached, bytes, -1) &&
+	    make_file(temporary, part.cached, &part, err) == 0)
+		rename(temporary, part.cached);
+	return 0;
 }
 
 /* `name` is "" for a part. A large file arrives by itself, without its mode. */
 static int install_input(struct update *update, char *name, const char *cached, struct error *err)
 {
-	struct sent sent = { .entry = { .name = name, .kind = SNAPSHOT_PROGRAM },
-			     .is_input = true,
-			     .cached = cached };
+	struct sent_file sent = { { name, SNAPSHOT_PROGRAM }, .cached = cached, .is_large = true };
 	struct stat about;
 
 	snprintf(sent.digest, sizeof(sent.digest), "%s", path_base(cached));
 	if (stat(cached, &about) < 0 || about.st_mtime != snapshot_time(sent.digest))
-		return error_set(
-			err,
-			"cached input '%s' has been modified or removed; run again to upload it",
-			cached);
+		return error_set(err, DAMAGED, cached);
 	sent.entry.length = (size_t)about.st_size;
-	return *name ? install(update, &sent, err) : install_part(update, cached, true, err);
+	update->index.length = 0;
+	return *name ? install(update, &sent, err) : install_part(update, sent, about.st_mode, err);
 }
 
 /* Skips the plan's other files. */
@@ -295,38 +348,57 @@ static int install_sent(struct update *update, uint32_t i, const char *directory
 		return 0;
 	if (cache_check(cached, plan->digests[i], err) < 0)
 		return -1;
-	return install_part(update, cached, false, err);
+	return cache_visit(cached, install_source, update, err);
 }
 
-/* Removes the files that are no longer sent, unless the program has changed them. */
-static void remove_obsolete(const struct update *update)
+/* Removes the unchanged files that are no longer sent and have at least this number of links. */
+static void remove_obsolete(const struct update *update, nlink_t links)
 {
 	for (size_t i = 0; i < update->before.count; i++) {
 		const struct checksum *installed = &update->before.entries[i];
 		SCOPED_FREE char *path = path_join(update->copy, installed->name);
+		struct stat about;
 
-		if (!checksums_find(&update->after, installed->name) &&
-		    is_unchanged(path, installed->digest))
+		if (!checksums_find(&update->after, installed->name) && lstat(path, &about) == 0 &&
+		    about.st_nlink >= links && is_unchanged(path, installed->digest))
 			unlink(path);
 	}
+}
+
+/* Takes the inputs back from a copy that no worker uses. Its next update installs them again. */
+static void recall(const char *cache, const char *id)
+{
+	SCOPED_FREE char *copy = xasprintf("%s/work/%s", cache, id);
+	SCOPED_FREE char *lock_path = xasprintf("%s.lock", copy), *mark = path_join(copy, LEASED);
+	int lock = file_exists(mark) ? open(lock_path, O_WRONLY | O_CLOEXEC) : -1;
+	struct update idle = { .copy = copy };
+
+	if (flock(lock, LOCK_EX | LOCK_NB) == 0 && !cache_lease_covers(cache, id) &&
+	    read_installed(&idle.before, copy, IGNORE_ERROR) == 0 && unlink(mark) == 0)
+		remove_obsolete(&idle, 2);
+	checksums_release(&idle.before);
+	file_close(&lock);
 }
 
 static int install_all(struct update *update, const char *directory, struct error *err)
 {
 	SCOPED_FREE char *temporary = temporary_path(update);
 	SCOPED_FREE char *list_path = path_join(update->copy, INSTALLED);
+	SCOPED_FREE char *work = path_parent(update->copy);
+	SCOPED_DIR DIR *copies = opendir(work);
 
+	for (const struct dirent *entry; copies && (entry = readdir(copies));)
+		recall(update->plan->cache_dir, entry->d_name);
 	for (uint32_t i = 0; i < update->plan->files; i++)
 		if (install_sent(update, i, directory, err) < 0)
 			return -1;
 	if (checksums_write(&update->after, temporary, err) < 0)
 		return -1;
-	remove_obsolete(update);
+	remove_obsolete(update, 1);
 	return move_into_place(temporary, list_path, err);
 }
 
-/* Identifies this start of the run and its files, so that only its first worker updates the copy.
- */
+/* Identifies this start of the run and its files, so only its first worker updates the copy. */
 static void digest_start(char digest[DIGEST_HEX], const struct control_plan *plan)
 {
 	struct digest *all = digest_begin();
@@ -340,6 +412,8 @@ static void digest_start(char digest[DIGEST_HEX], const struct control_plan *pla
 static int update_locked(struct update *update, const char *directory, struct error *err)
 {
 	SCOPED_FREE char *journal = path_join(update->copy, JOURNAL);
+	SCOPED_FREE char *mark = path_join(update->copy, LEASED);
+	bool is_leased = cache_lease_covers(update->plan->cache_dir, update->plan->work);
 	char start[DIGEST_HEX];
 	const char *latest;
 	int status;
@@ -350,24 +424,20 @@ static int update_locked(struct update *update, const char *directory, struct er
 	digest_start(start, update->plan);
 	checksums_add(&update->after, START, start);
 	latest = checksums_find(&update->before, START);
-	if (latest && strcmp(latest, start) == 0)
+	if (latest && strcmp(latest, start) == 0 && file_exists(mark) == is_leased &&
+	    !file_exists(journal))
 		return 0;
 	update->journal = open(journal, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	if (update->journal < 0)
 		return error_set(err, "cannot write '%s': %s", journal, strerror(errno));
+	unlink(mark);
+	if (is_leased)
+		file_write_unsynced(mark, "", 0, IGNORE_ERROR);
 	status = install_all(update, directory, err);
 	file_close(&update->journal);
 	if (status == 0)
 		unlink(journal);
 	return status;
-}
-
-/* A new copy is absent, or has nothing but restored outputs. */
-static bool is_new(const char *copy)
-{
-	SCOPED_FREE char *mark = path_join(copy, RESTORED);
-
-	return !file_exists(copy) || unlink(mark) == 0;
 }
 
 /* Gives the lock the time at which the copy was created: later files count as the program's. */
@@ -376,9 +446,10 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 	SCOPED_FREE char *work = path_join(plan->cache_dir, "work");
 	SCOPED_FREE char *copy = path_join(work, plan->work);
 	SCOPED_FREE char *lock_path = xasprintf("%s.lock", copy);
+	SCOPED_FREE char *restored = path_join(copy, RESTORED);
 	struct update update = { .plan = plan, .copy = copy };
 	bool lost_lock = file_exists(copy) && !file_exists(lock_path);
-	bool created;
+	bool created; /* the copy is absent, or has nothing but restored outputs */
 	int lock, status;
 
 	if (dir_make(work, err) < 0)
@@ -388,8 +459,9 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 		error_set(err, "cannot write '%s': %s", lock_path, strerror(errno));
 		return NULL;
 	}
+	cache_lease_add(plan->work);
 	flock(lock, LOCK_EX);
-	created = is_new(copy);
+	created = !file_exists(copy) || unlink(restored) == 0;
 	if (lost_lock) /* any file may be the program's */
 		futimens(lock, (const struct timespec[2]){ { 0 }, { 0 } });
 	status = update_locked(&update, directory, err);
@@ -398,6 +470,7 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 	close(lock);
 	checksums_release(&update.before);
 	checksums_release(&update.after);
+	buf_release(&update.index);
 	return status < 0 ? NULL : TAKE(copy);
 }
 
@@ -423,8 +496,10 @@ int work_copy_omit_installed(struct output_files *files, const char *copy, struc
 	for (size_t i = 0; i < files->count; i++) {
 		const char *sent = checksums_find(&installed, files->entries[i].name);
 		SCOPED_FREE char *path = path_join(copy, files->entries[i].name);
+		uint64_t time = sent ? snapshot_time(sent) : 0, ns = files->entries[i].modified_ns;
+		bool is_dated = ns / NANO == time || ns % NANO == time % NANO + 1; /* by set_time */
 
-		if (is_unchanged(path, sent))
+		if (sent && (is_dated || is_unchanged(path, sent)))
 			free(files->entries[i].name);
 		else
 			files->entries[kept++] = files->entries[i];

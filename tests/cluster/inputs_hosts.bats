@@ -31,6 +31,60 @@ launch() { # [FLAGS] -- COMMAND...
 	run -1 lab exec h2 grep -rl made-up /root/.cache/dstrain --exclude-dir=bin
 }
 
+# Makes an input of 30 files and 3 MB, and their digests.
+make_set() {
+	mkdir -p project/data
+	cd project || return
+	head -c 3000000 /dev/urandom | split -d -b 100000 - data/
+	sha256sum data/* >sums
+}
+
+with_set() { # HOSTS RUN COMMAND [FLAGS]
+	DSTRAIN_SSH_CONFIG=$LAB_DIR/pair/ssh_config user run --launch -H "$1" --run-dir "../$2" --set inputs=data "${@:4}" -- sh -ec "$3"
+}
+
+cache_kib() {
+	lab exec h1 du -sk --exclude=bin --exclude=python /root/.cache/dstrain | cut -f 1
+}
+
+@test "inputs are unpacked once, stored once, passed on, replaced and cleaned" {
+	make_set
+	with_set h1 a 'stat -c "%i %h %a" data/*; chmod 400 data/00'
+	with_set h1 b 'stat -c "%i %h %a" data/*'
+	cmp ../{a,b}/logs/rank-0.log
+	run -1 grep -v ' 2 ' ../b/logs/rank-0.log
+	[ "$(cache_kib)" -lt 4500 ]
+	run -0 with_set h1,h2 c 'sha256sum -c --quiet sums'
+	assert_output --regexp 'h2: 2\.9 MiB of 2\.9 MiB received from h1'
+	echo more >>data/01
+	with_set h1 d true
+	[ "$(cache_kib)" -lt 4500 ]
+	user clean --hosts ../hosts.yaml --force
+	run -1 lab exec h1 test -e /root/.cache/dstrain/inputs
+}
+
+@test "a modified input is an output, and reaches no concurrent or later run" {
+	make_set
+	await='await() { until [ -e /root/$1 ]; do sleep 0.1; done; }'
+	with_set h1 a "$await; touch /root/a; await b; echo x >>data/00; echo x 1<>data/01; touch /root/written" 3>&- &
+	until_true lab exec h1 test -e /root/a
+	with_set h1 b "$await; echo x >data/02; touch /root/b; await written; grep -v /02 sums | sha256sum -c"
+	wait $!
+	assert_equal "$(cd .. && echo [ab]/outputs/data/*)" 'a/outputs/data/00 a/outputs/data/01 b/outputs/data/02'
+	with_set h1,h2 c 'sha256sum -c sums; echo x >data/00'
+	run -0 with_set h1 d 'sha256sum -c sums'
+	refute_output --partial MiB
+}
+
+@test "a kept working directory gives its inputs to the next run, and gets them back intact" {
+	make_set
+	run -1 with_set h1 a 'sha256sum -c sums; [ -e kept ] || { touch kept; false; }' --set outputs_limit=0
+	with_set h1 b '[ $(stat -c %h data/00) = 2 ]; echo x >data/00'
+	DSTRAIN_SSH_CONFIG=$LAB_DIR/pair/ssh_config run -0 user resume ../a
+	assert_output --partial '2.9 MiB sent'
+	assert_output --partial 'left 1 new file '
+}
+
 @test "the error names an ignored Python module that the program imports" {
 	mkdir -p 'project[1]'/src/pkg/made
 	cd 'project[1]'

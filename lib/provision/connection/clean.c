@@ -99,6 +99,8 @@ static const char cache_rules[] =
 	"unpacked-*) is_hex \"$(echo \"${n#*-}\" | sed \"s/-//g; s/.half//\")\" 34 && drop data "
 	";;\n"
 	"*) is_hex \"${n%%.*}\" 64 && is_copy \"${n%%.*}\" .part && drop data ;; esac; }\n"
+	"in_inputs() { is_work \"$f\" inputs && item data && { [ $dry = 1 ] ||\n"
+	"remove_work \"$f\" inputs || [ ! -d \"$f\" ] || echo failed 0 \"$f\"; }; }\n"
 	"in_origins() { is_hex \"${n%.*}\" 64 && each \"$f\" false; }\n"
 	"in_digests() { n=${n%" FILE_TEMPORARY "}\n"
 	"case $n in *-*) is_hex \"${n%-*}${n##*-}\" 2 && drop ;; *) false ;; esac; }\n"
@@ -132,6 +134,7 @@ static const char cache_rules[] =
 	"echo failed 0 \"$f\"; }\n"
 	"in_cache() { case $n in\n"
 	"bin | data | origins | digests | links | leases | python | runs) each \"$f\" in_$n ;;\n"
+	"inputs) each \"$f\" in_inputs ;;\n"
 	"work | environments) each \"$f\" in_$n && { each \"$f\" work_lock || :; } ;;\n"
 	"*) false ;; esac; }\n";
 

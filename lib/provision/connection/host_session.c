@@ -327,7 +327,7 @@ static void add_skipped(struct buf *script)
 
 /* Compiled modules of Python are no results. Hosts with a common home directory may do this at the
  * same time: the lock goes last, and without it nothing is removed. -cnewer also finds
- * files that were moved or unpacked there with old times; BusyBox lacks it. */
+ * files that were moved or unpacked there with old times; BusyBox lacks it. Inputs have 2 links. */
 static int tidy_one(void *arg, size_t i, struct error *err)
 {
 	struct tidying *tidying = arg;
@@ -348,7 +348,8 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "[ -e \"$d.lock\" ] || exit 0\n"
 		 "new() { find \"$d\" ! -type d $1 \"$d.lock\" ! -name \"*.pyc\" ! -name "
 		 "\".dstrain-*\"; }\n"
-		 "n=$({ new -cnewer 2>/dev/null || new -newer || echo; } | wc -l)\n"
+		 "n=$({ new '! -links 2 -cnewer' && new '-links 2 -newer' || new -newer ||\n"
+		 "echo; } 2>/dev/null | wc -l)\n"
 		 "fi\n"
 		 "if [ $n -gt 0 ]; then echo $n; exit 0; fi\n"
 		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"

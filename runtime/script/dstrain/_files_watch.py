@@ -92,8 +92,8 @@ class Watcher:
             self._changes[name] = Change(None, True)
 
     def _is_recent(self, status: os.stat_result) -> bool:
-        """Another run changes the ctime of a cached input by making a hard link to it."""
-        time = status.st_mtime if status.st_nlink > 1 else status.st_ctime
+        """Another run changes the ctime of a cached input by making a third link to it."""
+        time = status.st_mtime if status.st_nlink > 2 else status.st_ctime
         return not self._since or time >= self._since
 
     def _examine(self, directory: str, base: str, written: bool = False) -> None:

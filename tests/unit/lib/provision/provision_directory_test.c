@@ -134,6 +134,8 @@ static void only_changed_inputs_are_sent_again(void **state)
 	assert_true(
 		send_and_compare(&inputs, "echo x | tee -a data/large data/sub/xaa >/dev/null") >
 		20000000);
+	/* Inputs that a program modifies are sent once more, and from then on copied. */
+	assert_true(send_and_compare(&inputs, "echo x | tee data/large >data/sub/xaa") > 17000000);
 	assert_in_range(send_and_compare(&inputs, "true"), 1, 10000);
 	shell("echo 2 >many/data/sub/xab");
 	assert_in_range(send_and_compare(&inputs,

@@ -87,6 +87,33 @@ static void inputs_of_unfinished_updates_are_no_outputs_and_are_replaced(void **
 	assert_false(file_exists(COPY "/obsolete"));
 }
 
+/* The file is removed after the listing, so reading it would fail. */
+static void an_unchanged_source_is_recognised_from_the_listing_alone(void **state)
+{
+	char cache[] = "sources", work[] = "id", name[] = "train.py", program[] = "program";
+	char digest[DIGEST_HEX], *paths[] = { program }, *digests[] = { digest };
+	const struct control_plan plan = {
+		.cache_dir = cache, .work = work, .files = 1, .paths = paths, .digests = digests
+	};
+	SCOPED(output_files_release) struct output_files files = { 0 };
+	SCOPED_FREE char *cached = NULL, *copy = NULL;
+	SCOPED_BUF struct buf part = { 0 };
+	struct error err;
+
+	(void)state;
+	snapshot_put(&part, &(struct snapshot_entry){ name, SNAPSHOT_FILE, "pass", 4 });
+	digest_bytes(digest, part.data, part.length);
+	cached = path_join("sources/data", digest);
+	assert_int_equal(dir_make("sources/data", &err), 0);
+	assert_int_equal(file_write(cached, part.data, part.length, &err), 0);
+	copy = work_copy_update(&plan, program, &err);
+	assert_int_equal(output_files_list(&files, copy, &(struct opt_texts){ 0 }, &err), 0);
+	assert_int_equal(files.count, 1);
+	assert_int_equal(unlink("sources/work/id/train.py"), 0);
+	assert_int_equal(work_copy_omit_installed(&files, copy, &err), 0);
+	assert_int_equal(files.count, 0);
+}
+
 static void a_damaged_record_of_inputs_fails_the_listing(void **state)
 {
 	struct error err;
@@ -102,6 +129,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_work_copy_that_cannot_be_locked_is_not_updated),
 		cmocka_unit_test(inputs_of_unfinished_updates_are_no_outputs_and_are_replaced),
+		cmocka_unit_test(an_unchanged_source_is_recognised_from_the_listing_alone),
 		cmocka_unit_test(a_damaged_record_of_inputs_fails_the_listing),
 	};
 
