@@ -23,6 +23,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/progress.h"
 #include "lib/rundir/runs.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -100,6 +101,7 @@ static void print_run(const struct run *run)
 {
 	struct table table = { .align = "ll" };
 	const char *error = json_get_text(run->facts, "error");
+	SCOPED_FREE char *copy = safe_copy_show(run->facts);
 
 	table_add_pair(&table, "run", "%s", run->dir);
 	table_add_pair(&table, "state", "%s", run_state(run));
@@ -113,6 +115,9 @@ static void print_run(const struct run *run)
 	table_add_pair(&table, "started", "%s",
 		       moment_show(json_get_real(run->facts, "started", 0)).text);
 	add_training(&table, run->facts, run->live);
+	if (copy)
+		table_add_pair(&table, "safe copy", "%s", copy);
+	add_text(&table, json_get(run->facts, "backup"), "warning", "warning");
 	add_text(&table, run->facts, "advice", "note");
 	if (run->live && strcmp(run_state(run), "waiting") != 0)
 		add_seconds(&table, run->facts, "left_s", "time left");
@@ -221,6 +226,7 @@ static int status(const struct flags *flags)
 	if (recover_find(&run, flags->operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	warn_overlap(&run);
+	safe_copy_add(run.facts, run.dir);
 	if (flags->json) {
 		output_json(run.facts);
 	} else {

@@ -32,6 +32,7 @@
 #include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -238,6 +239,7 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	train_inputs_add_result(train, json);
 	if (train->outputs)
 		outputs_add_result(train->outputs, json);
+	safe_copy_add(json, train->rundir.path);
 	if (train->command.skipped || job_continues(&train->load->job))
 		json_add_count(json, "skipped_samples", train->command.skipped);
 	if (train->command.amended)

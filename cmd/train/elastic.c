@@ -27,6 +27,7 @@
 #include "lib/hosts/hosts_load.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/adoption.h"
+#include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
@@ -583,6 +584,8 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 	const struct survivors *survivors = &elastic->views.survivors;
 	const struct train *train = elastic->train;
 
+	if (train->outputs)
+		outputs_finish(train->outputs, &survivors->sessions, train->server);
 	if (survivors->mark[0] && provision_archive(&train->files))
 		host_sessions_tidy(&survivors->sessions, &train->files.workdir,
 				   train->flags->fanout);

@@ -30,6 +30,7 @@
 #include "lib/rundir/progress.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/run_file.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -553,6 +554,7 @@ void summary_log(const struct json *result)
 	const char *error = json_get_text(result, "error"),
 		   *report = json_get_text(result, "report");
 	unsigned long long saved = json_get_count(result, "checkpoint_step", 0);
+	SCOPED_FREE char *copy = safe_copy_show(result);
 
 	if (summary_is_done(result)) {
 		SCOPED_FREE char *rise = scores_loss_rise(result);
@@ -562,6 +564,8 @@ void summary_log(const struct json *result)
 			log_warn("%s", rise);
 		return;
 	}
+	if (copy)
+		log_info("safe copy: %s", copy);
 	if (json_get(result, "command") && json_get_real(result, "elapsed_s", 0) > 0) {
 		fputs(report && !echo_has_shown(report) ? report : "", stderr);
 		log_launched(result, error);

@@ -109,9 +109,10 @@ struct train {
 	struct train_hooks hooks;
 	/* Another machine has prepared and logged the only attempt, and reports its end. */
 	bool is_adopted;
-	bool is_handed_over; /* out: a host supervises the attempt, so there is no result yet */
-	bool begun;	     /* training has started */
-	uint64_t saved_step; /* out: newest checkpoint, or 1 once launched programs run */
+	const char *coordinator; /* the name of this host, if so */
+	bool is_handed_over;	 /* out: a host supervises the attempt, so there is no result yet */
+	bool begun;		 /* training has started */
+	uint64_t saved_step;	 /* out: newest checkpoint, or 1 once launched programs run */
 };
 
 struct network_env train_network(const struct train *train); /* of the hosts that train */

@@ -65,6 +65,16 @@ static bool is_users(const void *arg, const char *name)
 			  is_read ? &content : NULL) != SECRECY_NONE;
 }
 
+static bool shares_files(const struct train *train)
+{
+	const struct opt_texts *variables = &train->files.variables;
+
+	for (size_t i = 0; i < variables->count; i++)
+		if (strcmp(variables->values[i], "DSTRAIN_SHARE_FILES=0") == 0)
+			return false;
+	return train->load->command && job_kind(&train->load->job)->synchronises;
+}
+
 struct outputs *train_outputs_new(struct train *train)
 {
 	const struct job *job = &train->load->job;
@@ -84,5 +94,9 @@ struct outputs *train_outputs_new(struct train *train)
 				       .work_id = train->files.workdir.id,
 				       .every_s = params->outputs_s,
 				       .width = train->flags->fanout,
+				       .files = train->is_adopted ? NULL : &train->files,
+				       .coordinator = train->coordinator,
+				       .shares = shares_files(train),
+				       .allows_older = train->flags->allow_changes,
 				       .resumes = train->load->recorded });
 }

@@ -299,6 +299,7 @@ static int coordinator_load(struct coordinator *coordinator, struct error *err)
 	train->subset = (struct train_subset){ .load = train->load, .hosts = &train->hosts };
 	train->privacy.unprotected = json_get_bool(request, "unprotected", false);
 	train->snapshot.source.directory = xstrdup(train->rundir.path);
+	train->coordinator = json_get_text(coordinator->record, "coordinator");
 	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
 		 json_get_text(coordinator->record, "work"));
 	train_find_checkpoint(train, err);

@@ -273,8 +273,10 @@ static int transfer(struct handover *handover, struct error *err)
 		.root = train->rundir.path
 	};
 
-	if (train->outputs)
-		outputs_end(train->outputs, false, NULL);
+	if (train->outputs) {
+		outputs_end(train->outputs, OUTPUT_STOPPED, NULL);
+		outputs_finish(train->outputs, handover->sessions, NULL);
+	}
 	metrics_close(TAKE(train->metrics), NULL);
 	run_file_remove(mirror.root, RUNDIR_ENDING);
 	mirror_select(&mirror, MIRROR_DEFINITION | MIRROR_RESULTS);

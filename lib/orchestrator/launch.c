@@ -516,6 +516,14 @@ static int check_hosts(const struct launch *launch, struct error *err)
 				 what, err);
 }
 
+static enum output_moment moment_of(const struct supervise *supervision, enum supervise_end end)
+{
+	if (end == SUPERVISE_DONE)
+		return OUTPUT_FINISHED;
+	return end == SUPERVISE_STOPPED && supervision->script.exited_cleanly ? OUTPUT_STOPPED
+									      : OUTPUT_INTERRUPTED;
+}
+
 static enum supervise_end launch_run(struct start *start, struct error *err)
 {
 	struct launch *launch = start->launch;
@@ -542,6 +550,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		supervision->arg = start;
 		supervision->open_relay = open_relay;
 		supervision->abandon = abandon_host;
+		supervision->outputs = launch->outputs;
 		supervision->world = start->plan.world;
 		supervision->heartbeat = start->heartbeat;
 		supervision->channels = start->channels;
@@ -549,7 +558,9 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		end = supervise(supervision, err);
 	}
 	if (launch->outputs)
-		outputs_end(launch->outputs, end == SUPERVISE_DONE, supervision->server);
+		outputs_end(launch->outputs, moment_of(supervision, end), supervision->server);
+	if (launch->outputs && (!launch->survivors || launch->coordinator))
+		outputs_finish(launch->outputs, &start->sessions, supervision->server);
 	if (supervision->channels && !launch->survivors && provision_archive(launch->files))
 		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
 	if (!launch->survivors)

@@ -25,6 +25,7 @@
 #include "lib/orchestrator/status.h"
 #include "lib/orchestrator/watch.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/programs.h"
@@ -448,6 +449,9 @@ static enum supervise_end watch(struct watch *w, struct error *err)
 		retry_writes(w);
 		handle_save(w);
 		stall_check(w);
+		if (w->s->outputs)
+			outputs_poll(w->s->outputs,
+				     w->s->stepped > 0 ? progress_totals(w->s->progress).step : 0);
 		if (halt_aborts(&w->halt, err)) {
 			stall_explain(w, err);
 			return SUPERVISE_ABORTED;

@@ -19,6 +19,7 @@ struct host;
 struct json;
 struct manifest;
 struct control_server;
+struct outputs;
 struct progress;
 struct programs;
 struct heartbeat;
@@ -99,6 +100,7 @@ struct supervise {
 	struct heartbeat *heartbeat; /* serves `channels` */
 	struct progress *progress;   /* NULL unless it trains */
 	struct programs *programs;   /* NULL unless the ranks run a command */
+	struct outputs *outputs;     /* may be NULL */
 	struct collect *collect;
 	const char *restore_dir; /* a checkpoint's directory, or NULL */
 	/* The checkpoint's manifest or, without restore_dir, a description of the workers'

@@ -250,6 +250,47 @@ void output_files_add(struct output_files *files, const struct output_file *file
 	files->entries[files->count++].name = xstrdup(file->name);
 }
 
+struct output_files output_files_copy(const struct output_files *files)
+{
+	struct output_files copy = { 0 };
+
+	for (size_t i = 0; i < files->count; i++)
+		output_files_add(&copy, &files->entries[i]);
+	return copy;
+}
+
+void output_files_update(struct output_files *sorted, const struct output_files *changes)
+{
+	for (size_t i = 0; i < sorted->count; i++)
+		if (output_files_find(changes, sorted->entries[i].name))
+			sorted->entries[i].flags |= OUTPUT_GONE;
+	for (size_t i = 0; i < changes->count; i++)
+		output_files_add(sorted, &changes->entries[i]);
+	output_files_omit(sorted, OUTPUT_GONE);
+	output_files_sort(sorted);
+}
+
+void output_files_omit(struct output_files *files, uint32_t flags)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < files->count; i++)
+		if (files->entries[i].flags & flags)
+			free(files->entries[i].name);
+		else
+			files->entries[kept++] = files->entries[i];
+	files->count = kept;
+}
+
+uint64_t output_files_bytes(const struct output_files *files, uint32_t omitted)
+{
+	uint64_t bytes = 0;
+
+	for (size_t i = 0; i < files->count; i++)
+		bytes += files->entries[i].flags & omitted ? 0 : files->entries[i].size;
+	return bytes;
+}
+
 static int compare_files(const void *a, const void *b)
 {
 	return strcmp(((const struct output_file *)a)->name, ((const struct output_file *)b)->name);
@@ -295,6 +336,17 @@ bool output_file_same(const struct output_file *one, const struct output_file *o
 	return one && other && one->size == other->size && one->modified_ns == other->modified_ns;
 }
 
+bool output_file_is_copy(const struct output_file *copy, const struct output_file *original)
+{
+	/* Those of ext4, NTFS, UFS, exFAT, ext3 and FAT. */
+	static const uint64_t ticks_ns[] = { 1, 100, 1000, 10000000, 1000000000, 2000000000 };
+
+	for (size_t i = 0; copy && original && i < ARRAY_SIZE(ticks_ns); i++)
+		if (copy->modified_ns == original->modified_ns / ticks_ns[i] * ticks_ns[i])
+			return copy->size == original->size;
+	return false;
+}
+
 void output_file_put(struct buf *out, const struct output_file *file)
 {
 	wire_put_text(out, file->name);
@@ -313,6 +365,24 @@ struct output_file output_file_get(struct wire *wire)
 	file.mode = file.flags >> MODE_SHIFT & 0777;
 	file.flags &= (1U << MODE_SHIFT) - 1;
 	return file;
+}
+
+void output_file_put_frozen(struct buf *out, const struct output_file *file)
+{
+	output_file_put(out, file);
+	wire_put_text(out, file->digest);
+}
+
+void output_files_get(struct output_files *files, struct wire *wire)
+{
+	struct output_file file = output_file_get(wire);
+	SCOPED_FREE char *digest = wire_get_text(wire);
+
+	if (strspn(digest, "0123456789abcdef") == DIGEST_HEX - 1)
+		memcpy(file.digest, digest, DIGEST_HEX - 1);
+	if (!wire->failed)
+		output_files_add(files, &file);
+	free(file.name);
 }
 
 bool output_link_is_inner(const char *name, const char *target)
@@ -388,10 +458,13 @@ int output_move(const char *root, const char *from, const char *to, struct error
 	const char *old = from, *new = to;
 	int source = open_parent(root, &old, false);
 	int target = source < 0 ? -1 : open_parent(root, &new, true);
+	SCOPED_FREE char *path = path_join(root, to);
 	int status = 0;
 
+	if (target >= 0) /* an emptied directory may become a file or a link */
+		unlinkat(target, new, AT_REMOVEDIR);
 	if (target < 0 || renameat(source, old, target, new) < 0)
-		status = error_set(err, "cannot write '%s/%s': %s", root, to, strerror(errno));
+		status = output_write_error(path, err);
 	else
 		remove_parents(root, from);
 	file_close(&source);
@@ -407,4 +480,24 @@ void output_remove(const char *root, const char *name)
 	if (dir >= 0 && unlinkat(dir, base, 0) == 0)
 		remove_parents(root, name);
 	file_close(&dir);
+}
+
+int output_set_time(const char *path, const struct output_file *file)
+{
+	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
+					  { .tv_sec = (time_t)(file->modified_ns / 1000000000),
+					    .tv_nsec = (long)(file->modified_ns % 1000000000) } };
+
+	return utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW);
+}
+
+int output_write_error(const char *path, struct error *err)
+{
+	bool is_full = errno == ENOSPC || errno == EDQUOT;
+
+	error_set(err, "%s", strerror(errno));
+	if (path)
+		error_prefix(err, "cannot write '%s'", path);
+	err->kind = is_full ? ERROR_WRITE : ERROR_OWN;
+	return -1;
 }

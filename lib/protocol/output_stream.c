@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/system/clock.h"
@@ -65,6 +66,47 @@ int output_send_entry(struct output_stream *stream, enum output_message type,
 
 	output_file_put(&payload, file);
 	return output_send(stream, type, &payload, err);
+}
+
+int output_send_list(struct output_stream *stream, const struct output_files *files,
+		     enum output_message type, const struct buf *payload, struct error *err)
+{
+	for (size_t i = 0; i < files->count; i++) {
+		SCOPED_BUF struct buf entry = { 0 };
+
+		output_file_put_frozen(&entry, &files->entries[i]);
+		if (output_send(stream, OUTPUT_ENTRY, &entry, err) < 0)
+			return -1;
+	}
+	return output_send(stream, type, payload, err) < 0 ? -1 : flush(stream, err);
+}
+
+int output_receive_list(struct output_stream *stream, struct output_files *files, struct error *err)
+{
+	int type;
+
+	while ((type = output_receive(stream, err)) == OUTPUT_ENTRY || type == OUTPUT_BUSY)
+		if (type == OUTPUT_ENTRY)
+			output_files_get(files, &stream->payload);
+	return type;
+}
+
+int output_send_bytes(struct output_stream *stream, int fd, uint64_t offset, uint64_t end,
+		      struct error *err)
+{
+	SCOPED_BUF struct buf piece = { 0 }, problem = { 0 };
+	char *bytes = buf_reserve(&piece, BLOCK_BYTES);
+
+	for (ssize_t got; offset < end; offset += piece.length) {
+		got = pread(fd, bytes, numbers_min(end - offset, BLOCK_BYTES), (off_t)offset);
+		if (got <= 0)
+			break;
+		piece.length = (size_t)got;
+		if (output_send(stream, OUTPUT_DATA, &piece, err) < 0)
+			return -1;
+	}
+	wire_put_text(&problem, offset < end ? "cannot read the file" : "");
+	return output_send(stream, OUTPUT_FINISH, &problem, err);
 }
 
 static bool is_version(int fd, const struct output_file *file)
@@ -138,19 +180,25 @@ int output_receive(struct output_stream *stream, struct error *err)
 		return -1;
 	block_drop(&stream->reader, &block);
 	stream->payload = wire_reader(stream->received.data, block.length);
-	if (block.file < OUTPUT_ERROR)
+	if (block.file != OUTPUT_ERROR && block.file <= OUTPUT_REMOVE)
 		return (int)block.file;
 	take_problem(stream, err);
+	err->kind = wire_get_u8(&stream->payload) ? ERROR_WRITE : ERROR_OWN;
 	return -1;
 }
 
-static int receive_bytes(struct output_stream *stream, int fd, const char *path, struct error *err)
+int output_receive_bytes(struct output_stream *stream, int fd, struct digest *sum,
+			 struct error *err)
 {
 	int type;
 
-	while ((type = output_receive(stream, err)) == OUTPUT_DATA)
+	while ((type = output_receive(stream, err)) == OUTPUT_DATA) {
 		if (file_write_all(fd, stream->payload.next, stream->payload.left) < 0)
-			return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+			return output_write_error(NULL, err);
+		if (sum)
+			digest_add(sum, stream->payload.next, stream->payload.left);
+		stream->bytes += stream->payload.left;
+	}
 	if (type == OUTPUT_FINISH)
 		return take_problem(stream, err);
 	return type < 0 ? -1 : error_set(err, "unexpected message within a file (protocol error)");
@@ -184,7 +232,7 @@ int output_receive_file(struct output_stream *stream, const struct output_file *
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	status = receive_bytes(stream, fd, path, err);
+	status = output_receive_bytes(stream, fd, NULL, err);
 	if (status == 0) {
 		fchmod(fd, file_user_mode(file->mode) | 0600);
 		futimens(fd, times);

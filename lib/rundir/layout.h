@@ -37,6 +37,11 @@
 #define RUNDIR_WORK	 "work"
 #define RUNDIR_STARTS	 RUNDIR_WORK "/starts" /* how often the command has started */
 
+/* Formats for enum backup_kind; see lib/provision/backup/backup.h. */
+#define RUNDIR_GENERATIONS RUNDIR_WORK "/generations.%d"
+#define RUNDIR_SAVED	   RUNDIR_WORK "/saved.%d"
+#define RUNDIR_BACKUP	   RUNDIR_WORK "/backup.%d.json"
+
 /* Its processes. */
 #define RUNDIR_LOCK    "lock" /* the modification time is the creation time of the run */
 #define RUNDIR_SOCKET  "socket"

@@ -145,7 +145,7 @@ void alert_run(const char *command, const struct json *event)
 
 void alert_raise(struct alerts *alerts, enum alert_event event, const char *message)
 {
-	static const char *const names[ALERT_EVENTS] = { "lost", "wait", "stall" };
+	static const char *const names[ALERT_EVENTS] = { "lost", "wait", "stall", "backup" };
 	SCOPED_JSON struct json *json = json_object_new();
 	double now = clock_now();
 
@@ -163,9 +163,14 @@ void alert_raise(struct alerts *alerts, enum alert_event event, const char *mess
 		alert_run(alerts->command, json);
 }
 
+double alert_patience(const struct alerts *alerts)
+{
+	return alerts && alerts->after_s > 0 ? alerts->after_s : AFTER_S;
+}
+
 void alert_pause(struct alerts *alerts, enum alert_event event, double seconds, const char *why)
 {
-	bool is_long = seconds >= (alerts->after_s > 0 ? alerts->after_s : AFTER_S);
+	bool is_long = seconds >= alert_patience(alerts);
 	struct error message;
 
 	if (is_long && !alerts->pause_raised) {

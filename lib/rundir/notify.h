@@ -7,7 +7,7 @@
 struct control_server;
 struct json;
 
-enum alert_event { ALERT_LOST, ALERT_WAIT, ALERT_STALL, ALERT_EVENTS };
+enum alert_event { ALERT_LOST, ALERT_WAIT, ALERT_STALL, ALERT_BACKUP, ALERT_EVENTS };
 
 /* The caller sets the first block, which borrows, and zeroes the rest. Not thread-safe. */
 struct alerts {
@@ -28,6 +28,7 @@ void notify(const char *command, const struct json *result);
 void alert_raise(struct alerts *alerts, enum alert_event event, const char *message);
 /* Call repeatedly with the length of the current pause. Raises the event once, at `after_s`. */
 void alert_pause(struct alerts *alerts, enum alert_event event, double seconds, const char *why);
+double alert_patience(const struct alerts *alerts); /* --alert-after; `alerts` may be NULL */
 /* Starts `command` for such a message, in the background, with a time limit of one minute. */
 void alert_run(const char *command, const struct json *event);
 

@@ -737,9 +737,15 @@ struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy)
 	return ssh;
 }
 
+struct ssh *ssh_hold(struct ssh *ssh)
+{
+	ssh->holds++;
+	return ssh;
+}
+
 void ssh_close(struct ssh *ssh)
 {
-	if (!ssh)
+	if (!ssh || ssh->holds-- > 0)
 		return;
 	ssh_master_close(ssh->master);
 	ssh_batch_close(ssh->batch);

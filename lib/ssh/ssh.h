@@ -79,6 +79,9 @@ int ssh_upload(struct ssh *ssh, const struct ssh_upload *upload, struct error *e
  * once its stdout and stderr have been drained.
  */
 int ssh_start(struct ssh *ssh, const char *command, struct process *out, struct error *err);
+/* Like ssh_start, with its own limits, so it also works after a request to stop the run. */
+int ssh_start_until(struct ssh *ssh, const char *command, double deadline, struct process *out,
+		    struct error *err);
 
 /* True if the server accepts a new connection, which detects the end of a network outage sooner
  * than the existing connection does. Blocks for at most a second. */
@@ -95,6 +98,7 @@ bool ssh_is_batch(const struct ssh *ssh);     /* it is srun or mpirun */
 void ssh_warn_forwarded(const struct hosts *hosts);
 bool ssh_has_shell(const struct ssh *ssh); /* false for ssh_through */
 
-void ssh_close(struct ssh *ssh); /* ends all commands; may be NULL */
+struct ssh *ssh_hold(struct ssh *ssh); /* keeps it open until one more ssh_close */
+void ssh_close(struct ssh *ssh);       /* ends all commands; may be NULL */
 
 #endif

@@ -443,6 +443,12 @@ int ssh_start(struct ssh *ssh, const char *command, struct process *out, struct 
 	return ssh_start_by(ssh, command, until, out, err);
 }
 
+int ssh_start_until(struct ssh *ssh, const char *command, double deadline, struct process *out,
+		    struct error *err)
+{
+	return ssh_start_by(ssh, command, (struct ssh_wait){ deadline, NULL }, out, err);
+}
+
 int ssh_tunnel(struct ssh *ssh, const struct host *to, struct ssh_wait until, int *fd,
 	       struct error *err)
 {

@@ -36,6 +36,7 @@ static inline bool ssh_is_stopped(struct ssh_wait until)
 struct ssh {
 	const struct host *host;
 	struct host *own_host; /* the same if the session owns it, else NULL */
+	_Atomic int holds;     /* calls of ssh_hold that no ssh_close has matched */
 	/* Set for OpenSSH, srun, mpirun or a proxy; all fields below are then unused. */
 	struct ssh_master *master;
 	struct ssh_batch *batch;

@@ -18,6 +18,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/backup_store.h"
 #include "lib/protocol/block.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -115,16 +116,19 @@ static int add_file(struct cache_store *store, const struct json *entry, struct 
 	struct store_file *file = &store->files[store->count];
 	SCOPED_FREE char *record = NULL;
 
-	if (!starts_with_digest(digest) || !starts_with_digest(origin))
+	if (!starts_with_digest(digest) || (origin && !starts_with_digest(origin)))
 		return error_set(err, "received an invalid list of files (protocol error)");
 	store->count++;
 	memcpy(file->digest, digest, DIGITS);
-	memcpy(file->origin, origin, DIGITS);
 	file->path = xasprintf("%s/data/%s", store->directory, file->digest);
 	file->partial_path = xasprintf("%s.part", file->path);
 	file->bytes = json_get_count(entry, "bytes", 0);
 	file->dated = json_get_bool(entry, "dated", false);
 	file->partial = -1;
+	file->is_wanted = json_get_bool(entry, "wanted", true);
+	if (!origin)
+		return 0;
+	memcpy(file->origin, origin, DIGITS);
 	cache_lease_add(file->digest);
 	record = record_path(store, file->origin, file->digest);
 	if (mkdir(record, 0700) < 0 && errno != EEXIST)
@@ -137,8 +141,12 @@ int cache_store_open(struct cache_store *store, const char *directory, const str
 		     struct error *err)
 {
 	SCOPED_FREE char *origins = path_join(directory, "origins");
-	int status = json_size(files) ? dir_make(origins, err) : 0;
+	int status = 0;
 
+	if (json_get(json_at(files, 0), "wanted"))
+		status = backup_store_create(directory, err);
+	else if (json_size(files))
+		status = dir_make(origins, err);
 	store->directory = xstrdup(directory);
 	store->files = xcalloc(json_size(files), sizeof(*store->files));
 	remove_abandoned(store);
@@ -229,10 +237,11 @@ int cache_store_claim(struct cache_store *store, struct error *err)
 {
 	size_t claimed = 0;
 
-	for (size_t i = 0; i < store->count && claimed < CLAIMS; i++) {
+	for (size_t i = 0; i < store->count; i++) {
 		struct store_file *file = &store->files[i];
 
-		if (file->partial < 0 && !find_complete(file) && claim(file, err) < 0)
+		if (file->partial < 0 && !find_complete(file) && file->is_wanted &&
+		    claimed < CLAIMS && claim(file, err) < 0)
 			return -1;
 		claimed += file->partial >= 0;
 	}
@@ -367,7 +376,9 @@ static int publish(const struct store_file *file)
 
 	if (file->dated && file_exists(file->path))
 		chmod(file->partial_path, 0600 | CACHE_WRITTEN);
-	if (rename(file->partial_path, file->path) < 0)
+	/* A backup, unlike an upload, cannot be repeated after a power failure. */
+	if ((!file->origin[0] && fdatasync(file->partial) < 0) ||
+	    rename(file->partial_path, file->path) < 0)
 		return -1;
 	return file->dated ? utimensat(AT_FDCWD, file->path, times, 0) : 0;
 }

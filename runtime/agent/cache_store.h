@@ -24,6 +24,7 @@ struct store_file {
 	uint64_t bytes;
 	_Atomic uint64_t held; /* bytes received so far; read by other threads */
 	bool complete;
+	bool is_wanted; /* otherwise it is only served, if it exists */
 	bool dated; /* programs may write to it, so it counts only while it has its snapshot_time */
 	struct digest *sum; /* running digest, if this claim wrote all held bytes; else NULL */
 	atomic_int partial; /* descriptor of the partial file, if this process locked it; or -1 */
@@ -38,7 +39,7 @@ struct cache_store {
 };
 
 /* `files` is a list of {digest, origin, bytes, dated}. Records their origins, and removes partial
- * files that were abandoned long ago. */
+ * files that were abandoned long ago. In the store of a backup, `wanted` replaces `origin`. */
 int cache_store_open(struct cache_store *store, const char *directory, const struct json *files,
 		     struct error *err);
 /* Locks the missing files that no other process is writing. Fails if such a process hangs. */

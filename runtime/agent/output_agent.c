@@ -1,6 +1,7 @@
-/* The service `outputs`: lists, sends and restores a program's output files on a host. */
+/* The service `outputs`: lists, freezes, sends and restores a program's output files on a host. */
 #include "runtime/agent/output_agent.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,52 +9,59 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
+#include "lib/protocol/backup_store.h"
 #include "lib/protocol/output_stream.h"
+#include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/owned.h"
+#include "lib/system/thread.h"
 #include "runtime/agent/confinement.h"
+#include "runtime/agent/output_freeze.h"
 #include "runtime/agent/output_state.h"
 #include "runtime/agent/work_copy.h"
 
+#define BEAT_S 1.0
+
 struct output_agent {
+	pthread_mutex_t lock; /* of the stream; the main thread releases it only while it works */
 	struct output_stream stream;
-	char *root, *aside;
+	char *root, *aside, *store;
 	char *temporary; /* differs between hosts, which may share the directory */
 	bool is_copy, program_runs;
-	uint64_t since_ns;
 	struct opt_texts patterns;
-	struct output_files copies, wanted;
+	struct output_files copies, listed;
 };
+
+/* CACHE/saved/ID.KIND belongs to the directory CACHE/work/ID. */
+static bool is_allowed(const struct output_agent *agent)
+{
+	SCOPED_FREE char *work = path_parent(agent->root), *cache = path_parent(work);
+	SCOPED_FREE char *store = backup_store_path(cache, path_base(agent->root), BACKUP_OUTPUTS);
+
+	return !confinement_applies() ||
+	       (confinement_allows_directory(agent->root) && !strstr(agent->aside, "..") &&
+		strcmp(agent->store, store) == 0);
+}
 
 static int take_setup(struct output_agent *agent, struct error *err)
 {
 	struct wire *wire = &agent->stream.payload;
-	struct opt_texts *patterns = &agent->patterns;
-	int type;
 
 	if (output_receive(&agent->stream, err) != OUTPUT_SETUP)
 		return error_set(err, "expected the list of outputs (protocol error)");
 	agent->root = wire_get_text(wire);
 	agent->aside = wire_get_text(wire);
-	if (!confinement_allows_directory(agent->root) ||
-	    (confinement_applies() && strstr(agent->aside, "..")))
+	agent->store = wire_get_text(wire);
+	if (!is_allowed(agent))
 		return error_set(err, "'%s' is not the run's directory", agent->root);
 	agent->is_copy = wire_get_u8(wire);
 	agent->temporary = xasprintf(".dstrain-output-%u", (unsigned)wire_get_u32(wire));
-	agent->program_runs = wire_get_u8(wire);
-	agent->since_ns = wire_get_u64(wire);
-	while (wire->left && !wire->failed) {
-		patterns->values = xgrow(patterns->values, patterns->count, sizeof(char *));
-		patterns->values[patterns->count++] = wire_get_text(wire);
-	}
-	while ((type = output_receive(&agent->stream, err)) == OUTPUT_ENTRY) {
-		struct output_file file = output_file_get(wire);
-
-		output_files_add(&agent->copies, &file);
-		free(file.name);
-	}
-	return type < 0 ? -1 : 0;
+	while (wire->left && !wire->failed)
+		ARRAY_APPEND(agent->patterns.values, agent->patterns.count, wire_get_text(wire));
+	return 0;
 }
 
 /* An output stays listed even if the user has since uploaded the same file, or it would seem
@@ -108,31 +116,49 @@ static void clear_placeholders(const struct output_agent *agent, struct output_f
 	files->count = kept;
 }
 
-static int send_listing(struct output_agent *agent, struct error *err)
+static int list_changes(struct output_agent *agent, struct output_files *changes, struct error *err)
 {
-	struct output_files files = { 0 };
-	int status = output_files_list(&files, agent->root, &agent->patterns, err);
+	SCOPED(output_files_release) struct output_files files = { 0 };
 
-	if (status == 0 && agent->is_copy)
-		status = omit_uploads(agent, &files, err);
+	agent->program_runs = wire_get_u8(&agent->stream.payload);
+	if (output_files_list(&files, agent->root, &agent->patterns, err) < 0 ||
+	    (agent->is_copy && omit_uploads(agent, &files, err) < 0))
+		return -1;
 	clear_placeholders(agent, &files);
-	output_state_find(&files, agent->root, agent->since_ns);
-	for (size_t i = 0; i < files.count && status == 0; i++)
-		status = output_send_entry(&agent->stream, OUTPUT_ENTRY, &files.entries[i], err);
-	output_files_release(&files);
-	return status < 0 ? -1 : output_send(&agent->stream, OUTPUT_END, NULL, err);
+	output_state_find(&files, agent->root, wire_get_u64(&agent->stream.payload));
+	for (size_t i = 0; i < files.count; i++) {
+		const struct output_file *file = &files.entries[i];
+		const struct output_file *was = output_files_find(&agent->listed, file->name);
+
+		if (!output_file_same(file, was) || file->flags != was->flags ||
+		    file->mode != was->mode)
+			output_files_add(changes, file);
+	}
+	for (size_t i = 0; i < agent->listed.count; i++) {
+		struct output_file gone = { agent->listed.entries[i].name, .flags = OUTPUT_GONE };
+
+		if (!output_files_find(&files, gone.name))
+			output_files_add(changes, &gone);
+	}
+	output_files_sort(changes);
+	output_files_update(&agent->listed, changes);
+	return 0;
 }
 
-static int restore(struct output_agent *agent, const struct output_file *file, struct error *err)
+static int thaw(struct output_agent *agent, const struct output_file *file, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(agent->root, agent->temporary);
+	SCOPED_FREE char *target = path_join(agent->root, file->name),
+			 *parent = path_parent(target);
 	int status = agent->is_copy ? work_copy_create(agent->root, err) : 0;
 
 	if (status == 0)
-		status = output_receive_file(&agent->stream, file, path, err);
+		status = output_thaw(file, agent->store, path, err);
 	if (status == 0)
 		status = output_move(agent->root, agent->temporary, file->name, err);
 	unlink(path);
+	if (strchr(file->name, '/')) /* programs may order their checkpoints by time */
+		output_set_time(parent, file);
 	return status == 0 ? 0 : error_prefix(err, "%s", file->name);
 }
 
@@ -141,72 +167,123 @@ static int set_aside(const struct output_agent *agent, const struct output_file 
 		     struct error *err)
 {
 	SCOPED_FREE char *name = path_join(agent->aside, file->name);
-	int status = output_move(agent->root, file->name, name, err);
 
-	return agent->is_copy ? 0 : status;
+	if (file->flags & OUTPUT_GONE)
+		output_remove(agent->root, file->name);
+	else if (output_move(agent->root, file->name, name, err) < 0 && !agent->is_copy)
+		return -1;
+	return 0;
 }
 
-static int take_request(struct output_agent *agent, int type, struct error *err)
+static int send_object(struct output_agent *agent, const struct output_file *file,
+		       struct error *err)
 {
-	struct output_file file = output_file_get(&agent->stream.payload);
-	int status = 0;
+	SCOPED_FREE char *path = backup_store_object(agent->store, file->digest);
+	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	int status = output_send_bytes(&agent->stream, fd, file->modified_ns, file->size, err);
 
-	if (!output_matches_any(&agent->patterns, file.name))
-		status = error_set(err, "'%s' is not an output (protocol error)", file.name);
-	else if (type == OUTPUT_FILE)
-		status = restore(agent, &file, err);
-	else if (type == OUTPUT_ASIDE)
-		status = set_aside(agent, &file, err);
-	else
-		output_files_add(&agent->wanted, &file);
-	free(file.name);
+	file_close(&fd);
 	return status;
+}
+
+static int write_names(const char *directory, const char *name, const struct output_files *files,
+		       struct error *err)
+{
+	SCOPED_FREE char *path = path_join(directory, name);
+	SCOPED_BUF struct buf text = { 0 };
+
+	for (size_t i = 0; i < files->count; i++)
+		buf_addf(&text, "%s\n", files->entries[i].name);
+	return file_exists(directory) ? file_write_unsynced(path, text.data, text.length, err) : 0;
+}
+
+static int apply_to_file(struct output_agent *agent, int verb, const struct output_file *file,
+			 struct error *err)
+{
+	if (verb == OUTPUT_WANT)
+		return send_object(agent, file, err);
+	if (verb != OUTPUT_COPIES && !output_matches_any(&agent->patterns, file->name))
+		return error_set(err, "'%s' is not an output (protocol error)", file->name);
+	if (verb == OUTPUT_STOCK)
+		backup_store_drop(agent->store, file->name);
+	if (verb == OUTPUT_ASIDE)
+		return set_aside(agent, file, err);
+	return verb == OUTPUT_THAW ? thaw(agent, file, err) : 0;
+}
+
+static int apply(struct output_agent *agent, int verb, const struct output_files *files,
+		 struct output_files *reply, struct error *err)
+{
+	for (size_t i = 0; i < files->count; i++)
+		if (apply_to_file(agent, verb, &files->entries[i], err) < 0)
+			return -1;
+	switch (verb) {
+	case OUTPUT_COPIES: output_files_update(&agent->copies, files); return 0;
+	case OUTPUT_LIST: return list_changes(agent, reply, err);
+	case OUTPUT_FREEZE:
+		*reply = output_files_copy(files);
+		return output_freeze(reply, agent->root, agent->store, err);
+	case OUTPUT_OFFER:
+		output_remove(agent->root, OUTPUT_OFFERED_LIST);
+		return files->count ? write_names(agent->root, OUTPUT_OFFERED_LIST, files, err) : 0;
+	case OUTPUT_STOCK: backup_store_list(reply, agent->store); return 0;
+	case OUTPUT_KEEP: return write_names(agent->store, BACKUP_STORE_COLLECTED, files, err);
+	case OUTPUT_REMOVE: return owned_remove(agent->store, BACKUP_STORE_KIND, NULL, err);
+	default: return 0;
+	}
 }
 
 static int serve(struct output_agent *agent, struct error *err)
 {
-	int type;
+	SCOPED(output_files_release) struct output_files files = { 0 }, reply = { 0 };
+	SCOPED_BUF struct buf end = { 0 };
+	int verb = output_receive_list(&agent->stream, &files, err), status;
 
-	if (take_setup(agent, err) < 0 || send_listing(agent, err) < 0)
+	if (verb < 0)
 		return -1;
-	while ((type = output_receive(&agent->stream, err)) != OUTPUT_END)
-		if (type < 0 || take_request(agent, type, err) < 0)
-			return -1;
-	for (size_t i = 0; i < agent->wanted.count; i++)
-		if (output_send_file(&agent->stream, agent->root, &agent->wanted.entries[i], err) <
-		    0)
-			return -1;
-	return output_send(&agent->stream, OUTPUT_END, NULL, err);
+	if (verb != OUTPUT_WANT)
+		pthread_mutex_unlock(&agent->lock);
+	status = apply(agent, verb, &files, &reply, err);
+	if (verb != OUTPUT_WANT)
+		pthread_mutex_lock(&agent->lock);
+	wire_put_u8(&end, agent->is_copy ? owned_is_marked(agent->root, "work")
+					 : file_exists(agent->root));
+	return status < 0 ? -1 : output_send_list(&agent->stream, &reply, OUTPUT_END, &end, err);
 }
 
-/* The orchestrator reads the error only once it has sent all its files. */
-static void report(struct output_stream *stream, struct error *err)
+/* Thread function. Listing or freezing may take minutes. */
+static void *beat_main(void *arg)
 {
-	SCOPED_BUF struct buf text = { 0 };
-	int type = 0;
+	struct output_agent *agent = arg;
 
-	wire_put_text(&text, err->text);
-	if (output_send(stream, OUTPUT_ERROR, &text, err) == 0)
-		while (type >= 0)
-			type = output_receive(stream, err);
+	for (;;) {
+		clock_sleep(BEAT_S);
+		pthread_mutex_lock(&agent->lock);
+		if (output_send(&agent->stream, OUTPUT_BUSY, NULL, IGNORE_ERROR) < 0)
+			_exit(1);
+		pthread_mutex_unlock(&agent->lock);
+	}
+	return NULL;
 }
 
 int output_agent_main(void)
 {
 	struct output_agent agent = { .stream = { .in = STDIN_FILENO, .out = STDOUT_FILENO } };
+	struct buf report = { 0 };
 	struct error err;
-	int status;
+	pthread_t beats;
 
 	signal(SIGPIPE, SIG_IGN);
-	status = serve(&agent, &err);
-	if (status < 0)
-		report(&agent.stream, &err);
-	opt_texts_release(&agent.patterns);
-	output_files_release(&agent.copies);
-	output_files_release(&agent.wanted);
-	output_stream_release(&agent.stream);
-	free(agent.temporary);
-	free(agent.aside);
-	free(agent.root);
-	return status;
+	signal(SIGIO, SIG_IGN);
+	pthread_mutex_init(&agent.lock, NULL);
+	pthread_mutex_lock(&agent.lock);
+	if (take_setup(&agent, &err) == 0 && thread_start(&beats, beat_main, &agent, &err) == 0)
+		while (serve(&agent, &err) == 0)
+			;
+	wire_put_text(&report, err.text);
+	wire_put_u8(&report, err.kind == ERROR_WRITE);
+	output_send(&agent.stream, OUTPUT_ERROR, &report, &err);
+	while (output_receive(&agent.stream, &err) >= 0) /* the request may be incomplete */
+		;
+	_exit(0);
 }

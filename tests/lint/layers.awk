@@ -11,8 +11,10 @@ BEGIN {
 		"lib/schedule lib/protocol\n" \
 		"lib/rundir\n" \
 		"lib/provision/connection\n" \
-		"lib/provision/environment lib/provision/outputs\n" \
+		"lib/provision/environment\n" \
 		"lib/provision/upload\n" \
+		"lib/provision/backup\n" \
+		"lib/provision/outputs\n" \
 		"lib/provision\n" \
 		"lib/orchestrator\n" \
 		"lib/elastic\n" \

@@ -25,8 +25,9 @@
 #include "lib/system/owned.h"
 #include "lib/system/process.h"
 
-#define TIDY_S 20.0
-#define END_S  5.0
+#define TIDY_S	 20.0
+#define PROMPT_S 1.0
+#define END_S	 5.0
 
 /* hosts_options.c allows no quotes in `env`. A relative path is invalid by the XDG specification.
  */
@@ -286,6 +287,19 @@ static int start_remote(const struct host_session *session, const char *remote, 
 	return 0;
 }
 
+/* Notices an unreachable host within seconds, without a further connection to a reachable one. */
+static int start_outlasting(const struct host_session *session, const char *command,
+			    struct process *out, struct error *err)
+{
+	SCOPED_FREE char *remote = xasprintf("exec \"%s\" %s", session->binary, command);
+
+	if (ssh_start_until(session->ssh, remote, clock_now() + PROMPT_S, out, err) == 0)
+		return 0;
+	if (!ssh_is_reachable(session->ssh) && !ssh_is_reachable(session->ssh))
+		return error_set(err, "the host is unreachable");
+	return ssh_start_until(session->ssh, remote, clock_now() + TIDY_S, out, err);
+}
+
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err)
 {
@@ -293,6 +307,8 @@ int host_session_start(struct host_session *session, const char *command, struct
 
 	if (session->host->local)
 		return start_local(session, command, out, err);
+	if (session->outlasts_stop)
+		return start_outlasting(session, command, out, err);
 	remote = remote_command(session, command);
 	return use_shell(session, remote, out) ? 0 : start_remote(session, remote, out, err);
 }

@@ -32,6 +32,8 @@ struct host_session {
 		has_workdir; /* set by provision_hosts */
 	uint64_t sent;	     /* bytes uploaded from this machine, after compression */
 	bool has_gpus;
+	bool outlasts_stop;	 /* processes can start after a request to stop the run; they get no
+				    `env` */
 	bool is_collected;	 /* all files that the program wrote there are on this machine */
 	_Atomic bool is_dropped; /* the run has continued without the host */
 	/* Memory limits of a remote host and of each of its processes; 0: none is known. */

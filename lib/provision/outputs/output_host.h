@@ -4,17 +4,18 @@
 #define DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_HOST_H
 
 #include "lib/base/error.h"
-#include "lib/protocol/output_stream.h"
-#include "lib/system/process.h"
+#include "lib/provision/connection/output_client.h"
+#include "lib/provision/outputs/output_watch.h"
 
-struct host_session;
-struct ssh;
+struct backup;
+
+enum { OUTPUT_SMALL_BYTES = 1 << 20 };
 
 /* Flags in addition to enum output_flag. They are stored in the run directory. */
 enum {
 	OUTPUT_WRITTEN = 1 << 8,   /* the program wrote it on this host since it last started */
 	OUTPUT_OVERRULED = 1 << 9, /* an earlier host wrote it too */
-	OUTPUT_WANTED = 1 << 10,   /* it is fetched in this round */
+	OUTPUT_WANTED = 1 << 10,   /* it is frozen in this round */
 	OUTPUT_DOUBTFUL = 1 << 11, /* it may be half-written */
 	OUTPUT_DEFERRED = 1 << 12, /* it has changed, but is left for a later round */
 	OUTPUT_LEFT = 1 << 13,	   /* it stays on the host, because it exceeds the limit */
@@ -24,20 +25,18 @@ enum {
 struct output_host {
 	char *name;
 	struct output_files known; /* its files as of the last round */
+	bool writes;		   /* parts of checkpoints */
+	bool is_frozen;		   /* the last generation has all that the program left there */
 
 	/* While the host takes part in the run. */
 	struct host_session *session; /* borrowed; NULL: it does not */
-	struct ssh *own;	      /* a second connection; may be NULL */
-	char *root;		      /* the program's directory */
-	const volatile int *stop;     /* cancels the round when nonzero */
-	unsigned number;
+	char *root, *aside, *store;   /* of the client */
+	struct output_client client;
+	struct output_files seen; /* as the running agent has reported them */
 
 	/* During a round. */
-	bool program_runs;
-	uint64_t since_ns; /* the formats of older files are not checked */
-	struct process process;
-	struct output_stream stream;
 	struct output_files listed;
+	bool is_intact; /* the directory has not been removed */
 	bool failed;
 	struct error error; /* valid if `failed` */
 };
@@ -51,33 +50,35 @@ struct output_local {
 
 /* The hosts of one start of the program. */
 struct output_round {
+	struct backup *backup;
 	const char *run_dir;
-	const struct opt_texts *patterns;
+	const struct opt_texts *patterns, *command;
 	uint64_t limit; /* bytes; nonzero if and only if there are no patterns */
 	struct output_local local;
 	size_t width;		   /* hosts served in parallel */
 	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */
 	size_t count;
-	bool complete; /* the program has ended, and all its files have been collected */
+	bool complete; /* the program has ended, and all its files have been frozen */
+	bool is_first; /* it is watched, and none of its saves has been seen to end */
+	bool shares;   /* its ranks fetch the files that they open from each other */
+
+	/* While the program runs. */
+	struct output_watch watch;
+	uint64_t step; /* the last that it has reported */
+	bool is_due;   /* logs are frozen even without a new save */
 };
 
-/* Starts the agent. On a local host, the calling thread must outlive it. */
-int output_host_start(struct output_host *host, struct error *err);
-/* Fills in `listed`. The agent will move files out of the way into the subdirectory `aside`. */
-int output_host_list(struct output_host *host, const struct opt_texts *patterns, const char *aside,
-		     const struct output_files *copies, struct error *err);
-/* Fetches the WANTED files into the run directory, and replaces the copies there only after all
- * have arrived. Files that the host could not send become DEFERRED, and the result is then 1, with
- * the reason in `err`. */
-int output_host_fetch(struct output_host *host, const char *run_dir, struct error *err);
-/* Has the host move the files `aside` out of the way, then sends it `files` from `home`. */
-int output_host_restore(struct output_host *host, const struct output_files *aside,
-			const char *home, const struct output_files *files, struct error *err);
+/* Fills in `listed`. The formats of files from before `since_ns` are not checked. */
+int output_host_list(struct output_host *host, const struct output_files *copies, bool runs,
+		     uint64_t since_ns, struct error *err);
+/* Freezes the WANTED files, and sets their digests. Those that have changed become DEFERRED too. */
+int output_host_freeze(struct output_host *host, struct error *err);
 /* Warns about files that the program has written outside its directory on a remote host. The words
  * of its command may name such places. */
 void output_host_warn_outside(const struct output_host *host, const struct opt_texts *command);
 bool output_host_has(const struct output_host *host, uint32_t flag); /* on a `known` file */
-void output_host_end_round(struct output_host *host);
+void output_host_close(struct output_host *host);		     /* ends the agent */
+void output_host_unseat(struct output_host *host);		     /* and forgets the session */
 void output_host_release(struct output_host *host);
 
 #endif

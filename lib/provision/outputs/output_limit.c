@@ -6,18 +6,21 @@
 #include <unistd.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
+#include "lib/protocol/output_names.h"
+#include "lib/provision/backup/backup.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/output_host.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-#define DIGITS "0123456789"
+#define SAVE_NS 3600000000000 /* longest duration of one save */
 
-enum { MOST_FILES = 10000 };
+enum { MOST_FILES = 10000, MODEL_FILES = 1000 };
 
 struct candidate {
 	struct output_file *file;
@@ -64,12 +67,51 @@ static void leave(const struct output_round *round, const char *name)
 	}
 }
 
-void output_limit_apply(const struct output_round *round, const struct output_files *copies)
+/* Finds a file of the newest numbered checkpoint, and the newest model without a number. */
+static void find_newest(const struct output_file *newest[2], const struct output_files *state)
 {
+	for (const struct output_file *file = state->entries; file < state->entries + state->count;
+	     file++) {
+		struct output_number number;
+		const struct output_file **own =
+			&newest[output_number_find(&number, file->name) && number.is_labelled];
+
+		if (!(file->flags & OUTPUT_DOUBTFUL) && output_is_state(file->name) &&
+		    (!*own || file->modified_ns >= (*own)->modified_ns))
+			*own = file;
+	}
+}
+
+/* A model is of no use without the other files of its directory, such as shards and settings. */
+static bool is_exempt(const struct output_file *file, const struct output_file *newest[2],
+		      size_t *count)
+{
+	struct output_number number = { 0 };
+	bool is_numbered = output_number_find(&number, file->name);
+
+	if (file->flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL))
+		return false;
+	if (number.is_labelled)
+		return newest[1] && output_same_checkpoint(file->name, newest[1]->name);
+	if (!newest[0] || (is_numbered && file->flags & OUTPUT_LOOSE))
+		return false;
+	if (!output_is_state(file->name) || file->modified_ns + SAVE_NS < newest[0]->modified_ns)
+		return output_same_directory(file->name, newest[0]->name) &&
+		       strchr(file->name, '/') && !is_numbered && ++*count <= MODEL_FILES;
+	return !is_numbered ? ++*count <= MODEL_FILES
+			    : output_same_checkpoint(file->name, newest[0]->name) ||
+				      path_has_suffix(file->name, ".distcp");
+}
+
+void output_limit_apply(const struct output_round *round, const struct output_files *copies,
+			const struct output_files *state)
+{
+	const struct output_file *newest[2] = { NULL };
 	SCOPED_FREE struct candidate *all = NULL;
-	size_t count = 0, places = MOST_FILES;
+	size_t count = 0, places = MOST_FILES, exempt = 0;
 	uint64_t room = round->limit;
 
+	find_newest(newest, state);
 	for (size_t i = 0; i < round->count; i++) {
 		for (size_t k = 0; k < round->hosts[i].listed.count; k++) {
 			struct output_file *file = &round->hosts[i].listed.entries[k];
@@ -90,7 +132,7 @@ void output_limit_apply(const struct output_round *round, const struct output_fi
 	for (size_t i = 0; i < count; i++) {
 		struct output_file *file = all[i].file;
 
-		if (file->flags & OUTPUT_LEFT)
+		if (file->flags & OUTPUT_LEFT || is_exempt(file, newest, &exempt))
 			continue;
 		if (places && file->size <= room) {
 			places--;
@@ -163,24 +205,14 @@ static bool is_everywhere(const struct output_round *before, const struct output
 	return true;
 }
 
-/* True if the names differ at most in their numbers, as those of successive checkpoints do. */
-static bool is_same_series(const char *one, const char *other)
-{
-	for (;; one++, other++) {
-		one += strspn(one, DIGITS);
-		other += strspn(other, DIGITS);
-		if (*one != *other || !*one)
-			return *one == *other;
-	}
-}
-
-/* True if a later checkpoint has been copied. */
+/* True if a checkpoint has been copied, and the file is no later one. */
 static bool is_outdated(const struct output_file *file, const struct output_files *models)
 {
 	for (size_t i = 0; i < models->count; i++)
-		if (models->entries[i].modified_ns >= file->modified_ns &&
-		    (!output_is_model(file->name) ||
-		     is_same_series(file->name, models->entries[i].name)))
+		if (!output_is_state(file->name) ||
+		    (models->entries[i].modified_ns >= file->modified_ns &&
+		     (!output_is_model(file->name) ||
+		      output_same_series(file->name, models->entries[i].name))))
 			return true;
 	return false;
 }
@@ -189,13 +221,12 @@ static bool is_outdated(const struct output_file *file, const struct output_file
 static const char *find_obstacle(const struct output_round *before, const struct output_round *next,
 				 const struct output_host *host, const char **minor)
 {
-	SCOPED_FREE char *home = path_join(before->run_dir, RUNDIR_OUTPUTS);
 	struct output_files copies = { 0 }, models = { 0 };
 	const char *obstacle = NULL;
 
-	output_files_list(&copies, home, before->patterns, IGNORE_ERROR);
+	backup_newest(before->backup, &copies, IGNORE_ERROR);
 	for (size_t i = 0; i < copies.count; i++)
-		if (output_is_model(copies.entries[i].name))
+		if (output_is_state(copies.entries[i].name))
 			output_files_add(&models, &copies.entries[i]);
 	for (size_t i = 0; i < host->known.count && !obstacle; i++) {
 		const struct output_file *file = &host->known.entries[i];
@@ -231,8 +262,7 @@ int output_limit_check(const struct output_round *before, const struct output_ro
 				"the checkpoints in `outputs`",
 				name, host->name, shell_path(before->run_dir).text);
 		if (minor)
-			log_warn("%s: the other hosts start without its older files that did not "
-				 "fit "
+			log_warn("%s: the other hosts start without its files that did not fit "
 				 "within outputs_limit, such as '%s'",
 				 host->name, minor);
 	}

@@ -7,8 +7,10 @@ struct output_files;
 struct output_round;
 
 /* Marks the listed files that do not fit as LEFT instead of WANTED. Those that have `copies`
- * compete with the new ones. Models come first, and among equals the newest. */
-void output_limit_apply(const struct output_round *round, const struct output_files *copies);
+ * compete with the new ones. Models come first, and among equals the newest. The newest checkpoint
+ * and model of `state`, the files of all hosts, do not count. */
+void output_limit_apply(const struct output_round *round, const struct output_files *copies,
+			const struct output_files *state);
 /* Warns about the files that are left, and lists them in the run directory. Needs the sessions. */
 void output_limit_report(const struct output_round *round);
 /* Fails if the hosts of `next` would lack files that `before` has left, or differ in them. Only

@@ -1,71 +1,24 @@
-/* One pass over all hosts, which collects or restores their output files. */
+/* Freezes the output files of all hosts as a generation of the run's backup. */
 #include "lib/provision/outputs/output_round.h"
 
-#include <ctype.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "lib/base/memory.h"
-#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
-#include "lib/base/units.h"
-#include "lib/config/opt.h"
+#include "lib/protocol/output_names.h"
+#include "lib/provision/backup/backup.h"
 #include "lib/provision/connection/host_session.h"
-#include "lib/provision/outputs/output_host.h"
 #include "lib/provision/outputs/output_limit.h"
+#include "lib/provision/outputs/output_pass.h"
+#include "lib/provision/outputs/output_save.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
-#include "lib/system/fanout.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 
-enum {
-	JITTER_BYTES = 1024, /* difference in size between complete versions of a checkpoint */
-	SMALL_BYTES = 1 << 20,
-};
+#define DISORDER_S                                                                    \
+	0.25 /* after a failure, the earlier generation is preferred in case of doubt \
+	      */
 
-struct pass {
-	const struct output_round *round, *before;
-	enum output_moment moment;
-	char *home; /* the directory of the copies */
-	struct output_files copies;
-	char *aside;
-	int (*action)(const struct pass *pass, struct output_host *host);
-};
-
-/* True if the host lists the user's whole directory, with files that are not the program's. */
-static bool is_mixed(const struct pass *pass, const struct output_host *host)
-{
-	return pass->round->limit && host->session && !host->session->ssh;
-}
-
-/* The user's whole directory is not scanned periodically: its files cannot be lost with a host. */
-static bool takes_part(const struct pass *pass, const struct output_host *host)
-{
-	return host->session && !host->failed &&
-	       !(host->session->is_dropped && host->session->ssh) &&
-	       (pass->moment != OUTPUT_RUNNING || !is_mixed(pass, host));
-}
-
-static int act(void *arg, size_t i, struct error *err)
-{
-	const struct pass *pass = arg;
-	struct output_host *host = &pass->round->hosts[i];
-
-	(void)err;
-	if (takes_part(pass, host))
-		host->failed = pass->action(pass, host) != 0;
-	return 0;
-}
-
-static void for_all(struct pass *pass, int (*action)(const struct pass *, struct output_host *))
-{
-	pass->action = action;
-	fanout_all(pass->round->count, pass->round->width, act, pass, NULL, IGNORE_ERROR);
-}
-
-/* The program has ended, so an open file is another's, such as a log of this terminal. A model that
- * has changed since then may be another run's. */
+/* An open file may be another's, such as a log of this terminal. A model that
+ * has changed since the program ended may be another run's. */
 static bool is_programs(const struct output_local *local, const struct output_host *host,
 			const struct output_file *file)
 {
@@ -75,11 +28,11 @@ static bool is_programs(const struct output_local *local, const struct output_ho
 
 	if (known)
 		return meanwhile || output_file_same(file, known) || !output_is_model(file->name);
-	return meanwhile && !(file->flags & OUTPUT_OPEN) &&
+	return meanwhile && (!(file->flags & OUTPUT_OPEN) || output_is_state(file->name)) &&
 	       !local->is_users(local->arg, file->name);
 }
 
-static void omit_users(const struct pass *pass, struct output_host *host)
+static void omit_users(const struct output_pass *pass, struct output_host *host)
 {
 	struct output_files kept = { 0 };
 
@@ -90,46 +43,18 @@ static void omit_users(const struct pass *pass, struct output_host *host)
 	host->listed = kept;
 }
 
-static int list_host(const struct pass *pass, struct output_host *host)
+/* A generation can be lost with a host or a directory. Its files then count as changed. */
+static void forget_lost(const struct output_pass *pass, struct output_host *host)
 {
-	host->program_runs = pass->moment == OUTPUT_RUNNING;
-	host->since_ns = is_mixed(pass, host) ? pass->round->local.since_ns : 0;
-	if (host->session->ssh && output_host_start(host, &host->error) < 0)
-		return -1;
-	return output_host_list(host, pass->round->patterns,
-				host->session->ssh ? ".dstrain-old" : pass->aside, &pass->copies,
-				&host->error);
-}
+	const uint32_t omitted = OUTPUT_OVERRULED | OUTPUT_DOUBTFUL | OUTPUT_LEFT;
 
-static void pass_begin(struct pass *pass)
-{
-	const struct output_round *round = pass->round;
-	struct error err;
-	int status;
+	for (size_t i = 0; i < host->known.count; i++) {
+		struct output_file *file = &host->known.entries[i];
 
-	pass->home = path_join(round->run_dir, RUNDIR_OUTPUTS);
-	pass->aside = xasprintf(".dstrain-old/%.3f", clock_wall());
-	status = output_files_list(&pass->copies, pass->home, round->patterns, &err);
-	for (size_t i = 0; i < round->count; i++) {
-		struct output_host *host = &round->hosts[i];
-
-		host->failed = status < 0;
-		if (host->failed)
-			host->error = err;
-		else if (takes_part(pass, host) &&
-			 !host->session->ssh) /* it would die with a fanout thread */
-			host->failed = output_host_start(host, &host->error) < 0;
+		if ((file->flags & (OUTPUT_WRITTEN | omitted)) == OUTPUT_WRITTEN &&
+		    !output_file_same(file, output_files_find(&pass->copies, file->name)))
+			file->size = UINT64_MAX;
 	}
-	for_all(pass, list_host);
-}
-
-static void pass_end(struct pass *pass)
-{
-	for (size_t i = 0; i < pass->round->count; i++)
-		output_host_end_round(&pass->round->hosts[i]);
-	output_files_release(&pass->copies);
-	free(pass->aside);
-	free(pass->home);
 }
 
 static bool has_changed(const struct output_host *host, const struct output_file *file)
@@ -170,62 +95,28 @@ static const struct output_file *winner_of(const struct output_round *round, con
 	return passed_on ? newest : first;
 }
 
-/* A file of an unknown format that was cut short is smaller than its previous version. */
-static bool is_doubtful(const struct pass *pass, const struct output_file *file)
-{
-	const struct output_file *copy = output_files_find(&pass->copies, file->name);
-
-	if (pass->moment == OUTPUT_FINISHED || file->flags & OUTPUT_COMPLETE)
-		return false;
-	if (file->flags & OUTPUT_TRUNCATED)
-		return true;
-	return copy && file->size + numbers_min(copy->size / 2, JITTER_BYTES) < copy->size &&
-	       (pass->moment != OUTPUT_RUNNING || file->flags & OUTPUT_RECENT);
-}
-
-/* A new subdirectory of an output, such as out/checkpoint-500, is of no use without one file. */
-static void doubt_directory(const struct pass *pass, struct output_host *host, const char *name)
-{
-	const char *slash = strrchr(name, '/');
-	size_t length = slash ? (size_t)(slash - name) : 0;
-	SCOPED_FREE char *directory = xstrndup(name, length);
-	SCOPED_FREE char *copy = path_join(pass->home, directory);
-	char *above = strrchr(directory, '/');
-	bool is_new = false;
-
-	if (above) {
-		*above = '\0';
-		is_new = output_matches_any(pass->round->patterns, directory) && !file_exists(copy);
-	} else if (pass->round->limit && length) {
-		is_new = isdigit((unsigned char)name[length - 1]) && !file_exists(copy);
-	}
-	for (size_t i = 0; is_new && i < host->listed.count; i++)
-		if (strncmp(host->listed.entries[i].name, name, length + 1) == 0)
-			host->listed.entries[i].flags |= OUTPUT_DOUBTFUL;
-}
-
 /* True if the host's new files may be those of another run or of the user. */
-static bool is_shared(const struct pass *pass, const struct output_host *host)
+static bool is_shared(const struct output_pass *pass, const struct output_host *host)
 {
 	return pass->moment == OUTPUT_ABANDONED && host->session && !host->session->ssh;
 }
 
 /* Returns what to do with another version than the winner's. It is saved at the end, unless it is
  * large and may be a duplicate. */
-static uint32_t overrule(const struct pass *pass, const struct output_host *host,
+static uint32_t overrule(const struct output_pass *pass, const struct output_host *host,
 			 const struct output_file *file, const struct output_file *winner)
 {
 	if (!pass->round->limit || !host->session->ssh || output_file_same(file, winner) ||
 	    file->size == 0)
 		return OUTPUT_OVERRULED;
-	if (file->size == winner->size && file->size >= SMALL_BYTES)
+	if (file->size == winner->size && file->size >= OUTPUT_SMALL_BYTES)
 		return OUTPUT_OVERRULED | OUTPUT_TWIN;
 	return OUTPUT_OVERRULED |
 	       (pass->moment == OUTPUT_RUNNING ? OUTPUT_DEFERRED : OUTPUT_WANTED);
 }
 
 /* True if this version won an earlier round, and another host's has replaced it since. */
-static bool is_overtaken(const struct pass *pass, const struct output_host *host,
+static bool is_overtaken(const struct output_pass *pass, const struct output_host *host,
 			 const struct output_file *file)
 {
 	const struct output_file *own = written_on(host, file->name);
@@ -234,7 +125,7 @@ static bool is_overtaken(const struct pass *pass, const struct output_host *host
 	       !(own->flags & OUTPUT_OVERRULED) && winner_of(pass->round, file->name) != own;
 }
 
-static void choose_files(const struct pass *pass, struct output_host *host)
+static void choose_files(const struct output_pass *pass, struct output_host *host)
 {
 	for (size_t i = 0; i < host->listed.count; i++) {
 		struct output_file *file = &host->listed.entries[i];
@@ -242,29 +133,21 @@ static void choose_files(const struct pass *pass, struct output_host *host)
 
 		if (!has_changed(host, file) && !is_overtaken(pass, host, file))
 			continue;
-		if (is_shared(pass, host) && !is_mixed(pass, host) &&
+		if (is_shared(pass, host) && !output_pass_is_mixed(pass, host) &&
 		    output_files_find(&pass->copies, file->name)) {
 			file->flags |= OUTPUT_DEFERRED;
 			continue;
 		}
 		file->flags |= OUTPUT_WRITTEN;
 		winner = winner_of(pass->round, file->name);
-		if (winner != file) {
+		if (winner != file)
 			file->flags |= overrule(pass, host, file, winner);
-		} else if (is_doubtful(pass, file)) {
-			file->flags |= OUTPUT_DOUBTFUL;
-			doubt_directory(pass, host, file->name);
-		}
-	}
-	for (size_t i = 0; i < host->listed.count; i++) {
-		struct output_file *file = &host->listed.entries[i];
-		uint32_t open = pass->round->limit && output_is_log(file->name) ? 0 : OUTPUT_OPEN;
-		bool waits =
-			pass->moment == OUTPUT_RUNNING && file->flags & (open | OUTPUT_DOUBTFUL);
-
-		if ((file->flags & (OUTPUT_WRITTEN | OUTPUT_OVERRULED)) == OUTPUT_WRITTEN &&
-		    !output_file_same(file, output_files_find(&pass->copies, file->name)))
-			file->flags |= waits ? OUTPUT_DEFERRED : OUTPUT_WANTED;
+		else if (pass->moment == OUTPUT_RUNNING && !pass->round->limit &&
+			 file->flags & OUTPUT_OPEN && output_is_log(file->name))
+			file->flags |= OUTPUT_DEFERRED;
+		else if (!output_file_same(file, output_files_find(&pass->copies, file->name)))
+			file->flags |= OUTPUT_WANTED;
+		host->writes |= winner == file && output_is_state(file->name);
 	}
 }
 
@@ -279,29 +162,150 @@ static size_t count_flagged(const struct output_host *host, uint32_t flags, cons
 	return count;
 }
 
-/* Old checkpoints are removed from the copy only once something new has arrived intact. */
-static bool mirrors_removals(const struct pass *pass, const struct output_host *host)
+/* Lists the copies that a host has removed, or that have made room for newer files. A host that has
+ * lost its directory removes only superseded checkpoints. */
+static struct output_files find_removed(const struct output_pass *pass)
 {
-	const char *name;
+	struct output_files removed = { 0 };
 
-	if (pass->moment == OUTPUT_FINISHED)
-		return true;
-	if (is_shared(pass, host))
-		return false;
-	for (size_t i = 0; i < host->listed.count; i++) {
-		const struct output_file *file = &host->listed.entries[i];
+	for (size_t i = 0; i < pass->copies.count; i++) {
+		struct output_file copy = pass->copies.entries[i];
 
-		if ((file->flags & (OUTPUT_DEFERRED | OUTPUT_OPEN)) == OUTPUT_DEFERRED &&
-		    file->size >= SMALL_BYTES)
-			return false; /* it changed while it was being copied */
+		for (size_t k = 0; k < pass->round->count; k++) {
+			const struct output_host *host = &pass->round->hosts[k];
+			const struct output_file *was = output_files_find(&host->known, copy.name);
+			const struct output_file *now = output_files_find(&host->listed, copy.name);
+
+			if (output_host_takes_part(host) && !is_shared(pass, host) &&
+			    (host->is_intact || copy.flags & BACKUP_SPARE) &&
+			    output_file_same(was, &copy) && !(was->flags & OUTPUT_OVERRULED) &&
+			    (!now || (now->flags & OUTPUT_LEFT && output_file_same(now, &copy))))
+				copy.flags |= OUTPUT_GONE;
+		}
+		if (copy.flags & OUTPUT_GONE)
+			output_files_add(&removed, &copy);
 	}
-	return count_flagged(host, OUTPUT_WANTED, &name) &&
-	       !count_flagged(host, OUTPUT_DOUBTFUL, &name);
+	return removed;
 }
 
-/* Updates what is known of a host, and removes the copies of files that it has removed, or that
- * have made room for newer ones. */
-static void remember(const struct pass *pass, struct output_host *host, bool removes)
+/* Returns the copies without the removed ones, and with the WANTED files that lack these flags. */
+static struct output_files compose(const struct output_pass *pass,
+				   const struct output_files *removed, uint32_t omitted)
+{
+	SCOPED(output_files_release) struct output_files changes = { 0 };
+	struct output_files files = output_files_copy(&pass->copies);
+
+	for (const struct output_host *host = pass->round->hosts;
+	     host < pass->round->hosts + pass->round->count; host++)
+		for (size_t i = 0; i < host->listed.count; i++)
+			if ((host->listed.entries[i].flags & (OUTPUT_WANTED | omitted)) ==
+			    OUTPUT_WANTED)
+				output_files_add(&changes, &host->listed.entries[i]);
+	output_files_sort(&changes);
+	output_files_update(&files, removed);
+	output_files_update(&files, &changes);
+	return files;
+}
+
+/* A dropped host writes nothing more, so the others' checkpoints are whole without it. */
+static void find_missing(const struct output_pass *pass, struct output_save *save)
+{
+	for (size_t i = 0; i < pass->round->count; i++) {
+		const struct output_host *host = &pass->round->hosts[i];
+		bool is_wiped = !save->runs && !host->is_intact && host->listed.count == 0;
+
+		if ((host->session && host->session->is_dropped) ||
+		    (output_host_takes_part(host) && !is_wiped))
+			continue;
+		save->is_sudden = true;
+		save->lacks_writer |= host->writes || (save->runs && pass->round->is_first);
+	}
+}
+
+/* Flags the files of `state` that belong to an unfinished save. Returns false during a save. */
+static bool check_save(struct output_pass *pass, struct output_files *state, double began)
+{
+	struct output_round *round = pass->round;
+	struct output_save save = { .state = state,
+				    .base = &pass->copies,
+				    .runs = pass->moment == OUTPUT_RUNNING,
+				    .is_over = pass->moment == OUTPUT_STOPPED || round->complete,
+				    .is_first = round->is_first && pass->moment != OUTPUT_RUNNING,
+				    .is_sudden = pass->moment == OUTPUT_ABANDONED,
+				    .tolerance_s = DISORDER_S };
+	enum output_pause pause;
+
+	if (save.runs) {
+		pause = output_watch_update(
+			&round->watch,
+			&(struct output_listing){
+				state, began, clock_now(), round->step,
+				round->is_first && output_save_newest(state, OUTPUT_WANTED) });
+		if (pause == OUTPUT_CHANGING)
+			return false;
+		save.is_over = pause == OUTPUT_OVER;
+		save.tolerance_s = round->watch.quiet_s;
+	}
+	if (!round->complete)
+		find_missing(pass, &save);
+	if (pass->moment != OUTPUT_FINISHED)
+		output_save_doubt(&save);
+	return true;
+}
+
+/* Passes the flags of `state` on to the hosts' lists. Files that the program will not touch again,
+ * or that a restart can do without, need no second copy on their host's disk. */
+static void take_flags(const struct output_pass *pass, const struct output_files *state)
+{
+	SCOPED(output_files_release) struct output_files whole = output_files_copy(state);
+
+	output_files_omit(&whole, OUTPUT_DOUBTFUL);
+	output_save_mark_spare(&whole);
+	for (struct output_host *host = pass->round->hosts;
+	     host < pass->round->hosts + pass->round->count; host++)
+		for (size_t i = 0; i < host->listed.count; i++) {
+			struct output_file *file = &host->listed.entries[i];
+			const struct output_file *own = output_files_find(&whole, file->name);
+
+			if (!(file->flags & OUTPUT_WANTED))
+				continue;
+			if (!(file->flags & OUTPUT_OVERRULED))
+				file->flags |= own ? own->flags & (OUTPUT_LOOSE | BACKUP_SPARE)
+						   : OUTPUT_DOUBTFUL;
+			if (pass->moment == OUTPUT_RUNNING && file->flags & OUTPUT_DOUBTFUL)
+				file->flags ^= OUTPUT_WANTED | OUTPUT_DEFERRED;
+			if (host->session->ssh && file->size >= OUTPUT_SMALL_BYTES &&
+			    (pass->moment == OUTPUT_FINISHED ||
+			     file->flags & (BACKUP_SPARE | OUTPUT_DOUBTFUL | OUTPUT_OVERRULED)))
+				file->flags |= OUTPUT_SHARES;
+		}
+}
+
+/* A checkpoint's copy is removed only if one that is at least as new remains. Until the program has
+ * completed, other copies are removed only together with a change. */
+static struct output_files allow_removals(const struct output_pass *pass,
+					  const struct output_files *state)
+{
+	struct output_files removed = find_removed(pass);
+	const struct output_file *last = output_save_newest(&removed, 0),
+				 *kept = output_save_newest(state, 0);
+	bool allows = pass->moment == OUTPUT_FINISHED && state->count;
+
+	for (size_t i = 0; i < state->count; i++)
+		allows |= (state->entries[i].flags & (OUTPUT_WANTED | OUTPUT_DOUBTFUL)) ==
+			  OUTPUT_WANTED;
+	if (last)
+		allows = kept && kept->modified_ns >= last->modified_ns &&
+			 (kept->flags & OUTPUT_WANTED || pass->moment == OUTPUT_FINISHED);
+	for (size_t i = 0; i < removed.count && !allows; i++)
+		if (!(removed.entries[i].flags & BACKUP_SPARE) || !kept)
+			removed.entries[i].flags |= OUTPUT_DEFERRED;
+	output_files_omit(&removed, OUTPUT_DEFERRED);
+	return removed;
+}
+
+/* Updates what is known of a host. A removed file stays known as long as it has a copy. */
+static void remember(struct output_host *host, const struct output_files *copies)
 {
 	struct output_files known = { 0 };
 
@@ -309,9 +313,6 @@ static void remember(const struct pass *pass, struct output_host *host, bool rem
 		struct output_file file = host->listed.entries[i];
 		const struct output_file *was = output_files_find(&host->known, file.name);
 
-		if (file.flags & OUTPUT_LEFT && removes &&
-		    output_file_same(&file, output_files_find(&pass->copies, file.name)))
-			output_remove(pass->home, file.name);
 		if (output_file_same(&file, was) && !(file.flags & OUTPUT_WRITTEN))
 			file.flags = (was->flags & ~(uint32_t)OUTPUT_LEFT) |
 				     (file.flags & (OUTPUT_LEFT | OUTPUT_DEFERRED));
@@ -323,12 +324,9 @@ static void remember(const struct pass *pass, struct output_host *host, bool rem
 	for (size_t i = 0; i < host->known.count; i++) {
 		const struct output_file *was = &host->known.entries[i];
 
-		if (output_files_find(&host->listed, was->name) || was->flags & OUTPUT_OVERRULED ||
-		    !output_file_same(was, output_files_find(&pass->copies, was->name)))
-			continue;
-		if (removes)
-			output_remove(pass->home, was->name);
-		else
+		if (!output_files_find(&host->listed, was->name) &&
+		    !(was->flags & OUTPUT_OVERRULED) &&
+		    output_file_same(was, output_files_find(copies, was->name)))
 			output_files_add(&known, was);
 	}
 	output_files_sort(&known);
@@ -336,18 +334,83 @@ static void remember(const struct pass *pass, struct output_host *host, bool rem
 	host->known = known;
 }
 
-/* A file that changes during a periodic copy is left for the next one. On this machine, it stays
- * where the user expects it. */
-static int fetch_host(const struct pass *pass, struct output_host *host)
+static int freeze_host(const struct output_pass *pass, struct output_host *host)
 {
-	int status = output_host_fetch(host, pass->round->run_dir, &host->error);
-
-	if (status < 0)
-		output_files_release(&host->listed);
-	return status > 0 && (pass->moment == OUTPUT_RUNNING || is_mixed(pass, host)) ? 0 : status;
+	(void)pass;
+	return output_host_freeze(host, &host->error);
 }
 
-static void log_omissions(const struct pass *pass, const struct output_host *host)
+/* Returns false if a part of the save has changed meanwhile, or could not be frozen. On this
+ * machine, a small file that changes stays where the user expects it. */
+static bool is_frozen(const struct output_pass *pass, struct output_host *host)
+{
+	for (size_t i = 0; i < host->listed.count; i++) {
+		const struct output_file *file = &host->listed.entries[i];
+
+		if ((file->flags & (OUTPUT_WANTED | OUTPUT_DEFERRED)) !=
+			    (OUTPUT_WANTED | OUTPUT_DEFERRED) ||
+		    file->flags & (OUTPUT_LOOSE | OUTPUT_DOUBTFUL | OUTPUT_OVERRULED) ||
+		    (output_pass_is_mixed(pass, host) && !output_is_weighty(file)))
+			continue;
+		if (!host->failed && pass->moment != OUTPUT_RUNNING)
+			host->failed =
+				error_set(&host->error, "'%s' is still changing", file->name);
+		return false;
+	}
+	return true;
+}
+
+/* Adds the files that are kept for the user, but never restored. Half-written ones are not worth
+ * their transfer once the program has saved again. */
+static void add_beside(struct output_pass *pass, struct output_files *files)
+{
+	SCOPED(output_files_release) struct output_files added = { 0 };
+
+	for (const struct output_host *host = pass->round->hosts;
+	     host < pass->round->hosts + pass->round->count; host++)
+		for (size_t i = 0; i < host->listed.count; i++) {
+			struct output_file file = host->listed.entries[i];
+
+			if (!file.digest[0] || !(file.flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL)))
+				continue;
+			file.name = file.flags & OUTPUT_OVERRULED
+					    ? xasprintf(BACKUP_BESIDE "hosts/%s/%s", host->name,
+							file.name)
+					    : xasprintf(BACKUP_BESIDE "partial/%s", file.name);
+			output_files_add(&added, &file);
+			free(file.name);
+		}
+	output_files_sort(&added);
+	output_files_omit(&pass->beside,
+			  OUTPUT_SHARES |
+				  (output_save_newest(files, OUTPUT_WANTED) ? OUTPUT_DOUBTFUL : 0));
+	output_files_update(files, &pass->beside);
+	output_files_update(files, &added);
+}
+
+/* The last files of a completed program are no pattern for the saves of a later start. */
+static void add_generation(struct output_pass *pass, struct output_files *files)
+{
+	const struct output_file *newest = output_save_newest(files, OUTPUT_WANTED);
+	SCOPED_FREE char *name = newest ? xstrdup(newest->name) : NULL;
+	struct output_number number;
+
+	if (name && output_number_find(&number, name))
+		name[number.end] = '\0';
+	add_beside(pass, files);
+	for (struct output_file *file = files->entries; file < files->entries + files->count;
+	     file++) {
+		if (pass->moment == OUTPUT_FINISHED ||
+		    (name != NULL) != ((file->flags & OUTPUT_WANTED) != 0))
+			file->flags &= ~(uint32_t)OUTPUT_WRITTEN;
+		file->flags &= OUTPUT_INNER_LINK | OUTPUT_COMPLETE | OUTPUT_LOOSE | OUTPUT_WRITTEN |
+			       OUTPUT_DOUBTFUL;
+	}
+	output_save_mark_spare(files);
+	backup_add(pass->round->backup, files, name);
+}
+
+static void log_omissions(const struct output_pass *pass, const struct output_host *host)
 {
 	const char *name = NULL;
 	size_t count = count_flagged(host, OUTPUT_WANTED | OUTPUT_DOUBTFUL, &name);
@@ -376,118 +439,95 @@ static void log_omissions(const struct pass *pass, const struct output_host *hos
 			 host->name, count, count == 1 ? "" : "s", name);
 }
 
-void output_round_collect(const struct output_round *round, enum output_moment moment)
+/* Returns false unless all hosts have frozen their parts. */
+static bool freeze(struct output_pass *pass, const struct output_files *state, double time)
 {
-	struct pass pass = { .round = round, .moment = moment };
+	struct output_round *round = pass->round;
+	SCOPED(output_files_release)
+	struct output_files removed = allow_removals(pass, state), files = { 0 };
+	bool is_whole = true, has_changes = removed.count > 0;
+	const char *name;
 
-	pass_begin(&pass);
-	for (size_t i = 0; i < round->count; i++)
-		if (!takes_part(&pass, &round->hosts[i]))
-			output_files_release(&round->hosts[i].listed);
-		else if (is_mixed(&pass, &round->hosts[i]))
-			omit_users(&pass, &round->hosts[i]);
-	for (size_t i = 0; i < round->count; i++)
-		choose_files(&pass, &round->hosts[i]);
-	if (round->limit)
-		output_limit_apply(round, &pass.copies);
-	for_all(&pass, fetch_host);
-	output_files_release(&pass.copies);
-	output_files_list(&pass.copies, pass.home, round->patterns, IGNORE_ERROR);
+	backup_freeze(round->backup, time);
+	output_pass_run(pass, freeze_host);
 	for (size_t i = 0; i < round->count; i++) {
-		struct output_host *host = &round->hosts[i];
-		const char *name;
-
-		if (takes_part(&pass, host) || count_flagged(host, OUTPUT_WANTED, &name))
-			remember(&pass, host, !host->failed && mirrors_removals(&pass, host));
-		log_omissions(&pass, host);
+		is_whole &= is_frozen(pass, &round->hosts[i]);
+		has_changes |= count_flagged(&round->hosts[i], OUTPUT_WANTED, &name) > 0;
 	}
-	pass_end(&pass);
+	files = compose(pass, &removed, OUTPUT_OVERRULED | OUTPUT_DOUBTFUL | OUTPUT_DEFERRED);
+	if (is_whole && has_changes)
+		add_generation(pass, &files);
+	for (struct output_host *host = round->hosts; host < round->hosts + round->count; host++) {
+		if (!is_whole || !has_changes)
+			backup_discard(round->backup, &host->listed);
+		if (!is_whole || !output_host_takes_part(host))
+			continue;
+		remember(host, &files);
+		log_omissions(pass, host);
+	}
+	return is_whole;
 }
 
-/* Returns the files that a host had in the previous start; NULL if it took no part. */
-static const struct output_files *known_before(const struct pass *pass,
-					       const struct output_host *host)
+/* Returns the newest changed file of `state` that may be half-written, or NULL. */
+static const char *find_unfinished(const struct output_files *state)
 {
-	for (size_t i = 0; i < pass->before->count; i++)
-		if (strcmp(pass->before->hosts[i].name, host->name) == 0)
-			return &pass->before->hosts[i].known;
+	const struct output_file *whole = output_save_newest(state, 0);
+
+	for (size_t i = 0; i < state->count; i++)
+		if (state->entries[i].flags & OUTPUT_DOUBTFUL &&
+		    output_is_weighty(&state->entries[i]) &&
+		    (!whole || state->entries[i].modified_ns >= whole->modified_ns))
+			return state->entries[i].name;
 	return NULL;
 }
 
-/* Chooses the files to move out of the way: other versions than the run's, and files that the run
- * does not have. In the user's own directory, the latter stay unless they have changed since the
- * previous start, and always stay without patterns. So do files that are in use or beyond the
- * limit. Those that stay become `known`, unless they are the user's. */
-static void choose_aside(const struct pass *pass, struct output_host *host,
-			 struct output_files *aside)
+static enum output_result collect(struct output_pass *pass, double began, double time)
 {
-	const struct output_files *before = known_before(pass, host);
+	struct output_round *round = pass->round;
+	SCOPED(output_files_release) struct output_files removed = find_removed(pass);
+	SCOPED(output_files_release)
+	struct output_files state = compose(pass, &removed, OUTPUT_OVERRULED);
+	bool is_paused = check_save(pass, &state, began);
+	bool has_save = output_save_newest(&state, OUTPUT_WANTED);
+	const char *unfinished = find_unfinished(&state);
+	SCOPED_FREE char *why =
+		unfinished ? xasprintf("the save of '%s' seems unfinished", unfinished) : NULL;
 
-	for (size_t i = 0; i < host->listed.count; i++) {
-		struct output_file *file = &host->listed.entries[i];
-		const struct output_file *copy = output_files_find(&pass->copies, file->name);
-		const struct output_file *was =
-			before ? output_files_find(before, file->name) : NULL;
-		bool unchanged = output_file_same(was, file);
-		bool overruled = unchanged && was->flags & OUTPUT_OVERRULED;
-		bool left = unchanged && was->flags & OUTPUT_LEFT;
-
-		if (left && (!copy || !(was->flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL)))) {
-			output_files_add(&host->known, was);
-			continue;
-		}
-		if (!copy && (file->flags & OUTPUT_LINK || is_mixed(pass, host)))
-			continue;
-		if (pass->round->limit && file->flags & OUTPUT_OPEN) {
-			if (copy)
-				output_files_add(&host->known, file);
-			continue;
-		}
-		/* Two hosts may write different small files of one size in the same clock tick. */
-		if (copy ? output_file_same(file, copy) && !(overruled && file->size < SMALL_BYTES)
-			 : !host->session->ssh && (unchanged || !before))
-			output_files_add(&host->known, file);
-		else if (!copy || !unchanged || overruled || left)
-			output_files_add(aside, file);
+	if (!is_paused) {
+		backup_delay(round->backup, "the program's files keep changing");
+		return OUTPUT_UNFINISHED;
 	}
+	round->is_first &= !has_save;
+	take_flags(pass, &state);
+	if (round->limit)
+		output_limit_apply(round, &pass->copies, &state);
+	if (pass->moment == OUTPUT_RUNNING && !has_save && !round->is_due) {
+		backup_delay(round->backup, why);
+		return why ? OUTPUT_UNFINISHED : OUTPUT_UNCHANGED;
+	}
+	if (!freeze(pass, &state, time))
+		return OUTPUT_UNFINISHED;
+	round->is_due = false;
+	backup_delay(round->backup, why);
+	return why && !has_save ? OUTPUT_UNFINISHED : OUTPUT_ATTEMPTED;
 }
 
-static int restore_host(const struct pass *pass, struct output_host *host)
+enum output_result output_round_collect(struct output_round *round, enum output_moment moment)
 {
-	struct output_files aside = { 0 }, files = { 0 };
-	uint64_t bytes = 0;
-	int status;
+	struct output_pass pass = { .round = round, .moment = moment };
+	double began = clock_now(), time = clock_wall();
+	enum output_result result;
 
-	choose_aside(pass, host, &aside);
-	for (size_t i = 0; i < pass->copies.count; i++) {
-		const struct output_file *copy = &pass->copies.entries[i];
-
-		if (copy->flags & OUTPUT_LINK || output_files_find(&host->known, copy->name))
-			continue;
-		output_files_add(&files, copy);
-		bytes += copy->size;
+	output_pass_begin(&pass);
+	for (size_t i = 0; i < round->count; i++) {
+		if (output_pass_is_mixed(&pass, &round->hosts[i]))
+			omit_users(&pass, &round->hosts[i]);
+		if (moment != OUTPUT_ABANDONED && output_host_takes_part(&round->hosts[i]))
+			forget_lost(&pass, &round->hosts[i]);
 	}
-	if (files.count)
-		log_info("%s: restoring %zu output file%s (%s)", host->name, files.count,
-			 files.count == 1 ? "" : "s", units_show_bytes((double)bytes).text);
-	if (aside.count && !host->session->ssh)
-		log_warn("moving %zu file%s, such as '%s', to '%s/%s' to restore the run's outputs",
-			 aside.count, aside.count == 1 ? "" : "s", aside.entries[0].name,
-			 host->root, pass->aside);
-	status = output_host_restore(host, &aside, pass->home, &files, &host->error);
-	for (size_t i = 0; i < files.count; i++)
-		output_files_add(&host->known, &files.entries[i]);
-	output_files_sort(&host->known);
-	output_files_release(&aside);
-	output_files_release(&files);
-	return status;
-}
-
-void output_round_restore(const struct output_round *round, const struct output_round *before)
-{
-	struct pass pass = { .round = round, .before = before, .moment = OUTPUT_INTERRUPTED };
-
-	pass_begin(&pass);
-	for_all(&pass, restore_host);
-	pass_end(&pass);
+	for (size_t i = 0; i < round->count; i++)
+		choose_files(&pass, &round->hosts[i]);
+	result = collect(&pass, began, time);
+	output_pass_end(&pass);
+	return result;
 }

@@ -1,6 +1,6 @@
 /*
- * One pass over all hosts, which either collects their output files in the run directory or
- * restores them from there. Only files that changed on a host since the program started count, and
+ * Freezes the output files of all hosts as a generation of the run's backup.
+ * Only files that changed on a host since the program started count, and
  * the first host that changed a file wins.
  */
 #ifndef DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_ROUND_H
@@ -13,12 +13,17 @@ enum output_moment {
 	OUTPUT_RUNNING,	    /* it may be writing */
 	OUTPUT_INTERRUPTED, /* it may have been killed while writing */
 	OUTPUT_ABANDONED,   /* likewise, and others may have written on this machine since */
+	OUTPUT_STOPPED,	    /* it has ended early, but not during a save */
 	OUTPUT_FINISHED	    /* it has exited with status 0 on all ranks */
 };
 
-/* Both update what is `known` of the hosts, and set `failed` for each. */
-void output_round_collect(const struct output_round *round, enum output_moment moment);
-/* `before` has the hosts of the previous start. */
-void output_round_restore(const struct output_round *round, const struct output_round *before);
+enum output_result {
+	OUTPUT_UNCHANGED,
+	OUTPUT_UNFINISHED, /* a save is in progress */
+	OUTPUT_ATTEMPTED   /* files were frozen, unless a host has failed */
+};
+
+/* Updates what is `known` of the hosts, and sets `failed` for each. */
+enum output_result output_round_collect(struct output_round *round, enum output_moment moment);
 
 #endif

@@ -1,7 +1,6 @@
-/* Keeps a copy of a program's output files in the run directory, and restores them to the hosts. */
+/* Backs up a program's output files, and restores them to the hosts. */
 #include "lib/provision/outputs/outputs.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <math.h>
 #include <pthread.h>
@@ -19,16 +18,17 @@
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/backup/backup.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/provision/outputs/output_host.h"
 #include "lib/provision/outputs/output_limit.h"
+#include "lib/provision/outputs/output_restore.h"
 #include "lib/provision/outputs/output_round.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/notify.h"
 #include "lib/rundir/rundir.h"
-#include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -36,13 +36,15 @@
 #include "lib/system/stop.h"
 #include "lib/system/thread.h"
 
-#define LOOK_S 0.02
-#define SLOW_S 2.0 /* duration of the last collection after which it is announced */
-#define PAUSES 4   /* collections use the network for at most a fifth of the time */
+#define LOOK_S	0.02
+#define SLOW_S	2.0 /* duration of the last collection after which it is announced */
+#define PAUSES	4   /* collections use the hosts' disks for at most a fifth of the time */
+#define WATCH_S 0.1 /* interval of listings during a save */
+#define IDLE	5   /* they are so much rarer while nothing changes */
 
 #define LOCAL "this machine" /* without patterns, the name of all local hosts */
 
-enum { RECORD_VERSION = 3, SHOWN_MODELS = 3 };
+enum { RECORD_VERSION = 4, SHOWN_MODELS = 3, KEPT_BYTES = 256 << 10 };
 
 struct outputs {
 	struct outputs_env env;
@@ -52,7 +54,10 @@ struct outputs {
 	bool begun;		   /* some start has succeeded */
 	bool in_place;		   /* the program runs, and needs no thread */
 	bool runs;		   /* the thread exists */
-	struct error missed;	   /* why the last collection is incomplete; empty: it is not */
+	bool is_pending;	   /* outputs_finish has work to do */
+	bool has_warned, has_warned_left;
+	_Atomic uint64_t step;
+	struct error missed; /* why the last collection is incomplete; empty: it is not */
 	pthread_t thread;
 	_Atomic enum output_moment moment;
 	atomic_bool ended, disk_full;
@@ -70,6 +75,7 @@ static void release_hosts(struct output_round *round)
 {
 	for (size_t i = 0; i < round->count; i++)
 		output_host_release(&round->hosts[i]);
+	output_watch_release(&round->watch);
 	free(round->hosts);
 	round->hosts = NULL;
 	round->count = 0;
@@ -95,10 +101,14 @@ static void save_record(const struct outputs *outputs)
 	wire_put_text(&bytes, outputs->round.complete ? patterns : "");
 	wire_put_u64(&bytes, outputs->round.local.since_ns);
 	wire_put_u64(&bytes, outputs->round.local.until_ns);
+	wire_put_u8(&bytes, outputs->round.complete);
+	wire_put_u8(&bytes, outputs->round.is_first);
+	wire_put_u8(&bytes, outputs->round.shares);
 	for (size_t i = 0; i < outputs->round.count; i++) {
 		const struct output_host *host = &outputs->round.hosts[i];
 
 		wire_put_text(&bytes, host->name);
+		wire_put_u8(&bytes, host->writes);
 		wire_put_u64(&bytes, host->known.count);
 		for (size_t k = 0; k < host->known.count; k++)
 			output_file_put(&bytes, &host->known.entries[k]);
@@ -123,9 +133,13 @@ static void load_record(struct outputs *outputs)
 		outputs->round.local.since_ns = wire_get_u64(&wire);
 		outputs->round.local.until_ns = wire_get_u64(&wire);
 	}
+	outputs->round.complete = version > 3 ? wire_get_u8(&wire) : collected[0] != '\0';
+	outputs->round.is_first = version > 3 && wire_get_u8(&wire);
+	outputs->round.shares = version > 3 && wire_get_u8(&wire) && outputs->env.shares;
 	while (wire.left && !wire.failed) {
 		struct output_host *host = add_host(&outputs->round, wire_get_text(&wire));
 
+		host->writes = version > 3 && wire_get_u8(&wire);
 		for (uint64_t left = wire_get_u64(&wire); left > 0 && !wire.failed; left--) {
 			struct output_file file = output_file_get(&wire);
 
@@ -135,7 +149,7 @@ static void load_record(struct outputs *outputs)
 	}
 	if (wire.failed)
 		release_hosts(&outputs->round);
-	outputs->round.complete = !wire.failed && strcmp(collected, patterns) == 0;
+	outputs->round.complete &= !wire.failed && strcmp(collected, patterns) == 0;
 }
 
 struct outputs *outputs_new(const struct outputs_env *env)
@@ -146,9 +160,20 @@ struct outputs *outputs_new(const struct outputs_env *env)
 	outputs->round =
 		(struct output_round){ .run_dir = env->run_dir,
 				       .patterns = env->patterns,
+				       .command = env->command,
 				       .limit = env->limit,
 				       .local = { .is_users = env->is_users, .arg = env->arg },
 				       .width = env->width };
+	outputs->round.backup = backup_new(&(struct backup_env){ .kind = BACKUP_OUTPUTS,
+								 .run_dir = env->run_dir,
+								 .home = RUNDIR_OUTPUTS,
+								 .patterns = env->patterns,
+								 .id = env->work_id,
+								 .files = env->files,
+								 .coordinator = env->coordinator,
+								 .width = env->width,
+								 .alerts = env->alerts,
+								 .resumes = env->resumes });
 	outputs->home = path_join(env->run_dir, RUNDIR_OUTPUTS);
 	outputs->record = path_join(env->run_dir, RUNDIR_WORK "/outputs");
 	if (env->resumes)
@@ -173,6 +198,30 @@ static const char *name_of(const struct outputs *outputs, const struct host_sess
 	return session->ssh || !outputs->env.limit ? session->host->name : LOCAL;
 }
 
+static void seat_host(const struct outputs *outputs, struct output_host *host,
+		      struct host_session *session, size_t number)
+{
+	const struct outputs_env *env = &outputs->env;
+
+	host->session = session;
+	if (session->ssh) {
+		host->root = workdir_path(session->cache_dir, env->work_id);
+		host->aside = xstrdup(".dstrain-old");
+		host->store = backup_store_path(session->cache_dir, env->work_id, BACKUP_OUTPUTS);
+	} else {
+		host->root = xstrdup(env->directory);
+		host->aside = xasprintf(".dstrain-old/%.3f", clock_wall());
+		host->store = xstrdup(backup_local_store(outputs->round.backup));
+	}
+	host->client = (struct output_client){ session,
+					       host->root,
+					       host->aside,
+					       host->store,
+					       env->patterns,
+					       .number = (unsigned)number,
+					       .stop = stop_flag() };
+}
+
 /* Gives the hosts of a round their sessions; with NULL, takes them away. */
 static void seat(struct outputs *outputs, struct output_round *round,
 		 const struct host_sessions *sessions)
@@ -180,62 +229,57 @@ static void seat(struct outputs *outputs, struct output_round *round,
 	for (size_t i = 0; i < round->count; i++) {
 		struct output_host *host = &round->hosts[i];
 
-		ssh_close(host->own);
-		free(host->root);
-		*host = (struct output_host){ .name = host->name, .known = host->known };
-		for (size_t k = 0; sessions && k < sessions->count; k++) {
-			if (host->session ||
-			    strcmp(name_of(outputs, &sessions->entries[k]), host->name) != 0)
-				continue;
-			host->session = &sessions->entries[k];
-			host->number = (unsigned)k;
-		}
-		if (sessions && !host->session && strcmp(host->name, LOCAL) == 0) {
-			host->session = &outputs->local;
-			host->number = (unsigned)sessions->count;
-		}
-		if (!host->session)
-			continue;
-		host->stop = stop_flag();
-		host->root = host->session->ssh
-				     ? workdir_path(host->session->cache_dir, outputs->env.work_id)
-				     : xstrdup(outputs->env.directory);
+		output_host_unseat(host);
+		for (size_t k = 0; sessions && k < sessions->count && !host->session; k++)
+			if (strcmp(name_of(outputs, &sessions->entries[k]), host->name) == 0)
+				seat_host(outputs, host, &sessions->entries[k], k);
+		if (sessions && !host->session && strcmp(host->name, LOCAL) == 0)
+			seat_host(outputs, host, &outputs->local, sessions->count);
 	}
 }
 
-/* Large transfers would delay the heartbeats on the workers' connection. The OpenSSH client is not
- * started again, as it may need the user's security key. */
-static void connect_own(struct output_host *host)
-{
-	struct ssh *shared = host->session->ssh;
-	struct error err;
-
-	if (shared && !host->own && !host->session->is_dropped && ssh_is_builtin(shared) &&
-	    ssh_is_reachable(shared) &&
-	    ssh_connect_unless(&host->own, ssh_host(shared), host->stop, &err) < 0)
-		log_debug("%s", err.text);
-}
-
-static void collect_running(struct outputs *outputs, bool *warned)
+/* Returns true if a host has failed. */
+static bool report_running(struct outputs *outputs)
 {
 	struct output_round *round = &outputs->round;
 
-	for (size_t i = 0; i < round->count && outputs->moment == OUTPUT_RUNNING; i++)
-		connect_own(&round->hosts[i]);
-	output_round_collect(round, OUTPUT_RUNNING);
-	save_record(outputs);
-	for (size_t i = 0; i < round->count; i++) {
-		struct output_host *host = &round->hosts[i];
-
-		if (!host->failed)
+	for (struct output_host *host = round->hosts; host < round->hosts + round->count; host++) {
+		if (!outputs->has_warned_left && output_host_has(host, OUTPUT_LEFT)) {
+			outputs->has_warned_left = true;
+			output_limit_report(round);
+		}
+		if (!host->failed || outputs->moment != OUTPUT_RUNNING)
 			continue;
-		if (!*warned && outputs->moment == OUTPUT_RUNNING)
-			log_warn("%s: cannot copy the outputs, will try again: %s", host->name,
-				 host->error.text);
-		*warned = true;
-		ssh_close(host->own);
-		host->own = NULL;
+		error_prefix(&host->error, "%s: cannot copy the outputs, will try again",
+			     host->name);
+		if (!outputs->has_warned)
+			log_warn("%s", host->error.text);
+		outputs->has_warned = true;
+		backup_delay(round->backup, host->error.text);
+		return true;
 	}
+	return false;
+}
+
+/* Returns the pause before the next round. The first save is frozen as soon as it has ended. */
+static double collect_running(struct outputs *outputs)
+{
+	struct output_round *round = &outputs->round;
+	double began = clock_now(), pause_s;
+	bool was_first = round->is_first;
+	enum output_result result;
+
+	round->step = outputs->step;
+	round->shares |= outputs->env.shares && round->step;
+	result = output_round_collect(round, OUTPUT_RUNNING);
+	pause_s = fmax(WATCH_S, PAUSES * (clock_now() - began));
+	if (result == OUTPUT_ATTEMPTED || round->is_first != was_first)
+		save_record(outputs);
+	if (!report_running(outputs) && result == OUTPUT_UNFINISHED)
+		return pause_s * (clock_now() > round->watch.changed + 2 * SLOW_S ? IDLE : 1);
+	output_watch_reset(&round->watch);
+	return fmax(pause_s, round->is_first ? fmin(IDLE * pause_s, outputs->env.every_s)
+					     : outputs->env.every_s);
 }
 
 static int warn_outside(void *arg, size_t i, struct error *err)
@@ -249,13 +293,12 @@ static int warn_outside(void *arg, size_t i, struct error *err)
 	return 0;
 }
 
-/* Returns a host whose files could not be copied because this machine's disk is full, or NULL. */
+/* Returns a host whose files could not be frozen because its disk is full, or NULL. */
 static const struct output_host *find_unstored(const struct output_round *round)
 {
 	for (const struct output_host *host = round->hosts; host < round->hosts + round->count;
 	     host++)
-		if (host->failed && (strstr(host->error.text, strerror(ENOSPC)) ||
-				     strstr(host->error.text, strerror(EDQUOT))))
+		if (host->failed && host->error.kind == ERROR_WRITE)
 			return host;
 	return NULL;
 }
@@ -270,7 +313,7 @@ static void collect_when_possible(struct outputs *outputs)
 		const struct output_host *host;
 
 		output_round_collect(&outputs->round, outputs->moment);
-		host = find_unstored(&outputs->round);
+		host = outputs->moment == OUTPUT_FINISHED ? find_unstored(&outputs->round) : NULL;
 		outputs->disk_full = host != NULL;
 		if (host && !warned && !stop_signal())
 			log_warn("%s: cannot copy the outputs: %s; free some disk space; trying "
@@ -289,6 +332,8 @@ static void collect_last(struct outputs *outputs)
 	struct output_round *round = &outputs->round;
 
 	round->local.until_ns = file_clock(outputs);
+	round->shares |= outputs->env.shares && outputs->step;
+	backup_refresh(round->backup);
 	collect_when_possible(outputs);
 	round->complete = true;
 	for (size_t i = 0; i < round->count; i++)
@@ -302,16 +347,19 @@ static void *outputs_main(void *arg)
 {
 	struct outputs *outputs = arg;
 	double every_s = outputs->env.every_s > 0 ? outputs->env.every_s : INFINITY;
-	double due = clock_now() + every_s;
-	bool warned = false;
+	double logs_due = clock_now() + every_s;
+	double due =
+		outputs->round.is_first ? clock_now() + fmin(every_s, IDLE * WATCH_S) : logs_due;
 
 	for (; outputs->moment == OUTPUT_RUNNING; clock_sleep(LOOK_S)) {
-		double began = clock_now();
-
-		if (began < due)
+		if (clock_now() < due || backup_is_busy(outputs->round.backup))
 			continue;
-		collect_running(outputs, &warned);
-		due = clock_now() + fmax(every_s, PAUSES * (clock_now() - began));
+		if (clock_now() >= logs_due) {
+			outputs->round.is_due = true;
+			logs_due = clock_now() + every_s;
+		}
+		due = collect_running(outputs);
+		due += clock_now();
 	}
 	collect_last(outputs);
 	outputs->ended = true;
@@ -325,7 +373,7 @@ static size_t take_failures(const struct output_round *round, const char *verb, 
 
 	for (size_t i = 0; i < round->count; i++) {
 		const struct output_host *host = &round->hosts[i];
-		size_t number = host->session && host->session->host ? host->number : 0;
+		size_t number = host->session && host->session->host ? host->client.number : 0;
 
 		if (!host->session || !host->failed)
 			continue;
@@ -339,9 +387,10 @@ static size_t take_failures(const struct output_round *round, const char *verb, 
 static int start_thread(struct outputs *outputs, struct error *err)
 {
 	for (size_t i = 0; i < outputs->round.count; i++)
-		outputs->round.hosts[i].stop = &outputs->cancelled;
+		outputs->round.hosts[i].client.stop = &outputs->cancelled;
 	outputs->moment = OUTPUT_RUNNING;
 	outputs->ended = false;
+	outputs->step = 0;
 	outputs->runs = thread_start(&outputs->thread, outputs_main, outputs, err) == 0;
 	outputs->begun |= outputs->runs;
 	return outputs->runs ? 0 : -1;
@@ -356,6 +405,8 @@ static struct output_round new_round(struct outputs *outputs, struct host_sessio
 	next.hosts = NULL;
 	next.count = 0;
 	next.complete = false;
+	next.is_first = outputs->env.every_s > 0;
+	next.watch = (struct output_watch){ 0 };
 	for (size_t i = 0; i < sessions->count; i++) {
 		struct host_session *session = &sessions->entries[i];
 
@@ -370,29 +421,52 @@ static struct output_round new_round(struct outputs *outputs, struct host_sessio
 	return next;
 }
 
+/* Returns the number of files in the newest generation. A run that restarts by itself continues
+ * with what it can get. */
+static long check_backup(struct outputs *outputs, const struct host_sessions *sessions,
+			 struct error *err)
+{
+	SCOPED(output_files_release) struct output_files files = { 0 };
+	struct error why;
+
+	backup_seat(outputs->round.backup, sessions);
+	if (backup_newest(outputs->round.backup, &files, &why) == 0)
+		return (long)files.count;
+	if (!outputs->begun && !outputs->env.allows_older)
+		return error_set(err,
+				 "%s; resume with one of these hosts, or add --allow-changes to "
+				 "continue without it",
+				 why.text);
+	log_warn("%s; continuing without it", why.text);
+	return (long)files.count;
+}
+
 /* A program that has only run on this machine leaves its files in place. Its times are recorded, so
  * that a later start on other hosts can find them. */
 size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
 		     struct error *errors)
 {
 	struct output_round *before = &outputs->round, next = new_round(outputs, sessions);
-	bool has_none = next.limit && !file_exists(outputs->home);
+	long saved = check_backup(outputs, sessions, &errors[0]);
+	bool has_none = next.limit && saved == 0 && !file_exists(outputs->home);
 	bool in_place = has_none && next.count == 1 && strcmp(next.hosts[0].name, LOCAL) == 0;
 	bool restores = !in_place && !(has_none && before->count == 0);
 	size_t failed;
 
 	seat(outputs, before, sessions);
-	if (restores && (!before->complete || next.limit))
+	if (saved >= 0 && restores && before->count && (!before->complete || next.limit))
 		output_round_collect(before, OUTPUT_ABANDONED);
 	failed = take_failures(before, "copy", status, errors);
-	if (!failed && next.limit) {
-		status[0] = output_limit_check(before, &next, &errors[0]);
+	if (!failed) {
+		status[0] = saved < 0	 ? -1
+			    : next.limit ? output_limit_check(before, &next, &errors[0])
+					 : 0;
 		failed = sessions->refused = status[0] < 0;
 	}
 	if (!failed && !in_place)
 		seat(outputs, &next, sessions);
 	if (!failed && restores) {
-		output_round_restore(&next, before);
+		output_restore(&next, before, sessions);
 		failed = take_failures(&next, "restore", status, errors);
 	}
 	seat(outputs, before, NULL);
@@ -400,14 +474,23 @@ size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, in
 	if (!in_place || !next.local.since_ns)
 		next.local.since_ns = file_clock(outputs);
 	next.local.until_ns = UINT64_MAX;
+	next.is_first &= !in_place;
 	if (!failed)
 		outputs->round = next;
 	save_record(outputs);
 	outputs->in_place = in_place && !failed;
 	if (failed || in_place)
 		return failed;
-	status[0] = start_thread(outputs, &errors[0]);
+	if (backup_start(next.backup, sessions, &errors[0]) < 0 ||
+	    start_thread(outputs, &errors[0]) < 0)
+		status[0] = -1;
 	return status[0] < 0;
+}
+
+void outputs_poll(struct outputs *outputs, uint64_t step)
+{
+	outputs->step = step;
+	backup_poll(outputs->round.backup, step);
 }
 
 static void report_status(void *arg, struct json *out)
@@ -441,7 +524,7 @@ static void await_thread(struct outputs *outputs, struct control_server *server)
 				    "the disk is full");
 		if (clock_now() < announced)
 			continue;
-		log_info("copying the outputs; press Ctrl-C to leave them on the hosts");
+		log_info("saving the outputs; press Ctrl-C to leave them as they are");
 		announced = INFINITY;
 	}
 	pthread_join(outputs->thread, NULL);
@@ -456,7 +539,7 @@ static bool is_collected(const struct output_round *round)
 	return round->limit != 0;
 }
 
-void outputs_end(struct outputs *outputs, bool finished, struct control_server *server)
+void outputs_end(struct outputs *outputs, enum output_moment moment, struct control_server *server)
 {
 	SCOPED_FREE char *received = path_join(outputs->env.directory, OUTPUT_RECEIVED_LIST);
 	bool collected;
@@ -468,18 +551,26 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 	}
 	if (!outputs->runs)
 		return;
-	outputs->moment = finished ? OUTPUT_FINISHED : OUTPUT_INTERRUPTED;
+	outputs->moment = moment;
 	await_thread(outputs, server);
 	outputs->runs = false;
+	outputs->is_pending = true;
 	outputs->missed.text[0] = '\0';
 	collected = is_collected(&outputs->round);
 	for (size_t i = 0; i < outputs->round.count; i++) {
-		const struct output_host *host = &outputs->round.hosts[i];
+		struct output_host *host = &outputs->round.hosts[i];
 
-		host->session->is_collected = collected && !host->session->is_dropped &&
-					      !output_host_has(host, OUTPUT_TWIN);
+		host->is_frozen = collected && !host->session->is_dropped &&
+				  !output_host_has(host, OUTPUT_TWIN);
 		if (!host->failed && !host->session->ssh)
 			unlink(received);
+		if (!host->session->ssh)
+			output_remove(host->root, OUTPUT_OFFERED_LIST);
+		if (!host->failed && !host->session->is_dropped && !host->is_intact &&
+		    host->known.count)
+			log_warn("%s: '%s' was removed during the run; the earlier copies of its "
+				 "files are kept",
+				 host->name, host->root);
 		if (!host->failed)
 			continue;
 		log_warn("%s: cannot copy the latest outputs: %s", host->name, host->error.text);
@@ -489,6 +580,34 @@ void outputs_end(struct outputs *outputs, bool finished, struct control_server *
 	}
 	output_limit_report(&outputs->round);
 	seat(outputs, &outputs->round, NULL);
+}
+
+/* After a stop or a failure, large files stay on the hosts for the next start. */
+void outputs_finish(struct outputs *outputs, const struct host_sessions *sessions,
+		    struct control_server *server)
+{
+	SCOPED(output_files_release) struct output_files files = { 0 };
+	const struct output_round *round = &outputs->round;
+	struct error err;
+	bool keeps;
+
+	if (!outputs->is_pending)
+		return;
+	outputs->is_pending = false;
+	backup_newest(round->backup, &files, IGNORE_ERROR);
+	keeps = outputs->moment != OUTPUT_FINISHED && output_files_bytes(&files, 0) >= KEPT_BYTES;
+	if (backup_finish(round->backup, keeps ? BACKUP_KEEP : BACKUP_REMOVE,
+			  outputs->cancelled ? 0 : INFINITY, server, &err) < 0) {
+		log_warn("cannot copy the latest outputs: %s", err.text);
+		error_set(&outputs->missed, "not all outputs were copied; they remain in the "
+					    "program's directory on the hosts");
+		keeps = true;
+	}
+	for (size_t i = 0; i < round->count && !keeps; i++)
+		for (size_t k = 0; k < sessions->count; k++)
+			if (sessions->entries[k].ssh &&
+			    strcmp(sessions->entries[k].host->name, round->hosts[i].name) == 0)
+				sessions->entries[k].is_collected = round->hosts[i].is_frozen;
 }
 
 int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err)
@@ -563,6 +682,7 @@ void outputs_free(struct outputs *outputs)
 {
 	if (!outputs)
 		return;
+	backup_free(outputs->round.backup);
 	release_hosts(&outputs->round);
 	free(outputs->record);
 	free(outputs->home);

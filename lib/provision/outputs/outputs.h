@@ -1,5 +1,5 @@
 /*
- * Keeps a copy of a program's output files in the run directory, and restores them to the hosts
+ * Backs up a program's output files (lib/provision/backup/backup.h), and restores them to the hosts
  * before it starts again. The run directory has:
  *   outputs/          the copies
  *   outputs.partial/  files that may be half-written; never restored
@@ -14,6 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/provision/outputs/output_round.h"
+
 struct alerts;
 struct control_server;
 struct error;
@@ -21,6 +23,7 @@ struct host_sessions;
 struct json;
 struct opt_texts;
 struct outputs;
+struct provision_files;
 
 /* All borrowed until outputs_free. */
 struct outputs_env {
@@ -31,12 +34,16 @@ struct outputs_env {
 	bool (*is_users)(const void *arg, const char *name);
 	const void *arg;
 	const char *run_dir;
-	const char *directory; /* of the program on this machine */
-	const char *work_id;   /* see workdir.h */
-	double every_s;	       /* interval of collections; 0: only at the end */
-	size_t width;	       /* hosts served in parallel */
-	struct alerts *alerts; /* may be NULL */
+	const char *directory;		     /* of the program on this machine */
+	const char *work_id;		     /* see workdir.h */
+	double every_s;			     /* interval of collections; 0: only at the end */
+	size_t width;			     /* hosts served in parallel */
+	struct alerts *alerts;		     /* may be NULL */
+	const struct provision_files *files; /* this and the next: see struct backup_env */
+	const char *coordinator;
+	bool shares; /* ranks that train fetch the files that they open from each other */
 	bool resumes;
+	bool allows_older; /* a resume may start without the last safe copy */
 };
 
 struct outputs *outputs_new(const struct outputs_env *env);
@@ -45,10 +52,15 @@ struct outputs *outputs_new(const struct outputs_env *env);
  * number of hosts that failed, as provision_hosts does. */
 size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
 		     struct error *errors);
-/* After the workers have exited: collects the outputs, while serving `server`. A further signal
- * cancels that. `finished`: the program has completed. Does nothing unless outputs_begin succeeded.
- */
-void outputs_end(struct outputs *outputs, bool finished, struct control_server *server);
+/* Call it often on the main thread, with the last step that the program has reported. */
+void outputs_poll(struct outputs *outputs, uint64_t step);
+/* After the workers have exited: freezes the outputs, while serving `server`. A further signal
+ * cancels that. Does nothing unless outputs_begin succeeded. */
+void outputs_end(struct outputs *outputs, enum output_moment moment, struct control_server *server);
+/* Unless the program restarts at once: waits until the outputs are on this machine, and sets
+ * `is_collected` for the hosts whose directories are no longer needed. */
+void outputs_finish(struct outputs *outputs, const struct host_sessions *sessions,
+		    struct control_server *server);
 /* At the end of the run, logs where the outputs are, unless a summary will say so. Fails if the
  * last collection missed any. */
 int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err);

@@ -68,6 +68,8 @@ void upload_show(struct upload *upload, size_t host, const char *from, uint64_t 
 {
 	char text[512];
 
+	if (upload->wanted && from)
+		return;
 	if (done < bytes && (from || clock_now() < upload->shown + 1))
 		return;
 	upload->shown = clock_now();
@@ -76,6 +78,8 @@ void upload_show(struct upload *upload, size_t host, const char *from, uint64_t 
 		 from ? "received from " : "sent", from ? from : "");
 	if (done < bytes)
 		log_status((double)done / (double)bytes, text);
+	else if (upload->wanted)
+		log_status(1, "");
 	else
 		log_info("%s", text);
 }
@@ -99,10 +103,19 @@ static enum upload_role role_of(const struct target *target, size_t file)
 	return !text ? UPLOAD_NEEDS : strcmp(text, "complete") == 0 ? UPLOAD_HAS : UPLOAD_IDLE;
 }
 
+static bool is_wanted(const struct upload *upload, size_t host, size_t file)
+{
+	return !upload->wanted ||
+	       json_get(upload->wanted[host], upload->files->entries[1 + file].digest);
+}
+
 static bool has_all(const struct target *target)
 {
-	for (size_t file = 0; file + 1 < target->rounds->upload->files->count; file++)
-		if (role_of(target, file) != UPLOAD_HAS)
+	const struct upload *upload = target->rounds->upload;
+	size_t host = (size_t)(target - target->rounds->targets);
+
+	for (size_t file = 0; file + 1 < upload->files->count; file++)
+		if (role_of(target, file) != UPLOAD_HAS && is_wanted(upload, host, file))
 			return false;
 	return true;
 }
@@ -131,8 +144,9 @@ static void on_all(struct rounds *rounds, size_t width, fanout_action *action)
 			drop(rounds, i, &errors[i]);
 }
 
-static struct json *files_new(const struct provision_files *files)
+static struct json *files_new(const struct upload *upload, size_t host)
 {
+	const struct provision_files *files = upload->files;
 	struct json *list = json_array_new();
 
 	for (size_t i = 1; i < files->count; i++) {
@@ -141,7 +155,10 @@ static struct json *files_new(const struct provision_files *files)
 
 		upload_origin(origin, files->entries[i].path);
 		json_add_text(entry, "digest", files->entries[i].digest);
-		json_add_text(entry, "origin", origin);
+		if (upload->wanted)
+			json_add_bool(entry, "wanted", is_wanted(upload, host, i - 1));
+		else
+			json_add_text(entry, "origin", origin);
 		json_add_count(entry, "bytes", files->entries[i].bytes);
 		json_add_bool(entry, "dated", files->entries[i].input != NULL);
 	}
@@ -161,7 +178,7 @@ static int open_agent(void *arg, size_t host, struct error *err)
 	json_add_text(request, "key", rounds->key);
 	json_add_count(request, "id", host);
 	json_add_text(request, "ports", upload_ports(upload, host));
-	json_add(request, "files", files_new(upload->files));
+	json_add(request, "files", files_new(upload, host));
 	if (upload_agent_open(agent, request, err) < 0)
 		return -1;
 	request = upload_versions_update(&rounds->versions, agent->reply);
@@ -225,7 +242,7 @@ static void plan_round(struct rounds *rounds)
 		rounds->tree.nodes[i] = (struct upload_node){
 			.role = first < count ? role_of(target, first) : UPLOAD_IDLE,
 			.held = target->held,
-			.direct = target->strikes >= STRIKES,
+			.direct = rounds->upload->is_direct || target->strikes >= STRIKES,
 		};
 	}
 	upload_tree_build(&rounds->tree);
@@ -270,6 +287,15 @@ static int take_beat(void *arg, const struct json *beat, struct error *err)
 	return upload_feed_beat(target->feed, beat, err);
 }
 
+static bool is_batch_here(const struct rounds *rounds)
+{
+	for (size_t k = 0; k < json_size(rounds->batch); k++)
+		if (!rounds->upload->files->entries[1 + json_count(json_at(rounds->batch, k), 0)]
+			     .path[0])
+			return false;
+	return true;
+}
+
 static int transfer(void *arg, size_t host, struct error *err)
 {
 	struct rounds *rounds = arg;
@@ -283,6 +309,9 @@ static int transfer(void *arg, size_t host, struct error *err)
 	if (parent == UPLOAD_USER && rounds->changed)
 		return error_set(err, "%s: " FILE_CHANGED, name_of(rounds, host),
 				 rounds->changed->path);
+	if (parent == UPLOAD_USER && !is_batch_here(rounds))
+		return error_set(err, "%s: cannot receive files from the other hosts",
+				 name_of(rounds, host));
 	request = transfer_new(rounds, host);
 	upload_agent_send(&target->agent, json_clone(request));
 	if (parent == UPLOAD_USER)
@@ -340,7 +369,7 @@ static void judge(struct rounds *rounds, size_t host)
 		if (strcmp(kind, "connect") != 0 && !has_succeeded(&rounds->targets[parent]))
 			return;
 		upload_tree_cut(&rounds->tree, parent, host);
-		(target->strikes++ == 0 ? log_info : log_debug)(
+		(target->strikes++ == 0 && !rounds->upload->wanted ? log_info : log_debug)(
 			"%s: cannot receive files from %s: %s", name_of(rounds, host),
 			name_of(rounds, parent), problem);
 		return;
@@ -398,7 +427,8 @@ static void run_rounds(struct rounds *rounds)
 		};
 	upload_tree_init(&rounds->tree, upload->sessions, upload->count, upload_links(upload));
 	on_all(rounds, upload->width, open_agent);
-	announce(rounds);
+	if (!upload->wanted)
+		announce(rounds);
 	while (!is_done(rounds)) {
 		rounds->number++;
 		plan_round(rounds);

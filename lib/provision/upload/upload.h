@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 
 struct host_session;
+struct json;
 struct links;
 struct provision_files;
 
@@ -22,6 +23,10 @@ struct upload {
 	int *status;	      /* [count]: hosts with -1 are skipped; set to -1 on failure */
 	struct error *errors; /* [count] */
 	bool joins;	      /* the first host is joining a run in progress on the others */
+	/* For the stores of a backup: [count] objects whose keys are the digests that each host
+	 * needs. A file whose path is "" is not on this machine. NULL: all hosts need all files. */
+	struct json *const *wanted;
+	bool is_direct;	      /* hosts do not forward files */
 	_Atomic double shown; /* time of the last progress message */
 };
 

@@ -1,0 +1,102 @@
+/*
+ * Keeps the newest work of a run safe. A generation is a consistent set of files, frozen in the
+ * stores of the hosts that wrote them (lib/protocol/backup_store.h). One thread copies the newest
+ * generation to a second host, and another brings it to this machine. Each finishes its generation
+ * before it skips to the newest. A generation is safe once every file is here or on two hosts, and
+ * older ones are removed only then.
+ *
+ * A backup lasts for all attempts of a run, and keeps its hosts' connections open. Between
+ * backup_start and the next backup_seat or backup_finish, any thread may use it.
+ */
+#ifndef DSTRAIN_LIB_PROVISION_BACKUP_BACKUP_H
+#define DSTRAIN_LIB_PROVISION_BACKUP_BACKUP_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "lib/protocol/backup_store.h"
+
+struct alerts;
+struct backup;
+struct control_server;
+struct host_sessions;
+struct opt_texts;
+struct provision_files;
+
+/* Flags of a generation's files, in addition to enum output_flag. A generation can be restored
+ * without either kind. */
+enum {
+	BACKUP_SPARE = 1 << 18, /* it travels when there is time, like an older checkpoint */
+	BACKUP_NEAR = 1 << 19,	/* it comes to this machine only in backup_finish */
+};
+
+/* A file whose name is this prefix and NAME goes to HOME.NAME, and is never removed from there. */
+#define BACKUP_BESIDE "../"
+bool backup_is_beside(const char *name);
+
+/* All borrowed until backup_free. */
+struct backup_env {
+	enum backup_kind kind;
+	const char *run_dir;
+	const char *home; /* its subdirectory that gets the files of each generation that arrives */
+	const struct opt_texts *patterns;    /* select the files there; may be NULL */
+	const char *id;			     /* of the stores; see workdir.h */
+	const struct provision_files *files; /* for links and ports; NULL on a coordinator */
+	const char *coordinator;	     /* the name of this machine if it is one, or NULL */
+	size_t width;			     /* hosts served in parallel */
+	struct alerts *alerts;		     /* may be NULL */
+	/* Called on another thread after `home` has changed; may be NULL. */
+	void (*arrived)(void *arg);
+	void *arg;
+	bool is_private; /* hosts do not pass files to each other */
+	bool resumes;
+};
+
+/* Reads the generations of a resumed run, and finishes an interrupted commit. Files that the user
+ * has added to `home`, changed or removed there, change in all generations. */
+struct backup *backup_new(const struct backup_env *env);
+/* Returns the store for files that are written on this machine. */
+const char *backup_local_store(const struct backup *backup);
+
+/* Before an attempt: pauses the copies, adds these hosts, and finds out what all hosts have. */
+void backup_seat(struct backup *backup, const struct host_sessions *sessions);
+void backup_refresh(struct backup *backup); /* finds that out again */
+/* Lists the newest generation that the reachable hosts and this machine have whole, without its
+ * missing SPARE and NEAR files. Those in `home` are flagged SHARES. Returns -1 as well if a newer
+ * one was safe, and names its hosts. */
+int backup_newest(struct backup *backup, struct output_files *out, struct error *err);
+/* While paused: puts wanted[i], files of that generation, into the store of session i. They come
+ * from other hosts if possible. Returns the number of failures, as provision_hosts does. */
+size_t backup_supply(struct backup *backup, const struct host_sessions *sessions,
+		     const struct output_files *wanted, int *status, struct error *errors);
+/* Forgets all other hosts and all generations after backup_newest, and begins to copy. */
+int backup_start(struct backup *backup, const struct host_sessions *sessions, struct error *err);
+
+/* True while a further generation would only wait for the previous one. */
+bool backup_is_busy(struct backup *backup);
+/* Optional: announces that files of this Unix time are being frozen, which protects their objects
+ * until backup_add or backup_discard. */
+void backup_freeze(struct backup *backup, double time);
+/* Records a generation. `files` are sorted, and have digests of objects in any of the stores.
+ * `name` identifies it for the user; NULL: only logs have changed. Does not wait for a host. */
+void backup_add(struct backup *backup, const struct output_files *files, const char *name);
+/* Removes frozen files that have not become a generation. */
+void backup_discard(struct backup *backup, const struct output_files *files);
+/* Reports why the newest work cannot be frozen; NULL: it has been. */
+void backup_delay(struct backup *backup, const char *why);
+/* Call it often on the main thread. Paces the copies by the steps, and warns about old ones. */
+void backup_poll(struct backup *backup, uint64_t step);
+
+enum backup_end {
+	BACKUP_LEAVE, /* wait only until the newest generation is safe */
+	BACKUP_KEEP,  /* bring it here, and leave it on the hosts for a resume */
+	BACKUP_REMOVE /* bring it here, and then remove the stores */
+};
+
+/* Waits with progress while serving `server`, which may be NULL. Ctrl-C, `stop --now` or the
+ * deadline ends the wait. */
+int backup_finish(struct backup *backup, enum backup_end end, double deadline,
+		  struct control_server *server, struct error *err);
+void backup_free(struct backup *backup); /* accepts NULL */
+
+#endif
