@@ -55,3 +55,28 @@ storm() {
 		assert_output --partial "1 rounds, 0 failures"
 	done
 }
+
+backups() {
+	LAB_DIR=$PWD/labs SLACK=7 "$REPO/tests/extended/storm/backups" --program "$DSTRAIN" "$@"
+}
+
+# The long run: tests/extended/storm/backups --rounds 200
+@test "a script restarts from a whole checkpoint that is no older than the safe one, after five random faults" {
+	run backups --seed 62180 --rounds 5
+	assert_success
+	assert_line "5 rounds, 0 failures"
+}
+
+# bats test_tags=extended
+@test "the storm of backups detects a checkpoint that is called safe too early" {
+	cat >hasty <<-END
+		#!/bin/sh
+		[ "\$1" = status ] || exec "$DSTRAIN" "\$@"
+		date '+{"backup": {"time": %s.%N}}'
+	END
+	chmod +x hasty
+	run -1 backups --seed 291 --rounds 1 --program hasty # loses rank 0's host behind a slow link
+	assert_output --regexp "got epoch [0-9]+, but [0-9]+ was safe"
+	assert_output --partial "backups --seed 291 --first 1 --rounds 1"
+	[ -s backups/round-1/journal.jsonl ]
+}

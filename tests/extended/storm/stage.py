@@ -85,16 +85,21 @@ def parent_of(pid):
     return int(stat.rpartition(")")[2].split()[1])
 
 
+def claim(directory: pathlib.Path) -> None:
+    """Creates a directory for results, and refuses one that has other files."""
+    directory.mkdir(parents=True, exist_ok=True)
+    mark = directory / ".dstrain-owned-storm"
+    if any(directory.iterdir()) and not mark.exists():
+        raise SystemExit(f"{directory} is not empty and was not created by these tests; choose another --dir")
+    mark.touch()
+
+
 class Stage:
     topology, recipe, lab_type = TOPOLOGY, RECIPE, cluster.Cluster
 
     def __init__(self, program, directory):
         self.dir = directory
-        self.dir.mkdir(parents=True, exist_ok=True)
-        mark = self.dir / ".dstrain-owned-storm"
-        if any(self.dir.iterdir()) and not mark.exists():
-            raise SystemExit(f"{self.dir} is not empty and was not created by these tests; choose another --dir")
-        mark.touch()
+        claim(directory)
         os.environ.setdefault("LAB_DIR", str(self.dir / "labs"))
         self.lab = self.lab_type(f"storm-{os.getpid()}")
         self.program = self.dir / "dstrain"
