@@ -355,8 +355,7 @@ static void take_orders(struct ssh_channel *channel)
 	pthread_mutex_unlock(&channel->lock);
 	if (no_input && channel->state == SSH_CHANNEL_RUNNING)
 		close_stream(&channel->in);
-	if (unwanted && channel->state > SSH_CHANNEL_OPENING &&
-	    channel->state < SSH_CHANNEL_CLOSING) {
+	if (unwanted && channel->state == SSH_CHANNEL_RUNNING) {
 		close_stream(&channel->in);
 		close_stream(&channel->out);
 		close_stream(&channel->err);

@@ -87,14 +87,18 @@ static void attend_server(struct ssh *ssh)
 }
 
 /* libssh2 opens only one channel at a time, and answers any call with the one that was asked for
- * first: another one would get it, and with it the wrong host. */
+ * first: another one would get it, and with it the wrong host. It also fails to start a command if
+ * it reads the reply to another one. */
 static bool may_step(struct ssh *ssh, struct ssh_channel *channel)
 {
-	if (channel->state != SSH_CHANNEL_OPENING)
+	struct ssh_channel **turn =
+		channel->state == SSH_CHANNEL_OPENING ? &ssh->opening : &ssh->starting;
+
+	if (channel->state > SSH_CHANNEL_STARTING)
 		return true;
-	if (!ssh->opening)
-		ssh->opening = channel;
-	return ssh->opening == channel;
+	if (!*turn)
+		*turn = channel;
+	return *turn == channel;
 }
 
 static void step_all(struct ssh *ssh)
@@ -111,6 +115,10 @@ static void step_all(struct ssh *ssh)
 		if (ssh->opening == channel && channel->state != SSH_CHANNEL_OPENING) {
 			ssh->opening = NULL;
 			ssh->progress = true; /* the next one may begin */
+		}
+		if (ssh->starting == channel && channel->state != SSH_CHANNEL_STARTING) {
+			ssh->starting = NULL;
+			ssh->progress = true;
 		}
 		if (channel->state == SSH_CHANNEL_ENDED) {
 			*link = channel->next;
@@ -182,7 +190,7 @@ static void end_all(struct ssh *ssh)
 	ssh->spent = spent;
 	pthread_mutex_unlock(&ssh->lock);
 	take_arrivals(ssh);
-	ssh->opening = NULL;
+	ssh->opening = ssh->starting = NULL;
 	if (ssh->lost[0])
 		snprintf(status.reason, sizeof(status.reason), "connection to '%s' lost: %s",
 			 ssh->host->name, ssh->lost);

@@ -16,7 +16,7 @@
 #include "lib/system/file.h"
 #include "lib/system/stop.h"
 
-enum { BULK_BYTES = 1 << 20 };
+enum { BULK_BYTES = 16 << 10 };
 
 struct fetch {
 	struct backup *backup;

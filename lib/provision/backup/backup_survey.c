@@ -231,7 +231,7 @@ void backup_publish(const struct backup *backup)
 
 	if (backup->unrecorded.text[0] || (!backup->ledger.count && !backup->unsafe_since))
 		return;
-	if (safe) {
+	if (safe && output_files_bytes(&safe->files, BACKUP_OPTIONAL)) {
 		json_add_text(json, "name", safe->name);
 		json_add_real(json, "time", safe->time);
 		json_add_texts(json, "places", safe->places.values, safe->places.count);
