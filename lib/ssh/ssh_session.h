@@ -59,7 +59,7 @@ struct ssh {
 	int wake; /* eventfd */
 	struct ssh_channel *channels;
 	struct ssh_channel *opening;  /* the channel being opened, or NULL */
-	struct ssh_channel *starting; /* likewise, whose command it is starting */
+	struct ssh_channel *starting; /* the channel whose command is being started, or NULL */
 	struct pollfd *polls;
 	size_t poll_capacity;
 	bool progress, waits; /* bytes moved in this round; libssh2 waits for the server */
@@ -98,8 +98,7 @@ struct ssh_opening {
 	bool unclear;
 };
 int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *opening,
-	     struct ssh_channel *starting; /* likewise, whose command it is starting */
-	     struct error * err);
+	     struct error *err);
 /* Opens another connection to the same host with the same client. */
 int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err);
 bool ssh_jumps(const struct host *host); /* true if the host uses proxy_jump */
