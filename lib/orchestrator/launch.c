@@ -529,12 +529,14 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 	struct launch *launch = start->launch;
 	struct supervise *supervision = &launch->supervise;
 	enum supervise_end end = SUPERVISE_FAILED;
+	bool only_collects = false;
 
 	start->heartbeat =
 		heartbeat_new(start->channels, &start->channel_count, supervision->server, err);
 	if (!start->heartbeat)
 		return SUPERVISE_FAILED;
-	if (open_sessions(start, err) < 0 || stop_signal() || seat_all(start, err) < 0 ||
+	if (open_sessions(start, err) < 0 || stop_signal() ||
+	    (only_collects = outputs_only_collect(launch->outputs)) || seat_all(start, err) < 0 ||
 	    (launch->handover.start && launch_hand_over(start, err) != 0) ||
 	    start_all(start, err) < 0) {
 		if (launch->handover.is_done)
@@ -544,6 +546,8 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 			end = SUPERVISE_ABORTED;
 		} else if (start->lost) {
 			end = SUPERVISE_LOST;
+		} else if (only_collects) {
+			end = SUPERVISE_DONE;
 		}
 	} else {
 		supervision->plan_of = launch->coordinator ? NULL : send_plan_of;
@@ -561,7 +565,8 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		outputs_end(launch->outputs, moment_of(supervision, end), supervision->server);
 	if (launch->outputs && (!launch->survivors || launch->coordinator))
 		outputs_finish(launch->outputs, &start->sessions, supervision->server);
-	if (supervision->channels && !launch->survivors && provision_archive(launch->files))
+	if ((supervision->channels || only_collects) && !launch->survivors &&
+	    provision_archive(launch->files))
 		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
 	if (!launch->survivors)
 		provision_remove_archive(&start->sessions, provision_archive(launch->files),

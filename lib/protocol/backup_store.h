@@ -4,7 +4,7 @@
  *   data/DIGEST        a verified file, called an object
  *   data/DIGEST.part   its beginning, during a transfer
  *   links/DIGEST.TIME  marks an object that is a hard link to a live file with that modification
- * time collected          exists while the starting machine has everything, so `clean` may remove
+ * time collected          exists while the run has these files elsewhere, so `clean` may remove
  * it
  */
 #ifndef DSTRAIN_LIB_PROTOCOL_BACKUP_STORE_H

@@ -462,7 +462,7 @@ int output_move(const char *root, const char *from, const char *to, struct error
 	int status = 0;
 
 	if (target >= 0) /* an emptied directory may become a file or a link */
-		unlinkat(target, new, AT_REMOVEDIR);
+		rmdir(path);
 	if (target < 0 || renameat(source, old, target, new) < 0)
 		status = output_write_error(path, err);
 	else

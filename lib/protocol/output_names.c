@@ -55,7 +55,9 @@ static struct output_number number_at(const char *name, size_t at)
 		number.value = 10 * number.value + (uint64_t)(*digit - '0');
 	number.is_directory = name[number.end] == '/';
 	number.is_step = follows(name, at, steps);
-	number.is_labelled = number.is_step || follows(name, at, saves);
+	number.is_labelled =
+		number.is_step || (follows(name, at, saves) &&
+				   strncmp(name + at + strspn(name + at, DIGITS), "-of-", 4) != 0);
 	return number;
 }
 

@@ -39,7 +39,8 @@ static const struct opt output_options[] = {
 	  "files and directories that the program writes, to copy to the run directory and restore "
 	  "before a restart; by default all, up to outputs_limit" },
 	{ "outputs_limit", OPT_BYTES, ROW(outputs_limit), "10GiB",
-	  "size of the program's files to copy if outputs names none; 0: copy nothing" },
+	  "size of the program's files to copy if outputs names none, besides the newest "
+	  "checkpoint and model; 0: copy nothing" },
 	{ "outputs_every", OPT_SECONDS, ROW(outputs_s), "30s",
 	  "time between copies of the outputs while the program runs; 0: only at the end", .min = 0,
 	  .max = 1e9 },

@@ -86,25 +86,30 @@ copies() {
 	assert_equal "$(grep -h found run/logs/rank-*.log)" $'found new new new 0 1 2\nfound new new new 0 1 2'
 }
 
-@test "the limit prefers models and new files, and refuses a restart without the newest" {
+@test "the limit exempts the newest checkpoint and the final model, and prefers other models" {
 	cat >work.sh <<-'END'
-		[ ! -e step-2.pt ] || echo found $(ls *.pt)
-		[ $RANK = 0 ] && [ ! -e step-2.pt ] || exit 0
-		for name in step-1.pt data step-2.pt; do
+		[ ! -e step-2 ] || echo found $(ls */*)
+		[ $RANK = 0 ] && [ ! -e step-2 ] || exit 0
+		mkdir step-1 step-2 final
+		for name in step-1/a.pt step-2/a.pt step-2/state final/a.pt final/config data; do
 			head -c 1000 /dev/zero >$name
 			touch -d "@$((time += 10))" $name
 		done
 	END
 	run -0 user run --launch -H hosts.yaml --run-dir run --set outputs_limit=999 -- sh work.sh
-	assert_line --regexp "warning: h1: 3 files .* did not fit within outputs_limit .* remain in '/root/.cache/"
-	run -1 user resume run
-	assert_output --regexp "cannot give all hosts the same files: '[^']*' on h1 did not fit"
+	assert_line --regexp "warning: h1: 2 files .* did not fit within outputs_limit .* remain in '/root/.cache/"
+	assert_equal "$(sed 's|:.*/| |' run/outputs.left)" $'h1 data\nh1 a.pt'
+	run -0 user resume run
+	assert_line --partial 'warning: h1: the other hosts start without its files'
+	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found final/a.pt final/config step-2/a.pt step-2/state'
 	run -0 user resume run --set outputs_limit=1000
-	assert_line --partial 'warning: h1: the other hosts start without its older files'
-	assert_equal "$(ls run/outputs)" step-2.pt
-	assert_equal "$(sed 's|:.*/| |' run/outputs.left)" $'h1 data\nh1 step-1.pt'
-	run -0 user resume run --set outputs_limit=2000
-	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found step-1.pt step-2.pt'
+	assert_equal "$(ls run/outputs)" $'final\nstep-1\nstep-2'
+}
+
+@test "a restart is refused if the limit has left the only state on one host" {
+	user run --launch -H hosts.yaml --run-dir run --set outputs_limit=9 -- sh -c '[ $RANK = 1 ] || seq 10 >state'
+	run -1 user resume run
+	assert_output --partial "cannot give all hosts the same files: 'state' on h1 did not fit"
 }
 
 @test "a file that outgrows the limit is not replaced by its old copy" {

@@ -219,13 +219,28 @@ int backup_newest(struct backup *backup, struct output_files *out, struct error 
 		const struct generation *it = &backup->ledger.entries[i];
 		SCOPED_FREE char *places = join_places(it);
 
-		if (it->places.count && it->name[0] && (!whole || it->time > whole->time))
+		if (!it->name[0] || (whole && it->time <= whole->time))
+			continue;
+		if (it->places.count > 1)
 			status = error_set(err,
-					   "cannot get the last safe copy, '%s', which was on: %s",
+					   "cannot get the last safe copy, '%s', which was on %s",
 					   it->name, places);
+		else if (status >= 0)
+			status = -error_set(err, "no copy of '%s' can be reached", it->name);
 	}
 	pthread_mutex_unlock(&backup->lock);
 	return status;
+}
+
+static void close_store(struct backup *backup, struct backup_host *host, enum output_message verb)
+{
+	struct output_client client = backup_client(backup, host);
+
+	if (clock_now() > host->down_until)
+		output_client_call(&client, verb, NULL, NULL, IGNORE_ERROR);
+	output_client_close(&client);
+	if (verb == OUTPUT_REMOVE)
+		output_files_release(&host->objects);
 }
 
 /* Objects that an earlier start has left unrecorded become garbage. */
@@ -239,8 +254,10 @@ int backup_start(struct backup *backup, const struct host_sessions *sessions, st
 	for (size_t i = 0; i < sessions->count; i++)
 		if (sessions->entries[i].ssh)
 			remote[count++].host = sessions->entries[i].host;
-	while (backup->count > count)
-		release_host(&backup->hosts[--backup->count]);
+	while (backup->count > count) {
+		close_store(backup, &backup->hosts[--backup->count], OUTPUT_KEEP);
+		release_host(&backup->hosts[backup->count]);
+	}
 	while (ledger->count && !ledger->entries[ledger->count - 1].is_whole)
 		ledger_remove(ledger, ledger->count - 1);
 	for (size_t i = 0; i < backup->count; i++)
@@ -447,19 +464,13 @@ static void show_progress(struct finish *finish)
 			   .text);
 }
 
-static int close_store(void *arg, size_t i, struct error *err)
+static int finish_store(void *arg, size_t i, struct error *err)
 {
 	const struct finish *finish = arg;
-	struct backup_host *host = &finish->backup->hosts[i];
-	struct output_client client = backup_client(finish->backup, host);
 
-	if (clock_now() > host->down_until)
-		output_client_call(&client,
-				   finish->end == BACKUP_KEEP ? OUTPUT_KEEP : OUTPUT_REMOVE, NULL,
-				   NULL, err);
-	output_client_close(&client);
-	if (finish->end == BACKUP_REMOVE)
-		output_files_release(&host->objects);
+	(void)err;
+	close_store(finish->backup, &finish->backup->hosts[i],
+		    finish->end == BACKUP_KEEP ? OUTPUT_KEEP : OUTPUT_REMOVE);
 	return 0;
 }
 
@@ -491,7 +502,7 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	control_handlers(server, &(struct control_handlers){ report_status, stop_by_server, NULL });
 	log_status(1, "");
 	if (status > 0 && end != BACKUP_LEAVE) {
-		fanout_all(backup->count, backup->env.width, close_store, &finish, NULL,
+		fanout_all(backup->count, backup->env.width, finish_store, &finish, NULL,
 			   IGNORE_ERROR);
 		owned_remove(backup->ledger.store, BACKUP_STORE_KIND, NULL, IGNORE_ERROR);
 		backup_assess(backup, UINT64_MAX);

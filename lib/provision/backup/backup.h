@@ -62,8 +62,8 @@ const char *backup_local_store(const struct backup *backup);
 void backup_seat(struct backup *backup, const struct host_sessions *sessions);
 void backup_refresh(struct backup *backup); /* finds that out again */
 /* Lists the newest generation that the reachable hosts and this machine have whole, without its
- * missing SPARE and NEAR files. Those in `home` are flagged SHARES. Returns -1 as well if a newer
- * one was safe, and names its hosts. */
+ * missing SPARE and NEAR files. Those in `home` are flagged SHARES. If there was a newer one,
+ * describes it, and returns -1 if it was safe on hosts, or else 1. */
 int backup_newest(struct backup *backup, struct output_files *out, struct error *err);
 /* While paused: puts wanted[i], files of that generation, into the store of session i. They come
  * from other hosts if possible. Returns the number of failures, as provision_hosts does. */

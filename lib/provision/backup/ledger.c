@@ -313,8 +313,14 @@ static void take_edits(struct ledger *ledger)
 	if (edits.count && !ledger->count)
 		ledger_add(ledger, &ledger->home, "", clock_wall());
 	output_files_update(&ledger->home, &edits);
-	for (size_t i = 0; i < ledger->count; i++)
-		output_files_update(&ledger->entries[i].files, &edits);
+	for (size_t i = 0; i < ledger->count; i++) {
+		struct generation *generation = &ledger->entries[i];
+
+		output_files_update(&generation->files, &edits);
+		for (size_t k = 0; k < edits.count; k++)
+			if (path_below(generation->name, edits.entries[k].name))
+				generation->name[0] = '\0';
+	}
 }
 
 void ledger_open(struct ledger *ledger, const struct backup_env *env)

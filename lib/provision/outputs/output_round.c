@@ -12,6 +12,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 
 #define DISORDER_S                                                                    \
 	0.25 /* after a failure, the earlier generation is preferred in case of doubt \
@@ -232,6 +233,7 @@ static bool check_save(struct output_pass *pass, struct output_files *state, dou
 				    .is_over = pass->moment == OUTPUT_STOPPED || round->complete,
 				    .is_first = round->is_first && pass->moment != OUTPUT_RUNNING,
 				    .is_sudden = pass->moment == OUTPUT_ABANDONED,
+				    .is_stop = stop_signal(),
 				    .tolerance_s = DISORDER_S };
 	enum output_pause pause;
 

@@ -196,6 +196,8 @@ static bool lacks_files(const struct output_save *save, const struct output_file
 	}
 	if (shape >= 0 || !save->is_first)
 		return shape == 0;
+	if (save->is_stop && !save->is_sudden && output_save_newest(save->state, OUTPUT_COMPLETE))
+		return false;
 	if (own.is_directory)
 		return !has_last_file(save->state, part->name, &own);
 	return save->is_sudden && !(part->flags & OUTPUT_COMPLETE);

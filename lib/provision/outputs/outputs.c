@@ -55,6 +55,7 @@ struct outputs {
 	bool in_place;		   /* the program runs, and needs no thread */
 	bool runs;		   /* the thread exists */
 	bool is_pending;	   /* outputs_finish has work to do */
+	bool only_collects; /* the program has completed, but its files have not all arrived */
 	bool has_warned, has_warned_left;
 	_Atomic uint64_t step;
 	struct error missed; /* why the last collection is incomplete; empty: it is not */
@@ -102,6 +103,7 @@ static void save_record(const struct outputs *outputs)
 	wire_put_u64(&bytes, outputs->round.local.since_ns);
 	wire_put_u64(&bytes, outputs->round.local.until_ns);
 	wire_put_u8(&bytes, outputs->round.complete);
+	wire_put_u8(&bytes, outputs->only_collects);
 	wire_put_u8(&bytes, outputs->round.is_first);
 	wire_put_u8(&bytes, outputs->round.shares);
 	for (size_t i = 0; i < outputs->round.count; i++) {
@@ -134,6 +136,7 @@ static void load_record(struct outputs *outputs)
 		outputs->round.local.until_ns = wire_get_u64(&wire);
 	}
 	outputs->round.complete = version > 3 ? wire_get_u8(&wire) : collected[0] != '\0';
+	outputs->only_collects = version > 3 && wire_get_u8(&wire);
 	outputs->round.is_first = version > 3 && wire_get_u8(&wire);
 	outputs->round.shares = version > 3 && wire_get_u8(&wire) && outputs->env.shares;
 	while (wire.left && !wire.failed) {
@@ -331,13 +334,15 @@ static void collect_last(struct outputs *outputs)
 {
 	struct output_round *round = &outputs->round;
 
-	round->local.until_ns = file_clock(outputs);
+	if (!outputs->only_collects)
+		round->local.until_ns = file_clock(outputs);
 	round->shares |= outputs->env.shares && outputs->step;
 	backup_refresh(round->backup);
 	collect_when_possible(outputs);
 	round->complete = true;
 	for (size_t i = 0; i < round->count; i++)
 		round->complete &= !round->hosts[i].failed && !round->hosts[i].session->is_dropped;
+	outputs->only_collects = outputs->moment == OUTPUT_FINISHED && outputs->env.command->count;
 	save_record(outputs);
 	fanout_all(round->count, round->width, warn_outside, outputs, NULL, IGNORE_ERROR);
 }
@@ -428,23 +433,24 @@ static long check_backup(struct outputs *outputs, const struct host_sessions *se
 {
 	SCOPED(output_files_release) struct output_files files = { 0 };
 	struct error why;
+	int status;
 
 	backup_seat(outputs->round.backup, sessions);
-	if (backup_newest(outputs->round.backup, &files, &why) == 0)
-		return (long)files.count;
-	if (!outputs->begun && !outputs->env.allows_older)
+	status = backup_newest(outputs->round.backup, &files, &why);
+	if (status < 0 && !outputs->begun && !outputs->env.allows_older)
 		return error_set(err,
 				 "%s; resume with one of these hosts, or add --allow-changes to "
 				 "continue without it",
 				 why.text);
-	log_warn("%s; continuing without it", why.text);
+	if (status != 0)
+		log_warn("%s; continuing without it", why.text);
 	return (long)files.count;
 }
 
 /* A program that has only run on this machine leaves its files in place. Its times are recorded, so
  * that a later start on other hosts can find them. */
-size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
-		     struct error *errors)
+static size_t begin_again(struct outputs *outputs, struct host_sessions *sessions, int *status,
+			  struct error *errors)
 {
 	struct output_round *before = &outputs->round, next = new_round(outputs, sessions);
 	long saved = check_backup(outputs, sessions, &errors[0]);
@@ -485,6 +491,30 @@ size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, in
 	    start_thread(outputs, &errors[0]) < 0)
 		status[0] = -1;
 	return status[0] < 0;
+}
+
+/* With other hosts, or --allow-changes, the user has given up on a completed program's files. */
+size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
+		     struct error *errors)
+{
+	struct output_round *round = &outputs->round;
+
+	seat(outputs, round, sessions);
+	for (size_t i = 0; i < round->count; i++)
+		outputs->only_collects &= round->hosts[i].session && !outputs->env.allows_older;
+	if (!outputs->only_collects)
+		return begin_again(outputs, sessions, status, errors);
+	log_info("the program has completed; collecting its outputs without starting it again");
+	backup_seat(round->backup, sessions);
+	outputs->env.every_s = 0;
+	round->is_first = false;
+	status[0] = start_thread(outputs, &errors[0]);
+	return status[0] < 0;
+}
+
+bool outputs_only_collect(const struct outputs *outputs)
+{
+	return outputs && outputs->only_collects;
 }
 
 void outputs_poll(struct outputs *outputs, uint64_t step)
@@ -599,10 +629,12 @@ void outputs_finish(struct outputs *outputs, const struct host_sessions *session
 	if (backup_finish(round->backup, keeps ? BACKUP_KEEP : BACKUP_REMOVE,
 			  outputs->cancelled ? 0 : INFINITY, server, &err) < 0) {
 		log_warn("cannot copy the latest outputs: %s", err.text);
-		error_set(&outputs->missed, "not all outputs were copied; they remain in the "
-					    "program's directory on the hosts");
+		error_set(&outputs->missed, "not all outputs were copied; they remain on the "
+					    "hosts, and `dstrain resume` collects them");
 		keeps = true;
 	}
+	outputs->only_collects &= outputs->missed.text[0] != '\0';
+	save_record(outputs);
 	for (size_t i = 0; i < round->count && !keeps; i++)
 		for (size_t k = 0; k < sessions->count; k++)
 			if (sessions->entries[k].ssh &&

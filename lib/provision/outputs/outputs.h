@@ -52,6 +52,8 @@ struct outputs *outputs_new(const struct outputs_env *env);
  * number of hosts that failed, as provision_hosts does. */
 size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, int *status,
 		     struct error *errors);
+/* True after outputs_begin if the program has completed before, and must not start. May be NULL. */
+bool outputs_only_collect(const struct outputs *outputs);
 /* Call it often on the main thread, with the last step that the program has reported. */
 void outputs_poll(struct outputs *outputs, uint64_t step);
 /* After the workers have exited: freezes the outputs, while serving `server`. A further signal
