@@ -107,6 +107,7 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 	add_count(&list, result, CLEAN_SNAPSHOT, "work dir");
 	add_count(&list, result, CLEAN_ENVIRONMENT, "environment item");
 	add_count(&list, result, CLEAN_RUN, "unattended run");
+	add_count(&list, result, CLEAN_BACKUP, "backup");
 	add_count(&list, result, CLEAN_SOCKET, "socket");
 	add_count(&list, result, CLEAN_WORKER, "worker");
 	add_count(&locks, result, CLEAN_SLOT, "unused slot lock");
@@ -128,6 +129,10 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 		else if (result->items[k].kind == CLEAN_UNCOLLECTED)
 			log_info("%s: did not remove the unattended run '%s'; collect it with "
 				 "`dstrain resume --from`, or use --force",
+				 name, result->items[k].what);
+		else if (result->items[k].kind == CLEAN_NEEDED)
+			log_info("%s: did not remove '%s' because it may have the last copy of a "
+				 "run's work; resume that run, or use --force",
 				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "
@@ -178,6 +183,8 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 		[CLEAN_SLOT] = "slot lock",
 		[CLEAN_RUN] = "unattended run",
 		[CLEAN_UNCOLLECTED] = "uncollected run",
+		[CLEAN_BACKUP] = "backup",
+		[CLEAN_NEEDED] = "uncollected work",
 	};
 	const struct clean_result *result = &cleaning->results[i];
 	struct json *json = json_object_new(), *items = json_array_new();
@@ -238,6 +245,7 @@ static bool found_any(const struct cleaning *cleaning)
 		if (cleaning->results[i].count >
 		    count_kind(&cleaning->results[i], CLEAN_KEPT) +
 			    count_kind(&cleaning->results[i], CLEAN_UNCOLLECTED) +
+			    count_kind(&cleaning->results[i], CLEAN_NEEDED) +
 			    count_kind(&cleaning->results[i], CLEAN_IN_USE))
 			return true;
 	return false;
@@ -321,7 +329,7 @@ static const struct flag clean_flag_table[] = {
 	{ FLAG_FANOUT(TO(fanout)) },
 	{ FLAG_DRY_RUN(TO(dry_run)) },
 	{ { "force", OPT_BOOL, TO(force), "no",
-	    "also clean hosts with an active run, which stops the run" } },
+	    "also stop active runs, and remove uncollected work" } },
 	{ { "yes", OPT_BOOL, TO(yes), "no", "do not ask for confirmation" }, .letter = 'y' },
 	{ FLAG_JSON },
 	{ { 0 } },

@@ -18,6 +18,7 @@
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_layout.h"
 #include "cmd/train/train_memory.h"
+#include "cmd/train/train_outputs.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_privacy.h"
 #include "cmd/train/train_probe.h"
@@ -306,7 +307,8 @@ static int resume_train(struct train *train)
 	struct error err;
 
 	train->command.amended = json_get_bool(result, "amended", false);
-	if (read_before(train, before, &err) < 0) {
+	if (read_before(train, before, &err) < 0 ||
+	    (summary_is_done(result) && train_outputs_keep(train->rundir.path, &err) < 0)) {
 		log_error("%s", err.text);
 	} else {
 		status = train_launch(train);
@@ -564,6 +566,23 @@ static int open_run(struct rundir *out, const struct train_flags *flags, struct 
 	return dir ? rundir_open(out, dir, err) : -1;
 }
 
+/* Returns true for a finished unattended command. `resume` collects such a run, and must not train
+ * because another command has collected it first. */
+static bool report_collected(const char *dir, const struct flags *common)
+{
+	SCOPED_JSON struct json *result = run_file_json(dir, RUNDIR_RESULT);
+
+	if (!summary_is_done(result) || !json_get_text(result, "command") ||
+	    !run_file_exists(dir, RUNDIR_UNATTENDED))
+		return false;
+	json_add_text(result, "run_dir", dir);
+	if (common->json)
+		output_json(result);
+	log_info("already complete; to run the command again: dstrain resume %s --allow-changes",
+		 shell_path(dir).text);
+	return true;
+}
+
 static int resume(const struct flags *common)
 {
 	const struct train_flags *flags = FLAGS_AS(common, struct train_flags);
@@ -585,6 +604,8 @@ static int resume(const struct flags *common)
 		if (!follow.again)
 			return resume_again(&follow, flags, status);
 	}
+	if (!changes && !follow.again && report_collected(follow.rundir.path, common))
+		return resume_again(&follow, flags, EXIT_DONE);
 	return resume_again(&follow, flags, resume_once(&follow, flags));
 }
 

@@ -3,18 +3,23 @@
 
 #include <dirent.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/backup_store.h"
 #include "lib/protocol/output_files.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/directory.h"
 #include "lib/provision/outputs/outputs.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 
 enum { SECRET_BYTES = 1 << 16 }; /* larger files are not searched for keys */
 enum { CHECKPOINT_FILES = 100 };
@@ -99,4 +104,32 @@ struct outputs *train_outputs_new(struct train *train)
 				       .shares = shares_files(train),
 				       .allows_older = train->flags->allow_changes,
 				       .resumes = train->load->recorded });
+}
+
+/* Hard links suffice, because outputs are replaced by renaming. */
+int train_outputs_keep(const char *run_dir, struct error *err)
+{
+	SCOPED(output_files_release) struct output_files files = { 0 };
+	SCOPED_FREE char *outputs = path_join(run_dir, RUNDIR_OUTPUTS), *kept = NULL;
+	char visible[] = "*", hidden[] = ".*";
+	struct opt_texts all = { .values = (char *[]){ visible, hidden }, .count = 2 };
+
+	if (output_files_list(&files, outputs, &all, err) < 0)
+		return -1;
+	for (unsigned number = 1; !kept || file_exists(kept); number++) {
+		free(kept);
+		kept = xasprintf("%s/" RUNDIR_FINISHED "/%u", run_dir, number);
+	}
+	for (size_t i = 0; i < files.count; i++) {
+		SCOPED_FREE char *from = path_join(outputs, files.entries[i].name);
+		SCOPED_FREE char *to = path_join(kept, files.entries[i].name),
+				 *dir = path_parent(to);
+
+		if (dir_make(dir, err) < 0 ||
+		    (link(from, to) < 0 && backup_store_clone(from, to, err) < 0))
+			return error_prefix(err, "cannot keep the outputs of the finished run");
+	}
+	if (files.count)
+		log_info("the run had finished; its outputs are kept in '%s'", kept);
+	return 0;
 }

@@ -49,7 +49,7 @@
 
 #define SPOOL_BYTES (UINT64_C(1) << 30) /* of each log and metrics file */
 
-enum { LAST_TRIES = 2 }; /* to copy the final results */
+enum { LAST_TRIES = 3 }; /* to copy the final results */
 
 struct coordinator {
 	struct json *request;
@@ -145,6 +145,7 @@ static int await_second(void *arg, double seconds, struct error *err)
 	return error_set(err, "the host is not responding");
 }
 
+/* Returns as mirror_receive does. */
 static int copy_round(struct coordinator *coordinator, struct error *err)
 {
 	struct output_stream *stream = &coordinator->copy.stream;
@@ -159,7 +160,7 @@ static int copy_round(struct coordinator *coordinator, struct error *err)
 						  await_second, .arg = coordinator->second };
 	}
 	if (mirror_send(&coordinator->copy, err) == 0 && output_receive(stream, err) == OUTPUT_END)
-		return 0;
+		return wire_get_u8(&stream->payload);
 	if (child_wait(copier, clock_now() + 1) && copier->errors.length)
 		error_set(err, "%s", child_quote(&copier->errors));
 	child_release(copier);
@@ -199,11 +200,11 @@ static void *tend_store(void *arg)
 	for (int tries_left = LAST_TRIES; tries_left > 0;) {
 		double began = clock_now(), changed = checkpoints_changed(coordinator);
 		bool is_last = coordinator->has_ended;
-		bool failed = coordinator->second && copy_round(coordinator, &err) < 0;
+		int status = coordinator->second ? copy_round(coordinator, &err) : 0;
 
 		if (is_last)
-			tries_left = failed ? tries_left - 1 : 0;
-		if (failed && strcmp(err.text, logged.text) != 0) {
+			tries_left = status != 0 ? tries_left - 1 : 0;
+		if (status < 0 && strcmp(err.text, logged.text) != 0) {
 			log_warn("cannot update the copy of the run on '%s', will try again: %s",
 				 json_get_text(coordinator->record, "copy"), err.text);
 			logged = err;
@@ -326,7 +327,7 @@ static int coordinator_receive(struct coordinator *coordinator, struct error *er
 				 .root = coordinator->train.rundir.path };
 
 	mirror_select(&mirror, MIRROR_DEFINITION | MIRROR_RESULTS | MIRROR_CHECKPOINTS);
-	if (mirror_receive(&mirror, err) < 0 || coordinator_load(coordinator, err) < 0 ||
+	if (mirror_receive(&mirror, err) != 0 || coordinator_load(coordinator, err) < 0 ||
 	    run_file_write_json(mirror.root, RUNDIR_UNATTENDED, coordinator->record, err) < 0)
 		return -1;
 	if (output_send(&mirror.stream, OUTPUT_END, NULL, err) == 0 &&
@@ -344,6 +345,7 @@ static int coordinator_run(struct coordinator *coordinator, struct error *err)
 	store_touch(train->rundir.path);
 	backlog_limit(SPOOL_BYTES);
 	coordinator->copy.root = train->rundir.path;
+	coordinator->copy.pins = ".dstrain-for-copy";
 	mirror_select(&coordinator->copy, MIRROR_ALL);
 	if (thread_start(&thread, tend_store, coordinator, err) < 0)
 		return -1;

@@ -15,6 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/provision/connection/workdir.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
@@ -198,7 +199,7 @@ void ending_collect(struct ending *ending)
 	SCOPED_JSON struct json *notes = run_file_json(dir, RUNDIR_ENDING);
 	struct json *result = ending->result ? ending->result : run_file_json(dir, RUNDIR_RESULT);
 	bool is_lost = !result;
-	enum visit_owner owner;
+	enum visit_owner owner = VISIT_FOREIGN;
 	struct error err;
 
 	ending->result = result = result ? result : lost_result(ending);
@@ -216,13 +217,15 @@ void ending_collect(struct ending *ending)
 		log_warn("using the copy of the run; if '%s' returns, it may have newer results: "
 			 "dstrain resume --from %s %s",
 			 host, shell_quote(host).text, json_get_text(ending->record, "id"));
+	if (ending->is_absent) /* another machine may have adopted the working directories */
+		run_file_remove(dir, RUNDIR_WORK "/id");
 	ending->is_repeated = is_lost ? json_get_text(ending->record, "ranks") != NULL
 				      : json_get_bool(notes, "again", false);
-	owner = ending->is_absent ? VISIT_FOREIGN
-				  : visit_clean_up(ending->hosts, dir, ending->record, notes,
-						   !ending->from_copy ? VISIT_COORDINATOR
-						   : is_lost	      ? VISIT_PARTIAL_COPY
-								      : VISIT_COPY);
+	if (!ending->is_absent)
+		owner = visit_clean_up(ending->hosts, dir, ending->record, notes,
+				       !ending->from_copy ? VISIT_COORDINATOR
+				       : is_lost	  ? VISIT_PARTIAL_COPY
+							  : VISIT_COPY);
 	ending->is_ours = owner == VISIT_OURS || (owner == VISIT_DOUBTFUL && ending->was_live);
 	if (owner == VISIT_DOUBTFUL && !ending->is_ours && !summary_is_done(result))
 		log_warn("the copy on '%s' is gone, so the run has probably been continued from "
@@ -232,6 +235,9 @@ void ending_collect(struct ending *ending)
 		ending_close_record(dir, ending->record);
 	else
 		ending->is_ours = false;
+	if (ending->is_ours && json_get_text(ending->record, "work")[0] &&
+	    workdir_adopt(dir, json_get_text(ending->record, "work"), &err) < 0)
+		log_warn("%s", err.text);
 }
 
 /* `resume` continues a run that it finds unfinished, whatever has ended it. */

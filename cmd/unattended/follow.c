@@ -453,7 +453,7 @@ static int follow_open(struct follower *follower, struct error *err)
 			 *theirs = path_join(dir, RUNDIR_COORDINATOR_LOG);
 
 	follower->record = ending_read_record(dir, err);
-	if (!follower->record)
+	if (!follower->record || mirror_commit(dir, err) < 0)
 		return -1;
 	file_size(&follower->logged, theirs, err);
 	terminal_unblock();

@@ -189,6 +189,7 @@ static int start_keeper(void *arg, size_t i, struct error *err)
 	json_add(request, "targets", json_clone(handover->targets));
 	json_add_real(request, "patience_s", handover->attempt->launched.handover.patience_s);
 	json_add_text(request, "workdir", train->outputs ? workdir : "");
+	json_add_text(request, "marked", provision_archive(&train->files) ? workdir : NULL);
 	json_add_text(request, "store",
 		      i == handover->second && i != handover->first ? store : NULL);
 	json_copy_member(request, handover->record, "name");
@@ -270,8 +271,10 @@ static int transfer(struct handover *handover, struct error *err)
 	struct mirror mirror = {
 		.stream = { process->out, process->in, visit_wait,
 			    .arg = handover->sessions->entries[handover->first].ssh },
-		.root = train->rundir.path
+		.root = train->rundir.path,
+		.pins = ".dstrain-for-coordinator"
 	};
+	int status;
 
 	if (train->outputs) {
 		outputs_end(train->outputs, OUTPUT_STOPPED, NULL);
@@ -282,7 +285,9 @@ static int transfer(struct handover *handover, struct error *err)
 	mirror_select(&mirror, MIRROR_DEFINITION | MIRROR_RESULTS);
 	select_checkpoint(&mirror, train->restore.step);
 	select_checkpoint(&mirror, train->restore.best.step);
-	if (mirror_send(&mirror, err) < 0 || output_receive(&mirror.stream, err) < 0)
+	status = mirror_send(&mirror, err);
+	mirror_unpin(&mirror);
+	if (status < 0 || output_receive(&mirror.stream, err) < 0)
 		return explain_failure(handover, err);
 	json_add_text(handover->record, "notify", train->flags->notify);
 	json_add_text(handover->record, "alert", train->flags->alert);

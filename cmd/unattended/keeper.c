@@ -20,6 +20,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/connection/workdir.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
@@ -29,6 +30,7 @@
 #include "runtime/agent/cache_link.h"
 #include "runtime/agent/confinement.h"
 #include "runtime/agent/service.h"
+#include "runtime/agent/work_copy.h"
 #include "runtime/transport/tls.h"
 
 #define CONNECT_S 4.0
@@ -177,6 +179,8 @@ static struct cache_link *keeper_open(struct keeper *keeper, struct error *err)
 {
 	const struct json *request = keeper->request;
 	const char *store = json_get_text(request, "store");
+	const char *marked = json_get_text(request, "marked");
+	SCOPED_FREE char *mark = marked ? path_join(marked, WORKDIR_UNATTENDED) : NULL;
 	size_t bytes = json_get_count(request, "plan_bytes", 0);
 
 	keeper->plans.in.secret = true;
@@ -184,6 +188,8 @@ static struct cache_link *keeper_open(struct keeper *keeper, struct error *err)
 	keeper->setup = cache_link_setup(json_get_text(request, "key"), err);
 	if (!keeper->setup ||
 	    (store && store_create(&keeper->store, store, json_get_text(request, "name"), err) < 0))
+		return NULL;
+	if (mark && (work_copy_create(marked, err) < 0 || file_write(mark, "", 0, err) < 0))
 		return NULL;
 	confinement_begin(json_get_text(request, "workdir"));
 	return keeper_dial(keeper, err);

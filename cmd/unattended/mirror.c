@@ -3,11 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/sendfile.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,31 +15,40 @@
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 
-#define LISTING ".dstrain-mirrored" /* the outputs that the source had in the last round */
-#define STAGED	".dstrain-mirror-%zu"
+#define LEDGER	   RUNDIR_WORK "/generations.0" /* of the outputs */
+#define OLD_LEDGER RUNDIR_WORK "/outputs"	/* the only one of 0.4.0 */
 
-enum { TAIL_BYTES = 4096, HELD_FILES = 512, LISTINGS = 100 };
+/* A copy keeps the list of each generation in a file, whose name shows its state. */
+#define BEGUN	  ".dstrain-begun-" /* from the coordinator (0) or the second host (1) */
+#define ARRIVED	  ".dstrain-arrived"
+#define COMMITTED ".dstrain-mirrored"
+#define STAGED	  ".dstrain-staged" /* a directory with its files, named by version_path */
+#define PART	  ".part"	    /* the suffix of those that are not verified yet */
 
-/* One round. */
+enum { TAIL_BYTES = 4096, LISTINGS = 100, SILENT_BYTES = 1 << 26 };
+
+/* One round of a copy. */
 struct round {
 	struct mirror *mirror;
-	struct output_files listed;
-	int *fds;	   /* source: [listed.count] held checkpoint files, or -1 */
-	uint64_t *offsets; /* [listed.count] of the wanted files; UINT64_MAX for the others */
+	struct output_files own, committed;
+	struct output_files live, generation; /* of the source */
+	struct output_files wanted;
+	bool continues; /* the generation is that of an earlier round */
 };
 
 void mirror_select(struct mirror *mirror, unsigned parts)
 {
-	static const char *const names[][16] = {
+	static const char *const names[][20] = {
 		{ RUNDIR_RECIPE, RUNDIR_INPUTS, RUNDIR_TOKENS, RUNDIR_TEMPLATE, RUNDIR_SNAPSHOTS,
 		  RUNDIR_ENVIRONMENT },
 		{ RUNDIR_LINKS, RUNDIR_PLAN, RUNDIR_DIAGRAM, RUNDIR_METRICS, RUNDIR_RANK_TIMES,
 		  "metrics.prom", "events.out.tfevents.*", RUNDIR_RESULT, RUNDIR_LOGS "/rank-*.log",
-		  RUNDIR_COORDINATOR_LOG, RUNDIR_OUTPUTS "*", RUNDIR_WORK "/outputs", RUNDIR_STARTS,
+		  RUNDIR_COORDINATOR_LOG, RUNDIR_OUTPUTS "*", RUNDIR_WORK "/outputs",
+		  RUNDIR_WORK "/generations.?", RUNDIR_WORK "/backup.*.json", RUNDIR_STARTS,
 		  RUNDIR_ENDING },
 		{ RUNDIR_CHECKPOINTS "/step-*" },
 		{ RUNDIR_UNATTENDED },
@@ -61,6 +69,12 @@ static bool grows(const char *name)
 	return output_is_log(name) && (!strchr(name, '/') || path_below(RUNDIR_LOGS, name));
 }
 
+/* A live file belongs to no generation, and is copied as it is at that moment. */
+static bool is_live(const char *name)
+{
+	return grows(name) || strcmp(name, "metrics.prom") == 0;
+}
+
 /* Shows whether two files agree up to `end`. */
 static void digest_tail(char digest[DIGEST_HEX], int fd, uint64_t end)
 {
@@ -69,6 +83,60 @@ static void digest_tail(char digest[DIGEST_HEX], int fd, uint64_t end)
 	ssize_t got = pread(fd, tail, length, (off_t)(end - length));
 
 	digest_bytes(digest, tail, got > 0 ? (size_t)got : 0);
+}
+
+/* Returns a path in `root`/`dir` that only this version of the file has. Caller frees. */
+static char *version_path(const char *root, const char *dir, const struct output_file *file)
+{
+	char digest[DIGEST_HEX];
+
+	digest_bytes(digest, file->name, strlen(file->name));
+	return xasprintf("%s/%s/%s-%ju-%ju", root, dir, digest, (uintmax_t)file->size,
+			 (uintmax_t)file->modified_ns);
+}
+
+/* Removes all other versions from `root`/`dir`. */
+static void keep_versions(const char *root, const char *dir, const struct output_files *kept)
+{
+	SCOPED(output_files_release) struct output_files paths = { 0 };
+	SCOPED_FREE char *folder = path_join(root, dir);
+	SCOPED_DIR DIR *entries = opendir(folder);
+
+	for (size_t i = 0; i < kept->count; i++)
+		ARRAY_APPEND(
+			paths.entries, paths.count,
+			(struct output_file){ .name = version_path(root, dir, &kept->entries[i]) });
+	output_files_sort(&paths);
+	for (const struct dirent *entry; entries && (entry = readdir(entries));) {
+		SCOPED_FREE char *path = xasprintf("%s/%.*s", folder,
+						   (int)strcspn(entry->d_name, "."), entry->d_name);
+
+		if (!output_files_find(&paths, path))
+			unlinkat(dirfd(entries), entry->d_name, 0);
+	}
+	rmdir(folder);
+}
+
+/* Commits are exclusive, so a shared lock shows a whole generation. Close the result to unlock. */
+static int lock_generation(const char *root, int operation)
+{
+	int fd = output_open(root, RUNDIR_WORK);
+
+	while (flock(fd, operation) < 0 && errno == EINTR)
+		;
+	return fd;
+}
+
+/* Adds the files of a stored list. */
+static void read_list(struct output_files *files, const char *root, const char *name)
+{
+	SCOPED_FREE char *path = path_join(root, name);
+	SCOPED_BUF struct buf bytes = { 0 };
+
+	file_read(&bytes, path, SIZE_MAX / 2, IGNORE_ERROR);
+	for (struct wire wire = wire_reader(buf_text(&bytes), bytes.length);
+	     wire.left && !wire.failed;)
+		ARRAY_APPEND(files->entries, files->count, output_file_get(&wire));
 }
 
 static int mirror_list(const struct mirror *mirror, struct output_files *out, struct error *err)
@@ -85,120 +153,230 @@ static int mirror_list(const struct mirror *mirror, struct output_files *out, st
 	return 0;
 }
 
-static void round_begin(struct round *round)
+/* Keeps a file that may be replaced faster than a slow link carries it. Returns false if it has
+ * vanished. After any other failure, the file is sent from its usual path. */
+static bool pin(const struct mirror *mirror, const struct output_file *file)
 {
-	size_t count = round->listed.count;
+	SCOPED_FREE char *path = path_join(mirror->root, file->name);
+	SCOPED_FREE char *pinned = version_path(mirror->root, mirror->pins, file);
+	SCOPED_FREE char *dir = path_parent(pinned);
 
-	round->fds = memset(xcalloc(count, sizeof(int)), -1, count * sizeof(int));
-	round->offsets = memset(xcalloc(count, sizeof(uint64_t)), -1, count * sizeof(uint64_t));
+	mkdir(dir, 0700);
+	return is_live(file->name) || link(path, pinned) == 0 || file->flags || file_exists(path);
 }
 
-static void round_release(struct round *round)
+/* Pins only the files that the copy may lack. Returns 1 if one has vanished, as checkpoints are
+ * pruned without the lock. */
+static int list_generation(struct mirror *mirror, struct output_files *out, struct error *err)
 {
-	for (size_t i = 0; round->fds && i < round->listed.count; i++)
-		file_close(&round->fds[i]);
-	output_files_release(&round->listed);
-	free(round->fds);
-	free(round->offsets);
-	*round = (struct round){ .mirror = round->mirror };
-}
+	int status;
 
-/* Opens the checkpoints, which could otherwise be pruned faster than a slow link carries them.
- * Returns false if one has been pruned already. */
-static bool hold_checkpoints(struct round *round)
-{
-	for (size_t i = 0; i < round->listed.count && i < HELD_FILES; i++) {
-		const char *name = round->listed.entries[i].name;
+	output_files_release(out);
+	status = mirror_list(mirror, out, err);
+	output_files_omit(out, OUTPUT_LINK);
+	for (size_t i = 0; i < out->count && status == 0; i++) {
+		const struct output_file *file = &out->entries[i];
 
-		if (path_below(RUNDIR_CHECKPOINTS, name) &&
-		    (round->fds[i] = output_open(round->mirror->root, name)) < 0 && errno == ENOENT)
-			return false;
+		if (!output_file_same(file, output_files_find(&mirror->sent, file->name)) &&
+		    !pin(mirror, file))
+			status = 1;
 	}
-	return true;
+	return status;
 }
 
-static int send_listing(struct round *round, struct error *err)
+static int send_listing(struct mirror *mirror, struct output_files *listed, struct error *err)
 {
-	struct output_stream *stream = &round->mirror->stream;
-	int tries = 0;
+	int status = mirror_commit(mirror->root, err) < 0 ? -1 : 1;
+	int lock = lock_generation(mirror->root, LOCK_SH);
 
-	do {
-		round_release(round);
-		if (mirror_list(round->mirror, &round->listed, err) < 0)
-			return -1;
-		round_begin(round);
-	} while (!hold_checkpoints(round) && ++tries < LISTINGS);
-	for (size_t i = 0; i < round->listed.count; i++)
-		if (!(round->listed.entries[i].flags & OUTPUT_LINK) &&
-		    output_send_entry(stream, OUTPUT_ENTRY, &round->listed.entries[i], err) < 0)
-			return -1;
-	return output_send(stream, OUTPUT_END, NULL, err);
+	for (int tries = 0; status > 0 && tries < LISTINGS; tries++)
+		status = list_generation(mirror, listed, err);
+	file_close(&lock);
+	return status < 0 ? -1 : output_send_list(&mirror->stream, listed, OUTPUT_END, NULL, err);
 }
 
-static void take_want(struct round *round)
+static int open_pinned(const struct mirror *mirror, const struct output_file *file)
 {
-	struct wire *wire = &round->mirror->stream.payload;
+	SCOPED_FREE char *pinned = version_path(mirror->root, mirror->pins, file);
+	int fd = open(pinned, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+
+	return fd < 0 ? output_open(mirror->root, file->name) : fd;
+}
+
+/* Adds the file of a WANT to `wanted`, and its offset to `offsets`. */
+static void take_want(struct mirror *mirror, struct output_files *wanted, struct buf *offsets)
+{
+	struct wire *wire = &mirror->stream.payload;
 	SCOPED_FREE char *name = wire_get_text(wire), *theirs = wire_get_text(wire);
-	const struct output_file *file = output_files_find(&round->listed, name);
+	struct output_file file = { .name = name };
 	uint64_t offset = wire_get_u64(wire);
-	int fd = file && offset ? output_open(round->mirror->root, name) : -1;
 	char ours[DIGEST_HEX];
+	int fd;
 
+	file.size = wire_get_u64(wire);
+	file.modified_ns = wire_get_u64(wire);
+	if (!output_matches_any(&mirror->patterns, name))
+		return;
+	fd = open_pinned(mirror, &file);
 	digest_tail(ours, fd, offset);
-	if (file)
-		round->offsets[file - round->listed.entries] = strcmp(ours, theirs) ? 0 : offset;
 	file_close(&fd);
+	output_files_add(wanted, &file);
+	wire_put_u64(offsets, strcmp(ours, theirs) ? 0 : offset);
 }
 
-/* Sends the file as it is now. A file that has vanished is left out. */
-static int send_one(struct round *round, size_t i, struct error *err)
+/* Sends the bytes from `offset`, but also hashes the earlier ones unless the file grows. */
+static int send_bytes(struct output_stream *stream, const struct output_file *file, int fd,
+		      uint64_t offset, struct error *err)
 {
-	struct output_stream *stream = &round->mirror->stream;
-	struct output_file *file = &round->listed.entries[i];
-	uint64_t at = round->offsets[i];
+	struct digest *digest = digest_begin();
 	SCOPED_BUF struct buf bytes = { 0 };
-	int *fd = &round->fds[i], status;
+	char hex[DIGEST_HEX];
+	int status = 0;
+
+	for (uint64_t at = grows(file->name) ? offset : 0; status == 0 && at < file->size;) {
+		size_t length = numbers_min((at < offset ? offset : file->size) - at, BLOCK_BYTES);
+
+		if (pread(fd, buf_reserve(&bytes, BLOCK_BYTES), length, (off_t)at) !=
+		    (ssize_t)length)
+			status = error_set(err, "cannot read '%s'", file->name);
+		else if (at >= offset)
+			status = output_send(stream, OUTPUT_DATA,
+					     &(struct buf){ .data = bytes.data, .length = length },
+					     err);
+		else if (at % SILENT_BYTES == 0)
+			status = output_send(stream, OUTPUT_END, NULL, err);
+		digest_add(digest, bytes.data, length);
+		at += length;
+	}
+	digest_end(digest, hex);
+	wire_put_text(&bytes, "");
+	wire_put_text(&bytes, hex);
+	return status < 0 ? -1 : output_send(stream, OUTPUT_FINISH, &bytes, err);
+}
+
+static int send_link(struct mirror *mirror, const struct output_file *file, char *target,
+		     struct error *err)
+{
+	SCOPED_BUF struct buf header = { 0 };
+
+	output_file_put(&header, file);
+	if (output_send(&mirror->stream, OUTPUT_FILE, &header, err) < 0 ||
+	    output_send(&mirror->stream, OUTPUT_DATA,
+			&(struct buf){ .data = target, .length = strlen(target) }, err) < 0)
+		return -1;
+	return output_send(&mirror->stream, OUTPUT_FINISH, NULL, err);
+}
+
+/* Returns 1 if that version has vanished. */
+static int send_one(struct mirror *mirror, const struct output_file *file, uint64_t offset,
+		    struct error *err)
+{
+	SCOPED_FREE char *pinned = version_path(mirror->root, mirror->pins, file);
+	SCOPED_FREE char *current = output_link_target(mirror->root, file->name);
+	struct output_file now = *file;
+	SCOPED_BUF struct buf header = { 0 };
+	char target[PATH_MAX] = "";
+	int fd, status = 1;
 	struct stat about;
 
-	if (file->flags & OUTPUT_INNER_LINK)
-		return output_send_file(stream, round->mirror->root, file, err);
-	*fd = *fd < 0 ? output_open(round->mirror->root, file->name) : *fd;
-	if (fstat(*fd, &about) < 0)
-		return 0;
-	output_file_describe(file, &about);
-	output_file_put(&bytes, file);
-	wire_put_u64(&bytes, at);
-	status = output_send(stream, OUTPUT_FILE, &bytes, err);
-	for (; status == 0 && at < file->size; at += bytes.length) {
-		ssize_t got;
-
-		bytes.length = 0;
-		got = pread(*fd, buf_reserve(&bytes, BLOCK_BYTES),
-			    numbers_min(file->size - at, BLOCK_BYTES), (off_t)at);
-		if (got <= 0)
-			return error_set(err, "cannot read '%s/%s'", round->mirror->root,
-					 file->name);
-		bytes.length = (size_t)got;
-		status = output_send(stream, OUTPUT_DATA, &bytes, err);
-	}
-	file_close(fd);
-	bytes.length = 0;
-	wire_put_text(&bytes, "");
-	return status < 0 ? -1 : output_send(stream, OUTPUT_FINISH, &bytes, err);
+	if (readlink(pinned, target, PATH_MAX - 1) > 0 && output_link_is_inner(file->name, target))
+		return send_link(mirror, file, target, err);
+	if ((fd = open_pinned(mirror, file)) < 0 && errno == EACCES)
+		return error_set(err, "cannot read '%s': %s", file->name, strerror(errno));
+	if (fstat(fd, &about) < 0)
+		return current ? send_link(mirror, file, current, err) : 1;
+	output_file_describe(&now, &about);
+	if (file_exists(pinned)) /* a newer link to the same contents may have changed the time */
+		now.modified_ns = file->modified_ns;
+	output_file_put(&header, &now);
+	wire_put_u64(&header, offset);
+	if (is_live(file->name) || output_file_same(&now, file))
+		status = output_send(&mirror->stream, OUTPUT_FILE, &header, err);
+	if (status == 0)
+		status = send_bytes(&mirror->stream, &now, fd, offset, err);
+	file_close(&fd);
+	return status;
 }
 
 int mirror_send(struct mirror *mirror, struct error *err)
 {
-	struct round round = { .mirror = mirror };
-	int type = send_listing(&round, err);
+	SCOPED(output_files_release) struct output_files listed = { 0 }, wanted = { 0 };
+	SCOPED_BUF struct buf offsets = { 0 };
+	int type = send_listing(mirror, &listed, err);
+	struct wire wire;
 
+	output_files_release(&mirror->sent);
 	while (type >= 0 && (type = output_receive(&mirror->stream, err)) == OUTPUT_WANT)
-		take_want(&round);
-	for (size_t i = 0; i < round.listed.count && type >= 0; i++)
-		if (round.offsets[i] != UINT64_MAX)
-			type = send_one(&round, i, err);
-	round_release(&round);
-	return type < 0 ? -1 : output_send(&mirror->stream, OUTPUT_END, NULL, err);
+		take_want(mirror, &wanted, &offsets);
+	if (type < 0)
+		return -1;
+	keep_versions(mirror->root, mirror->pins, &wanted);
+	wire = wire_reader(buf_text(&offsets), offsets.length);
+	for (size_t i = 0; i < wanted.count; i++) {
+		if ((type = send_one(mirror, &wanted.entries[i], wire_get_u64(&wire), err)) < 0)
+			return -1;
+		if (type > 0)
+			output_files_release(&listed);
+	}
+	if (!wire_get_u8(&mirror->stream.payload))
+		mirror->sent = output_files_copy(&listed);
+	return output_send(&mirror->stream, OUTPUT_END, NULL, err);
+}
+
+void mirror_unpin(const struct mirror *mirror)
+{
+	keep_versions(mirror->root, mirror->pins, &(struct output_files){ 0 });
+}
+
+/* Removals come first, as a file may replace a directory. The user's files stay. Repeatable. */
+static int install_arrived(const char *root, struct error *err)
+{
+	SCOPED(output_files_release) struct output_files before = { 0 }, now = { 0 };
+
+	read_list(&before, root, COMMITTED);
+	read_list(&now, root, ARRIVED);
+	for (const struct output_file *file = before.entries; file < before.entries + before.count;
+	     file++) {
+		SCOPED_FREE char *path = path_join(root, file->name);
+		struct output_file own = { 0 };
+		struct stat about;
+
+		if (!is_output(file->name) || output_files_find(&now, file->name) ||
+		    lstat(path, &about) < 0)
+			continue;
+		output_file_describe(&own, &about);
+		if (output_file_is_copy(&own, file))
+			output_remove(root, file->name);
+	}
+	for (size_t i = 0; i < now.count; i++) {
+		SCOPED_FREE char *staged = version_path(root, STAGED, &now.entries[i]);
+
+		if (lstat(staged, &(struct stat){ 0 }) == 0 &&
+		    output_move(root, staged + strlen(root) + 1, now.entries[i].name, err) < 0)
+			return -1;
+	}
+	run_file_remove(root, BEGUN "0");
+	run_file_remove(root, BEGUN "1");
+	keep_versions(root, STAGED, &(struct output_files){ 0 });
+	return output_move(root, ARRIVED, COMMITTED, err);
+}
+
+int mirror_commit(const char *root, struct error *err)
+{
+	int lock = lock_generation(root, LOCK_EX);
+	int status = run_file_exists(root, ARRIVED) ? install_arrived(root, err) : 0;
+
+	file_close(&lock);
+	return status;
+}
+
+/* The root may have been replaced during the wait, so `waits` can cancel before anything is
+ * written. */
+static int receive_next(struct output_stream *stream, struct error *err)
+{
+	int type = output_receive(stream, err);
+
+	return type >= 0 && stream->waits && stream->waits(stream->arg, 0, err) < 0 ? -1 : type;
 }
 
 static int receive_listing(struct round *round, struct error *err)
@@ -206,140 +384,221 @@ static int receive_listing(struct round *round, struct error *err)
 	struct mirror *mirror = round->mirror;
 	int type;
 
-	while ((type = output_receive(&mirror->stream, err)) == OUTPUT_ENTRY) {
+	while ((type = receive_next(&mirror->stream, err)) == OUTPUT_ENTRY) {
 		struct output_file file = output_file_get(&mirror->stream.payload);
 
 		if (output_matches_any(&mirror->patterns, file.name) &&
 		    (!file.flags || is_output(file.name)))
-			output_files_add(&round->listed, &file);
+			output_files_add(is_live(file.name) ? &round->live : &round->generation,
+					 &file);
 		free(file.name);
 	}
-	output_files_sort(&round->listed);
-	round_begin(round);
-	return type < 0 ? -1 : 0;
+	output_files_sort(&round->generation);
+	if (type < 0 || mirror_commit(mirror->root, err) < 0)
+		return -1;
+	read_list(&round->committed, mirror->root, COMMITTED);
+	return mirror_list(mirror, &round->own, err);
 }
 
-static bool is_wanted(const struct mirror *mirror, const struct output_file *file,
-		      const struct output_file *own)
+static bool has_outputs(const struct output_files *files)
 {
-	if (!own || !mirror->keeps_newer)
-		return !output_file_same(file, own);
-	return grows(file->name) ? own->size < file->size : own->modified_ns < file->modified_ns;
+	for (size_t i = 0; i < files->count; i++)
+		if (path_below(RUNDIR_OUTPUTS, files->entries[i].name))
+			return true;
+	return false;
 }
 
-/* Returns the number of wanted files. */
-static long send_wants(const struct round *round, const struct output_files *own, struct error *err)
+/* True if the source has lost outputs, or has older ones than the copy. */
+static bool is_behind(const struct round *round)
 {
-	struct mirror *mirror = round->mirror;
-	long count = 0;
+	const char *ledger = output_files_find(&round->own, LEDGER) ? LEDGER : OLD_LEDGER;
+	const struct output_file *ours = output_files_find(&round->own, ledger);
+	const struct output_file *theirs = output_files_find(&round->generation, ledger);
 
-	for (size_t i = 0; i < round->listed.count; i++) {
-		const struct output_file *file = &round->listed.entries[i];
-		const struct output_file *copy = output_files_find(own, file->name);
-		uint64_t offset = copy && grows(file->name) ? copy->size : 0;
-		SCOPED_BUF struct buf want = { 0 };
-		char digest[DIGEST_HEX];
-		int fd;
+	if (!has_outputs(&round->generation))
+		return has_outputs(&round->own);
+	if (ours && !theirs)
+		return true;
+	return round->mirror->keeps_newer && has_outputs(&round->own) && ours &&
+	       theirs->modified_ns < ours->modified_ns;
+}
 
-		if (!is_wanted(mirror, file, copy))
-			continue;
-		fd = offset ? output_open(mirror->root, file->name) : -1;
-		digest_tail(digest, fd, offset);
-		file_close(&fd);
-		wire_put_text(&want, file->name);
-		wire_put_text(&want, digest);
-		wire_put_u64(&want, offset);
-		if (output_send(&mirror->stream, OUTPUT_WANT, &want, err) < 0)
-			return -1;
-		count++;
+static bool is_of_outputs(const char *name)
+{
+	return is_output(name) || output_matches(RUNDIR_WORK "/*.0*", name);
+}
+
+/* Continues the generation that has begun to arrive. If a new one is behind, it gets the outputs of
+ * the copy. */
+static void choose_generation(struct round *round, const char *begun)
+{
+	struct output_files *files = &round->generation;
+
+	round->continues = !round->mirror->is_final && run_file_exists(round->mirror->root, begun);
+	if (round->continues) {
+		output_files_release(files);
+		read_list(files, round->mirror->root, begun);
+	} else if (is_behind(round)) {
+		for (size_t i = 0; i < files->count; i++)
+			if (is_of_outputs(files->entries[i].name))
+				files->entries[i].flags = OUTPUT_GONE;
+		output_files_omit(files, OUTPUT_GONE);
+		for (size_t i = 0; i < round->committed.count; i++) {
+			const struct output_file *file = &round->committed.entries[i];
+
+			if (is_of_outputs(file->name) &&
+			    output_file_is_copy(output_files_find(&round->own, file->name), file))
+				output_files_add(files, file);
+		}
+		output_files_sort(files);
 	}
-	return output_send(&mirror->stream, OUTPUT_END, NULL, err) < 0 ? -1 : count;
 }
 
-/* Stores the file that follows under a temporary name. Returns 1 if it is invalid. */
-static int stage_one(struct round *round, struct error *err)
+/* With coarse times, only the committed list distinguishes two versions from the same second. */
+static bool is_wanted(const struct round *round, const struct output_file *file)
 {
-	struct output_stream *stream = &round->mirror->stream;
-	struct output_file sent = output_file_get(&stream->payload);
-	SCOPED_FREE char *name = sent.name, *path = NULL;
-	struct output_file *file = output_files_find(&round->listed, name);
-	uint64_t offset = stream->payload.left ? wire_get_u64(&stream->payload) : 0;
-	size_t i = file ? (size_t)(file - round->listed.entries) : 0;
-	int status;
+	const struct output_file *own = output_files_find(&round->own, file->name);
+	const struct output_file *known = output_files_find(&round->committed, file->name);
 
-	if (!file || (offset && !grows(name)))
-		return error_set(err, "received an unexpected file (protocol error)");
-	file->size = sent.size;
-	file->modified_ns = sent.modified_ns;
-	path = xasprintf("%s/" STAGED, round->mirror->root, i);
-	status = output_receive_file(stream, file, path, err);
-	if (status == 0)
-		round->offsets[i] = offset;
-	return status == 0 && !file->flags && !offset ? file_sync(path, err) : status;
+	if (output_file_same(own, file))
+		return false;
+	if (output_file_is_copy(own, known))
+		own = known;
+	if (own && round->mirror->keeps_newer && !is_of_outputs(file->name))
+		return grows(file->name) ? own->size < file->size
+					 : own->modified_ns < file->modified_ns;
+	return !output_file_same(own, file);
 }
 
-/* Adds a staged tail to its file. */
-static int append_staged(const char *root, const char *staged, const char *name, struct error *err)
-{
-	SCOPED_FREE char *path = path_join(root, name);
-	int in = output_open(root, staged), out = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
-	ssize_t moved = lseek(out, 0, SEEK_END) < 0 ? -1 : 1;
-	struct stat about;
-
-	while (moved > 0)
-		moved = sendfile(out, in, NULL, INT32_MAX);
-	if (moved < 0 || fstat(in, &about) < 0)
-		moved = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	else
-		futimens(out, (struct timespec[]){ about.st_atim, about.st_mtim });
-	file_close(&in);
-	file_close(&out);
-	return (int)moved;
-}
-
-/* Moves the staged files into place, unless `status` is negative. */
-static int install_staged(const struct round *round, int status, struct error *err)
+/* Records the generation, and frees the space of abandoned ones. Returns 0 if nothing has changed,
+ * and otherwise 1 or -1. */
+static int begin_generation(const struct round *round, const char *begun, struct error *err)
 {
 	const char *root = round->mirror->root;
+	SCOPED_FREE char *path = path_join(root, begun);
+	bool differs = round->generation.count != round->committed.count || round->continues;
+	SCOPED(output_files_release)
+	struct output_files kept = output_files_copy(&round->generation);
+	SCOPED_BUF struct buf bytes = { 0 };
 
-	for (size_t i = 0; i < round->listed.count; i++) {
-		const char *name = round->listed.entries[i].name;
-		SCOPED_FREE char *staged = xasprintf(STAGED, i);
-
-		if (round->offsets[i] == UINT64_MAX)
-			continue;
-		if (status == 0)
-			status = round->offsets[i] ? append_staged(root, staged, name, err)
-						   : output_move(root, staged, name, err);
-		output_remove(root, staged);
+	read_list(&kept, root, round->mirror->keeps_newer ? BEGUN "0" : BEGUN "1");
+	for (size_t i = 0; i < round->generation.count; i++) {
+		differs |= is_wanted(round, &round->generation.entries[i]);
+		output_file_put(&bytes, &round->generation.entries[i]);
 	}
-	return status;
+	keep_versions(root, STAGED, &kept);
+	return differs && file_write(path, buf_text(&bytes), bytes.length, err) < 0 ? -1 : differs;
 }
 
-/* Removes the outputs that the source has removed. Files that the user has added or changed stay.
- */
-static int remove_outputs(const struct round *round, const struct output_files *own,
-			  struct error *err)
+static int send_want(struct round *round, const struct output_file *file, struct error *err)
 {
-	SCOPED_FREE char *path = path_join(round->mirror->root, LISTING);
-	SCOPED_BUF struct buf before = { 0 }, now = { 0 };
-	struct wire wire;
+	const char *root = round->mirror->root;
+	SCOPED_FREE char *staged = version_path(root, STAGED, file);
+	SCOPED_FREE char *part = xasprintf("%s" PART, staged);
+	SCOPED_BUF struct buf want = { 0 };
+	char digest[DIGEST_HEX];
+	struct stat about = { 0 };
+	int fd;
 
-	file_read(&before, path, SIZE_MAX / 2, err);
-	for (wire = wire_reader(buf_text(&before), before.length); wire.left && !wire.failed;) {
-		struct output_file file = output_file_get(&wire);
-
-		if (!output_files_find(&round->listed, file.name) &&
-		    output_file_same(&file, output_files_find(own, file.name)))
-			output_remove(round->mirror->root, file.name);
-		free(file.name);
-	}
-	for (size_t i = 0; i < round->listed.count; i++)
-		if (is_output(round->listed.entries[i].name))
-			output_file_put(&now, &round->listed.entries[i]);
-	if (now.length == before.length && !memcmp(buf_text(&now), buf_text(&before), now.length))
+	if (lstat(staged, &about) == 0)
 		return 0;
-	return file_write_unsynced(path, now.data, now.length, err);
+	fd = output_open(root, grows(file->name) ? file->name : part + strlen(root) + 1);
+	fstat(fd, &about);
+	digest_tail(digest, fd, (uint64_t)about.st_size);
+	file_close(&fd);
+	wire_put_text(&want, file->name);
+	wire_put_text(&want, digest);
+	wire_put_u64(&want, (uint64_t)about.st_size);
+	wire_put_u64(&want, file->size);
+	wire_put_u64(&want, file->modified_ns);
+	output_files_add(&round->wanted, file);
+	return output_send(&round->mirror->stream, OUTPUT_WANT, &want, err);
+}
+
+static int send_wants(struct round *round, struct error *err)
+{
+	const struct output_files *lists[] = { &round->live, &round->generation };
+	SCOPED_BUF struct buf end = { 0 };
+
+	for (size_t k = 0; k < ARRAY_SIZE(lists); k++)
+		for (size_t i = 0; i < lists[k]->count; i++)
+			if (is_wanted(round, &lists[k]->entries[i]) &&
+			    send_want(round, &lists[k]->entries[i], err) < 0)
+				return -1;
+	output_files_sort(&round->wanted);
+	wire_put_u8(&end, round->continues);
+	return output_send(&round->mirror->stream, OUTPUT_END, &end, err);
+}
+
+/* Writes the bytes that follow at `offset`. Returns 1 if the file is invalid. */
+static int receive_bytes(struct output_stream *stream, const struct output_file *file,
+			 const char *path, uint64_t offset, struct error *err)
+{
+	int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600), type = 0;
+	bool failed = fd < 0 || ftruncate(fd, (off_t)offset) < 0 || lseek(fd, 0, SEEK_END) < 0;
+	SCOPED_FREE char *problem = NULL, *theirs = NULL;
+	struct digest *digest = digest_begin();
+	char ours[DIGEST_HEX];
+
+	while (!failed && (type = receive_next(stream, err)) >= 0 && type != OUTPUT_FINISH) {
+		digest_add(digest, stream->payload.next, stream->payload.left);
+		failed = file_write_all(fd, stream->payload.next, stream->payload.left) < 0;
+	}
+	if (failed || (!is_live(file->name) && fsync(fd) < 0))
+		type = error_set(err, "cannot write '%s': %s", file->name, strerror(errno));
+	fchmod(fd, file_user_mode(file->mode) | 0600);
+	file_close(&fd);
+	digest_end(digest, ours);
+	if (type < 0 || (offset && !grows(file->name) && digest_file(ours, path, err) < 0))
+		return -1;
+	problem = wire_get_text(&stream->payload);
+	theirs = wire_get_text(&stream->payload);
+	return problem[0] || (theirs[0] && strcmp(ours, theirs) != 0);
+}
+
+/* Sets the time of a received file. The content of a link becomes its target. */
+static int settle_file(const struct output_file *file, const char *path, struct error *err)
+{
+	SCOPED_BUF struct buf target = { 0 };
+
+	if (file->flags && (file_read(&target, path, PATH_MAX, err) < 0 ||
+			    !output_link_is_inner(file->name, buf_text(&target))))
+		return error_set(err, "a link leaves the directory (protocol error)");
+	if (file->flags && (unlink(path) < 0 || symlink(buf_text(&target), path) < 0))
+		return error_set(err, "cannot create '%s': %s", path, strerror(errno));
+	output_set_time(path, file);
+	return 0;
+}
+
+/* Stages the file that follows, or updates a live one. Returns 1 if it is invalid. */
+static int receive_one(struct round *round, struct error *err)
+{
+	struct output_stream *stream = &round->mirror->stream;
+	const char *root = round->mirror->root;
+	struct output_file sent = output_file_get(&stream->payload);
+	SCOPED_FREE char *name = sent.name, *dir = path_join(root, STAGED);
+	const struct output_file *file = output_files_find(&round->wanted, name);
+	uint64_t offset = wire_get_u64(&stream->payload);
+	bool appends = offset && grows(name);
+	SCOPED_FREE char *staged = version_path(root, STAGED, &sent);
+	SCOPED_FREE char *path = appends ? path_join(root, name) : xasprintf("%s" PART, staged);
+	size_t below = strlen(root) + 1;
+	int status;
+
+	if (!file)
+		return error_set(err, "received an unexpected file (protocol error)");
+	sent.flags = file->flags;
+	mkdir(dir, 0700);
+	if (!offset)
+		unlink(path);
+	status = receive_bytes(stream, &sent, path, offset, err);
+	if (status > 0)
+		unlink(path);
+	if (status != 0 || (status = settle_file(&sent, path, err)) < 0)
+		return status;
+	if (output_move(root, path + below, is_live(name) ? name : staged + below, err) < 0)
+		return -1;
+	return !is_live(name) && !output_file_same(&sent, file);
 }
 
 static uint64_t newest_step(const struct output_files *files)
@@ -352,35 +611,46 @@ static uint64_t newest_step(const struct output_files *files)
 	return newest;
 }
 
-/* The root may have been replaced during the wait, so `waits` can cancel before anything is
- * written. */
-static int receive_next(struct output_stream *stream, struct error *err)
+static int receive_round(struct round *round, struct error *err)
 {
-	int type = output_receive(stream, err);
+	struct mirror *mirror = round->mirror;
+	const char *begun = mirror->keeps_newer ? BEGUN "1" : BEGUN "0";
+	size_t received = 0;
+	int differs, type;
 
-	return type >= 0 && stream->waits && stream->waits(stream->arg, 0, err) < 0 ? -1 : type;
+	choose_generation(round, begun);
+	differs = begin_generation(round, begun, err);
+	type = differs < 0 ? -1 : send_wants(round, err);
+	while (type >= 0 && (type = receive_next(&mirror->stream, err)) == OUTPUT_FILE)
+		if ((type = receive_one(round, err)) == 0)
+			received++;
+	if (type < 0)
+		return -1;
+	if (received != round->wanted.count) {
+		error_set(err, "the files changed while they were being sent");
+		run_file_remove(mirror->root, begun);
+		return 1;
+	}
+	if (differs && (output_move(mirror->root, begun, ARRIVED, err) < 0 ||
+			mirror_commit(mirror->root, err) < 0))
+		return -1;
+	mirror->newest_step = newest_step(&round->generation);
+	return round->continues;
 }
 
 int mirror_receive(struct mirror *mirror, struct error *err)
 {
 	struct round round = { .mirror = mirror };
-	struct output_files own = { 0 };
-	long missing = receive_listing(&round, err) < 0 || mirror_list(mirror, &own, err) < 0
-			       ? -1
-			       : send_wants(&round, &own, err);
-	int type = missing < 0 ? -1 : 0;
+	int status;
 
-	while (type >= 0 && (type = receive_next(&mirror->stream, err)) == OUTPUT_FILE) {
-		type = stage_one(&round, err);
-		missing -= type == 0;
-	}
-	type = install_staged(&round, type < 0 ? -1 : 0, err);
-	if (type == 0 && !missing && !mirror->keeps_newer)
-		type = remove_outputs(&round, &own, err);
-	mirror->newest_step = type == 0 && !missing ? newest_step(&round.listed) : 0;
-	output_files_release(&own);
-	round_release(&round);
-	return type < 0 ? -1 : missing != 0;
+	mirror->newest_step = 0;
+	status = receive_listing(&round, err) < 0 ? -1 : receive_round(&round, err);
+	output_files_release(&round.own);
+	output_files_release(&round.committed);
+	output_files_release(&round.live);
+	output_files_release(&round.generation);
+	output_files_release(&round.wanted);
+	return status;
 }
 
 int mirror_sync(const char *root, struct error *err)
@@ -416,5 +686,6 @@ double mirror_pause(double round_s)
 void mirror_release(struct mirror *mirror)
 {
 	output_stream_release(&mirror->stream);
+	output_files_release(&mirror->sent);
 	opt_texts_release(&mirror->patterns);
 }

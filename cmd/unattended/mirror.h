@@ -1,7 +1,14 @@
 /*
  * Brings a copy of a run directory up to date, in the messages of output_stream.h. A round is:
  *   source ENTRY... END,  copy WANT... END,  source file... END
- * WANT and FILE end with the offset from which a growing file is sent.
+ * WANT has a name, a digest of the copy's last bytes, their offset, and the version's size and
+ * time. The copy's END shows whether it
+ * continues an earlier generation. FILE ends with the offset, and FINISH with a digest. Within a
+ * file, END only shows that the source is busy. The source may be of 0.4.0, which ignores versions
+ * and sends no digest.
+ *
+ * All files but the logs and metrics form a generation. The source pins them with hard links, and
+ * the copy stages them until all have arrived. Both outlast a connection.
  */
 #ifndef DSTRAIN_CMD_UNATTENDED_MIRROR_H
 #define DSTRAIN_CMD_UNATTENDED_MIRROR_H
@@ -24,16 +31,22 @@ struct mirror {
 	const char *root;
 	struct opt_texts patterns; /* files to send or to accept; see mirror_select */
 	bool keeps_newer;	   /* the source may be older than the copy */
+	bool is_final; /* the source no longer changes, so an earlier generation is not continued */
+	const char *pins; /* source: a directory in `root`, for this copy alone */
 
-	uint64_t newest_step; /* of the source's checkpoints, after a complete round; else 0 */
+	struct output_files sent; /* source: the files that the copy is known to have */
+	uint64_t newest_step;	  /* of the source's checkpoints, after a complete round; else 0 */
 };
 
 /* Adds the patterns of the parts. */
 void mirror_select(struct mirror *mirror, unsigned parts);
-/* Run one round. After a failure, the stream cannot be used any more. The copy changes only once
- * all files have arrived. mirror_receive returns 1 if some vanished before they were sent. */
+/* Run one round. After a failure, the stream cannot be used any more. mirror_receive returns 1 if
+ * the copy needs another round to be up to date. */
 int mirror_send(struct mirror *mirror, struct error *err);
 int mirror_receive(struct mirror *mirror, struct error *err);
+void mirror_unpin(const struct mirror *mirror); /* once no round will follow */
+/* Finishes a commit that was interrupted, if there is one. */
+int mirror_commit(const char *root, struct error *err);
 /* Syncs what rounds leave unsynced: files that grow, and directories. */
 int mirror_sync(const char *root, struct error *err);
 /* Returns the pause after a round of this duration, so that rounds use a fraction of the link. */

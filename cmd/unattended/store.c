@@ -114,7 +114,7 @@ static bool mirror_open(struct mirror *mirror)
 	return mirror->root;
 }
 
-/* Replies to each round with END. */
+/* Replies to each round with END (u8: the copy needs another). */
 int copy_agent_main(void)
 {
 	SCOPED(mirror_release) struct mirror mirror = { .stream.waits = touch_copy };
@@ -122,12 +122,14 @@ int copy_agent_main(void)
 
 	if (!mirror_open(&mirror))
 		return -1;
-	while (mirror_receive(&mirror, &err) >= 0) {
+	for (int status; (status = mirror_receive(&mirror, &err)) >= 0;) {
+		SCOPED_BUF struct buf reply = { 0 };
 		SCOPED_JSON struct json *record = run_file_json(mirror.root, RUNDIR_UNATTENDED);
 
 		collect_prune(mirror.root, mirror.newest_step,
 			      json_get_count(record, "keep", SIZE_MAX));
-		output_send(&mirror.stream, OUTPUT_END, NULL, &err);
+		wire_put_u8(&reply, status > 0);
+		output_send(&mirror.stream, OUTPUT_END, &reply, &err);
 	}
 	log_error("%s", err.text);
 	return -1;
@@ -136,7 +138,8 @@ int copy_agent_main(void)
 /* Replies to each END with SETUP (u8: the store is locked; u64: store_idle) and a round. */
 int mirror_agent_main(void)
 {
-	SCOPED(mirror_release) struct mirror mirror = { .stream.waits = limit_wait };
+	SCOPED(mirror_release)
+	struct mirror mirror = { .stream.waits = limit_wait, .pins = ".dstrain-for-follower" };
 	int status = mirror_open(&mirror) ? 0 : -1;
 	struct error err;
 

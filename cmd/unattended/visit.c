@@ -148,6 +148,7 @@ int visit_pull(struct visit *visit, struct error *err)
 	if (status == 0 && (status = output_receive(stream, err)) >= 0) {
 		visit->is_live = wire_get_u8(&stream->payload);
 		visit->idle_s = (double)(int64_t)wire_get_u64(&stream->payload);
+		visit->mirror.is_final = !visit->is_live;
 		status = mirror_receive(&visit->mirror, err);
 	}
 	return status < 0 ? error_prefix(err, "%s", visit->session.host->name) : status;
@@ -179,11 +180,13 @@ static int clean_up_host(void *arg, size_t i, struct error *err)
 	const struct json *record = job->record;
 	const char *name = json_get_text_or(json_at(json_get(record, "hosts"), i), "name", "");
 	SCOPED_FREE char *variable = xasprintf("DSTRAIN_RUN=%s", json_get_text(record, "mark"));
-	SCOPED_FREE char *script = xasprintf(
-		"for d in \"$c\"/runs/%s.[%s]; do rm \"$d/" STORE_PROGRAM
-		"\" 2>/dev/null && echo \"${d##*.}\"\n"
-		"remove_work \"$d\" " STORE_KIND "; done; rmdir \"$c/runs\" 2>/dev/null",
-		json_get_text(record, "id"), job->source == VISIT_PARTIAL_COPY ? "1" : "01");
+	SCOPED_FREE char *script =
+		xasprintf("for d in \"$c\"/runs/%s.[%s]; do rm \"$d/" STORE_PROGRAM
+			  "\" 2>/dev/null && echo \"${d##*.}\"\n"
+			  "remove_work \"$d\" " STORE_KIND "; done; rmdir \"$c/runs\" 2>/dev/null\n"
+			  "rm -f \"$c/work/%s/" WORKDIR_UNATTENDED "\"",
+			  json_get_text(record, "id"),
+			  job->source == VISIT_PARTIAL_COPY ? "1" : "01", job->workdir.id);
 	SCOPED_BUF struct buf removed = { 0 };
 	struct visit visit = { 0 };
 	struct host_sessions one = { .entries = &visit.session, .count = 1 };

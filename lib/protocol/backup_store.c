@@ -118,7 +118,7 @@ static int extract_link(const char *object, const struct output_file *file, cons
 	return symlink(buf_text(&target), path) < 0 ? output_write_error(path, err) : 0;
 }
 
-static int extract_copy(const char *object, const char *path, struct error *err)
+int backup_store_clone(const char *object, const char *path, struct error *err)
 {
 	int from = open(object, O_RDONLY | O_CLOEXEC), status = 0;
 	int to = from < 0 ? -1 : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -145,7 +145,7 @@ int backup_store_extract(const char *store, const struct output_file *file, cons
 	unlink(path);
 	links = links && !is_link && link(object, path) == 0;
 	if (is_link ? extract_link(object, file, path, err) < 0
-		    : !links && extract_copy(object, path, err) < 0)
+		    : !links && backup_store_clone(object, path, err) < 0)
 		return -1;
 	if (!is_link)
 		chmod(path, file_user_mode(file->mode) | 0600);

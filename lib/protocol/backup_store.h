@@ -31,6 +31,7 @@ int backup_store_copy(const char *store, int fd, struct output_file *file, struc
 /* Adds a hard link to `fd` instead, which counts only until the file changes. Computes the digest
  * unless it is set. */
 int backup_store_link(const char *store, int fd, struct output_file *file, struct error *err);
+int backup_store_clone(const char *object, const char *path, struct error *err); /* or any file */
 /* Creates `path` from an object, with the file's time and mode. With `links`, it may share the
  * object's disk space. */
 int backup_store_extract(const char *store, const struct output_file *file, const char *path,

@@ -2,11 +2,8 @@
 #include "lib/protocol/output_stream.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <limits.h>
 #include <poll.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
@@ -59,15 +56,6 @@ int output_send(struct output_stream *stream, enum output_message type, const st
 	return type >= OUTPUT_END || stream->unsent.length >= BLOCK_BYTES ? flush(stream, err) : 0;
 }
 
-int output_send_entry(struct output_stream *stream, enum output_message type,
-		      const struct output_file *file, struct error *err)
-{
-	SCOPED_BUF struct buf payload = { 0 };
-
-	output_file_put(&payload, file);
-	return output_send(stream, type, &payload, err);
-}
-
 int output_send_list(struct output_stream *stream, const struct output_files *files,
 		     enum output_message type, const struct buf *payload, struct error *err)
 {
@@ -107,51 +95,6 @@ int output_send_bytes(struct output_stream *stream, int fd, uint64_t offset, uin
 	}
 	wire_put_text(&problem, offset < end ? "cannot read the file" : "");
 	return output_send(stream, OUTPUT_FINISH, &problem, err);
-}
-
-static bool is_version(int fd, const struct output_file *file)
-{
-	struct output_file now;
-	struct stat about;
-
-	if (fstat(fd, &about) < 0 || !S_ISREG(about.st_mode))
-		return false;
-	output_file_describe(&now, &about);
-	return output_file_same(&now, file);
-}
-
-int output_send_file(struct output_stream *stream, const char *root, const struct output_file *file,
-		     struct error *err)
-{
-	SCOPED_FREE char *target =
-		file->flags & OUTPUT_INNER_LINK ? output_link_target(root, file->name) : NULL;
-	int fd = target ? -1 : output_open(root, file->name);
-	const char *problem = fd < 0 && !target ? strerror(errno) : NULL;
-	int status = output_send_entry(stream, OUTPUT_FILE, file, err);
-	SCOPED_BUF struct buf piece = { 0 };
-
-	if (status == 0 && target)
-		status =
-			output_send(stream, OUTPUT_DATA,
-				    &(struct buf){ .data = target, .length = strlen(target) }, err);
-	while (status == 0 && !problem && !target) {
-		ssize_t got = read(fd, buf_reserve(&piece, BLOCK_BYTES), BLOCK_BYTES);
-
-		if (got < 0)
-			problem = strerror(errno);
-		else if (!is_version(fd, file))
-			problem = "it changed while it was being copied";
-		else if (got == 0)
-			break;
-		piece.length = problem ? 0 : (size_t)got;
-		status = output_send(stream, OUTPUT_DATA, &piece, err);
-		piece.length = 0;
-	}
-	wire_put_text(&piece, problem ? problem : "");
-	if (status == 0)
-		status = output_send(stream, OUTPUT_FINISH, &piece, err);
-	file_close(&fd);
-	return status;
 }
 
 /* Sets `err` to the text in the last message, and returns true unless it is empty. */
@@ -202,48 +145,6 @@ int output_receive_bytes(struct output_stream *stream, int fd, struct digest *su
 	if (type == OUTPUT_FINISH)
 		return take_problem(stream, err);
 	return type < 0 ? -1 : error_set(err, "unexpected message within a file (protocol error)");
-}
-
-/* Replaces the file at `path` with a link to its content. */
-static int make_link(const struct output_file *file, const char *path,
-		     const struct timespec times[2], struct error *err)
-{
-	SCOPED_BUF struct buf target = { 0 };
-
-	if (file_read(&target, path, PATH_MAX, err) < 0)
-		return -1;
-	if (!output_link_is_inner(file->name, buf_text(&target)))
-		return error_set(err, "the link leaves the directory (protocol error)");
-	if (unlink(path) < 0 || symlink(buf_text(&target), path) < 0)
-		return error_set(err, "cannot create '%s': %s", path, strerror(errno));
-	utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW);
-	return 0;
-}
-
-int output_receive_file(struct output_stream *stream, const struct output_file *file,
-			const char *path, struct error *err)
-{
-	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
-					  { .tv_sec = (time_t)(file->modified_ns / 1000000000),
-					    .tv_nsec = (long)(file->modified_ns % 1000000000) } };
-	int fd, status;
-
-	unlink(path);
-	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	if (fd < 0)
-		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	status = output_receive_bytes(stream, fd, NULL, err);
-	if (status == 0) {
-		fchmod(fd, file_user_mode(file->mode) | 0600);
-		futimens(fd, times);
-	}
-	if (close(fd) < 0 && status == 0)
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	if (status == 0 && file->flags & OUTPUT_INNER_LINK)
-		status = make_link(file, path, times, err);
-	if (status != 0)
-		unlink(path);
-	return status;
 }
 
 void output_stream_release(struct output_stream *stream)

@@ -54,8 +54,6 @@ struct output_stream {
 /* Messages are buffered until END or a later type. `payload` may be NULL. */
 int output_send(struct output_stream *stream, enum output_message type, const struct buf *payload,
 		struct error *err);
-int output_send_entry(struct output_stream *stream, enum output_message type,
-		      const struct output_file *file, struct error *err);
 /* Sends the files as entries, and then `type`. */
 int output_send_list(struct output_stream *stream, const struct output_files *files,
 		     enum output_message type, const struct buf *payload, struct error *err);
@@ -69,15 +67,8 @@ int output_send_bytes(struct output_stream *stream, int fd, uint64_t offset, uin
  * invalid, with the reason in `err`. */
 int output_receive_bytes(struct output_stream *stream, int fd, struct digest *sum,
 			 struct error *err);
-/* Sends a file, marked invalid unless it is that version throughout. */
-int output_send_file(struct output_stream *stream, const char *root, const struct output_file *file,
-		     struct error *err);
 /* Returns the type of the next message. ERROR is returned as a failure. */
 int output_receive(struct output_stream *stream, struct error *err);
-/* After FILE, stores the bytes at `path`. Returns 1 if they are invalid, with the reason in `err`.
- * Leaves a file only on success. */
-int output_receive_file(struct output_stream *stream, const struct output_file *file,
-			const char *path, struct error *err);
 void output_stream_release(struct output_stream *stream);
 
 #endif

@@ -35,6 +35,7 @@
 #define RUNDIR_OVERRULED "outputs.hosts"
 #define RUNDIR_LEFT	 "outputs.left"
 #define RUNDIR_WORK	 "work"
+#define RUNDIR_FINISHED	 "finished"
 #define RUNDIR_STARTS	 RUNDIR_WORK "/starts" /* how often the command has started */
 
 /* Formats for enum backup_kind; see lib/provision/backup/backup.h. */

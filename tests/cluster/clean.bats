@@ -198,6 +198,23 @@ assert [h["result"] for h in a] == ["busy", "busy"] and a[0]["items"][0]["kind"]
 ./data/iris.csv ./work/${hex}0/a ./work/${hex}1/.dstrain-owned-work ./work/${hex}4 ./work/notes/a /root/set/rows"
 }
 
+@test "a backup that has not been collected stays with its working directory, unless forced" {
+	local c=/root/backups/dstrain id=0123456789abcde
+
+	on h1 "set -e; mkdir -p $c; cd $c
+		for d in work/${id}0 work/${id}1 saved/${id}0.0 saved/${id}0.1 saved/${id}1.0; do
+			mkdir -p \$d; touch \$d/.dstrain-owned-\${d%/*}
+		done
+		touch saved/${id}0.0/collected saved/${id}1.0/collected"
+	sed -i 's#^hosts:#env: {XDG_CACHE_HOME: /root/backups}\nhosts:#' hosts.yaml
+	run -0 user clean --hosts hosts.yaml
+	assert_line --regexp '^h1: removed 1 work dir, 2 backups, '
+	assert_line --regexp "h1: did not remove '$c/saved/${id}0.1' .* resume that run, or use --force"
+	assert_equal "$(on h1 "cd $c; echo */*")" "saved/${id}0.1 work/${id}0"
+	user clean --hosts hosts.yaml --force
+	on h1 "test ! -e $c"
+}
+
 @test "this machine is cleaned like any other" {
 	export HOME=$PWD XDG_RUNTIME_DIR=$PWD/run DSTRAIN_SLOTS=$PWD/slots
 	unset XDG_CACHE_HOME

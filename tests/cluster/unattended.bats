@@ -15,7 +15,7 @@ teardown() {
 	lab run -- ip link set eth0 up
 	for host in h1 h2 h3; do
 		lab link "$host" up
-		lab exec "$host" sh -c 'rm -rf /root/.dstrain-busy /root/go /root/.cache/dstrain/runs'
+		lab exec "$host" sh -c 'rm -rf /root/.dstrain-busy /root/go /root/.cache/dstrain/runs /root/.cache/dstrain/work'
 		for worker in $(workers_on "$host"); do
 			lab exec "$host" sh -c "kill -9 $worker" || true
 		done
@@ -305,11 +305,31 @@ has_output() { # HOST FILE
 		run lab exec "$host" grep -rlIE 'secret-(value|hook)|identity' /root/.cache/dstrain/runs
 		assert_failure 1
 	done
+	run -0 user clean --hosts hosts.yaml
+	assert_line --regexp "h3: did not remove '.*/work/.*last copy"
+	refute_output --partial 'work dir'
 	run user resume run
 	assert_success
+	run -0 user resume run
+	assert_output --partial 'already complete'
 	assert_equal "$(cd run/outputs && echo * && cat last-2)" $'last-0 last-1 last-2 new-0.out new-1.out new-2.out notes\n2'
 	assert_equal "$(cat run/logs/rank-2.log)" 'token ***'
 	assert_hosts_clean
+}
+
+@test "a recovered command finds its working directory, and keeps its finished outputs" {
+	mkdir project
+	cd project || return
+	echo 'until [ -e /root/go ]; do sleep 0.1; done; echo x >>model.pt; rm unsaved || ! touch unsaved' >work.sh
+	user run --launch --hosts h1 --run-dir ../run --unattended --detach --set outputs=model.pt -- sh work.sh
+	cd ..
+	kill -9 "$(user status run --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
+	lab exec h1 touch /root/go
+	until_true all_ended
+	user resume --from h1 run --run-dir back
+	run -1 user resume back --allow-changes
+	assert_output --partial "its outputs are kept in 'back/finished/1'"
+	assert_equal "$(xargs <back/finished/1/model.pt), $(xargs <back/outputs/model.pt)" 'x x, x x x'
 }
 
 @test "the result records that a resume has changed the command" {

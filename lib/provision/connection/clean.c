@@ -13,6 +13,8 @@
 #include "lib/hosts/hosts.h"
 #include "lib/protocol/control.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/workdir.h"
+#include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/child.h"
 #include "lib/system/file.h"
@@ -113,9 +115,17 @@ static const char cache_rules[] =
 	"*) false ;; esac ;; esac; }\n"
 	"is_module() { case ${n%%.*} in dstrain | sitecustomize | __init__ | __main__ |\\\n"
 	"_[a-z]*) ;; *) false ;; esac; }\n"
-	"in_work() { case $n in *.lock) is_hex \"${n%.lock}\" 16 ;; *) is_work \"$f\" && {\n"
-	"item snapshot; [ $dry = 1 ] || remove_work \"$f\" || [ ! -d \"$f\" ] ||\n"
-	"echo failed 0 \"$f\"; } ;; esac; }\n"
+	"discard() { item $1\n"
+	"[ $dry = 1 ] || remove_work \"$f\" $2 || [ ! -d \"$f\" ] || echo failed 0 \"$f\"; }\n"
+	"is_unsaved() { is_work \"$1\" saved && [ ! -e \"$1/collected\" ]; }\n"
+	"is_needed() { for s in \"$c/saved/$n\".*; do is_unsaved \"$s\" && return; done\n"
+	"[ -e \"$f/" WORKDIR_UNATTENDED "\" ] ||\n"
+	"grep -qsF \"\\\"$n\\\"\" \"$c\"/runs/*/" RUNDIR_UNATTENDED "; }\n"
+	"in_work() { case $n in *.lock) is_hex \"${n%.lock}\" 16; return ;; esac\n"
+	"is_work \"$f\" || return 1\n"
+	"if [ $force = 0 ] && is_needed; then item needed; else discard snapshot; fi; }\n"
+	"in_saved() { is_work \"$f\" saved || return 1\n"
+	"[ $force = 0 ] && is_unsaved \"$f\" && item needed || discard backup saved; }\n"
 	"work_lock() { case $n in *.lock) is_hex \"${n%.lock}\" 16 && [ ! -d \"${f%.lock}\" ] &&\n"
 	"drop ;; esac; return 0; }\n"
 	"is_used() { [ $force = 0 ] && { grep -qsF \"$f/\" /proc/[0-9]*/environ ||\n"
@@ -130,11 +140,10 @@ static const char cache_rules[] =
 	"in_runs() { is_work \"$f\" run || return 1\n"
 	"[ $force = 1 ] || { echo uncollected 0 \"$(head -n 1 \"$f/.dstrain-name\")\"; return 0; "
 	"}\n"
-	"item run; [ $dry = 1 ] || remove_work \"$f\" run || [ ! -d \"$f\" ] ||\n"
-	"echo failed 0 \"$f\"; }\n"
+	"discard run run; }\n"
 	"in_cache() { case $n in\n"
 	"bin | data | origins | digests | links | leases | python | runs) each \"$f\" in_$n ;;\n"
-	"inputs) each \"$f\" in_inputs ;;\n"
+	"inputs | saved) each \"$f\" in_$n ;;\n"
 	"work | environments) each \"$f\" in_$n && { each \"$f\" work_lock || :; } ;;\n"
 	"*) false ;; esac; }\n";
 
@@ -175,6 +184,7 @@ static const char *const kind_words[CLEAN_KINDS] = {
 	[CLEAN_KEPT] = "kept",	     [CLEAN_ENVIRONMENT] = "environment",
 	[CLEAN_IN_USE] = "used",     [CLEAN_SLOT] = "slot",
 	[CLEAN_RUN] = "run",	     [CLEAN_UNCOLLECTED] = "uncollected",
+	[CLEAN_BACKUP] = "backup",   [CLEAN_NEEDED] = "needed",
 };
 
 static void add_item(struct clean_result *result, const char *word, uint64_t kib, const char *what)
@@ -188,7 +198,8 @@ static void add_item(struct clean_result *result, const char *word, uint64_t kib
 	item.what = xstrdup(what);
 	result->items = xrealloc(result->items, result->count + 1, sizeof(*result->items));
 	result->items[result->count++] = item;
-	result->bytes += item.kind == CLEAN_KEPT || item.kind == CLEAN_IN_USE ? 0 : item.bytes;
+	if (item.kind != CLEAN_KEPT && item.kind != CLEAN_IN_USE && item.kind != CLEAN_NEEDED)
+		result->bytes += item.bytes;
 	result->busy |=
 		item.kind == CLEAN_BUSY || item.kind == CLEAN_ORPHAN || item.kind == CLEAN_LEASE;
 }

@@ -24,6 +24,8 @@ enum clean_kind {
 	CLEAN_SLOT,	   /* lock file of a slot or GPU that no process holds */
 	CLEAN_RUN,	   /* run directory of an unattended run */
 	CLEAN_UNCOLLECTED, /* the same without `force`, which stays; `what` is its name */
+	CLEAN_BACKUP,	   /* frozen outputs or checkpoints of a run */
+	CLEAN_NEEDED,	   /* BACKUP or SNAPSHOT that stays, because it may be the last copy */
 	CLEAN_KINDS
 };
 

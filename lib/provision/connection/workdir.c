@@ -2,7 +2,6 @@
 #include "lib/provision/connection/workdir.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,12 +32,27 @@ int workdir_temporary(struct workdir *workdir, struct error *err)
 }
 
 /* The inode number distinguishes copies, and survives a rename and a reboot. */
+static char *with_inode(const char *text, const char *records)
+{
+	struct stat about = { 0 };
+
+	stat(records, &about);
+	return xasprintf("%s %ju", text, (uintmax_t)about.st_ino);
+}
+
+int workdir_adopt(const char *run_dir, const char *id, struct error *err)
+{
+	SCOPED_FREE char *records = path_join(run_dir, RUNDIR_WORK);
+	SCOPED_FREE char *path = path_join(records, "id"), *text = with_inode(id, records);
+
+	return file_write(path, text, strlen(text), err);
+}
+
 static int derive_id(struct workdir *workdir, bool resumes, struct error *err)
 {
-	SCOPED_FREE char *path = path_join(workdir->records, "id");
+	SCOPED_FREE char *path = path_join(workdir->records, "id"), *adopted = NULL, *seed = NULL;
 	char digest[DIGEST_HEX];
 	SCOPED_BUF struct buf text = { 0 };
-	struct stat about;
 
 	if ((!resumes || !file_exists(path)) &&
 	    (workdir_temporary(workdir, err) < 0 ||
@@ -46,11 +60,13 @@ static int derive_id(struct workdir *workdir, bool resumes, struct error *err)
 		return -1;
 	if (file_read(&text, path, RECORD_BYTES, err) < 0)
 		return -1;
-	if (stat(workdir->records, &about) < 0)
-		return error_set(err, "cannot open '%s': %s", workdir->records, strerror(errno));
-	buf_addf(&text, " %ju", (uintmax_t)about.st_ino);
-	digest_bytes(digest, text.data, text.length);
-	memcpy(workdir->id, digest, WORKDIR_ID - 1);
+	snprintf(workdir->id, WORKDIR_ID, "%.*s", (int)strspn(buf_text(&text), "0123456789abcdef"),
+		 buf_text(&text));
+	adopted = with_inode(workdir->id, workdir->records);
+	seed = with_inode(buf_text(&text), workdir->records);
+	digest_bytes(digest, seed, strlen(seed));
+	if (strcmp(adopted, buf_text(&text)) != 0)
+		memcpy(workdir->id, digest, WORKDIR_ID - 1);
 	return 0;
 }
 

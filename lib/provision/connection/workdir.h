@@ -1,7 +1,7 @@
 /*
  * The working directory of a run's program on its hosts, CACHE/work/ID, which resumes share. The
  * run directory records where it exists:
- *   work/id         a random token, from which the ID derives
+ *   work/id         a random token, from which the ID derives; or an adopted "ID INODE"
  *   work/HOST.path  its location on a host; empty if the program left no files there
  */
 #ifndef DSTRAIN_LIB_PROVISION_CONNECTION_WORKDIR_H
@@ -11,6 +11,8 @@
 #include <stddef.h>
 
 struct error;
+
+#define WORKDIR_UNATTENDED ".dstrain-unattended" /* marks it until such a run is collected */
 
 enum { WORKDIR_ID = 17 }; /* 16 hex digits and a NUL */
 
@@ -32,6 +34,8 @@ struct workdir {
 int workdir_temporary(struct workdir *workdir, struct error *err);
 /* A copied run directory gets a new ID, as does a new run in a reused directory. */
 int workdir_open(struct workdir *out, const char *run_dir, bool resumes, struct error *err);
+/* Makes later resumes use the directories with this ID. */
+int workdir_adopt(const char *run_dir, const char *id, struct error *err);
 /* Returns the location of the directory with this ID in a host's cache. Caller frees. */
 char *workdir_path(const char *cache_dir, const char *id);
 /* True if an earlier start used this host. */
