@@ -5,22 +5,10 @@
 
 #include "lib/base/error.h"
 #include "lib/provision/connection/output_client.h"
+#include "lib/provision/outputs/output_flags.h"
 #include "lib/provision/outputs/output_watch.h"
 
 struct backup;
-
-enum { OUTPUT_SMALL_BYTES = 1 << 20 };
-
-/* Flags in addition to enum output_flag. They are stored in the run directory. */
-enum {
-	OUTPUT_WRITTEN = 1 << 8,   /* the program wrote it on this host since it last started */
-	OUTPUT_OVERRULED = 1 << 9, /* an earlier host wrote it too */
-	OUTPUT_WANTED = 1 << 10,   /* it is frozen in this round */
-	OUTPUT_DOUBTFUL = 1 << 11, /* it may be half-written */
-	OUTPUT_DEFERRED = 1 << 12, /* it has changed, but is left for a later round */
-	OUTPUT_LEFT = 1 << 13,	   /* it stays on the host, because it exceeds the limit */
-	OUTPUT_TWIN = 1 << 14,	   /* it is overruled, and stays because it may be a duplicate */
-};
 
 struct output_host {
 	char *name;

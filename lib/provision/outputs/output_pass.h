@@ -3,7 +3,6 @@
 #define DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_PASS_H
 
 #include "lib/provision/outputs/output_host.h"
-#include "lib/provision/outputs/output_round.h"
 
 /* The caller sets the first block. */
 struct output_pass {

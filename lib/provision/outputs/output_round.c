@@ -213,7 +213,7 @@ static void find_missing(const struct output_pass *pass, struct output_save *sav
 {
 	for (size_t i = 0; i < pass->round->count; i++) {
 		const struct output_host *host = &pass->round->hosts[i];
-		bool is_wiped = !save->runs && !host->is_intact && host->listed.count == 0;
+		bool is_wiped = !host->is_intact && host->listed.count == 0;
 
 		if ((host->session && host->session->is_dropped) ||
 		    (output_host_takes_part(host) && !is_wiped))

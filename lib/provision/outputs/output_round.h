@@ -6,16 +6,9 @@
 #ifndef DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_ROUND_H
 #define DSTRAIN_LIB_PROVISION_OUTPUTS_OUTPUT_ROUND_H
 
-struct output_round;
+#include "lib/provision/outputs/output_flags.h"
 
-/* The state of the program during a collection. */
-enum output_moment {
-	OUTPUT_RUNNING,	    /* it may be writing */
-	OUTPUT_INTERRUPTED, /* it may have been killed while writing */
-	OUTPUT_ABANDONED,   /* likewise, and others may have written on this machine since */
-	OUTPUT_STOPPED,	    /* it has ended early, but not during a save */
-	OUTPUT_FINISHED	    /* it has exited with status 0 on all ranks */
-};
+struct output_round;
 
 enum output_result {
 	OUTPUT_UNCHANGED,

@@ -14,14 +14,17 @@ static struct output_files parse(const char *words, uint32_t flags)
 {
 	SCOPED_FREE char *text = xstrdup(words);
 	struct output_files files = { 0 };
-	char *rest, *end;
+	char *rest;
 
 	for (char *word = strtok_r(text, " ", &rest); word; word = strtok_r(NULL, " ", &rest)) {
 		struct output_file file = { .name = word, .flags = flags };
 		char *at = strchr(word, '@');
+		const char *end = word + strlen(word) - 1;
+		double seconds = 0;
 
+		assert_int_equal(sscanf(at, "@%lf", &seconds), 1);
 		*at = '\0';
-		file.modified_ns = (uint64_t)(strtod(at + 1, &end) * 1e9);
+		file.modified_ns = (uint64_t)(seconds * 1e9);
 		file.size = *end == '-' ? 5000 : 10000;
 		file.flags |= *end == '!' ? OUTPUT_TRUNCATED : 0;
 		output_files_add(&files, &file);
