@@ -221,7 +221,11 @@ void ending_collect(struct ending *ending)
 		run_file_remove(dir, RUNDIR_WORK "/id");
 	ending->is_repeated = is_lost ? json_get_text(ending->record, "ranks") != NULL
 				      : json_get_bool(notes, "again", false);
-	if (!ending->is_absent)
+	if (ending->lacks_outputs)
+		log_warn("'%s' on %s has no whole set of outputs, so those here may be older; the "
+			 "hosts keep the run until `dstrain clean --force`",
+			 json_get_text(ending->record, "store"), host);
+	else if (!ending->is_absent)
 		owner = visit_clean_up(ending->hosts, dir, ending->record, notes,
 				       !ending->from_copy ? VISIT_COORDINATOR
 				       : is_lost	  ? VISIT_PARTIAL_COPY

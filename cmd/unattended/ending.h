@@ -40,6 +40,7 @@ struct ending {
 	uint64_t newest_step; /* of the hosts' checkpoints */
 	bool is_absent;	      /* no host has the run any more */
 	bool from_copy;	      /* the coordinator's own files were out of reach */
+	bool lacks_outputs;   /* it has no whole generation of them */
 	bool was_live;	      /* this process has seen the run train */
 	bool is_stopped;      /* the user has asked this process to stop it */
 	int signal;	      /* that this process has received; 0: none */

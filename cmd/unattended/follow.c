@@ -61,6 +61,7 @@ struct follower {
 	double asked;	      /* time of the last request for it */
 	double reached;	      /* time of the last round from the coordinator, or of the start */
 	uint64_t newest_step; /* of the checkpoints in the last complete round */
+	bool lacks_outputs;   /* the coordinator does */
 	bool was_found, was_live;
 	bool is_connected; /* to the coordinator */
 	bool from_copy;	   /* the last finding is that of the copy */
@@ -255,6 +256,8 @@ static enum finding pull_round(struct follower *follower)
 		return FOUND_NOTHING;
 	ending_relay_log(follower->follow, follower->record, &follower->logged);
 	follower->newest_step = visit->mirror.newest_step;
+	if (!follower->from_copy)
+		follower->lacks_outputs = visit->mirror.lacks_outputs;
 	if (status == 0 && (!visit->is_live ||
 			    (visit->mirror.keeps_newer && gives_up && visit->idle_s > SILENT_S)))
 		return FOUND_ENDED;
@@ -372,6 +375,8 @@ static enum finding visit_both(struct follower *follower)
 	enum finding first = visit_host(follower, "coordinator"), second;
 	struct error why = follower->why;
 
+	if (first == FOUND_ENDED && follower->lacks_outputs)
+		visit_host(follower, "copy");
 	if (first >= FOUND_LIVE || follower->leaves)
 		return first;
 	second = visit_host(follower, "copy");
@@ -481,6 +486,7 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 				 .result = TAKE(follower->result),
 				 .is_absent = found == FOUND_ABSENT,
 				 .from_copy = follower->from_copy,
+				 .lacks_outputs = follower->lacks_outputs,
 				 .was_live = follower->was_live || follow->mode == FOLLOW_STARTED,
 				 .signal = follower->signal };
 

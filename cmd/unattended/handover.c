@@ -19,6 +19,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/elastic/owners.h"
+#include "lib/provision/backup/backup.h"
 #include "lib/provision/connection/addresses.h"
 #include "lib/provision/connection/agent.h"
 #include "lib/provision/outputs/outputs.h"
@@ -279,6 +280,7 @@ static int transfer(struct handover *handover, struct error *err)
 	if (train->outputs) {
 		outputs_end(train->outputs, OUTPUT_STOPPED, NULL);
 		outputs_finish(train->outputs, handover->sessions, NULL);
+		backup_list_held(outputs_backup(train->outputs), &mirror.omitted);
 	}
 	metrics_close(TAKE(train->metrics), NULL);
 	run_file_remove(mirror.root, RUNDIR_ENDING);

@@ -15,6 +15,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/provision/backup/ledger.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -173,6 +174,7 @@ static int list_generation(struct mirror *mirror, struct output_files *out, stru
 
 	output_files_release(out);
 	status = mirror_list(mirror, out, err);
+	output_files_update(out, &mirror->omitted);
 	output_files_omit(out, OUTPUT_LINK);
 	for (size_t i = 0; i < out->count && status == 0; i++) {
 		const struct output_file *file = &out->entries[i];
@@ -184,15 +186,20 @@ static int list_generation(struct mirror *mirror, struct output_files *out, stru
 	return status;
 }
 
+/* Once the writer of a store has ended, its interrupted commit is finished here. */
 static int send_listing(struct mirror *mirror, struct output_files *listed, struct error *err)
 {
 	int status = mirror_commit(mirror->root, err) < 0 ? -1 : 1;
-	int lock = lock_generation(mirror->root, LOCK_SH);
+	int lock = lock_generation(mirror->root, mirror->is_final ? LOCK_EX : LOCK_SH);
+	SCOPED_BUF struct buf end = { 0 };
 
+	if (mirror->is_final)
+		ledger_has_outputs(mirror->root, true);
 	for (int tries = 0; status > 0 && tries < LISTINGS; tries++)
 		status = list_generation(mirror, listed, err);
+	wire_put_u8(&end, !ledger_has_outputs(mirror->root, false));
 	file_close(&lock);
-	return status < 0 ? -1 : output_send_list(&mirror->stream, listed, OUTPUT_END, NULL, err);
+	return status < 0 ? -1 : output_send_list(&mirror->stream, listed, OUTPUT_END, &end, err);
 }
 
 static int open_pinned(const struct mirror *mirror, const struct output_file *file)
@@ -394,6 +401,7 @@ static int receive_listing(struct round *round, struct error *err)
 		free(file.name);
 	}
 	output_files_sort(&round->generation);
+	mirror->lacks_outputs = wire_get_u8(&mirror->stream.payload);
 	if (type < 0 || mirror_commit(mirror->root, err) < 0)
 		return -1;
 	read_list(&round->committed, mirror->root, COMMITTED);
@@ -417,7 +425,7 @@ static bool is_behind(const struct round *round)
 
 	if (!has_outputs(&round->generation))
 		return has_outputs(&round->own);
-	if (ours && !theirs)
+	if (round->mirror->lacks_outputs || (ours && !theirs))
 		return true;
 	return round->mirror->keeps_newer && has_outputs(&round->own) && ours &&
 	       theirs->modified_ns < ours->modified_ns;
@@ -687,5 +695,6 @@ void mirror_release(struct mirror *mirror)
 {
 	output_stream_release(&mirror->stream);
 	output_files_release(&mirror->sent);
+	output_files_release(&mirror->omitted);
 	opt_texts_release(&mirror->patterns);
 }

@@ -2,7 +2,7 @@
  * Brings a copy of a run directory up to date, in the messages of output_stream.h. A round is:
  *   source ENTRY... END,  copy WANT... END,  source file... END
  * WANT has a name, a digest of the copy's last bytes, their offset, and the version's size and
- * time. The copy's END shows whether it
+ * time. The first END shows whether the source lacks outputs, and the second whether the copy
  * continues an earlier generation. FILE ends with the offset, and FINISH with a digest. Within a
  * file, END only shows that the source is busy. The source may be of 0.4.0, which ignores versions
  * and sends no digest.
@@ -32,8 +32,10 @@ struct mirror {
 	struct opt_texts patterns; /* files to send or to accept; see mirror_select */
 	bool keeps_newer;	   /* the source may be older than the copy */
 	bool is_final; /* the source no longer changes, so an earlier generation is not continued */
-	const char *pins; /* source: a directory in `root`, for this copy alone */
+	const char *pins;	     /* source: a directory in `root`, for this copy alone */
+	struct output_files omitted; /* source: sorted, flagged GONE, and owned */
 
+	bool lacks_outputs;	  /* copy: the source has no whole generation of them */
 	struct output_files sent; /* source: the files that the copy is known to have */
 	uint64_t newest_step;	  /* of the source's checkpoints, after a complete round; else 0 */
 };

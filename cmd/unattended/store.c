@@ -146,7 +146,8 @@ int mirror_agent_main(void)
 	while (status == 0 && output_receive(&mirror.stream, &err) == OUTPUT_END) {
 		SCOPED_BUF struct buf state = { 0 }, problem = { 0 };
 
-		wire_put_u8(&state, rundir_in_use(mirror.root));
+		mirror.is_final = !rundir_in_use(mirror.root);
+		wire_put_u8(&state, !mirror.is_final);
 		wire_put_u64(&state, (uint64_t)(int64_t)store_idle(mirror.root));
 		if (!run_file_exists(mirror.root, STORE_NAME))
 			status = error_set(&err, "the run has been removed");

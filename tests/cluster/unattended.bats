@@ -332,6 +332,46 @@ has_output() { # HOST FILE
 	assert_equal "$(xargs <back/finished/1/model.pt), $(xargs <back/outputs/model.pt)" 'x x, x x x'
 }
 
+# Starts a command whose ranks each save 2 MB once, and then wait.
+begin_saver() { # FLAG...
+	mkdir project
+	cat >project/work.sh <<-'END'
+		[ -e shard-$RANK.pt ] || head -c 2000000 /dev/urandom >shard-$RANK.pt
+		until [ -e /root/go ]; do sleep 0.1; done
+	END
+	(cd project && user run --launch --hosts h1,h2 --run-dir ../run --unattended --detach --set outputs_every=1s "$@" -- sh work.sh)
+	until_true test -e run/outputs/shard-0.pt -a -e run/outputs/shard-1.pt
+	cp -a run/outputs expected
+}
+
+traffic() {
+	lab run -- cat /proc/net/dev | awk '/eth/ { sum += $2 + $10 } END { print sum }'
+}
+
+@test "a resume on the same hosts moves no outputs to or from this machine" {
+	begin_saver
+	user stop run
+	before=$(traffic)
+	lab exec h1 touch /root/go
+	lab exec h2 touch /root/go
+	user resume run
+	assert [ $(($(traffic) - before)) -lt 1000000 ]
+	diff -r expected run/outputs
+	assert_hosts_clean
+}
+
+@test "outputs that the coordinator has lost are collected from the second host" {
+	begin_saver
+	kill -9 "$(user status run --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
+	lab exec h1 touch /root/go
+	lab exec h2 touch /root/go
+	until_true all_ended
+	lab exec h1 sh -c 'rm /root/.cache/dstrain/runs/*/outputs/shard-0.pt'
+	run -0 user resume --from h1 run --run-dir back
+	assert_output --partial 'on h1 has no whole set of outputs'
+	diff -r expected back/outputs
+}
+
 @test "the result records that a resume has changed the command" {
 	mkdir code
 	cd code || return

@@ -18,6 +18,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
 #include "lib/system/stop.h"
@@ -94,6 +95,8 @@ static void copy_once(struct backup *backup, struct backup_copier *copier)
 	copier->failures = status < 0 ? copier->failures + 1 : 0;
 	copier->due = clock_now() + (status < 0 ? RETRY_S * fmin(copier->failures - 1, 5)
 						: pause_factor(backup) * (clock_now() - began));
+	if (status >= 0 && copier == &backup->far && !backup->finishes)
+		backup->brings_all = false;
 	if (status == 0 && it == backup_whole(backup, 0))
 		copier->done = backup->surveys;
 	if (status != 0) { /* the survey must find the generation before it can be retired */
@@ -270,7 +273,8 @@ int backup_start(struct backup *backup, const struct host_sessions *sessions, st
 	upload_tree_release(&backup->tree);
 	upload_tree_init(&backup->tree, remote, count,
 			 backup->env.files ? backup->env.files->links : NULL);
-	backup->trains = backup->finishes = backup->brings_all = false;
+	backup->trains = backup->finishes = false;
+	backup->brings_all = backup->env.coordinator && ledger->count; /* see backup_list_held */
 	backup->polled = 0;
 	return start_copiers(backup, err);
 }
@@ -510,6 +514,17 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 		backup_publish(backup);
 	}
 	return status < 0 ? -1 : 0;
+}
+
+void backup_list_held(const struct backup *backup, struct output_files *out)
+{
+	for (size_t i = 0; i < backup->ledger.home.count; i++) {
+		const struct output_file *file = &backup->ledger.home.entries[i];
+		SCOPED_FREE char *name = path_join(backup->env.home, file->name);
+
+		if (backup_holders(backup, file, NULL))
+			output_files_add(out, &(struct output_file){ name, .flags = OUTPUT_GONE });
+	}
 }
 
 void backup_free(struct backup *backup)

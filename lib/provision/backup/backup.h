@@ -97,6 +97,8 @@ enum backup_end {
  * deadline ends the wait. */
 int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 		  struct control_server *server, struct error *err);
+/* Then lists the files of the run directory that a coordinator can fetch from hosts, as GONE. */
+void backup_list_held(const struct backup *backup, struct output_files *out);
 void backup_free(struct backup *backup); /* accepts NULL */
 
 #endif

@@ -328,7 +328,7 @@ void ledger_open(struct ledger *ledger, const struct backup_env *env)
 	SCOPED_FREE char *work = path_join(env->run_dir, RUNDIR_WORK);
 	struct error err;
 
-	dir_make(work, IGNORE_ERROR);
+	mkdir(work, 0700);
 	*ledger = (struct ledger){
 		.env = env,
 		.path = xasprintf("%s/" RUNDIR_GENERATIONS, env->run_dir, (int)env->kind),
@@ -340,8 +340,32 @@ void ledger_open(struct ledger *ledger, const struct backup_env *env)
 	ledger_load(ledger);
 	if (ledger->commits && complete_commit(ledger, &err) < 0)
 		log_warn("%s", err.text);
-	else
+	else if (!env->coordinator) /* it fetches missing files from the hosts */
 		take_edits(ledger);
+}
+
+bool ledger_has_outputs(const char *run_dir, bool completes)
+{
+	const struct backup_env env = { BACKUP_OUTPUTS, run_dir, .home = RUNDIR_OUTPUTS };
+	SCOPED(ledger_release) struct ledger ledger = { 0 };
+	bool has = false, had;
+
+	ledger_open(&ledger, &env);
+	ledger_load(&ledger);
+	if (ledger.commits && (!completes || complete_commit(&ledger, IGNORE_ERROR) < 0))
+		return false;
+	had = ledger.home.count > 0;
+	ledger_verify(&ledger);
+	for (size_t i = 0; i < ledger.count && !has; i++) {
+		struct output_files *files = &ledger.entries[i].files;
+
+		output_files_omit(files, BACKUP_SPARE);
+		had |= ledger.entries[i].places.count > 0;
+		has = true;
+		for (size_t k = 0; k < files->count; k++)
+			has &= ledger_is_home(&ledger, &files->entries[k]);
+	}
+	return has || !had;
 }
 
 void ledger_release(struct ledger *ledger)

@@ -29,6 +29,8 @@ struct ledger {
 };
 
 void ledger_open(struct ledger *ledger, const struct backup_env *env);
+/* False if the run directory no longer has a whole generation. May first complete a commit. */
+bool ledger_has_outputs(const char *run_dir, bool completes);
 /* Fails if the run directory has been removed or replaced. */
 int ledger_check(const struct ledger *ledger, struct error *err);
 int ledger_save(const struct ledger *ledger, struct error *err);

@@ -710,6 +710,11 @@ void outputs_add_result(const struct outputs *outputs, struct json *result)
 	output_files_release(&copies);
 }
 
+const struct backup *outputs_backup(const struct outputs *outputs)
+{
+	return outputs->round.backup;
+}
+
 void outputs_free(struct outputs *outputs)
 {
 	if (!outputs)

@@ -68,6 +68,7 @@ void outputs_finish(struct outputs *outputs, const struct host_sessions *session
 int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err);
 /* Adds `outputs` to the result of the run, if there are any. */
 void outputs_add_result(const struct outputs *outputs, struct json *result);
+const struct backup *outputs_backup(const struct outputs *outputs);
 void outputs_free(struct outputs *outputs); /* accepts NULL */
 
 #endif

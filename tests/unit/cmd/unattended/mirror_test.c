@@ -175,7 +175,8 @@ static void an_interrupted_commit_is_finished_without_the_source(void **state)
 
 static void files_that_the_source_has_lost_stay(void **state)
 {
-	static const char *const losses[] = { "rm -r source/outputs", "rm -r source/work",
+	static const char *const losses[] = { "rm source/outputs/1/model.pt",
+					      "rm -r source/outputs", "rm -r source/work",
 					      "rm -r source" };
 
 	(void)state;
