@@ -33,6 +33,7 @@
 #include "lib/provision/upload/provision_program.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/backlog.h"
 #include "lib/system/child.h"
@@ -169,6 +170,27 @@ static int copy_round(struct coordinator *coordinator, struct error *err)
 	return -1;
 }
 
+/* After a round, the second host has at least the work that the store had before it. */
+static int update_second(struct coordinator *coordinator, struct error *err)
+{
+	SCOPED_JSON struct json *facts = json_object_new();
+	int status;
+
+	json_copy_member(facts, coordinator->record, "coordinator");
+	json_copy_member(facts, coordinator->record, "copy");
+	if (json_get_text(coordinator->record, "command"))
+		json_copy_member(facts, coordinator->record, "command");
+	safe_copy_add(facts, coordinator->copy.root);
+	if ((status = copy_round(coordinator, err)) < 0)
+		json_add_text(facts, "problem", err->text);
+	else if (json_get(json_get(facts, "backup"), "home_time"))
+		json_add_real(facts, "time",
+			      json_get_real(json_get(facts, "backup"), "home_time", 0));
+	if (status <= 0)
+		run_file_write_json(coordinator->copy.root, STORE_SECOND, facts, IGNORE_ERROR);
+	return status;
+}
+
 static double checkpoints_changed(const struct coordinator *coordinator)
 {
 	SCOPED_FREE char *path = rundir_file(&coordinator->train.rundir, RUNDIR_CHECKPOINTS);
@@ -200,7 +222,7 @@ static void *tend_store(void *arg)
 	for (int tries_left = LAST_TRIES; tries_left > 0;) {
 		double began = clock_now(), changed = checkpoints_changed(coordinator);
 		bool is_last = coordinator->has_ended;
-		int status = coordinator->second ? copy_round(coordinator, &err) : 0;
+		int status = coordinator->second ? update_second(coordinator, &err) : 0;
 
 		if (is_last)
 			tries_left = status != 0 ? tries_left - 1 : 0;

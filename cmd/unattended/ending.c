@@ -19,6 +19,7 @@
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -164,6 +165,7 @@ static void localise_result(const struct ending *ending, struct json *result)
 	for (size_t i = 0; i < json_size(extra); i++)
 		json_copy_member(result, extra, json_key_at(extra, i));
 	json_add_text(result, "run_dir", dir);
+	safe_copy_add(result, dir);
 	if (ending->signal && json_get_count(result, "exit_status", 0) >= 128)
 		json_add_count(result, "exit_status", 128 + (uint64_t)ending->signal);
 }

@@ -23,6 +23,7 @@
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/backlog.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
@@ -61,6 +62,8 @@ struct follower {
 	double asked;	      /* time of the last request for it */
 	double reached;	      /* time of the last round from the coordinator, or of the start */
 	uint64_t newest_step; /* of the checkpoints in the last complete round */
+	double copied;	      /* Unix time at which the second host had the newest work */
+	double warned_s;      /* the time since then at the last warning */
 	bool lacks_outputs;   /* the coordinator does */
 	bool was_found, was_live;
 	bool is_connected; /* to the coordinator */
@@ -155,6 +158,37 @@ static void take_signals(struct follower *follower)
 	stop_forget();
 }
 
+/* Warns if the newest work has long been on the coordinator alone. */
+static void check_second(struct follower *follower, const char *alert)
+{
+	struct json *status = follower->status;
+	const struct json *second = json_get(status, SAFE_COPY_SECOND);
+	double newest = json_get_real(json_get(status, "backup"), "home_time", 0);
+	double copied = json_get_real(second, "time", 0), age_s;
+	struct alerts alerts = { alert, json_get_real(follower->record, "alert_after_s", 0),
+				 json_get_text(follower->record, "name"),
+				 follower->follow->rundir.path,
+				 .server = follower->follow->server };
+	struct error why;
+
+	json_remove(status, "backup");
+	if (copied >= newest || !json_get_text(follower->record, "copy") || !follower->copied) {
+		follower->copied = clock_wall();
+		follower->warned_s = 0;
+	}
+	age_s = clock_wall() - fmax(follower->copied, copied);
+	error_set(&why, "the copy on '%s' is out of date: %s",
+		  json_get_text_or(follower->record, "copy", ""),
+		  json_get_text_or(second, "problem", "the transfer is slow"));
+	if (age_s > alert_patience(&alerts) || json_get(second, "problem"))
+		json_add_text(status, SAFE_COPY_WARNING, why.text);
+	if (age_s > fmax(alert_patience(&alerts), 2 * follower->warned_s)) {
+		follower->warned_s = age_s;
+		log_warn("%s", why.text);
+		alert_raise(&alerts, ALERT_BACKUP, why.text);
+	}
+}
+
 static void take_message(struct follower *follower, struct json *message)
 {
 	struct control_server *server = follower->follow->server;
@@ -163,6 +197,7 @@ static void take_message(struct follower *follower, struct json *message)
 	if (json_has_text(message, "kind", "status")) {
 		json_free(follower->status);
 		follower->status = json_clone(message);
+		check_second(follower, alert);
 		return;
 	}
 	if (json_has_text(message, "kind", "result")) {

@@ -20,6 +20,7 @@
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
 #include "lib/system/log.h"
@@ -181,7 +182,7 @@ int watch_agent_main(void)
 {
 	const char *store = getenv(STORE_VARIABLE);
 	struct control_client attached = { .fd = -1 };
-	struct json *request, *reply;
+	struct json *request, *reply, *second;
 	bool is_open;
 
 	setvbuf(stdin, NULL, _IONBF, 0);
@@ -200,8 +201,12 @@ int watch_agent_main(void)
 			break;
 		alarm((unsigned)STORE_STALL_S);
 		store_touch(store);
-		if (control_client_ask(store, request, ANSWER_S, &reply) && reply)
-			service_send(STDOUT_FILENO, reply);
+		if (!control_client_ask(store, request, ANSWER_S, &reply) || !reply)
+			continue;
+		safe_copy_add(reply, store);
+		if ((second = run_file_json(store, STORE_SECOND)))
+			json_add(reply, SAFE_COPY_SECOND, second);
+		service_send(STDOUT_FILENO, reply);
 	}
 	control_client_close(&attached);
 	return 0;

@@ -9,6 +9,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/base/utf8.h"
+#include "lib/checkpoint/names.h"
 #include "lib/protocol/backup_store.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/layout.h"
@@ -35,7 +36,9 @@ static struct json *find_checkpoint(const char *run_dir)
 	struct stat about;
 
 	for (size_t i = count; !json && i-- > 0;) {
-		if (found[i].unfinished || stat(found[i].path, &about) < 0)
+		SCOPED_FREE char *manifest = path_join(found[i].path, CHECKPOINT_MANIFEST);
+
+		if (found[i].unfinished || stat(manifest, &about) < 0)
 			continue;
 		json = json_object_new();
 		json_add_text(json, "name", path_base(found[i].path));
@@ -47,6 +50,25 @@ static struct json *find_checkpoint(const char *run_dir)
 	return json;
 }
 
+/* Returns the newer copy, and takes ownership of `own`, which may be NULL. */
+static struct json *take_second(struct json *own, const struct json *second)
+{
+	double time = json_get_real(second, "time", 0);
+	struct json *places;
+
+	if (time < json_get_real(own, "time", 0))
+		return own;
+	own = own ? own : json_object_new();
+	json_copy_member(own, json_get(second, "backup"), "name");
+	json_copy_member(own, second, "time");
+	places = json_add_array(own, "places");
+	json_add_text(places, NULL, json_get_text(second, "coordinator"));
+	json_add_text(places, NULL, json_get_text(second, "copy"));
+	if (time == json_get_real(own, "home_time", 0))
+		json_add_text(places, NULL, SAFE_COPY_HERE);
+	return own;
+}
+
 void safe_copy_add(struct json *facts, const char *run_dir)
 {
 	bool is_command = json_get(facts, "command");
@@ -56,6 +78,17 @@ void safe_copy_add(struct json *facts, const char *run_dir)
 		json = find_checkpoint(run_dir);
 	if (!json)
 		json = read_backup(run_dir, BACKUP_OUTPUTS);
+	if (run_file_exists(run_dir, RUNDIR_UNATTENDED) &&
+	    json_get_real(json, "time", 0) == json_get_real(json, "home_time", -1))
+		json_add_text(json_add_array(json, "places"), NULL, SAFE_COPY_HERE);
+	if (json_get(json_get(facts, SAFE_COPY_SECOND), "time"))
+		json = take_second(json, json_get(facts, SAFE_COPY_SECOND));
+	if (json_get(facts, SAFE_COPY_WARNING)) {
+		json = json ? json : json_object_new();
+		json_add_text(json, "warning", json_get_text(facts, SAFE_COPY_WARNING));
+	}
+	json_remove(facts, SAFE_COPY_SECOND);
+	json_remove(facts, SAFE_COPY_WARNING);
 	if (json_get(json, "time"))
 		json_add_real(json, "age_s",
 			      fmax(clock_wall() - json_get_real(json, "time", 0), 0));

@@ -5,6 +5,9 @@
 struct json;
 
 #define SAFE_COPY_HERE "this machine"
+/* Keys in the status of an unattended run, which safe_copy_add replaces. */
+#define SAFE_COPY_SECOND  "second_copy" /* as in STORE_SECOND */
+#define SAFE_COPY_WARNING "copy_warning"
 
 /* Adds the key to a run's status or result, unless the run has saved nothing. */
 void safe_copy_add(struct json *facts, const char *run_dir);

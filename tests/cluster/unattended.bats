@@ -341,7 +341,12 @@ begin_saver() { # FLAG...
 	END
 	(cd project && user run --launch --hosts h1,h2 --run-dir ../run --unattended --detach --set outputs_every=1s "$@" -- sh work.sh)
 	until_true test -e run/outputs/shard-0.pt -a -e run/outputs/shard-1.pt
+	until_true status_has '^safe copy .* on h1, h2 and this machine$'
 	cp -a run/outputs expected
+}
+
+status_has() { # PATTERN
+	user status run | grep -E "$1"
 }
 
 traffic() {
@@ -351,6 +356,7 @@ traffic() {
 @test "a resume on the same hosts moves no outputs to or from this machine" {
 	begin_saver
 	user stop run
+	status_has '^safe copy .* on this machine$'
 	before=$(traffic)
 	lab exec h1 touch /root/go
 	lab exec h2 touch /root/go
@@ -358,6 +364,16 @@ traffic() {
 	assert [ $(($(traffic) - before)) -lt 1000000 ]
 	diff -r expected run/outputs
 	assert_hosts_clean
+}
+
+@test "a failing second copy raises an alert, and no longer counts" {
+	begin_saver --alert "echo \$DSTRAIN_EVENT >>$PWD/told" --alert-after 1s
+	lab exec h2 sh -c 'for d in /root/.cache/dstrain/runs/*; do until rm -r $d && touch $d; do :; done; done'
+	until_true status_has "^warning +the copy on 'h2' is out of date: .*cannot"
+	status_has '^safe copy .* on this machine$'
+	until_true grep -q "the copy on 'h2' is out of date" run/logs/orchestrator.log
+	until_true grep -qx backup told
+	user stop run
 }
 
 @test "outputs that the coordinator has lost are collected from the second host" {
