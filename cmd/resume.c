@@ -324,6 +324,9 @@ static int resume_train(struct train *train)
 static int find_checkpoint(struct train *train, struct error *err)
 {
 	train_find_checkpoint(train, err);
+	if (train->stores.missed.text[0] && !train->flags->job.hosts)
+		return error_set(err, "resume when those hosts are back, or give up that "
+				      "checkpoint by naming the hosts to use with --hosts");
 	return train->restore_dir ? 0 : rundir_advise_restart(train->rundir.path, err);
 }
 
@@ -425,6 +428,7 @@ static int show_plan(struct train *train)
 static int resume_start(struct train *train, bool may_start_over)
 {
 	struct error err;
+	bool is_complete;
 
 	if (job_load_check_adapters(train->load, train->rundir.path, &err) < 0 ||
 	    train_privacy_keep(train, &err) < 0 || open_hosts(train, &err) < 0)
@@ -440,9 +444,13 @@ static int resume_start(struct train *train, bool may_start_over)
 	    train_plan_restore(train, &err) < 0 || train_files(train, &err) < 0 ||
 	    train_inputs_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	if (train->restore_dir &&
-	    (train->restore.step >= steps_wanted(&train->load->job, &train->restore) ||
-	     has_ended_early(train))) {
+	is_complete = train->restore_dir &&
+		      (train->restore.step >= steps_wanted(&train->load->job, &train->restore) ||
+		       has_ended_early(train));
+	if ((is_complete || !train_uses_stores(train)) && !train->flags->dry_run &&
+	    stores_finish(&train->stores, BACKUP_REMOVE, INFINITY, NULL, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	if (is_complete) {
 		log_complete(train);
 		return EXIT_DONE;
 	}

@@ -354,6 +354,7 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 		.fanout = train->flags->fanout,
 		.supervise = { .programs = attempt->programs.command ? &attempt->programs : NULL,
 			       .collect = &attempt->collect,
+			       .stores = train_uses_stores(train) ? &train->stores : NULL,
 			       .restore_dir = train->restore_dir,
 			       .restore = train->restore.step ? &train->restore : NULL,
 			       .personal = job_selects_tensors(job),
@@ -416,6 +417,10 @@ int attempt_run(struct attempt *attempt)
 	}
 	attempt->end = launch(&attempt->launched, &attempt->err);
 	train->timer = supervise->timer;
+	if (attempt->collect.store)
+		train->stores.has_lost = attempt->end == SUPERVISE_LOST;
+	if (attempt->collect.store && train->stores.has_lost) /* that host may have the only copy */
+		attempt->collect.last_step = rundir_last_step(train->rundir.path);
 	if (train_counts_rounds(train) &&
 	    (attempt->end == SUPERVISE_DONE || attempt->end == SUPERVISE_STOPPED)) {
 		attempt->reserved = 0;

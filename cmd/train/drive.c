@@ -280,6 +280,23 @@ static int train_finish(struct train *train, struct summary *summary, struct col
 	return summary->exit_status;
 }
 
+/* A run is done only when its last checkpoint is on this machine. */
+static void fetch_checkpoint(struct train *train, struct summary *summary, double deadline)
+{
+	enum backup_end end = summary->end == SUPERVISE_DONE ? BACKUP_REMOVE : BACKUP_KEEP;
+
+	if (train->stores.step > train->saved_step)
+		summary->checkpoint_step = train->saved_step = train->stores.step;
+	if (stores_finish(&train->stores, end, deadline, train->server, &train->reason) == 0)
+		return;
+	if (end == BACKUP_KEEP || stop_signal())
+		log_warn("%s", train->reason.text);
+	if (end == BACKUP_REMOVE) {
+		summary->end = stop_signal() ? SUPERVISE_STOPPED : SUPERVISE_FAILED;
+		summary->why = &train->reason;
+	}
+}
+
 /* Records the end of the run, and prints it unless it is logged already. */
 static int drive_finish(struct drive *drive)
 {
@@ -306,6 +323,7 @@ static int drive_finish(struct drive *drive)
 			  drive->shortage.text, units_show_seconds(driver->patience_s).text);
 	if (driver->timed_out && train->pool)
 		members_explain(&train->pool->members, &attempt->err);
+	fetch_checkpoint(train, &summary, attempt->launched.supervise.stop_deadline);
 	if (driver->end == SUPERVISE_STOPPED && (train->elastic || driver->attempts > 1) &&
 	    !driver->restarts)
 		summary.totals.step = summary.checkpoint_step;

@@ -21,6 +21,8 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "lib/system/terminal.h"
+#include "runtime/job/conflicts.h"
+#include "runtime/job/job_privacy.h"
 
 #define LINK_S	20.0  /* longest wait for a host whose link is down: longer than TCP's own pauses */
 #define HOSTS_S 600.0 /* the same for enough hosts, with --ranks */
@@ -59,9 +61,39 @@ bool train_is_amended(const struct train *train)
 	       (train->load->recorded && train->flags->common.operand_count > 1);
 }
 
+/* A store takes whole files that any host may see. Only jobs that could be elastic can do without
+ * the ranks' own state. */
+bool train_uses_stores(const struct train *train)
+{
+	const struct job *job = &train->load->job;
+
+	return train_is_remote(train) && !train->hooks.launch && !train->is_adopted &&
+	       !job_has_program(job) &&
+	       !(job_features(job) & (FEATURES_PARALLEL | FEATURE(ON_HOSTS) | FEATURE(PRIVATE))) &&
+	       job_privacy(job) == JOB_NO_NOISE && job_allows(job, FEATURE(ELASTIC));
+}
+
+static void describe_stores(struct train *train)
+{
+	struct stores *stores = &train->stores;
+
+	stores->env.run_dir = train->rundir.path;
+	stores->env.files = &train->files;
+	stores->env.width = train->flags->fanout;
+	stores->env.alerts = &train->alerts;
+	stores->env.resumes |= train->load->recorded;
+	stores->keep = train->load->job.params.checkpoint_keep;
+	stores->has_residuals = job_compresses(&train->load->job);
+}
+
 void train_find_checkpoint(struct train *train, struct error *why)
 {
-	train->restore_dir = rundir_newest_checkpoint(train->rundir.path, &train->restore, why);
+	if (!train->stores.backup)
+		describe_stores(train);
+	train->restore_dir = stores_find(&train->stores, &train->restore, why);
+	if (train->restore.is_partial)
+		log_warn("the ranks' own files of the checkpoint are unavailable, so losses will "
+			 "differ; per-rank state is reset, as after a change of ranks");
 }
 
 void train_continue(struct train *train)
@@ -110,6 +142,7 @@ void train_open(struct train *train)
 	if (train->started > 0)
 		return;
 	terminal_unblock();
+	describe_stores(train);
 	train->started = clock_wall();
 	log = rundir_file(&train->rundir, RUNDIR_LOG);
 	run_file_remove(train->rundir.path, RUNDIR_RESULT);

@@ -12,6 +12,7 @@
 #include "lib/checkpoint/manifest.h"
 #include "lib/elastic/members.h"
 #include "lib/hosts/hosts.h"
+#include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/supervise.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/provision/program_inputs.h"
@@ -90,6 +91,7 @@ struct train {
 	struct train_layout layout;
 	char *restore_dir; /* NULL: start from the first step */
 	struct manifest restore;
+	struct stores stores;
 	struct train_privacy privacy;
 	struct train_command command;
 	struct control_server *server; /* set by train_open, like `alerts` and `started` */
@@ -122,6 +124,7 @@ struct opt_texts train_rank_hosts(const struct train *train);
 bool train_is_remote(const struct train *train);
 /* Returns true if `resume` has changed the command, or is about to start a changed one. */
 bool train_is_amended(const struct train *train);
+bool train_uses_stores(const struct train *train); /* for large checkpoints */
 /* Sets restore_dir and restore to the newest valid checkpoint. If there is none, sets restore_dir
  * to NULL and `why` to the reason. */
 void train_find_checkpoint(struct train *train, struct error *why);

@@ -1,6 +1,7 @@
 /* The inputs of a training run: recorded at its start, and compared when it is resumed. */
 #include "cmd/train/train_inputs.h"
 
+#include <math.h>
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"
@@ -159,7 +160,8 @@ static int keep_schema(struct train *train, struct error *err)
 			err, "the data has changed, and the run has no checkpoint from which to "
 			     "restore the original preprocessing; restore the original data");
 	model = path_join(train->restore_dir, "model.safetensors");
-	if (job_record_schema(&schema, train->load, model, err) < 0)
+	if (stores_finish(&train->stores, BACKUP_KEEP, INFINITY, NULL, err) < 0 ||
+	    job_record_schema(&schema, train->load, model, err) < 0)
 		return -1;
 	if (stored_is_complete(schema))
 		return send_schema(train, schema, err);

@@ -91,6 +91,7 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 
 void train_release(struct train *train)
 {
+	stores_release(&train->stores);
 	control_server_close(train->server, NULL);
 	metrics_close(train->metrics, NULL);
 	elastic_free(train->elastic); /* it has the hosts */

@@ -49,6 +49,15 @@ int manifest_add(struct manifest *manifest, const char *dir, const char *file, s
 	return 0;
 }
 
+void manifest_remove(struct manifest *manifest, size_t i)
+{
+	struct manifest_file *file = &manifest->files[i];
+
+	manifest->is_partial = true;
+	free(file->name);
+	memmove(file, file + 1, (--manifest->file_count - i) * sizeof(*file));
+}
+
 static void add_decisions(struct json *to, const struct manifest *manifest)
 {
 	struct json *made = json_array_new();
@@ -81,6 +90,8 @@ int manifest_write(const struct manifest *manifest, const char *dir, struct erro
 	json_add_text(json, "recipe_sha256", manifest->recipe_digest);
 	if (manifest->is_private)
 		json_add_bool(json, "private", true);
+	if (manifest->is_partial)
+		json_add_bool(json, "without_ranks", true);
 	best_add_json(json, &manifest->best);
 	add_decisions(json, manifest);
 	for (size_t i = 0; i < manifest->file_count; i++) {
@@ -155,17 +166,17 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 	fields_get_json(out, run_fields, json);
 	copy_digest(out->recipe_digest, json_get_text(json, "recipe_sha256"));
 	out->is_private = json_get_bool(json, "private", false);
+	out->is_partial = json_get_bool(json, "without_ranks", false);
 	out->best = best_get_json(json);
 	if (json_get(json, "decisions"))
 		out->decisions = json_clone(json_get(json, "decisions"));
 	return read_files(out, json_get(json, "files"), err);
 }
 
-int manifest_parse(struct manifest *out, const char *dir, struct error *err)
+int manifest_parse_file(struct manifest *out, const char *path, struct error *err)
 {
 	struct manifest manifest = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	SCOPED_FREE char *path = path_join(dir, name);
 	SCOPED_JSON struct json *json = NULL;
 
 	if (file_read(&text, path, LARGEST, err) < 0)
@@ -177,6 +188,13 @@ int manifest_parse(struct manifest *out, const char *dir, struct error *err)
 	}
 	*out = manifest;
 	return 0;
+}
+
+int manifest_parse(struct manifest *out, const char *dir, struct error *err)
+{
+	SCOPED_FREE char *path = path_join(dir, name);
+
+	return manifest_parse_file(out, path, err);
 }
 
 struct checking {

@@ -6,7 +6,7 @@
 #define CHECKPOINT_MODEL     "model.safetensors"
 #define CHECKPOINT_OPTIMIZER "optimizer.safetensors"
 #define CHECKPOINT_SCRIPT    "script.pt"
-/* Holds the strategy's shared arrays, in transit and in checkpoints without files of ranks. */
+/* Holds the strategy's shared arrays, in transit and if the files of ranks may be missing. */
 #define CHECKPOINT_SHARED "shared.safetensors"
 /* Exists only in transit, and holds CHECKPOINT_RESIDUALS. */
 #define CHECKPOINT_RESIDUAL_FILE "residuals.safetensors"

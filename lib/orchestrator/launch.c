@@ -23,6 +23,7 @@
 #include "lib/hosts/ssh_config.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
+#include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
 #include "lib/provision/connection/addresses.h"
@@ -559,6 +560,8 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		supervision->heartbeat = start->heartbeat;
 		supervision->channels = start->channels;
 		supervision->count = start->channel_count;
+		if (supervision->stores)
+			supervision->stores->sessions = &start->sessions;
 		end = supervise(supervision, err);
 	}
 	if (launch->outputs)

@@ -20,6 +20,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/protocol/control.h"
+#include "lib/protocol/output_files.h"
 #include "lib/rundir/collect.h"
 #include "lib/system/file.h"
 
@@ -80,9 +81,9 @@ static const struct manifest_file *find_private(const struct restore *restore,
 /* The file of any rank has the strategy's shared arrays. */
 static const struct manifest_file *find_shared(const struct manifest *manifest)
 {
-	const struct manifest_file *file = manifest_find(manifest, "rank-0.safetensors");
+	const struct manifest_file *file = manifest_find(manifest, CHECKPOINT_SHARED);
 
-	return file ? file : manifest_find(manifest, CHECKPOINT_SHARED);
+	return file ? file : manifest_find(manifest, "rank-0.safetensors");
 }
 
 /* Returns the rank's file of that kind; NULL: there is none. */
@@ -269,6 +270,32 @@ int restore_send(struct restore *restore, struct error *err)
 		all &= status;
 	}
 	return all;
+}
+
+void restore_list(const struct restore *restore, uint32_t rank, struct output_files *out)
+{
+	for (enum kind kind = MODEL; kind <= OWN; kind++) {
+		const struct manifest_file *file = find_file(restore, rank, kind);
+
+		if (!file || (kind == SHARED && strcmp(file->name, CHECKPOINT_SHARED) != 0))
+			continue;
+		output_files_add(out, &(struct output_file){ file->name, .size = file->bytes });
+		memcpy(out->entries[out->count - 1].digest, file->digest, DIGEST_HEX);
+	}
+}
+
+void restore_refer(struct restore *restore, size_t i)
+{
+	SCOPED(output_files_release) struct output_files files = { 0 };
+	struct control_chunk chunk = { .length = DIGEST_HEX, .is_stored = true };
+	uint32_t rank = restore->courses[i].rank++;
+
+	restore_list(restore, rank, &files);
+	for (size_t k = 0; k < files.count; k++) {
+		chunk.name = files.entries[k].name;
+		chunk.bytes = files.entries[k].digest;
+		control_put_chunk(&restore->env.channels[i].out, rank, &chunk);
+	}
 }
 
 void restore_free(struct restore *restore)

@@ -10,6 +10,7 @@ struct error;
 struct heartbeat;
 struct json;
 struct manifest;
+struct output_files;
 struct restore;
 
 /* A rank's report from struct control_ready. */
@@ -42,6 +43,10 @@ struct restore *restore_new_private(const struct restore_env *env, const char *c
 /* Refills the channels' buffers with the next chunks as they drain. Returns 1 when everything has
  * been queued, and 0 if chunks remain. */
 int restore_send(struct restore *restore, struct error *err);
+/* Appends the files that a rank would read from its host's store. */
+void restore_list(const struct restore *restore, uint32_t rank, struct output_files *out);
+/* Queues their digests instead of their contents, for channel i, which has one rank. */
+void restore_refer(struct restore *restore, size_t i);
 void restore_free(struct restore *restore); /* may be NULL */
 
 #endif

@@ -23,6 +23,7 @@
 #include "lib/orchestrator/restore.h"
 #include "lib/orchestrator/stall.h"
 #include "lib/orchestrator/status.h"
+#include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/watch.h"
 #include "lib/protocol/control.h"
 #include "lib/provision/outputs/outputs.h"
@@ -150,6 +151,8 @@ static void handle_save(struct watch *w)
 {
 	if (!has_checkpoints(w))
 		return;
+	if (w->s->collect->store)
+		backup_poll(w->s->stores->backup, progress_totals(w->s->progress).step);
 	time_checkpoint(w);
 	if (w->holding || w->saving || w->s->stepped == 0 || w->s->collect->pending_count ||
 	    w->saver.count ||

@@ -102,6 +102,7 @@ struct supervise {
 	struct programs *programs;   /* NULL unless the ranks run a command */
 	struct outputs *outputs;     /* may be NULL */
 	struct collect *collect;
+	struct stores *stores;	 /* NULL: checkpoints are sent directly */
 	const char *restore_dir; /* a checkpoint's directory, or NULL */
 	/* The checkpoint's manifest or, without restore_dir, a description of the workers'
 	 * in-memory state. NULL when starting from scratch. */

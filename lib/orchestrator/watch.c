@@ -489,6 +489,8 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_SURVEY: return w->s->measured(w->s->measured_arg, frame, err);
 	case CONTROL_BEAT: return take_beat(w, channel, frame, err);
 	case CONTROL_TRIAL:
+		if (w->s->stores)
+			return 0;
 		return trial_take(&w->halt.trial, frame, channel->host->name, w->halt.usual_s, err);
 	case CONTROL_WARNING: watch_take_warning(frame); return 0;
 	case CONTROL_STDOUT:

@@ -13,6 +13,7 @@
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/restore.h"
+#include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/programs.h"
@@ -141,7 +142,10 @@ static void start_ranks(struct watch *w)
 	w->halt.ends = w->s->seconds > 0 ? clock_now() + w->s->seconds : 0;
 	for (size_t i = 0; w->s->until && i < w->s->count; i++)
 		control_put_number(&w->s->channels[i].out, CONTROL_UNTIL, 0, w->s->until);
-	watch_broadcast(w, CONTROL_START);
+	if (w->s->stores && w->s->collect->store)
+		stores_start(w->s->stores, w->s);
+	else
+		watch_broadcast(w, CONTROL_START);
 	if (w->s->elastic && w->s->elastic->begun && w->s->progress)
 		w->s->elastic->begun(w->s->elastic->arg,
 				     progress_totals(w->s->progress).parameters == 0);
@@ -203,6 +207,21 @@ static int note_selection(struct watch *w, uint32_t rank, const struct control_r
 	return noted->selection ? 0 : error_prefix(err, "malformed selection (protocol error)");
 }
 
+static int use_stores(struct watch *w, struct error *err)
+{
+	struct stores *stores = w->s->stores;
+	int status;
+
+	if (!stores || (w->checkpoint_bytes < STORES_LEAST_BYTES && !stores->backup))
+		return 0;
+	heartbeat_away(w->s->heartbeat);
+	status = stores_begin(stores, w->s, w->restore, err);
+	heartbeat_back(w->s->heartbeat);
+	for (size_t i = 0; status > 0 && i < w->s->count; i++)
+		restore_refer(w->restore, i);
+	return status;
+}
+
 static void restore_or_start(struct watch *w, const struct control_ready *ready)
 {
 	const struct supervise *s = w->s;
@@ -224,7 +243,9 @@ static void restore_or_start(struct watch *w, const struct control_ready *ready)
 		w->restore = restore_new(&env);
 	else if (s->restore && s->personal)
 		w->restore = restore_new_private(&env, s->collect->dir);
-	if (!w->restore)
+	if (use_stores(w, &err) < 0)
+		watch_fail_here(w, &err);
+	else if (!w->restore)
 		start_ranks(w);
 }
 

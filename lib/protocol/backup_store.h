@@ -36,6 +36,7 @@ int backup_store_clone(const char *object, const char *path, struct error *err);
  * object's disk space. */
 int backup_store_extract(const char *store, const struct output_file *file, const char *path,
 			 bool links, struct error *err);
+int backup_store_clone(const char *object, const char *path, struct error *err); /* of any file */
 
 /* Lists the objects and their beginnings by name, after removing the links that have changed. */
 void backup_store_list(struct output_files *out, const char *store);

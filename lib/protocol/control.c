@@ -9,6 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
+#include "lib/system/digest.h"
 
 /* Appends the contents of `payload` as a frame, and empties it. */
 static void put_payload(struct buf *out, enum control_type type, unsigned rank, struct buf *payload)
@@ -120,13 +121,10 @@ static const struct field step_fields[] = {
 };
 
 static const struct field chunk_fields[] = {
-	FIELD(control_chunk, step),
-	FIELD(control_chunk, size),
-	FIELD(control_chunk, offset),
-	FIELD(control_chunk, run),
-	FIELD(control_chunk, stride),
-	FIELD(control_chunk, name),
-	{ 0 },
+	FIELD(control_chunk, step),	 FIELD(control_chunk, size),
+	FIELD(control_chunk, offset),	 FIELD(control_chunk, run),
+	FIELD(control_chunk, stride),	 FIELD(control_chunk, name),
+	FIELD(control_chunk, is_stored), { 0 },
 };
 
 static const struct field failure_fields[] = {
@@ -425,6 +423,14 @@ static bool is_within_file(const struct control_chunk *chunk)
 			chunk->length / run - 1 <= (left - run) / chunk->stride);
 }
 
+static bool has_digest(const struct control_chunk *chunk)
+{
+	const char *text = chunk->bytes;
+
+	return chunk->length == DIGEST_HEX && !text[DIGEST_HEX - 1] &&
+	       strspn(text, "0123456789abcdef") == DIGEST_HEX - 1;
+}
+
 int control_get_chunk(struct control_chunk *out, const struct control_frame *frame,
 		      struct error *err)
 {
@@ -432,7 +438,7 @@ int control_get_chunk(struct control_chunk *out, const struct control_frame *fra
 
 	fields_get(out, chunk_fields, &wire);
 	out->bytes = wire_get_bytes(&wire, &out->length);
-	if (!is_plain_name(out->name) || !is_within_file(out))
+	if (!is_plain_name(out->name) || !(out->is_stored ? has_digest(out) : is_within_file(out)))
 		wire.failed = true;
 	if (check_end(&wire, frame, err) == 0)
 		return 0;

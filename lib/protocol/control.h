@@ -69,7 +69,7 @@ enum control_type {
 	/* orchestrator to worker */
 	CONTROL_PLAN,  /* struct control_plan */
 	CONTROL_PEERS, /* u32 count, then a struct control_address each, in rank order */
-	CONTROL_START, /* empty; after the files to restore */
+	CONTROL_START, /* text: the store for checkpoints, if any; after the files to restore */
 	/* Two texts, the final recipe and plan (as in struct control_plan); the answer to the first
 	   OUTLINE if the plan is CONTROL_PLAN_PENDING. */
 	CONTROL_SETTLED,
@@ -230,6 +230,8 @@ struct control_chunk {
 	char *name;	      /* owned; a plain file name */
 	const void *bytes;    /* points into the frame */
 	size_t length;
+	bool is_stored; /* the bytes are the digest of a whole file in the store of the rank's host
+			 */
 };
 
 struct control_failure {

@@ -24,7 +24,7 @@ static const char *const usual_names[] = {
 	CHECKPOINT_MANIFEST,
 	CHECKPOINT_MANIFEST FILE_TEMPORARY,
 	CHECKPOINT_MANIFEST ".tmp",
-	"@(model|optimizer).safetensors",
+	"@(model|optimizer|shared).safetensors",
 	CHECKPOINT_SCRIPT,
 	"rank-" OWNED_NUMBER ".@(safetensors|pt)",
 	"private-*-" OWNED_NUMBER ".safetensors",

@@ -265,6 +265,11 @@ static int collect_put(struct collect *collect, struct collect_pending *pending,
 	SCOPED_FREE char *path = NULL;
 	int reason;
 
+	if (chunk->is_stored && collect->store) {
+		memcpy(file->digest, chunk->bytes, DIGEST_HEX);
+		file->written = file->size;
+		return 0;
+	}
 	for (size_t done = 0; done < chunk->length; done += run, at += chunk->stride)
 		ends += hash_bounds(at, at + run);
 	if (chunk->size != file->size || written > file->size ||
@@ -334,10 +339,17 @@ static int collect_add_file(struct manifest *manifest, const struct collect_pend
 			    size_t i, struct error *err)
 {
 	const char *name = pending->files[i].name;
+	struct manifest_file stored = { .bytes = pending->files[i].size };
 
 	if (pending->files[i].written < pending->files[i].size)
 		return error_set(err, "checkpoint file '%s' is incomplete", name);
-	return manifest_add(manifest, pending->dir, name, err);
+	if (!pending->files[i].digest[0])
+		return manifest_add(manifest, pending->dir, name, err);
+	stored.name = xstrdup(name);
+	memcpy(stored.digest, pending->files[i].digest, DIGEST_HEX);
+	manifest->files = xrealloc(manifest->files, manifest->file_count + 1, sizeof(stored));
+	manifest->files[manifest->file_count++] = stored;
+	return 0;
 }
 
 static int commit(struct collect *collect, struct collect_pending *pending, double elapsed_s,
@@ -351,8 +363,10 @@ static int commit(struct collect *collect, struct collect_pending *pending, doub
 	manifest.elapsed_s = elapsed_s;
 	for (size_t i = 0; i < pending->file_count && status == 0; i++)
 		status = collect_add_file(&manifest, pending, i, err);
-	if (status == 0 && (manifest_write(&manifest, pending->dir, err) < 0 ||
-			    checkpoint_install(&manifest, pending->dir, final, err) < 0))
+	if (status == 0 &&
+	    (manifest_write(&manifest, pending->dir, err) < 0 ||
+	     (collect->store ? collect->store(collect->store_arg, &manifest, pending->dir, err)
+			     : checkpoint_install(&manifest, pending->dir, final, err)) < 0))
 		status = allow_retry(pending->dir, err);
 	if (status == 0 && file_sync(collect->dir, err) < 0)
 		log_warn("%s", err->text);
@@ -380,7 +394,8 @@ int collect_end(struct collect *collect, uint64_t step, double elapsed_s, struct
 	*(pending->lost ? &collect->lost_step : &collect->last_step) = step;
 	pending_release(pending);
 	*pending = collect->pending[--collect->pending_count];
-	if (collect->last_step == step) /* a discarded checkpoint does not replace the best */
+	/* A checkpoint that is discarded, or still on the hosts, does not replace the best. */
+	if (collect->last_step == step && !collect->store)
 		prune(collect);
 	collect_remove_stale(collect);
 	return collect->last_step == step;
@@ -427,6 +442,14 @@ struct collect_found *collect_list(const char *dir, size_t *count)
 	add_found(&found, count, dir, step_dir);
 	add_found(&found, count, dir, temporary_dir);
 	return found;
+}
+
+uint64_t collect_last_step(const char *dir)
+{
+	size_t count;
+	SCOPED_FREE uint64_t *steps = list_steps(dir, step_dir, &count);
+
+	return count ? steps[0] : 0;
 }
 
 void collect_found_free(struct collect_found *found, size_t count)

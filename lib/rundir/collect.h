@@ -18,7 +18,8 @@ struct error;
 struct collect_file {
 	char *name;
 	uint64_t written, size;
-	uint64_t ends; /* checksum of the bounds of the pieces */
+	uint64_t ends;		 /* checksum of the bounds of the pieces */
+	char digest[DIGEST_HEX]; /* "" unless it is in the store of a host */
 };
 
 /* A checkpoint being collected. */
@@ -43,6 +44,9 @@ struct collect {
 	bool syncs_chunks;	/* slower, but a failed fsync can be retried */
 	uint64_t last_bytes;	/* size of the last checkpoint collected here; 0: none yet */
 	uint64_t reported_step; /* newest step that pruning has kept with a warning */
+	/* Takes complete checkpoints if the ranks use their hosts' stores; otherwise NULL. */
+	int (*store)(void *arg, struct manifest *manifest, const char *dir, struct error *err);
+	void *store_arg;
 };
 
 /* Removes incomplete checkpoints of a killed dstrain; no other process may be collecting. */
@@ -73,6 +77,7 @@ struct collect_found {
  */
 struct collect_found *collect_list(const char *dir, size_t *count);
 void collect_found_free(struct collect_found *found, size_t count);
+uint64_t collect_last_step(const char *dir); /* 0: none; does not check it */
 /* Reads the manifest in found->path, and checks that it is for found->step. */
 int collect_parse(struct manifest *out, const struct collect_found *found, struct error *err);
 

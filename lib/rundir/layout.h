@@ -43,6 +43,10 @@
 #define RUNDIR_SAVED	   RUNDIR_WORK "/saved.%d"
 #define RUNDIR_BACKUP	   RUNDIR_WORK "/backup.%d.json"
 
+/* Checkpoints from the hosts' stores; see lib/orchestrator/stores.h. */
+#define RUNDIR_ARRIVED	 RUNDIR_WORK "/arrived"
+#define RUNDIR_INSTALLED RUNDIR_WORK "/arrived.json"
+
 /* Its processes. */
 #define RUNDIR_LOCK    "lock" /* the modification time is the creation time of the run */
 #define RUNDIR_SOCKET  "socket"

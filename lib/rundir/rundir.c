@@ -14,6 +14,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/recipe.h"
+#include "lib/protocol/backup_store.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/backlog.h"
@@ -60,15 +61,23 @@ static bool rundir_is_empty(const char *path)
 	return !owned_has_others(inside, allowed);
 }
 
-bool rundir_has_checkpoint(const char *path)
+uint64_t rundir_last_step(const char *path)
 {
 	SCOPED_FREE char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
-	size_t count;
-	struct collect_found *found = collect_list(checkpoints, &count);
-	bool finished = count > 0 && !found[0].unfinished; /* unfinished ones come last */
 
-	collect_found_free(found, count);
-	return finished;
+	return collect_last_step(checkpoints);
+}
+
+bool rundir_has_stores(const char *path)
+{
+	SCOPED_FREE char *ledger = xasprintf(RUNDIR_GENERATIONS, BACKUP_CHECKPOINTS);
+
+	return run_file_exists(path, ledger);
+}
+
+bool rundir_has_checkpoint(const char *path)
+{
+	return rundir_last_step(path) || rundir_has_stores(path);
 }
 
 char *rundir_newest_checkpoint(const char *path, struct manifest *manifest, struct error *err)
@@ -98,7 +107,7 @@ int rundir_check_resumable(const char *path, struct error *err)
 {
 	SCOPED(manifest_release) struct manifest manifest = { 0 };
 	SCOPED_FREE char *newest = rundir_newest_checkpoint(path, &manifest, err);
-	bool resumable = newest || rundir_launches(path);
+	bool resumable = newest || rundir_has_stores(path) || rundir_launches(path);
 
 	return resumable ? 0 : rundir_advise_restart(path, err);
 }

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "lib/rundir/layout.h"
 
@@ -48,6 +49,8 @@ bool rundir_is_unattended(const char *path);
 char *rundir_name(const char *path);
 /* True if the run has a complete checkpoint, valid or not. */
 bool rundir_has_checkpoint(const char *path);
+bool rundir_has_stores(const char *path);    /* its hosts may have checkpoints */
+uint64_t rundir_last_step(const char *path); /* with a checkpoint on this machine; 0: none */
 /* Return the directory of the newest, or the best, valid checkpoint, as collect_newest and
  * collect_best do. Caller frees. */
 char *rundir_newest_checkpoint(const char *path, struct manifest *manifest, struct error *err);

@@ -59,26 +59,26 @@ static int add_states(struct checkpoint_sender *sender, const struct checkpoint_
 static int add_whole(const struct checkpoint_parts *parts, const float *mean,
 		     struct checkpoint_sender *sender, struct error *err)
 {
-	bool in_pieces = checkpoint_pieces_pay(&sender->pieces, parts);
 	size_t replica = parts->position.index[AXIS_REPLICA];
 	struct checkpoint_arrays arrays = { 0 };
 	struct checkpoint_local local;
 	char name[64];
 
-	if (replica == 0 || in_pieces) {
+	if (replica == 0) {
 		checkpoint_arrays_add(&arrays, "", parts->backend->model, mean);
 		add_arrays(sender, CHECKPOINT_MODEL, parts->backend->report.schema, &arrays);
 		if (!parts->confidential)
 			checkpoint_arrays_slots(&arrays, parts->backend, parts->backend->model);
 		add_arrays(sender, CHECKPOINT_OPTIMIZER, NULL, &arrays);
 	}
-	if (in_pieces &&
-	    checkpoint_pieces_cut(&sender->pieces, sender->files, sender->count, err) < 0)
-		return -1;
 	checkpoint_arrays_own(&arrays, parts);
 	snprintf(name, sizeof(name), "rank-%zu.safetensors", replica);
 	if (arrays.count)
 		add_arrays(sender, name, NULL, &arrays);
+	if (replica == 0 && parts->store) /* the ranks' files may stay behind */
+		checkpoint_arrays_shared(&arrays, parts);
+	if (arrays.count)
+		add_arrays(sender, CHECKPOINT_SHARED, NULL, &arrays);
 	local = checkpoint_arrays_local(parts->backend, false);
 	if (local.file)
 		add_arrays(sender, local.file, NULL, &local.arrays);

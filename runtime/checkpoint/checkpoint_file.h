@@ -14,9 +14,9 @@ struct checkpoint_file {
 	struct buf head; /* the arrays' header */
 	struct checkpoint_arrays arrays;
 	struct state_spool spool;
-	/* The size of the whole file, which checkpoint_sender_add sets if it is 0, and this piece's
-	 * offset in it. The arrays' selection, if any, counts floats from the start of the file. */
-	size_t size, offset;
+	/* The size of the whole file, which checkpoint_sender_add sets if it is 0. The arrays'
+	 * selection, if any, counts floats from the start of the file. */
+	size_t size;
 };
 
 size_t checkpoint_file_bytes(const struct checkpoint_file *file); /* of this piece */

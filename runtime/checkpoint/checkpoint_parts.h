@@ -23,6 +23,7 @@ struct checkpoint_parts {
 	struct position position;
 	struct net *all; /* all ranks, of all replicas */
 	const struct group *everyone;
+	const char *store; /* for checkpoints on this host (backup_store.h); NULL: they are sent */
 	bool pretrained;   /* the run begins, and every rank has read the initial weights itself */
 	bool replicated;   /* weights and optimizer state are the same on all ranks */
 	bool confidential; /* they must not leave the rank; see sync_strategy.published */

@@ -2,6 +2,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -9,11 +10,14 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/checkpoint/excerpt.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/private.h"
 #include "lib/checkpoint/safetensors_stream.h"
 #include "lib/checkpoint/state_spool.h"
+#include "lib/protocol/backup_store.h"
 #include "lib/protocol/control.h"
+#include "lib/system/digest.h"
 #include "lib/system/log.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_arrays.h"
@@ -38,6 +42,7 @@ struct file {
 	bool relaid;  /* some of its arrays belong to another layout */
 	struct checkpoint_arrays selected; /* if only an excerpt arrives */
 	struct safetensors_stream stream;
+	char digest[DIGEST_HEX]; /* "" unless it is in the store */
 };
 
 struct checkpoint_reader {
@@ -309,10 +314,43 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 		kind++;
 	if (kind == ARRAY_FILES)
 		kind = OWN;
-	if (kind == OWN && reader->parts->backend->ops->restore)
+	if (chunk->is_stored)
+		memcpy(reader->files[kind].digest, chunk->bytes, DIGEST_HEX);
+	else if (kind == OWN && reader->parts->backend->ops->restore)
 		reader_spool(reader, &reader->own, chunk);
 	else
 		reader_add(reader, kind, chunk->size, chunk->bytes, chunk->length);
+}
+
+static struct excerpt *open_stored(const struct file *file, struct error *err)
+{
+	const struct selection *selection = file->stream.selection;
+	SCOPED_JSON struct json *json = selection ? selection_to_json(selection) : NULL;
+	SCOPED_FREE char *path = backup_store_object(file->parts->store, file->digest);
+	char digest[DIGEST_HEX];
+
+	if (digest_file(digest, path, err) < 0)
+		return NULL;
+	if (strcmp(digest, file->digest) == 0)
+		return excerpt_open(path, json, err);
+	unlink(path);
+	error_set(err, "removed the damaged checkpoint file '%s'; resume again", path);
+	return NULL;
+}
+
+static int read_stored(struct checkpoint_reader *reader, enum kind kind, struct error *err)
+{
+	struct excerpt *excerpt = open_stored(&reader->files[kind], err);
+	SCOPED_BUF struct buf piece = { 0 };
+	int status = -1;
+
+	while (excerpt && (status = excerpt_read(excerpt, CONTROL_CHUNK, &piece, err)) == 0 &&
+	       piece.length) {
+		reader_add(reader, kind, excerpt_file_size(excerpt), piece.data, piece.length);
+		piece.length = 0;
+	}
+	excerpt_free(excerpt);
+	return status;
 }
 
 /* All ranks get the spool of one. Each broadcast takes round trips, so it carries several pieces.
@@ -472,6 +510,9 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 	struct backend *backend = reader->parts->backend;
 	bool own;
 
+	for (enum kind kind = 0; kind < ARRAY_FILES; kind++)
+		if (reader->files[kind].digest[0] && read_stored(reader, kind, err) < 0)
+			return -1;
 	if (reader_check(reader, err) < 0 || have_own(reader, &own, err) < 0 ||
 	    (!own && share_start(reader, err) < 0) || share_common(reader, 0, err) < 0 ||
 	    (reader->state.length && backend->ops->restore(backend, &reader->state, err) < 0))

@@ -1,20 +1,26 @@
 /* Sends a rank's part of a checkpoint to the orchestrator. */
 #include "runtime/checkpoint/checkpoint_sender.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/safetensors.h"
+#include "lib/protocol/backup_store.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
+#include "lib/system/digest.h"
+#include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/checkpoint/outbox.h"
-
-enum { BUFFERED_BYTES = CHECKPOINT_PIECE_BYTES / 2 }; /* on the way to the orchestrator */
 
 #define LONGEST_WAIT_S 86400.0 /* limits any wait for the orchestrator */
 
@@ -27,9 +33,6 @@ static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *c
 		chunk->length = numbers_min(length - done, CONTROL_CHUNK);
 		outbox_send_chunk(sender->outbox, sender->rank, chunk);
 		chunk->offset += chunk->length;
-		if (sender->sent < BUFFERED_BYTES)
-			sender->filled = clock_now();
-		sender->sent += chunk->length;
 	}
 }
 
@@ -71,9 +74,9 @@ static void send_item(struct checkpoint_sender *sender, struct control_chunk chu
 
 static void send_file(struct checkpoint_sender *sender, const struct checkpoint_file *file)
 {
-	struct control_chunk chunk = {
-		.step = sender->step, .name = file->name, .size = file->size, .offset = file->offset
-	};
+	struct control_chunk chunk = { .step = sender->step,
+				       .name = file->name,
+				       .size = file->size };
 
 	send_bytes(sender, &chunk, file->head.data, file->head.length);
 	for (size_t i = 0; i < file->arrays.count; i++) {
@@ -85,6 +88,52 @@ static void send_file(struct checkpoint_sender *sender, const struct checkpoint_
 			send_bytes(sender, &chunk, entry->x, entry->count * sizeof(float));
 	}
 	send_spool(sender, &chunk, &file->spool);
+}
+
+/* Returns -1 with errno set. */
+static int write_file(int fd, const struct checkpoint_file *file, char hex[DIGEST_HEX])
+{
+	struct digest *digest = digest_begin();
+	int status = file_write_all(fd, file->head.data, file->head.length);
+
+	digest_add(digest, file->head.data, file->head.length);
+	for (size_t i = 0; i < file->arrays.count && status == 0; i++) {
+		const struct safetensor *entry = &file->arrays.entries[i];
+
+		digest_add(digest, entry->x, entry->count * sizeof(float));
+		status = file_write_all(fd, entry->x, entry->count * sizeof(float));
+	}
+	digest_end(digest, hex);
+	return status < 0 ? -1 : fsync(fd);
+}
+
+/* Returns false if the file must be sent instead. */
+static bool store_file(struct checkpoint_sender *sender, const struct checkpoint_file *file)
+{
+	SCOPED_FREE char *temporary = path_join(sender->store, file->name), *object = NULL;
+	int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	char digest[DIGEST_HEX];
+	struct control_chunk chunk = { .step = sender->step,
+				       .name = file->name,
+				       .size = file->size,
+				       .bytes = digest,
+				       .length = sizeof(digest) };
+
+	if (fd >= 0 && write_file(fd, file, digest) == 0)
+		object = backup_store_object(sender->store, digest);
+	chunk.is_stored = object && rename(temporary, object) == 0;
+	if (chunk.is_stored) {
+		outbox_send_chunk(sender->outbox, sender->rank, &chunk);
+	} else {
+		SCOPED_FREE char *warning =
+			xasprintf("cannot write checkpoints to '%s': %s; sending them directly",
+				  sender->store, strerror(errno));
+
+		outbox_send_text(sender->outbox, CONTROL_WARNING, sender->rank, warning);
+		unlink(temporary);
+	}
+	file_close(&fd);
+	return chunk.is_stored;
 }
 
 static void drop_files(struct checkpoint_sender *sender)
@@ -103,12 +152,11 @@ static void *send_all(void *arg)
 {
 	struct checkpoint_sender *sender = arg;
 
-	sender->sent = 0;
+	if (sender->store)
+		backup_store_create(sender->store, IGNORE_ERROR);
 	for (size_t i = 0; i < sender->count; i++)
-		send_file(sender, &sender->files[i]);
-	if (sender->copied && sender->sent >= 2 * BUFFERED_BYTES)
-		sender->pieces.bytes_per_s =
-			(double)(sender->sent - BUFFERED_BYTES) / (clock_now() - sender->filled);
+		if (!sender->store || !store_file(sender, &sender->files[i]))
+			send_file(sender, &sender->files[i]);
 	drop_files(sender);
 	outbox_send_number(sender->outbox, CONTROL_FILES_END, sender->rank, sender->step);
 	return NULL;
@@ -185,9 +233,8 @@ void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)
 	for (size_t i = 0; i < sender->count; i++)
 		bytes += checkpoint_file_bytes(&sender->files[i]) - sender->files[i].head.length;
 	/* A small checkpoint needs no thread, and arrives before the reports of later steps. */
-	sender->copied = continues && bytes > OUTBOX_FILE_BYTES &&
-			 (sender->spools ? spool_arrays(sender) : copy_arrays(sender, bytes));
-	if (sender->copied)
+	if (continues && bytes > OUTBOX_FILE_BYTES &&
+	    (sender->spools ? spool_arrays(sender) : copy_arrays(sender, bytes)))
 		sender->threaded = pthread_create(&sender->thread, NULL, send_all, sender) == 0;
 	if (!sender->threaded)
 		send_all(sender);

@@ -8,25 +8,21 @@
 #include <stddef.h>
 
 #include "runtime/checkpoint/checkpoint_file.h"
-#include "runtime/checkpoint/checkpoint_pieces.h"
 
 struct outbox;
 
-/* The caller sets outbox, rank, neighbours, pieces and spools. */
+/* The caller sets outbox, rank, neighbours, store and spools. */
 struct checkpoint_sender {
 	struct outbox *outbox; /* borrowed */
 	unsigned rank;
 	size_t neighbours; /* other ranks on this host */
-	struct checkpoint_pieces pieces;
-	bool spools; /* arrays are copied to disk rather than to memory */
+	const char *store; /* as in struct checkpoint_parts; it takes only whole files of arrays */
+	bool spools;	   /* arrays are copied to disk rather than to memory */
 
 	size_t step;
 	struct checkpoint_file *files;
 	size_t count;
-	size_t sent;   /* bytes */
-	double filled; /* time at which the network buffers filled up */
-	bool copied;   /* training does not wait for the files */
-	float *copy;   /* copy of all arrays in memory; may be NULL */
+	float *copy; /* copy of all arrays in memory; may be NULL */
 	pthread_t thread;
 	bool threaded; /* the thread is sending */
 };

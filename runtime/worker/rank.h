@@ -53,6 +53,7 @@ struct rank {
 	struct gate gate; /* created by the worker, as HOLD may arrive at any time */
 	/* Receives checkpoint files between READY and START; NULL before that. */
 	struct checkpoint_reader *_Atomic reader;
+	char *store; /* from START; see struct checkpoint_parts */
 	pthread_t thread;
 	struct net_relay relay_service; /* see relay_client.h */
 	_Atomic uint64_t sent;		/* since the last heartbeat */

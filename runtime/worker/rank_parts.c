@@ -297,9 +297,6 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 						 .everyone = &loop->everyone,
 						 .shares = parts->shares.samples,
 						 .world = parts->shares.world };
-	loop->sender.pieces = (struct checkpoint_pieces){ .net = parts->net,
-							  .world = &loop->world,
-							  .local = !rank->env->plan->cache_dir[0] };
 	loop->metrics = (struct metrics){ .outbox = rank->env->outbox,
 					  .net = parts->all,
 					  .rank = rank->rank,

@@ -340,6 +340,7 @@ static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, 
 			checkpoint_reader_new(&parts->loop.parts, parts->net, &parts->loop.world);
 	report_ready(rank, parts);
 	rank->env->wait_start(rank->env->arg);
+	parts->loop.parts.store = parts->loop.sender.store = rank->store;
 	return rank_run(rank, parts, completed, err);
 }
 

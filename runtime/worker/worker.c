@@ -401,8 +401,10 @@ static int worker_take_file(struct worker *worker, const struct control_frame *f
 	return 0;
 }
 
-static void take_start(struct worker *worker)
+static void take_start(struct worker *worker, const struct control_frame *frame)
 {
+	for (uint32_t i = 0; frame->length && i < worker->plan.ranks; i++)
+		worker->ranks[i].store = xstrndup(frame->payload, frame->length);
 	pthread_mutex_lock(&worker->lock);
 	worker->started = true;
 	pthread_cond_broadcast(&worker->changed);
@@ -459,7 +461,7 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_PEERS: return take_peers(worker, frame, err);
 	case CONTROL_FILE: return worker_take_file(worker, frame, err);
 	case CONTROL_STACK: inspector_request(&worker->inspector, frame->rank); return 0;
-	case CONTROL_START: take_start(worker); return 0;
+	case CONTROL_START: take_start(worker, frame); return 0;
 	case CONTROL_SETTLED:
 		return announce_take(&worker->announcement, frame, (int)worker->plan.world, err);
 	case CONTROL_HURRY: worker->ranks[0].hurries = true; return 0;

@@ -89,7 +89,8 @@ no_shell_on() { # HOST
 @test "a checkpoint that cannot arrive within the grace period is reported in advance" {
 	sed -i 's/hidden: .32./hidden: [2000, 1100]/; /h[234]:/d' recipe.yaml hosts.yaml
 	lab rate h1.up 4mbit
-	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --grace 10s >out 2>&1 3>&-) &
+	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --grace 10s \
+		--set sync=local_sgd --set 'sync.only=*' >out 2>&1 3>&-) &
 	pid=$!
 	until_true grep -q "transferring a .* checkpoint from 'h1' takes about .*, but the grace period after SIGTERM is only 10.0s; set --grace" out
 	status=0

@@ -79,6 +79,8 @@ static void copy_once(struct backup *backup, struct backup_copier *copier)
 	struct error err = { 0 };
 	int status = 0;
 
+	while (it && !(it->is_surveyed && it->is_whole)) /* generations may outpace the surveys */
+		it = it == backup->ledger.entries ? NULL : it - 1;
 	if (it) {
 		files = backup_available(backup, it);
 		copier->number = it->number;
@@ -121,9 +123,8 @@ static void *copier_main(void *arg)
 	struct backup *backup = copier->backup;
 
 	for (; !backup->stop; clock_sleep(LOOK_S)) {
-		backup_survey(backup);
 		pthread_mutex_lock(&backup->lock);
-		if (is_current(backup) && copier->done != backup->surveys &&
+		if ((is_current(backup) || !backup->finishes) && copier->done != backup->surveys &&
 		    (clock_now() >= copier->due || (backup->finishes && !copier->failures)))
 			copy_once(backup, copier);
 		pthread_mutex_unlock(&backup->lock);
@@ -131,16 +132,24 @@ static void *copier_main(void *arg)
 	return NULL;
 }
 
+/* Thread function. Skipped generations are removed even during long copies. */
+static void *surveyor_main(void *arg)
+{
+	for (struct backup *backup = arg; !backup->stop; clock_sleep(LOOK_S))
+		backup_survey(backup);
+	return NULL;
+}
+
 static int start_copiers(struct backup *backup, struct error *err)
 {
-	backup->surveyed = 0;
 	backup->near = (struct backup_copier){ .backup = backup };
 	backup->far = (struct backup_copier){ .backup = backup, .number = backup->far.number };
 	backup->far.runs = thread_start(&backup->far.thread, copier_main, &backup->far, err) == 0;
 	backup->near.runs =
 		backup->tree.count == backup->count &&
 		thread_start(&backup->near.thread, copier_main, &backup->near, err) == 0;
-	return backup->far.runs ? 0 : -1;
+	backup->has_surveyor = thread_start(&backup->surveyor, surveyor_main, backup, err) == 0;
+	return backup->far.runs && backup->has_surveyor ? 0 : -1;
 }
 
 static void stop_copiers(struct backup *backup)
@@ -150,7 +159,9 @@ static void stop_copiers(struct backup *backup)
 		pthread_join(backup->near.thread, NULL);
 	if (backup->far.runs)
 		pthread_join(backup->far.thread, NULL);
-	backup->near.runs = backup->far.runs = false;
+	if (backup->has_surveyor)
+		pthread_join(backup->surveyor, NULL);
+	backup->near.runs = backup->far.runs = backup->has_surveyor = false;
 	backup->stop = 0;
 }
 
@@ -276,6 +287,7 @@ int backup_start(struct backup *backup, const struct host_sessions *sessions, st
 	backup->trains = backup->finishes = false;
 	backup->brings_all = backup->env.coordinator && ledger->count; /* see backup_list_held */
 	backup->polled = 0;
+	backup_refresh(backup); /* a repeated step may write the same objects again */
 	return start_copiers(backup, err);
 }
 
@@ -488,6 +500,7 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	if (!backup->ledger.count)
 		return 0;
 	backup->finishes = true;
+	backup->surveyed = 0;
 	backup->brings_all = end != BACKUP_LEAVE;
 	backup->far.number = 0;
 	backup->delay.text[0] = '\0';

@@ -27,7 +27,7 @@ struct provision_files;
  * without either kind. */
 enum {
 	BACKUP_SPARE = 1 << 18, /* it travels when there is time, like an older checkpoint */
-	BACKUP_NEAR = 1 << 19,	/* it comes to this machine only in backup_finish */
+	BACKUP_NEAR = 1 << 19,	/* it stays on its host until backup_finish */
 };
 
 /* A file whose name is this prefix and NAME goes to HOME.NAME, and is never removed from there. */

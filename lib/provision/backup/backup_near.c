@@ -138,7 +138,7 @@ static size_t find_single(struct pairs *pairs, const struct output_files *files,
 
 	for (const struct output_file *file = files->entries; file < files->entries + files->count;
 	     file++) {
-		if ((file->flags & BACKUP_SPARE) != spare || backup_is_beside(file->name) ||
+		if ((file->flags & BACKUP_OPTIONAL) != spare || backup_is_beside(file->name) ||
 		    (spare && first && !output_same_checkpoint(first, file->name)) ||
 		    backup_holders(pairs->backup, file, &from) != 1)
 			continue;

@@ -45,6 +45,8 @@ struct backup {
 	size_t count;
 	struct upload_tree tree; /* has their rates */
 	struct backup_copier near, far;
+	pthread_t surveyor;
+	bool has_surveyor;
 	volatile int stop;
 	_Atomic uint64_t received, expected; /* bytes on their way to this machine */
 	atomic_bool trains;		     /* the workers have taken their ports */

@@ -130,7 +130,7 @@ static void assess(const struct backup *backup, struct generation *generation)
 			continue;
 		generation->is_whole &= backup_can_get(backup, file);
 		generation->is_home &= ledger_is_home(&backup->ledger, file);
-		generation->is_safe &= ledger_is_home(&backup->ledger, file) ||
+		generation->is_safe &= json_get(backup->here, file->digest) ||
 				       backup_holders(backup, file, NULL) > 1;
 	}
 	if (generation->is_safe)
