@@ -52,9 +52,11 @@ static void select_hosts(struct train_subset *subset)
 {
 	SCOPED(opt_texts_release) struct opt_texts ranks = all_ranks(subset);
 	struct hosts *hosts = subset->hosts;
+	double patience_s = hosts->entries[0].patience_s;
 	size_t rank = 0;
 
-	hosts->count = 0;
+	*hosts = (struct hosts){ .entries = xcalloc(subset->all.count, sizeof(struct host)) };
+	ARRAY_APPEND(subset->selections, subset->selection_count, hosts->entries);
 	for (size_t i = 0; i < subset->all.count; i++) {
 		struct host host = subset->all.entries[i];
 
@@ -62,7 +64,7 @@ static void select_hosts(struct train_subset *subset)
 		for (size_t slot = 0; slot < subset->all.entries[i].slots; slot++, rank++)
 			host.slots += subset->names.count == 0 ||
 				      opt_texts_contain(&subset->names, ranks.values[rank]);
-		host.patience_s = hosts->entries[0].patience_s;
+		host.patience_s = patience_s;
 		if (host.slots)
 			hosts->entries[hosts->count++] = host;
 	}
@@ -78,11 +80,8 @@ void train_subset_apply(struct train_subset *subset)
 			opt_texts_add(&subset->names, setting->values[i]);
 	if (subset->elastic) /* the members follow the names */
 		return;
-	if (subset->all.count == 0) {
+	if (subset->all.count == 0)
 		subset->all = *subset->hosts;
-		*subset->hosts = (struct hosts){ .entries = xcalloc(subset->all.count,
-								    sizeof(struct host)) };
-	}
 	select_hosts(subset);
 }
 
@@ -195,8 +194,9 @@ void train_subset_recipe(const struct train_subset *subset, struct settings *rec
 void train_subset_release(struct train_subset *subset)
 {
 	opt_texts_release(&subset->names);
-	if (subset->all.count) {
-		free(subset->hosts->entries);
+	for (size_t i = 0; i < subset->selection_count; i++)
+		free(subset->selections[i]);
+	free(subset->selections);
+	if (subset->all.count)
 		*subset->hosts = subset->all;
-	}
 }

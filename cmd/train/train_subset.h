@@ -19,8 +19,10 @@ struct train_subset {
 	bool elastic;
 	const struct members *members; /* of an elastic run, once it has them */
 
-	struct opt_texts names; /* of the hosts that train; empty: all */
-	struct hosts all;	/* of a fixed run; `hosts` borrows their strings */
+	struct opt_texts names;	  /* of the hosts that train; empty: all */
+	struct hosts all;	  /* of a fixed run; `hosts` borrows their strings */
+	struct host **selections; /* all entries so far, because connections outlast an attempt */
+	size_t selection_count;
 };
 
 /* Checks plan.hosts against the hosts, and applies it. `named`: --hosts has given them. Any error
