@@ -510,6 +510,7 @@ static int read_chunk_named(const char *name, uint64_t size, uint64_t offset)
 	for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
 		wire_put_u64(&p, fields[i]);
 	wire_put_text(&p, name);
+	wire_put_u8(&p, false);
 	wire_put_bytes(&p, "abc", 3);
 	frame.payload = p.data;
 	frame.length = p.length;
