@@ -29,6 +29,7 @@
 #include "lib/elastic/driver.h"
 #include "lib/elastic/owners.h"
 #include "lib/orchestrator/status.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
@@ -399,6 +400,12 @@ int train_launch(struct train *train)
 		case DRIVER_END: break;
 		}
 	} while (action != DRIVER_END);
+	if (outputs_stay(train->outputs)) { /* the copy may take long */
+		if (drive.driver.end == SUPERVISE_FAILED || drive.driver.end == SUPERVISE_LOST)
+			log_info("collecting the outputs after a failure: %s",
+				 drive.attempt.err.text);
+		outputs_finish(train->outputs, &(struct host_sessions){ 0 }, train->server);
+	}
 	if (train->elastic)
 		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
 	if (drive.attempt.programs.began > 0)

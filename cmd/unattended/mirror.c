@@ -15,13 +15,13 @@
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/provision/backup/ledger.h"
+#include "lib/provision/backup/catalog.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 
-#define LEDGER	   RUNDIR_WORK "/generations.0" /* of the outputs */
-#define OLD_LEDGER RUNDIR_WORK "/outputs"	/* the only one of 0.4.0 */
+#define CATALOG	    RUNDIR_WORK "/generations.0" /* of the outputs */
+#define OLD_CATALOG RUNDIR_WORK "/outputs"	 /* the only one of 0.4.0 */
 
 /* A copy keeps the list of each generation in a file, whose name shows its state. */
 #define BEGUN	  ".dstrain-begun-" /* from the coordinator (0) or the second host (1) */
@@ -194,10 +194,10 @@ static int send_listing(struct mirror *mirror, struct output_files *listed, stru
 	SCOPED_BUF struct buf end = { 0 };
 
 	if (mirror->is_final)
-		ledger_has_outputs(mirror->root, true);
+		catalog_has_outputs(mirror->root, true);
 	for (int tries = 0; status > 0 && tries < LISTINGS; tries++)
 		status = list_generation(mirror, listed, err);
-	wire_put_u8(&end, !ledger_has_outputs(mirror->root, false));
+	wire_put_u8(&end, !catalog_has_outputs(mirror->root, false));
 	file_close(&lock);
 	return status < 0 ? -1 : output_send_list(&mirror->stream, listed, OUTPUT_END, &end, err);
 }
@@ -419,9 +419,9 @@ static bool has_outputs(const struct output_files *files)
 /* True if the source has lost outputs, or has older ones than the copy. */
 static bool is_behind(const struct round *round)
 {
-	const char *ledger = output_files_find(&round->own, LEDGER) ? LEDGER : OLD_LEDGER;
-	const struct output_file *ours = output_files_find(&round->own, ledger);
-	const struct output_file *theirs = output_files_find(&round->generation, ledger);
+	const char *catalog = output_files_find(&round->own, CATALOG) ? CATALOG : OLD_CATALOG;
+	const struct output_file *ours = output_files_find(&round->own, catalog);
+	const struct output_file *theirs = output_files_find(&round->generation, catalog);
 
 	if (!has_outputs(&round->generation))
 		return has_outputs(&round->own);

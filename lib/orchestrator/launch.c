@@ -525,6 +525,20 @@ static enum output_moment moment_of(const struct supervise *supervision, enum su
 									      : OUTPUT_INTERRUPTED;
 }
 
+static void leave_hosts(struct start *start, bool has_run)
+{
+	const struct launch *launch = start->launch;
+	bool stays = launch->survivors || outputs_stay(launch->outputs);
+
+	if (launch->outputs && (!stays || launch->coordinator))
+		outputs_finish(launch->outputs, &start->sessions, launch->supervise.server);
+	if (has_run && !stays && provision_archive(launch->files))
+		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
+	if (!launch->survivors)
+		provision_remove_archive(&start->sessions, provision_archive(launch->files),
+					 launch->fanout);
+}
+
 static enum supervise_end launch_run(struct start *start, struct error *err)
 {
 	struct launch *launch = start->launch;
@@ -566,14 +580,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 	}
 	if (launch->outputs)
 		outputs_end(launch->outputs, moment_of(supervision, end), supervision->server);
-	if (launch->outputs && (!launch->survivors || launch->coordinator))
-		outputs_finish(launch->outputs, &start->sessions, supervision->server);
-	if ((supervision->channels || only_collects) && !launch->survivors &&
-	    provision_archive(launch->files))
-		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
-	if (!launch->survivors)
-		provision_remove_archive(&start->sessions, provision_archive(launch->files),
-					 launch->fanout);
+	leave_hosts(start, supervision->channels || only_collects);
 	return end;
 }
 

@@ -14,6 +14,7 @@
 #include "lib/orchestrator/restore.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/protocol/output_files.h"
+#include "lib/provision/backup/backup_near.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/provision.h"
 #include "lib/rundir/checkpoint_removal.h"

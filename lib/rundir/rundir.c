@@ -70,9 +70,9 @@ uint64_t rundir_last_step(const char *path)
 
 bool rundir_has_stores(const char *path)
 {
-	SCOPED_FREE char *ledger = xasprintf(RUNDIR_GENERATIONS, BACKUP_CHECKPOINTS);
+	SCOPED_FREE char *catalog = xasprintf(RUNDIR_GENERATIONS, BACKUP_CHECKPOINTS);
 
-	return run_file_exists(path, ledger);
+	return run_file_exists(path, catalog);
 }
 
 bool rundir_has_checkpoint(const char *path)

@@ -29,10 +29,11 @@ setup() {
 
 teardown() {
 	lab rate ctl none
+	lab link h1 up
 }
 
 begin_command() { # [FLAGS] -- COMMAND...
-	(exec lab run -- "$DSTRAIN" run --launch --run-dir run --set outputs_every=0.1s "$@" >said 2>&1 3>&-) &
+	(exec lab run -- "$DSTRAIN" run --run-dir run --set outputs_every=0.1s "$@" >said 2>&1 3>&-) &
 	pid=$!
 }
 
@@ -73,6 +74,18 @@ bytes() { # rx|tx HOST
 	assert_output --partial "cannot get the last safe copy, 'out/last.ckpt', which was on h1, h2"
 	user resume run -H h3,h2
 	grep 'out/last.ckpt: OK' run/logs/rank-0.log
+	(cd run/outputs && sha256sum -c out/sum)
+}
+
+@test "an elastic run restarts without waiting for the copy to this machine" {
+	lab rate ctl 500kbit
+	begin_command -H h1,h2 --ranks 1..2 -- sh work.sh
+	until_true is_safe_on 'h1 and h2'
+	lab link h1 down
+	until_true grep -q 'out/last.ckpt: OK' run/logs/rank-0.log
+	[ ! -e run/outputs/out ]
+	lab rate ctl none
+	wait "$pid" || { cat said && false; }
 	(cd run/outputs && sha256sum -c out/sum)
 }
 

@@ -40,13 +40,13 @@ struct backup *backup_new(const struct backup_env *env)
 	backup->garbage = json_object_new();
 	pthread_mutex_init(&backup->surveying, NULL);
 	pthread_mutex_init(&backup->lock, NULL);
-	ledger_open(&backup->ledger, &backup->env);
+	catalog_open(&backup->catalog, &backup->env);
 	return backup;
 }
 
 const char *backup_local_store(const struct backup *backup)
 {
-	return backup->ledger.store;
+	return backup->catalog.store;
 }
 
 void backup_refresh(struct backup *backup)
@@ -80,7 +80,7 @@ static void copy_once(struct backup *backup, struct backup_copier *copier)
 	int status = 0;
 
 	while (it && !(it->is_surveyed && it->is_whole)) /* generations may outpace the surveys */
-		it = it == backup->ledger.entries ? NULL : it - 1;
+		it = it == backup->catalog.entries ? NULL : it - 1;
 	if (it) {
 		files = backup_available(backup, it);
 		copier->number = it->number;
@@ -229,8 +229,8 @@ int backup_newest(struct backup *backup, struct output_files *out, struct error 
 	pthread_mutex_lock(&backup->lock);
 	whole = backup_whole(backup, 0);
 	*out = whole ? backup_available(backup, whole) : (struct output_files){ 0 };
-	for (size_t i = 0; i < backup->ledger.count; i++) {
-		const struct generation *it = &backup->ledger.entries[i];
+	for (size_t i = 0; i < backup->catalog.count; i++) {
+		const struct generation *it = &backup->catalog.entries[i];
 		SCOPED_FREE char *places = join_places(it);
 
 		if (!it->name[0] || (whole && it->time <= whole->time))
@@ -261,7 +261,7 @@ static void close_store(struct backup *backup, struct backup_host *host, enum ou
 int backup_start(struct backup *backup, const struct host_sessions *sessions, struct error *err)
 {
 	SCOPED_FREE struct host_session *remote = xcalloc(sessions->count, sizeof(*remote));
-	struct ledger *ledger = &backup->ledger;
+	struct catalog *catalog = &backup->catalog;
 	size_t count = 0;
 
 	stop_copiers(backup);
@@ -272,8 +272,8 @@ int backup_start(struct backup *backup, const struct host_sessions *sessions, st
 		close_store(backup, &backup->hosts[--backup->count], OUTPUT_KEEP);
 		release_host(&backup->hosts[backup->count]);
 	}
-	while (ledger->count && !ledger->entries[ledger->count - 1].is_whole)
-		ledger_remove(ledger, ledger->count - 1);
+	while (catalog->count && !catalog->entries[catalog->count - 1].is_whole)
+		catalog_remove(catalog, catalog->count - 1);
 	for (size_t i = 0; i < backup->count; i++)
 		for (size_t k = 0; k < backup->hosts[i].objects.count; k++) {
 			SCOPED_FREE char *digest =
@@ -285,7 +285,7 @@ int backup_start(struct backup *backup, const struct host_sessions *sessions, st
 	upload_tree_init(&backup->tree, remote, count,
 			 backup->env.files ? backup->env.files->links : NULL);
 	backup->trains = backup->finishes = false;
-	backup->brings_all = backup->env.coordinator && ledger->count; /* see backup_list_held */
+	backup->brings_all = backup->env.coordinator && catalog->count; /* see backup_list_held */
 	backup->polled = 0;
 	backup_refresh(backup); /* a repeated step may write the same objects again */
 	return start_copiers(backup, err);
@@ -322,10 +322,10 @@ void backup_add(struct backup *backup, const struct output_files *files, const c
 	before = backup_whole(backup, 0);
 	time = backup->freezes > 0 ? backup->freezes : clock_wall();
 	if (!name && before && before->name[0])
-		ledger_add(&backup->ledger, files, before->name, before->time);
+		catalog_add(&backup->catalog, files, before->name, before->time);
 	else
-		ledger_add(&backup->ledger, files, name ? name : "", time);
-	ledger_save(&backup->ledger, &backup->unrecorded);
+		catalog_add(&backup->catalog, files, name ? name : "", time);
+	catalog_save(&backup->catalog, &backup->unrecorded);
 	if (backup->unsafe_since == 0)
 		backup->unsafe_since = time;
 	backup->freezes = backup->surveyed = 0;
@@ -434,7 +434,7 @@ static int await_space(struct finish *finish, const struct error *problem)
 static int check_finish(struct finish *finish, struct error *err)
 {
 	struct backup *backup = finish->backup;
-	const struct generation *newest = &backup->ledger.entries[backup->ledger.count - 1];
+	const struct generation *newest = &backup->catalog.entries[backup->catalog.count - 1];
 	size_t available = 0;
 
 	if (clock_now() > finish->deadline)
@@ -497,7 +497,7 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	int status;
 
 	stop_copiers(backup);
-	if (!backup->ledger.count)
+	if (!backup->catalog.count)
 		return 0;
 	backup->finishes = true;
 	backup->surveyed = 0;
@@ -521,9 +521,9 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	if (status > 0 && end != BACKUP_LEAVE) {
 		fanout_all(backup->count, backup->env.width, finish_store, &finish, NULL,
 			   IGNORE_ERROR);
-		owned_remove(backup->ledger.store, BACKUP_STORE_KIND, NULL, IGNORE_ERROR);
+		owned_remove(backup->catalog.store, BACKUP_STORE_KIND, NULL, IGNORE_ERROR);
 		backup_assess(backup, UINT64_MAX);
-		ledger_save(&backup->ledger, IGNORE_ERROR);
+		catalog_save(&backup->catalog, IGNORE_ERROR);
 		backup_publish(backup);
 	}
 	return status < 0 ? -1 : 0;
@@ -531,8 +531,8 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 
 void backup_list_held(const struct backup *backup, struct output_files *out)
 {
-	for (size_t i = 0; i < backup->ledger.home.count; i++) {
-		const struct output_file *file = &backup->ledger.home.entries[i];
+	for (size_t i = 0; i < backup->catalog.home.count; i++) {
+		const struct output_file *file = &backup->catalog.home.entries[i];
 		SCOPED_FREE char *name = path_join(backup->env.home, file->name);
 
 		if (backup_holders(backup, file, NULL))
@@ -548,7 +548,7 @@ void backup_free(struct backup *backup)
 	for (size_t i = 0; i < backup->count; i++)
 		release_host(&backup->hosts[i]);
 	upload_tree_release(&backup->tree);
-	ledger_release(&backup->ledger);
+	catalog_release(&backup->catalog);
 	json_free(backup->garbage);
 	json_free(backup->here);
 	pthread_mutex_destroy(&backup->surveying);

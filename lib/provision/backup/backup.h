@@ -11,46 +11,11 @@
 #ifndef DSTRAIN_LIB_PROVISION_BACKUP_BACKUP_H
 #define DSTRAIN_LIB_PROVISION_BACKUP_BACKUP_H
 
-#include <stddef.h>
-#include <stdint.h>
+#include "lib/provision/backup/backup_env.h"
 
-#include "lib/protocol/backup_store.h"
-
-struct alerts;
 struct backup;
 struct control_server;
 struct host_sessions;
-struct opt_texts;
-struct provision_files;
-
-/* Flags of a generation's files, in addition to enum output_flag. A generation can be restored
- * without either kind. */
-enum {
-	BACKUP_SPARE = 1 << 18, /* it travels when there is time, like an older checkpoint */
-	BACKUP_NEAR = 1 << 19,	/* it stays on its host until backup_finish */
-};
-
-/* A file whose name is this prefix and NAME goes to HOME.NAME, and is never removed from there. */
-#define BACKUP_BESIDE "../"
-bool backup_is_beside(const char *name);
-
-/* All borrowed until backup_free. */
-struct backup_env {
-	enum backup_kind kind;
-	const char *run_dir;
-	const char *home; /* its subdirectory that gets the files of each generation that arrives */
-	const struct opt_texts *patterns;    /* select the files there; may be NULL */
-	const char *id;			     /* of the stores; see workdir.h */
-	const struct provision_files *files; /* for links and ports; NULL on a coordinator */
-	const char *coordinator;	     /* the name of this machine if it is one, or NULL */
-	size_t width;			     /* hosts served in parallel */
-	struct alerts *alerts;		     /* may be NULL */
-	/* Called on another thread after `home` has changed; may be NULL. */
-	void (*arrived)(void *arg);
-	void *arg;
-	bool is_private; /* hosts do not pass files to each other */
-	bool resumes;
-};
 
 /* Reads the generations of a resumed run, and finishes an interrupted commit. Files that the user
  * has added to `home`, changed or removed there, change in all generations. */
@@ -65,10 +30,6 @@ void backup_refresh(struct backup *backup); /* finds that out again */
  * missing SPARE and NEAR files. Those in `home` are flagged SHARES. If there was a newer one,
  * describes it, and returns -1 if it was safe on hosts, or else 1. */
 int backup_newest(struct backup *backup, struct output_files *out, struct error *err);
-/* While paused: puts wanted[i], files of that generation, into the store of session i. They come
- * from other hosts if possible. Returns the number of failures, as provision_hosts does. */
-size_t backup_supply(struct backup *backup, const struct host_sessions *sessions,
-		     const struct output_files *wanted, int *status, struct error *errors);
 /* Forgets all other hosts and all generations after backup_newest, and begins to copy. */
 int backup_start(struct backup *backup, const struct host_sessions *sessions, struct error *err);
 

@@ -21,6 +21,7 @@ enum { BULK_BYTES = 16 << 10 };
 struct fetch {
 	struct backup *backup;
 	struct output_files *wanted; /* [count]; `modified_ns` is the number of bytes held */
+	uint64_t *bytes;	     /* [count] */
 };
 
 /* Returns 1 if the host's object is damaged. A partial file stays after other failures. */
@@ -59,7 +60,7 @@ static int fetch_from(void *arg, size_t i, struct error *err)
 
 	if (!wanted->count)
 		return 0;
-	client.is_bulk = output_files_bytes(wanted, 0) >= BULK_BYTES;
+	client.is_bulk = fetch->bytes[i] >= BULK_BYTES;
 	if (!backup->far.is_moving) /* before an attempt */
 		client.stop = stop_flag();
 	client.received = &backup->received;
@@ -68,7 +69,7 @@ static int fetch_from(void *arg, size_t i, struct error *err)
 		status = output_send_list(&client.stream, wanted, OUTPUT_WANT, NULL, err);
 	for (size_t k = 0; k < wanted->count && status == 0; k++) {
 		object.name = wanted->entries[k].digest;
-		status = receive_object(&client.stream, backup->ledger.store, &wanted->entries[k],
+		status = receive_object(&client.stream, backup->catalog.store, &wanted->entries[k],
 					err);
 	}
 	output_client_close(&client);
@@ -109,11 +110,11 @@ static int copy_committed(const char *store, struct output_file file, const char
 	return status;
 }
 
-/* The last holder is usually the second host, which spares the link of rank 0. */
+/* The holders share the work. The last is usually the second host, which spares rank 0's link. */
 static int choose_source(struct fetch *fetch, struct output_file file, struct error *err)
 {
 	struct backup *backup = fetch->backup;
-	SCOPED_FREE char *path = backup_store_object(backup->ledger.store, file.digest);
+	SCOPED_FREE char *path = backup_store_object(backup->catalog.store, file.digest);
 	SCOPED_FREE char *partial = xasprintf("%s.part", path);
 	SCOPED_FREE char *own = xstrdup(json_get_text_or(backup->here, file.digest, ""));
 	size_t source = 0;
@@ -123,12 +124,17 @@ static int choose_source(struct fetch *fetch, struct output_file file, struct er
 		return 0;
 	if (own[0]) {
 		pthread_mutex_unlock(&backup->lock);
-		status = copy_committed(backup->ledger.store, file, own, err);
+		status = copy_committed(backup->catalog.store, file, own, err);
 		pthread_mutex_lock(&backup->lock);
 		return status;
 	}
 	if (!backup_holders(backup, &file, &source))
 		return error_set(err, "no reachable host has '%s'", file.name);
+	for (size_t i = source; i-- > 0 && file.size >= BULK_BYTES;)
+		if (backup_host_has(&backup->hosts[i], &file) &&
+		    fetch->bytes[i] < fetch->bytes[source])
+			source = i;
+	fetch->bytes[source] += file.size;
 	file.modified_ns = 0;
 	file_size(&file.modified_ns, partial, IGNORE_ERROR);
 	backup->received += file.modified_ns;
@@ -141,11 +147,12 @@ int backup_fetch(struct backup *backup, const struct output_files *files, struct
 {
 	SCOPED_FREE struct output_files *wanted = xcalloc(backup->count, sizeof(*wanted));
 	SCOPED_JSON struct json *seen = json_object_new();
-	struct fetch fetch = { backup, wanted };
+	SCOPED_FREE uint64_t *bytes = xcalloc(backup->count, sizeof(*bytes));
+	struct fetch fetch = { backup, wanted, bytes };
 	int status = 0;
 
-	if (ledger_check(&backup->ledger, err) < 0 ||
-	    backup_store_create(backup->ledger.store, err) < 0)
+	if (catalog_check(&backup->catalog, err) < 0 ||
+	    backup_store_create(backup->catalog.store, err) < 0)
 		return -1;
 	backup->received = backup->expected = 0;
 	for (size_t i = 0; i < files->count && status == 0; i++) {
@@ -189,24 +196,24 @@ static void postpone(struct output_files *files)
 int backup_copy_home(struct backup *backup, struct output_files *files, struct error *err)
 {
 	SCOPED(output_files_release) struct output_files missing = { 0 };
-	struct ledger *ledger = &backup->ledger;
+	struct catalog *catalog = &backup->catalog;
 	int status;
 
 	if (!backup->brings_all)
 		postpone(files);
 	missing = output_files_copy(files);
 	output_files_omit(&missing, OUTPUT_SHARES);
-	if (!missing.count && files->count == ledger->home.count)
+	if (!missing.count && files->count == catalog->home.count)
 		return 0;
 	if (backup_fetch(backup, &missing, err) < 0)
 		return -1;
 	pthread_mutex_unlock(&backup->lock);
-	status = ledger_stage(ledger, files, err);
+	status = catalog_stage(catalog, files, err);
 	pthread_mutex_lock(&backup->lock);
-	if (status < 0 || ledger_commit(ledger, files, err) < 0)
+	if (status < 0 || catalog_commit(catalog, files, err) < 0)
 		return -1;
 	for (size_t i = 0; i < missing.count; i++)
-		backup_store_drop(ledger->store, missing.entries[i].digest);
+		backup_store_drop(catalog->store, missing.entries[i].digest);
 	pthread_mutex_unlock(&backup->lock);
 	if (backup->env.arrived)
 		backup->env.arrived(backup->env.arg);

@@ -6,8 +6,8 @@
 #include <stdatomic.h>
 
 #include "lib/base/error.h"
-#include "lib/provision/backup/backup.h"
-#include "lib/provision/backup/ledger.h"
+#include "lib/provision/backup/backup_env.h"
+#include "lib/provision/backup/catalog.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/upload/upload_tree.h"
 
@@ -53,7 +53,7 @@ struct backup {
 
 	pthread_mutex_t surveying;
 	pthread_mutex_t lock; /* of all that follows */
-	struct ledger ledger;
+	struct catalog catalog;
 	struct json *here;    /* the path on this machine of each digest */
 	struct json *garbage; /* its keys are digests that may be unused */
 	uint64_t surveys;
@@ -64,7 +64,7 @@ struct backup {
 	double unsafe_since;	     /* Unix time of the oldest work that is not safe; 0: none */
 	double warned_s;	     /* its age at the last warning */
 	struct error delay;	     /* why it is not frozen */
-	struct error unrecorded;     /* why the ledger is not saved */
+	struct error unrecorded;     /* why the catalog is not saved */
 	struct backup_pace paces[2]; /* without and with a copy in progress */
 	uint64_t step;
 	double polled;

@@ -63,9 +63,9 @@ struct generation *backup_whole(const struct backup *backup, uint64_t number)
 {
 	struct generation *found = NULL;
 
-	for (size_t i = 0; i < backup->ledger.count && !(found && found->number == number); i++)
-		if (backup->ledger.entries[i].is_whole)
-			found = &backup->ledger.entries[i];
+	for (size_t i = 0; i < backup->catalog.count && !(found && found->number == number); i++)
+		if (backup->catalog.entries[i].is_whole)
+			found = &backup->catalog.entries[i];
 	return found;
 }
 
@@ -77,7 +77,7 @@ struct output_files backup_available(const struct backup *backup,
 
 	for (struct output_file *file = files.entries; file < files.entries + files.count; file++) {
 		file->flags &= ~(uint32_t)OUTPUT_SHARES;
-		if (ledger_is_home(&backup->ledger, file))
+		if (catalog_is_home(&backup->catalog, file))
 			file->flags |= OUTPUT_SHARES;
 		if (!(file->flags & BACKUP_OPTIONAL) || file->flags & OUTPUT_GONE ||
 		    !generation->is_surveyed || backup_can_get(backup, file))
@@ -129,7 +129,7 @@ static void assess(const struct backup *backup, struct generation *generation)
 		if (file->flags & BACKUP_OPTIONAL)
 			continue;
 		generation->is_whole &= backup_can_get(backup, file);
-		generation->is_home &= ledger_is_home(&backup->ledger, file);
+		generation->is_home &= catalog_is_home(&backup->catalog, file);
 		generation->is_safe &= json_get(backup->here, file->digest) ||
 				       backup_holders(backup, file, NULL) > 1;
 	}
@@ -140,20 +140,20 @@ static void assess(const struct backup *backup, struct generation *generation)
 static void list_here(struct backup *backup)
 {
 	SCOPED(output_files_release) struct output_files objects = { 0 };
-	struct ledger *ledger = &backup->ledger;
+	struct catalog *catalog = &backup->catalog;
 
 	json_free(backup->here);
 	backup->here = json_object_new();
-	ledger_verify(ledger);
-	for (size_t i = 0; i < ledger->home.count; i++) {
-		SCOPED_FREE char *path = ledger_home_path(ledger, ledger->home.entries[i].name);
+	catalog_verify(catalog);
+	for (size_t i = 0; i < catalog->home.count; i++) {
+		SCOPED_FREE char *path = catalog_home_path(catalog, catalog->home.entries[i].name);
 
-		json_add_text(backup->here, ledger->home.entries[i].digest, path);
+		json_add_text(backup->here, catalog->home.entries[i].digest, path);
 	}
-	backup_store_list(&objects, ledger->store);
+	backup_store_list(&objects, catalog->store);
 	for (size_t i = 0; i < objects.count; i++) {
 		SCOPED_FREE char *path =
-			backup_store_object(ledger->store, objects.entries[i].name);
+			backup_store_object(catalog->store, objects.entries[i].name);
 
 		json_add_text(backup->here, objects.entries[i].name, path);
 	}
@@ -162,9 +162,9 @@ static void list_here(struct backup *backup)
 void backup_assess(struct backup *backup, uint64_t newest)
 {
 	list_here(backup);
-	for (size_t i = 0; i < backup->ledger.count; i++)
-		if (backup->ledger.entries[i].number <= newest)
-			assess(backup, &backup->ledger.entries[i]);
+	for (size_t i = 0; i < backup->catalog.count; i++)
+		if (backup->catalog.entries[i].number <= newest)
+			assess(backup, &backup->catalog.entries[i]);
 }
 
 /* Keeps the generations in transit, and the newest of each kind: any, whole, safe now, safe before
@@ -172,11 +172,11 @@ void backup_assess(struct backup *backup, uint64_t newest)
 static void retire(struct backup *backup, struct json *used)
 {
 	bool whole = false, safe = false, placed = false, home = false;
-	struct ledger *ledger = &backup->ledger;
+	struct catalog *catalog = &backup->catalog;
 
-	for (size_t i = ledger->count; i-- > 0;) {
-		const struct generation *it = &ledger->entries[i];
-		bool is_used = i + 1 == ledger->count || (it->is_whole && !whole) ||
+	for (size_t i = catalog->count; i-- > 0;) {
+		const struct generation *it = &catalog->entries[i];
+		bool is_used = i + 1 == catalog->count || (it->is_whole && !whole) ||
 			       (it->is_safe && !safe) || (it->places.count && !placed) ||
 			       it->number == backup->near.number ||
 			       it->number == backup->far.number;
@@ -191,15 +191,16 @@ static void retire(struct backup *backup, struct json *used)
 		if (!is_used)
 			backup_condemn(backup, &it->files);
 		if (!stays)
-			ledger_remove(ledger, i);
+			catalog_remove(catalog, i);
 	}
 }
 
 static const struct generation *newest_safe(const struct backup *backup, bool at_home)
 {
-	for (size_t i = backup->ledger.count; i-- > 0;)
-		if (at_home ? backup->ledger.entries[i].is_home : backup->ledger.entries[i].is_safe)
-			return &backup->ledger.entries[i];
+	for (size_t i = backup->catalog.count; i-- > 0;)
+		if (at_home ? backup->catalog.entries[i].is_home
+			    : backup->catalog.entries[i].is_safe)
+			return &backup->catalog.entries[i];
 	return NULL;
 }
 
@@ -229,7 +230,7 @@ void backup_publish(const struct backup *backup)
 	SCOPED_JSON struct json *json = json_object_new();
 	struct error warning;
 
-	if (backup->unrecorded.text[0] || (!backup->ledger.count && !backup->unsafe_since))
+	if (backup->unrecorded.text[0] || (!backup->catalog.count && !backup->unsafe_since))
 		return;
 	if (safe && output_files_bytes(&safe->files, BACKUP_OPTIONAL)) {
 		json_add_text(json, "name", safe->name);
@@ -247,10 +248,10 @@ void backup_publish(const struct backup *backup)
 static void update_risk(struct backup *backup)
 {
 	const struct generation *safe = newest_safe(backup, false);
-	const struct ledger *ledger = &backup->ledger;
-	double latest = ledger->count ? ledger->entries[ledger->count - 1].time : 0;
+	const struct catalog *catalog = &backup->catalog;
+	double latest = catalog->count ? catalog->entries[catalog->count - 1].time : 0;
 
-	if (backup->unrecorded.text[0] || !ledger->count)
+	if (backup->unrecorded.text[0] || !catalog->count)
 		return;
 	if (safe && safe->time == latest && !backup->delay.text[0])
 		backup->unsafe_since = backup->warned_s = 0;
@@ -261,7 +262,7 @@ static void update_risk(struct backup *backup)
 }
 
 /* A file that is being frozen may have the digest of an unused one. Objects also stay while the
- * stored ledger may refer to them. */
+ * stored catalog may refer to them. */
 static void conclude(struct backup *backup, uint64_t newest, struct output_files *unused)
 {
 	SCOPED_JSON struct json *used = json_object_new();
@@ -269,9 +270,9 @@ static void conclude(struct backup *backup, uint64_t newest, struct output_files
 	backup_assess(backup, newest);
 	retire(backup, used);
 	backup->unrecorded.text[0] = '\0';
-	backup->sweeps =
-		(!backup->ledger.count || ledger_save(&backup->ledger, &backup->unrecorded) == 0) &&
-		backup->freezes == 0;
+	backup->sweeps = (!backup->catalog.count ||
+			  catalog_save(&backup->catalog, &backup->unrecorded) == 0) &&
+			 backup->freezes == 0;
 	update_risk(backup);
 	backup_publish(backup);
 	for (const char *key; backup->sweeps && (key = json_next_key(backup->garbage, NULL));) {
@@ -281,7 +282,7 @@ static void conclude(struct backup *backup, uint64_t newest, struct output_files
 		if (json_get(used, digest))
 			continue;
 		output_files_add(unused, &(struct output_file){ .name = digest });
-		backup_store_drop(backup->ledger.store, digest);
+		backup_store_drop(backup->catalog.store, digest);
 	}
 }
 
@@ -320,8 +321,8 @@ static void list_stores(struct inventory *inventory)
 
 static void survey_locked(struct backup *backup)
 {
-	const struct ledger *ledger = &backup->ledger;
-	uint64_t newest = ledger->count ? ledger->entries[ledger->count - 1].number : 0;
+	const struct catalog *catalog = &backup->catalog;
+	uint64_t newest = catalog->count ? catalog->entries[catalog->count - 1].number : 0;
 	SCOPED_FREE struct output_client *clients = xcalloc(backup->count, sizeof(*clients));
 	struct inventory inventory = { backup, .clients = clients };
 
@@ -329,7 +330,7 @@ static void survey_locked(struct backup *backup)
 	backup->surveys++;
 	for (size_t i = 0; i < backup->count; i++)
 		clients[i] = backup_client(backup, &backup->hosts[i]);
-	if (ledger->count || json_size(backup->garbage))
+	if (catalog->count || json_size(backup->garbage))
 		list_stores(&inventory);
 	if (!backup->stop)
 		conclude(backup, newest, &inventory.unused);

@@ -6,6 +6,7 @@
 #include "lib/base/units.h"
 #include "lib/protocol/output_names.h"
 #include "lib/provision/backup/backup.h"
+#include "lib/provision/backup/backup_near.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/output_pass.h"
 #include "lib/provision/outputs/output_save.h"

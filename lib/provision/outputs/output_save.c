@@ -6,7 +6,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/output_names.h"
-#include "lib/provision/backup/backup.h"
+#include "lib/provision/backup/backup_env.h"
 #include "lib/provision/outputs/output_flags.h"
 
 #define TOGETHER_S 2.0 /* files that end so close to each other may end in either order */

@@ -612,20 +612,25 @@ void outputs_end(struct outputs *outputs, enum output_moment moment, struct cont
 	seat(outputs, &outputs->round, NULL);
 }
 
-/* After a stop or a failure, large files stay on the hosts for the next start. */
+bool outputs_stay(const struct outputs *outputs)
+{
+	SCOPED(output_files_release) struct output_files files = { 0 };
+
+	if (outputs && outputs->is_pending && outputs->moment != OUTPUT_FINISHED)
+		backup_newest(outputs->round.backup, &files, IGNORE_ERROR);
+	return output_files_bytes(&files, 0) >= KEPT_BYTES;
+}
+
 void outputs_finish(struct outputs *outputs, const struct host_sessions *sessions,
 		    struct control_server *server)
 {
-	SCOPED(output_files_release) struct output_files files = { 0 };
 	const struct output_round *round = &outputs->round;
+	bool keeps = outputs_stay(outputs);
 	struct error err;
-	bool keeps;
 
 	if (!outputs->is_pending)
 		return;
 	outputs->is_pending = false;
-	backup_newest(round->backup, &files, IGNORE_ERROR);
-	keeps = outputs->moment != OUTPUT_FINISHED && output_files_bytes(&files, 0) >= KEPT_BYTES;
 	if (backup_finish(round->backup, keeps ? BACKUP_KEEP : BACKUP_REMOVE,
 			  outputs->cancelled ? 0 : INFINITY, server, &err) < 0) {
 		log_warn("cannot copy the latest outputs: %s", err.text);

@@ -59,7 +59,10 @@ void outputs_poll(struct outputs *outputs, uint64_t step);
 /* After the workers have exited: freezes the outputs, while serving `server`. A further signal
  * cancels that. Does nothing unless outputs_begin succeeded. */
 void outputs_end(struct outputs *outputs, enum output_moment moment, struct control_server *server);
-/* Unless the program restarts at once: waits until the outputs are on this machine, and sets
+/* True if the program has ended early with large outputs, which stay on the hosts for its next
+ * start. That start need not wait for outputs_finish. Accepts NULL. */
+bool outputs_stay(const struct outputs *outputs);
+/* Waits until the outputs are on this machine, and sets
  * `is_collected` for the hosts whose directories are no longer needed. */
 void outputs_finish(struct outputs *outputs, const struct host_sessions *sessions,
 		    struct control_server *server);

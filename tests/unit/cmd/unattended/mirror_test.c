@@ -10,7 +10,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/provision/backup/backup.h"
-#include "lib/provision/backup/ledger.h"
+#include "lib/provision/backup/catalog.h"
 #include "tests/support/scratch.h"
 
 #define SHELL(command) assert_int_equal(system(command), 0)
@@ -87,12 +87,12 @@ static void record(int number)
 	SCOPED_FREE char *touch =
 		xasprintf("find source -newermt @2000 -exec touch -hd @1000.%03d {} +", number);
 	const struct backup_env env = { .run_dir = "source", .home = "outputs", .resumes = true };
-	struct ledger ledger;
+	struct catalog catalog;
 
 	SHELL(touch);
-	ledger_open(&ledger, &env);
-	assert_int_equal(ledger_save(&ledger, IGNORE_ERROR), 0);
-	ledger_release(&ledger);
+	catalog_open(&catalog, &env);
+	assert_int_equal(catalog_save(&catalog, IGNORE_ERROR), 0);
+	catalog_release(&catalog);
 	SHELL(touch);
 }
 

@@ -1,7 +1,7 @@
 /* The generations of a backup, and the files of the one on this machine. The record in the run
  * directory also serves as the journal of a commit. */
-#ifndef DSTRAIN_LIB_PROVISION_BACKUP_LEDGER_H
-#define DSTRAIN_LIB_PROVISION_BACKUP_LEDGER_H
+#ifndef DSTRAIN_LIB_PROVISION_BACKUP_CATALOG_H
+#define DSTRAIN_LIB_PROVISION_BACKUP_CATALOG_H
 
 #include "lib/config/opt.h"
 #include "lib/protocol/output_files.h"
@@ -17,7 +17,7 @@ struct generation {
 	bool is_surveyed, is_whole, is_safe, is_home;
 };
 
-struct ledger {
+struct catalog {
 	const struct backup_env *env;
 	char *path, *store;
 	int work;		    /* RUN/work, which is locked during a commit */
@@ -28,25 +28,26 @@ struct ledger {
 	bool commits;
 };
 
-void ledger_open(struct ledger *ledger, const struct backup_env *env);
+void catalog_open(struct catalog *catalog, const struct backup_env *env);
 /* False if the run directory no longer has a whole generation. May first complete a commit. */
-bool ledger_has_outputs(const char *run_dir, bool completes);
+bool catalog_has_outputs(const char *run_dir, bool completes);
 /* Fails if the run directory has been removed or replaced. */
-int ledger_check(const struct ledger *ledger, struct error *err);
-int ledger_save(const struct ledger *ledger, struct error *err);
-struct generation *ledger_add(struct ledger *ledger, const struct output_files *files,
-			      const char *name, double time);
-void ledger_remove(struct ledger *ledger, size_t i);
-void ledger_release(struct ledger *ledger);
+int catalog_check(const struct catalog *catalog, struct error *err);
+int catalog_save(const struct catalog *catalog, struct error *err);
+struct generation *catalog_add(struct catalog *catalog, const struct output_files *files,
+			       const char *name, double time);
+void catalog_remove(struct catalog *catalog, size_t i);
+void catalog_release(struct catalog *catalog);
 
-char *ledger_home_path(const struct ledger *ledger, const char *name); /* caller frees */
-bool ledger_is_home(const struct ledger *ledger, const struct output_file *file);
+char *catalog_home_path(const struct catalog *catalog, const char *name); /* caller frees */
+bool catalog_is_home(const struct catalog *catalog, const struct output_file *file);
 /* Forgets the committed files that have since been changed or removed. */
-void ledger_verify(struct ledger *ledger);
+void catalog_verify(struct catalog *catalog);
 /* Creates temporary files from the store for those that are not flagged SHARES, which means home.
  */
-int ledger_stage(const struct ledger *ledger, const struct output_files *files, struct error *err);
-/* Replaces the committed files with the staged ones. After a crash, ledger_open completes that. */
-int ledger_commit(struct ledger *ledger, const struct output_files *files, struct error *err);
+int catalog_stage(const struct catalog *catalog, const struct output_files *files,
+		  struct error *err);
+/* Replaces the committed files with the staged ones. After a crash, catalog_open completes that. */
+int catalog_commit(struct catalog *catalog, const struct output_files *files, struct error *err);
 
 #endif
