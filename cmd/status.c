@@ -101,6 +101,7 @@ static void print_run(const struct run *run)
 {
 	struct table table = { .align = "ll" };
 	const char *error = json_get_text(run->facts, "error");
+	const struct json *saving = json_get(run->facts, "saving");
 	SCOPED_FREE char *copy = safe_copy_show(run->facts);
 
 	table_add_pair(&table, "run", "%s", run->dir);
@@ -115,6 +116,10 @@ static void print_run(const struct run *run)
 	table_add_pair(&table, "started", "%s",
 		       moment_show(json_get_real(run->facts, "started", 0)).text);
 	add_training(&table, run->facts, run->live);
+	if (json_get_count(saving, "total", 0))
+		table_add_pair(&table, "copying home", "%s of %s",
+			       units_show_bytes(json_get_real(saving, "bytes", 0)).text,
+			       units_show_bytes(json_get_real(saving, "total", 0)).text);
 	if (copy)
 		table_add_pair(&table, "safe copy", "%s", copy);
 	add_text(&table, json_get(run->facts, "backup"), "warning", "warning");

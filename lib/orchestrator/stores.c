@@ -191,6 +191,8 @@ char *stores_find(struct stores *stores, struct manifest *manifest, struct error
 		seat_former(stores);
 	if (stores->backup && backup_newest(stores->backup, &files, &stores->missed) < 0)
 		log_warn("%s", stores->missed.text);
+	else
+		stores->missed.text[0] = '\0';
 	step = last_step(&files);
 	if (step &&
 	    (collect_last_step(arrived) != installed_step(stores) || !rundir_last_step(run_dir)))

@@ -126,3 +126,37 @@ bytes() { # rx|tx HOST
 	done
 	[ -L run/outputs/out ]
 }
+
+@test "older checkpoints return to hosts whose directories have been removed" {
+	echo 'echo found step-*; for n in 1 2; do [ $RANK = 1 ] || [ -e step-$n.pt ] || echo $n >step-$n.pt; done' >work.sh
+	user run --launch -H h1,h2 --run-dir run -- sh work.sh
+	user resume run
+	assert_equal "$(tail -n 1 run/logs/rank-1.log)" 'found step-1.pt step-2.pt'
+	assert_equal "$(ls run/outputs)" $'step-1.pt\nstep-2.pt'
+}
+
+@test "a save with a part on a lost host is restored only once that host is back" {
+	cat >work.sh <<-'END'
+		save() { mkdir step-$1; echo $1 >step-$1/rank$RANK.pt; [ $RANK = 1 ] || echo $1 >latest.txt; }
+		[ ! -e latest.txt ] || exec echo step-$(cat latest.txt)/*
+		echo ready
+		until rm /tmp/begin 2>/dev/null; do sleep 0.05; done
+		save 1
+		until rm /tmp/seen 2>/dev/null; do sleep 0.05; done
+		save 2
+		echo saved
+		exec sleep 600
+	END
+	begin_command --launch -H h2,h1 --set outputs_every=1h --patience 0s -- sh work.sh
+	for rank in 0 1; do until_true grep -q ready run/logs/rank-$rank.log; done
+	touch "$LAB_DIR/$LAB_NAME"/{h1,h2}/tmp/begin
+	until_true test -s run/outputs/step-1/rank1.pt
+	for host in h1 h2; do lab exec $host touch /tmp/seen; done
+	for rank in 0 1; do until_true grep -q saved run/logs/rank-$rank.log; done
+	lab link h1 down
+	wait "$pid" || assert_equal $? 3
+	assert_equal "$(cat run/outputs/latest.txt)" 1
+	lab link h1 up
+	user resume run
+	assert_equal "$(tail -n 1 run/logs/rank-0.log)" 'step-2/rank0.pt step-2/rank1.pt'
+}

@@ -115,7 +115,7 @@ static void find_places(const struct backup *backup, struct generation *generati
 		if (holds && strcmp(host->session.host->name, self) != 0)
 			opt_texts_add(&generation->places, host->session.host->name);
 	}
-	if (generation->is_home)
+	if (generation->is_home || generation->places.count < 2)
 		opt_texts_add(&generation->places, self);
 }
 

@@ -174,6 +174,7 @@ void output_restore(struct output_round *round, const struct output_round *befor
 		    const struct host_sessions *sessions)
 {
 	size_t count = sessions->count;
+	const struct output_file *newest;
 	SCOPED_FREE struct output_files *lists = xcalloc(3 * count, sizeof(*lists));
 	struct restoration all = { { .round = round, .moment = OUTPUT_INTERRUPTED },
 				   before,
@@ -189,7 +190,10 @@ void output_restore(struct output_round *round, const struct output_round *befor
 		choose_wanted(&all, all.pass.copies.entries[i]);
 	if (supply(&all, sessions))
 		output_pass_run(&all.pass, restore_host);
-	round->is_first &= !output_save_newest(&all.pass.copies, 0);
+	newest = output_save_newest(&all.pass.copies, 0);
+	if (newest)
+		log_info("the newest saved file is '%s'", newest->name);
+	round->is_first &= !newest;
 	output_pass_end(&all.pass);
 	for (size_t i = 0; i < 3 * count; i++)
 		output_files_release(&lists[i]);

@@ -58,6 +58,16 @@ static void forget_lost(const struct output_pass *pass, struct output_host *host
 	}
 }
 
+/* A save that lacked the parts of a lost host may be whole once all hosts are back. */
+static void forget_doubts(const struct output_round *round)
+{
+	for (size_t i = 0; i < round->count; i++)
+		if (!output_host_takes_part(&round->hosts[i]))
+			return;
+	for (size_t i = 0; i < round->count; i++)
+		output_files_omit(&round->hosts[i].known, OUTPUT_DOUBTFUL);
+}
+
 static bool has_changed(const struct output_host *host, const struct output_file *file)
 {
 	const struct output_file *known = file ? output_files_find(&host->known, file->name) : NULL;
@@ -164,7 +174,7 @@ static size_t count_flagged(const struct output_host *host, uint32_t flags, cons
 }
 
 /* Lists the copies that a host has removed, or that have made room for newer files. A host that has
- * lost its directory removes only superseded checkpoints. */
+ * lost its directory has removed nothing. */
 static struct output_files find_removed(const struct output_pass *pass)
 {
 	struct output_files removed = { 0 };
@@ -178,8 +188,8 @@ static struct output_files find_removed(const struct output_pass *pass)
 			const struct output_file *now = output_files_find(&host->listed, copy.name);
 
 			if (output_host_takes_part(host) && !is_shared(pass, host) &&
-			    (host->is_intact || copy.flags & BACKUP_SPARE) &&
-			    output_file_same(was, &copy) && !(was->flags & OUTPUT_OVERRULED) &&
+			    host->is_intact && output_file_same(was, &copy) &&
+			    !(was->flags & OUTPUT_OVERRULED) &&
 			    (!now || (now->flags & OUTPUT_LEFT && output_file_same(now, &copy))))
 				copy.flags |= OUTPUT_GONE;
 		}
@@ -300,7 +310,8 @@ static struct output_files allow_removals(const struct output_pass *pass,
 		allows = kept && kept->modified_ns >= last->modified_ns &&
 			 (kept->flags & OUTPUT_WANTED || pass->moment == OUTPUT_FINISHED);
 	for (size_t i = 0; i < removed.count && !allows; i++)
-		if (!(removed.entries[i].flags & BACKUP_SPARE) || !kept)
+		if (!(removed.entries[i].flags & BACKUP_SPARE) || !kept ||
+		    pass->moment == OUTPUT_ABANDONED)
 			removed.entries[i].flags |= OUTPUT_DEFERRED;
 	output_files_omit(&removed, OUTPUT_DEFERRED);
 	return removed;
@@ -521,6 +532,8 @@ enum output_result output_round_collect(struct output_round *round, enum output_
 	enum output_result result;
 
 	output_pass_begin(&pass);
+	if (moment == OUTPUT_ABANDONED && !round->complete)
+		forget_doubts(round);
 	for (size_t i = 0; i < round->count; i++) {
 		if (output_pass_is_mixed(&pass, &round->hosts[i]))
 			omit_users(&pass, &round->hosts[i]);

@@ -58,7 +58,8 @@ static bool is_added(const struct output_save *save, const struct output_file *f
 static bool is_pointer(const struct output_file *file)
 {
 	return file->size < JITTER_BYTES &&
-	       (strstr(path_base(file->name), "last") || strstr(path_base(file->name), "latest"));
+	       (file->flags & OUTPUT_INNER_LINK || strstr(path_base(file->name), "last") ||
+		strstr(path_base(file->name), "latest"));
 }
 
 /* Flags the changed files that are of no use without `part`. */
@@ -72,10 +73,13 @@ static void doubt_with(const struct output_save *save, const struct output_file 
 
 		if (!(file->flags & OUTPUT_WANTED))
 			continue;
-		if (is_numbered)
+		if (save->lacks_writer)
+			belongs = !(file->flags & OUTPUT_LOOSE) || is_pointer(file) ||
+				  is_added(save, file);
+		else if (is_numbered)
 			belongs = output_same_checkpoint(file->name, part->name) ||
 				  (is_pointer(file) && file->modified_ns >= part->modified_ns &&
-				   time_of(file) < time_of(part) + TOGETHER_S);
+				   (!save->is_over || time_of(file) < time_of(part) + TOGETHER_S));
 		else
 			belongs = !(file->flags & OUTPUT_LOOSE) && !is_added(save, file) &&
 				  (output_same_directory(file->name, part->name) ||
@@ -233,7 +237,7 @@ void output_save_doubt(const struct output_save *save)
 	const struct output_file *part;
 
 	doubt_broken(save);
-	for (int i = 0; i < TRIES || save->lacks_writer; i++) {
+	for (int i = 0; i < TRIES; i++) {
 		part = output_save_newest(save->state, OUTPUT_WANTED);
 		if (!part || !(save->lacks_writer || (!save->is_over && (lacks_files(save, part) ||
 									 awaits_file(save, part)))))

@@ -1,6 +1,8 @@
 /* The rules that decide when a program's save is complete. */
 #include "tests/support/unit.h"
 
+#include <stdio.h>
+
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/provision/backup/backup.h"
