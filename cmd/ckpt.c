@@ -104,6 +104,12 @@ static int ckpt_find(struct listing *listing, const char *path, struct error *er
 	listing->found_count = find_single(path, &listing->found);
 	if (!listing->found_count)
 		listing->found = collect_list(dir, &listing->found_count);
+	if (!listing->found_count && run_file_exists(path, RUNDIR_OUTPUTS))
+		return error_set(
+			err,
+			"no checkpoints found in '%s'; the program's own are in '%s/" RUNDIR_OUTPUTS
+			"'",
+			dir, path);
 	return listing->found_count
 		       ? 0
 		       : error_set(err, "no checkpoints found in '%s/checkpoints'", path);

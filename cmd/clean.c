@@ -132,7 +132,8 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_NEEDED)
 			log_info("%s: did not remove '%s' because it may have the last copy of a "
-				 "run's work; resume that run, or use --force",
+				 "run's work; resume that run, or use --force if `dstrain status` "
+				 "shows all your runs' safe copies on this machine",
 				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_SNAPSHOT)
 			log_info("%s: %s '%s', including any checkpoints or other files that a "

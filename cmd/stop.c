@@ -12,7 +12,10 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/rundir/control_client.h"
+#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
+#include "lib/rundir/safe_copy.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -38,11 +41,18 @@ static int report_command_end(const struct run *run, const struct stop_flags *fl
 	bool as_asked = is_state(run, "stopped") || is_state(run, "done") ||
 			(is_state(run, "aborted") && (flags->now || ran == 0));
 	struct units_text time = units_show_seconds(ran);
+	SCOPED_FREE char *copy = safe_copy_show(run->facts);
 
 	if (asked && !as_asked) {
 		summary_log(run->facts);
 		return EXIT_FAILED;
 	}
+	if (asked && copy)
+		log_info("safe copy: %s", copy);
+	if (asked && run_file_exists(run->dir, RUNDIR_PARTIAL))
+		log_warn("the files of interrupted saves are in '%s/" RUNDIR_PARTIAL
+			 "'; a resume does not use them",
+			 run->dir);
 	if (asked)
 		log_info("%s after %s", run_state(run), time.text);
 	else

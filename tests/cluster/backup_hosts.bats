@@ -149,7 +149,7 @@ bytes() { # rx|tx HOST
 	END
 	begin_command --launch -H h2,h1 --set outputs_every=1h --patience 0s -- sh work.sh
 	for rank in 0 1; do until_true grep -q ready run/logs/rank-$rank.log; done
-	touch "$LAB_DIR/$LAB_NAME"/{h1,h2}/tmp/begin
+	touch "$LAB_DIR/$LAB_NAME"/hosts/{h1,h2}/tmp/begin
 	until_true test -s run/outputs/step-1/rank1.pt
 	for host in h1 h2; do lab exec $host touch /tmp/seen; done
 	for rank in 0 1; do until_true grep -q saved run/logs/rank-$rank.log; done
