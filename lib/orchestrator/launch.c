@@ -517,10 +517,14 @@ static int check_hosts(const struct launch *launch, struct error *err)
 				 what, err);
 }
 
-static enum output_moment moment_of(const struct supervise *supervision, enum supervise_end end)
+static enum output_moment moment_of(const struct supervise *supervision, enum supervise_end end,
+				    const struct error *err)
 {
 	if (end == SUPERVISE_DONE)
 		return OUTPUT_FINISHED;
+	if (end == SUPERVISE_LOST || end == SUPERVISE_ABORTED ||
+	    (end == SUPERVISE_FAILED && err->kind == ERROR_KILLED))
+		return OUTPUT_KILLED;
 	return end == SUPERVISE_STOPPED && supervision->script.exited_cleanly ? OUTPUT_STOPPED
 									      : OUTPUT_INTERRUPTED;
 }
@@ -579,7 +583,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		end = supervise(supervision, err);
 	}
 	if (launch->outputs)
-		outputs_end(launch->outputs, moment_of(supervision, end), supervision->server);
+		outputs_end(launch->outputs, moment_of(supervision, end, err), supervision->server);
 	leave_hosts(start, supervision->channels || only_collects);
 	return end;
 }

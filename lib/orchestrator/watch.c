@@ -64,6 +64,7 @@ static void watch_record(struct watch *w, struct channel *channel, uint32_t rank
 	rejected = own && !failure->diverged && is_rejected(w, channel, why.text);
 	if (!w->own_failure && (own || (!w->rejected && outranks))) {
 		w->failure = why;
+		w->failure.kind = failure->killed ? ERROR_KILLED : ERROR_OWN;
 		w->failing = channel;
 		w->s->nonfinite = failure->diverged || failure->unsendable;
 	}

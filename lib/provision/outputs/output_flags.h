@@ -19,7 +19,8 @@ enum {
 
 enum output_moment {
 	OUTPUT_RUNNING,	    /* it may be writing */
-	OUTPUT_INTERRUPTED, /* it may have been killed while writing */
+	OUTPUT_INTERRUPTED, /* it has failed or was stopped, perhaps while writing */
+	OUTPUT_KILLED,	    /* it was ended at an arbitrary moment */
 	OUTPUT_ABANDONED,   /* likewise, and others may have written on this machine since */
 	OUTPUT_STOPPED,	    /* it has ended early, but not during a save */
 	OUTPUT_FINISHED	    /* it has exited with status 0 on all ranks */

@@ -242,7 +242,9 @@ static bool check_save(struct output_pass *pass, struct output_files *state, dou
 				    .runs = pass->moment == OUTPUT_RUNNING,
 				    .is_over = pass->moment == OUTPUT_STOPPED || round->complete,
 				    .is_first = round->is_first && pass->moment != OUTPUT_RUNNING,
-				    .is_sudden = pass->moment == OUTPUT_ABANDONED,
+				    .is_sudden = pass->moment == OUTPUT_ABANDONED ||
+						 pass->moment == OUTPUT_KILLED ||
+						 round->watch.saves > 0,
 				    .is_stop = stop_signal(),
 				    .tolerance_s = DISORDER_S };
 	enum output_pause pause;

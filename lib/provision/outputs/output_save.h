@@ -17,7 +17,7 @@ struct output_save {
 	bool runs;	/* the program may still be writing */
 	bool is_over;	/* the program has moved on, so the save need not resemble earlier ones */
 	bool is_first;	/* the program was killed before any save was seen to end */
-	bool is_sudden; /* by the loss of a host or of dstrain */
+	bool is_sudden; /* without notice, or amid frequent saves */
 	bool is_stop;	/* or by a stop, at which it may have saved */
 	bool lacks_writer;  /* a host that writes parts of checkpoints is missing */
 	double tolerance_s; /* by which the files of one save may change their order */
