@@ -218,7 +218,8 @@ static struct output_files compose(const struct output_pass *pass,
 	return files;
 }
 
-/* A dropped host writes nothing more, so the others' checkpoints are whole without it. */
+/* A dropped host writes nothing more, so the others' checkpoints are whole without it. Until a save
+ * has been seen, any host may write a part. */
 static void find_missing(const struct output_pass *pass, struct output_save *save)
 {
 	for (size_t i = 0; i < pass->round->count; i++) {
@@ -228,8 +229,7 @@ static void find_missing(const struct output_pass *pass, struct output_save *sav
 		if ((host->session && host->session->is_dropped) ||
 		    (output_host_takes_part(host) && !is_wiped))
 			continue;
-		save->is_sudden = true;
-		save->lacks_writer |= host->writes || (save->runs && pass->round->is_first);
+		save->lacks_writer |= host->writes || pass->round->is_first;
 	}
 }
 
