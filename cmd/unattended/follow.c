@@ -172,7 +172,7 @@ static void check_second(struct follower *follower, const char *alert)
 	struct error why;
 
 	json_remove(status, "backup");
-	if (copied >= newest || !json_get_text(follower->record, "copy") || !follower->copied) {
+	if (copied >= newest || !json_get_text(follower->record, "copy") || follower->copied == 0) {
 		follower->copied = clock_wall();
 		follower->warned_s = 0;
 	}

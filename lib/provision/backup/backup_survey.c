@@ -230,7 +230,7 @@ void backup_publish(const struct backup *backup)
 	SCOPED_JSON struct json *json = json_object_new();
 	struct error warning;
 
-	if (backup->unrecorded.text[0] || (!backup->catalog.count && !backup->unsafe_since))
+	if (backup->unrecorded.text[0] || (!backup->catalog.count && backup->unsafe_since == 0))
 		return;
 	if (safe && output_files_bytes(&safe->files, BACKUP_OPTIONAL)) {
 		json_add_text(json, "name", safe->name);
