@@ -447,8 +447,6 @@ static int check_finish(struct finish *finish, struct error *err)
 		finish->available = available;
 		finish->reached = clock_now();
 	}
-	if (finish->end == BACKUP_LEAVE && newest->is_safe)
-		return 1;
 	*err = backup->far.problem;
 	if (err->kind == ERROR_WRITE)
 		return await_space(finish, err);
@@ -501,7 +499,7 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 		return 0;
 	backup->finishes = true;
 	backup->surveyed = 0;
-	backup->brings_all = end != BACKUP_LEAVE;
+	backup->brings_all = true;
 	backup->far.number = 0;
 	backup->delay.text[0] = '\0';
 	control_handlers(server,
@@ -518,7 +516,7 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	stop_copiers(backup);
 	control_handlers(server, &(struct control_handlers){ report_status, stop_by_server, NULL });
 	log_status(1, "");
-	if (status > 0 && end != BACKUP_LEAVE) {
+	if (status > 0) {
 		fanout_all(backup->count, backup->env.width, finish_store, &finish, NULL,
 			   IGNORE_ERROR);
 		owned_remove(backup->catalog.store, BACKUP_STORE_KIND, NULL, IGNORE_ERROR);

@@ -49,8 +49,7 @@ void backup_delay(struct backup *backup, const char *why);
 void backup_poll(struct backup *backup, uint64_t step);
 
 enum backup_end {
-	BACKUP_LEAVE, /* wait only until the newest generation is safe */
-	BACKUP_KEEP,  /* bring it here, and leave it on the hosts for a resume */
+	BACKUP_KEEP,  /* bring the newest generation here, and leave it on the hosts for a resume */
 	BACKUP_REMOVE /* bring it here, and then remove the stores */
 };
 

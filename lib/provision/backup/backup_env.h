@@ -33,7 +33,6 @@ struct backup_env {
 	/* Called on another thread after `home` has changed; may be NULL. */
 	void (*arrived)(void *arg);
 	void *arg;
-	bool is_private; /* hosts do not pass files to each other */
 	bool resumes;
 };
 

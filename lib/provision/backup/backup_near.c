@@ -155,8 +155,8 @@ int backup_copy_near(struct backup *backup, struct output_files *files, struct e
 	struct pairs pairs = { backup, single };
 	int status;
 
-	if (!backup->env.files || backup->env.is_private || backup->count < 2 ||
-	    !has_ports(backup) || output_files_bytes(files, 0) < SMALL_BYTES ||
+	if (!backup->env.files || backup->count < 2 || !has_ports(backup) ||
+	    output_files_bytes(files, 0) < SMALL_BYTES ||
 	    (!find_single(&pairs, files, 0) && !find_single(&pairs, files, BACKUP_SPARE)))
 		return 0;
 	pthread_mutex_unlock(&backup->lock);
@@ -194,7 +194,7 @@ static size_t supply_remote(struct backup *backup, const struct host_sessions *s
 			spread_want(&spread, k, file, path);
 			bytes += path[0] ? file->size : SMALL_BYTES;
 		}
-	spread.upload.is_direct = bytes < SMALL_BYTES || backup->env.is_private;
+	spread.upload.is_direct = bytes < SMALL_BYTES;
 	upload_data(&spread.upload);
 	for (size_t i = 0, k = 0; i < sessions->count; k += sessions->entries[i++].ssh != NULL) {
 		status[i] =
