@@ -1,5 +1,5 @@
 /* Continues a command without its lost hosts (on_failure: continue). The other workers are told to
- * drop those ranks, and their scripts keep running; see dstrain/_group_survivors.py. */
+ * drop those ranks, and their scripts keep running; see dstrain/_group/survivors.py. */
 #ifndef DSTRAIN_LIB_ORCHESTRATOR_DROP_H
 #define DSTRAIN_LIB_ORCHESTRATOR_DROP_H
 

@@ -83,7 +83,7 @@ static void record_shares(struct watch *w, const struct json *sizes)
 	log_info("batch size per rank:%s", buf_text(&text));
 }
 
-/* All keys are optional; the worker, _shares.py and _ddp_recovery.py send them. */
+/* All keys are optional; the worker, _ddp/shares.py and _ddp/recovery.py send them. */
 int watch_take_report(struct watch *w, const struct control_frame *frame, struct error *err)
 {
 	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);

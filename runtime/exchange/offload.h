@@ -1,6 +1,6 @@
 /*
  * Gradients and weights that stay on a GPU, which quantises them. The other end is
- * runtime/script/dstrain/_ddp_codes.py.
+ * runtime/script/dstrain/_ddp/codes.py.
  *
  * Shared memory holds vectors as levels, with each tensor padded to a multiple of CODER_GRID
  * elements: this rank's message, then the terms of a sum of gradients, which are the messages of

@@ -7,7 +7,7 @@
 
 struct error;
 
-/* Actions on a range of the weights. Keep in sync with dstrain/_ddp_codes.py. */
+/* Actions on a range of the weights. Keep in sync with dstrain/_ddp/codes.py. */
 enum offload_action {
 	OFFLOAD_FETCH,	/* update the host's copy */
 	OFFLOAD_ENCODE, /* factor * (weights - operand) becomes this rank's message */

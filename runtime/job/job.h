@@ -203,7 +203,7 @@ bool job_has_environment(const struct job *job);
 bool job_adapts(const struct job *job);
 /* Returns true if `--auto` may change the batch shares of this job. */
 bool job_changes_shares(const struct job *job);
-/* Returns true if a command's batches may be divided unequally; see dstrain/_shares.py. */
+/* Returns true if a command's batches may be divided unequally; see dstrain/_ddp/shares.py. */
 bool job_takes_shares(const struct job *job);
 bool job_continues(const struct job *job); /* on_failure is `continue` */
 bool job_uses_nccl(const struct job *job); /* between hosts too */

@@ -1,6 +1,6 @@
 /*
  * The training backend for an unchanged DistributedDataParallel script. The script owns its loop,
- * data and checkpoints, and decides when training ends. The other end is dstrain/_ddp.py.
+ * data and checkpoints, and decides when training ends. The other end is dstrain/_ddp/training.py.
  *
  * If the job only sums uncompressed gradients, DDP does that through the process group, and the
  * script merely reports its steps. Otherwise its steps drive the strategy through shared memory.
@@ -21,7 +21,7 @@ struct group_service;
 struct loop;
 struct metrics;
 
-/* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp_exchange.py. */
+/* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp/exchange.py. */
 struct ddp_status {
 	_Atomic uint64_t final_steps; /* from the script: `mean` is the average after so many */
 	_Atomic uint64_t stopping;    /* to the script: 1, or 2 once it must hurry */

@@ -18,7 +18,7 @@
 #include "runtime/train/sketcher.h"
 #include "runtime/transport/transport.h"
 
-/* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp_exchange.py. */
+/* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp/exchange.py. */
 enum {
 	EXCHANGES = 1,
 	GRADIENTS = 2,

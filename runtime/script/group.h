@@ -1,6 +1,6 @@
 /*
  * The worker's side of a script's torch.distributed process group: collectives, point-to-point
- * messages and a key-value store. The other end is dstrain/_group_channel.py.
+ * messages and a key-value store. The other end is dstrain/_group/channel.py.
  *
  * The service has its own threads, tags (NET_TAG_SCRIPT) and buffers, so that strategies may use
  * the net at the same time. Ranks may start their services at different times.

@@ -9,7 +9,7 @@
 #include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
 
-/* Keep in sync with dstrain/_group_channel.py. */
+/* Keep in sync with dstrain/_group/channel.py. */
 enum group_request_kind {
 	GROUP_LAYOUT,  /* reply: this rank, then for each rank the first rank on its host, and
 			  whether it may share memory with this one, as u32 */

@@ -12,7 +12,7 @@
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
 
-/* Keep in sync with dstrain/_group_store.py. */
+/* Keep in sync with dstrain/_group/store.py. */
 enum operation { SET, GET, ADD, APPEND, COMPARE_SET, DELETE, KEYS };
 
 struct group_store_entry {

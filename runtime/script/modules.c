@@ -17,72 +17,15 @@
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
 
-#define EMBED(name) "embed " name "\n"
-
-/* Pairs of strings, a file's name and its contents, ended by an empty name. `dstrain clean` must
- * recognise every name: see lib/provision/connection/clean.c. */
+/* Pairs of strings, a file's name and its contents, ended by an empty name. The Makefile lists the
+ * files in modules.s. lib/provision/connection/clean.c must recognise their folders. */
 extern const char script_files[];
-/* clang-format off */
 __asm__(".macro embed name\n"
 	".asciz \"\\name\"\n.incbin \"runtime/script/\\name\"\n.byte 0\n"
 	".endm\n"
 	".section .rodata\n.globl script_files\nscript_files:\n"
-	EMBED("dstrain/__init__.py")
-	EMBED("dstrain/__main__.py")
-	EMBED("dstrain/_arrays.py")
-	EMBED("dstrain/_checkpoint.py")
-	EMBED("dstrain/_connection.py")
-	EMBED("dstrain/_ddp.py")
-	EMBED("dstrain/_ddp_average.py")
-	EMBED("dstrain/_ddp_broadcast.py")
-	EMBED("dstrain/_ddp_codes.py")
-	EMBED("dstrain/_ddp_exchange.py")
-	EMBED("dstrain/_ddp_recovery.py")
-	EMBED("dstrain/_ddp_slices.py")
-	EMBED("dstrain/_ddp_sums.py")
-	EMBED("dstrain/_ddp_view.py")
-	EMBED("dstrain/_entry.py")
-	EMBED("dstrain/_files.py")
-	EMBED("dstrain/_files_hooks.py")
-	EMBED("dstrain/_files_keeper.py")
-	EMBED("dstrain/_files_transfer.py")
-	EMBED("dstrain/_files_watch.py")
-	EMBED("dstrain/_fork_server.py")
-	EMBED("dstrain/_fsdp.py")
-	EMBED("dstrain/_gradients.py")
-	EMBED("dstrain/_group_backend.py")
-	EMBED("dstrain/_group_buckets.py")
-	EMBED("dstrain/_group_channel.py")
-	EMBED("dstrain/_group_collectives.py")
-	EMBED("dstrain/_group_host.py")
-	EMBED("dstrain/_group_island.py")
-	EMBED("dstrain/_group_messages.py")
-	EMBED("dstrain/_group_script.py")
-	EMBED("dstrain/_group_store.py")
-	EMBED("dstrain/_group_survivors.py")
-	EMBED("dstrain/_group_usage.py")
-	EMBED("dstrain/_group_work.py")
-	EMBED("dstrain/_launchers.py")
-	EMBED("dstrain/_loaders.py")
-	EMBED("dstrain/_messages.py")
-	EMBED("dstrain/_optimizer_state.py")
-	EMBED("dstrain/_patch.py")
-	EMBED("dstrain/_process_group.py")
-	EMBED("dstrain/_pytorch.py")
-	EMBED("dstrain/_replicas.py")
-	EMBED("dstrain/_run.py")
-	EMBED("dstrain/_samples.py")
-	EMBED("dstrain/_scaler.py")
-	EMBED("dstrain/_shares.py")
-	EMBED("dstrain/_shares_loss.py")
-	EMBED("dstrain/_stack.py")
-	EMBED("dstrain/_standalone.py")
-	EMBED("dstrain/_state.py")
-	EMBED("dstrain/_tensors.py")
-	EMBED("dstrain/_weights.py")
-	EMBED("startup/sitecustomize.py")
+	".include \"modules.s\"\n"
 	".byte 0\n.previous\n");
-/* clang-format on */
 
 enum { DIGITS_KEPT = 12 };
 

@@ -11,7 +11,7 @@
 struct buf;
 struct error;
 
-/* The collective operations of a script. Keep in sync with dstrain/_run.py. */
+/* The collective operations of a script. Keep in sync with dstrain/_attach/run.py. */
 enum peers_call { PEERS_BACKWARD, PEERS_START, PEERS_MEET, PEERS_SCORE, PEERS_MEAN, PEERS_WEIGH };
 
 /* Zeroed is valid, and stands for a rank without peers. */

@@ -238,7 +238,7 @@ static void add_for_launchers(struct environment *environment)
 		    "PYTHONPATH instead of replacing it, as in PYTHONPATH=.:$PYTHONPATH"));
 }
 
-/* For dstrain/_shares.py and dstrain/_ddp_recovery.py. */
+/* For dstrain/_ddp/shares.py and dstrain/_ddp/recovery.py. */
 static void add_rules(struct environment *environment, const struct rank_env *env)
 {
 	if (env->plan->shares[0] && env->plan->world > 1)

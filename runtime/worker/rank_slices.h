@@ -1,9 +1,9 @@
 /*
  * Hosts as replicas, for an unchanged script whose ranks average their gradients within each host
- * (dstrain/_ddp_slices.py). The script divides its model into slices. The k-th ranks of all hosts
+ * (dstrain/_ddp/slices.py). The script divides its model into slices. The k-th ranks of all hosts
  * carry slice k, and run the strategy on it as if they were the only ranks. Further ranks of a host
  * carry nothing. The shards of an FSDP model with several replicas are such slices too
- * (dstrain/_fsdp.py).
+ * (dstrain/_ddp/fsdp.py).
  */
 #ifndef DSTRAIN_RUNTIME_WORKER_RANK_SLICES_H
 #define DSTRAIN_RUNTIME_WORKER_RANK_SLICES_H

@@ -19,12 +19,12 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _connection
-from ._arrays import Arrays as Arrays
-from ._group_script import init_process_group
-from ._pytorch import Script as Script
-from ._run import Keep as Keep
-from ._run import Run as Run
-from ._standalone import Standalone
+from ._attach.arrays import Arrays as Arrays
+from ._attach.pytorch import Script as Script
+from ._attach.run import Keep as Keep
+from ._attach.run import Run as Run
+from ._attach.standalone import Standalone
+from ._group.script import init_process_group
 
 if TYPE_CHECKING:
     import torch

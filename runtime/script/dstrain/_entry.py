@@ -13,10 +13,12 @@ import socket
 import sys
 from types import ModuleType, TracebackType
 
-from . import _connection, _ddp_broadcast, _fsdp, _launchers, _process_group, _stack
+from . import _connection, _launchers, _stack
 from ._connection import Link, describe
-from ._ddp import Training
-from ._group_usage import CONTINUES
+from ._ddp import broadcast, fsdp
+from ._ddp.training import Training
+from ._group import process_group
+from ._group.usage import CONTINUES
 from ._messages import HEAD, Failed
 
 
@@ -84,9 +86,9 @@ def install() -> None:
     if torch.distributed.is_available():
         _stack.install()
         entry = Entry()
-        _process_group.redirect(entry.open_group)
+        process_group.redirect(entry.open_group)
         entry.training.install()
-        _ddp_broadcast.install()
+        broadcast.install()
 
 
 def adapt(module: ModuleType) -> None:
@@ -94,7 +96,7 @@ def adapt(module: ModuleType) -> None:
     if not entry:
         return
     training = entry.training
-    if module.__name__ == _fsdp.STATE:
+    if module.__name__ == fsdp.STATE:
         training.fsdp.install(module)
     elif hasattr(module, "dedup_save_plans"):
-        _fsdp.save_first_replica(module, lambda: bool(training.view or CONTINUES))
+        fsdp.save_first_replica(module, lambda: bool(training.view or CONTINUES))

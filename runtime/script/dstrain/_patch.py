@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ._tensors import untraced
+from ._torch.tensors import untraced
 
 INTERRUPTED = r"(^|: )(KeyboardInterrupt|Stopped): "
 

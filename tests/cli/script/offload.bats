@@ -80,7 +80,7 @@ copied() { # DIR COLUMN FIRST LAST
 @test "a process group's buffer is pinned once a CUDA tensor uses it, and until it is freed" {
 	PYTHONPATH=$REPO/runtime/script PYTHONDONTWRITEBYTECODE=1 "$python" - <<-'END'
 		import os, types, torch
-		from dstrain._group_channel import Buffer
+		from dstrain._group.channel import Buffer
 		calls = []
 		torch.cuda.cudart = lambda: types.SimpleNamespace(
 		    cudaHostRegister=lambda address, size, _: calls.append(size) or 0, cudaHostUnregister=lambda at: calls.append(at) or 0)

@@ -198,7 +198,7 @@ if run.step == 15: other.step()" run train --set model.script=tiny.py
 		import sys
 		from unittest.mock import MagicMock
 
-		from dstrain._tensors import pin
+		from dstrain._torch.tensors import pin
 
 		torch = sys.modules["torch"] = MagicMock()
 		torch.cuda.cudart().cudaHostRegister.side_effect = [0, 2]

@@ -54,7 +54,7 @@ setup() {
 		torch = sys.modules["torch"] = MagicMock()
 		torch.amp.GradScaler, scaler, steps = GradScaler, GradScaler(), []
 		sys.path.insert(0, sys.argv[1])
-		module = vars(importlib.import_module("dstrain._scaler"))
+		module = vars(importlib.import_module("dstrain._torch.loss_scale"))
 		event = torch.cuda.Event.return_value
 		module["watch"]()
 		module["watch"](steps.append)
@@ -74,7 +74,9 @@ setup() {
 	PYTHONPATH=$REPO/runtime/script:${PYTHONPATH:-} "$python" -B - <<-'END'
 		from unittest import mock
 		import torch
-		from dstrain import _ddp_sums, _process_group, _scaler
+		from dstrain._ddp import sums as _ddp_sums
+		from dstrain._group import process_group as _process_group
+		from dstrain._torch import loss_scale as _scaler
 
 		def allreduce(tensors):  # the other rank's gradient is 3
 		    done = torch.futures.Future()

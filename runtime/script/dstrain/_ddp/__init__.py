@@ -1,0 +1,1 @@
+"""Unchanged scripts that train with DistributedDataParallel or FSDP2. See dstrain-pytorch(7)."""

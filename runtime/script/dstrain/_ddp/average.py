@@ -1,0 +1,231 @@
+"""Averages the ranks' weights when any rank asks for it, whatever the others are doing.
+
+The other ranks answer from a background thread, because they may be training, waiting for an
+exchange, or inside one of the script's collectives. Each answers once it has completed the step
+after which the request was made, so an average lacks no earlier step. All ranks that ask after the
+same step get the same average.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from .._group import process_group
+from .broadcast import fingerprint
+from .exchange import Exchange, Mode
+from .sums import Sums
+
+END = 1 << 62  # a step that follows all others
+SMALL = 4096  # elements of a tensor that is always averaged exactly
+BATCH = 1 << 23  # elements that are averaged at a time, unless one tensor has more
+# A quantised pass errs by about 1.5 % of the distance that it covers. Another follows if that is
+# more than a tenth of a rank's remaining distance from the average.
+FARTHEST, PASSES = 6, 3
+POLL_S = 0.25
+SILENT_S = 10.0  # after which a rank that may never reach the requested step answers anyway
+STOP_S = 2.0  # longest wait once the grace period of a stop is running out
+
+
+class Averages:
+    """Computes averages in exchange.means. `read` copies this rank's weights into tensors like
+    those, and returns False if they should not count."""
+
+    def __init__(self, exchange: Exchange, mode: Mode, read: Callable[[list[Any]], bool]) -> None:
+        self._exchange, self._mode, self._read = exchange, mode, read
+        self._means, self._exact, self._quantised = exchange.means, Sums(False), Sums(True)
+        self._stop_by = math.inf
+        self._group = process_group.private_group(exchange.ranks)
+        self._mail = process_group.mail()
+        self._index = self._group.ranks.index(self._mail.rank)
+        self._changed = threading.Condition()  # guards the members below
+        self.steps = 0
+        self.differing: list[int] = []  # tensors that the ranks did not all have alike
+        self.averaged: list[int] = []  # each rank's steps in the average; empty while it is invalid
+        self.used = False  # the script has asked for an average on some rank
+        self.problem = ""
+        self._stepped = time.monotonic()
+        self._step: int | None = None  # after which the ranks asked for it
+        self._wanted: int | None = None
+        self._asked: dict[int, int] = {}  # the earliest step that others want, by round
+        self._rounds = 0
+        self._running = self._closed = False
+        self._final = False  # a rank has left, so there will be no later average
+        self._mail.listeners.update(average=self._take_request, left=self._take_departure)
+
+    def _take_request(self, _: int, number: int, step: int) -> None:
+        with self._changed:
+            self._asked[number] = min(step, self._asked.get(number, END))
+            self._wake()
+
+    def _take_departure(self, *_: int) -> None:
+        with self._changed:
+            self._final = True
+            self._changed.notify_all()
+
+    def _wake(self) -> None:
+        from .._group.work import pool
+
+        self._changed.notify_all()
+        if not self._running and not self._closed and not self._mail.exiting:
+            self._running = True
+            pool.start(self._serve)
+
+    def end_step(self) -> None:
+        with self._changed:
+            self.steps, self._stepped = self.steps + 1, time.monotonic()
+            self._changed.notify_all()
+
+    def _has(self, step: int) -> bool:
+        return bool(self.averaged) and (self._step == step or self._final)
+
+    def _gives_up(self) -> bool:
+        if self._exchange.must_hurry():
+            self._stop_by = min(self._stop_by, time.monotonic() + STOP_S)
+        return time.monotonic() > self._stop_by
+
+    @contextlib.contextmanager
+    def current(self, step: int | None = None) -> Iterator[bool]:
+        """Waits for the average after this rank's latest step, and keeps it valid. Yields False if
+        there is none."""
+        with self._changed:
+            self.used |= step is None
+            step = self.steps if step is None else step
+            try:
+                while not self._has(step) and not self._closed and not self._gives_up():
+                    if self._wanted is None:
+                        self._wanted = step
+                        self._wake()
+                    self._changed.wait(POLL_S)
+            finally:
+                self._wanted = None
+            yield self._has(step)
+
+    def leave(self) -> bool:
+        """Takes part in the last average, which other ranks may still need. Returns True if
+        there is one."""
+        last = self.steps
+        if self._mode & Mode.ASYNCHRONOUS:
+            process_group.close_groups()  # or a rank could wait in one until this one has left
+            last = END
+        with self.current(last) as known:
+            self._final |= known
+            self._mail.exiting |= not known  # ends a round that is under way
+        for peer in self._peers() if known else ():
+            with contextlib.suppress(OSError, RuntimeError):  # it may have ended
+                self._mail.post(peer, "left")
+        self.close()
+        return known
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+        self._group.shutdown()
+
+    def _peers(self) -> list[int]:
+        return [rank for rank in self._group.ranks if rank != self._mail.rank]
+
+    # The background thread.
+
+    def _serve(self) -> None:
+        try:
+            while (step := self._await_round()) is not None:
+                self._take_part(step)
+        except (OSError, RuntimeError) as error:
+            with self._changed:
+                self.problem, self._closed = str(error), True
+                self._changed.notify_all()
+
+    def _await_round(self) -> int | None:
+        """Returns the step that this rank wants or else END, or None if nobody wants any."""
+        steps, since = self.steps, time.monotonic()
+        with self._changed:
+            while not self._closed and not self._mail.exiting:
+                if self._wanted is not None and not self._has(self._wanted):
+                    return self._wanted
+                if self._rounds not in self._asked:
+                    break
+                # A step stays open if the script skips its update.
+                if self.steps != steps or not (self._mode & Mode.ASYNCHRONOUS
+                                               or self._exchange.open):
+                    steps, since = self.steps, time.monotonic()
+                if (self.steps >= self._asked[self._rounds] or self._exchange.is_stopping()
+                        or time.monotonic() > since + SILENT_S):
+                    return END
+                self._changed.wait(POLL_S)
+            self._running = False
+            return None
+
+    def _gather(self, *numbers: int) -> list[list[int]]:
+        """Returns each number of all ranks."""
+        import torch
+
+        own = torch.tensor(numbers, dtype=torch.int64, device="cpu")
+        table = own.new_empty(len(self._group.ranks), len(own))
+        self._group.allgather([list(table)], [own]).wait()
+        columns: list[list[int]] = table.t().tolist()
+        return columns
+
+    def _take_part(self, wanted: int) -> None:
+        """A round serves the earliest request. Ranks that want a later step ask again."""
+        for peer in self._peers() if wanted != END else ():
+            self._mail.post(peer, "average", self._rounds, wanted)
+        wants, steps, used = self._gather(wanted, self.steps, self.used)
+        if steps != self.averaged:
+            with self._changed:
+                self.averaged = []
+            self._average()
+        with self._changed:
+            self._asked.pop(self._rounds, None)
+            self._rounds += 1
+            self.averaged, self.used = steps, self.used or any(used)
+            self._step = min(wants) if min(wants) in (END, steps[self._index]) else None
+            self._changed.notify_all()
+
+    def _average(self) -> None:
+        own = [mean.new_empty(mean.shape) for mean in self._means]
+        idle_us, counts = int(1e6 * (time.monotonic() - self._stepped)), self._read(own)
+        all_idle_us, all_count, *columns = self._gather(
+            idle_us, counts, *(fingerprint(tensor, 0)[0] for tensor in own))
+        members = [i for i, counted in enumerate(all_count) if counted or not any(all_count)]
+        if self._mode & Mode.SERVED:  # the last rank to fetch the weights has all updates
+            members = [min(members, key=all_idle_us.__getitem__)]
+        self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
+        batches: dict[tuple[bool, int], list[tuple[Any, Any]]] = {}
+        start = 0
+        for mean, tensor, column in zip(self._means, own, columns):
+            if len(set(column)) == 1:
+                mean.copy_(tensor)
+                continue
+            quantises = bool(self._mode & Mode.COMPRESSES) and mean.numel() > SMALL
+            batches.setdefault((quantises, start // BATCH), []).append((mean, tensor))
+            if not quantises or not mean.isfinite().all():
+                mean.zero_()
+            start += mean.numel()
+        for (quantises, _), pairs in batches.items():
+            for _attempt in range(PASSES):
+                sums = self._quantised if quantises else self._exact
+                again = self._approach(pairs, members, sums)
+                if not quantises or not any(self._gather(again)[0]):
+                    break
+
+    def _approach(self, pairs: list[tuple[Any, Any]], members: list[int], sums: Sums) -> bool:
+        """Moves tensors that all ranks share, such as the previous average, by the mean of their
+        differences from the weights of `members`. Returns True if another pass is needed."""
+        import torch
+
+        def differences() -> Any:
+            flat = torch.cat([(tensor - mean).view(-1) for mean, tensor in pairs])
+            return flat if self._index in members else flat.zero_()
+
+        total = differences()
+        distance = float(total.norm())
+        sums.start(self._group, total).wait()
+        for (mean, _), part in zip(pairs, total.split([mean.numel() for mean, _ in pairs])):
+            mean += part.view(mean.shape) / len(members)
+        return sums.quantises and distance > FARTHEST * float(differences().norm())

@@ -1,0 +1,145 @@
+"""A script's part in on_failure: continue. lib/orchestrator/drop.h is the other end."""
+
+from __future__ import annotations
+
+import os
+import signal
+import threading
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from .._connection import inform, warn
+from .._group import process_group
+from .._group.usage import usage
+from .._patch import patch
+from .exchange import Tensors
+
+
+def saves_on_signal() -> bool:
+    """Lightning always handles SIGTERM, but saves only if the script has asked for that."""
+    handler = signal.getsignal(signal.SIGTERM)
+    return callable(handler) and "lightning" not in type(handler).__module__
+
+
+def progress_of(state: dict[str, Any]) -> float:
+    """Tells the optimizer states of different steps apart. SGD does not count its steps."""
+    if "step" in state:
+        return float(state["step"])
+    return next((float(value.abs().max()) for value in state.values()
+                 if hasattr(value, "abs") and not hasattr(value, "device_mesh")), 0.0)
+
+
+def find_obstacle(wrappers: Iterable[Any], optimizers: list[Any]) -> str:
+    """Returns why the loss of a rank would lose a part of the training state, or ""."""
+    mail, replicated = process_group.mail(), set()
+    for wrapper in wrappers:
+        group = wrapper.process_group
+        hosts = {mail.hosts[rank] for rank in getattr(group, "ranks", ())}
+        if wrapper._join_config.enable:
+            return "the script uses DistributedDataParallel.join"
+        if hosts == set(mail.hosts):
+            replicated |= {id(weight) for _, weight in Tensors.weights_of(wrapper)}
+    if any(type(optimizer).__name__ == "ZeroRedundancyOptimizer" for optimizer in optimizers):
+        return "each rank has its own shard of the optimizer state"
+    if not all(id(weight) in replicated or weight.grad is None for optimizer in optimizers
+               for group in optimizer.param_groups for weight in group["params"]):
+        return "the script trains weights of which not every host has a copy"
+    return ""
+
+
+class Recovery:
+    def __init__(self) -> None:
+        self._must_restore = os.environ["DSTRAIN_CONTINUES"] == "restore"
+        self._is_first = os.environ.get("RANK") == "0"
+        self._trainer = 0  # the thread, from the first training pass on
+        self._loaded_weights = False
+        self._loaded_states = 0  # of optimizers, beyond those that were read from them
+        self._read_state = self._saved = False  # of an optimizer; and then torch.save, in this step
+        self._has_checkpoint = False
+        self._checked: tuple[int, ...] = ()
+        self._told: dict[str, bool] = {}
+
+    def install(self) -> None:
+        import torch
+
+        patch(torch, "save", self._save)
+        vars(torch.serialization)["save"] = torch.save  # where pickle looks for it
+        patch(torch.nn.Module, "load_state_dict", self._load_weights)
+        patch(torch.optim.Optimizer, "load_state_dict", self._load_state)
+        patch(torch.optim.Optimizer, "state_dict", self._state_dict)
+        usage.watch()
+
+    def _load_weights(self, *_: Any, **__: Any) -> Iterator[None]:
+        yield
+        self._loaded_weights = True
+
+    def _load_state(self, *_: Any, **__: Any) -> Iterator[None]:
+        yield
+        self._loaded_states += 1
+
+    def _state_dict(self, *_: Any, **__: Any) -> Iterator[None]:
+        yield
+        self._loaded_states -= 1  # Accelerate reads and loads the state to move it
+        self._read_state |= threading.get_ident() == self._trainer
+
+    def _save(self, *_: Any, **__: Any) -> Iterator[None]:
+        yield
+        self._saved |= self._read_state and threading.get_ident() == self._trainer
+        self._has_checkpoint |= self._saved
+
+    def begin(self, optimizers: Iterable[Any]) -> None:
+        """Refuses to train on after a restart unless all ranks have loaded the same checkpoint.
+        DDP has given everyone the weights of rank 0, which may be on a fresh host."""
+        self._trainer = threading.get_ident()
+        if os.environ.get("TORCHELASTIC_RESTART_COUNT", "0") == "0":
+            return
+        own = next((progress_of(state) for optimizer in optimizers
+                    for state in optimizer.state.values() if state), None)
+        self._has_checkpoint = own is not None or self._loaded_states > 0
+        states = process_group.gather_values(
+            "comparing checkpoints", [[self._has_checkpoint, own], self._loaded_weights])
+        other = next((rank for rank, state in enumerate(states)
+                      if state[0] != states[0][0] or state[1] > states[0][1]), 0)
+        if other:
+            raise RuntimeError(
+                f"ranks 0 and {other} have not loaded the same checkpoint after the restart; the "
+                "script must write it in its working directory, within outputs_limit")
+        if self._must_restore and not self._has_checkpoint:
+            raise RuntimeError(
+                "the script was restarted at its checkpoint, but has not loaded it into its "
+                "optimizer; training from the start would overwrite it, so add the script's option "
+                "for resuming, as in `dstrain resume RUN -- OPTION`")
+
+    def _tell(self, key: str, value: bool) -> None:
+        if self._told.get(key) != value:
+            self._told[key] = value
+            inform(**{key: value})
+
+    def check(self, wrappers: list[Any], optimizers: list[Any], obstacle: str) -> None:
+        """Call it before an update, while the weights have their gradients."""
+        counts = len(wrappers), len(optimizers)
+        if counts == self._checked:
+            return
+        self._checked, obstacle = counts, obstacle or find_obstacle(wrappers, optimizers)
+        self._tell("survives", not obstacle)
+        if obstacle and self._is_first:
+            warn(f"the loss of a host will restart the script, because {obstacle}")
+
+    def end_step(self, batches: list[tuple[int, ...]]) -> None:
+        """A checkpoint is reported after the next step, by which all ranks have written theirs."""
+        skipped = sum(sizes[rank] for sizes in batches for rank in usage.lost.copy())
+        if self._is_first and (skipped or self._saved):
+            inform(skipped=skipped, checkpointed=self._saved)
+        if self._is_first:
+            self._tell("saves_on_signal", saves_on_signal())
+        self._read_state = self._saved = False
+        usage.copied = ""
+
+    def judge_end(self) -> str:
+        """Returns why the script must be restarted although it has ended, or ""."""
+        if not usage.copied or not self._is_first:
+            return ""
+        problem = f"the results that {usage.copied} gathered after the last step lack a lost rank's"
+        if not self._has_checkpoint:
+            warn(f"{problem}, and the script has no checkpoint from which to repeat them")
+        return problem if self._has_checkpoint else ""

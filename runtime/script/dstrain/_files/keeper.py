@@ -1,0 +1,324 @@
+"""Keeps a host's working directory up to date with the files that other hosts write.
+
+Every file from another host begins as a placeholder, and most are replaced during the barrier.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import fnmatch
+import os
+import pathlib
+import posix  # os has the hooks of _files_hooks
+import socket
+import stat
+import sys
+import threading
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from .._connection import notify, warn
+from .._group.channel import SECRECY, adopt
+from .._group.host import CREDENTIALS
+from .._group.messages import Mail
+from . import hooks, transfer
+from .watch import Change, Watcher, is_shareable, stamp
+
+SMALL = 64 << 10  # bytes of a file that is always copied at the barrier
+LARGE = 32 << 20  # bytes of a transfer that is logged
+CHECKPOINTS = (b"PK\3\4", b"\x80")  # the first bytes that torch.save and pickle write
+PRIVATE = (".*", "*.yaml", "*.yml", "*.env", "*.key", "*.pem", "*credential*", "*secret*",
+           "kaggle.json")
+GONE, DIRECTORY, LINK, FILE, DEFERRED = range(5)
+
+
+class Entry(NamedTuple):
+    """A change, as announced to the other hosts."""
+
+    name: str
+    kind: int
+    size: int = 0
+    time_ns: int = 0
+    target: str = ""
+
+
+def _open_for_writing() -> set[str]:
+    paths = set()
+    for link in (f"/proc/self/fd/{number}" for number in posix.listdir("/proc/self/fd")):
+        with contextlib.suppress(OSError):
+            if posix.lstat(link).st_mode & stat.S_IWUSR:
+                paths.add(posix.readlink(link))
+    return paths
+
+
+def _is_private(root: str, name: str) -> bool:
+    """Errs on the side of privacy: it ignores the anchors and negations of .dstrainignore."""
+    patterns = list(PRIVATE)
+    for directory in pathlib.PurePath(root, name).parents:
+        with contextlib.suppress(OSError), open(posix.open(directory / ".dstrainignore", 0),
+                                                errors="replace") as file:
+            patterns += [line.strip().replace("**/", "").strip("/") for line in file]
+    return any(fnmatch.fnmatch(f"/{name}/", f"*/{pattern}/*") for pattern in patterns)
+
+
+class Keeper:
+    """Keeps one directory up to date. Other threads fetch files for readers, and serve hosts."""
+
+    def __init__(self, mail: Mail, root: str, is_copy: bool, watcher: Watcher) -> None:
+        self._root, self._is_copy, self._watcher = root, is_copy, watcher
+        self._port = transfer.Port(mail)
+        self._channel = mail.channel.open()
+        self._address = f"dstrain-files-{os.urandom(16).hex()}"
+        self._lock = threading.Lock()
+        self._written: set[str] = set()  # by this host
+        self._offered: set[str] = set()  # served like those, but other hosts may replace them
+        self._contested: set[str] = set()  # written by this host and by another
+        self._withheld: set[str] = set()  # secrets that have caused a warning
+        self._placed: dict[str, int | None] = {}  # the stamps of what came from other hosts
+        self._pending: dict[str, tuple[int, Entry]] = {}  # the owners of placeholders
+        self._aside: dict[str, str] = {}  # names that are used instead of those of the user's files
+        self._fresh: dict[str, Change] = {}  # this host's changes before the current barrier
+        listener = socket.socket(socket.AF_UNIX)
+        adopt(listener, ticks=False)
+        listener.bind("\0" + self._address)
+        listener.listen(socket.SOMAXCONN)
+        threading.Thread(target=self._answer, args=(listener,), name="dstrain-fetch",
+                         daemon=True).start()
+        threading.Thread(target=transfer.serve,
+                         args=(transfer.Port(mail), self._find, self._refusal),
+                         name="dstrain-serve", daemon=True).start()
+
+    def _path(self, name: str) -> str:
+        return os.path.join(self._root, self._aside.get(name, name))
+
+    def _find(self, name: str) -> tuple[str, int | None]:
+        serves = name in self._written or name in self._offered
+        return self._path(name) if serves else "", self._watcher.known(name)
+
+    def _refusal(self, name: str) -> str:
+        """Returns why a file must stay on this host, or "". The worker has the upload's rules."""
+        texts = map(os.fsencode, (self._root, name))
+        body = b"".join(len(text).to_bytes(4, "little") + text for text in texts)
+        kind = self._channel.request(SECRECY, body).decode()
+        return kind and f"it is secret ({kind})"
+
+    def _withholds(self, entry: Entry) -> bool:
+        refusal = self._refusal(entry.name) if entry.kind in (FILE, DEFERRED) else ""
+        if refusal and entry.name not in self._withheld:
+            self._withheld.add(entry.name)
+            warn(f"not sharing '{entry.name}' with other hosts, because {refusal}; if other ranks "
+                 "need it, broadcast its contents")
+        return bool(refusal)
+
+    def _defers(self, name: str, size: int, rewritten: bool) -> bool:
+        """Checkpoints and logs are rarely read, and only through functions that have hooks. The
+        user's settings leave this machine only if the script reads them."""
+        start = b""
+        with contextlib.suppress(OSError), open(posix.open(self._path(name), 0), "rb") as file:
+            start = file.read(16)
+        if not self._is_copy and (rewritten or start.startswith(b"-----BEGIN")
+                                  or _is_private(self._root, name)):
+            return True
+        return size > SMALL and (rewritten or name.endswith(".safetensors")
+                                 or start.startswith(CHECKPOINTS))
+
+    def _describe(self, name: str, change: Change) -> Entry | None:
+        status, snapshot = change.status, sys.modules.get("_dstrain_snapshot")
+        if snapshot and snapshot.Snapshot(os.environ["DSTRAIN_SNAPSHOT"],
+                                          self._root).find(self._path(name)):
+            return None  # the user has edited the code
+        if not status:
+            return Entry(name, GONE)
+        if stat.S_ISDIR(status.st_mode):
+            return Entry(name, DIRECTORY, 0, status.st_mtime_ns)
+        if stat.S_ISREG(status.st_mode):
+            kind = DEFERRED if self._defers(name, status.st_size, change.existed) else FILE
+            return Entry(name, kind, status.st_size, status.st_mtime_ns)
+        parent, target = os.path.dirname(self._path(name)), hooks.link_target(self._path(name))
+        target = target and os.path.relpath(os.path.join(parent, target), self._root)
+        return Entry(name, LINK, 0, status.st_mtime_ns, target) if is_shareable(target) else None
+
+    def offer(self, names: list[str]) -> list[Entry]:
+        """Only names that the watcher knows are inside the directory."""
+        self._offered = {name for name in names if self._watcher.known(name)}
+        entries = (self._describe(name, Change(self._watcher.status(name), existed=True))
+                   for name in self._offered)
+        return [entry for entry in entries if entry and not self._withholds(entry)]
+
+    def announce(self) -> list[Entry]:
+        with self._lock:
+            self._fresh = self._watcher.changes()
+            moved = [name for name in self._fresh if hooks.is_placeholder(self._path(name))
+                     and name not in self._pending]
+            entries = []
+            for name, change in self._fresh.items():
+                if name in self._aside:
+                    self._remove(name)
+                self._placed.pop(name, None)
+                if self._pending.pop(name, None) and moved and not change.status:
+                    continue  # another program moved the placeholder; the only copy must stay
+                entry = self._describe(name, change)
+                if entry and entry.kind > DIRECTORY:
+                    self._written.add(name)
+                else:
+                    self._written.discard(name)
+                if entry and not self._withholds(entry):
+                    entries.append(entry)
+            return entries
+
+    @contextlib.contextmanager
+    def _changing(self, name: str, time_ns: int = 0) -> Iterator[str]:
+        """Yields a name's path. Scripts sort checkpoints by the times of their directories, so the
+        parent gets the time that it would have on a shared file system."""
+        parent = os.path.dirname(self._path(name))
+        latest = max(posix.stat(parent).st_mtime_ns, time_ns)
+        yield self._path(name)
+        with contextlib.suppress(PermissionError):
+            posix.utime(parent, ns=(latest, latest))
+        if name not in self._aside:
+            self._watcher.accept(name)
+        self._placed[name] = stamp(self._watcher.status(self._aside.get(name, name)))
+
+    def _is_placed(self, name: str) -> bool:
+        return self._placed.get(name, -1) == stamp(self._watcher.status(self._path(name)))
+
+    def _remove(self, name: str) -> None:
+        with contextlib.suppress(OSError), self._changing(name) as path:
+            (posix.rmdir if stamp(self._watcher.status(path)) == 0 else posix.unlink)(path)
+        self._written.discard(name)
+        self._pending.pop(name, None)
+        self._aside.pop(name, None)
+
+    def _make_directory(self, name: str, time_ns: int) -> None:
+        """Fails at a symbolic link, which might lead out of the working directory."""
+        if name:
+            self._make_directory(os.path.dirname(name), time_ns)
+        if stamp(self._watcher.status(name)) != 0:
+            with self._changing(name, time_ns) as path:
+                posix.mkdir(path)
+                posix.utime(path, ns=(time_ns, time_ns))
+
+    def _temporary(self) -> str:
+        return os.path.join(self._root, "." + self._address)
+
+    def _place(self, owner: int, entry: Entry) -> None:
+        name, (parent, base) = entry.name, os.path.split(entry.name)
+        self._make_directory(parent, entry.time_ns)
+        if (not self._is_copy and self._watcher.status(name) and name not in self._aside
+                and not self._is_placed(name) and not hooks.is_placeholder(self._path(name))):
+            self._aside[name] = os.path.join(parent, ".dstrain-shared-" + base)
+            warn(f"not replacing your file '{name}' with the one that rank {owner} wrote; the "
+                 f"script reads '{self._aside[name]}' instead")
+        target = (os.path.relpath(self._path(entry.target), self._path(parent))
+                  if entry.kind == LINK else hooks.PLACEHOLDER + self._address)
+        with self._changing(name, entry.time_ns) as path:
+            with contextlib.suppress(FileNotFoundError):
+                posix.unlink(self._temporary())
+            posix.symlink(target, self._temporary())
+            posix.rename(self._temporary(), path)
+        self._pending.pop(name, None)
+        if entry.kind != LINK:
+            self._pending[name] = owner, entry
+
+    def _is_changed(self, name: str) -> bool:
+        fresh = self._fresh.get(name)
+        return (bool(fresh and fresh.status)
+                or stamp(self._watcher.status(name)) not in (None, self._watcher.known(name)))
+
+    def _delete(self, name: str) -> None:
+        """Only names that the watcher knows are free of symbolic links."""
+        if name in self._aside or (
+                self._watcher.known(name) is not None and not self._is_changed(name)
+                and not (name in self._contested and name in self._written)
+                and (self._is_copy or self._is_placed(name))):
+            self._remove(name)
+
+    def apply(self, entries: list[tuple[int, Entry]], defers: bool) -> list[Any]:
+        """Takes the changes of other hosts. Returns the aliases, and the newly outdated files."""
+        with self._lock:
+            for name in sorted((e.name for _, e in entries if e.kind == GONE), reverse=True):
+                self._delete(name)
+            wanted: dict[int, list[str]] = collections.defaultdict(list)
+            latest = {e.name: (owner, e) for owner, e in reversed(entries) if e.kind != GONE}
+            outdated, in_use = [], _open_for_writing()
+            for name, (owner, entry) in sorted(latest.items()):
+                try:
+                    if entry.kind == DIRECTORY:
+                        self._make_directory(name, entry.time_ns)
+                    elif (name in self._written or self._is_changed(name)
+                          or self._path(name) in in_use):
+                        self._contested.add(name)
+                        outdated += [] if name in self._fresh else [self._path(name)]
+                    else:
+                        self._place(owner, entry)
+                        if entry.kind == FILE or (entry.kind == DEFERRED and not defers):
+                            wanted[owner].append(name)
+                except OSError as error:
+                    warn(f"cannot provide '{name}', which rank {owner} wrote: {error}")
+            for owner, names in wanted.items():
+                self._fetch(owner, names, patient=not defers)  # a reader will learn of failures
+            return [{os.path.join(self._root, n): self._path(n) for n in self._aside}, outdated]
+
+    def _fetch(self, owner: int, names: list[str], patient: bool) -> str:
+        """Replaces placeholders. Returns the reason for a failure, or ""."""
+        size, problem = sum(self._pending[name][1].size for name in names), ""
+        if size >= LARGE:
+            what = f"'{names[0]}'" if len(names) == 1 else f"{len(names)} files"
+            notify(f"copying {what} ({size >> 20} MiB) from rank {owner}")
+        try:
+            for name, result in transfer.fetch(self._port, owner,
+                                               dict.fromkeys(names, self._temporary()), patient):
+                if isinstance(result, str):
+                    problem = result
+                elif not self._is_placed(name):  # the script has overwritten it meanwhile
+                    del self._pending[name]
+                elif result:
+                    self._install(name, result[1])
+                else:
+                    self._remove(name)
+                    notify(f"rank {owner} deleted or renamed '{name}' before it was copied")
+        except (OSError, RuntimeError) as error:
+            problem = str(error)
+        with contextlib.suppress(OSError):
+            posix.unlink(self._temporary())
+        return problem
+
+    def _install(self, name: str, time_ns: int) -> None:
+        """The list of received files tells the collector of outputs who wrote them."""
+        flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+        with open(posix.open(self._path(".dstrain-received"), flags, 0o600), "wb") as received:
+            received.write(os.fsencode(f"{time_ns} {name}\n"))
+        with self._changing(name) as path:
+            posix.rename(self._temporary(), path)
+        del self._pending[name]
+
+    def _provide(self, path: str) -> str:
+        name = os.path.relpath(path, self._root)
+        with self._lock:
+            name = next((key for key, aside in self._aside.items() if aside == name), name)
+            for _ in range(3):
+                if name not in self._pending:
+                    return "another program has moved it since the barrier"
+                problem = self._fetch(self._pending[name][0], [name], patient=True)
+                if problem != transfer.CHANGING:
+                    break
+            return problem
+
+    def _answer(self, listener: socket.socket) -> None:
+        """Fetches files for the hooks of any process on this host."""
+        while True:
+            with contextlib.suppress(OSError), listener.accept()[0] as sock:
+                peer = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, CREDENTIALS.size)
+                if CREDENTIALS.unpack(peer)[1] == os.geteuid():
+                    sock.settimeout(None)
+                    path = os.fsdecode(sock.recv(8192, socket.MSG_WAITALL))
+                    sock.sendall(self._provide(path).encode(errors="replace"), socket.MSG_NOSIGNAL)
+
+    def close(self) -> None:
+        """Takes no lock, because an interrupted reader may have left a transfer running."""
+        for name in {*self._pending, *self._aside}:
+            if self._is_placed(name):
+                self._remove(name)
+        with contextlib.suppress(OSError):
+            posix.unlink(self._temporary())

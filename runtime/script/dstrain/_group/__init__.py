@@ -1,0 +1,1 @@
+"""dstrain's backend for torch.distributed. See dstrain-group(7)."""

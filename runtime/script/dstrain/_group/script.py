@@ -1,0 +1,170 @@
+"""dstrain.init_process_group, for a model.script that uses torch.distributed."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import re
+import socket
+import sys
+from typing import Any
+
+from .. import _connection
+from .._connection import Link, notify
+from .._messages import HEAD, Failed, Initial, Leave, Memory
+from . import process_group
+from .usage import usage
+
+ALONE_STEPS = 1000  # more steps than any local SGD period
+METRICS = 16  # up to this many elements per step are taken to be metrics
+
+
+class Updates:
+    """Detects ranks that update their weights without exchanging gradients or weights.
+
+    Ranks count as synchronised once they send a message, or exchange a tenth as many elements as
+    they have parameters between two updates, or exchange more than a few metrics in most steps.
+    """
+
+    def __init__(self, world: int) -> None:
+        self._world = world
+        self._synchronised = world == 1
+        self._steps = self._busy_steps = self._elements = self._parameters = 0
+
+    def note_collective(self, method: str, elements: int) -> None:
+        self._synchronised |= method in ("send", "recv", "recv_anysource")
+        if self._steps or method != "broadcast":  # ignores the initial weights
+            self._elements += elements
+
+    def _end_step(self) -> None:
+        enough = min(self._parameters, max(self._parameters // 10, METRICS + 1))
+        self._synchronised |= self._elements >= enough > 0
+        self._busy_steps += self._elements > METRICS
+        self._elements = 0
+
+    def note_update(self, optimizer: Any) -> None:
+        if self._synchronised:
+            return
+        self._parameters = sum(p.numel() for group in optimizer.param_groups
+                               for p in group["params"] if p.grad is not None) or self._parameters
+        self._end_step()
+        self._steps += 1
+        if self._steps == ALONE_STEPS + 1 and (problem := self.problem()):
+            raise RuntimeError(problem)
+
+    def problem(self) -> str:
+        self._end_step()
+        if self._synchronised or not self._steps or self._busy_steps > max(self._steps // 2, 1):
+            return ""
+        return (f"the {self._world} ranks trained independently and never exchanged gradients or "
+                "weights; wrap the model in DistributedDataParallel, or give Lightning's Trainer "
+                f"strategy='ddp', devices=1, num_nodes={self._world}")
+
+    def watch(self) -> None:
+        from torch.optim import optimizer
+
+        usage.listener = self.note_collective
+        if hasattr(optimizer, "register_optimizer_step_pre_hook"):
+            optimizer.register_optimizer_step_pre_hook(lambda which, *_: self.note_update(which))
+            return
+        base: Any = optimizer.Optimizer
+        zero_grad = base.zero_grad
+
+        def noted(which: Any, *args: Any, **options: Any) -> None:  # before PyTorch 2.0
+            if which.state:  # it has updated weights
+                self.note_update(which)
+            zero_grad(which, *args, **options)
+
+        base.zero_grad = noted
+
+
+def set_variables() -> None:
+    """Sets torchrun's environment variables, which Accelerate, Transformers and Lightning read.
+    Each rank appears as a separate host, because it sees only one GPU."""
+    rank, world = os.environ["DSTRAIN_RANK"], os.environ["DSTRAIN_WORLD"]
+    os.environ.update(RANK=rank, WORLD_SIZE=world, GROUP_RANK=rank, GROUP_WORLD_SIZE=world,
+                      LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
+    os.environ.setdefault("MASTER_ADDR", "dstrain.invalid")  # required, but never connected to
+    os.environ.setdefault("TORCHELASTIC_RUN_ID", "dstrain")  # or Lightning trusts Slurm's variables
+
+
+def _calls(source: bytes, function: bytes) -> bool:
+    """Returns whether the code refers to a function of this package, outside comments."""
+    source = re.sub(rb"#.*", b"", source)
+    names = b"|".join([b"dstrain", *re.findall(rb"\bimport\s+dstrain\s+as\s+(\w+)", source)])
+    return bool(re.search(rb"\b(?:(?:%s)\.|from\s+dstrain\s+import\s+(?:\([^)]*|.*)\b)%s"
+                          % (names, function), source))
+
+
+def uses_group(path: str) -> bool:
+    """Returns whether a script, or a module that it imports from its directory, calls
+    dstrain.init_process_group. Scripts that call attach must not get torchrun's variables, which
+    would make their libraries start a process group."""
+    root, pending, seen = os.path.dirname(path), [path], {path}
+    for file in pending:
+        try:
+            with open(file, "rb") as stream:
+                source = stream.read()
+        except OSError:
+            continue
+        if _calls(source, b"attach"):
+            return False
+        if _calls(source, b"init_process_group"):
+            return True
+        for package, names in re.findall(r"^\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*|.*)",
+                                         source.decode(errors="replace"), re.MULTILINE):
+            dots = len(package) - len(package.lstrip("."))
+            base = os.path.join(file, *[".."] * dots) if dots else root
+            for name in "", *re.findall(r"[\w.]+", names):
+                stem = os.path.normpath(os.path.join(base, *f"{package}.{name}".split(".")))
+                found = {stem + ".py", os.path.join(stem, "__init__.py")} - seen
+                seen |= found
+                pending += sorted(found)
+    return False
+
+
+def _leave(link: Link, updates: Updates, pid: int) -> None:
+    if pid == os.getpid():
+        process_group.close()
+        problem = updates.problem()
+        link.send(Failed(problem.encode()) if problem else Leave())
+
+
+def _join(link: Link) -> None:
+    import torch
+
+    link.join({"group": True, "tensors": [("group", False, [1])],
+               "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"}, Memory)
+    link.send(Initial())
+    _, descriptors, _, _ = socket.recv_fds(link.socket, HEAD.size, 1)  # waits for all ranks
+    if not descriptors:
+        os._exit(1)  # the worker has exited
+    process_group.connect(socket.socket(fileno=descriptors[0]))
+    set_variables()
+    if not torch.cuda.is_available():  # otherwise Accelerate ignores the other ranks
+        os.environ.setdefault("ACCELERATE_USE_CPU", "true")
+    updates = Updates(int(os.environ["WORLD_SIZE"]))
+    updates.watch()
+    atexit.register(_leave, link, updates, os.getpid())
+
+
+def init_process_group(backend: str | None = None, **options: Any) -> None:
+    """Replaces torch.distributed.init_process_group, so that collectives use dstrain's connections.
+    Use it with DistributedDataParallel and the libraries that build on it.
+
+    Args:
+        backend: "nccl" keeps NCCL among the GPUs of one host. See dstrain-group(7).
+        options: Other arguments of PyTorch's function, such as `timeout`.
+    """
+    import torch.distributed as dist
+
+    if "DSTRAIN_WORKER" in os.environ:  # model.command has already redirected PyTorch
+        process_group.init(backend or "gloo", **options)
+        return
+    if _connection.current is None:
+        notify("not started by `dstrain run`; training in one process")
+        dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
+        return
+    if not usage.listener:  # a script may destroy its group and create another
+        _join(_connection.current)
+    process_group.init(backend or "gloo", **options)

@@ -1,0 +1,167 @@
+"""Collectives that are repeated among the remaining members if a rank is lost. dstrain-group(7)
+describes their results.
+
+Only the orchestrator declares a rank lost. A member that has missed its data still sends everything
+that it owes, so nobody waits for it. All members then tell the first which ranks they have missed,
+and learn from it whether to repeat the collective.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NoReturn
+
+import torch
+
+from .channel import assign
+from .collectives import Collective, Parts, flattened
+from .messages import name_ranks
+from .usage import usage
+
+
+class Direct(Collective):
+    """Consists of exchanges alone, and collects the ranks whose transfers have failed."""
+
+    worker_sums = False
+
+
+class Survivors(Collective):
+    """`agreed` has, for each list of members, those that all of them know to be lost."""
+
+    def __init__(self, plain: Collective, hosts: Sequence[int],
+                 agreed: dict[tuple[int, ...], set[int]]) -> None:
+        vars(self).update(vars(plain))
+        self._hosts, self._agreed, self._group = hosts, agreed, self._ranks
+        self._gathers = False
+        self._in_pass = usage.in_pass
+
+    @property
+    def _lost(self) -> set[int]:
+        return self._agreed.setdefault(tuple(self._ranks), set())
+
+    def among(self, ranks: Sequence[int]) -> Collective:
+        plain = super().among(ranks)
+        if len({self._hosts[rank] for rank in ranks}) == 1:
+            return plain
+        subset = copy.copy(self)
+        subset._ranks, subset._index, subset._count = ranks, plain._index, plain._count
+        return subset
+
+    def _refuse(self) -> NoReturn:
+        lost = name_ranks(sorted(self._lost))
+        raise RuntimeError(f"it cannot be completed without the lost {lost}")
+
+    def _agree(self, direct: Collective, alive: list[int], missed: set[int]) -> set[int]:
+        def flags() -> list[Any]:
+            return [torch.tensor([rank in missed for rank in alive], device="cpu")]
+
+        def listed(part: list[Any]) -> set[int]:
+            return {rank for rank, flag in zip(alive, part[0].tolist()) if flag}
+
+        nothing: list[list[Any]] = [[] for _ in alive]
+        if direct._index > 0:
+            verdict = flags()
+            direct.exchange([verdict, *nothing[1:]], [flags(), *nothing[1:]])
+            if alive[0] in missed:
+                self._lost.add(alive[0])
+                self._refuse()
+            return listed(verdict)
+        reports = [[], *(flags() for _ in alive[1:])]
+        direct.exchange(reports, nothing)
+        missed.update(*[listed(part) for rank, part in zip(alive, reports)
+                        if part and rank not in missed])
+        verdict = flags()
+        direct.exchange(nothing, [[], *[verdict] * (len(alive) - 1)])
+        return listed(verdict)
+
+    def _repeat(self, attempt: Callable[[Collective, list[int]], None]) -> None:
+        """`attempt` gets the indices of the members that remain."""
+        while True:
+            members = [i for i, rank in enumerate(self._ranks) if rank not in self._lost]
+            alive = [self._ranks[i] for i in members]
+            rank = self._ranks[self._index]
+            direct = Direct(self._channel, alive, rank, self._number, self._tick)
+            direct.missed = set()
+            attempt(direct, members)
+            lost = self._agree(direct, alive, direct.missed) if len(alive) > 1 else set()
+            if not lost:
+                return
+            self._lost.update(lost)
+            hosts = {self._hosts[other] for other in lost}
+            usage.lost |= {other for other, host in enumerate(self._hosts) if host in hosts}
+
+    def reduce_by(self, reduce: Callable[[Collective, Any], None], tensor: Any,
+                  operation: str) -> None:
+        original, repeats = tensor.detach().clone(), False
+
+        def attempt(direct: Collective, _: list[int]) -> None:
+            nonlocal repeats
+            if repeats:
+                assign(tensor, original)
+            repeats = True
+            reduce(direct, tensor)
+
+        self._repeat(attempt)
+        if not self._lost:
+            return
+        if operation in ("PRODUCT", "BXOR"):
+            self._refuse()
+        hosts = {self._hosts[rank] for rank in self._lost}  # a member may carry its whole host
+        factor = len(self._group) / sum(self._hosts[rank] not in hosts for rank in self._group)
+        if operation != "SUM" or tensor.dtype == torch.bool:
+            self.notes.append("covers only the remaining ranks")
+            return
+        exact = tensor.is_floating_point() or tensor.is_complex()
+        assign(tensor, tensor.detach() * factor if exact else (tensor.double() * factor).round())
+        self.notes.append(f"is an estimate: the remaining ranks' values are scaled by {factor:.3g}")
+
+    def allreduce(self, tensor: Any, operation: str) -> None:
+        self.reduce_by(lambda direct, part: direct.allreduce(part, operation), tensor, operation)
+
+    def reduce_scatter(self, output: Any, inputs: Parts, operation: str) -> None:
+        self._repeat(lambda direct, members: direct.reduce_scatter(
+            output, [inputs[i] for i in members], operation))
+        if self._lost:
+            self._refuse()
+
+    def exchange(self, outputs: Parts, inputs: Parts) -> None:
+        self._repeat(lambda direct, members: direct.exchange(
+            [outputs[i] for i in members], [inputs[i] for i in members]))
+        if not self._gathers and any(
+                part for rank, part in zip(self._ranks, outputs) if rank in self._lost):
+            self._refuse()
+
+    def broadcast(self, tensor: Any, root: int) -> None:
+        with flattened(tensor) as flat:
+            for piece in flat.split(self.piece // tensor.element_size()):
+                part, sends = [piece], self._index == root
+                self.exchange([part if i == root and not sends else [] for i in range(self._count)],
+                              [part if sends and i != root else [] for i in range(self._count)])
+
+    def barrier(self) -> None:
+        self._repeat(lambda *_: None)
+
+    @contextlib.contextmanager
+    def gathering(self, outputs: Parts) -> Iterator[None]:
+        self._gathers = True
+        yield
+        self._gathers = False
+        gaps = [part for rank, part in zip(self._ranks, outputs) if rank in self._lost]
+        for part in gaps:
+            for tensor, source in zip(part, outputs[0]):
+                is_features = self._in_pass and tensor.is_floating_point() and tensor.dim() > 1
+                if is_features or tensor.shape != source.shape:
+                    self._refuse()
+                assign(tensor, source)
+                self.copies |= tensor.numel() > 1
+        if any(gaps):
+            self.notes.append(f"has a copy of rank {self._ranks[0]}'s part for each lost rank")
+
+    def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
+        self._gathers = True
+        buffers = super()._gather_bytes(own, lengths)
+        self._gathers = False
+        return [bytearray(len(buffer)) if rank in self._lost else buffer
+                for rank, buffer in zip(self._ranks, buffers)]

@@ -1,0 +1,69 @@
+"""Statistics of a script's own collectives."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import copy
+import os
+import sys
+import threading
+from collections.abc import Callable, Sequence
+from types import FrameType
+from typing import Any
+
+CONTINUES = "DSTRAIN_CONTINUES" in os.environ  # on_failure: continue
+MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/"
+
+
+class Usage:
+    def __init__(self) -> None:
+        self.bytes = self.calls = 0
+        self.listener: Callable[[str, int], None] | None = None  # gets a method and its elements
+        self.waits: dict[str, float] = collections.defaultdict(float)  # seconds by calling line
+        self.busy_s = self.blocked_s = 0.0  # in all collectives; in those that stop the script
+        self.in_pass = self.in_backward = False  # from a training pass's start to its end
+        self.evaluates = False  # a loader was last read for that
+        self.gathered: set[int] = set()  # first dimensions of this rank's parts in training
+        self.lost: set[int] = set()  # ranks without which a collective has been completed
+        self.copied = ""  # a line that has gathered copies in their place since the last step
+        self._skipped: tuple[str, ...] = ()  # prefixes of paths; empty unless waits are watched
+        self._root = os.path.join(os.getcwd(), "")
+
+    def note(self, method: str, tensors: Sequence[Any]) -> None:
+        elements = 0
+        for tensor in tensors:
+            count = (tensor._values() if tensor.is_sparse else tensor).numel()
+            self.bytes += count * tensor.element_size()
+            elements += tensor.numel()
+        self.calls += 1
+        if self.listener:
+            self.listener(method, elements)
+
+    def watch(self) -> None:
+        import torch
+
+        packages = os.path.dirname(os.path.dirname(__file__)), os.path.dirname(torch.__file__)
+        self._skipped = (*(package + os.sep for package in packages),
+                         contextlib.__file__, copy.__file__, threading.__file__)
+
+    def caller(self) -> str:
+        """Returns the innermost line outside PyTorch and this package, if waits are watched.
+        The collectives of FSDP and of distributed checkpoints have none."""
+        frame: FrameType | None = sys._getframe() if self._skipped else None
+        while frame and frame.f_code.co_filename.startswith(self._skipped):
+            if any(part in frame.f_code.co_filename for part in MANAGED):
+                return ""
+            frame = frame.f_back
+        if not frame:
+            return ""
+        return f"{frame.f_code.co_filename.replace(self._root, '', 1)}:{frame.f_lineno}"
+
+    def charge(self, line: str, seconds: float, blocks: bool) -> None:
+        self.busy_s += seconds
+        self.blocked_s += seconds if blocks else 0
+        if line:
+            self.waits[line] += seconds
+
+
+usage = Usage()

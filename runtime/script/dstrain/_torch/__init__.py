@@ -1,0 +1,1 @@
+"""Access to PyTorch that the other subpackages share."""
