@@ -48,7 +48,7 @@ def install() -> None:
 
     @functools.wraps(original)
     def broadcast(process_group: Any, module_states: list[Any], *args: Any, **options: Any) -> Any:
-        if module_states and process_group.carries_between_hosts(process_group):
+        if module_states and carries_between_hosts(process_group):
             module_states = differing(process_group, module_states)
         return original(process_group, module_states, *args, **options)
 
