@@ -29,7 +29,7 @@ def main() -> None:
     from dstrain import _connection, _stack
     from dstrain._connection import Link, report
     from dstrain._fork_server import ForkServer, die_with_parent
-    from dstrain._group.script import set_variables, uses_group
+    from dstrain._group.variables import set_variables, uses_group
     from dstrain._messages import Failed
 
     die_with_parent()

@@ -10,9 +10,9 @@ from typing import Any, BinaryIO
 
 from .._connection import BLOCKS, GRADIENT, WEIGHT, Link
 from .._messages import Initial, Ready, Summed
+from .kept import Kept
 from .run import NOTHING, Keep, Run
 from .standalone import Standalone
-from .state import Kept
 
 
 class Arrays(Run):

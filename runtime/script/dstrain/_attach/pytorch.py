@@ -13,21 +13,15 @@ from typing import Any, BinaryIO
 from .._connection import COMPRESSES, REPLICATED, SUMS, Link, notify
 from .._messages import Initial, Ready, Summed
 from .._torch import loss_scale
-from .._torch.optimizer_state import share_state
+from .._torch.optimizer_state import is_adaptive, momentum_of, share_state
 from .._torch.weights import Parameter, Weights
 from .gradients import Gradients
+from .kept import Kept, warn_once
 from .replicas import Audit, disagreement
 from .run import FOR_START, NOTHING, Keep, Run
 from .samples import Samples
 from .standalone import Standalone
-from .state import (
-    Kept,
-    Untrained,
-    restore_generators,
-    save_generators,
-    separate_generators,
-    warn_once,
-)
+from .state import Untrained, restore_generators, save_generators, separate_generators
 
 AUDITED = 3  # steps in which the autograd graph is searched for parameters that are not attached
 IDLE_BATCHES = 1000  # consecutive batches without a gradient that count as an endless loop
@@ -548,17 +542,3 @@ def takes_sparse(optimizer: Any, parameter: Any) -> bool:
     return isinstance(inner, (optim.SparseAdam, optim.SGD, optim.Adagrad)) and any(
         not group.get("weight_decay") and any(p is parameter for p in group["params"])
         for group in optimizer.param_groups)
-
-
-def is_adaptive(optimizer: Any) -> bool:
-    """Returns True for optimizers that normalise gradients, such as Adam, Adagrad and Muon."""
-    return any(group.keys() & {"betas", "eps", "ns_steps"} for group in optimizer.param_groups)
-
-
-def momentum_of(optimizer: Any) -> dict[str, Any] | None:
-    """Returns the momentum settings of torch.optim.SGD, or None for other optimizers."""
-    group = optimizer.param_groups[0]
-    if not {"momentum", "dampening", "nesterov"} <= group.keys():
-        return None
-    return {"keep": group["momentum"], "dampening": group["dampening"],
-            "nesterov": group["nesterov"]}

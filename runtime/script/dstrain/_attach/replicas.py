@@ -9,7 +9,7 @@ from typing import Any
 
 from .._torch.tensors import digests, first_difference
 from .._torch.weights import Weights
-from .state import warn_once
+from .kept import warn_once
 
 UNATTACHED = ("the script trains a parameter {} that is not attached, so ranks do not share it; "
               "pass lists of all modules and optimizers to dstrain.attach")

@@ -10,8 +10,8 @@ from typing import Any, BinaryIO, NoReturn, TypeVar
 from .. import _messages as messages
 from .._connection import ASYNC, BLOCKS, REPLICATED, SUMS, WEIGHT, Link, notify
 from . import checkpoint
+from .kept import warn_once
 from .standalone import Standalone
-from .state import warn_once
 
 Keep = Sequence[Any]  # objects with state_dict and load_state_dict
 Reply = TypeVar("Reply", messages.Summed, messages.Gathered)

@@ -11,7 +11,6 @@ import weakref
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from .._attach.pytorch import is_adaptive, momentum_of
 from .._connection import Link, warn
 from .._group import process_group
 from .._group.script import Updates
@@ -19,7 +18,7 @@ from .._group.usage import CONTINUES, usage
 from .._messages import Attach, DdpDetached, DdpMemory, DdpUpdated, Failed, Initial, Leave
 from .._patch import patch
 from .._torch import loss_scale
-from .._torch.optimizer_state import share_state
+from .._torch.optimizer_state import is_adaptive, momentum_of, share_state
 from .._torch.tensors import capturing, digests, first_difference, untraced
 from .exchange import JOINS, Exchange, Mode, Tensors, real
 from .fsdp import Fsdp, Sharded, Shards

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import os
-import re
 import socket
 import sys
 from typing import Any
@@ -14,6 +13,7 @@ from .._connection import Link, notify
 from .._messages import HEAD, Failed, Initial, Leave, Memory
 from . import process_group
 from .usage import usage
+from .variables import set_variables
 
 ALONE_STEPS = 1000  # more steps than any local SGD period
 METRICS = 16  # up to this many elements per step are taken to be metrics
@@ -76,51 +76,6 @@ class Updates:
             zero_grad(which, *args, **options)
 
         base.zero_grad = noted
-
-
-def set_variables() -> None:
-    """Sets torchrun's environment variables, which Accelerate, Transformers and Lightning read.
-    Each rank appears as a separate host, because it sees only one GPU."""
-    rank, world = os.environ["DSTRAIN_RANK"], os.environ["DSTRAIN_WORLD"]
-    os.environ.update(RANK=rank, WORLD_SIZE=world, GROUP_RANK=rank, GROUP_WORLD_SIZE=world,
-                      LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
-    os.environ.setdefault("MASTER_ADDR", "dstrain.invalid")  # required, but never connected to
-    os.environ.setdefault("TORCHELASTIC_RUN_ID", "dstrain")  # or Lightning trusts Slurm's variables
-
-
-def _calls(source: bytes, function: bytes) -> bool:
-    """Returns whether the code refers to a function of this package, outside comments."""
-    source = re.sub(rb"#.*", b"", source)
-    names = b"|".join([b"dstrain", *re.findall(rb"\bimport\s+dstrain\s+as\s+(\w+)", source)])
-    return bool(re.search(rb"\b(?:(?:%s)\.|from\s+dstrain\s+import\s+(?:\([^)]*|.*)\b)%s"
-                          % (names, function), source))
-
-
-def uses_group(path: str) -> bool:
-    """Returns whether a script, or a module that it imports from its directory, calls
-    dstrain.init_process_group. Scripts that call attach must not get torchrun's variables, which
-    would make their libraries start a process group."""
-    root, pending, seen = os.path.dirname(path), [path], {path}
-    for file in pending:
-        try:
-            with open(file, "rb") as stream:
-                source = stream.read()
-        except OSError:
-            continue
-        if _calls(source, b"attach"):
-            return False
-        if _calls(source, b"init_process_group"):
-            return True
-        for package, names in re.findall(r"^\s*(?:from\s+([\w.]+)\s+)?import\s+(\([^)]*|.*)",
-                                         source.decode(errors="replace"), re.MULTILINE):
-            dots = len(package) - len(package.lstrip("."))
-            base = os.path.join(file, *[".."] * dots) if dots else root
-            for name in "", *re.findall(r"[\w.]+", names):
-                stem = os.path.normpath(os.path.join(base, *f"{package}.{name}".split(".")))
-                found = {stem + ".py", os.path.join(stem, "__init__.py")} - seen
-                seen |= found
-                pending += sorted(found)
-    return False
 
 
 def _leave(link: Link, updates: Updates, pid: int) -> None:

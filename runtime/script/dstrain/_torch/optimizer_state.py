@@ -6,6 +6,20 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 
+def is_adaptive(optimizer: Any) -> bool:
+    """Returns True for optimizers that normalise gradients, such as Adam, Adagrad and Muon."""
+    return any(group.keys() & {"betas", "eps", "ns_steps"} for group in optimizer.param_groups)
+
+
+def momentum_of(optimizer: Any) -> dict[str, Any] | None:
+    """Returns the momentum settings of torch.optim.SGD, or None for other optimizers."""
+    group = optimizer.param_groups[0]
+    if not {"momentum", "dampening", "nesterov"} <= group.keys():
+        return None
+    return {"keep": group["momentum"], "dampening": group["dampening"],
+            "nesterov": group["nesterov"]}
+
+
 def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
                 add_up: Callable[[Any], Any]) -> None:
     """Averages floating-point tensors. `gather` returns a value of each rank, and `add_up` the sum
