@@ -15,22 +15,30 @@ trains in a single process.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
-
-from . import _connection
-from ._attach.arrays import Arrays as Arrays
-from ._attach.pytorch import Script as Script
-from ._attach.run import Keep as Keep
-from ._attach.run import Run as Run
-from ._attach.standalone import Standalone
-from ._group.script import init_process_group
-
+# Every Python process of a run imports this module, so it imports nothing else until it is used.
+TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from typing import Any
+
     import torch
+
+    from ._attach.arrays import Arrays as Arrays
+    from ._attach.pytorch import Script as Script
+    from ._attach.run import Keep as Keep
+    from ._attach.run import Run as Run
 
 __version__ = "0.4.0"
 __all__ = ["attach", "attach_arrays", "init_process_group"]
+_MODULES = {"Arrays": "arrays", "Keep": "run", "Run": "run", "Script": "pytorch"}
+
+
+def __getattr__(name: str) -> object:
+    if name not in _MODULES:
+        raise AttributeError(f"module 'dstrain' has no attribute '{name}'")
+    from importlib import import_module
+
+    return getattr(import_module(f"._attach.{_MODULES[name]}", __name__), name)
 
 
 def attach(model: torch.nn.Module | Sequence[torch.nn.Module] | Mapping[str, torch.nn.Module],
@@ -46,7 +54,10 @@ def attach(model: torch.nn.Module | Sequence[torch.nn.Module] | Mapping[str, tor
             and returns the sum of its losses, or that sum and the number of correct predictions.
         keep: Other objects whose `state_dict()` checkpoints should include, such as a scheduler.
     """
-    return Script(_connection.for_attach() or Standalone(), model, optimizer, data, test, keep)
+    from ._attach.pytorch import Script
+    from ._attach.standalone import find_worker
+
+    return Script(find_worker(), model, optimizer, data, test, keep)
 
 
 def attach_arrays(arrays: Sequence[Any], samples: int = 0, test: Any = None,
@@ -62,4 +73,20 @@ def attach_arrays(arrays: Sequence[Any], samples: int = 0, test: Any = None,
             predictions.
         keep: Other objects whose `state_dict()` checkpoints should include.
     """
-    return Arrays(_connection.for_attach() or Standalone(), arrays, samples, test, keep)
+    from ._attach.arrays import Arrays
+    from ._attach.standalone import find_worker
+
+    return Arrays(find_worker(), arrays, samples, test, keep)
+
+
+def init_process_group(backend: str | None = None, **options: Any) -> None:
+    """Replaces torch.distributed.init_process_group, so that collectives use dstrain's connections.
+    Use it with DistributedDataParallel and the libraries that build on it.
+
+    Args:
+        backend: "nccl" keeps NCCL among the GPUs of one host. See dstrain-group(7).
+        options: Other arguments of PyTorch's function, such as `timeout`.
+    """
+    from ._group import script
+
+    script.init_process_group(backend, **options)

@@ -12,7 +12,7 @@ import threading
 from typing import Any, cast
 
 from .. import _messages as messages
-from .._connection import BLOCKS, REPLICATED, SUMS, WEIGHT, notify
+from .._connection import BLOCKS, REPLICATED, SUMS, WEIGHT, Link, for_attach, notify
 
 
 class Standalone:
@@ -85,3 +85,7 @@ class Standalone:
     def _advance(self) -> None:
         step = messages.Step(index=self.step, samples=self.batch, fraction=1.0)
         self.replies.append(step if self.step < self.steps else messages.End())
+
+
+def find_worker() -> Link | Standalone:
+    return for_attach() or Standalone()

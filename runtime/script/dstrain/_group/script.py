@@ -104,13 +104,6 @@ def _join(link: Link) -> None:
 
 
 def init_process_group(backend: str | None = None, **options: Any) -> None:
-    """Replaces torch.distributed.init_process_group, so that collectives use dstrain's connections.
-    Use it with DistributedDataParallel and the libraries that build on it.
-
-    Args:
-        backend: "nccl" keeps NCCL among the GPUs of one host. See dstrain-group(7).
-        options: Other arguments of PyTorch's function, such as `timeout`.
-    """
     import torch.distributed as dist
 
     if "DSTRAIN_WORKER" in os.environ:  # model.command has already redirected PyTorch
