@@ -9,6 +9,8 @@ import hashlib
 import struct
 from typing import Any
 
+from .._group.process_group import carries_between_hosts
+
 CHUNK = 1 << 22  # elements copied from a GPU at a time
 
 
