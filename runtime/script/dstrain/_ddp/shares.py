@@ -55,6 +55,7 @@ class Shares:
         self._times: list[tuple[float, float]] = []  # as in Report
         self._began, self._waited = time.monotonic(), 0.0
         self._forward_s = self._forward_began = 0.0
+        self._gpu: Any = None  # the model's, which need not be the current one
 
     @property
     def needs_sums(self) -> bool:
@@ -66,11 +67,12 @@ class Shares:
     def _clock(self) -> float:
         import torch
 
-        if torch.cuda.is_initialized():
-            torch.cuda.synchronize()
+        if self._gpu:
+            torch.cuda.synchronize(self._gpu)
         return time.monotonic() - usage.blocked_s
 
-    def before_forward(self) -> None:
+    def before_forward(self, device: Any) -> None:
+        self._gpu = device if device.type == "cuda" else None
         if self._is_timed():
             self._forward_began = self._clock()
 
@@ -141,15 +143,13 @@ class Shares:
         """Assumes that all memory in use grows with the batch, which overestimates it."""
         import torch
 
-        if not torch.cuda.is_initialized() or not torch.cuda.max_memory_allocated():
+        if not self._gpu or not torch.cuda.max_memory_allocated(self._gpu):
             return self._most
-        total = torch.cuda.get_device_properties(torch.cuda.current_device()).total_memory
-        room = GPU_MEMORY * total / torch.cuda.max_memory_allocated()
+        total = torch.cuda.get_device_properties(self._gpu).total_memory
+        room = GPU_MEMORY * total / torch.cuda.max_memory_allocated(self._gpu)
         return float(min(self._most, self._largest * max(room, 1)))
 
     def _report(self, obstacle: str) -> Report:
-        import torch
-
         loaders = self._loaders
         batch, epoch = loaders.batch, loaders.epoch
         problem = loaders.problem or self._problem
@@ -157,7 +157,7 @@ class Shares:
             problem = problem or "the script gathers tensors that have the size of its batch"
         busy, forward = zip(*self._times) if self._times else ((0.0,), (0.0,))
         return Report(obstacle or problem, epoch.digest if epoch else 0,
-                      epoch.issued if epoch else 0, self._limit(), torch.cuda.is_initialized(),
+                      epoch.issued if epoch else 0, self._limit(), self._gpu is not None,
                       statistics.median(busy), statistics.median(forward))
 
     def _review(self, obstacle: str) -> None:

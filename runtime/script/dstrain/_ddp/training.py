@@ -260,7 +260,7 @@ class Training:
         if (self.shares or self.recovery) and self.forwarded and not self.passes:
             self.loaders.begin_pass(arguments)
         if self.shares:
-            self.shares.before_forward()
+            self.shares.before_forward(next(ddp.module.parameters()).device)
         if self.view and self.forwarded:
             self.view.begin_step()
 
