@@ -8,6 +8,7 @@ UNIT_SOURCES := $(sort $(shell find tests/unit -name '*_test.c'))
 UNIT_OBJECTS := $(UNIT_SOURCES:%.c=$(OUT)/%.o)
 UNITS   := $(addprefix $(OUT)/tests/unit/,$(notdir $(UNIT_SOURCES:.c=)))
 FUZZERS := $(patsubst %.c,$(OUT)/%,$(wildcard tests/fuzz/*_fuzz.c))
+PYTHON_UNITS = $(wildcard tests/unit/python/*_test.py)
 SCRIPTS  = $(wildcard tests/cli/*/*.bats tests/cluster/*.bats)
 SLOW     = $(wildcard tests/extended/*.bats)
 
@@ -68,28 +69,29 @@ fuzzers: $(FUZZERS)
 hash    := \#
 # Filters the test sources $(2) down to those with the tag $(1): "/* tags: a, b */" or "# bats file_tags=a,b".
 tagged   = $(shell grep -lE '^(/\* tags:|$(hash) bats file_tags).*\<$(1)\>' $(2))
-# T=NAME selects the unit test NAME_test.c, the file NAME.bats, or both.
-named    = $(or $(filter %/$(T)_test.c %/$(T).bats,$(UNIT_SOURCES) $(SCRIPTS) $(SLOW)),\
-           $(error no test is named '$(T)'; expected $(T)_test.c below tests/unit or $(T).bats below tests))
+# T=NAME selects NAME_test.c, NAME_test.py and NAME.bats.
+named    = $(or $(filter %/$(T)_test.c %/$(T)_test.py %/$(T).bats,$(UNIT_SOURCES) $(PYTHON_UNITS) $(wildcard tests/gpu/torch/*.bats) $(SCRIPTS) $(SLOW)),\
+           $(error no test is named '$(T)'; expected $(T)_test.c, $(T)_test.py or $(T).bats below tests))
 
 # Each tier selects test sources. The quick tests need neither root nor PyTorch.
 test:           selected = $(if $(T),$(named),$(call tagged,quick,$(UNIT_SOURCES) $(SCRIPTS)))
-check:          selected = $(UNIT_SOURCES) $(SCRIPTS)
+check:          selected = $(UNIT_SOURCES) $(PYTHON_UNITS) $(SCRIPTS)
 check-extended: selected = $(SLOW) $(shell grep -lE 'test_tags=extended|by_tier|EXTENDED' $(SCRIPTS))
 check-extended: export EXTENDED = 1
 check-address:  selected = $(filter-out $(call tagged,unsanitized,$(UNIT_SOURCES)),$(UNIT_SOURCES)) \
                            $(call tagged,address,$(SCRIPTS))
 check-thread:   selected = $(call tagged,threads,$(UNIT_SOURCES))
 programs = $(notdir $(basename $(filter %.c,$(selected))))
+modules  = $(filter %.py,$(selected))
 scripts  = $(filter %.bats,$(selected))
 tier_san = $(or $(filter address thread,$(@:check-%=%)),$(SAN))
 tier_out = $(if $(tier_san),build-$(tier_san),$(OUT))
 
 test check check-extended check-address check-thread:
-	$(Q)$(MAKE) --no-print-directory $(if $(V),,-s) $(parallel) SAN=$(tier_san) $(if $(scripts),all) \
+	$(Q)$(if $(programs)$(scripts),,:) $(MAKE) --no-print-directory $(if $(V),,-s) $(parallel) SAN=$(tier_san) $(if $(scripts),all) \
 		$(if $(scripts),$(tier_out)/tests/support/arrivals) $(addprefix $(tier_out)/tests/unit/,$(programs))
 	$(Q)$(if $(tier_san),DSTRAIN="$$PWD"/$(tier_out)/dstrain) tests/run \
-		$(if $(programs),units $(tier_out) $(programs)) $(if $(scripts),bats $(scripts))
+		$(if $(programs),units $(tier_out) $(programs)) $(if $(modules),python $(modules)) $(if $(scripts),bats $(scripts))
 
 test: $(if $(T),,quick-tools)
 check check-extended check-address check-thread: test-tools

@@ -89,6 +89,32 @@ last_line_is() {
 	last_line_is "0 passed, 0 failed, 1 skipped"
 }
 
+@test "Python's tests, subtests, skips, import errors and crashes are counted" {
+	mkdir -p tests/unit/python tests/support
+	cp "$REPO/tests/support/python_units.py" tests/support
+	touch tests/support/torch.py
+	cat >tests/unit/python/a_test.py <<-'END'
+		import sys, unittest
+		class Cases(unittest.TestCase):
+		    def test_good(self):
+		        sys.patched = True
+		        print("no newline", end="")
+		    def test_parts(self):
+		        for part in 1, 2:
+		            with self.subTest(part):
+		                self.assertEqual(part, 1)
+		    def test_version(self):
+		        self.skipTest("needs PyTorch 2")
+	END
+	echo 'import sys; sys.patched' >tests/unit/python/b_test.py
+	echo 'import os; os._exit(3)' >tests/unit/python/c_test.py
+	touch tests/unit/python/d_test.py
+	CI=true run -1 tests/run python
+	assert_line "# AssertionError: 2 != 1"
+	assert_line --partial "has no attribute 'patched'"
+	last_line_is "1 passed, 4 failed, 1 skipped"
+}
+
 @test "counts are added to a results file" {
 	unit a_test 'exit 0' <<<$'1..1\nok 1 - one'
 	echo "5 0 0" >results
