@@ -22,9 +22,9 @@ class Sums:
         """Begins to sum a vector in place. Returns its Work."""
         if not self.quantises or buffer.is_sparse or not buffer.is_floating_point():
             return group.allreduce([buffer])
-        return group._submit(f"all_reduce({buffer.numel()} quantised values)",
-                             lambda collective: self._sum(group, collective, buffer), None,
-                             [buffer])
+        return group.submit(f"all_reduce({buffer.numel()} quantised values)",
+                            lambda collective: self._sum(group, collective, buffer), None,
+                            [buffer])
 
     def reduce(self, group: Any, buffer: Any) -> Any:
         """DDP's communication hook. Returns a future of the mean."""
@@ -43,7 +43,7 @@ class Sums:
         once instead, which takes the same bytes."""
         import torch
 
-        index, count = collective._index, collective._count
+        index, count = collective.index, collective.count
 
         def exchange(parts: list[list[Any]]) -> list[Any]:
             received = [[torch.empty_like(tensor) for tensor in parts[0]] for _ in parts]

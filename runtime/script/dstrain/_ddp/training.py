@@ -59,7 +59,7 @@ def share_states(ranks: Sequence[int] | None, optimizers: list[Any], weights: Se
     group = process_group.private_group(ranks)
     group.island.devices = process_group.nccl_devices()
     group.island.local = None if ranks else process_group.host_group(None)
-    group._submit("averaging the optimizer states", share, None, inline=True).wait()
+    group.submit("averaging the optimizer states", share, None, inline=True).wait()
     group.shutdown()
 
 

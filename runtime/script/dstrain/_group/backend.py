@@ -13,6 +13,7 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
+from torch import Tensor
 
 from .._connection import SIGNAL_S, warn
 from .._files.sharing import Files
@@ -30,11 +31,11 @@ OPERATIONS = {name: getattr(dist.ReduceOp, name) for name in (*REDUCTIONS, "AVG"
 BARRIER_TAG = -1  # of monitored_barrier; the tags of scripts are not negative
 
 
-def on_gpu(tensor: Any) -> bool:
+def on_gpu(tensor: Tensor) -> bool:
     return bool(tensor.is_cuda)
 
 
-def listed(tensors: Any) -> list[Any]:
+def listed(tensors: Any) -> list[Tensor]:
     """Returns the tensors in an argument, which is a tensor or a nested list."""
     if isinstance(tensors, (list, tuple)):
         return [tensor for part in tensors for tensor in listed(part)]
@@ -49,7 +50,7 @@ def require(condition: Any, problem: str) -> None:
 class Reduction:
     """A ReduceOp, as one of REDUCTIONS with optional steps before and after it."""
 
-    def __init__(self, options: Any, tensors: Sequence[Any]) -> None:
+    def __init__(self, options: Any, tensors: Sequence[Tensor]) -> None:
         operation = getattr(options, "reduceOp", options)
         self.name = next(name for name, known in OPERATIONS.items()
                          if operation is None or operation == known)
@@ -59,17 +60,17 @@ class Reduction:
             require(not any(t.is_floating_point() or t.is_complex() for t in tensors),
                     f"Cannot use ReduceOp.{self.name} with non-integral dtype")
 
-    def prepare(self, tensor: Any) -> Any:
+    def prepare(self, tensor: Tensor) -> Any:
         return tensor if self._factor is None else (tensor.detach() * self._factor).to(tensor.dtype)
 
-    def finish(self, tensor: Any, count: int) -> None:
+    def finish(self, tensor: Tensor, count: int) -> None:
         if self.name == "AVG":
             exact = tensor.is_floating_point() or tensor.is_complex()
             with torch.inference_mode(tensor.is_inference()):
                 tensor.data.div_(count, rounding_mode=None if exact else "trunc")
 
 
-def operation(method: Callable[..., Job]) -> Callable[..., Any]:
+def operation(method: Callable[..., Job]) -> Callable[..., dist.Work]:
     """Makes a method return a Work, counts its tensors, and leaves them to NCCL if it applies."""
     name = method.__name__
 
@@ -137,7 +138,7 @@ class Group(dist.ProcessGroup):
         self.island = Island(self.ranks, mail.rank, mail.hosts)
         self.files: Files | None = None  # shared at barriers, if the group has all ranks
         self.batch: list[Job] | None = None  # the operations since _start_coalescing
-        self._mail, self._key, self._store = mail, key, store
+        self._mail, self.key, self._store = mail, key, store
         self._index, self._count = self.ranks.index(mail.rank), len(ranks)
         self._timeout = timeout.total_seconds()
         self._name = self._description = ""
@@ -171,8 +172,8 @@ class Group(dist.ProcessGroup):
             self._warned.add(text)
             warn(text)
 
-    def _submit(self, call: str, action: Callable[[Collective], None], options: Any,
-                results: Sequence[Any] = (), inputs: Sequence[Any] = (),
+    def submit(self, call: str, action: Callable[[Collective], None], options: Any,
+                results: Sequence[Tensor] = (), inputs: Sequence[Tensor] = (),
                 inline: bool = False) -> Job:
         """Queues a collective. `call` describes it, and must be the same on all members."""
         limit = getattr(options, "timeout", None)
@@ -184,7 +185,7 @@ class Group(dist.ProcessGroup):
             require(not self.problem, f"{call} failed: {self.problem}")
             self._sequencer.begin(call, timeout)
             start = time.monotonic()
-            number = self._key + self._sequencer.count + (zlib.crc32(call.encode()) << 6)
+            number = self.key + self._sequencer.count + (zlib.crc32(call.encode()) << 6)
             try:
                 collective = self._collective(number)
                 action(collective)
@@ -232,7 +233,7 @@ class Group(dist.ProcessGroup):
         require(0 <= member < self._count, f"invalid rank {member} in a group of {self._count}")
         return member
 
-    def _per_member(self, name: str, tensors: Sequence[Any], like: Any) -> list[list[Any]]:
+    def _per_member(self, name: str, tensors: Sequence[Tensor], like: Tensor) -> list[list[Tensor]]:
         """Checks a list of one tensor per member. This rank's must have the size of `like`."""
         require(len(tensors) == self._count,
                 f"{name}: expected {self._count} tensors, one per rank, but got {len(tensors)}")
@@ -243,15 +244,15 @@ class Group(dist.ProcessGroup):
                 f"{tuple(like.shape)} at index {self._index}, but got {tuple(own.shape)}")
         return [[tensor] for tensor in tensors]
 
-    def _check_whole(self, name: str, whole: Any, part: Any) -> None:
+    def _check_whole(self, name: str, whole: Tensor, part: Tensor) -> None:
         require(whole.dtype == part.dtype and whole.numel() == self._count * part.numel(),
                 f"{name}: invalid tensor size or type; expected {self._count} x {part.numel()} "
                 f"elements of {part.dtype}, but got {whole.numel()} of {whole.dtype}")
 
-    def _only(self, member: int, tensor: Any) -> list[list[Any]]:
+    def _only(self, member: int, tensor: Tensor) -> list[list[Tensor]]:
         return [[tensor] if i == member else [] for i in range(self._count)]
 
-    def _reduce(self, collective: Collective, tensor: Any, reduction: Reduction) -> None:
+    def _reduce(self, collective: Collective, tensor: Tensor, reduction: Reduction) -> None:
         """Reduces a dense tensor in place."""
         if reduction.name == "PREMUL_SUM":
             assign(tensor, reduction.prepare(tensor))
@@ -282,10 +283,10 @@ class Group(dist.ProcessGroup):
                     tensor.copy_(total)
 
         call = f"all_reduce({reduction.name} of {first.numel()} {first.dtype})"
-        return self._submit(call, sparse if first.is_sparse else dense, opts, tensors)
+        return self.submit(call, sparse if first.is_sparse else dense, opts, tensors)
 
     @operation
-    def allreduce_coalesced(self, tensors: list[Any], opts: Any = None) -> Job:
+    def allreduce_coalesced(self, tensors: list[Tensor], opts: Any = None) -> Job:
         reduction = Reduction(opts, tensors)
 
         def action(collective: Collective) -> None:
@@ -295,7 +296,7 @@ class Group(dist.ProcessGroup):
                 unpack(flat, batch)
 
         call = f"all_reduce_coalesced({reduction.name} of {sum(map(size_of, tensors))} bytes)"
-        return self._submit(call, action, opts, tensors)
+        return self.submit(call, action, opts, tensors)
 
     @operation
     def reduce(self, tensors: Any, opts: Any, op: Any = None) -> Job:
@@ -307,7 +308,7 @@ class Group(dist.ProcessGroup):
                          reduction)
 
         call = f"reduce({reduction.name} of {tensor.numel()} {tensor.dtype} to member {root})"
-        return self._submit(call, action, opts, [tensor])
+        return self.submit(call, action, opts, [tensor])
 
     @operation
     def broadcast(self, tensors: Any, opts: Any = None, *, root: int = 0) -> Job:
@@ -322,15 +323,15 @@ class Group(dist.ProcessGroup):
                 if tensor is not first:
                     assign(tensor, first)
 
-        return self._submit(f"broadcast(from member {root})", action, opts, tensors)
+        return self.submit(f"broadcast(from member {root})", action, opts, tensors)
 
-    def _exchange(self, call: str, outputs: list[list[Any]], inputs: list[list[Any]],
+    def _exchange(self, call: str, outputs: list[list[Tensor]], inputs: list[list[Tensor]],
                   options: Any) -> Job:
-        return self._submit(call, lambda collective: collective.exchange(outputs, inputs), options,
+        return self.submit(call, lambda collective: collective.exchange(outputs, inputs), options,
                             listed(outputs), listed(inputs))
 
-    def _allgather(self, outputs: list[list[Any]], inputs: list[Any], options: Any) -> Job:
-        return self._submit("all_gather",
+    def _allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor], options: Any) -> Job:
+        return self.submit("all_gather",
                             lambda collective: self.island.allgather(collective, outputs, inputs),
                             options, listed(outputs), inputs)
 
@@ -341,7 +342,7 @@ class Group(dist.ProcessGroup):
         return self._allgather(parts, [tensor], opts)
 
     @operation
-    def allgather_coalesced(self, outputs: list[list[Any]], inputs: list[Any],
+    def allgather_coalesced(self, outputs: list[list[Tensor]], inputs: list[Tensor],
                             opts: Any = None) -> Job:
         require(len(outputs) == self._count and all(len(part) == len(inputs) for part in outputs),
                 f"all_gather_coalesced: expected {self._count} lists of {len(inputs)} tensors")
@@ -349,7 +350,7 @@ class Group(dist.ProcessGroup):
             self._per_member("all_gather_coalesced", [part[i] for part in outputs], tensor)
         return self._allgather(outputs, inputs, opts)
 
-    def _gather_into(self, outputs: list[Any], inputs: list[Any], options: Any) -> Job:
+    def _gather_into(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> Job:
         for whole, part in zip(outputs, inputs):
             self._check_whole("all_gather", whole, part)
 
@@ -360,14 +361,14 @@ class Group(dist.ProcessGroup):
                 by_member = [[parts[i] for parts in slices] for i in range(self._count)]
                 self.island.allgather(collective, by_member, inputs)
 
-        return self._submit("all_gather", action, options, outputs, inputs)
+        return self.submit("all_gather", action, options, outputs, inputs)
 
     @operation
-    def all_gather_single(self, output: Any, tensor: Any, opts: Any = None) -> Job:
+    def all_gather_single(self, output: Tensor, tensor: Tensor, opts: Any = None) -> Job:
         return self._gather_into([output], [tensor], opts)
 
     @operation
-    def all_gather_single_coalesced(self, outputs: list[Any], inputs: list[Any],
+    def all_gather_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor],
                                     opts: Any = None) -> Job:
         return self._gather_into(outputs, inputs, opts)
 
@@ -381,10 +382,10 @@ class Group(dist.ProcessGroup):
             with collective.gathering(parts):
                 collective.exchange(parts, self._only(root, tensor))
 
-        return self._submit(f"gather(to member {root})", action, opts, listed(parts), [tensor])
+        return self.submit(f"gather(to member {root})", action, opts, listed(parts), [tensor])
 
     @operation
-    def gather_single(self, output: Any, tensor: Any, opts: Any) -> Job:
+    def gather_single(self, output: Tensor, tensor: Tensor, opts: Any) -> Job:
         root = self._member(opts)
         call, inputs = f"gather(to member {root})", self._only(root, tensor)
         if root != self._index:
@@ -397,7 +398,7 @@ class Group(dist.ProcessGroup):
                 with collective.gathering(parts):
                     collective.exchange(parts, inputs)
 
-        return self._submit(call, action, opts, [output], [tensor])
+        return self.submit(call, action, opts, [output], [tensor])
 
     @operation
     def scatter(self, outputs: Any, inputs: Any, opts: Any) -> Job:
@@ -406,7 +407,7 @@ class Group(dist.ProcessGroup):
                  else [[]] * self._count)
         return self._exchange(f"scatter(from member {root})", self._only(root, tensor), parts, opts)
 
-    def _reduce_scatter(self, outputs: list[Any], inputs: list[Any], options: Any) -> Job:
+    def _reduce_scatter(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> Job:
         """Each input is a list of one tensor per member, or one tensor to divide."""
         reduction = Reduction(options, outputs)
         for output, given in zip(outputs, inputs):
@@ -424,7 +425,7 @@ class Group(dist.ProcessGroup):
                 reduction.finish(output, self._count)
 
         call = f"reduce_scatter({reduction.name} of {outputs[0].dtype})"
-        return self._submit(call, action, options, outputs, listed(inputs))
+        return self.submit(call, action, options, outputs, listed(inputs))
 
     @operation
     def reduce_scatter(self, outputs: Any, inputs: Any, opts: Any = None) -> Job:
@@ -432,22 +433,22 @@ class Group(dist.ProcessGroup):
         return self._reduce_scatter(listed(outputs), [inputs] if single else inputs, opts)
 
     @operation
-    def reduce_scatter_single(self, output: Any, tensor: Any, opts: Any = None) -> Job:
+    def reduce_scatter_single(self, output: Tensor, tensor: Tensor, opts: Any = None) -> Job:
         return self._reduce_scatter([output], [tensor], opts)
 
     @operation
-    def reduce_scatter_single_coalesced(self, outputs: list[Any], inputs: list[Any],
+    def reduce_scatter_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor],
                                         opts: Any = None) -> Job:
         return self._reduce_scatter(outputs, inputs, opts)
 
     @operation
-    def alltoall(self, outputs: list[Any], inputs: list[Any], opts: Any = None) -> Job:
+    def alltoall(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Job:
         require(len(inputs) == self._count,
                 f"all_to_all: expected {self._count} tensors, one per rank, but got {len(inputs)}")
         parts = self._per_member("all_to_all", outputs, inputs[self._index])
         return self._exchange("all_to_all", parts, [[tensor] for tensor in inputs], opts)
 
-    def _split(self, tensor: Any, sizes: Sequence[int]) -> list[Any]:
+    def _split(self, tensor: Tensor, sizes: Sequence[int]) -> list[Tensor]:
         rows = len(tensor)
         require(sizes or rows % self._count == 0,
                 "Tensor's dim 0 does not divide equally across group size")
@@ -457,19 +458,19 @@ class Group(dist.ProcessGroup):
         return list(tensor.detach().split(sizes))
 
     @operation
-    def all_to_all_single(self, output: Any, tensor: Any, output_sizes: Sequence[int],
+    def all_to_all_single(self, output: Tensor, tensor: Tensor, output_sizes: Sequence[int],
                           input_sizes: Sequence[int], opts: Any = None) -> Job:
         inputs = [[part] for part in self._split(tensor, input_sizes)]
         outputs = self._per_member("all_to_all", self._split(output, output_sizes),
                                    inputs[self._index][0])
-        return self._submit("all_to_all", lambda collective: collective.exchange(outputs, inputs),
+        return self.submit("all_to_all", lambda collective: collective.exchange(outputs, inputs),
                             opts, [output], [tensor])
 
     @operation
     def barrier(self, opts: Any = None) -> Job:
         if "cuda" in self.island.devices and torch.cuda.is_initialized():
             torch.cuda.synchronize()  # as NCCL's barrier does
-        return self._submit("barrier", self._barrier, opts)
+        return self.submit("barrier", self._barrier, opts)
 
     def _barrier(self, collective: Collective) -> None:
         if self.files and self.files.active:
@@ -483,15 +484,15 @@ class Group(dist.ProcessGroup):
         return self._member(member)
 
     @operation
-    def send(self, tensors: list[Any], member: int, tag: int = 0) -> Job:
+    def send(self, tensors: list[Tensor], member: int, tag: int = 0) -> Job:
         return self._messages.send(tensors[0], self._peer(member, tag), tag)
 
     @operation
-    def recv(self, tensors: list[Any], member: int, tag: int = 0) -> Job:
+    def recv(self, tensors: list[Tensor], member: int, tag: int = 0) -> Job:
         return self._messages.receive(tensors[0], self._peer(member, tag), tag, self._timeout)
 
     @operation
-    def recv_anysource(self, tensors: list[Any], tag: int = 0) -> Job:
+    def recv_anysource(self, tensors: list[Tensor], tag: int = 0) -> Job:
         return self._messages.receive(tensors[0], None, tag, self._timeout)
 
     @untraced
@@ -499,7 +500,7 @@ class Group(dist.ProcessGroup):
                           wait_all_ranks: bool = False) -> None:
         self._monitor(timeout, wait_all_ranks)
         if self.files and self.files.active:
-            self._submit("barrier", self._barrier, None).wait()
+            self.submit("barrier", self._barrier, None).wait()
 
     def _monitor(self, timeout: timedelta | float | None, wait_all_ranks: bool) -> None:
         """Uses gloo's protocol and error messages, which programs look for."""
@@ -567,7 +568,7 @@ class Group(dist.ProcessGroup):
 
     @property
     @untraced
-    def _device_types(self) -> list[Any]:
+    def _device_types(self) -> list[Tensor]:
         if self not in dist.distributed_c10d._pg_map:
             return []  # or PyTorch attaches its flight recorder, which needs a C++ backend
         return [torch.device("cpu"), *([torch.device("cuda")] if torch.cuda.is_available() else [])]

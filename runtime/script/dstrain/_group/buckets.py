@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import torch
+from torch import Tensor
 from torch.utils._python_dispatch import TorchDispatchMode
 
 from .._torch.tensors import untraced
@@ -66,7 +67,7 @@ os.register_at_fork(after_in_child=_make_private)
 
 
 @contextlib.contextmanager
-def shared(tensor: Any) -> Iterator[tuple[Channel | None, int]]:
+def shared(tensor: Tensor) -> Iterator[tuple[Channel | None, int]]:
     """Yields an idle channel whose memory contains the tensor, or None, and the tensor's offset."""
     for arena in _live_arenas() if is_plain(tensor) else ():
         offset = tensor.data_ptr() - arena.address
@@ -101,7 +102,7 @@ class Allocator(TorchDispatchMode):
         return torch.frombuffer(self._arena, dtype=result.dtype, count=len(result), offset=offset)
 
 
-def install(parent: Channel, is_remote: Callable[[Any], bool]) -> None:
+def install(parent: Channel, is_remote: Callable[[object], bool]) -> None:
     """Wraps the two methods that allocate buckets, for the groups that `is_remote` accepts."""
     native: Any = torch.distributed.Reducer
     create, rebuild = native.__init__, native._rebuild_buckets

@@ -10,9 +10,9 @@ import struct
 import threading
 import weakref
 from collections.abc import Callable
-from typing import Any
 
 import torch
+from torch import Tensor
 
 from .._torch.tensors import pin
 
@@ -44,22 +44,21 @@ def adopt(sock: socket.socket, ticks: bool) -> None:
                         struct.pack("ll", 0, int(TICK_S * 1e6)))
 
 
-def size_of(tensor: Any) -> int:
-    size: int = tensor.numel() * tensor.element_size()
-    return size
+def size_of(tensor: Tensor) -> int:
+    return tensor.numel() * tensor.element_size()
 
 
 def aligned(size: int) -> int:
     return -(-size // ALIGNMENT) * ALIGNMENT
 
 
-def is_plain(tensor: Any) -> bool:
+def is_plain(tensor: Tensor) -> bool:
     """Returns whether the tensor's values are the bytes at its address."""
     return (type(tensor) is torch.Tensor and tensor.is_cpu and tensor.is_contiguous()
             and not tensor.is_conj() and not tensor.is_neg())
 
 
-def assign(tensor: Any, values: Any) -> None:
+def assign(tensor: Tensor, values: Tensor) -> None:
     """Overwrites a tensor as PyTorch's backends do, without involving autograd."""
     with torch.inference_mode(tensor.is_inference()):
         tensor.data.copy_(values)
@@ -76,7 +75,7 @@ class Buffer:
             self.size = len(self._memory)
             self._address = ctypes.addressof(ctypes.c_char.from_buffer(self._memory))
 
-    def view(self, offset: int, like: Any) -> Any:
+    def view(self, offset: int, like: Tensor) -> Tensor:
         """Returns a part of the buffer as a tensor with the type and shape of `like`."""
         if not like.numel():
             return torch.empty(like.shape, dtype=like.dtype, device="cpu")
@@ -87,13 +86,13 @@ class Buffer:
                                 offset=offset).view(like.shape)
 
     # memmove releases the GIL and, unlike copy_, starts no threads that compete with training.
-    def put(self, offset: int, tensor: Any) -> None:
+    def put(self, offset: int, tensor: Tensor) -> None:
         if is_plain(tensor):
             ctypes.memmove(self._address + offset, tensor.data_ptr(), size_of(tensor))
         else:
             self.view(offset, tensor).copy_(tensor.detach())
 
-    def get(self, offset: int, tensor: Any) -> None:
+    def get(self, offset: int, tensor: Tensor) -> None:
         if is_plain(tensor):
             ctypes.memmove(tensor.data_ptr(), self._address + offset, size_of(tensor))
         else:

@@ -8,9 +8,10 @@ import functools
 import json
 import struct
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 import torch
+from torch import Tensor
 
 from .buckets import shared
 from .channel import (
@@ -33,12 +34,13 @@ INVARIANTS = "check_sparse_tensor_invariants"  # versions that have it warn unle
 REDUCTIONS = {"SUM": torch.add, "PRODUCT": torch.mul, "MIN": torch.minimum, "MAX": torch.maximum,
               "BAND": torch.bitwise_and, "BOR": torch.bitwise_or, "BXOR": torch.bitwise_xor}
 
-Parts = Sequence[Sequence[Any]]  # the tensors for, or from, each member
+Value = TypeVar("Value")
+Parts = Sequence[Sequence[Tensor]]  # the tensors for, or from, each member
 Places = list[tuple[Buffer, int]]  # a buffer and an offset for each member
 
 
 @contextlib.contextmanager
-def flattened(tensor: Any) -> Iterator[Any]:
+def flattened(tensor: Tensor) -> Iterator[Tensor]:
     """Yields the tensor as a vector, and copies changes back if that is not a view."""
     flat = tensor.detach().contiguous().as_strided([tensor.numel()], [1])  # even for one element
     yield flat
@@ -46,7 +48,7 @@ def flattened(tensor: Any) -> Iterator[Any]:
         assign(tensor, flat.view(tensor.shape))
 
 
-def fold(output: Any, parts: Sequence[Any], operation: str) -> None:
+def fold(output: Tensor, parts: Sequence[Tensor], operation: str) -> None:
     """Reduces tensors from left to right. Only the first may share memory with the output."""
     total = parts[0]
     if total.is_floating_point() and total.element_size() == 1:  # float8 has no arithmetic
@@ -61,13 +63,13 @@ def fold(output: Any, parts: Sequence[Any], operation: str) -> None:
     assign(output, functools.reduce(REDUCTIONS[operation], parts, total).reshape(output.shape))
 
 
-def _offsets(start: int, part: Sequence[Any]) -> Iterator[tuple[int, Any]]:
+def _offsets(start: int, part: Sequence[Tensor]) -> Iterator[tuple[int, Tensor]]:
     for tensor in part:
         yield start, tensor
         start += aligned(size_of(tensor))
 
 
-def length_of(part: Sequence[Any]) -> int:
+def length_of(part: Sequence[Tensor]) -> int:
     """Returns the length of a message with these tensors."""
     return sum(aligned(size_of(tensor)) for tensor in part[:-1]) + size_of(part[-1]) if part else 0
 
@@ -91,18 +93,18 @@ class Collective:
 
     def __init__(self, channel: Channel, ranks: Sequence[int], rank: int, number: int,
                  tick: Callable[[], None]) -> None:
-        self._channel, self._ranks, self._number, self._tick = channel, ranks, number, tick
-        self._index, self._count = ranks.index(rank), len(ranks)
+        self._channel, self.ranks, self._number, self._tick = channel, ranks, number, tick
+        self.index, self.count = ranks.index(rank), len(ranks)
         self.direct_bytes = 0  # sent without the worker
         self.missed: set[int] | None = None  # if set, collects lost ranks instead of failing
         self.notes: list[str] = []  # how the result makes up for lost ranks
         self.copies = False  # it has tensors of one rank in place of theirs
 
     def among(self, ranks: Sequence[int]) -> Collective:
-        return Collective(self._channel, ranks, self._ranks[self._index], self._number, self._tick)
+        return Collective(self._channel, ranks, self.ranks[self.index], self._number, self._tick)
 
     def _request(self, kind: int, channel: Channel | None = None, **fields: Any) -> None:
-        (channel or self._channel).request(kind, struct.pack(f"<{self._count}I", *self._ranks),
+        (channel or self._channel).request(kind, struct.pack(f"<{self.count}I", *self.ranks),
                                            number=self._number, tick=self._tick, **fields)
 
     @staticmethod
@@ -113,7 +115,7 @@ class Collective:
 
     def _move(self, outputs: Parts, inputs: Parts) -> Places:
         """Sends the inputs, and returns where the data for the outputs is until the next call."""
-        index = self._index
+        index = self.index
         sent, end = lay_out(inputs)
         remote = [[] if i == index else list(part) for i, part in enumerate(outputs)]
         received, end = lay_out(remote, end)
@@ -121,10 +123,10 @@ class Collective:
         buffer = self._channel.reserve(end)
         self._put(buffer, inputs, sent)
         # Each rank starts with its successor, so that no rank is the target of all at once.
-        others = [(index + step) % self._count for step in range(1, self._count)]
-        transfers = [TRANSFER.pack(0, self._ranks[i], *received[i])
+        others = [(index + step) % self.count for step in range(1, self.count)]
+        transfers = [TRANSFER.pack(0, self.ranks[i], *received[i])
                      for i in reversed(others) if outputs[i]]
-        transfers += [TRANSFER.pack(1, self._ranks[i], *sent[i]) for i in others if inputs[i]]
+        transfers += [TRANSFER.pack(1, self.ranks[i], *sent[i]) for i in others if inputs[i]]
         missed = self._channel.request(EXCHANGE, b"".join(transfers), number=self._number,
                                        total=self.missed is not None, tick=self._tick)
         if self.missed is not None:
@@ -145,27 +147,27 @@ class Collective:
     def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
         buffers = [bytearray(length) for length in lengths]
         self.exchange([[torch.frombuffer(buffer, dtype=torch.uint8)] for buffer in buffers],
-                      [[torch.frombuffer(bytearray(own), dtype=torch.uint8)]] * self._count)
+                      [[torch.frombuffer(bytearray(own), dtype=torch.uint8)]] * self.count)
         return buffers
 
-    def gather_values(self, value: Any) -> list[Any]:
+    def gather_values(self, value: Value) -> list[Value | None]:
         """Returns each member's JSON value, or None for a lost one. Short values take a single
         exchange."""
         text = json.dumps(value).encode()
-        heads = self._gather_bytes(VALUE.pack(len(text), text), [VALUE.size] * self._count)
+        heads = self._gather_bytes(VALUE.pack(len(text), text), [VALUE.size] * self.count)
         lengths, texts = zip(*map(VALUE.unpack, heads))
         whole = (self._gather_bytes(text, [max(length, 1) for length in lengths])
                  if max(lengths) > len(texts[0]) else texts)
         return [json.loads(part[:length]) if part[0] else None
                 for part, length in zip(whole, lengths)]
 
-    def reduce_scatter(self, output: Any, inputs: Parts, operation: str) -> None:
+    def reduce_scatter(self, output: Tensor, inputs: Parts, operation: str) -> None:
         """Each member gets the reduction of the inputs for it, which are one tensor each."""
-        own = inputs[self._index]
-        places = self._move([own] * self._count, inputs)
+        own = inputs[self.index]
+        places = self._move([own] * self.count, inputs)
         fold(output, [buffer.view(offset, own[0]) for buffer, offset in places], operation)
 
-    def _sum_copies(self, pieces: Sequence[Any]) -> None:
+    def _sum_copies(self, pieces: Sequence[Tensor]) -> None:
         """While the worker sums a piece in one half of the buffer, the other half is exchanged."""
         half = size_of(pieces[0])
         buffer = self._channel.reserve(sum(map(size_of, pieces[:2])))
@@ -182,7 +184,7 @@ class Collective:
                           meanwhile=functools.partial(stage, i))
         stage(len(pieces))
 
-    def _sum(self, pieces: Sequence[Any]) -> None:
+    def _sum(self, pieces: Sequence[Tensor]) -> None:
         """Has the worker sum consecutive pieces of a tensor, in place if it maps them."""
         with shared(pieces[0]) as (channel, offset):
             if not channel:
@@ -191,14 +193,14 @@ class Collective:
             for i, piece in enumerate(pieces):
                 self._request(SUM, channel, size=size_of(piece), total=offset + i * self.piece)
 
-    def reduce_by(self, reduce: Callable[[Collective, Any], None], tensor: Any,
+    def reduce_by(self, reduce: Callable[[Collective, Tensor], None], tensor: Tensor,
                   operation: str) -> None:
         """Runs another algorithm for an allreduce, which consists of exchanges."""
         reduce(self, tensor)
 
-    def allreduce(self, tensor: Any, operation: str) -> None:
+    def allreduce(self, tensor: Tensor, operation: str) -> None:
         size = size_of(tensor)
-        if self._count == 1:
+        if self.count == 1:
             return
         by_worker = self.worker_sums and tensor.dtype == torch.float32 and operation == "SUM"
         if size > self.piece:
@@ -211,38 +213,38 @@ class Collective:
                         self.allreduce(piece, operation)
         elif by_worker and size:
             self._sum([tensor])
-        elif size <= SMALL or self._count == 2:  # two ranks send the same bytes either way
-            self.reduce_scatter(tensor, [[tensor]] * self._count, operation)
+        elif size <= SMALL or self.count == 2:  # two ranks send the same bytes either way
+            self.reduce_scatter(tensor, [[tensor]] * self.count, operation)
         else:
             with flattened(tensor) as flat:
-                slices = [[part] for part in flat.tensor_split(self._count)]
-                self.reduce_scatter(slices[self._index][0], slices, operation)
-                self.exchange(slices, [slices[self._index]] * self._count)
+                slices = [[part] for part in flat.tensor_split(self.count)]
+                self.reduce_scatter(slices[self.index][0], slices, operation)
+                self.exchange(slices, [slices[self.index]] * self.count)
 
-    def allreduce_sparse(self, tensor: Any) -> Any:
+    def allreduce_sparse(self, tensor: Tensor) -> Tensor:
         """Returns the coalesced sum. Like gloo, gathers the entries of all members."""
         own = tensor.detach().coalesce()
-        counts = torch.zeros(self._count, dtype=torch.int64, device="cpu")
+        counts = torch.zeros(self.count, dtype=torch.int64, device="cpu")
         self.exchange([[count] for count in counts],
-                      [[counts.new_tensor(own._nnz())]] * self._count)
+                      [[counts.new_tensor(own._nnz())]] * self.count)
         indices, values = own.indices(), own.values()
         parts = [[indices.new_empty(len(indices), n), values.new_empty(n, *values.shape[1:])]
                  for n in counts.tolist()]
-        self.exchange(parts, [[indices, values]] * self._count)
+        self.exchange(parts, [[indices, values]] * self.count)
         checks = {"check_invariants": False} if hasattr(torch.sparse, INVARIANTS) else {}
         return torch.sparse_coo_tensor(torch.cat([part[0] for part in parts], 1),
                                        torch.cat([part[1] for part in parts]), own.shape,
                                        device=own.device, **checks).coalesce()
 
-    def _broadcast(self, tensor: Any, root: int, total: int) -> None:
+    def _broadcast(self, tensor: Tensor, root: int, total: int) -> None:
         buffer = self._channel.reserve(size_of(tensor))
-        if self._index == root:
+        if self.index == root:
             buffer.put(0, tensor)
         self._request(BROADCAST, size=size_of(tensor), peer=root, total=total)
-        if self._index != root:
+        if self.index != root:
             buffer.get(0, tensor)
 
-    def broadcast(self, tensor: Any, root: int) -> None:
+    def broadcast(self, tensor: Tensor, root: int) -> None:
         size = size_of(tensor)
         if size < self.piece:
             self._broadcast(tensor, root, size)

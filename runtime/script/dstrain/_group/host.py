@@ -9,9 +9,10 @@ import socket
 import struct
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, NoReturn
+from typing import NoReturn
 
 import torch
+from torch import Tensor
 
 from .channel import Buffer, Channel, adopt
 from .collectives import Collective, Parts, Places, lay_out, length_of
@@ -90,7 +91,7 @@ class HostCollective(Collective):
         while time.monotonic() < deadline:
             self._tick()
             time.sleep(0.05)
-        raise RuntimeError(f"rank {self._ranks[member]} {problem}")
+        raise RuntimeError(f"rank {self.ranks[member]} {problem}")
 
     def _receive(self, member: int, buffers: list[Buffer]) -> tuple[int, int]:
         while True:
@@ -118,10 +119,10 @@ class HostCollective(Collective):
         neighbours.rounds += 1
         buffers, descriptors = neighbours.buffers[neighbours.rounds % 2], []
         spans, end = lay_out(inputs)
-        if end > buffers[self._index].size:
-            descriptors = [self._channel.allocate(max(end, 2 * buffers[self._index].size))]
-            buffers[self._index] = Buffer(descriptors[0])
-        self._put(buffers[self._index], inputs, spans)
+        if end > buffers[self.index].size:
+            descriptors = [self._channel.allocate(max(end, 2 * buffers[self.index].size))]
+            buffers[self.index] = Buffer(descriptors[0])
+        self._put(buffers[self.index], inputs, spans)
         for member, sock in neighbours.sockets.items():
             header = HEADER.pack(self._number, *spans[member])
             with contextlib.suppress(ConnectionError):  # _receive reports it
@@ -136,16 +137,16 @@ class HostCollective(Collective):
             spans[member] = self._receive(member, buffers)
             length, expected = spans[member][1], length_of(outputs[member])
             if length != expected:
-                raise RuntimeError(f"rank {self._ranks[member]} sent a message of {length} bytes "
+                raise RuntimeError(f"rank {self.ranks[member]} sent a message of {length} bytes "
                                    f"instead of {expected}")
         return [(buffer, offset) for buffer, (offset, _) in zip(buffers, spans)]
 
-    def _broadcast(self, tensor: Any, root: int, total: int) -> None:
-        nothing: Parts = [[]] * self._count
-        if self._index == root:
-            self._move(nothing, [[tensor]] * self._count)
+    def _broadcast(self, tensor: Tensor, root: int, total: int) -> None:
+        nothing: Parts = [[]] * self.count
+        if self.index == root:
+            self._move(nothing, [[tensor]] * self.count)
         else:
-            self.exchange([[tensor] if i == root else [] for i in range(self._count)], nothing)
+            self.exchange([[tensor] if i == root else [] for i in range(self.count)], nothing)
 
     def barrier(self) -> None:
-        self._move([[]] * self._count, [[]] * self._count)
+        self._move([[]] * self.count, [[]] * self.count)

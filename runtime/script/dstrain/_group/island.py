@@ -4,10 +4,10 @@ a part of the result to the other hosts, so a link sees the traffic of one rank 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
 
 import torch
 import torch.distributed as dist
+from torch import Tensor
 
 from .channel import assign, size_of
 from .collectives import Collective, Parts, flattened, fold
@@ -16,18 +16,18 @@ BATCH = 64 << 20  # bytes that are packed into one temporary tensor, unless one 
 LEAST = 1 << 16  # elements of a slice; also the most fragments of runtime/sync/rounds/streaming.h
 
 
-def pack(tensors: Sequence[Any]) -> Any:
+def pack(tensors: Sequence[Tensor]) -> Tensor:
     return torch.cat([tensor.detach().reshape(-1) for tensor in tensors])
 
 
-def unpack(flat: Any, tensors: Sequence[Any]) -> None:
+def unpack(flat: Tensor, tensors: Sequence[Tensor]) -> None:
     for tensor, part in zip(tensors, flat.split([t.numel() for t in tensors])):
         assign(tensor, part.view(tensor.shape))
 
 
-def batches(tensors: Iterable[Any]) -> Iterable[list[Any]]:
+def batches(tensors: Iterable[Tensor]) -> Iterable[list[Tensor]]:
     """Returns lists of tensors that can be packed together."""
-    found: dict[Any, list[Any]] = {}
+    found: dict[tuple[torch.dtype, torch.device, int], list[Tensor]] = {}
     start = 0
     for tensor in tensors:
         found.setdefault((tensor.dtype, tensor.device, start // BATCH), []).append(tensor)
@@ -46,12 +46,12 @@ class Island:
         self.hosts, self.here = list(by_host.values()), by_host[host_of[rank]]
         self.index, self.fewest = self.here.index(rank), min(map(len, self.hosts))
         self.devices: tuple[str, ...] = ()  # types of those whose tensors take two levels
-        self.local: Any = None  # the NCCL group of this host; without one, the workers stand in
+        self.local: dist.ProcessGroup | None = None  # NCCL on this host, or the workers stand in
 
-    def applies(self, tensor: Any) -> bool:
+    def applies(self, tensor: Tensor) -> bool:
         return tensor.device.type in self.devices and 1 < len(self.hosts) < len(self._ranks)
 
-    def _reduce_here(self, collective: Collective, flat: Any, operation: str, root: int) -> None:
+    def _reduce_here(self, collective: Collective, flat: Tensor, operation: str, root: int) -> None:
         if self.local and flat.device.type in self.devices and flat.numel():
             options = torch._C._distributed_c10d.ReduceOptions()
             options.reduceOp, options.rootRank = getattr(dist.ReduceOp, operation), root
@@ -59,12 +59,13 @@ class Island:
         elif flat.numel():
             collective.among(self.here).allreduce(flat, operation)
 
-    def _broadcast_here(self, collective: Any, flat: Any, root: int) -> None:
+    def _broadcast_here(self, collective: Collective | None, flat: Tensor, root: int) -> None:
         if self.local and flat.device.type in self.devices and flat.numel():
             options = torch._C._distributed_c10d.BroadcastOptions()
             options.rootRank = root
             self.local.broadcast([flat.view(torch.uint8)], options).wait()
         elif flat.numel() and len(self.here) > 1:
+            assert collective
             collective.among(self.here).broadcast(flat, root)
 
     def share(self, collective: Collective | None, parts: Parts) -> None:
@@ -77,8 +78,8 @@ class Island:
                 if root != self.index:
                     unpack(flat, batch)
 
-    def allreduce(self, collective: Collective, tensor: Any, operation: str,
-                  across: Callable[[list[int], Any], None] | None = None) -> None:
+    def allreduce(self, collective: Collective, tensor: Tensor, operation: str,
+                  across: Callable[[list[int], Tensor], None] | None = None) -> None:
         """`across`, if given, reduces a slice among the given ranks, one of each host."""
         if not across and (not self.applies(tensor) or operation[0] == "B"):
             collective.allreduce(tensor, operation)  # NCCL has no bitwise reductions
@@ -96,7 +97,7 @@ class Island:
             for root, part in enumerate(slices):
                 self._broadcast_here(collective, part, root)
 
-    def broadcast(self, collective: Collective, tensor: Any, root: int) -> None:
+    def broadcast(self, collective: Collective, tensor: Tensor, root: int) -> None:
         if not self.applies(tensor):
             collective.broadcast(tensor, root)
             return
@@ -118,11 +119,11 @@ class Island:
         return ([[i for i, by in enumerate(carriers) if by == rank] for rank in self.here],
                 [self._ranks.index(self._carrier(own, host)) for host in self.hosts])
 
-    def allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Any]) -> None:
+    def allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Tensor]) -> None:
         with collective.gathering(outputs):
             self._allgather(collective, outputs, inputs)
 
-    def _allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Any]) -> None:
+    def _allgather(self, collective: Collective, outputs: Parts, inputs: Sequence[Tensor]) -> None:
         if not inputs or not self.applies(inputs[0]):
             collective.exchange(outputs, [inputs] * len(outputs))
             return
@@ -132,14 +133,14 @@ class Island:
             [inputs if i in carriers else [] for i in range(len(outputs))])
         self.share(collective, [[t for i in members for t in outputs[i]] for members in carried])
 
-    def reduce_scatter(self, collective: Collective, output: Any, inputs: Sequence[Any],
+    def reduce_scatter(self, collective: Collective, output: Tensor, inputs: Sequence[Tensor],
                        operation: str) -> None:
         """`inputs` has a tensor for each member."""
         if not self.applies(output) or operation[0] == "B":
             collective.reduce_scatter(output, [[tensor] for tensor in inputs], operation)
             return
         carried, carriers = self._routes()
-        sums: list[list[Any]] = [[] for _ in inputs]
+        sums: list[list[Tensor]] = [[] for _ in inputs]
         for root, members in enumerate(carried):
             flat = pack([inputs[i] for i in members])
             self._reduce_here(collective, flat, operation, root)

@@ -12,6 +12,8 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
+from torch import Tensor
+
 from .channel import COLLECT, COUNT, EXCHANGE, LAYOUT, POST, TRANSFER, Channel, size_of
 from .work import Job, Lane
 
@@ -62,7 +64,7 @@ class Mail:
         threading.Thread(target=self._listen, args=(channel.open(),), name="dstrain-mail",
                          daemon=True).start()
 
-    def post(self, peer: int, *notice: Any) -> None:
+    def post(self, peer: int, *notice: object) -> None:
         self.channel.request(POST, json.dumps(notice).encode(), peer=peer)
 
     def count(self, size: int, seconds: float, flush: bool = False) -> None:
@@ -190,7 +192,7 @@ class Messages:
         self._channels: dict[bool, Channel] = {}
         self._numbers = itertools.count(key + (1 << 39))  # apart from the group's collectives
 
-    def _transfer(self, sends: bool, peer: int, number: int, tensor: Any) -> None:
+    def _transfer(self, sends: bool, peer: int, number: int, tensor: Tensor) -> None:
         """Needs no timeout: the other worker takes part without its script."""
         if sends not in self._channels:
             self._channels[sends] = self._mail.channel.open()
@@ -202,7 +204,7 @@ class Messages:
         if not sends:
             buffer.get(0, tensor)
 
-    def send(self, tensor: Any, member: int, tag: int) -> Job:
+    def send(self, tensor: Tensor, member: int, tag: int) -> Job:
         peer, number = self._ranks[member], next(self._numbers)
 
         def action() -> None:
@@ -213,7 +215,7 @@ class Messages:
         self._lanes[True].submit(job)
         return job
 
-    def receive(self, tensor: Any, member: int | None, tag: int, timeout: float) -> Job:
+    def receive(self, tensor: Tensor, member: int | None, tag: int, timeout: float) -> Job:
         """As with gloo, the timeout applies to wait(), and the message may be shorter."""
         sender = None if member is None else self._ranks[member]
         senders = [r for r in self._ranks if r != self._mail.rank and sender in (None, r)]

@@ -16,14 +16,23 @@ import socket
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+import torch
+import torch.distributed as dist
+from torch.distributed import PrefixStore
+from torch.distributed import distributed_c10d as c10d
 
 from .._files import hooks
+from .._files.sharing import Files
+from . import buckets
+from .backend import Group
+from .channel import Channel
+from .collectives import Value
+from .messages import Mail
+from .store import Store
 from .usage import CONTINUES, usage
-
-if TYPE_CHECKING:
-    from .backend import Group
-    from .messages import Mail
+from .work import pool
 
 NCCL = "nccl"  # the backend for CUDA tensors
 # A host's ranks wait in NCCL for an exchange or for a rank that evaluates, which have no limit.
@@ -34,12 +43,6 @@ class Session:
     """The groups of this process, and its connection to the worker."""
 
     def __init__(self, sock: socket.socket) -> None:
-        from .._files.sharing import Files
-        from . import buckets
-        from .channel import Channel
-        from .messages import Mail
-        from .store import Store
-
         self.pid = os.getpid()
         self.mail = Mail(Channel(sock))
         self.store = Store(self.mail.channel.open())
@@ -69,8 +72,6 @@ class Session:
 
     def new_group(self, ranks: Sequence[int], prefixed: Any, timeout: timedelta) -> Group:
         """Needs no communication: all members create the groups of these ranks in one order."""
-        from .backend import Group
-
         self._created[tuple(ranks)] += 1
         digest = hashlib.sha256(repr((list(ranks), self._created[tuple(ranks)])).encode()).digest()
         group = Group(self.mail, int.from_bytes(digest[:7], "little"), ranks, prefixed, timeout)
@@ -113,8 +114,6 @@ def _connected() -> Session:
 def close() -> None:
     """Finishes the queued operations, and tells the other ranks that no more will follow."""
     if _session and _session.pid == os.getpid():
-        from .work import pool
-
         _session.mail.exiting = hasattr(sys, "last_value")  # an uncaught exception
         _session.close_groups()
         _session.files.close()
@@ -122,8 +121,6 @@ def close() -> None:
 
 
 def has_nccl() -> bool:
-    import torch
-
     return bool(torch.cuda.is_available() and torch.distributed.is_nccl_available())
 
 
@@ -134,7 +131,7 @@ def _rehearses() -> bool:
 
 def _agree_on_nccl(group: Group, backend: str, timeout: timedelta) -> bool:
     """Returns whether all members want NCCL. Those that do not need not wait for the others."""
-    store, key = _connected().store, f"uses-nccl/{group._key}"
+    store, key = _connected().store, f"uses-nccl/{group.key}"
     if not (_rehearses() or (("nccl" in backend or backend == "undefined") and has_nccl())):
         store.set(key, "no")
         return False
@@ -146,9 +143,6 @@ def _agree_on_nccl(group: Group, backend: str, timeout: timedelta) -> bool:
 
 def _nccl_group(ranks: list[int], name: str, device_id: Any = None, **options: Any) -> Any:
     """Creates one of PyTorch's own groups, which exchanges NCCL's unique id through our store."""
-    from torch.distributed import PrefixStore
-    from torch.distributed import distributed_c10d as c10d
-
     # NCCL's monitor thread would poll the store, which needs the GIL, during interpreter shutdown.
     os.environ.setdefault("TORCH_NCCL_DUMP_ON_TIMEOUT", "0")
     session = _connected()
@@ -179,8 +173,6 @@ def _add_nccl(group: Group, name: str, options: dict[str, Any]) -> None:
 
 def _rendezvous(url: str, rank: int = -1, world_size: int = -1,
                 **_: Any) -> Iterator[tuple[Any, int, int]]:
-    from torch.distributed import PrefixStore
-
     session = _connected()
     session.check_place(rank, world_size)
     yield PrefixStore(str(session.generation), session.store), session.rank, session.world
@@ -189,9 +181,6 @@ def _rendezvous(url: str, rank: int = -1, world_size: int = -1,
 def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, prefixed: Any,
                *args: Any, **options: Any) -> Any:
     """Replaces _new_process_group_helper. get_backend() returns the name that the script used."""
-    from torch.distributed import PrefixStore
-    from torch.distributed import distributed_c10d as c10d
-
     if backend == "fake":
         return _pytorch_helper(size, rank, ranks, backend, prefixed, *args, **options)
     session = _connected()
@@ -225,11 +214,8 @@ def _create(options: Any, _: Any) -> Group:
 
 def _install() -> None:
     global _pytorch_helper
-    import torch.distributed as dist
-
     if _pytorch_helper or not dist.is_available():
         return
-    c10d = dist.distributed_c10d
     register = dist.Backend.register_backend
     devices = {"devices": ["cpu", "cuda"]} if "devices" in inspect.signature(
         register).parameters else {}
@@ -248,15 +234,13 @@ def redirect(open_socket: Callable[[], socket.socket]) -> None:
 
 def init(backend: str | None = None, timeout: timedelta | None = None, **options: Any) -> None:
     """Creates the default group. Takes the arguments of torch.distributed.init_process_group."""
-    import torch.distributed as dist
-
     _install()
     if timeout is not None:
         options["timeout"] = timeout
     dist.init_process_group(backend or ("nccl" if has_nccl() else "gloo"), **options)
 
 
-def store() -> Any:
+def store() -> Store:
     """Returns the run's Store, which lasts until all ranks have exited."""
     return _connected().store
 
@@ -274,11 +258,11 @@ def private_group(ranks: Sequence[int] | None = None) -> Group:
     return session.groups.pop()
 
 
-def gather_values(purpose: str, value: Any) -> list[Any]:
+def gather_values(purpose: str, value: Value) -> list[Value | None]:
     """Returns each rank's JSON value, or None for a lost one. Call it on the training thread."""
     session, values = _connected(), []
     session.private = session.private or private_group()
-    session.private._submit(purpose, lambda ranks: values.extend(ranks.gather_values(value)), None,
+    session.private.submit(purpose, lambda ranks: values.extend(ranks.gather_values(value)), None,
                             inline=True).wait()
     return values
 
@@ -287,15 +271,21 @@ def close_groups() -> None:
     _connected().close_groups()
 
 
+def abort_communicators() -> None:
+    """Aborts all NCCL communicators, which ends the waits for their streams. Any thread may call
+    it."""
+    for group in list(c10d._pg_map):
+        if not isinstance(group, Group) and hasattr(group, "abort"):
+            group.abort()
+
+
 def nccl_devices() -> tuple[str, ...]:
     """Returns the types of devices for whose tensors the default group uses NCCL within hosts."""
-    import torch.distributed as dist
-
     world: Any = dist.group.WORLD
     return tuple(world.island.devices) if world in _connected().groups else ()
 
 
-def host_group(device: Any) -> Any:
+def host_group(device: torch.device | None) -> dist.ProcessGroup | None:
     """Returns an NCCL group of this host's ranks, which the script's own groups do not use. Returns
     None if this rank is alone on its host, or if the default group does not use NCCL."""
     session = _connected()
@@ -307,7 +297,7 @@ def host_group(device: Any) -> Any:
     return session.host_group
 
 
-def carries_between_hosts(group: Any) -> bool:
+def carries_between_hosts(group: dist.ProcessGroup) -> bool:
     """Returns whether dstrain's connections, and not NCCL, link this group's hosts."""
     if not _session or group not in _session.groups or group.nccl:
         return False

@@ -8,6 +8,10 @@ import socket
 import sys
 from typing import Any
 
+import torch
+import torch.distributed as dist
+from torch.optim import Optimizer
+
 from .. import _connection
 from .._connection import Link, notify
 from .._messages import HEAD, Failed, Initial, Leave, Memory
@@ -42,7 +46,7 @@ class Updates:
         self._busy_steps += self._elements > METRICS
         self._elements = 0
 
-    def note_update(self, optimizer: Any) -> None:
+    def note_update(self, optimizer: Optimizer) -> None:
         if self._synchronised:
             return
         self._parameters = sum(p.numel() for group in optimizer.param_groups
@@ -86,8 +90,6 @@ def _leave(link: Link, updates: Updates, pid: int) -> None:
 
 
 def _join(link: Link) -> None:
-    import torch
-
     link.join({"group": True, "tensors": [("group", False, [1])],
                "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"}, Memory)
     link.send(Initial())
@@ -104,8 +106,6 @@ def _join(link: Link) -> None:
 
 
 def init_process_group(backend: str | None = None, **options: Any) -> None:
-    import torch.distributed as dist
-
     if "DSTRAIN_WORKER" in os.environ:  # model.command has already redirected PyTorch
         process_group.init(backend or "gloo", **options)
         return

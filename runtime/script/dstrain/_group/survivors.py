@@ -11,9 +11,10 @@ from __future__ import annotations
 import contextlib
 import copy
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, NoReturn
+from typing import NoReturn
 
 import torch
+from torch import Tensor
 
 from .channel import assign
 from .collectives import Collective, Parts, flattened
@@ -33,20 +34,20 @@ class Survivors(Collective):
     def __init__(self, plain: Collective, hosts: Sequence[int],
                  agreed: dict[tuple[int, ...], set[int]]) -> None:
         vars(self).update(vars(plain))
-        self._hosts, self._agreed, self._group = hosts, agreed, self._ranks
+        self._hosts, self._agreed, self._group = hosts, agreed, self.ranks
         self._gathers = False
         self._in_pass = usage.in_pass
 
     @property
     def _lost(self) -> set[int]:
-        return self._agreed.setdefault(tuple(self._ranks), set())
+        return self._agreed.setdefault(tuple(self.ranks), set())
 
     def among(self, ranks: Sequence[int]) -> Collective:
         plain = super().among(ranks)
         if len({self._hosts[rank] for rank in ranks}) == 1:
             return plain
         subset = copy.copy(self)
-        subset._ranks, subset._index, subset._count = ranks, plain._index, plain._count
+        subset.ranks, subset.index, subset.count = ranks, plain.index, plain.count
         return subset
 
     def _refuse(self) -> NoReturn:
@@ -54,14 +55,14 @@ class Survivors(Collective):
         raise RuntimeError(f"it cannot be completed without the lost {lost}")
 
     def _agree(self, direct: Collective, alive: list[int], missed: set[int]) -> set[int]:
-        def flags() -> list[Any]:
+        def flags() -> list[Tensor]:
             return [torch.tensor([rank in missed for rank in alive], device="cpu")]
 
-        def listed(part: list[Any]) -> set[int]:
+        def listed(part: list[Tensor]) -> set[int]:
             return {rank for rank, flag in zip(alive, part[0].tolist()) if flag}
 
-        nothing: list[list[Any]] = [[] for _ in alive]
-        if direct._index > 0:
+        nothing: list[list[Tensor]] = [[] for _ in alive]
+        if direct.index > 0:
             verdict = flags()
             direct.exchange([verdict, *nothing[1:]], [flags(), *nothing[1:]])
             if alive[0] in missed:
@@ -79,9 +80,9 @@ class Survivors(Collective):
     def _repeat(self, attempt: Callable[[Collective, list[int]], None]) -> None:
         """`attempt` gets the indices of the members that remain."""
         while True:
-            members = [i for i, rank in enumerate(self._ranks) if rank not in self._lost]
-            alive = [self._ranks[i] for i in members]
-            rank = self._ranks[self._index]
+            members = [i for i, rank in enumerate(self.ranks) if rank not in self._lost]
+            alive = [self.ranks[i] for i in members]
+            rank = self.ranks[self.index]
             direct = Direct(self._channel, alive, rank, self._number, self._tick)
             direct.missed = set()
             attempt(direct, members)
@@ -92,7 +93,7 @@ class Survivors(Collective):
             hosts = {self._hosts[other] for other in lost}
             usage.lost |= {other for other, host in enumerate(self._hosts) if host in hosts}
 
-    def reduce_by(self, reduce: Callable[[Collective, Any], None], tensor: Any,
+    def reduce_by(self, reduce: Callable[[Collective, Tensor], None], tensor: Tensor,
                   operation: str) -> None:
         original, repeats = tensor.detach().clone(), False
 
@@ -117,10 +118,10 @@ class Survivors(Collective):
         assign(tensor, tensor.detach() * factor if exact else (tensor.double() * factor).round())
         self.notes.append(f"is an estimate: the remaining ranks' values are scaled by {factor:.3g}")
 
-    def allreduce(self, tensor: Any, operation: str) -> None:
+    def allreduce(self, tensor: Tensor, operation: str) -> None:
         self.reduce_by(lambda direct, part: direct.allreduce(part, operation), tensor, operation)
 
-    def reduce_scatter(self, output: Any, inputs: Parts, operation: str) -> None:
+    def reduce_scatter(self, output: Tensor, inputs: Parts, operation: str) -> None:
         self._repeat(lambda direct, members: direct.reduce_scatter(
             output, [inputs[i] for i in members], operation))
         if self._lost:
@@ -130,15 +131,15 @@ class Survivors(Collective):
         self._repeat(lambda direct, members: direct.exchange(
             [outputs[i] for i in members], [inputs[i] for i in members]))
         if not self._gathers and any(
-                part for rank, part in zip(self._ranks, outputs) if rank in self._lost):
+                part for rank, part in zip(self.ranks, outputs) if rank in self._lost):
             self._refuse()
 
-    def broadcast(self, tensor: Any, root: int) -> None:
+    def broadcast(self, tensor: Tensor, root: int) -> None:
         with flattened(tensor) as flat:
             for piece in flat.split(self.piece // tensor.element_size()):
-                part, sends = [piece], self._index == root
-                self.exchange([part if i == root and not sends else [] for i in range(self._count)],
-                              [part if sends and i != root else [] for i in range(self._count)])
+                part, sends = [piece], self.index == root
+                self.exchange([part if i == root and not sends else [] for i in range(self.count)],
+                              [part if sends and i != root else [] for i in range(self.count)])
 
     def barrier(self) -> None:
         self._repeat(lambda *_: None)
@@ -148,7 +149,7 @@ class Survivors(Collective):
         self._gathers = True
         yield
         self._gathers = False
-        gaps = [part for rank, part in zip(self._ranks, outputs) if rank in self._lost]
+        gaps = [part for rank, part in zip(self.ranks, outputs) if rank in self._lost]
         for part in gaps:
             for tensor, source in zip(part, outputs[0]):
                 is_features = self._in_pass and tensor.is_floating_point() and tensor.dim() > 1
@@ -157,11 +158,11 @@ class Survivors(Collective):
                 assign(tensor, source)
                 self.copies |= tensor.numel() > 1
         if any(gaps):
-            self.notes.append(f"has a copy of rank {self._ranks[0]}'s part for each lost rank")
+            self.notes.append(f"has a copy of rank {self.ranks[0]}'s part for each lost rank")
 
     def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
         self._gathers = True
         buffers = super()._gather_bytes(own, lengths)
         self._gathers = False
         return [bytearray(len(buffer)) if rank in self._lost else buffer
-                for rank, buffer in zip(self._ranks, buffers)]
+                for rank, buffer in zip(self.ranks, buffers)]

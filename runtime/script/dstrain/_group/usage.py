@@ -10,7 +10,9 @@ import sys
 import threading
 from collections.abc import Callable, Sequence
 from types import FrameType
-from typing import Any
+
+import torch
+from torch import Tensor
 
 CONTINUES = "DSTRAIN_CONTINUES" in os.environ  # on_failure: continue
 MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/"
@@ -30,7 +32,7 @@ class Usage:
         self._skipped: tuple[str, ...] = ()  # prefixes of paths; empty unless waits are watched
         self._root = os.path.join(os.getcwd(), "")
 
-    def note(self, method: str, tensors: Sequence[Any]) -> None:
+    def note(self, method: str, tensors: Sequence[Tensor]) -> None:
         elements = 0
         for tensor in tensors:
             count = (tensor._values() if tensor.is_sparse else tensor).numel()
@@ -41,8 +43,6 @@ class Usage:
             self.listener(method, elements)
 
     def watch(self) -> None:
-        import torch
-
         packages = os.path.dirname(os.path.dirname(__file__)), os.path.dirname(torch.__file__)
         self._skipped = (*(package + os.sep for package in packages),
                          contextlib.__file__, copy.__file__, threading.__file__)

@@ -16,6 +16,8 @@ from types import FrameType
 from typing import Any
 
 import torch
+from torch import Tensor
+from torch.futures import Future
 
 from .._torch.tensors import untraced
 from .channel import TICK_S
@@ -64,8 +66,8 @@ class Job:
     queued, and completes only when that stream is idle. Any stream may then use its results.
     """
 
-    def __init__(self, action: Callable[[], None], results: Sequence[Any],
-                 inputs: Sequence[Any] = ()) -> None:
+    def __init__(self, action: Callable[[], None], results: Sequence[Tensor],
+                 inputs: Sequence[Tensor] = ()) -> None:
         self.action: Callable[[], None] | None = action
         self.blocks = False  # a Python caller waits for it at once
         self.source = -1  # the sender of a received message
@@ -127,7 +129,7 @@ class Job:
         else:
             future.set_result(self._results)
 
-    def get_future(self) -> Any:
+    def get_future(self) -> Future[list[Tensor]]:
         with self._guard:
             if not self._futures:
                 devices = {"devices": list(self._events)} if self._events else {}
@@ -164,7 +166,7 @@ class Job:
     def exception(self) -> Exception | None:
         return self._error
 
-    def result(self) -> list[Any]:
+    def result(self) -> list[Tensor]:
         self.wait()
         return self._results
 
@@ -174,7 +176,7 @@ class Job:
     _source_rank = source_rank
 
 
-def profiled(start: Callable[[], Job], name: str, inputs: Sequence[Any]) -> Job:
+def profiled(start: Callable[[], Job], name: str, inputs: Sequence[Tensor]) -> Job:
     """Records a job as an asynchronous event, which for the profiler is one that ends on another
     thread."""
     event = torch.autograd._record_function_with_args_enter(name, *inputs)
@@ -263,7 +265,7 @@ def blocks(options: Any) -> bool:
                 and not frame.f_locals.get("async_op", True))
 
 
-def work_of(job: Job) -> Any:
+def work_of(job: Job) -> torch.distributed.Work:
     if SUBCLASSES or job.blocks:
         return Work(job)
     work = _c10d._create_work_from_future(job.get_future())
