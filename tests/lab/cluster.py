@@ -34,7 +34,7 @@ PACKAGES = {"ip": "iproute2", "tc": "iproute2", "unshare": "util-linux", "nsente
 
 # What a host does when it starts: $1 is its name, $2 its state directory, $3 is USR. Each path below is mounted from
 # the state directory, so that hosts share no file they could write by accident. -c: the mounts hide the very directory
-# they come from, and only a relative path still reaches it.
+# they come from, and only a relative path still reaches it. The directories in LAB_SHARED stay visible.
 BOOT = """
 set -e
 hostname "$1"
@@ -42,8 +42,11 @@ cd "$2"
 mount -t tmpfs -o mode=755 run /run
 mkdir /run/sshd /run/daemons
 mount --bind "$3" /run/daemons
+IFS=:
+for shared in $LAB_SHARED; do mount --bind -o X-mount.mkdir "$shared" "/run/shared$shared"; done
 mount -c --bind home /root
 mount -c --bind tmp /tmp
+for shared in $LAB_SHARED; do mount --bind -o X-mount.mkdir "/run/shared$shared" "$shared"; done
 mount -c --bind ssh /etc/ssh
 [ ! -e /etc/hosts ] || mount -c --bind hosts /etc/hosts
 mount -c --bind passwd /etc/passwd
