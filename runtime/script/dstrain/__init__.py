@@ -22,8 +22,10 @@ if TYPE_CHECKING:
     from typing import Any
 
     import torch
+    from numpy.typing import ArrayLike
 
     from ._attach.arrays import Arrays as Arrays
+    from ._attach.arrays import ArrayScore
     from ._attach.pytorch import Script as Script
     from ._attach.run import Keep as Keep
     from ._attach.run import Run as Run
@@ -60,8 +62,8 @@ def attach(model: torch.nn.Module | Sequence[torch.nn.Module] | Mapping[str, tor
     return Script(find_worker(), model, optimizer, data, test, keep)
 
 
-def attach_arrays(arrays: Sequence[Any], samples: int = 0, test: Any = None,
-                  keep: Keep = ()) -> Arrays:
+def attach_arrays(arrays: Sequence[ArrayLike], samples: int = 0,
+                  test: tuple[int, ArrayScore] | None = None, keep: Keep = ()) -> Arrays:
     """Joins the run with NumPy or JAX arrays.
 
     Args:

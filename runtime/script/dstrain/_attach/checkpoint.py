@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 
 from .._connection import Link
 from .._messages import HEAD, State
+from .standalone import Standalone
 
 PIECE = 1 << 20  # the most bytes in one message
 
@@ -18,7 +19,7 @@ PIECE = 1 << 20  # the most bytes in one message
 class Pieces(io.RawIOBase):
     """A file whose contents go to the worker."""
 
-    def __init__(self, link: Link) -> None:
+    def __init__(self, link: Link | Standalone) -> None:
         self._link = link
 
     def writable(self) -> bool:
@@ -31,15 +32,16 @@ class Pieces(io.RawIOBase):
 
 
 @contextlib.contextmanager
-def writer(link: Any) -> Iterator[BinaryIO]:
+def writer(link: Link | Standalone) -> Iterator[BinaryIO]:
     """Replies to Save with everything that is written to the file."""
     with io.BufferedWriter(Pieces(link)) as file:
         yield file
     link.send(State(more=False))
 
 
-def reader(link: Any) -> BinaryIO:
+def reader(link: Link | Standalone) -> BinaryIO:
     """Opens the file that follows Restore."""
+    assert isinstance(link, Link)
     _, descriptors, _, _ = socket.recv_fds(link.socket, HEAD.size, 1)
     if not descriptors:
         os._exit(1)  # the worker has exited

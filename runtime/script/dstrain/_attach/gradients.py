@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import pickle
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from .._connection import COMPRESSES, GRADIENT, SUMS, Link
+import torch
+from torch import Tensor
+
+from .._connection import GRADIENT
 from .._messages import Ready, Summed
 from .._torch import loss_scale
 from .._torch.weights import Buffer, Parameter, Part, Weights, real
 from .run import unpack
-from .standalone import Standalone
+from .worker import Worker
 
 BUCKET = 1 << 18  # gradient floats to accumulate before notifying the worker
 ROUNDING = 1e-7  # relative error of the worker's single-precision factors
@@ -26,25 +29,27 @@ class Bucket(NamedTuple):
 class Gradients:
     """The exchange of one backward pass at a time."""
 
-    def __init__(self, link: Link | Standalone, weights: Weights, mode: int, leaves: bool) -> None:
-        import torch
-
-        self._torch, self._link, self._weights, self._mode = torch, link, weights, mode
+    def __init__(self, worker: Worker, weights: Weights) -> None:
+        self.sending = False  # between begin and finish
+        self._worker = worker
+        self._weights = weights
         # Copies gradients during the backward pass.
         self._side = torch.cuda.Stream() if weights.on_gpu else None
-        self._leaving: list[tuple[Any, Ready]] = []  # pending copies from the GPU
-        for part in weights.parts:  # with `leaves`, only the exchange applies momentum
-            part.idle &= bool(mode & SUMS) and not (leaves and isinstance(part, Parameter))
+        self._leaving: list[tuple[torch.cuda.Event, Ready]] = []  # pending copies
+        leaves = worker.layout.leaves_momentum  # so only the exchange applies momentum
+        for part in weights.parts:
+            part.idle &= worker.sums and not (leaves and isinstance(part, Parameter))
         self._idle = [part for part in weights.parts if part.idle]
         self._plans: dict[bool, list[Bucket]] = {}
         # Reentrant checkpointing delivers the gradient of a shared parameter in several pieces.
         # The first pass shows which parameters these are, so it sends nothing early.
         self._pieces: set[Parameter] = set()
-        self._passes = 0
+        self._knows_pieces = False
         self._arrived: set[Parameter] = set()
         self._plan: list[Bucket] = []
         self._sent = 0  # buckets of the plan
-        self._skips, self._keeps, self._weight = False, False, 1.0
+        self._skips = self._keeps = False
+        self._weight = 1.0
 
     def _make_plan(self, skips: bool) -> list[Bucket]:
         """Divides the model into buckets, which must be the same on all ranks."""
@@ -72,13 +77,15 @@ class Gradients:
             raise RuntimeError("the previous backward pass failed after some of its gradients were "
                                "sent, so training cannot continue; do not catch its exception")
         # Recovering a compressor from a loss scaler's overflow needs the whole gradient.
-        self._skips = bool(self._idle) and not (self._mode & COMPRESSES and loss_scale.current_scale())
+        self._skips = bool(self._idle) and not (self._worker.compresses
+                                                and loss_scale.current_scale())
         if self._skips not in self._plans:
             self._plans[self._skips] = self._make_plan(self._skips)
-        self._plan, self._sent, self._weight = self._plans[self._skips], 0, weight
+        self._plan = [Bucket([], 0, False, False)] if keeps else self._plans[self._skips]
+        self._sent = 0
+        self._weight = weight
         self._keeps = keeps
-        if keeps:
-            self._plan = [Bucket([], 0, False, False)]
+        self.sending = True
         self._arrived.clear()
 
     def arrived(self, part: Parameter) -> None:
@@ -90,7 +97,7 @@ class Gradients:
                                    "use_reentrant=False")
             self._pieces.add(part)
         self._arrived.add(part)
-        while self._passes and self._is_complete(self._plan[self._sent]):
+        while self._knows_pieces and self._is_complete(self._plan[self._sent]):
             self._send_next()
 
     def _is_complete(self, bucket: Bucket) -> bool:
@@ -100,13 +107,23 @@ class Gradients:
     def _send_next(self, text: bytes = b"") -> None:
         bucket = self._plan[self._sent]
         self._sent += 1
-        with self._torch.no_grad():
-            for part in [] if bucket.skipped else bucket.parameters:
-                self._copy(part)
-        self._send_ready(Ready(offset=bucket.offset, skipped=bucket.skipped, text=text))
+        if not bucket.skipped:
+            with torch.no_grad():
+                for part in bucket.parameters:
+                    self._copy(part)
+        ready = Ready(offset=bucket.offset, skipped=bucket.skipped, text=text)
+        if self._side is None:
+            self._send_ready(ready)
+            return
+        self._leaving.append((self._side.record_event(), ready))
+        while self._leaving and (bucket.offset == 0 or self._leaving[0][0].query()):
+            copied, ready = self._leaving.pop(0)
+            copied.synchronize()
+            self._send_ready(ready)
 
     def _copy(self, part: Parameter) -> None:
-        torch, gradient, at = self._torch, part.tensor.grad, part.at[GRADIENT]
+        gradient = part.tensor.grad
+        at = part.at[GRADIENT]
         if gradient is None or not self._weight:
             at.fill_(-0.0 if gradient is None else 0.0)  # see _is_unused
             return
@@ -122,30 +139,22 @@ class Gradients:
                 at.copy_(gradient.float() * self._weight, non_blocking=True)
             gradient.record_stream(self._side)
 
-    def _send_ready(self, last: Ready) -> None:
-        event = None
-        if self._side is not None:
-            event = self._torch.cuda.Event()
-            event.record(self._side)
-        self._leaving.append((event, last))
-        while self._leaving and (event is None or last.offset == 0 or self._leaving[0][0].query()):
-            copied, ready = self._leaving.pop(0)
-            if copied is not None:
-                copied.synchronize()
-            ready.loss_scale = loss_scale.current_scale()
-            self._link.send(ready)
+    def _send_ready(self, ready: Ready) -> None:
+        ready.loss_scale = loss_scale.current_scale()
+        self._worker.link.send(ready)
 
     def finish(self, part: float) -> None:
         """Sends the remaining gradients. `part` is this rank's fraction of the samples."""
+        self.sending = False
         weights = self._weights
         if weights.buffers and not self._keeps:
-            self._torch.sub(weights.base, weights.flat_buffers(), out=weights.change).mul_(part)
+            torch.sub(weights.base, weights.flat_buffers(), out=weights.change).mul_(part)
         text = pickle.dumps([self._pack(idle) for idle in self._idle]) if self._skips else b""
         while self._sent < len(self._plan):
             self._send_next(text if self._sent == len(self._plan) - 1 else b"")
-        self._passes += bool(self._arrived)
+        self._knows_pieces |= bool(self._arrived)
 
-    def _pack(self, part: Part) -> Any:
+    def _pack(self, part: Part) -> tuple[Tensor, ...] | None:
         """Returns this rank's term for a skipped part: None, (values,) or (values, indices)."""
         if isinstance(part, Buffer):
             return (part.at[GRADIENT].clone(),) if part.at[GRADIENT].any() else None
@@ -164,7 +173,7 @@ class Gradients:
             return
         weights = self._weights
         skipped = set(self._idle) if self._skips else set()
-        with self._torch.no_grad():
+        with torch.no_grad():
             if self._skips:
                 for part, *terms in zip(self._idle, *unpack(summed.text)):
                     if self._add(part, [term for term in terms if term]):
@@ -184,15 +193,14 @@ class Gradients:
                 continue
             if tensor.grad.is_sparse and not part.takes_sparse:
                 tensor.grad = tensor.grad.to_dense()
-            with self._torch.no_grad():
+            with torch.no_grad():
                 if not factor:  # a rank without samples may have computed NaN
                     tensor.grad.zero_()
                 elif abs(factor - 1) > ROUNDING:
                     tensor.grad.mul_(factor)
 
-    def _add(self, part: Part, terms: list[Any]) -> bool:
+    def _add(self, part: Part, terms: list[tuple[Tensor, ...]]) -> bool:
         """Sums the ranks' terms. If one is dense, returns True and no longer skips the part."""
-        torch = self._torch
         if any(len(term) == 1 for term in terms):
             part.at[GRADIENT].zero_()
             for values, *indices in terms:
@@ -203,19 +211,20 @@ class Gradients:
             self._plans.clear()
             return True
         if terms and isinstance(part, Parameter):
-            values, indices = zip(*terms)
-            total = sparse(torch.cat(indices, 1), torch.cat(values), part).coalesce()
+            all_values, all_indices = zip(*terms)
+            total = sparse(torch.cat(all_indices, 1), torch.cat(all_values), part).coalesce()
             total = total.to(part.tensor.device, part.dtype)
             part.tensor.grad = total if part.takes_sparse else total.to_dense()
         return False
 
-    def _is_unused(self, total: Any) -> bool:
+    def _is_unused(self, total: Tensor) -> bool:
         """An exact sum is negative zero only if no rank had a gradient, not even one of zeros."""
-        exact = self._mode & SUMS and not self._mode & COMPRESSES
+        exact = self._worker.sums and not self._worker.compresses
         return not total.any() and (not exact or bool(total.signbit().all()))
 
     def _deliver(self, part: Parameter) -> None:
-        tensor, at = part.tensor, part.at[GRADIENT]
+        tensor = part.tensor
+        at = part.at[GRADIENT]
         if tensor.grad is None and self._is_unused(at):  # optimizers must skip it
             return
         if part.sparse and part.takes_sparse:
@@ -224,14 +233,12 @@ class Gradients:
             tensor.grad = at
         else:
             if tensor.grad is None or tensor.grad.is_sparse:
-                tensor.grad = self._torch.empty_like(tensor)
+                tensor.grad = torch.empty_like(tensor)
             tensor.grad = tensor.grad.resolve_conj()
             real(tensor.grad).copy_(at, non_blocking=True)
 
 
-def sparse(indices: Any, values: Any, part: Part) -> Any:
-    import torch
-
-    checks = hasattr(torch.sparse, "check_sparse_tensor_invariants")  # since PyTorch 2.0
-    options = {"check_invariants": True} if checks else {}
-    return torch.sparse_coo_tensor(indices, values, part.shape, **options)
+def sparse(indices: Tensor, values: Tensor, part: Part) -> Tensor:
+    if hasattr(torch.sparse, "check_sparse_tensor_invariants"):  # since PyTorch 2.0
+        return torch.sparse_coo_tensor(indices, values, part.shape, check_invariants=True)
+    return torch.sparse_coo_tensor(indices, values, part.shape)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Protocol
 
 from .._connection import warn
+
+State = dict[str, Any]  # the contents of a checkpoint file
 
 _warnings: set[str] = set()
 
@@ -18,28 +20,31 @@ def warn_once(text: str) -> None:
         warn(text)
 
 
-class Kept:
-    """Objects with state_dict and load_state_dict."""
+class Stateful(Protocol):
+    def state_dict(self) -> object: ...
+    def load_state_dict(self, state: Any, /) -> object: ...
 
-    def __init__(self, things: Sequence[Any]) -> None:
+
+class Kept:
+    def __init__(self, things: Sequence[Stateful]) -> None:
         self.things = list(things)
         for thing in self.things:
             if not hasattr(thing, "state_dict") or not hasattr(thing, "load_state_dict"):
                 raise TypeError(f"an object of type {kind_of(thing)} cannot be checkpointed; "
                                 "everything in keep needs state_dict() and load_state_dict()")
 
-    def save(self, earlier: dict[int, Any] | None = None) -> dict[str, Any]:
+    def save(self, earlier: dict[int, object] | None = None) -> State:
         """Returns their states. `earlier` has states that were taken before, by position."""
         return {"keep": [earlier[i] if earlier and i in earlier else thing.state_dict()
                          for i, thing in enumerate(self.things)],
                 "kinds": [kind_of(thing) for thing in self.things]}
 
-    def restore(self, state: dict[str, Any]) -> None:
+    def restore(self, state: State) -> None:
         """Restores each object from the first unused state of its kind."""
         if "keep" not in state:
             return
         saved = list(state["keep"])
-        ours: list[Any] = [kind_of(thing) for thing in self.things]
+        ours = [kind_of(thing) for thing in self.things]
         if "kinds" in state:
             theirs = list(state["kinds"])
         else:  # an older checkpoint: the keys of a state identify its kind
@@ -57,9 +62,9 @@ class Kept:
                           "starts from its initial state")
 
 
-def kind_of(thing: Any) -> str:
+def kind_of(thing: Stateful) -> str:
     return type(thing).__name__
 
 
-def keys_of(state: Any) -> list[str]:
-    return sorted(map(str, state)) if isinstance(state, dict) else []
+def keys_of(state: object) -> str:
+    return repr(sorted(map(str, state)) if isinstance(state, dict) else [])

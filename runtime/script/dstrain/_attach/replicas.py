@@ -7,9 +7,17 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
+import torch
+from torch import Tensor
+from torch.nn import Module
+from torch.optim import Optimizer
+from torch.optim.lr_scheduler import ReduceLROnPlateau
+
 from .._torch.tensors import digests, first_difference
 from .._torch.weights import Weights
-from .kept import warn_once
+from .kept import Stateful, warn_once
+
+Summary = tuple[list[float], dict[str, Any], dict[str, Any]]  # see Audit.summarise
 
 UNATTACHED = ("the script trains a parameter {} that is not attached, so ranks do not share it; "
               "pass lists of all modules and optimizers to dstrain.attach")
@@ -18,12 +26,15 @@ UNATTACHED = ("the script trains a parameter {} that is not attached, so ranks d
 class Audit:
     """The model and its optimizers, as they were when the script attached them."""
 
-    def __init__(self, model: Any, optimizers: Sequence[Any], weights: Weights) -> None:
-        self._model, self._optimizers, self._weights = model, optimizers, weights
+    def __init__(self, model: Module, optimizers: Sequence[Optimizer], weights: Weights) -> None:
+        self._model = model
+        self._optimizers = optimizers
+        self._weights = weights
         self._known = {id(parameter): parameter for parameter in model.parameters()}
         self._frozen = [(n, p) for n, p in model.named_parameters() if not p.requires_grad]
-        self._kind, self._count = self._kind_now(), self._count_now()
-        self._strangers: dict[int, tuple[Any, Any]] = {}  # other parameters, with their digests
+        self._kind = self._kind_now()
+        self._count = self._count_now()
+        self._strangers: dict[int, tuple[Tensor, object]] = {}  # other parameters, with digests
         self._sought_scheduler = False
         for group in self._groups():
             for parameter in group["params"]:
@@ -32,10 +43,10 @@ class Audit:
                                      f"{tuple(parameter.shape)} that does not belong to the model; "
                                      "pass a list of all modules to dstrain.attach")
 
-    def _groups(self) -> list[Any]:
+    def _groups(self) -> list[dict[str, Any]]:
         return [group for optimizer in self._optimizers for group in optimizer.param_groups]
 
-    def _kind_now(self) -> Any:
+    def _kind_now(self) -> list[tuple[torch.dtype, torch.device]]:
         return [(part.tensor.dtype, part.tensor.device) for part in self._weights.parameters[:1]]
 
     def _count_now(self) -> int:
@@ -61,11 +72,10 @@ class Audit:
                 raise RuntimeError(f"parameter '{name}' was added or replaced after dstrain.attach "
                                    "was called; assign to its .data instead, or create it first")
 
-    def find_strangers(self, losses: Any) -> None:
+    def find_strangers(self, losses: Tensor | Sequence[Tensor]) -> None:
         """Records the parameters outside the model on which a loss depends."""
-        import torch
-
-        losses = [losses] if torch.is_tensor(losses) else losses
+        if isinstance(losses, Tensor):
+            losses = [losses]
         if not isinstance(losses, (list, tuple)):
             return
         nodes = [getattr(loss, "grad_fn", None) for loss in losses]
@@ -81,53 +91,49 @@ class Audit:
                     and id(leaf) not in self._strangers):
                 self._strangers[id(leaf)] = leaf, digests([("", leaf)])
 
-    def _trained_strangers(self) -> list[tuple[str, Any]]:
+    def _trained_strangers(self) -> list[tuple[str, Tensor]]:
         return [(f"of shape {tuple(parameter.shape)}", parameter)
                 for parameter, before in self._strangers.values()
                 if digests([("", parameter)]) != before]
 
     def check_strangers(self) -> None:
         """Warns about a parameter outside the model that the script changes."""
-        for name, _ in self._trained_strangers()[:1]:
-            warn_once(UNATTACHED.format(name))
+        if trained := self._trained_strangers():
+            warn_once(UNATTACHED.format(trained[0][0]))
             self._strangers = {}
 
-    def check_scheduler(self, keep: Sequence[Any]) -> None:
+    def check_scheduler(self, keep: Sequence[Stateful]) -> None:
         """Warns about an optimizer whose scheduler is missing from `keep`."""
-        import torch
-
         marks = "_wrapped_by_lr_sched", "_with_counter"  # the second before PyTorch 2.4
         scheduled = [optimizer for optimizer in self._optimizers
                      if any(hasattr(optimizer.step, mark) for mark in marks)]
         if not self._sought_scheduler:  # this class leaves no mark, and the search is slow
-            self._sought_scheduler, plateau = True, torch.optim.lr_scheduler.ReduceLROnPlateau
-            scheduled += [thing.optimizer for thing in gc.get_referrers(plateau)
-                          if type(thing) is plateau and thing.optimizer in self._optimizers]
+            self._sought_scheduler = True
+            scheduled += [thing.optimizer for thing in gc.get_referrers(ReduceLROnPlateau)
+                          if type(thing) is ReduceLROnPlateau and thing.optimizer in self._optimizers]
         kept = [thing for thing in keep if hasattr(thing, "get_last_lr")
                 or (hasattr(thing, "optimizer") and thing not in self._optimizers)]
         if len(kept) < len(set(map(id, scheduled))):
             warn_once("the learning-rate scheduler is not checkpointed and will restart on resume; "
                       "create it before dstrain.attach and pass keep=[scheduler]")
 
-    def check_average(self, keep: Sequence[Any]) -> None:
+    def check_average(self, keep: Sequence[Stateful]) -> None:
         """Warns about an AveragedModel that is missing from `keep`. The search is slow."""
-        import torch
-
         kind = torch.optim.swa_utils.AveragedModel
         saved = {id(module) for thing in (self._model, *keep)
-                 if isinstance(thing, torch.nn.Module) for module in thing.modules()}
+                 if isinstance(thing, Module) for module in thing.modules()}
         if any(type(thing) is kind and id(thing) not in saved for thing in gc.get_referrers(kind)):
             warn_once("an AveragedModel is not checkpointed and will restart on resume; create it "
                       "before dstrain.attach and pass keep=[average]")
 
-    def summarise(self) -> Any:
+    def summarise(self) -> Summary:
         """Returns the learning rates and digests of the weights and of other trained ones."""
         return ([float(group["lr"]) for group in self._groups() if group.get("lr") is not None],
                 digests((part.name, part.tensor) for part in self._weights.parameters),
                 digests(self._trained_strangers()))
 
 
-def disagreement(summaries: list[Any], step: int) -> str | None:
+def disagreement(summaries: list[Summary], step: int) -> str | None:
     """Describes the first difference between the ranks' results of Audit.summarise."""
     (rates, weights, strangers), *others = summaries
     for rank, (their_rates, their_weights, their_strangers) in enumerate(others, 1):

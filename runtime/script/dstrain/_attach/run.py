@@ -5,15 +5,17 @@ from __future__ import annotations
 import os
 import pickle
 from collections.abc import Iterator, Sequence
-from typing import Any, BinaryIO, NoReturn, TypeVar
+from typing import Any, BinaryIO, NoReturn, SupportsFloat, SupportsInt, TypeVar
 
 from .. import _messages as messages
-from .._connection import ASYNC, BLOCKS, REPLICATED, SUMS, WEIGHT, Link, notify
+from .._connection import WEIGHT, Link, notify
 from . import checkpoint
-from .kept import warn_once
+from .kept import State, Stateful, warn_once
 from .standalone import Standalone
+from .worker import Worker
 
-Keep = Sequence[Any]  # objects with state_dict and load_state_dict
+Keep = Sequence[Stateful]
+T = TypeVar("T")
 Reply = TypeVar("Reply", messages.Summed, messages.Gathered)
 
 FOR_START, FOR_MEET, FOR_SCORE, FOR_MEAN, FOR_WEIGH = range(1, 6)  # enum peers_call
@@ -28,9 +30,10 @@ class Run:
     step: int  # from 0
     steps: int  # total number of steps
     steps_per_epoch: int
-    count: int  # this rank's batch size in the current step
+    count = 0  # this rank's batch size in the current step
     test_loss: float | None = None  # of the latest evaluation, over all test samples
     test_accuracy: float | None = None
+    ended = False
     stopped = False  # the run was stopped before training was complete
     _most = 0  # evaluation batch size; 0 selects the default
     _accuracy = True  # the score function counts correct predictions
@@ -38,13 +41,10 @@ class Run:
     def __init__(self, link: Link | Standalone, about: dict[str, Any]) -> None:
         self.rank = int(os.environ.get("DSTRAIN_RANK", 0))
         self.world = int(os.environ.get("DSTRAIN_WORLD", 1))
-        self.step, self.count, self.ended = 0, 0, False
-        self._link, self._step = link, 0  # `step` advances earlier, with the update
+        self.step = self._step = 0  # `step` advances earlier, with the update
         self._part = self._weight = 1.0  # this rank's fraction of the samples, and of the gradient
-        self._known: list[list[int]] = []  # sample indices per step, starting at step _first
-        self._first = 0
-        self._loss: Any = None
-        self._right: Any = 0
+        self._loss: SupportsFloat | None = None
+        self._right: SupportsInt = 0
         self._lr: float = about["lr"]
         self._summed = NOTHING  # the Summed message of the current step
         self._begun = False  # the worker has announced the current step
@@ -54,13 +54,11 @@ class Run:
         self._finished = 0  # the completed steps when the script ended early
         self._epoch_end = 0  # within epochs(): the step after the current epoch
         self._postponed: messages.Save | None = None
-        self._memory, layout = link.join(about, messages.Memory)
-        self._block, self._leaves = layout.block_floats, layout.leaves_momentum
-        self.steps = layout.steps
-        mode = link.expect(messages.Mode)
-        self._mode, self.steps_per_epoch, self._batch = mode.flags, mode.steps_per_epoch, mode.batch
+        self._worker = Worker(link, about)
+        self.steps = self._worker.layout.steps
+        self.steps_per_epoch = self._worker.mode.steps_per_epoch
         if isinstance(link, Link):
-            link.on_exit = self._finish
+            link.on_exit = self.finish
 
     # Implemented by subclasses.
 
@@ -75,10 +73,11 @@ class Run:
     def _score(self, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         raise NotImplementedError
 
-    def _state(self, common: bool, own: bool, out: BinaryIO) -> None:
+    def _save(self, request: messages.Save, state: State, out: BinaryIO) -> None:
+        """Completes the state and writes it."""
         raise NotImplementedError
 
-    def _restore(self, file: BinaryIO) -> None:
+    def _restore(self, file: BinaryIO) -> State:
         raise NotImplementedError
 
     def _close_step(self) -> None:
@@ -98,21 +97,20 @@ class Run:
     def _share_state(self) -> None:
         """Makes the optimizer state equal on all ranks."""
 
-    def _summarise(self) -> Any:
-        """Returns this rank's input to _compare."""
-
-    def _compare(self, summaries: list[Any], completed: int, finished: bool) -> None:
-        """Checks that the ranks agree."""
+    def _meet(self, completed: int) -> int:
+        """Returns the fewest steps of the ranks whose scripts have ended, or 0 if none has."""
+        return min(filter(None, self._gather(FOR_MEET, self._finished)), default=0)
 
     # Messages from the worker.
 
     def _serve(self, *wanted: type[messages.Message]) -> messages.Message:
         """Handles the worker's requests until a message of a wanted type or End arrives."""
-        with self._link.lock:
+        with self._worker.link.lock:
             while True:
-                message = self._link.receive()
+                message = self._worker.link.receive()
                 if isinstance(message, messages.End):
-                    self.ended, self.stopped = True, message.stopped
+                    self.ended = True
+                    self.stopped = message.stopped
                     return message
                 if isinstance(message, wanted):
                     return message
@@ -129,32 +127,31 @@ class Run:
         elif isinstance(message, messages.Loss):
             samples = self.samples(message.step)
             loss, right = self._score_block(message.block, False, samples)
-            self._link.send(messages.Score(correct=right, loss=loss / max(len(samples), 1)))
+            self._worker.link.send(messages.Score(right, loss / max(len(samples), 1)))
         elif isinstance(message, messages.Fetch):
             self._fetch()
-            self._link.send(messages.Fetched())
+            self._worker.link.send(messages.Fetched())
         elif isinstance(message, messages.Save):
-            with checkpoint.writer(self._link) as file:
-                self._state(message.common, message.own, file)
+            state = {"test": (self.test_loss, self.test_accuracy)} if message.common else {}
+            with checkpoint.writer(self._worker.link) as file:
+                self._save(message, state, file)
         elif isinstance(message, messages.Restore):
-            with checkpoint.reader(self._link) as file:
-                self._restore(file)
+            with checkpoint.reader(self._worker.link) as file:
+                state = self._restore(file)
+            if "test" in state:
+                self.test_loss, self.test_accuracy = state["test"]
         elif isinstance(message, messages.Start):
             self._start()
-            self._link.send(messages.Initial())
+            self._worker.link.send(messages.Initial())
         elif isinstance(message, messages.Meet):
-            parts = self._gather(FOR_MEET, (self._finished, self._summarise()))
-            finished = min((steps for steps, _ in parts if steps), default=0)
-            self._compare([summary for _, summary in parts], finished or message.completed_steps,
-                          bool(finished))
-            self._link.send(messages.Met(fewest_steps=finished))
+            self._worker.link.send(messages.Met(fewest_steps=self._meet(message.completed_steps)))
 
-    def _gather(self, purpose: int, value: Any) -> list[Any]:
+    def _gather(self, purpose: int, value: T) -> list[T]:
         """Returns the values of all ranks, in rank order."""
-        if self.world == 1 or isinstance(self._link, Standalone):
+        if self.world == 1 or isinstance(self._worker.link, Standalone):
             return [value]
-        with self._link.lock:
-            self._link.send(messages.Gather(purpose, pickle.dumps((purpose, value))))
+        with self._worker.link.lock:
+            self._worker.link.send(messages.Gather(purpose, pickle.dumps((purpose, value))))
             parts = unpack(self._await(messages.Gathered).text)
         if any(other != purpose for other, _ in parts):
             raise RuntimeError("only some of the ranks called run.mean(); every rank must call it")
@@ -162,11 +159,14 @@ class Run:
 
     def _score_block(self, block: int, test: bool, samples: Sequence[int]) -> tuple[float, int]:
         """Returns the sum of the losses and the correct predictions of the weights in a block."""
-        loss, right, many = 0.0, 0, self._most or max(self.count, 64)
+        size = self._most or max(self.count, 64)
+        loss = 0.0
+        right = 0
         self._take(block)
-        for at in range(0, len(samples), many):
-            part = self._score(test, samples[at : at + many])
-            loss, right = loss + part[0], right + part[1]
+        for at in range(0, len(samples), size):
+            batch_loss, batch_right = self._score(test, samples[at : at + size])
+            loss += batch_loss
+            right += batch_right
         self._take(WEIGHT)
         return loss, right
 
@@ -178,13 +178,15 @@ class Run:
             losses, rights, count = (sum(column) for column in zip(*parts))
             self.test_loss = losses / count
             self.test_accuracy = rights / count if self._accuracy else None
-        self._link.send(messages.Score(correct=right, loss=loss))
+        self._worker.link.send(messages.Score(correct=right, loss=loss))
 
     # Steps.
 
     def _enter_step(self, step: int, count: int, part: float, changed: bool) -> None:
         self.step = self._step = step
-        self.count, self._part, self._weight, self._begun = count, part, part, True
+        self.count = count
+        self._part = self._weight = part
+        self._begun = True
         self._begin_step(changed)
 
     def _await_step(self, postpones: bool = False) -> None:
@@ -193,7 +195,7 @@ class Run:
             return
         save, self._postponed = self._postponed, None
         if save:
-            with self._link.lock:
+            with self._worker.link.lock:
                 self._handle(save)
         message = self._serve(messages.Step, *([messages.Save] if postpones else []))
         if isinstance(message, messages.Step):
@@ -204,20 +206,23 @@ class Run:
         elif isinstance(message, messages.Save):
             self._postponed = message
         else:
-            self._begin_step(not self._mode & REPLICATED)
+            self._begin_step(not self._worker.replicates)
 
     def _updated(self) -> None:
         """Ends the current step."""
-        logged, loss = self._loss is not None, float("nan")
-        if logged:
+        loss = float("nan")
+        if self._loss is not None:
             loss = float(self._loss) if self._weight else 0.0
             if self._weight != self._part and self.count:  # see weigh()
                 loss *= self._weight * self._batch_size() / self.count
         right = int(self._right) if self.count else 0
-        self._link.send(messages.Updated(correct=right, has_loss=logged, mean_loss=loss,
-                                         lr=self._lr, samples=self.count))
+        self._worker.link.send(messages.Updated(correct=right, has_loss=self._loss is not None,
+                                                mean_loss=loss, lr=self._lr, samples=self.count))
         summed, self._summed = self._summed, NOTHING
-        self._loss, self._right, self._begun, self._stepped = None, 0, False, True
+        self._loss = None
+        self._right = 0
+        self._begun = False
+        self._stepped = True
         self._step += 1
         if summed.continues:
             self._enter_step(self._step, summed.next_samples, summed.next_fraction, False)
@@ -227,11 +232,11 @@ class Run:
 
     def _batch_size(self) -> int:
         """Returns the number of samples of all ranks in the current step."""
-        return self._batch
+        return self._worker.mode.batch
 
     def _limit(self) -> float:
         """Returns the most steps of this rank. Asynchronous ranks take different numbers."""
-        return float("inf") if self._mode & ASYNC else self.steps
+        return float("inf") if self._worker.is_asynchronous else self.steps
 
     def _last_step(self) -> float:
         """Prepares for a loop over batches. Returns the step before which that loop stops."""
@@ -245,44 +250,16 @@ class Run:
             self._await_step()
         return self._epoch_end or float("inf")
 
-    def _finish(self) -> None:
-        """Completes the run after the script has ended by itself."""
-        self._epoch_end = 0
-        self._close_step()
-        self._await_step()
-        if self.ended or not self._stepped:
-            return
-        self._finished = self._step
-        self._link.send(messages.Finish())
-        while not self.ended:  # until the ranks have agreed on a last step
-            self._empty_pass()
-            self._close_step()
-
     def _exit_loop(self) -> NoReturn:
         reason = "the run was stopped" if self.stopped else "training is complete"
         notify(f"{reason}; exiting from the script's training loop")
         raise SystemExit(0)
 
-    def _positions(self, step: int) -> list[int]:
-        with self._link.lock:
-            if not self._first <= step < self._first + len(self._known):
-                self._link.send(messages.Order(first_step=step))
-                self._take_order(self._link.expect(messages.Ordered))
-            return self._known[step - self._first]
-
-    def _take_order(self, ordered: messages.Ordered) -> None:
-        order = memoryview(self._memory)[4 * BLOCKS * self._block :].cast("I")
-        self._first, self._known, at = ordered.first_step, [], 0
-        for _ in range(ordered.steps):
-            end = at + 1 + order[at]
-            self._known.append(order[at + 1 : end].tolist())
-            at = end
-
     # Public methods.
 
     def samples(self, step: int | None = None) -> list[int]:
         """Returns this rank's sample indices for a step, by default the current step."""
-        return self._positions(self.step if step is None else step)
+        return self._worker.positions(self.step if step is None else step)
 
     def sampler(self) -> Iterator[list[int]]:
         """Yields the sample indices of each step. Use it as a DataLoader's `batch_sampler`."""
@@ -304,15 +281,25 @@ class Run:
 
     def finish(self) -> None:
         """Completes the run now, as exiting would, and gives the model the final weights."""
-        self._finish()
+        self._epoch_end = 0
+        self._close_step()
+        self._await_step()
+        if self.ended or not self._stepped:
+            return
+        self._finished = self._step
+        self._worker.link.send(messages.Finish())
+        while not self.ended:  # until the ranks have agreed on a last step
+            self._empty_pass()
+            self._close_step()
 
-    def log(self, loss: Any, right: Any = 0) -> None:
+    def log(self, loss: SupportsFloat, right: SupportsInt = 0) -> None:
         """Records this step's mean loss and, optionally, its number of correct predictions."""
-        self._loss, self._right = loss.detach() if hasattr(loss, "detach") else loss, right
+        self._loss = loss.detach() if hasattr(loss, "detach") else loss
+        self._right = right
 
-    def mean(self, value: Any, weight: float = 1.0) -> float:
+    def mean(self, value: SupportsFloat, weight: float = 1.0) -> float:
         """Returns the weighted mean of a number over the ranks. Every rank must call it."""
-        if self._mode & ASYNC:
+        if self._worker.is_asynchronous:
             raise RuntimeError("run.mean() does not work with an asynchronous sync strategy; use "
                                "run.test_loss or a synchronous strategy")
         number = float(value.detach() if hasattr(value, "detach") else value)
@@ -320,14 +307,14 @@ class Run:
         total = sum(share for _, share in parts)
         return float(sum(term * share for term, share in parts) / total) if total else float("nan")
 
-    def weigh(self, count: Any) -> None:
+    def weigh(self, count: SupportsFloat) -> None:
         """Weights this rank's gradient by `count`, such as its tokens, instead of its samples.
 
         Every rank must call it, in each step, before the backward pass.
         """
         if not float(count) >= 0:
             raise ValueError(f"run.weigh() needs a count of zero or more, not {count}")
-        if self._mode & SUMS and not self.ended:
+        if self._worker.sums and not self.ended:
             total = sum(self._gather(FOR_WEIGH, float(count)))
             self._weight = float(count) / total if total else 0.0
 
@@ -360,9 +347,10 @@ class Sampler:
 
 def unpack(text: bytes) -> list[Any]:
     """Decodes the values that the worker has gathered from the ranks."""
-    parts, at, view = [], 0, memoryview(text)
-    while at < len(text):
-        end = at + 8 + int.from_bytes(view[at : at + 8], "little")
-        parts.append(pickle.loads(view[at + 8 : end]))
-        at = end
+    parts = []
+    rest = memoryview(text)
+    while rest:
+        end = 8 + int.from_bytes(rest[:8], "little")
+        parts.append(pickle.loads(rest[8:end]))
+        rest = rest[end:]
     return parts

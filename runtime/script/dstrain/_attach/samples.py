@@ -8,8 +8,12 @@ import os
 import random
 import sys
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import Any
+
+import torch
+from torch.nn import Module
+from torch.utils import data
 
 ENDLESS = 10**8  # a sampler of this length only stands for an endless one
 
@@ -17,42 +21,39 @@ ENDLESS = 10**8  # a sampler of this length only stands for an endless one
 class Samples:
     """A dataset, with the sampler and the options of the DataLoader that it came from."""
 
-    def __init__(self, data: Any) -> None:
-        from torch.utils.data import DataLoader, IterableDataset, TensorDataset, default_collate
-
-        self.dataset = data.dataset if isinstance(data, DataLoader) else data
-        if isinstance(self.dataset, IterableDataset) or not hasattr(self.dataset, "__getitem__"):
+    def __init__(self, source: data.Dataset[Any] | data.DataLoader[Any]) -> None:
+        self.dataset: Any = source.dataset if isinstance(source, data.DataLoader) else source
+        if (isinstance(self.dataset, data.IterableDataset)
+                or not hasattr(self.dataset, "__getitem__")):
             raise TypeError("data must be a map-style dataset; for an iterable dataset, omit data, "
                             "shard it by run.rank and run.world, and set train.steps in the recipe")
-        self.whole = isinstance(self.dataset, TensorDataset)
-        self.collate = default_collate
         self.options: dict[str, Any] = {}
         self.most = 0  # the loader's batch size, or 0
-        self.sampler: Any = None  # None: every sample once per epoch, in the worker's order
+        self.sampler: Iterable[Any] | None = None  # None: all samples, in the worker's order
         self.batched = False  # the sampler yields whole batches
         self._drawn: dict[int, list[Any]] = {}  # the sampler's output for recent epochs
-        if isinstance(data, DataLoader):
-            self._take_loader(data)
+        if isinstance(source, data.DataLoader):
+            self._take_loader(source)
         self.keys: Sequence[Any] = range(len(self.dataset))  # the samples of the first epoch
         self.batches = 0  # per epoch, if the sampler is batched
         if self.sampler is not None:
             self.keys = self.drawn(0)
         if self.batched:
-            self.batches, self.most = len(self.keys), max(map(len, self.keys))
+            self.batches = len(self.keys)
+            self.most = max(map(len, self.keys))
             self.keys = list(itertools.chain.from_iterable(self.keys))
 
-    def _take_loader(self, loader: Any) -> None:
-        from torch.utils import data
-
+    def _take_loader(self, loader: data.DataLoader[Any]) -> None:
         names = ["pin_memory"]
         if loader.num_workers:
             names += ["num_workers", "prefetch_factor", "worker_init_fn"]
-        if loader.batch_sampler is not None and loader.collate_fn is not self.collate:
+        if loader.batch_sampler is not None and loader.collate_fn is not data.default_collate:
             names += ["collate_fn"]
         self.options = {name: getattr(loader, name) for name in names if getattr(loader, name)}
-        sampler = loader.sampler if loader.batch_sampler is None else loader.batch_sampler
+        sampler: Any = loader.sampler if loader.batch_sampler is None else loader.batch_sampler
         if type(sampler) is data.BatchSampler:
-            self.most, sampler = sampler.batch_size, sampler.sampler
+            self.most = sampler.batch_size
+            sampler = sampler.sampler
         else:
             self.batched = loader.batch_sampler is not None
         if type(sampler) is data.DistributedSampler:  # the worker divides the samples instead
@@ -63,9 +64,9 @@ class Samples:
 
     def drawn(self, epoch: int) -> list[Any]:
         """Returns the sampler's output for an epoch, which is the same on all ranks."""
-        if epoch not in self._drawn:
-            sampler = self.sampler
-            length = len(sampler) if hasattr(sampler, "__len__") else ENDLESS
+        sampler = self.sampler
+        if sampler is not None and epoch not in self._drawn:
+            length = len(sampler) if isinstance(sampler, Sized) else ENDLESS
             if hasattr(sampler, "set_epoch"):
                 sampler.set_epoch(epoch)
             with seeded(f"{os.environ.get('DSTRAIN_SEED', 0)} {epoch}", sampler):
@@ -81,59 +82,82 @@ class Samples:
     def checksum(self) -> int:
         return 0 if self.sampler is None else zlib.crc32(repr(self.keys).encode())
 
-    def select(self, epoch: int, positions: list[int]) -> list[Any]:
+    def select(self, epoch: int, positions: list[int]) -> list[int]:
         """Converts the worker's positions within an epoch to samples."""
         if self.sampler is None:
             return positions
         drawn = self.drawn(epoch)
         return [drawn[position % len(drawn)] for position in positions]
 
-    def divide(self, epoch: int, positions: list[int], size: int) -> tuple[list[Any], list[Any]]:
+    def divide(self, epoch: int, positions: list[int], size: int) -> tuple[list[int], list[int]]:
         """Returns a batch of the batch sampler and this rank's part of it.
 
         The worker's positions assume batches of `size` samples, and give only the proportions.
         """
-        drawn, first = self.drawn(epoch), positions[0] % size
-        batch = drawn[positions[0] // size % len(drawn)]
+        drawn = self.drawn(epoch)
+        index, first = divmod(positions[0], size)
+        batch = drawn[index % len(drawn)]
         end = first + len(positions)
         return batch, batch[len(batch) * first // size : len(batch) * end // size]
 
-    def batch(self, samples: Sequence[Any]) -> Any:
-        import torch
-
+    def batch(self, samples: Sequence[int]) -> object:
         collate = self.options.get("collate_fn")
-        if self.whole and not collate:
+        if isinstance(self.dataset, data.TensorDataset) and not collate:
             return self.dataset[torch.tensor(samples)]  # one index tensor for all its tensors
         if hasattr(self.dataset, "__getitems__"):
             parts = self.dataset.__getitems__(list(samples))
         else:
             parts = [self.dataset[i] for i in samples]
-        return (collate or self.collate)(parts)
+        return (collate or data.default_collate)(parts)
 
-    def load(self, steps: Iterator[list[Any]], seed: int) -> Iterator[Any]:
+    def load(self, steps: Iterator[list[int]], seed: int) -> Iterator[object]:
         """Returns the batches for these lists of samples."""
-        import torch
-
         options = dict(self.options)
         if not options:
             return (self.batch(samples) for samples in steps)
         if options.get("num_workers"):  # other methods would rerun the script
             options.setdefault("multiprocessing_context", "fork")
         options.setdefault("generator", torch.Generator().manual_seed(seed))
-        return iter(torch.utils.data.DataLoader(self.dataset, batch_sampler=steps, **options))
+        return iter(data.DataLoader(self.dataset, batch_sampler=steps, **options))
 
 
-def plain(key: Any) -> Any:
+class Test:
+    """The test samples, and the script's function that scores a batch."""
+
+    def __init__(self, model: Module, samples: Samples, score: Callable[[Any], Any]) -> None:
+        self.samples = samples
+        self._model = model
+        self._score = score
+        # Scores one sample, so that a faulty function fails before training.
+        self.has_accuracy = isinstance(self._evaluate(samples.batch(samples.keys[:1])), tuple)
+
+    def batch(self, positions: Sequence[int]) -> object:
+        return self.samples.batch([self.samples.keys[i] for i in positions])
+
+    def _evaluate(self, batch: object) -> Any:
+        modes = [(module, module.training) for module in self._model.modules()]
+        self._model.eval()
+        with torch.no_grad():
+            result = self._score(batch)
+        for module, training in modes:
+            module.training = training
+        return result
+
+    def score(self, batch: object) -> tuple[float, int]:
+        result = self._evaluate(batch)
+        return (float(result[0]), int(result[1])) if self.has_accuracy else (float(result), 0)
+
+
+def plain(key: object) -> object:
     """Converts a NumPy or PyTorch scalar to a Python value."""
     return key.tolist() if hasattr(key, "tolist") else key
 
 
 @contextlib.contextmanager
-def seeded(text: str, sampler: Any) -> Iterator[None]:
+def seeded(text: str, sampler: Iterable[object]) -> Iterator[None]:
     """Seeds the generators that a sampler may use, and restores them afterwards."""
-    import torch
-
-    seed, numpy = zlib.crc32(text.encode()), sys.modules.get("numpy")
+    seed = zlib.crc32(text.encode())
+    numpy = sys.modules.get("numpy")
     with contextlib.ExitStack() as undo:
         undo.callback(random.setstate, random.getstate())
         random.seed(seed)

@@ -23,7 +23,8 @@ class Standalone:
         self.replies: collections.deque[messages.Message] = collections.deque()
         self.batch = int(os.environ.get("DSTRAIN_BATCH", 64))
         self.epochs = int(os.environ.get("DSTRAIN_EPOCHS", 1))
-        self.step, self.seen, self.losses = 0, 0, 0.0
+        self.step = 0
+        self.losses: list[float] = []  # of the current epoch
         self.order: list[int] = []  # the sample order of epoch `shuffled`
         self.shuffled = -1
 
@@ -35,7 +36,8 @@ class Standalone:
 
     def join(self, about: dict[str, Any],
              kind: type[messages.Memory]) -> tuple[mmap.mmap, messages.Memory]:
-        self.samples, self.test = about["samples"], about["test"]
+        self.samples = about["samples"]
+        self.test = about["test"]
         self.ordered = about.get("ordered", False)
         if about.get("batches"):  # see take_data in runtime/script/script.c
             self.samples = about["batches"] * self.batch
@@ -54,12 +56,13 @@ class Standalone:
     def send(self, message: messages.Message) -> None:
         if isinstance(message, messages.Order):
             step = message.first_step
-            epoch, at = step // self.epoch, step % self.epoch * self.batch
+            epoch, index = divmod(step, self.epoch)
             if epoch != self.shuffled:
-                self.order, self.shuffled = list(range(self.samples)), epoch
+                self.order = list(range(self.samples))
+                self.shuffled = epoch
                 if not self.ordered:
                     random.Random(epoch).shuffle(self.order)
-            taken = self.order[at : at + self.batch]
+            taken = self.order[index * self.batch : (index + 1) * self.batch]
             struct.pack_into(f"{1 + len(taken)}I", self.memory, self.order_offset,
                              len(taken), *taken)
             self.replies.append(messages.Ordered(first_step=step, steps=1))
@@ -67,11 +70,11 @@ class Standalone:
             gathered = struct.pack("<Q", len(message.text)) + message.text
             self.replies.append(messages.Summed(text=gathered))
         elif isinstance(message, messages.Updated):
-            self.losses += message.mean_loss
-            self.seen, self.step = self.seen + 1, self.step + 1
+            self.losses.append(message.mean_loss)
+            self.step += 1
             if self.step % self.epoch == 0 or self.step == self.steps:
-                notify(f"step {self.step}: loss {self.losses / self.seen:.4g}")
-                self.losses, self.seen = 0.0, 0
+                notify(f"step {self.step}: loss {sum(self.losses) / len(self.losses):.4g}")
+                self.losses.clear()
                 if self.test:
                     self.replies += [messages.Fetch(),
                                      messages.Evaluate(WEIGHT, self.test, is_slice=True)]

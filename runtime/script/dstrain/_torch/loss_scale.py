@@ -2,55 +2,56 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
+import torch
+from torch import Tensor
+from torch.optim import Optimizer
+
+from .._patch import intercept
+from . import private
 from .tensors import capturing
+
+T = TypeVar("T")
 
 
 class Watcher:
     """Wraps the methods of the GradScaler class, and so sees scalers that already exist."""
 
     def __init__(self) -> None:
-        import torch
+        self.on_step: Callable[[Optimizer], None] | None = None
+        self.scale: Tensor | float | None = None  # on the host
+        self.copied: torch.cuda.Event | None = None  # follows the last copy to `scale`
+        scaler = getattr(torch.amp, "GradScaler", None) or torch.cuda.amp.GradScaler  # before 2.3
+        intercept((scaler, "scale"), self._scaled)
+        intercept((scaler, "step"), self._stepped)
 
-        self._torch = torch
-        self.on_step: Callable[[Any], None] | None = None
-        self.scale: Any = None  # a tensor on the host
-        self.copied: Any = None  # a CUDA event that follows the last copy to `scale`
-        amp: Any = torch.amp if hasattr(torch.amp, "GradScaler") else torch.cuda.amp  # before 2.3
-        scale, step = amp.GradScaler.scale, amp.GradScaler.step
-
-        @functools.wraps(scale)
-        def scaled(scaler: Any, *args: Any, **options: Any) -> Any:
-            result = scale(scaler, *args, **options)
-            if getattr(scaler, "_scale", None) is not None and not capturing():
-                self._record(scaler._scale)  # get_scale() would wait for the GPU
+    def _scaled(self, call: Callable[..., T], scaler: torch.GradScaler, *args: Any,
+                **options: Any) -> T:
+        result = call(scaler, *args, **options)
+        if not scaler.is_enabled() or capturing():
             return result
+        if not private.usable("loss_scale"):
+            self.scale = scaler.get_scale()  # waits for the GPU
+        elif (scale := scaler._scale) is not None:
+            self.scale = scale.to("cpu", non_blocking=scale.is_cuda, copy=True)
+            if scale.is_cuda:
+                self.copied = torch.cuda.current_stream(scale.device).record_event()
+        return result
 
-        @functools.wraps(step)
-        def stepped(scaler: Any, optimizer: Any, *args: Any, **options: Any) -> Any:
-            result = step(scaler, optimizer, *args, **options)
-            if self.on_step:
-                self.on_step(optimizer)
-            return result
-
-        amp.GradScaler.scale, amp.GradScaler.step = scaled, stepped
-
-    def _record(self, scale: Any) -> None:
-        cuda = self._torch.cuda
-        if not scale.is_cuda:
-            self.scale, self.copied = scale.to("cpu", copy=True), None
-            return
-        self.scale, self.copied = scale.to("cpu", non_blocking=True), cuda.Event()
-        self.copied.record(cuda.current_stream(scale.device))
+    def _stepped(self, call: Callable[..., T], scaler: torch.GradScaler, optimizer: Optimizer,
+                 *args: Any, **options: Any) -> T:
+        result = call(scaler, optimizer, *args, **options)
+        if self.on_step:
+            self.on_step(optimizer)
+        return result
 
 
 _watcher: Watcher | None = None
 
 
-def watch(on_step: Callable[[Any], None] | None = None) -> None:
+def watch(on_step: Callable[[Optimizer], None] | None = None) -> None:
     """Starts following all scalers. Calls on_step(optimizer) after every GradScaler.step, whether
     or not it skipped the update. A later call only replaces `on_step`."""
     global _watcher

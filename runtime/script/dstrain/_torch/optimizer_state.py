@@ -1,17 +1,27 @@
-"""Makes the ranks' optimizer states equal, before --auto sums their gradients again."""
+"""Describes optimizers, and makes the ranks' optimizer states equal."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Protocol, TypeVar
+
+import torch
+from torch import Tensor
+from torch.optim import Optimizer
+
+T = TypeVar("T")
 
 
-def is_adaptive(optimizer: Any) -> bool:
+class Gather(Protocol):
+    def __call__(self, value: T, /) -> list[T]: ...
+
+
+def is_adaptive(optimizer: Optimizer) -> bool:
     """Returns True for optimizers that normalise gradients, such as Adam, Adagrad and Muon."""
     return any(group.keys() & {"betas", "eps", "ns_steps"} for group in optimizer.param_groups)
 
 
-def momentum_of(optimizer: Any) -> dict[str, Any] | None:
+def momentum_of(optimizer: Optimizer) -> dict[str, float] | None:
     """Returns the momentum settings of torch.optim.SGD, or None for other optimizers."""
     group = optimizer.param_groups[0]
     if not {"momentum", "dampening", "nesterov"} <= group.keys():
@@ -20,12 +30,10 @@ def momentum_of(optimizer: Any) -> dict[str, Any] | None:
             "nesterov": group["nesterov"]}
 
 
-def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
-                add_up: Callable[[Any], Any]) -> None:
+def share_state(optimizers: Iterable[Optimizer], gather: Gather,
+                add_up: Callable[[Tensor], Tensor]) -> None:
     """Averages floating-point tensors. `gather` returns a value of each rank, and `add_up` the sum
     of their tensors. A parameter whose state differs in its keys starts again."""
-    import torch
-
     weights = [(optimizer.state, weight) for optimizer in optimizers
                for group in optimizer.param_groups for weight in group["params"]]
     keys = gather([sorted(key for key, value in state.get(weight, {}).items()
@@ -37,5 +45,6 @@ def share_state(optimizers: Iterable[Any], gather: Callable[[Any], list[Any]],
             continue
         for key in own:
             value = state[weight][key].data
-            value = getattr(value, "_local_tensor", value)  # of FSDP
+            if hasattr(value, "to_local"):  # a shard of FSDP
+                value = value.to_local()
             value.copy_(add_up(value.to(torch.float32, copy=True)) / len(keys))

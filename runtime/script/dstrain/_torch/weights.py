@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import collections
 import mmap
+from collections.abc import Callable
 from typing import Any
+
+import torch
+from torch import Tensor
+from torch.nn import Module
 
 from .._connection import BLOCKS, GRADIENT, OTHER, WEIGHT
 from .tensors import pin
@@ -16,18 +21,19 @@ EXTREME = 2.0**100  # a buffer with larger values is a mask; their sum over rank
 class Part:
     """A tensor that the worker knows, with its view into each shared block."""
 
-    def __init__(self, name: str, tensor: Any) -> None:
-        self.name, self.tensor = clean(name), tensor
-        self.dtype, self.shape = tensor.dtype, real(tensor).shape
+    def __init__(self, name: str, tensor: Tensor) -> None:
+        self.name = clean(name)
+        self.tensor = tensor
+        self.dtype = tensor.dtype
+        self.shape = real(tensor).shape
         self.offset = self.end = 0
-        self.at: list[Any] = []
+        self.at: list[Tensor] = []
         self.idle = False  # its gradient is expected to be sparse or zero
 
     def place(self, memory: mmap.mmap, block: int, offset: int) -> None:
-        import torch
-
         count = self.shape.numel()
-        self.offset, self.end = offset, offset + count
+        self.offset = offset
+        self.end = offset + count
         # Each view has a storage of its own, because torch.save writes whole storages.
         self.at = [torch.frombuffer(memory, dtype=torch.float32, count=count,
                                     offset=4 * (b * block + offset)).view(self.shape)
@@ -39,14 +45,21 @@ class Part:
 class Parameter(Part):
     """A trained parameter. If possible, its values and gradient live in the shared memory."""
 
-    def __init__(self, name: str, tensor: Any, sparse: bool) -> None:
-        import torch
-
+    def __init__(self, name: str, tensor: Tensor, sparse: bool) -> None:
         super().__init__(name, tensor)
         self.idle = self.sparse = sparse
         self.takes_sparse = False  # its optimizer accepts sparse gradients
         self.plain = (tensor.device.type == "cpu" and tensor.dtype == torch.float32
                       and tensor.is_contiguous())
+
+    def watch(self, hook: Callable[..., None]) -> None:
+        """Calls the hook whenever a backward pass has added to the gradient."""
+        if hasattr(self.tensor, "register_post_accumulate_grad_hook"):
+            self.tensor.register_post_accumulate_grad_hook(hook)
+        else:  # before PyTorch 2.1; the hook lasts only as long as the node
+            view: Any = self.tensor.expand_as(self.tensor)
+            self._node = view.grad_fn.next_functions[0][0]
+            self._node.register_hook(hook)
 
     def is_shared(self) -> bool:
         """Returns False if it was never shared, or if the script has assigned to `.data`."""
@@ -68,21 +81,21 @@ class Parameter(Part):
 class Buffer(Part):
     """A floating-point buffer. Its change in a step is exchanged like a gradient."""
 
-    def __init__(self, name: str, tensor: Any, model: Any) -> None:
+    def __init__(self, name: str, tensor: Tensor, model: Module) -> None:
         super().__init__(name, tensor)
         path, _, self._key = name.rpartition(".")
         self._module = model.get_submodule(path)
         self.mask = bool((tensor.abs() > EXTREME).any())
         self.idle = tensor.numel() > LARGE and not self._key.startswith("running_")
 
-    def current(self) -> Any:
+    def current(self) -> Tensor | None:
         """Returns the tensor that has this name now, or None if it is not synchronised."""
         if self.mask:
             return None
-        tensor = getattr(self._module, self._key, None)
+        tensor: Tensor | None = getattr(self._module, self._key, None)
         if tensor is self.tensor and tensor.shape == self.shape:
             return tensor.data
-        if self._key in getattr(self._module, "_non_persistent_buffers_set", ()):
+        if self._key in self._module._non_persistent_buffers_set:
             return None  # a cache
         if tensor is None or tensor.shape != self.shape:
             raise RuntimeError(f"buffer '{self.name}' changed its shape after dstrain.attach was "
@@ -93,10 +106,7 @@ class Buffer(Part):
 class Weights:
     """All tensors that the worker knows: the buffers, then the trained parameters."""
 
-    def __init__(self, model: Any) -> None:
-        import torch
-
-        self._torch = torch
+    def __init__(self, model: Module) -> None:
         # Averaging would turn infinities, such as those of attention masks, into NaN.
         self.buffers = [Buffer(name, tensor, model) for name, tensor in model.named_buffers()
                         if tensor.is_floating_point() and tensor.isfinite().all()]
@@ -108,12 +118,12 @@ class Weights:
         self.parts: list[Part] = [*self.buffers, *self.parameters]
         self.on_gpu = any(part.tensor.is_cuda for part in self.parts)
 
-    def describe(self) -> list[Any]:
+    def describe(self) -> list[tuple[str, bool, list[int]]]:
         return [(part.name, isinstance(part, Buffer), list(part.shape)) for part in self.parts]
 
     def place(self, memory: mmap.mmap, block: int, averages: bool) -> None:
         """Moves the tensors into the shared memory."""
-        torch, offset = self._torch, 0
+        offset = 0
         floats = torch.frombuffer(memory, dtype=torch.float32)
         if self.on_gpu:
             pin(floats)
@@ -127,7 +137,8 @@ class Weights:
             if isinstance(part, Parameter) and part.plain and users[part.tensor.data_ptr()] == 1:
                 part.tensor.data = part.at[WEIGHT]
         end = self.buffers[-1].end if self.buffers else 0
-        self._shared, self.change = floats[:end], floats[GRADIENT * block :][:end]
+        self._shared = floats[:end]
+        self.change = floats[GRADIENT * block :][:end]
         self.base = self._shared.clone()  # the buffers as of the last exchange
 
     def take(self, block: int) -> None:
@@ -151,32 +162,30 @@ class Weights:
             self._shared.copy_(self.flat_buffers())
         self._wait()
 
-    def flat_buffers(self) -> Any:
-        torch, pieces = self._torch, []
+    def flat_buffers(self) -> Tensor:
+        pieces = []
         for buffer in self.buffers:
             tensor = buffer.current()
             pieces.append(self.base[buffer.offset : buffer.end] if tensor is None
                           else tensor.reshape(-1).to("cpu", torch.float32))
         return torch.cat(pieces)
 
-    def set_buffers(self, flat: Any, parts: list[Buffer]) -> None:
+    def set_buffers(self, flat: Tensor, parts: list[Buffer]) -> None:
         for buffer in parts:
             self._set(buffer, flat[buffer.offset : buffer.end].view(buffer.shape))
 
-    def _set(self, buffer: Buffer, values: Any) -> None:
+    def _set(self, buffer: Buffer, values: Tensor) -> None:
         tensor = buffer.current()
         if tensor is not None:
             tensor.copy_(values, non_blocking=True)
 
     def _wait(self) -> None:
         if self.on_gpu:
-            self._torch.cuda.current_stream().synchronize()
+            torch.cuda.current_stream().synchronize()
 
 
-def real(tensor: Any) -> Any:
+def real(tensor: Tensor) -> Tensor:
     """Views a complex tensor as pairs of real numbers."""
-    import torch
-
     return torch.view_as_real(tensor.resolve_conj()) if tensor.is_complex() else tensor
 
 
