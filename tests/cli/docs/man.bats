@@ -288,7 +288,7 @@ print(*(o["key"] for e in json.load(sys.stdin)["layer"] for o in e["options"]))'
 }
 
 @test "all that scripts call, with its arguments, and their variables" {
-	words=$(python3 - <<-'END'
+	words=$(/usr/bin/python3 -B - <<-'END'
 	import inspect, sys
 	sys.path.insert(0, "runtime/script")
 	import dstrain

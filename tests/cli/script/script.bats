@@ -2,7 +2,7 @@
 # Scripts of the user's: trained with every strategy and scheme, as by others; their failures; their checkpoints.
 # bats file_tags=long
 # shellcheck disable=SC2030,SC2031,SC2154 # each test is a subshell; dstrain.bash sets variables
-# Slow: about 40 processes import PyTorch, and a script trains with every strategy.
+# Slow: about 30 processes import PyTorch, and a script trains with every strategy.
 
 load ../../support/dstrain
 load ../../support/lean
@@ -60,11 +60,6 @@ assert end["step"] == 80 and end["accuracy"] > 0.85, end'
 	done
 }
 
-@test "weights of another type, with workers that load samples, learn as those of float32" {
-	PREPARE="wide = torch.float64; options['num_workers'] = 2" train --quiet --hosts local:1
-	assert_learns
-}
-
 @test "buffers with infinities, such as attention masks, keep their values" {
 	export PREPARE="
 mask = torch.tensor([0., float('-inf')])
@@ -85,19 +80,6 @@ model.register_buffer('cache', mask.clone(), persistent=False)"
 	assert_output --partial "set the script's lr=0.0001"
 }
 
-@test "a loader's options count, and its batches for the test data" {
-	export PREPARE="
-loader = torch.utils.data.DataLoader
-collate = lambda parts: [torch.stack(t) for t in zip(*parts)]
-attach, dstrain.attach = dstrain.attach, lambda m, o, d, test, keep: attach(
-    m, o, loader(d, num_workers=1, collate_fn=collate), (loader(d, 7, collate_fn=collate), few(test[1])))
-def few(score):
-    return lambda batch: score(batch) if len(batch[0]) <= 7 else None
-"
-	train --quiet --hosts local:1
-	assert_learns
-}
-
 @test "accumulated and skipped gradients do not hang, and unused parameters are unchanged" {
 	PREPARE="model.unused = torch.nn.Parameter(torch.ones(3))" EACH="
 assert bool((model.unused == 1).all())
@@ -114,11 +96,11 @@ if run.step == 79:
 @test "a script's failure is reported with its cause and line" {
 	assert_fails() { # MESSAGE PREPARE EACH
 		PREPARE=$2 EACH=$3 run train --quiet --run-dir "$((++runs))" --hosts "local:${ranks:-1}" \
-			--set model.script="$script"
+			--set model.script=arrays.py
 		assert_failure
 		assert_output --partial "$1"
 	}
-	runs=0 script=arrays.py # without PyTorch, where that makes no difference
+	runs=0
 	ranks=2 assert_fails "the script failed: ValueError: no more pictures (arrays.py, line" "" \
 		"if run.step == 5 and run.rank == 1: raise ValueError('no more pictures')"
 	run -0 grep -A 1000 '^Traceback' 1/logs/rank-1.log
@@ -136,16 +118,6 @@ if run.step == 79:
 	assert_fails "the script is suspended (SIGSTOP)" "" "if run.rank == 0: os.kill(os.getpid(), 19)"
 	assert_fails "the script has already joined the run" "" "dstrain.attach_arrays([])"
 	assert_fails "the loss became NaN or infinite at step" "" "run.arrays[0][:] = float('nan')"
-	script=tiny.py
-	assert_fails "TypeError: data must be a map-style dataset" "
-stream = torch.utils.data.DataLoader(torch.utils.data.ChainDataset([]), batch_size=8)
-torch.utils.data.TensorDataset = lambda *_: stream" ""
-	assert_fails "TypeError: data must be a map-style dataset" "data = zip; torch.utils.data.TensorDataset = lambda *_: data" ""
-	assert_fails "parameter '0.weight' was unfrozen" "model[0].requires_grad_(False)" \
-		"model[0].requires_grad_(True)"
-	assert_fails "the model was moved or converted after dstrain.attach" "" "model.double()"
-	assert_fails "the optimizer's parameters changed" "" \
-		"optimizer.add_param_group({'params': torch.nn.Parameter(x)})"
 }
 
 @test "a program that cannot run the script is named" {

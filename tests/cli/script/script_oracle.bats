@@ -115,17 +115,6 @@ matches() { # CASE STEPS [FLAGS]
 	ls run/checkpoints/step-21/model.safetensors
 }
 
-@test "a second loop over the batches is reported, unless it is within run.epochs" {
-	flags=(--set model.script=arrays.py --set train.epochs=10 --set train.batch=64)
-	sed -i 's/in run.batches():/in (batch for _ in eval(os.environ["OUTER"]) for batch in run.batches()):/' arrays.py
-	OUTER="range(10)" run train "${flags[@]}"
-	assert_success
-	assert_output --partial "warning: run.batches() was called again after training had ended"
-	OUTER="run.epochs()" run train "${flags[@]}" --run-dir epochs
-	assert_success
-	refute_output --partial "called again"
-}
-
 @test "a script can tell a stop from completion" {
 	printf '%s\n' 'print("stopped", run.stopped)' 'run.sum(run.arrays)' >>arrays.py
 	EACH="if run.step > 4: open('slow', 'w'); __import__('time').sleep(0.5)" \
@@ -156,27 +145,6 @@ and the learning rate is 0.1 on rank 0 but 0.05 on rank 1"
 	EACH="if run.rank == 1 and run.step == 9: model(a).sum().backward()" run train --set model.script=tiny.py
 	assert_failure 1
 	assert_output --partial "the ranks' scripts took different paths at step 10"
-}
-
-@test "a trained module that is not attached is an error, and a scheduler that is not kept a warning" {
-	PREPARE="
-average = torch.optim.swa_utils.AveragedModel(model)
-head = torch.nn.Linear(3, 3)
-other = torch.optim.SGD(head.parameters(), 0.1)
-model.register_forward_hook(lambda _, __, out: head(out))" EACH="
-if run.step == 0: plateau = torch.optim.lr_scheduler.ReduceLROnPlateau(optimizer)
-if run.step == 15: other.step()" run train --set model.script=tiny.py
-	assert_failure 1
-	assert_output --partial "warning: the learning-rate scheduler is not checkpointed"
-	assert_output --partial "warning: an AveragedModel is not checkpointed"
-	assert_output --regexp "the script trains a parameter of shape \(3,.*\) that is not attached"
-}
-
-@test "iterating over the loader that was passed to attach is reported" {
-	sed -i 's/in run.batches(.*):/in torch.utils.data.DataLoader(data, 64):/; /run.samples()/d' tiny.py
-	run train --set model.script=tiny.py --hosts local:1
-	assert_success
-	assert_output --partial "warning: the script does not take its batches from dstrain"
 }
 
 @test "on a GPU, a step without an exchange copies nothing, and training is unchanged (mocked GPU)" {

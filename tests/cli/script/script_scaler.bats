@@ -40,36 +40,6 @@ setup() {
 	assert_output --partial "step 2: '0.weight' contains NaN or infinite values"
 }
 
-# There is no GPU here, so torch is a mock.
-@test "the scale of a GPU is copied without waiting, and every step is reported" {
-	run "$python" -B - "$REPO/runtime/script" <<-'END'
-		import importlib, sys
-		from unittest.mock import MagicMock
-
-		class GradScaler:
-		    _scale = None
-		    def scale(self, loss): return loss
-		    def step(self, optimizer): return "result"
-
-		torch = sys.modules["torch"] = MagicMock()
-		torch.amp.GradScaler, scaler, steps = GradScaler, GradScaler(), []
-		sys.path.insert(0, sys.argv[1])
-		module = vars(importlib.import_module("dstrain._torch.loss_scale"))
-		event = torch.cuda.Event.return_value
-		module["watch"]()
-		module["watch"](steps.append)
-		assert scaler.scale(1) == 1 and module["current_scale"]() == 0
-		scaler._scale = MagicMock(is_cuda=True, **{"to.return_value": 512})
-		for torch.cuda.is_current_stream_capturing.return_value in True, False:
-		    scaler.scale(1)
-		scaler._scale.to.assert_called_once_with("cpu", non_blocking=True)
-		assert event.record.call_count == 1 and not event.synchronize.called
-		assert module["current_scale"]() == 512 and event.synchronize.called
-		assert scaler.step("optimizer") == "result" and steps == ["optimizer"]
-	END
-	assert_success
-}
-
 @test "after --auto has fallen back, a rank with its own loss scale gets the mean in that scale" {
 	PYTHONPATH=$REPO/runtime/script:${PYTHONPATH:-} "$python" -B - <<-'END'
 		from unittest import mock

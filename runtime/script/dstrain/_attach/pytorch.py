@@ -313,7 +313,8 @@ class Script(Run):
 
     def _share_state(self) -> None:
         gather = functools.partial(self._gather, FOR_START)
-        share_state(self._optimizers, gather, lambda tensor: sum(gather(tensor.cpu())))
+        share_state(self._optimizers, gather,
+                    lambda tensor: sum(gather(tensor.cpu()), torch.zeros((), device="cpu")))
 
     def _check(self) -> None:
         if not self._worker.replicates:  # otherwise _meet checks them

@@ -110,7 +110,8 @@ class Audit:
         if not self._sought_scheduler:  # this class leaves no mark, and the search is slow
             self._sought_scheduler = True
             scheduled += [thing.optimizer for thing in gc.get_referrers(ReduceLROnPlateau)
-                          if type(thing) is ReduceLROnPlateau and thing.optimizer in self._optimizers]
+                          if type(thing) is ReduceLROnPlateau
+                          and thing.optimizer in self._optimizers]
         kept = [thing for thing in keep if hasattr(thing, "get_last_lr")
                 or (hasattr(thing, "optimizer") and thing not in self._optimizers)]
         if len(kept) < len(set(map(id, scheduled))):

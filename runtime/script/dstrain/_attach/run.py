@@ -33,7 +33,6 @@ class Run:
     count = 0  # this rank's batch size in the current step
     test_loss: float | None = None  # of the latest evaluation, over all test samples
     test_accuracy: float | None = None
-    ended = False
     stopped = False  # the run was stopped before training was complete
     _most = 0  # evaluation batch size; 0 selects the default
     _accuracy = True  # the score function counts correct predictions
@@ -42,6 +41,7 @@ class Run:
         self.rank = int(os.environ.get("DSTRAIN_RANK", 0))
         self.world = int(os.environ.get("DSTRAIN_WORLD", 1))
         self.step = self._step = 0  # `step` advances earlier, with the update
+        self.ended = False
         self._part = self._weight = 1.0  # this rank's fraction of the samples, and of the gradient
         self._loss: SupportsFloat | None = None
         self._right: SupportsInt = 0

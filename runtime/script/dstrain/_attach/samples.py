@@ -9,7 +9,7 @@ import random
 import sys
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
-from typing import Any
+from typing import Any, cast
 
 import torch
 from torch.nn import Module
@@ -22,11 +22,12 @@ class Samples:
     """A dataset, with the sampler and the options of the DataLoader that it came from."""
 
     def __init__(self, source: data.Dataset[Any] | data.DataLoader[Any]) -> None:
-        self.dataset: Any = source.dataset if isinstance(source, data.DataLoader) else source
+        self.dataset = source.dataset if isinstance(source, data.DataLoader) else source
         if (isinstance(self.dataset, data.IterableDataset)
                 or not hasattr(self.dataset, "__getitem__")):
             raise TypeError("data must be a map-style dataset; for an iterable dataset, omit data, "
                             "shard it by run.rank and run.world, and set train.steps in the recipe")
+        self._length = len(cast(Sized, self.dataset))
         self.options: dict[str, Any] = {}
         self.most = 0  # the loader's batch size, or 0
         self.sampler: Iterable[Any] | None = None  # None: all samples, in the worker's order
@@ -34,14 +35,14 @@ class Samples:
         self._drawn: dict[int, list[Any]] = {}  # the sampler's output for recent epochs
         if isinstance(source, data.DataLoader):
             self._take_loader(source)
-        self.keys: Sequence[Any] = range(len(self.dataset))  # the samples of the first epoch
         self.batches = 0  # per epoch, if the sampler is batched
-        if self.sampler is not None:
-            self.keys = self.drawn(0)
+        self.keys: Sequence[int] = range(self._length)  # the samples of the first epoch
         if self.batched:
-            self.batches = len(self.keys)
-            self.most = max(map(len, self.keys))
-            self.keys = list(itertools.chain.from_iterable(self.keys))
+            self.batches = len(self.drawn(0))
+            self.most = max(map(len, self.drawn(0)))
+            self.keys = list(itertools.chain.from_iterable(self.drawn(0)))
+        elif self.sampler is not None:
+            self.keys = self.drawn(0)
 
     def _take_loader(self, loader: data.DataLoader[Any]) -> None:
         names = ["pin_memory"]
@@ -57,9 +58,9 @@ class Samples:
         else:
             self.batched = loader.batch_sampler is not None
         if type(sampler) is data.DistributedSampler:  # the worker divides the samples instead
-            sampler = data.SequentialSampler(sampler.dataset)
+            sampler = data.SequentialSampler(cast(Sized, sampler.dataset))
         if (type(sampler) not in (data.SequentialSampler, data.RandomSampler)
-                or getattr(sampler, "replacement", False) or len(sampler) != len(self.dataset)):
+                or getattr(sampler, "replacement", False) or len(sampler) != self._length):
             self.sampler = sampler
 
     def drawn(self, epoch: int) -> list[Any]:
@@ -70,7 +71,7 @@ class Samples:
             if hasattr(sampler, "set_epoch"):
                 sampler.set_epoch(epoch)
             with seeded(f"{os.environ.get('DSTRAIN_SEED', 0)} {epoch}", sampler):
-                items = itertools.islice(sampler, len(self.dataset) if length >= ENDLESS else None)
+                items = itertools.islice(sampler, self._length if length >= ENDLESS else None)
                 drawn = [[plain(key) for key in item] if self.batched else plain(item)
                          for item in items]
             if not drawn or (self.batched and not all(drawn)):

@@ -89,7 +89,7 @@ FEATURES = {
     "broadcast": Feature("shorten the first broadcast of the weights", "torch", [
         Row("torch.distributed.utils", "_sync_params_and_buffers"),
     ]),
-    "loss_scale": Feature("follow the loss scale", "torch", [
+    "loss_scale": Feature("read the loss scale asynchronously", "torch", [
         Row("torch.cuda.amp:GradScaler()", "_scale"),
     ]),
     "fsdp": Feature("follow the steps of FSDP2", "torch.distributed.fsdp", [
