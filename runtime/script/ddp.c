@@ -235,10 +235,12 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 	return 0;
 }
 
-void ddp_note_stop(struct ddp *ddp, bool hurries)
+bool ddp_note_stop(struct ddp *ddp, enum ddp_stop stop)
 {
-	if (ddp->status)
-		ddp->status->stopping = hurries ? 2 : 1;
+	if (!ddp->status)
+		return false;
+	ddp->status->stop = stop;
+	return ddp->status->defers_stop;
 }
 
 void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct backend_step *out)

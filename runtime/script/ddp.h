@@ -21,11 +21,19 @@ struct group_service;
 struct loop;
 struct metrics;
 
-/* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp/exchange.py. */
+enum ddp_stop {
+	DDP_RUNNING,
+	DDP_STOP_PENDING,   /* the signal follows once the script no longer defers it */
+	DDP_STOP_SIGNALLED, /* the signal has been sent */
+	DDP_STOP_URGENT,    /* the script must no longer wait for slow averages */
+};
+
+/* Follows the blocks of the shared memory. Keep in sync with dstrain/_ddp/status.py. */
 struct ddp_status {
 	_Atomic uint64_t final_steps; /* from the script: `mean` is the average after so many */
-	_Atomic uint64_t stopping;    /* to the script: 1, or 2 once it must hurry */
-	uint64_t unused[6];
+	_Atomic uint64_t stop;	      /* to the script: enum ddp_stop */
+	_Atomic uint64_t defers_stop; /* from the script; see dstrain/_ddp/stop.py */
+	uint64_t unused[5];
 	float mean[]; /* only if the ranks' weights may differ */
 };
 
@@ -72,8 +80,8 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 int ddp_take_slice(struct ddp *ddp, int index, double share, struct error *err);
 /* Takes the script's steps until it ends, then reports to ddp->finish. */
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err);
-/* From any thread. With `hurries`, the script no longer waits for slow averages. */
-void ddp_note_stop(struct ddp *ddp, bool hurries);
+/* From any thread. Returns true while the script defers the signal. */
+bool ddp_note_stop(struct ddp *ddp, enum ddp_stop stop);
 /* Saves the average of the ranks' weights, if the script has left one. */
 int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err);
 /* Returns true if the job does more than sum uncompressed gradients. */

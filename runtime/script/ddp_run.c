@@ -18,7 +18,7 @@
 #include "runtime/train/sketcher.h"
 #include "runtime/transport/transport.h"
 
-/* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp/exchange.py. */
+/* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp/status.py. */
 enum {
 	EXCHANGES = 1,
 	GRADIENTS = 2,
@@ -205,6 +205,7 @@ static int await_last_cut(struct ddp *ddp, struct error *err)
 int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	struct finish_report report = { .trained = true };
+	int status;
 
 	ddp->sync = loop->sync;
 	ddp->metrics = &loop->metrics;
@@ -216,7 +217,9 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 		return -1;
 	recovery_init(&loop->recovery, &loop->parts, 0, false);
 	metrics_start(&loop->metrics);
-	if ((ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err) < 0)
+	status = (ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err);
+	ddp->status->defers_stop = false; /* the script may have died */
+	if (status < 0)
 		return -1;
 	activity_waits(loop->activity);
 	report.steps = ddp->steps;

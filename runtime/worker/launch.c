@@ -38,8 +38,9 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/stand_in.h"
 
-#define LOOK_S	0.2 /* interval of looking for a request to stop, and whether it is suspended */
-#define AGREE_S 1.0 /* longest wait until all workers know of a stop */
+#define LOOK_S	0.2  /* interval of looking for a request to stop, and whether it is suspended */
+#define AGREE_S 1.0  /* longest wait until all workers know of a stop */
+#define DEFER_S 11.0 /* longest wait until the scripts have reached the same step */
 
 /* Below the kernel's ephemeral ports, so that no connection takes the reserved port between its
  * release and the start of the program. */
@@ -318,8 +319,10 @@ static void request_exit(struct launched *launched, struct gate *gate)
 	while (!gate_closes(gate) && clock_now() < deadline)
 		clock_sleep(AGREE_S / 100);
 	launched->stopping = true;
-	if (launched->adoption)
-		ddp_note_stop(launched->adoption->ddp, false);
+	deadline = clock_now() + (launched->suspended ? 0 : DEFER_S);
+	while (launched->adoption && ddp_note_stop(launched->adoption->ddp, DDP_STOP_PENDING) &&
+	       !launched->rank->hurries && clock_now() < deadline)
+		clock_sleep(AGREE_S / 100);
 	interrupt_begin(&launched->interrupt, process_pid(&launched->process),
 			launched->adoption ? launched->adoption->script : 0);
 }
@@ -363,8 +366,7 @@ static int judge_end(const struct launched *launched, const struct process_statu
 	return -1;
 }
 
-/* Returns once the program has ended. Any hold is a request to stop: there is no step to agree
- * on. */
+/* Returns once the program has ended. Any hold is a request to stop. */
 static int attend(struct launched *launched, struct rank *rank, struct error *err)
 {
 	struct gate *gate = &rank->gate;
@@ -374,14 +376,15 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 		report_suspension(launched);
 		if (launched->adoption)
 			note_collective(&rank->activity, launched->adoption->service);
-		if (launched->adoption && launched->stopping)
-			ddp_note_stop(launched->adoption->ddp, rank->hurries);
 		if (launched->stopping)
 			interrupt_continue(&launched->interrupt);
 		else if (gate_is_interrupted(gate))
 			request_exit(launched, gate);
 		else if (launched->adoption && launched->adoption->failed)
 			return 0; /* the caller has the reason */
+		if (launched->adoption && launched->stopping)
+			ddp_note_stop(launched->adoption->ddp,
+				      rank->hurries ? DDP_STOP_URGENT : DDP_STOP_SIGNALLED);
 	}
 	if (launched->adoption) /* it may have lost a peer that was stopped first */
 		launched->stopping |= gate_is_interrupted(gate);

@@ -11,14 +11,13 @@ import contextlib
 import os
 import socket
 import sys
-from types import ModuleType, TracebackType
+from types import TracebackType
 
 from . import _connection, _launchers, _stack
 from ._connection import Link, describe
-from ._ddp import broadcast, fsdp
+from ._ddp import broadcast
 from ._ddp.training import Training
 from ._group import process_group
-from ._group.usage import CONTINUES
 from ._messages import HEAD, Failed
 
 
@@ -89,14 +88,3 @@ def install() -> None:
         process_group.redirect(entry.open_group)
         entry.training.install()
         broadcast.install()
-
-
-def adapt(module: ModuleType) -> None:
-    """Takes the parts of PyTorch that a script imports separately, as sitecustomize lists them."""
-    if not entry:
-        return
-    training = entry.training
-    if module.__name__ == fsdp.STATE:
-        training.fsdp.install(module)
-    elif hasattr(module, "dedup_save_plans"):
-        fsdp.save_first_replica(module, lambda: bool(training.view or CONTINUES))

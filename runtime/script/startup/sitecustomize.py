@@ -25,8 +25,6 @@ if TYPE_CHECKING:
 
 real_open = io.open
 LAUNCHERS = "torch.distributed.run", "accelerate.commands.launch"
-SHARDING = ("torch.distributed.fsdp._fully_shard._fsdp_state",
-            "torch.distributed.checkpoint.default_planner")
 
 
 class Snapshot:
@@ -318,7 +316,7 @@ class Adopter:
                   target: Any = None) -> ModuleSpec | None:
         if name == "dstrain":
             return PathFinder.find_spec(name, [os.path.dirname(os.path.dirname(__file__))])
-        if name not in ("torch", *LAUNCHERS, *SHARDING) or self.searching:
+        if name not in ("torch", *LAUNCHERS) or self.searching:
             return None
         from importlib.util import find_spec
 
@@ -340,8 +338,6 @@ class Adopter:
                 real_exec_module(module)
             if module.__name__ == name == "torch":
                 __import__("dstrain._entry")._entry.install()
-            elif module.__name__ == name and name in SHARDING:
-                __import__("dstrain._entry")._entry.adapt(module)
             elif module.__name__ == name:
                 __import__("dstrain._launchers")._launchers.adapt(module)
 

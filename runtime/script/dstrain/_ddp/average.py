@@ -13,11 +13,15 @@ import math
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+
+import torch
+from torch import Tensor
 
 from .._group import process_group
+from .._group.work import pool
 from .broadcast import fingerprint
-from .exchange import Exchange, Mode
+from .exchange import Exchange
+from .status import STOP_URGENT, Mode
 from .sums import Sums
 
 END = 1 << 62  # a step that follows all others
@@ -35,9 +39,11 @@ class Averages:
     """Computes averages in exchange.means. `read` copies this rank's weights into tensors like
     those, and returns False if they should not count."""
 
-    def __init__(self, exchange: Exchange, mode: Mode, read: Callable[[list[Any]], bool]) -> None:
-        self._exchange, self._mode, self._read = exchange, mode, read
-        self._means, self._exact, self._quantised = exchange.means, Sums(False), Sums(True)
+    def __init__(self, exchange: Exchange, read: Callable[[list[Tensor]], bool]) -> None:
+        self._exchange = exchange
+        self._mode = exchange.mode
+        self._read = read
+        self._sums = {quantises: Sums(quantises) for quantises in (False, True)}
         self._stop_by = math.inf
         self._group = process_group.private_group(exchange.ranks)
         self._mail = process_group.mail()
@@ -68,8 +74,6 @@ class Averages:
             self._changed.notify_all()
 
     def _wake(self) -> None:
-        from .._group.work import pool
-
         self._changed.notify_all()
         if not self._running and not self._closed and not self._mail.exiting:
             self._running = True
@@ -77,14 +81,15 @@ class Averages:
 
     def end_step(self) -> None:
         with self._changed:
-            self.steps, self._stepped = self.steps + 1, time.monotonic()
+            self.steps += 1
+            self._stepped = time.monotonic()
             self._changed.notify_all()
 
     def _has(self, step: int) -> bool:
         return bool(self.averaged) and (self._step == step or self._final)
 
     def _gives_up(self) -> bool:
-        if self._exchange.must_hurry():
+        if self._exchange.status.stop == STOP_URGENT:
             self._stop_by = min(self._stop_by, time.monotonic() + STOP_S)
         return time.monotonic() > self._stop_by
 
@@ -115,9 +120,10 @@ class Averages:
         with self.current(last) as known:
             self._final |= known
             self._mail.exiting |= not known  # ends a round that is under way
-        for peer in self._peers() if known else ():
-            with contextlib.suppress(OSError, RuntimeError):  # it may have ended
-                self._mail.post(peer, "left")
+        if known:
+            for peer in self._peers():
+                with contextlib.suppress(OSError, RuntimeError):  # it may have ended
+                    self._mail.post(peer, "left")
         self.close()
         return known
 
@@ -138,7 +144,8 @@ class Averages:
                 self._take_part(step)
         except (OSError, RuntimeError) as error:
             with self._changed:
-                self.problem, self._closed = str(error), True
+                self.problem = str(error)
+                self._closed = True
                 self._changed.notify_all()
 
     def _await_round(self) -> int | None:
@@ -152,9 +159,9 @@ class Averages:
                     break
                 # A step stays open if the script skips its update.
                 if self.steps != steps or not (self._mode & Mode.ASYNCHRONOUS
-                                               or self._exchange.open):
+                                               or self._exchange.steps.is_open):
                     steps, since = self.steps, time.monotonic()
-                if (self.steps >= self._asked[self._rounds] or self._exchange.is_stopping()
+                if (self.steps >= self._asked[self._rounds] or self._exchange.status.is_stopping()
                         or time.monotonic() > since + SILENT_S):
                     return END
                 self._changed.wait(POLL_S)
@@ -163,18 +170,16 @@ class Averages:
 
     def _gather(self, *numbers: int) -> list[list[int]]:
         """Returns each number of all ranks."""
-        import torch
-
         own = torch.tensor(numbers, dtype=torch.int64, device="cpu")
         table = own.new_empty(len(self._group.ranks), len(own))
         self._group.allgather([list(table)], [own]).wait()
-        columns: list[list[int]] = table.t().tolist()
-        return columns
+        return table.t().tolist()
 
     def _take_part(self, wanted: int) -> None:
         """A round serves the earliest request. Ranks that want a later step ask again."""
-        for peer in self._peers() if wanted != END else ():
-            self._mail.post(peer, "average", self._rounds, wanted)
+        if wanted != END:
+            for peer in self._peers():
+                self._mail.post(peer, "average", self._rounds, wanted)
         wants, steps, used = self._gather(wanted, self.steps, self.used)
         if steps != self.averaged:
             with self._changed:
@@ -183,22 +188,24 @@ class Averages:
         with self._changed:
             self._asked.pop(self._rounds, None)
             self._rounds += 1
-            self.averaged, self.used = steps, self.used or any(used)
+            self.averaged = steps
+            self.used |= any(used)
             self._step = min(wants) if min(wants) in (END, steps[self._index]) else None
             self._changed.notify_all()
 
     def _average(self) -> None:
-        own = [mean.new_empty(mean.shape) for mean in self._means]
-        idle_us, counts = int(1e6 * (time.monotonic() - self._stepped)), self._read(own)
+        own = [mean.new_empty(mean.shape) for mean in self._exchange.means]
+        idle_us = int(1e6 * (time.monotonic() - self._stepped))
+        counts = self._read(own)
         all_idle_us, all_count, *columns = self._gather(
             idle_us, counts, *(fingerprint(tensor, 0)[0] for tensor in own))
         members = [i for i, counted in enumerate(all_count) if counted or not any(all_count)]
         if self._mode & Mode.SERVED:  # the last rank to fetch the weights has all updates
             members = [min(members, key=all_idle_us.__getitem__)]
         self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
-        batches: dict[tuple[bool, int], list[tuple[Any, Any]]] = {}
+        batches: dict[tuple[bool, int], list[tuple[Tensor, Tensor]]] = {}
         start = 0
-        for mean, tensor, column in zip(self._means, own, columns):
+        for mean, tensor, column in zip(self._exchange.means, own, columns):
             if len(set(column)) == 1:
                 mean.copy_(tensor)
                 continue
@@ -209,17 +216,14 @@ class Averages:
             start += mean.numel()
         for (quantises, _), pairs in batches.items():
             for _attempt in range(PASSES):
-                sums = self._quantised if quantises else self._exact
-                again = self._approach(pairs, members, sums)
+                again = self._approach(pairs, members, self._sums[quantises])
                 if not quantises or not any(self._gather(again)[0]):
                     break
 
-    def _approach(self, pairs: list[tuple[Any, Any]], members: list[int], sums: Sums) -> bool:
+    def _approach(self, pairs: list[tuple[Tensor, Tensor]], members: list[int], sums: Sums) -> bool:
         """Moves tensors that all ranks share, such as the previous average, by the mean of their
         differences from the weights of `members`. Returns True if another pass is needed."""
-        import torch
-
-        def differences() -> Any:
+        def differences() -> Tensor:
             flat = torch.cat([(tensor - mean).view(-1) for mean, tensor in pairs])
             return flat if self._index in members else flat.zero_()
 

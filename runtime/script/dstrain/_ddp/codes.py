@@ -7,23 +7,25 @@ import itertools
 import os
 import struct
 from collections.abc import Iterator
-from typing import Any
 
 import torch
+from torch import Tensor
 
 from .._messages import DdpRange, DdpStep
+from .slices import Indexed
 
 GRID = 512  # CODER_GRID
 CHUNK = 1 << 22  # elements that are coded at a time, which limits temporary memory
 NORM = 4  # bytes
 FETCH, ENCODE, ADD = range(3)  # enum offload_action
 
-Indexed = list[tuple[int, Any]]  # tensors with their indices among those that were announced
+Packed = list[tuple[int, Tensor, Tensor]]  # indices, tensors, and their parts of a vector
 
 
-def spans_of(request: DdpRange, views: list[Any]) -> dict[int, slice]:
+def spans_of(request: DdpRange, views: list[Tensor]) -> dict[int, slice]:
     """Returns the elements of each tensor that lie in the range, if there are any."""
-    spans, start = {}, request.offset
+    spans = {}
+    start = request.offset
     for i, view in enumerate(views):
         span = slice(max(start, 0), min(start + request.count, view.numel()))
         if span.start < span.stop:
@@ -32,7 +34,7 @@ def spans_of(request: DdpRange, views: list[Any]) -> dict[int, slice]:
     return spans
 
 
-def add(tensor: Any, operand: Any, span: slice, sign: int = 1) -> None:
+def add(tensor: Tensor, operand: Tensor, span: slice, sign: int = 1) -> None:
     """Adds elements of a host's tensor, of which the device holds one chunk at a time."""
     dense = tensor.contiguous()
     for own, other in zip(*(t.view(-1)[span].split(CHUNK) for t in (dense, operand))):
@@ -41,9 +43,10 @@ def add(tensor: Any, operand: Any, span: slice, sign: int = 1) -> None:
         tensor.copy_(dense)
 
 
-def sample(tensors: Indexed, spacing: int, samples: Any) -> None:
+def sample(tensors: Indexed, spacing: int, samples: Tensor) -> None:
     """Copies evenly spaced elements, which end with the last one."""
-    found, at = [], (sum(tensor.numel() for _, tensor in tensors) - 1) % spacing
+    found = []
+    at = (sum(tensor.numel() for _, tensor in tensors) - 1) % spacing
     for _, tensor in tensors:
         if at < tensor.numel():
             found.append(tensor.reshape(-1)[at::spacing].to(torch.float32, copy=True))
@@ -56,8 +59,10 @@ class Levels:
     """The format of runtime/compress/core/levels.h. Each block is a row of bytes: its norm, then
     codes of `width` bits with the sign in the top bit. No operation waits for the device."""
 
-    def __init__(self, width: int, block: int, device: Any) -> None:
-        self.width, self.block, self.row = width, block, NORM + block * width // 8
+    def __init__(self, width: int, block: int, device: torch.device) -> None:
+        self.width = width
+        self.block = block
+        self.row = NORM + block * width // 8
         self._most = (1 << width - 1) - 1
         # All ranks must decode the same values, and a GPU divides by a constant inexactly.
         sizes = torch.arange(self._most + 1, dtype=torch.float32, device="cpu") / self._most
@@ -66,7 +71,7 @@ class Levels:
         self._merges = [(lane, bits, sum((1 << bits) - 1 << at for at in range(0, 64, 2 * lane)))
                         for lane in (8, 16, 32) if (bits := lane * width // 8) < lane]
 
-    def encode(self, values: Any, generator: Any, nearest: bool = False) -> Any:
+    def encode(self, values: Tensor, generator: torch.Generator, nearest: bool = False) -> Tensor:
         """Rounds at random, without bias. An overflow shows in the norm of its block. `nearest`
         scales each block to minimise its error, as in runtime/exchange/exchange_difference.c."""
         blocks = values.view(-1, self.block)
@@ -84,7 +89,7 @@ class Levels:
         packed = words.view(torch.uint8).view(len(blocks), -1, 8)[:, :, : self.width]
         return torch.cat([norms.view(torch.uint8), packed.flatten(1)], 1)
 
-    def decode(self, rows: Any) -> Any:
+    def decode(self, rows: Tensor) -> Tensor:
         norms = rows[:, :NORM].clone(memory_format=torch.contiguous_format).view(torch.float32)
         packed = rows[:, NORM:].reshape(-1, self.width)
         words = torch.nn.functional.pad(packed, (0, 8 - self.width)).view(torch.int64)
@@ -97,10 +102,12 @@ class Levels:
 class Codes:
     """The shared memory of a `struct offload`, from `step` on. `views` hold the operands."""
 
-    def __init__(self, memory: Any, step: DdpStep, views: list[Any], device: Any) -> None:
+    def __init__(self, memory: Tensor, step: DdpStep, views: list[Tensor],
+                 device: torch.device) -> None:
         width, block, term_width, term_block, terms = struct.unpack("<5Q", step.text)
         seed = step.index << 16 | int(os.environ["RANK"])  # the ranks' errors must be independent
-        self._generator, self._device = torch.Generator(device).manual_seed(seed), device
+        self._generator = torch.Generator(device).manual_seed(seed)
+        self._device = device
         self._views = views
         self._own = Levels(width, block, self._device)
         self._term = Levels(term_width, term_block, self._device)
@@ -111,10 +118,11 @@ class Codes:
         self._sent = self.memory[:own].view(-1, self._own.row)
         self._terms = self.memory[own:].view(terms, self._starts[-1] // term_block, self._term.row)
 
-    def _runs(self, tensors: Indexed) -> Iterator[tuple[int, Any, list[tuple[int, Any, Any]]]]:
+    def _runs(self, tensors: Indexed) -> Iterator[tuple[int, Tensor, Packed]]:
         """Groups consecutive tensors. Yields a group's start, a padded vector of zeros for it, and
-        each tensor with its index and its place in that vector."""
-        starts, runs = self._starts, list[Indexed]()
+        each tensor with its index and its part of that vector."""
+        starts = self._starts
+        runs: list[Indexed] = []
         for i, tensor in sorted(tensors, key=lambda item: item[0]):
             if not runs or runs[-1][-1][0] != i - 1 or (
                     starts[i + 1] - starts[runs[-1][0][0]] > CHUNK):
@@ -129,14 +137,16 @@ class Codes:
     def send(self, tensors: Indexed, factor: float, spans: dict[int, slice] | None = None) -> None:
         """With `spans`, encodes only those elements, as differences from the operands."""
         for start, flat, run in self._runs(tensors):
-            for i, tensor, place in run:
-                place.copy_(tensor)
+            for i, tensor, part in run:
+                part.copy_(tensor)
                 if spans:
-                    add(place, self._views[i], spans[i], -1)
+                    add(part, self._views[i], spans[i], -1)
             if spans:
-                first, last = spans[run[0][0]].start, run[-1][0]
+                first = spans[run[0][0]].start
+                last = run[-1][0]
                 end = self._starts[last] - start + spans[last].stop
-                start, flat = start + first, flat[first : end + -end % GRID]
+                start += first
+                flat = flat[first : end + -end % GRID]
             for at in range(0, len(flat), CHUNK):
                 values = flat[at : at + CHUNK].mul_(factor)
                 rows = self._own.encode(values, self._generator, nearest=bool(spans))
@@ -152,5 +162,5 @@ class Codes:
                 rows = term[(start + at) // block :][: len(total) // block]
                 total += self._term.decode(rows.to(self._device, non_blocking=True))
             flat *= factor
-            for _, tensor, place in run:
-                tensor.copy_(place)
+            for _, tensor, part in run:
+                tensor.copy_(part)

@@ -1,28 +1,43 @@
-"""Presents a model that FSDP2 shards as a DistributedDataParallel module of this rank's shards.
+"""Treats this rank's shards of an FSDP2 model as its replica.
 
 With a replicate dimension, FSDP reduces gradients within each replica, and then sums each shard
-over the replicas. A communication hook replaces that sum, so the strategy sees a shard as a slice
-of the model; see runtime/worker/rank_slices.h.
+over the replicas. The strategy replaces that sum, and sees a shard as a slice of the model; see
+runtime/worker/rank_slices.h.
 """
 
 from __future__ import annotations
 
 import inspect
+import sys
 import time
 import weakref
-from collections.abc import Callable, Iterator
-from types import SimpleNamespace
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from types import ModuleType
+from typing import TYPE_CHECKING, Any, cast
+
+import torch
+import torch.distributed as dist
+from torch import Tensor
+from torch.nn import Module
+from torch.optim import Optimizer
 
 from .._connection import warn
 from .._group import process_group
+from .._group.backend import Group
 from .._group.usage import usage
-from .._patch import patch
-from .._torch.weights import clean
-from .exchange import Tensors, real
-from .slices import Slices
+from .._group.work import Job, Lane, work_of
+from .._patch import intercept, patch, when_imported
+from .._torch import private
+from .._torch.tensors import real
+from .replica import Replica
 
-STATE = "torch.distributed.fsdp._fully_shard._fsdp_state"
+if TYPE_CHECKING:  # slow to import, and absent from PyTorch 1.13
+    from torch.distributed.checkpoint.default_planner import DefaultSavePlanner
+    from torch.distributed.fsdp import FSDPModule
+    from torch.distributed.fsdp._fully_shard._fsdp_state import FSDPState
+    from torch.distributed.tensor import DTensor
+
+PACKAGE = "torch.distributed.fsdp._fully_shard"
 MESH = 'init_device_mesh(device, ({}, {}), mesh_dim_names=("replicate", "shard"))'
 TIMED_STEPS = 3  # after the first
 SLOW_SHARE, SLOW_BYTES_PER_S = 0.25, 125e6  # of the time in collectives, and their rate
@@ -36,11 +51,11 @@ def suggested_mesh() -> str:
     return f"pass {MESH.format(*((count, len(hosts) // count) if count > 1 else ('R', 'S')))}"
 
 
-def layout_problem(weights: list[Any]) -> str:
+def layout_problem(weights: list[DTensor]) -> str:
     """Returns what distinguishes the layout from replicas of consecutive ranks, or ""."""
-    meshes = {getattr(weight, "device_mesh", None) for weight in weights}
-    mesh, world = next(iter(meshes)), len(process_group.mail().hosts)
-    if mesh is None or len(meshes) > 1:
+    mesh = weights[0].device_mesh
+    world = len(process_group.mail().hosts)
+    if any(weight.device_mesh != mesh for weight in weights):
         return "the script's FSDP model has parameters on different device meshes"
     kinds = {tuple(p.is_replicate() for p in weight.placements) for weight in weights}
     if kinds == {(False,)} or (kinds == {(True, False)} and mesh.size(0) == 1):
@@ -55,65 +70,47 @@ def layout_problem(weights: list[Any]) -> str:
     return ""
 
 
-class Sharded:
-    """Has the attributes of DistributedDataParallel that Training uses."""
+def reshard(root: Module) -> None:
+    """Discards the whole weights that FSDP keeps after an evaluation."""
+    for layer in root.modules():
+        if hasattr(layer, "_get_fsdp_state"):
+            cast("FSDPModule", layer).reshard()
 
-    broadcast_buffers = False
-    _join_config = SimpleNamespace(enable=False)
 
-    def __init__(self, root: Any) -> None:
-        self._root = weakref.ref(root)
-        self.reshard()
-        self.parameters_to_ignore = {name for name, weight in root.named_parameters()
-                                     if not hasattr(weight, "device_mesh")}
-        weights = [weight for _, weight in Tensors.weights_of(self)]
-        self._weights, self.ids = list(map(weakref.ref, weights)), set(map(id, weights))
-        self.problem = layout_problem(weights)
+class Sharded(Replica):
+    is_sharded = True
+
+    def __init__(self, root: Module) -> None:
+        reshard(root)
+        super().__init__(root, {name for name, weight in root.named_parameters()
+                                if not hasattr(weight, "device_mesh")})
+        weights = [cast("DTensor", weight) for _, weight in self.weights()]
+        self.shards = weakref.WeakValueDictionary({id(weight): weight for weight in weights})
+        self._problem = layout_problem(weights)
         self._mesh = weights[0].device_mesh
-        self.process_group = None if self.problem else self._mesh.get_group(0)
-        self.hook: Callable[[None, Any], Any] | None = None
-        self.is_due = False  # FSDP has left its sum to the hook
+        if not self._problem:
+            self.group = cast(Group, self._mesh.get_group(0))
+        self.defers_sums = False  # dstrain, and not FSDP, sums over the replicas
+        self.is_due = False  # such a sum is outstanding
         self._timed = 0.0, 0.0, 0
 
-    @property
-    def module(self) -> Any:
-        return self._root()
+    def obstacles(self, optimizers: Iterable[Optimizer]) -> dict[str, str]:
+        return {"any": self._problem} if self._problem else {}
 
-    def _check_sync_bufs_pre_fwd(self) -> bool:
-        return False
-
-    def register_comm_hook(self, _: None, hook: Callable[[None, Any], Any]) -> None:
-        self.hook = hook
-
-    def reshard(self) -> None:
-        """Discards the whole weights that FSDP keeps after an evaluation."""
-        for layer in self.module.modules() if self.module else ():
-            if hasattr(layer, "_get_fsdp_state"):
-                layer.reshard()
-
-    def reduce(self) -> None:
-        import torch
-
-        from .._group.island import batches, pack, unpack
-
-        assert self.hook
-        self.is_due = False
-        weights: list[Any] = [weight() for weight in reversed(self._weights)]
-        grads = [real(torch.zeros_like(w) if w.grad is None else w.grad).detach() for w in weights]
-        weight_of, buckets = dict(zip(map(id, grads), weights)), list(batches(grads))
-        futures = [self.hook(None, Bucket(pack(part), [weight_of[id(grad)] for grad in part],
-                                          part is buckets[-1])) for part in buckets]
-        for part, future in zip(buckets, futures):
-            unpack(future.wait(), part)
+    def gradients(self) -> list[Tensor]:
+        return [real(torch.zeros_like(weight) if weight.grad is None else weight.grad).detach()
+                for weight in self.shards.values()]
 
     def advise(self, steps: int) -> None:
-        """Says what it costs to shard over hosts, once a few steps have been timed."""
-        mail, now = process_group.mail(), (time.monotonic(), usage.busy_s, usage.bytes)
+        """Reports the cost of sharding over hosts, once a few steps have been timed."""
+        mail = process_group.mail()
+        now = time.monotonic(), usage.busy_s, usage.bytes
         if steps == 1:
             self._timed = now
-        if steps != 1 + TIMED_STEPS or mail.rank or self._mesh.ndim > 1 + (not self.problem):
+        if steps != 1 + TIMED_STEPS or mail.rank or (self._problem and self._mesh.ndim > 1):
             return
-        hosts = len({mail.hosts[rank] for rank in self._mesh.get_group(self._mesh.ndim - 1).ranks})
+        ranks = cast(Group, self._mesh.get_group(self._mesh.ndim - 1)).ranks
+        hosts = len({mail.hosts[rank] for rank in ranks})
         total_s, busy_s, sent = (after - before for before, after in zip(self._timed, now))
         if hosts > 1 and busy_s > SLOW_SHARE * total_s and sent < SLOW_BYTES_PER_S * busy_s:
             warn(f"FSDP shards the model over {hosts} hosts, so every step gathers its weights and "
@@ -122,59 +119,30 @@ class Sharded:
                  f"together, {suggested_mesh()} to fully_shard, and use --auto")
 
 
-class Bucket:
-    """Like torch.distributed.GradBucket."""
-
-    def __init__(self, buffer: Any, weights: list[Any], last: bool) -> None:
-        self.buffer, self.parameters, self.is_last = lambda: buffer, lambda: weights, lambda: last
-
-
-class Shards(Tensors):
-    """FSDP does not synchronise buffers, so the strategy leaves them alone too."""
-
-    def __init__(self, sharded: Sharded) -> None:
-        super().__init__(sharded)
-        self.statistics, self.changed = [], sharded.reshard
-        self.ranks = sharded.process_group and sharded.process_group.ranks
-
-    def other_buffers(self) -> set[str]:
-        return set()
-
-    def describe(self, slices: Slices | None = None) -> dict[str, Any]:
-        own = super().describe()
-        tensors = [(clean(name), False, list(weight.shape)) for name, weight in self.weights]
-        whole = {**own, "tensors": tensors}
-        if not self.ranks:
-            return whole
-        return {**whole, "sharded": True, "slice": own,
-                "slices": len(process_group.mail().hosts) // len(self.ranks)}
-
-    def obstacles(self, ddp: Any, optimizers: list[Any]) -> dict[str, str]:
-        return {"any": ddp.problem} if ddp.problem else {}
-
-
 class Fsdp:
     """Calls `before_forward` with each model and its arguments before a training pass."""
 
-    def __init__(self, before_forward: Callable[[Sharded, Any], None]) -> None:
+    def __init__(self, before_forward: Callable[[Sharded, object], None]) -> None:
         self._before_forward = before_forward
-        self.modules: weakref.WeakSet[Any] = weakref.WeakSet()  # passed to fully_shard
-        self.models: weakref.WeakKeyDictionary[Any, Sharded] = weakref.WeakKeyDictionary()
+        self.modules: weakref.WeakSet[Module] = weakref.WeakSet()  # passed to fully_shard
+        self.models: weakref.WeakKeyDictionary[Module, Sharded] = weakref.WeakKeyDictionary()
 
-    def install(self, states: Any) -> None:
-        groups: Any = inspect.getmodule(states.FSDPParamGroup)
+    def install(self, package: ModuleType) -> None:
+        if not hasattr(package, "fully_shard") or private.problem("fsdp"):
+            return
+        state = sys.modules[f"{PACKAGE}._fsdp_state"].FSDPState
+        groups = sys.modules[f"{PACKAGE}._fsdp_param_group"]
         self._signature = inspect.signature(groups.foreach_reduce)
-        patch(states.FSDPState, "init", self._init)
-        patch(states.FSDPState, "_root_pre_forward", self._forward)
+        patch(state, "init", self._init)
+        patch(state, "_root_pre_forward", self._forward)
         patch(groups, "foreach_reduce", self._reduce)
 
-    def _init(self, _: Any, modules: Any, *__: Any, **___: Any) -> Iterator[None]:
+    def _init(self, _: FSDPState, modules: Iterable[Module], *__: object,
+              **___: object) -> Iterator[None]:
         yield
         self.modules.update(modules)
 
-    def _forward(self, state: Any, module: Any, *arguments: Any) -> Iterator[None]:
-        import torch
-
+    def _forward(self, state: FSDPState, module: Module, *arguments: object) -> Iterator[None]:
         state._lazy_init()
         if (state._is_root and state._state_ctx.iter_forward_root is None
                 and torch.is_grad_enabled()):
@@ -187,44 +155,38 @@ class Fsdp:
 
     def _reduce(self, *args: Any, **options: Any) -> Iterator[None]:
         """FSDP must see the sum of identical replicas, because it divides by their number."""
-        import torch.distributed as dist
-
-        from .._group.work import Job, Lane, work_of
-
         given = self._signature.bind(*args, **options).arguments
-        group, weight = given["all_reduce_group"], given["fsdp_params"][0].sharded_param
-        model = next((model for model in self.models.values()
-                      if model.hook and id(weight) in model.ids), None)
+        model = next((model for model in self.models.values() if model.defers_sums
+                      and id(given["fsdp_params"][0].sharded_param) in model.shards), None)
+        if not model:
+            yield
+            return
 
-        def stand_in(tensors: list[Any], opts: Any) -> Any:
-            assert model
+        def defer(_: object, group: Group, tensors: list[Tensor],
+                  opts: torch._C._distributed_c10d.AllreduceOptions) -> dist.Work:
             if opts.reduceOp == dist.ReduceOp.SUM:
                 tensors[0].mul_(group.size())
-            model.is_due, job = True, Job(lambda: None, [])
+            model.is_due = True
+            job = Job(lambda: None, [])
             Lane().submit(job, inline=True)
             return work_of(job)
 
-        if model:
-            vars(group)["allreduce"] = stand_in
+        hook = intercept((given["all_reduce_group"], "allreduce"), defer)
         try:
             yield
         finally:
-            if model:
-                del vars(group)["allreduce"]
-
-    def reduce(self) -> None:
-        for model in self.models.values():
-            if model.is_due:
-                model.reduce()
+            hook.remove()
 
 
-def save_first_replica(planners: Any, applies: Callable[[], bool]) -> None:
+def save_first_replica(applies: Callable[[], bool]) -> None:
     """A distributed checkpoint normally takes each tensor from any replica. The moments of an
     optimizer must come from the same one, and a lost host cannot write anything."""
-    original = planners.dedup_save_plans
 
-    def dedup(plans: Any, *args: Any, **options: Any) -> Any:
-        return original(plans, True) if applies() else original(plans, *args, **options)
+    def plan(planner: DefaultSavePlanner, /, *_: object, **__: object) -> Iterator[None]:
+        if applies():
+            private.require("checkpoint")
+            planner.dedup_save_to_lowest_rank = True
+        yield
 
-    if len(inspect.signature(original).parameters) > 1:
-        planners.dedup_save_plans = dedup
+    when_imported("torch.distributed.checkpoint",
+                  lambda package: patch(package.DefaultSavePlanner, "create_global_plan", plan))

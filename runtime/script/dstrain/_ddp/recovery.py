@@ -12,7 +12,7 @@ from .._connection import inform, warn
 from .._group import process_group
 from .._group.usage import usage
 from .._patch import patch
-from .exchange import Tensors
+from .replica import Replica
 
 
 def saves_on_signal() -> bool:
@@ -29,16 +29,16 @@ def progress_of(state: dict[str, Any]) -> float:
                  if hasattr(value, "abs") and not hasattr(value, "device_mesh")), 0.0)
 
 
-def find_obstacle(wrappers: Iterable[Any], optimizers: list[Any]) -> str:
+def find_obstacle(replicas: Iterable[Replica], optimizers: list[Any]) -> str:
     """Returns why the loss of a rank would lose a part of the training state, or ""."""
     mail, replicated = process_group.mail(), set()
-    for wrapper in wrappers:
-        group = wrapper.process_group
+    for replica in replicas:
+        group = replica.group
         hosts = {mail.hosts[rank] for rank in getattr(group, "ranks", ())}
-        if wrapper._join_config.enable:
+        if replica.joins():
             return "the script uses DistributedDataParallel.join"
         if hosts == set(mail.hosts):
-            replicated |= {id(weight) for _, weight in Tensors.weights_of(wrapper)}
+            replicated |= {id(weight) for _, weight in replica.weights()}
     if any(type(optimizer).__name__ == "ZeroRedundancyOptimizer" for optimizer in optimizers):
         return "each rank has its own shard of the optimizer state"
     if not all(id(weight) in replicated or weight.grad is None for optimizer in optimizers
@@ -115,12 +115,12 @@ class Recovery:
             self._told[key] = value
             inform(**{key: value})
 
-    def check(self, wrappers: list[Any], optimizers: list[Any], obstacle: str) -> None:
+    def check(self, replicas: list[Replica], optimizers: list[Any], obstacle: str) -> None:
         """Call it before an update, while the weights have their gradients."""
-        counts = len(wrappers), len(optimizers)
+        counts = len(replicas), len(optimizers)
         if counts == self._checked:
             return
-        self._checked, obstacle = counts, obstacle or find_obstacle(wrappers, optimizers)
+        self._checked, obstacle = counts, obstacle or find_obstacle(replicas, optimizers)
         self._tell("survives", not obstacle)
         if obstacle and self._is_first:
             warn(f"the loss of a host will restart the script, because {obstacle}")

@@ -1,14 +1,53 @@
-"""Sums that bypass the sync strategy: of weights that a script evaluates, and of the gradients of
-a script that --auto cannot follow."""
+"""Sums that bypass the sync strategy: of optimizer states, of weights that a script evaluates, and
+of the gradients of a script that --auto cannot follow."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Sequence
 
+import torch
+from torch import Tensor
+from torch.futures import Future
+from torch.optim import Optimizer
+
+from .._group import process_group
+from .._group.backend import Group
+from .._group.collectives import Collective
+from .._group.work import Job
 from .._torch import loss_scale
+from .._torch.optimizer_state import share_state
+from .._torch.tensors import real
 
 BLOCK = 128  # values with a common scale
 LEVELS = 127
+
+
+def share_states(ranks: Sequence[int] | None, optimizers: list[Optimizer],
+                 weights: Sequence[Tensor] = (), tensors: Sequence[Tensor] = ()) -> None:
+    """Also averages the gradients of `weights`, and `tensors`. The script's groups may be busy, or
+    destroyed."""
+
+    def share(collective: Collective) -> None:
+        def add_up(tensor: Tensor) -> Tensor:
+            group.island.allreduce(collective, tensor, "SUM")
+            return tensor
+
+        counts = collective.gather_values([len(optimizers), len(weights)])
+        for tensor in tensors:
+            tensor.copy_(add_up(tensor.float().clone()) / len(counts))
+        if all(count in (counts[0], None) for count in counts):  # or some rank has freed them
+            share_state(optimizers, collective.gather_values, add_up)
+            dense = [flags for flags in collective.gather_values(
+                [w.grad is not None and not w.grad.is_sparse for w in weights]) if flags]
+            scale = loss_scale.current_scale() or 1
+            for grad in (real(w.grad) for w, *present in zip(weights, *dense) if all(present)):
+                grad.copy_(add_up(grad.float() / scale) * (scale / len(counts)))
+
+    group = process_group.private_group(ranks)
+    group.island.devices = process_group.nccl_devices()
+    group.island.local = None if ranks else process_group.host_group(None)
+    group.submit("averaging the optimizer states", share, None, inline=True).wait()
+    group.shutdown()
 
 
 class Sums:
@@ -16,36 +55,34 @@ class Sums:
 
     def __init__(self, quantises: bool) -> None:
         self.quantises = quantises
-        self._generators: dict[Any, Any] = {}  # by device; the script's own stay untouched
+        self._generators: dict[torch.device, torch.Generator] = {}  # apart from the script's
 
-    def start(self, group: Any, buffer: Any) -> Any:
-        """Begins to sum a vector in place. Returns its Work."""
+    def start(self, group: Group, buffer: Tensor) -> Job | torch.distributed.Work:
+        """Begins to sum a vector in place."""
         if not self.quantises or buffer.is_sparse or not buffer.is_floating_point():
             return group.allreduce([buffer])
         return group.submit(f"all_reduce({buffer.numel()} quantised values)",
                             lambda collective: self._sum(group, collective, buffer), None,
                             [buffer])
 
-    def reduce(self, group: Any, buffer: Any) -> Any:
+    def reduce(self, group: Group, buffer: Tensor) -> Future[Tensor]:
         """DDP's communication hook. Returns a future of the mean."""
-        scale = loss_scale.current_scale()  # local steps may have left the ranks with different ones
+        scale = loss_scale.current_scale()  # may differ between ranks after local steps
         buffer /= group.size() * (scale or 1)
         return self.start(group, buffer).get_future().then(
             lambda done: done.value()[0].mul_(scale) if scale else done.value()[0])
 
-    def _sum(self, group: Any, collective: Any, buffer: Any) -> None:
+    def _sum(self, group: Group, collective: Collective, buffer: Tensor) -> None:
         """The ranks of a host sum exactly."""
         group.island.allreduce(collective, buffer, "SUM", lambda ranks, part: collective.among(
             ranks).reduce_by(self._sum_quantised, part, "SUM"))
 
-    def _sum_quantised(self, collective: Any, buffer: Any) -> None:
+    def _sum_quantised(self, collective: Collective, buffer: Tensor) -> None:
         """Each member sums one slice, and sends the sum to all. Two members exchange everything at
         once instead, which takes the same bytes."""
-        import torch
-
         index, count = collective.index, collective.count
 
-        def exchange(parts: list[list[Any]]) -> list[Any]:
+        def exchange(parts: list[list[Tensor]]) -> list[Tensor]:
             received = [[torch.empty_like(tensor) for tensor in parts[0]] for _ in parts]
             collective.exchange(received, parts)
             return [codes * scales for codes, scales in received]
@@ -59,10 +96,8 @@ class Sums:
             total = torch.stack(exchange([self._encode(own, index)] * count))
         buffer.copy_(total.view(-1)[: len(buffer)])
 
-    def _encode(self, blocks: Any, seed: int) -> list[Any]:
+    def _encode(self, blocks: Tensor, seed: int) -> list[Tensor]:
         """Rounds at random, without bias. An overflow reaches all ranks through the scale."""
-        import torch
-
         if blocks.device not in self._generators:
             self._generators[blocks.device] = torch.Generator(blocks.device).manual_seed(seed)
         scales = blocks.abs().amax(-1, keepdim=True) / LEVELS

@@ -5,57 +5,57 @@ Each rank gets its own weights back before it trains on, so evaluations do not c
 
 from __future__ import annotations
 
-import contextlib
-import functools
-import importlib
 import os
 import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, TypeVar
+
+import torch
+from torch import Tensor
+from torch.nn import Module
 
 from .._connection import WEIGHT, warn
 from .._group.usage import usage
-from .._torch.tensors import digests, untraced
+from .._patch import intercept, untraced
+from .._torch.tensors import digests, real
 from .average import Averages
-from .exchange import Exchange, Mode, Tensors, real
+from .exchange import Exchange, split
+from .fsdp import reshard
+from .replica import Tensors
+from .status import Mode
 
 HABIT = 3  # successive steps after which a use of the weights counts as a part of every step
 SAMPLED, SAMPLE = 32, 16  # tensors, and elements of each, that reveal edits by the script
 MERGES = "merge_and_unload", "merge_adapter"  # methods of peft that read the weights directly
 
+T = TypeVar("T")
 
-def precede(owner: Any, name: str, action: Callable[[Any], None], infers: bool = False) -> None:
-    """Makes a function first call `action` with its first argument; if `infers`, only while
-    gradients are disabled. torch.compile can trace through the latter kind without a break."""
-    import torch
 
-    original = getattr(owner, name)
-    hidden = untraced(lambda first: action(first))  # PyTorch cannot mark a bound method
+def precede(owner: object, name: str, action: Callable[[T], None], infers: bool = False) -> None:
+    """Makes a method first call `action` with its instance; if `infers`, only while gradients are
+    disabled. torch.compile can trace through the latter kind without a break."""
+    hidden = untraced(action)
     is_compiling: Callable[[], bool] = bool  # PyTorch 1.13 compiles nothing
     for module in torch._utils, getattr(torch, "compiler", None):
         is_compiling = getattr(module, "is_compiling", is_compiling)
 
-    def patched(*args: Any, **options: Any) -> Any:
+    def handler(call: Callable[..., object], /, *args: Any, **options: Any) -> object:
         if not infers or not (torch.is_grad_enabled() or is_compiling()):
             hidden(args[0] if args else None)
-        return original(*args, **options)
+        return call(*args, **options)
 
-    if hasattr(torch, "compile"):  # all layers would share one limit on recompilations
-        importlib.import_module("torch._dynamo.eval_frame").skip_code(patched.__code__)
-    setattr(owner, name, functools.wraps(original)(patched))
+    intercept((owner, name), handler)
 
 
 class View:
     """Holds only weak references to the model, so that the script can free it."""
 
-    def __init__(self, exchange: Exchange, tensors: Tensors, mode: Mode,
-                 in_step: Callable[[], bool]) -> None:
-        import torch
-
-        self._torch, self._exchange, self._mode, self._in_step = torch, exchange, mode, in_step
-        self._root, self._changed = weakref.ref(tensors.module), tensors.changed
+    def __init__(self, exchange: Exchange, tensors: Tensors, in_step: Callable[[], bool]) -> None:
+        self._exchange = exchange
+        self._in_step = in_step
+        self._root = weakref.ref(tensors.module)
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         self._statistics = [(weakref.ref(tensors.module.get_submodule(layer)), name)
                             for layer, _, name in (n.rpartition(".") for n in tensors.statistics)]
@@ -63,41 +63,41 @@ class View:
             layer for layer in tensors.module.modules()
             if any(id(weight) in tensors.ids for weight in layer.parameters()))
         self._trainer = os.getpid(), threading.get_ident()
-        self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
-        self._stepped: Any = None  # a CUDA event that follows the last step
-        self._own: dict[int, Any] | None = None  # while the average is in place
-        self._shown: dict[str, Any] = {}  # digests of the average
-        self._sample: Any = None  # taken after a step, and dropped when the next one begins
-        self._edits: Any = 0  # for each sampled tensor, the steps after which it was edited
+        self._settled: Tensor | None = None  # on a GPU, the running statistics after the last step
+        self._own: dict[int, Tensor] | None = None  # while the average is in place
+        self._shown: dict[str, list[float]] = {}  # digests of the average
+        self._sample: Tensor | None = None  # taken after a step, until the next one begins
+        self._edits: Tensor | int = 0  # for each sampled tensor, the steps that an edit followed
         self._runs: dict[str, range] = {}  # by kind of use, the last successive updates
         self._warned: set[str] = set()
-        self._frozen: dict[int, Any] | None = None  # copies of a model that may have been freed
+        self._frozen: dict[int, Tensor] | None = None  # copies of a model that may have been freed
         self._closed = False
         self.updates = 0  # of the optimizers
         self.needs_equal = False  # the script relies on equal weights between evaluations too
-        self.waited_s, self.line = 0.0, ""  # for averages since the last step, and where
-        self._averages = Averages(exchange, mode, self._read)
+        self.waited_s = 0.0  # for averages since the last step
+        self.line = ""  # of the script, that asked for the last average
+        self._averages = Averages(exchange, self._read)
         self._install(tensors)
 
     def _install(self, tensors: Tensors) -> None:
-        torch, module, ids = self._torch, self._torch.nn.Module, tensors.ids
+        ids = tensors.ids
 
-        def saved(_: Any) -> None:
+        def saved(_: object) -> None:
             if self.updates in self._runs.get("copies", ()):
                 self.show()
 
-        def copied(weight: Any) -> None:
+        def copied(weight: Tensor) -> None:
             if id(weight) in ids:
                 self._use("copies")
 
-        precede(module, "__call__", self.before_inference, infers=True)
-        precede(module, "named_parameters", self._before_reading, infers=True)
-        precede(module, "state_dict", lambda m: self._use("copies") if m in self._modules else None)
+        precede(Module, "__call__", self.before_inference, infers=True)
+        precede(Module, "named_parameters", self._before_reading, infers=True)
+        precede(Module, "state_dict", lambda m: self._use("copies") if m in self._modules else None)
         precede(torch.nn.Parameter, "__reduce_ex__", copied)
         precede(torch.nn.Parameter, "__deepcopy__", copied)
         precede(torch, "save", saved)
-        precede(module, "load_state_dict", self._show_within)
-        precede(module, "eval", self._before_eval)
+        precede(Module, "load_state_dict", self._show_within)
+        precede(Module, "eval", self._before_eval)
         precede(torch.optim.swa_utils.AveragedModel, "update_parameters",
                 lambda _: self._use("copies"))
         for kind in {type(layer) for layer in self._modules}:
@@ -107,31 +107,32 @@ class View:
 
     # Uses of the weights.
 
-    def before_inference(self, layer: Any) -> None:
+    def before_inference(self, layer: Module) -> None:
         if self._own is None and not self._in_step() and any(
                 part in self._modules for part in (layer, *layer.children())):
             self._use("runs")
 
-    def _before_reading(self, layer: Any) -> None:
+    def _before_reading(self, layer: Module) -> None:
         """Too common to justify an average, but moving averages are updated in this way."""
         if (self._sample is not None and self._own is None and layer is self._root()
                 and not self._in_step()):
             self._is_habit("reads")
 
-    def _before_eval(self, layer: Any) -> None:
+    def _before_eval(self, layer: Module) -> None:
         """Models may keep some of their layers in evaluation mode while they train."""
         root = self._root()
         if any(part is root for part in layer.modules()):
             self._count("evaluates")
             self.show()
 
-    def _show_within(self, layer: Any) -> None:
+    def _show_within(self, layer: Module) -> None:
         if any(part in self._modules for part in layer.modules()):
             self.show()
 
     def _count(self, kind: str) -> int:
         """Returns the number of successive updates after which the script did this."""
-        step, run = self.updates, self._runs.get(kind, range(0))
+        step = self.updates
+        run = self._runs.get(kind, range(0))
         if step > 0 and step not in run:
             first = run.start if run and run.stop == step else step
             run = self._runs[kind] = range(first, step + 1)
@@ -141,7 +142,7 @@ class View:
     def _is_habit(self, kind: str) -> bool:
         """A use in every step, as for a moving average, is no evaluation."""
         habit = self._count(kind) >= HABIT
-        if habit and not self._mode & Mode.ADAPTS and kind not in self._warned:
+        if habit and not self._exchange.mode & Mode.ADAPTS and kind not in self._warned:
             self._warn(kind, f"the script {kind} its model in every step, at {usage.caller()}, "
                        "where each rank sees its own weights; they are averaged only after "
                        "eval() and for torch.save()")
@@ -158,30 +159,49 @@ class View:
 
     # Replacing the weights.
 
-    def _tensors(self) -> Iterator[tuple[int, Any]]:
+    def _tensors(self, count: int | None = None) -> Iterator[tuple[int, Tensor]]:
         """Yields the index and the data of each tensor that the script still has."""
         buffers = [getattr(layer(), name, None) for layer, name in self._statistics]
-        for i, tensor in enumerate([*buffers, *(weight() for weight in self._weights)]):
+        for i, tensor in enumerate([*buffers, *(weight() for weight in self._weights)][:count]):
             if tensor is not None and real(tensor.data).shape == self._exchange.means[i].shape:
                 yield i, real(tensor.data)
 
-    def _take_sample(self) -> Any:
+    def _take_sample(self) -> Tensor | None:
         weights = [weight() for weight in self._weights[:: -(1 + len(self._weights) // SAMPLED)]]
         parts = [real(weight.data) for weight in weights if weight is not None]
         rows = [part.as_strided((SAMPLE,), (part.numel() // SAMPLE,))
                 for part in parts if part.numel()]
-        return self._torch.stack(rows).nan_to_num_() if rows else None
+        return torch.stack(rows).nan_to_num_() if rows else None
 
-    def _edited(self) -> Any:
-        """Returns a flag for each sampled tensor, or False, without waiting for a GPU."""
+    def _edited(self) -> Tensor | None:
+        """Returns a flag for each sampled tensor, without waiting for a GPU."""
         before = self._sample
-        now = None if before is None or self._own is not None else self._take_sample()
-        return now is not None and before.shape == now.shape and (before.to(now) != now).any(1)
+        if before is None or self._own is not None:
+            return None
+        now = self._take_sample()
+        if now is None or now.shape != before.shape:
+            return None
+        return (before.to(now) != now).any(1)
 
     def _is_replaced(self) -> bool:
         """Changes after every step, such as clipping, belong to the training."""
-        edited, edits = (self._torch.as_tensor(x).cpu() for x in (self._edited(), self._edits))
-        return bool((edited & (edits < HABIT - 1)).any()) and self._sample is not None
+        edited = self._edited()
+        if edited is None:
+            return False
+        is_rare = torch.as_tensor(self._edits).cpu() < HABIT - 1
+        return bool((edited.cpu() & is_rare).any()) and self._sample is not None
+
+    def _settle(self) -> None:
+        """Copies the running statistics for _read, because forward passes are not fenced."""
+        parts = [tensor.flatten() for _, tensor in self._tensors(len(self._statistics))
+                 if tensor.is_cuda]
+        with self._exchange.fence.writing():
+            is_whole = 0 < len(parts) == len(self._statistics)
+            self._settled = torch.cat(parts) if is_whole else None
+
+    def _changed(self) -> None:
+        if self._exchange.ranks and (root := self._root()) is not None:
+            reshard(root)
 
     def show(self, anywhere: bool = False) -> None:
         """Does nothing outside the thread that trains, unless `anywhere` is set."""
@@ -195,17 +215,21 @@ class View:
                        "ranks, call eval() first")
             return
         began = time.monotonic()
+        self._settle()
         with self._averages.current() as known:
             # In a stop, this rank may have trained on since it took part in the average.
-            differing, stops = set(self._averages.differing), self._exchange.is_stopping()
+            differing = set(self._averages.differing)
+            stops = self._exchange.status.is_stopping()
             tensors = [(i, tensor) for i, tensor in self._tensors()
                        if known and (stops or i in differing)]
             self._own = {i: tensor.to("cpu", copy=True) for i, tensor in tensors}
-            for i, tensor in tensors:
-                tensor.copy_(self._exchange.means[i])
+            with self._exchange.fence.writing():
+                for i, tensor in tensors:
+                    tensor.copy_(self._exchange.means[i])
         self._changed()
         self._shown = digests((str(i), tensor) for i, tensor in tensors)["tensors"]
-        self.waited_s, self.line = self.waited_s + time.monotonic() - began, usage.caller()
+        self.waited_s += time.monotonic() - began
+        self.line = usage.caller()
         if not known:
             why = self._averages.problem or "the run is stopping, and that takes too long"
             self._warn("failed", f"the script gets this rank's own weights at {self.line}, because "
@@ -214,63 +238,70 @@ class View:
     def restore(self) -> None:
         """Keeps what the script has written to a tensor meanwhile."""
         own, self._own = self._own, None
-        for i, tensor in self._tensors() if own else ():
-            if own and i in own and digests([("", tensor)])["tensors"][""] == self._shown[str(i)]:
-                tensor.copy_(own[i])
-        if own:
-            self._changed()
+        if not own:
+            return
+        for i, tensor in self._tensors():
+            if i in own and digests([("", tensor)])["tensors"][""] == self._shown[str(i)]:
+                with self._exchange.fence.writing():
+                    tensor.copy_(own[i])
+        self._changed()
 
     def keep_average(self) -> None:
         """Lets this rank train on from the average."""
         self.show()
-        self._own, self._sample = None, self._take_sample()
+        self._own = None
+        with self._exchange.fence.writing():
+            self._sample = self._take_sample()
 
     # The course of training.
 
     def begin_step(self) -> None:
-        if self._sample is not None:
-            self._edits, self._sample = self._edits + self._edited(), None
+        edited = self._edited()
+        with self._exchange.fence.writing(is_queued=False):
+            self._sample = None  # _read no longer uses _edits
+        if edited is not None:
+            self._edits = self._edits + edited
         self._frozen = None
         self.restore()
 
     def end_step(self) -> None:
-        self._sample = self._take_sample()
-        if self._stream:
-            self._stepped = self._torch.cuda.current_stream(self._stream.device).record_event()
+        with self._exchange.fence.writing():
+            self._sample = self._take_sample()
+            self._settle()
         self._averages.end_step()
 
     def freeze(self) -> None:
         """Keeps this rank's weights for later averages, because the script may free them."""
         self._frozen = {i: tensor.to("cpu", copy=True) for i, tensor in self._tensors()}
 
-    def _read(self, copies: list[Any]) -> bool:
-        """Runs on another thread, and may see parts of two steps if this rank is training on."""
+    def _read(self, copies: list[Tensor]) -> bool:
+        """Runs on another thread. On a CPU, it may see parts of two steps."""
         kept = self._frozen
-        if self._mode & Mode.ASYNCHRONOUS:  # the worker keeps averaging its copy
+        if self._exchange.mode & Mode.ASYNCHRONOUS:  # the worker keeps averaging its copy
             kept = dict(enumerate(self._exchange.views[WEIGHT]))
         if kept is not None:
             for i, tensor in kept.items():
                 copies[i].copy_(tensor)
             return len(kept) == len(copies)
-        # The script's stream may hold a collective that waits for the rank that asked.
-        with contextlib.ExitStack() as stack:
-            if self._stream:  # leaving a stream selects the previous device, and initialises it
-                stack.enter_context(self._torch.cuda.device(self._stream.device))
-                stack.enter_context(self._torch.cuda.stream(self._stream))
-            if self._stepped:
-                self._stepped.synchronize()
-            copied = [copies[i].copy_(tensor) for i, tensor in self._tensors()]
-            counts = len(copied) == len(copies) and not self._is_replaced()
-        return counts  # noqa: RET504, as mypy assumes that an ExitStack may suppress errors
+        with self._exchange.fence.reading():
+            tensors = dict(self._tensors())
+            if self._settled is not None:
+                shapes = [copy.shape for copy in copies[: len(self._statistics)]]
+                tensors.update(enumerate(split(self._settled, shapes)))
+            for i, tensor in tensors.items():
+                copies[i].copy_(tensor)
+            return len(tensors) == len(copies) and not self._is_replaced()
 
     def leave(self) -> None:
         """Gives the final average to the worker."""
         averages = self._averages
+        self._settle()
         if not averages.leave():
             return
-        self._exchange.publish_mean(max(averages.averaged))
+        if not self._exchange.ranks:  # a shard is no model
+            self._exchange.status.final_steps = max(averages.averaged)
         differ = max(averages.differing, default=-1) >= len(self._statistics)
-        if differ and not averages.used and not self._exchange.is_stopping():
+        if differ and not averages.used and not self._exchange.status.is_stopping():
             self._warn("unused", "the script never called eval(), state_dict() or torch.save() "
                        "on its model, so any weights that it wrote are those of one rank; the "
                        "run's model.safetensors holds the average")

@@ -17,7 +17,8 @@ from torch import Tensor
 
 from .._connection import SIGNAL_S, warn
 from .._files.sharing import Files
-from .._torch.tensors import capturing, untraced
+from .._patch import untraced
+from .._torch.tensors import capturing
 from .channel import Channel, assign, size_of
 from .collectives import REDUCTIONS, Collective, flattened, fold
 from .host import HostCollective, Neighbours, connect

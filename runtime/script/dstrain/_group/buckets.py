@@ -19,7 +19,7 @@ import torch
 from torch import Tensor
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from .._torch.tensors import untraced
+from .._patch import untraced
 from .channel import Channel, aligned, is_plain, size_of
 
 ARENAS = 16  # each takes three descriptors and a thread; further models are copied

@@ -19,7 +19,7 @@ import torch
 from torch import Tensor
 from torch.futures import Future
 
-from .._torch.tensors import untraced
+from .._patch import untraced
 from .channel import TICK_S
 
 _c10d = torch._C._distributed_c10d

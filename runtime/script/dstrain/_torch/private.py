@@ -102,7 +102,8 @@ FEATURES = {
         Row("torch.distributed.tensor:DTensor", "_local_tensor", since=(2, 6)),
     ]),
     "checkpoint": Feature("save a checkpoint from one replica", "torch.distributed.checkpoint", [
-        Row("torch.distributed.checkpoint.default_planner", "dedup_save_plans", since=(2, 6)),
+        Row("torch.distributed.checkpoint:DefaultSavePlanner()", "dedup_save_to_lowest_rank",
+            since=(2, 6)),
     ]),
     "loaders": Feature("follow the batches of a DataLoader", "torch", [
         Row(LOADER, "_InfiniteConstantSampler"),

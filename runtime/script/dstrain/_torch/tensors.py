@@ -8,8 +8,11 @@ import math
 import os
 import platform
 import weakref
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from collections.abc import Iterable, Iterator
+from typing import TypedDict
+
+import torch
+from torch import Tensor
 
 SUMS = 13  # per tensor; a prime, so that each sum crosses rows and columns
 CHUNK = SUMS << 16  # elements converted at a time
@@ -17,18 +20,32 @@ TOLERANCE = 1e-4  # relative distance between ranks with the same hardware and s
 MIXED_TOLERANCE = 2e-2  # otherwise; some optimizers compute their updates in bfloat16
 
 
-def pin(tensor: Any, device: Any = None, owner: object = None) -> bool:
-    """Page-locks a CPU tensor for faster copies to and from a GPU, until `owner` is freed, or else
-    for good. Returns False if the driver refuses."""
-    import torch
+class Digests(TypedDict):
+    platform: str
+    tensors: dict[str, list[float]]
+
+
+def real(tensor: Tensor) -> Tensor:
+    """Returns a real view, of this rank's shard if the tensor has several."""
+    tensor = getattr(tensor, "_local_tensor", tensor)
+    return torch.view_as_real(tensor) if tensor.is_complex() else tensor
+
+
+def pin(tensor: Tensor, device: torch.device | None, owner: object) -> bool:
+    """Page-locks a CPU tensor for faster copies to and from a GPU, until `owner` is freed. Returns
+    False if the driver refuses."""
 
     def call(name: str, *args: int) -> int:
         with torch.cuda.device(device):  # CUDA would create a context on the thread's device
             return int(getattr(torch.cuda.cudart(), name)(tensor.data_ptr(), *args))
 
+    def unpin() -> None:  # keeps the tensor, so that its memory is not unmapped first
+        if os.getpid() == pid:  # CUDA does not work in a data loader's process
+            call("cudaHostUnregister")
+
+    pid = os.getpid()
     if call("cudaHostRegister", tensor.numel() * tensor.element_size(), 0) == 0:
-        if owner:  # the function keeps the tensor, so its memory is not unmapped first
-            weakref.finalize(owner, call, "cudaHostUnregister").atexit = False
+        weakref.finalize(owner, unpin).atexit = False
         return True
     # CUDA reports the error again after the next kernel launch, and PyTorch does not expose
     # cudaGetLastError. Launch a kernel here, so that the error does not reach the script.
@@ -39,21 +56,10 @@ def pin(tensor: Any, device: Any = None, owner: object = None) -> bool:
 
 def capturing() -> bool:
     """Returns whether GPU work is being recorded in a CUDA graph, whose replays run no Python."""
-    import torch
-
     return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
 
 
-def untraced(function: Callable[..., Any], recursive: bool = True) -> Callable[..., Any]:
-    """Hides a function from torch.compile, and also those that it calls if `recursive`."""
-    import torch
-
-    disable = getattr(torch, "_disable_dynamo", None)  # since PyTorch 2.1
-    hidden: Callable[..., Any] = disable(function, recursive=recursive) if disable else function
-    return hidden
-
-
-def digests(named: Iterable[tuple[str, Any]]) -> dict[str, Any]:
+def digests(named: Iterable[tuple[str, Tensor]]) -> Digests:
     """Summarises named tensors for first_difference. The result can be encoded as JSON.
 
     A digest is a norm and a few sums rather than a hash, because different processors may round
@@ -62,14 +68,13 @@ def digests(named: Iterable[tuple[str, Any]]) -> dict[str, Any]:
     return {"platform": _platform(), "tensors": {name: _digest(t) for name, t in named}}
 
 
-def first_difference(a: dict[str, Any], b: dict[str, Any]) -> str | None:
+def first_difference(a: Digests, b: Digests) -> str | None:
     """Returns the name of the first tensor that differs by more than rounding, or None."""
     tolerance = TOLERANCE if a["platform"] == b["platform"] else MIXED_TOLERANCE
     return next(differences(a, b, tolerance), None)
 
 
-def differences(a: dict[str, Any], b: dict[str, Any],
-                tolerance: float = TOLERANCE) -> Iterator[str]:
+def differences(a: Digests, b: Digests, tolerance: float = TOLERANCE) -> Iterator[str]:
     """Yields the names of the tensors that differ, or that only one side has."""
     for name in {**a["tensors"], **b["tensors"]}:
         if name not in a["tensors"] or name not in b["tensors"]:
@@ -80,10 +85,8 @@ def differences(a: dict[str, Any], b: dict[str, Any],
             yield name
 
 
-def _digest(tensor: Any) -> list[float]:
+def _digest(tensor: Tensor) -> list[float]:
     """Returns the precision of the tensor's type, its norm, and SUMS interleaved sums."""
-    import torch
-
     tensor = tensor.detach()
     if tensor.is_complex():
         tensor = torch.view_as_real(tensor.resolve_conj())
@@ -100,8 +103,6 @@ def _digest(tensor: Any) -> list[float]:
 @functools.cache
 def _platform() -> str:
     """Describes the hardware and software that determine how this process rounds."""
-    import torch
-
     processor = ""
     with contextlib.suppress(OSError), open("/proc/cpuinfo") as file:
         processor = next((line for line in file if line.startswith(("model name", "CPU part"))), "")

@@ -126,7 +126,7 @@ class Weights:
         offset = 0
         floats = torch.frombuffer(memory, dtype=torch.float32)
         if self.on_gpu:
-            pin(floats)
+            pin(floats, None, self)
         users = collections.Counter(part.tensor.data_ptr() for part in self.parameters)
         for part in self.parts:
             part.place(memory, block, offset)

@@ -1,0 +1,72 @@
+"""Measures a step: the sum of the losses passed to backward(), and the wait after them."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import time
+from collections.abc import Iterator
+
+import torch
+from torch import Tensor
+from torch.optim import Optimizer
+
+from .._messages import DdpUpdated
+from .._torch import loss_scale
+from .._torch.tensors import capturing
+
+
+class Meter:
+    def __init__(self) -> None:
+        self.start = time.monotonic()  # of the step
+        self.lr = math.nan
+        self.all_waited_s = 0.0
+        self._waited_s = 0.0
+        self._loss: Tensor | None = None
+        self._late: tuple[Tensor, torch.cuda.Event] | None = None  # a loss on its way from the GPU
+
+    @contextlib.contextmanager
+    def backward(self, loss: object) -> Iterator[None]:
+        if type(loss) is not Tensor or loss.numel() != 1 or not loss.requires_grad or capturing():
+            yield
+            return
+        value = loss.detach().float().sum()
+        self._loss = value if self._loss is None else self._loss + value.to(self._loss.device)
+        # Callbacks run in order at the end of the pass, so this one precedes DDP's wait.
+        queue = torch.autograd.Variable._execution_engine.queue_callback
+        computed: list[float] = []
+        with loss.register_hook(lambda _: queue(lambda: computed.append(time.monotonic()))):
+            yield
+        if computed:
+            self._waited_s += time.monotonic() - computed[-1]
+
+    def read_lr(self, optimizer: Optimizer) -> None:
+        lr = optimizer.param_groups[0].get("lr") if optimizer.param_groups else None
+        if lr is not None and not getattr(lr, "is_cuda", False):  # reading it would wait
+            self.lr = float(lr)
+
+    def _take_loss(self) -> float:
+        """A GPU's loss is reported one step late, so that the script never waits for it."""
+        loss, self._loss = self._loss, None
+        if loss is None:
+            return math.nan
+        loss = loss / (loss_scale.current_scale() or 1.0)
+        if not loss.is_cuda:
+            return float(loss)
+        late = self._late
+        self._late = (loss.to("cpu", non_blocking=True),
+                      torch.cuda.current_stream(loss.device).record_event())
+        if not late:
+            return math.nan
+        value, copied = late
+        copied.synchronize()
+        return float(value)
+
+    def take(self) -> DdpUpdated:
+        now = time.monotonic()
+        updated = DdpUpdated(needs_equal=False, duration_us=int(1e6 * (now - self.start)),
+                             mean_loss=self._take_loss(), lr=self.lr, waited_s=self._waited_s)
+        self.start = now
+        self.all_waited_s += self._waited_s
+        self._waited_s = 0.0
+        return updated
