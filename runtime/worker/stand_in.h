@@ -1,7 +1,7 @@
 /*
  * Temporary snapshot copies of programs named in a local command, such as shell scripts, that have
  * changed since the snapshot. Each copy is placed next to its original, so that paths relative to
- * the program stay valid. Python files need no copy; see runtime/script/startup/sitecustomize.py.
+ * the program stay valid. Python files need no copy; see runtime/script/dstrain/_snapshot.py.
  */
 #ifndef DSTRAIN_RUNTIME_WORKER_STAND_IN_H
 #define DSTRAIN_RUNTIME_WORKER_STAND_IN_H

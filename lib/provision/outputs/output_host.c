@@ -78,7 +78,7 @@ int output_host_freeze(struct output_host *host, struct error *err)
 	return status;
 }
 
-/* Prints the arguments, and the paths that sitecustomize.py has noted, that are outside the current
+/* Prints the arguments, and the paths that _work_copy.py has noted, that are outside the current
  * directory $d and hold files that are newer than it. Omits those within a printed one. */
 static const char outside_script[] =
 	"{ for p; do case $p in ../*) p=${d%/*}/${p#../} ;; esac; printf '%s\\n' \"$p\"; done\n"

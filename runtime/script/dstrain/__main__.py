@@ -26,7 +26,7 @@ def main() -> None:
     if not getattr(sys.flags, "safe_path", False):
         del sys.path[0]
     sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-    from dstrain import _connection, _stack
+    from dstrain import _connection, _snapshot, _stack
     from dstrain._connection import Link, report
     from dstrain._fork_server import ForkServer, die_with_parent
     from dstrain._group.variables import set_variables, uses_group
@@ -34,10 +34,8 @@ def main() -> None:
 
     die_with_parent()
     _connection.current = Link(int(os.environ.pop("DSTRAIN_SOCKET")))
-    if "DSTRAIN_SNAPSHOT" in os.environ and "_dstrain_snapshot" not in sys.modules:
-        sys.path.insert(0, os.path.join(sys.path[0], "startup"))  # a wrapper has reset PYTHONPATH
-        sys.modules.pop("sitecustomize", None)
-        importlib.import_module("sitecustomize")
+    if "DSTRAIN_SNAPSHOT" in os.environ:
+        _snapshot.install()  # a wrapper may have reset PYTHONPATH
     del sys.argv[0]
     path = os.path.abspath(sys.argv[0])
     sys.path.append(sys.path[0])  # the directory that contains this package

@@ -10,9 +10,9 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from types import TracebackType
-from typing import Any, NoReturn, TypeVar
+from typing import NoReturn, TypeVar
 
 from ._messages import HEAD, TYPES, Attach, DdpMemory, Failed, M, Memory, Message, Report, Warn
 
@@ -56,7 +56,8 @@ class Link:
             _disconnected()
 
     def _read(self, length: int) -> bytes:
-        parts, began = [], time.monotonic()
+        parts = []
+        began = time.monotonic()
         while length:
             part = self.socket.recv(min(length, 1 << 30), socket.MSG_WAITALL)
             if not part:
@@ -75,7 +76,7 @@ class Link:
         _, length, body = HEAD.unpack(self._read(HEAD.size))
         return kind.decode(body, self._read(length))
 
-    def join(self, about: dict[str, Any], kind: type[Layout]) -> tuple[mmap.mmap, Layout]:
+    def join(self, about: Mapping[str, object], kind: type[Layout]) -> tuple[mmap.mmap, Layout]:
         """Describes the model to the worker. Returns the shared memory and its layout."""
         if self.joined:
             raise RuntimeError("the script has already joined the run; call dstrain.attach or "
@@ -115,7 +116,7 @@ def warn(text: str) -> None:
         current.send(Warn(text[:900].encode()))
 
 
-def inform(**facts: Any) -> None:
+def inform(**facts: object) -> None:
     """Sends facts about an unchanged script to the orchestrator."""
     if current:
         current.send(Report(json.dumps(facts).encode()))
@@ -134,7 +135,8 @@ def describe(error: BaseException, trace: TracebackType | None) -> bytes:
     lines = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(trace)]
     text = " ".join(str(error).split())
     if isinstance(error, SyntaxError):
-        lines, text = [(error.filename or "", error.lineno)], error.msg
+        lines = [(error.filename or "", error.lineno)]
+        text = error.msg
     here = os.path.dirname(os.path.abspath(sys.argv[0]))
     own = [line for line in lines if line[0].startswith(here) and "site-packages" not in line[0]]
     text = f"{type(error).__name__}: {text[:500]}" if text else type(error).__name__

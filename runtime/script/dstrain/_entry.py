@@ -1,6 +1,6 @@
 """Connects an unchanged script to its worker. runtime/script/door.h is the other end.
 
-sitecustomize calls install() in every Python process of the command that imports PyTorch. Only the
+_imports.py calls install() in every Python process of the command that imports PyTorch. Only the
 process that trains connects.
 """
 
@@ -11,45 +11,61 @@ import contextlib
 import os
 import socket
 import sys
+from collections.abc import Callable
 from types import TracebackType
+
+import torch
 
 from . import _connection, _launchers, _stack
 from ._connection import Link, describe
-from ._ddp import broadcast
-from ._ddp.training import Training
-from ._group import process_group
 from ._messages import HEAD, Failed
+from ._patch import intercept
+from ._torch import private
+
+REQUIRED = "compile", "ddp", "group"  # features without which no script can train
 
 
 class Entry:
     def __init__(self) -> None:
         self.pid = 0  # of the process that has connected
         self.group: socket.socket | None = None
-        self.training = Training(self.connect)
+        self.on_leave: Callable[[Link], None] = lambda _: None
 
     def connect(self) -> Link | None:
         """Returns the link to the worker, or None if another process of the command has it."""
         if self.pid:
             return _connection.current if self.pid == os.getpid() else None
-        door = socket.socket(socket.AF_UNIX)
-        door.settimeout(None)  # overrides the script's default timeout
+        sock = socket.socket(socket.AF_UNIX)
+        sock.settimeout(None)  # overrides the script's default timeout
         try:
-            door.connect("\0" + os.environ["DSTRAIN_WORKER"])
-            descriptors = socket.recv_fds(door, HEAD.size, 1)[1]
+            sock.connect("\0" + os.environ["DSTRAIN_WORKER"])
+            descriptors = socket.recv_fds(sock, HEAD.size, 1)[1]
         except OSError:
             descriptors = []
         if not descriptors:
-            door.close()
+            sock.close()
             return None
         os.set_inheritable(descriptors[0], False)
-        self.pid, self.group = os.getpid(), socket.socket(fileno=descriptors[0])
-        _connection.current = Link(door.detach())
+        self.pid = os.getpid()
+        self.group = socket.socket(fileno=descriptors[0])
+        _connection.current = Link(sock.detach())
         self.group.settimeout(None)
-        self.excepthook, sys.excepthook = sys.excepthook, self.failed
+        intercept((sys, "excepthook"), self.failed, aliases=False)
         atexit.register(self.leave)
         _stack.install()  # this may be a fork of the process that imported PyTorch
         _launchers.check_rank()
         return _connection.current
+
+    def connect_to_train(self) -> Link | None:
+        """Connects first, so that the worker receives the error about a missing name."""
+        link = self.connect()
+        if link:
+            private.require(*REQUIRED)
+        return link
+
+    def refuse(self, /, *_: object, **__: object) -> None:
+        self.connect()
+        private.require(*REQUIRED)
 
     def open_group(self) -> socket.socket:
         if not self.connect() or not self.group:
@@ -60,9 +76,9 @@ class Entry:
                 "of 'ddp_spawn'), or run the command with --launch")
         return self.group
 
-    def failed(self, kind: type[BaseException], error: BaseException,
+    def failed(self, call: Callable[..., None], kind: type[BaseException], error: BaseException,
                trace: TracebackType | None) -> None:
-        self.excepthook(kind, error, trace)
+        call(kind, error, trace)
         link = self.connect()
         if link and not issubclass(kind, KeyboardInterrupt):  # a stopped run saves its average
             atexit.unregister(self.leave)
@@ -72,19 +88,29 @@ class Entry:
         link = self.connect()
         if link:
             with contextlib.suppress(KeyboardInterrupt):
-                self.training.leave(link)
+                self.on_leave(link)
 
 
-entry: Entry | None = None
+def _install_hooks(entry: Entry) -> None:
+    """Importing these modules already needs the required features."""
+    from ._ddp import broadcast
+    from ._ddp.training import Training
+    from ._group import process_group
+
+    training = Training(entry.connect_to_train)
+    entry.on_leave = training.leave
+    process_group.redirect(entry.open_group)
+    training.install()
+    broadcast.install()
 
 
 def install() -> None:
-    global entry
-    import torch
-
-    if torch.distributed.is_available():
-        _stack.install()
-        entry = Entry()
-        process_group.redirect(entry.open_group)
-        entry.training.install()
-        broadcast.install()
+    if not torch.distributed.is_available():
+        return
+    _stack.install()
+    entry = Entry()
+    if any(map(private.problem, REQUIRED)):
+        intercept("torch.distributed.init_process_group", entry.refuse)
+        intercept((torch.optim.Optimizer, "__init__"), entry.refuse)
+    else:
+        _install_hooks(entry)

@@ -42,7 +42,9 @@ PER_START = {
 def begin_session() -> None:
     """Starts a session and keeps a low priority, like lib/system/process.c."""
     os.setsid()
-    for _ in range(60 if os.getpriority(os.PRIO_PROCESS, 0) == 19 else 0):
+    if os.getpriority(os.PRIO_PROCESS, 0) != 19:
+        return
+    for _ in range(60):
         try:
             with open("/proc/self/autogroup", "w", encoding="ascii") as file:
                 file.write("19")
@@ -53,12 +55,12 @@ def begin_session() -> None:
             break
 
 
-def fork_away(judge: Callable[[], str]) -> tuple[bool, str]:
+def fork_away(find_obstacle: Callable[[], str]) -> tuple[bool, str]:
     """Forks a detached process in a new session. Returns (True, "") in that process.
-    The caller runs `judge` after the fork; if that returns an obstacle, the new process exits."""
+    The caller runs `find_obstacle` after the fork; if that returns one, the new process exits."""
     reader, writer = os.pipe()
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # about threads, which `judge` checks
+        warnings.simplefilter("ignore")  # about threads, which `find_obstacle` checks
         between = os.fork()
     if between == 0:
         try:
@@ -70,7 +72,7 @@ def fork_away(judge: Callable[[], str]) -> tuple[bool, str]:
         except OSError:
             os._exit(1)
         return True, ""
-    obstacle = judge()
+    obstacle = find_obstacle()
     os.close(reader)
     if os.waitpid(between, 0)[1]:  # afterwards the grandchild has its new parent
         obstacle = "out of memory"
@@ -90,7 +92,9 @@ class ForkServer:
         if not descriptors:
             os._exit(1)
         self.worker = socket.socket(fileno=descriptors[0])
-        self.text, self.path, self.once = text, path, once
+        self.text = text
+        self.path = path
+        self.once = once
 
     def codes(self) -> Iterator[types.CodeType]:
         """Yields the script's imports, then its remaining code. Forks begin between the two."""
@@ -148,7 +152,8 @@ class ForkServer:
         try:
             copied, obstacle = fork_away(self._obstacle)
         except OSError as error:
-            copied, obstacle = False, str(error)
+            copied = False
+            obstacle = str(error)
         if copied:
             first.close()
             try:
@@ -160,7 +165,8 @@ class ForkServer:
         if obstacle:
             notify(f"restarts of this script will have to repeat its imports: {obstacle}")
         else:
-            self.first, self.modules = first, set(sys.modules)
+            self.first = first
+            self.modules = set(sys.modules)
             _connection.current.on_join = self.send_imports
 
     def send_imports(self) -> None:
@@ -242,7 +248,8 @@ class ForkServer:
         words = [os.fsdecode(word) for word in request[:-1].split(b"\0")]
         count = int(words[1])
         variables = dict(word.split("=", 1) for word in words[2 + count :])
-        obstacle, server = "the script or its environment has changed", os.getpid()
+        obstacle = "the script or its environment has changed"
+        server = os.getpid()
         if self._serves(words[0], words[2 : 2 + count], variables):
             forked, obstacle = fork_away(self._obstacle)
             if forked:
@@ -284,10 +291,9 @@ class ForkServer:
             os.dup2(link, 3)
             os.close(link)
         _connection.current = Link(3)
-        numpy, torch = sys.modules.get("numpy"), sys.modules.get("torch")
-        if numpy:  # reseed, as a fresh import would
+        if numpy := sys.modules.get("numpy"):  # reseed, as a fresh import would
             numpy.random.seed()
-        if torch:
+        if torch := sys.modules.get("torch"):
             torch.default_generator.seed()
 
 

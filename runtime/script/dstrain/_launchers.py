@@ -1,7 +1,7 @@
 """Makes torchrun and `accelerate launch` start only this rank's process.
 
 Every rank runs the whole command, including any launcher. The launcher reads its options and
-configuration files as usual; sitecustomize calls adapt() to replace the step that starts processes.
+configuration files as usual; _imports.py calls adapt() to replace the step that starts processes.
 """
 
 from __future__ import annotations
@@ -15,10 +15,15 @@ import subprocess
 import sys
 from argparse import Namespace
 from collections.abc import Callable, Mapping
-from typing import Any, NoReturn
+from types import ModuleType
+from typing import NoReturn
 
 from . import _connection
 from ._connection import notify
+from ._patch import intercept
+from ._torch import private
+
+Launcher = Callable[[Namespace], None]
 
 PROGRAMS = {"torchrun", "accelerate", "accelerate-launch", "torch.distributed.run",
             "torch.distributed.launch", "accelerate.commands.launch",
@@ -49,7 +54,7 @@ def check_rank() -> None:
                 "or with torchrun or `accelerate launch`, as dstrain supports no other launcher")
 
 
-def _say(text: str) -> None:
+def _log(text: str) -> None:
     if _rendezvous()["RANK"] == "0":
         notify(text)
 
@@ -59,22 +64,24 @@ def _report(least: int, most: int, ignored: list[str]) -> None:
     own = _rendezvous()
     world = int(own["WORLD_SIZE"])
     if not least <= world <= most:
-        _say(f"the launcher asks for a world size of {least if world < least else most}, but the "
+        _log(f"the launcher asks for a world size of {least if world < least else most}, but the "
              f"run has {world}, so the global batch size may differ; --hosts sets the world size")
     for name in ignored:
-        _say(f"ignoring the launcher's option --{name}"
+        _log(f"ignoring the launcher's option --{name}"
              + (f"; {ALTERNATIVES[name]}" if name in ALTERNATIVES else ""))
     if own["LOCAL_WORLD_SIZE"] != "1" and os.getpgrp() != os.getpid():
-        _say("any commands before and after the launcher run once per rank, not once per host")
+        _log("any commands before and after the launcher run once per rank, not once per host")
 
 
 def _run_here(words: list[str]) -> None:
     """Runs what follows `python` in a command, in this process."""
-    words = words[words[0] == "-u" :]
-    sys.argv[:] = words[words[0] == "-m" :]
+    if words[0] == "-u":
+        words = words[1:]
     if words[0] == "-m":
+        sys.argv[:] = words[1:]
         runpy.run_module(words[1], run_name="__main__", alter_sys=True)
     else:
+        sys.argv[:] = words
         sys.path.insert(0, os.path.dirname(os.path.realpath(words[0])))
         runpy.run_path(words[0], run_name="__main__")
 
@@ -104,7 +111,7 @@ def _start(command: list[str], variables: Mapping[str, str]) -> None:
         raise subprocess.CalledProcessError(child.returncode, command)
 
 
-def _torchrun(module: Any, args: Namespace) -> None:
+def _torchrun(module: ModuleType, _: Launcher, args: Namespace) -> None:
     defaults = vars(module.get_args_parser().parse_args(["script"]))
     ignored = [name for name, value in defaults.items()
                if name not in HANDLED and getattr(args, name, value) != value]
@@ -120,10 +127,11 @@ def _torchrun(module: Any, args: Namespace) -> None:
         _start([program, *words], os.environ)
 
 
-def _accelerate_simple(module: Any, args: Namespace) -> None:
+def _accelerate_simple(module: ModuleType, _: Launcher, args: Namespace) -> None:
     _report(args.num_processes, args.num_processes,
             ["mpirun_hostfile"] if getattr(args, "mpirun_hostfile", None) else [])
-    args.num_machines, args.mpirun_hostfile = 1, None
+    args.num_machines = 1
+    args.mpirun_hostfile = None
     command, variables = module.prepare_simple_launcher_cmd_env(args)
     if variables["ACCELERATE_USE_CPU"] == "False":  # the worker sets it on hosts without GPUs
         variables["ACCELERATE_USE_CPU"] = os.environ.get("ACCELERATE_USE_CPU", "False")
@@ -131,13 +139,14 @@ def _accelerate_simple(module: Any, args: Namespace) -> None:
     _start(command, {**os.environ, **variables})
 
 
-def _accelerate_distributed(launcher: Callable[[Namespace], None], args: Namespace) -> None:
+def _accelerate_distributed(launcher: Launcher, args: Namespace) -> None:
     """For one machine, Accelerate calls torchrun in this process. Port 0 is never in use."""
-    args.num_machines, args.main_process_port = 1, 0
+    args.num_machines = 1
+    args.main_process_port = 0
     launcher(args)
 
 
-def _provide_defaults(module: Any) -> None:
+def _provide_defaults(module: ModuleType) -> None:
     """Uses the starting machine's default configuration, unless this host has its own."""
     text = os.environ.get("DSTRAIN_ACCELERATE_CONFIG")
     if text and not os.path.isfile(module.default_config_file):
@@ -145,22 +154,30 @@ def _provide_defaults(module: Any) -> None:
         os.write(file, os.fsencode(text))
         reader = sys.modules[module.load_config_from_file.__module__]
         for owner in module, reader:
-            owner.default_config_file = f"/proc/self/fd/{file}"
+            vars(owner)["default_config_file"] = f"/proc/self/fd/{file}"
 
 
-def _refuse(*_: Any) -> NoReturn:
+def _refuse(*_: object) -> NoReturn:
     sys.exit("dstrain: cannot run `accelerate launch` for TPUs or SageMaker; "
              "use another Accelerate configuration")
 
 
-def adapt(module: Any) -> None:
+def adapt(module: ModuleType) -> None:
     """Takes torch.distributed.run or accelerate.commands.launch, once it has been imported."""
-    if module.__name__ == "torch.distributed.run":
+    feature = "torchrun" if module.__name__ == "torch.distributed.run" else "accelerate_launch"
+    handlers: dict[str, Callable[..., None]]
+    if feature == "torchrun":
         os.environ.pop("PET_MONITOR_INTERVAL", None)  # see runtime/worker/launch.c
-        module.run = functools.partial(_torchrun, module)
-        return
-    _provide_defaults(module)
-    module.simple_launcher = functools.partial(_accelerate_simple, module)
-    for name in "multi_gpu_launcher", "deepspeed_launcher":
-        setattr(module, name, functools.partial(_accelerate_distributed, getattr(module, name)))
-    module.tpu_launcher = module.tpu_pod_launcher = module.sagemaker_launcher = _refuse
+    if private.problem(feature):  # a program may import a launcher without using it
+        handlers = {name: lambda *_, **__: private.require(feature)
+                    for name in ("main", "run", "launch_command") if hasattr(module, name)}
+    elif feature == "torchrun":
+        handlers = {"run": functools.partial(_torchrun, module)}
+    else:
+        _provide_defaults(module)
+        handlers = {
+            "simple_launcher": functools.partial(_accelerate_simple, module),
+            **dict.fromkeys(("multi_gpu_launcher", "deepspeed_launcher"), _accelerate_distributed),
+            **dict.fromkeys(("tpu_launcher", "tpu_pod_launcher", "sagemaker_launcher"), _refuse)}
+    for name, handler in handlers.items():
+        intercept((module, name), handler, aliases=False)

@@ -21,7 +21,8 @@ class Message:
     body: ClassVar[struct.Struct]
 
     def __init_subclass__(cls, number: int, body: str = "") -> None:
-        cls.number, cls.body = number, struct.Struct("<" + body)
+        cls.number = number
+        cls.body = struct.Struct("<" + body)
         TYPES.setdefault(number, cls)
 
     def encode(self) -> bytes:

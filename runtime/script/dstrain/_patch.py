@@ -58,6 +58,12 @@ class Builtin:
     def __hash__(self) -> int:
         return hash(self.dstrain_chain.original)
 
+    def __instancecheck__(self, instance: object) -> bool:  # safetensors.safe_open is a class
+        return type(instance) is self.dstrain_chain.original
+
+    def __or__(self, other: object) -> object:  # in annotations
+        return self.dstrain_chain.original | other  # type: ignore[operator]
+
 
 class Chain:
     """The wrapper of one function, and its handlers."""
@@ -297,7 +303,7 @@ def when_found(module: str, callback: Callable[[ModuleSpec], object]) -> None:
 
 
 def when_imported(module: str, callback: Callable[[ModuleType], object]) -> None:
-    """Calls `callback` once with a module: now if it is loaded, otherwise after its code has run."""
+    """Calls `callback` once with a module: now if it is loaded, otherwise after its import."""
     pending = [callback]
 
     def execute(call: Callable[..., None], /, *args: Any) -> None:

@@ -17,8 +17,7 @@ FILES = [path for path in TABLE.parents[2].rglob("*.py") if path != TABLE]
 TREES = {path: ast.parse(path.read_text()) for path in FILES}
 ROWS = [row for feature in private.FEATURES.values() for row in feature.rows]
 OF_PYTHON = {"_NormalAccessor", "_asdict", "_exit", "_fields", "_functools", "_getframe", "_io",
-             "_make", "_replace", "_signal", "_thread", "_dstrain_snapshot", "_builtin_open",
-             "_open_zipfile_writer"}
+             "_make", "_replace", "_signal", "_thread", "_typeshed"}
 
 
 def used_names(tree):

@@ -1,4 +1,4 @@
-"""Hooks in the functions that take a path, which give a script the files of other hosts.
+"""The resolver that gives a script the files of other hosts.
 
 A placeholder is a dangling symbolic link, so that it appears in listings and no program can mistake
 it for the file. Its target names the socket of the process that can fetch the file.
@@ -8,18 +8,16 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import importlib
 import json
 import os
-import pathlib
 import posix
 import re
 import socket
 import sys
 from collections.abc import Callable
-from types import ModuleType
-from typing import Any
+from types import TracebackType
 
+from .. import _patch, _paths
 from .._connection import warn
 
 PLACEHOLDER = "/proc/dstrain-remote/"  # followed by the name of an abstract socket
@@ -123,13 +121,6 @@ def _overwrite(path: str) -> str:
     return _replace(path)
 
 
-def _opening(mode: Any) -> Callable[[str], str]:
-    """Chooses among the above by the mode of open, or the flags of os.open."""
-    if isinstance(mode, int):
-        mode = "w" if mode & os.O_TRUNC else "a" if mode & os.O_WRONLY else "r"
-    return _overwrite if "w" in mode else _read if "r" in mode else _inspect
-
-
 @functools.cache
 def _warn_outside() -> None:
     warn("the script saves files outside its working directory; ranks on other hosts can read them "
@@ -137,14 +128,18 @@ def _warn_outside() -> None:
 
 
 def _save(path: str) -> str:
+    path = _overwrite(path)  # first, or the check would fetch the old version
     if _is_outside(path):
         _warn_outside()
-    return _overwrite(path)
+    return path
 
 
 def _list(path: str) -> str:
     """The entries of os.scandir have no hooks. The standard library needs only their names."""
-    caller = sys._getframe(2).f_globals.get("__name__", "").partition(".")[0]
+    frame = sys._getframe()
+    while frame.f_back and frame.f_code.co_filename in (__file__, _paths.__file__, _patch.__file__):
+        frame = frame.f_back
+    caller = frame.f_globals.get("__name__", "").partition(".")[0]
     if caller not in ("glob", "os", "pathlib", "shutil"):
         with contextlib.suppress(OSError), posix.scandir(path) as entries:
             for link in [entry.path for entry in entries if entry.is_symlink()]:
@@ -154,57 +149,29 @@ def _list(path: str) -> str:
 
 def _move(path: str) -> str:
     """A placeholder works only under its own name."""
-    for parent, _directories, names in () if link_target(path) else os.walk(path):
-        for name in names:
-            _fetch(os.path.join(parent, name))
+    if not link_target(path):
+        for parent, _directories, names in os.walk(path):
+            for name in names:
+                _fetch(os.path.join(parent, name))
     return _inspect(path)
 
 
-Access = tuple[int, str, Any]  # a path's position, name and preparation (None: by the mode)
-FUNCTIONS: dict[str, list[Access]] = {
-    "builtins.open": [(0, "file", None)],
-    "os.open": [(0, "path", None)],
-    "os.scandir": [(0, "path", _list)],
-    **{f"os.{name}": [(0, "path", _inspect)] for name in ("stat", "lstat", "access", "chmod")},
-    **{f"os.{name}": [(0, "path", _name)] for name in ("listdir", "mkdir", "remove", "unlink")},
-    **{f"os.{name}": [(0, "src", _move), (1, "dst", _replace)] for name in ("rename", "replace")},
-    "safetensors.safe_open": [(0, "filename", _read)],
-    "safetensors.serialize_file": [(1, "filename", _save)],
-    "torch.jit.load": [(0, "f", _read)],
-    "torch.load": [(0, "f", _read)],
-    "torch.save": [(1, "f", _save)],
+PREPARATIONS: dict[_paths.Access, Callable[[str], str]] = {
+    "read": _read, "update": _read, "load": _read, "append": _inspect, "inspect": _inspect,
+    "overwrite": _overwrite, "save": _save, "move": _move, "replace": _replace,
+    "replaced": _replace, "name": _name, "mkdir": _name, "scan": _list,
 }
 
 
-class Hook:
-    """A wrapper of a function that can be pickled, and does not bind as a method."""
+class Sharing(_paths.Resolver):
+    name = "sharing"
 
-    def __init__(self, module: str, name: str, accesses: list[Access]) -> None:
-        self.function = getattr(importlib.import_module(module), name)
-        functools.update_wrapper(self, self.function, updated=())
-        self.__module__, self._name, self._accesses = module, name, accesses
-
-    def __reduce__(self) -> str:
-        return self._name
-
-    def __call__(self, /, *given: Any, **options: Any) -> Any:
-        args = list(given)
-        mode = args[1] if len(args) > 1 else options.get("flags", options.get("mode", "r"))
-        relative = any(key.endswith("dir_fd") and options[key] is not None for key in options)
-        for position, key, prepare in () if relative else self._accesses:
-            argument = args[position] if position < len(args) else options.get(key)
-            if not isinstance(argument, (str, bytes, os.PathLike)) or hasattr(argument, "read"):
-                continue
-            path = os.fsdecode(argument)
-            actual = (prepare or _opening(mode))(_translate(path))
-            if actual != path and position < len(args):
-                args[position] = actual
-            elif actual != path:
-                options[key] = actual
-        return self.function(*args, **options)
+    def resolve(self, path: str, access: _paths.Access) -> str:
+        return PREPARATIONS[access](_translate(path))
 
 
-def _explain(error: BaseException) -> None:
+def _explain(call: Callable[..., None], kind: type[BaseException], error: BaseException,
+             trace: TracebackType | None) -> None:
     """Gives the reason why a file of another host may be missing."""
     for word in set(re.findall(r"[^\s'\"`:,]+", str(error))):
         if _follow(word):
@@ -214,39 +181,16 @@ def _explain(error: BaseException) -> None:
               and _is_outside(_translate(word))):
             warn(f"'{word}' is outside the working directory, so hosts do not share it; if another "
                  "rank wrote it, use a relative path or a shared file system")
+    call(kind, error, trace)
 
 
 def install(directories: list[str]) -> None:
-    """Also replaces the functions wherever a module has imported them."""
+    is_installed = bool(roots)
     roots[:] = directories
     os.environ[VARIABLE] = json.dumps(directories)
-    if isinstance(os.stat, Hook):
-        return
-    hooks = {}
-    for name, accesses in FUNCTIONS.items():
-        module, _, attribute = name.rpartition(".")
-        with contextlib.suppress(ImportError, AttributeError):
-            hook = Hook(module, attribute, accesses)
-            hooks[id(hook.function)] = hook
-            for known in os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks:
-                if hook.function in known:
-                    known.add(hook)
-    for name, loaded in list(sys.modules.items()):
-        if issubclass(type(loaded), ModuleType) and name not in ("posix", "_io"):
-            names = object.__getattribute__(loaded, "__dict__")  # leaves a lazy module unloaded
-            names.update({key: hooks[id(old)] for key, old in list(names.items())
-                          if id(old) in hooks})
-    accessor = getattr(pathlib, "_NormalAccessor", object)  # before Python 3.11
-    for key, old in list(vars(accessor).items()):
-        if id(old) in hooks:
-            setattr(accessor, key, hooks[id(old)])
-    previous = sys.excepthook
-
-    def failed(kind: type[BaseException], error: BaseException, trace: Any) -> None:
-        _explain(error)
-        previous(kind, error, trace)
-
-    sys.excepthook = failed
+    if not is_installed:
+        _paths.add(Sharing())
+        _patch.intercept((sys, "excepthook"), _explain, aliases=False)
 
 
 def inherit() -> None:

@@ -13,11 +13,11 @@ import pathlib
 import posix  # os has the hooks of _files_hooks
 import socket
 import stat
-import sys
 import threading
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from .. import _snapshot
 from .._connection import notify, warn
 from .._group.channel import SECRECY, adopt
 from .._group.host import CREDENTIALS
@@ -124,9 +124,8 @@ class Keeper:
                                  or start.startswith(CHECKPOINTS))
 
     def _describe(self, name: str, change: Change) -> Entry | None:
-        status, snapshot = change.status, sys.modules.get("_dstrain_snapshot")
-        if snapshot and snapshot.Snapshot(os.environ["DSTRAIN_SNAPSHOT"],
-                                          self._root).find(self._path(name)):
+        status = change.status
+        if _snapshot.current and _snapshot.current.find(self._path(name)):
             return None  # the user has edited the code
         if not status:
             return Entry(name, GONE)
