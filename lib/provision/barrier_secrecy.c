@@ -7,8 +7,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/secrecy.h"
 #include "lib/provision/environment/environment.h"
-#include "lib/provision/upload/secrecy.h"
 #include "lib/system/file.h"
 
 enum { SEARCHED_BYTES = 1 << 20 }; /* reading checkpoints and long logs would delay each barrier */

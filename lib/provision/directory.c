@@ -15,7 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/provision/ignore.h"
+#include "lib/protocol/ignore.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/child.h"
 #include "lib/system/file.h"

@@ -8,10 +8,10 @@
 
 #include "lib/base/buf.h"
 #include "lib/config/opt.h"
+#include "lib/protocol/secrecy.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/provision/environment/environment.h"
 #include "lib/provision/upload/pack.h"
-#include "lib/provision/upload/secrecy.h"
 
 struct cache_file;
 struct error;

@@ -15,7 +15,7 @@ from typing import Any
 
 from .._group.messages import Mail, Receive
 from . import hooks, transfer
-from .keeper import Entry, Keeper
+from .directory import Entry, Keeper
 from .watch import Watcher, is_shareable
 
 Gather = Callable[[Any], list[Any]]  # returns each rank's JSON value

@@ -1,5 +1,5 @@
 /* Matches the patterns of .gitignore and .dstrainignore files. */
-#include "lib/provision/ignore.h"
+#include "lib/protocol/ignore.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>

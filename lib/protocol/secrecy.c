@@ -1,6 +1,6 @@
 /* Finds the files in a program's directory that give access to hosts, or that may hold secrets. */
 #define _GNU_SOURCE /* memmem, FNM_CASEFOLD */
-#include "lib/provision/upload/secrecy.h"
+#include "lib/protocol/secrecy.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Finds the files in a program's directory that give access to hosts, or that may hold secrets. */
-#ifndef DSTRAIN_LIB_PROVISION_UPLOAD_SECRECY_H
-#define DSTRAIN_LIB_PROVISION_UPLOAD_SECRECY_H
+#ifndef DSTRAIN_LIB_PROTOCOL_SECRECY_H
+#define DSTRAIN_LIB_PROTOCOL_SECRECY_H
 
 #include <stdbool.h>
 #include <stddef.h>

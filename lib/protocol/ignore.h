@@ -1,6 +1,6 @@
 /* Matches the patterns of .gitignore and .dstrainignore files. */
-#ifndef DSTRAIN_LIB_PROVISION_IGNORE_H
-#define DSTRAIN_LIB_PROVISION_IGNORE_H
+#ifndef DSTRAIN_LIB_PROTOCOL_IGNORE_H
+#define DSTRAIN_LIB_PROTOCOL_IGNORE_H
 
 #include <stdbool.h>
 #include <stddef.h>
