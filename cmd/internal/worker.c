@@ -7,11 +7,9 @@
 
 #include "cmd/internal/commands.h"
 #include "lib/base/error.h"
-#include "lib/provision/barrier_secrecy.h"
 #include "lib/system/divert.h"
 #include "lib/system/log.h"
 #include "runtime/agent/cache_lease.h"
-#include "runtime/script/group.h"
 #include "runtime/worker/orphan.h"
 #include "runtime/worker/worker.h"
 
@@ -40,7 +38,6 @@ static int worker(const struct flags *flags)
 
 	ignore_signals();
 	cache_lease_take(getenv("DSTRAIN_RUN"));
-	group_secrecy_set(barrier_secrecy);
 	worker_main(STDIN_FILENO, divert_begin(), &terms, false);
 }
 
@@ -55,7 +52,6 @@ static int orphan(const struct flags *flags)
 		cache_lease_end();
 		return EXIT_FAILED;
 	}
-	group_secrecy_set(barrier_secrecy);
 	worker_main(STDIN_FILENO, out, &terms, true);
 }
 

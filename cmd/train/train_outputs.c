@@ -13,9 +13,9 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/backup_store.h"
+#include "lib/protocol/file_rules.h"
 #include "lib/protocol/output_files.h"
 #include "lib/protocol/snapshot.h"
-#include "lib/provision/directory.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
@@ -53,21 +53,21 @@ static bool is_users(const void *arg, const char *name)
 {
 	const struct train *train = arg;
 	const struct train_snapshot *snapshot = &train->snapshot;
-	SCOPED_FREE char *path = path_join(snapshot->source.directory, name);
-	SCOPED_BUF struct buf content = { 0 };
-	uint64_t bytes;
-	bool is_read;
+	const char *root = snapshot->source.directory;
+	SCOPED_FREE char *path = path_join(root, name);
+	SCOPED(file_rules_release) struct file_rules rules = { 0 };
+	bool in_hidden = name[0] == '.' && strchr(name, '/'); /* out/.hydra/ is the program's */
+	enum secrecy secrecy;
 
 	if (code_snapshot_find(&snapshot->code, name))
 		return !is_overwritten(&snapshot->code, name);
-	if (directory_excludes(snapshot->source.directory, name) && !is_of_checkpoint(path, name))
+	rules = file_rules_open(root, FILE_LOCAL_OUTPUT, false);
+	if ((in_hidden || file_rules_for_name(&rules, name) != FILE_SEND) &&
+	    !is_of_checkpoint(path, name))
 		return true;
-	is_read = file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes > 0 &&
-		  bytes <= SECRET_BYTES &&
-		  file_read(&content, path, SECRET_BYTES, IGNORE_ERROR) == 0;
+	secrecy = secrecy_of_file(&train->files.secrets, root, name, SECRET_BYTES);
 	return snapshot_is_source(name) ||
-	       secrecy_of(&train->files.secrets, snapshot->source.directory, name,
-			  is_read ? &content : NULL) != SECRECY_NONE;
+	       file_rules_for_secrecy(FILE_LOCAL_OUTPUT, secrecy) != FILE_SEND;
 }
 
 static bool shares_files(const struct train *train)

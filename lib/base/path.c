@@ -1,6 +1,7 @@
 /* Splits file names, without accessing the file system. */
 #include "lib/base/path.h"
 
+#include <fnmatch.h>
 #include <string.h>
 #include <strings.h>
 
@@ -71,4 +72,11 @@ bool path_has_extension(const char *path, const char *const *extensions)
 		    strcasecmp(path + length - strlen(*extensions), *extensions) == 0)
 			return true;
 	return false;
+}
+
+bool path_matches(const char *path, const char *const *patterns, int flags)
+{
+	while (*patterns && fnmatch(*patterns, path, flags) != 0)
+		patterns++;
+	return *patterns != NULL;
 }

@@ -16,5 +16,7 @@ const char *path_below(const char *directory, const char *path);
 bool path_has_suffix(const char *path, const char *suffix);
 /* True if the path has one of the NULL-terminated suffixes, in any case, after other text. */
 bool path_has_extension(const char *path, const char *const *extensions);
+/* True if one of the NULL-terminated shell patterns matches, with the `flags` of fnmatch. */
+bool path_matches(const char *path, const char *const *patterns, int flags);
 
 #endif

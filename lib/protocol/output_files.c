@@ -20,6 +20,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/config/opt.h"
+#include "lib/protocol/file_rules.h"
 #include "lib/system/file.h"
 
 #define DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -73,13 +74,6 @@ static bool is_allowed(const char *name)
 	return is_plain(name) && !strstr(name, ".dstrain-");
 }
 
-static bool is_named(const char *name, const char *const *patterns)
-{
-	while (*patterns && fnmatch(*patterns, path_base(name), 0) != 0)
-		patterns++;
-	return *patterns != NULL;
-}
-
 const char *const output_models[] = { "*.pt",	  "*.pth",	   "*.pt.tar",	  "*.pth.tar",
 				      "*.ckpt",	  "*.safetensors", "*model*.bin", "optimizer*.bin",
 				      "*.distcp", "*.onnx",	   "*.gguf",	  "*.h5",
@@ -87,7 +81,7 @@ const char *const output_models[] = { "*.pt",	  "*.pth",	   "*.pt.tar",	  "*.pth
 
 bool output_is_model(const char *name)
 {
-	return is_named(name, output_models);
+	return path_matches(path_base(name), output_models, 0);
 }
 
 bool output_is_log(const char *name)
@@ -95,7 +89,7 @@ bool output_is_log(const char *name)
 	static const char *const logs[] = { "*.log",   "*.out", "*.txt",	"*.csv",
 					    "*.jsonl", "log",	"*.tfevents.*", NULL };
 
-	return is_named(name, logs);
+	return path_matches(path_base(name), logs, 0);
 }
 
 bool output_matches(const char *pattern, const char *name)
@@ -131,44 +125,10 @@ static bool is_on_path(const struct opt_texts *patterns, const char *name)
 	return is;
 }
 
-/* TensorBoard writes to runs/ by default, and so does dstrain. */
-static bool is_run_directory(int dir)
-{
-	return faccessat(dir, "recipe.yaml", F_OK, 0) == 0 &&
-	       faccessat(dir, "hosts.yaml", F_OK, 0) == 0 && faccessat(dir, "lock", F_OK, 0) == 0;
-}
-
-/* True if `base` in `dir` belongs to a tool, such as Python, git, an editor or a model hub. */
-static bool is_of_tool(int dir, const char *base, const struct stat *about)
-{
-	static const char *const files[] = { "*.pyc", ".nfs*", ".*.sw?", NULL };
-	static const char *const directories[] = { "__pycache__",
-						   ".cache",
-						   ".*_cache",
-						   ".git",
-						   ".ipynb_checkpoints",
-						   ".nv",
-						   ".triton",
-						   "torchinductor_*",
-						   "*.egg-info",
-						   "node_modules",
-						   "models--*",
-						   "datasets--*",
-						   NULL };
-	static const char *const marks[] = { "CACHEDIR.TAG", "pyvenv.cfg", "conda-meta" };
-	bool is = is_named(base, S_ISDIR(about->st_mode) ? directories : files);
-
-	for (size_t i = 0; !is && S_ISDIR(about->st_mode) && i < ARRAY_SIZE(marks); i++) {
-		SCOPED_FREE char *mark = path_join(base, marks[i]);
-
-		is = faccessat(dir, mark, F_OK, 0) == 0;
-	}
-	return is;
-}
-
 struct listing {
 	const char *root;
 	const struct opt_texts *patterns;
+	struct file_rules *rules;
 	struct output_files files;
 };
 
@@ -184,12 +144,14 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 
 	if ((!matches && !is_on_path(listing->patterns, name)) || !is_plain(base) ||
 	    fstatat(dir, base, &about, AT_SYMLINK_NOFOLLOW) < 0 ||
-	    (all && is_of_tool(dir, base, &about)))
+	    (!S_ISDIR(about.st_mode) && file_rules_for_name(listing->rules, name) != FILE_SEND))
 		return 0;
 	if (S_ISDIR(about.st_mode)) {
 		SCOPED_FREE char *below = xasprintf("%s/", name);
 
-		status = walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below, err);
+		if (file_rules_for_name(listing->rules, below) == FILE_SEND)
+			status = walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below,
+				      err);
 	} else if (S_ISLNK(about.st_mode) || (matches && S_ISREG(about.st_mode))) {
 		SCOPED_FREE char *target = all && S_ISLNK(about.st_mode)
 						   ? output_link_target(listing->root, name)
@@ -210,7 +172,6 @@ static int walk(struct listing *listing, int fd, const char *below, struct error
 {
 	SCOPED_DIR DIR *dir = fd < 0 ? NULL : fdopendir(fd);
 	struct dirent *entry;
-	bool skipped;
 	int status = 0;
 
 	if (!dir) {
@@ -220,8 +181,7 @@ static int walk(struct listing *listing, int fd, const char *below, struct error
 		file_close(&fd);
 		return status;
 	}
-	skipped = below[0] && is_run_directory(fd);
-	while (!skipped && status == 0 && (entry = readdir(dir))) {
+	while (status == 0 && (entry = readdir(dir))) {
 		SCOPED_FREE char *name = xasprintf("%s%s", below, entry->d_name);
 
 		status = visit(listing, fd, entry->d_name, name, err);
@@ -232,7 +192,9 @@ static int walk(struct listing *listing, int fd, const char *below, struct error
 int output_files_list(struct output_files *out, const char *root, const struct opt_texts *patterns,
 		      struct error *err)
 {
-	struct listing listing = { .root = root, .patterns = patterns };
+	SCOPED(file_rules_release)
+	struct file_rules rules = file_rules_open(root, FILE_OUTPUT, patterns->count > 0);
+	struct listing listing = { .root = root, .patterns = patterns, .rules = &rules };
 
 	if (walk(&listing, open(root, DIRECTORY), "", err) < 0) {
 		output_files_release(&listing.files);

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 struct buf;
@@ -16,8 +17,11 @@ enum secrecy {
 	SECRECY_HOSTS,	     /* the run's hosts file */
 	SECRECY_OTHER_HOSTS, /* has the form of a hosts file */
 	SECRECY_SSH,
-	SECRECY_CREDENTIALS, /* of package indexes; see environment_secrecy */
+	SECRECY_CREDENTIALS, /* of package indexes */
 };
+
+/* Where a file may have the credentials of package indexes. */
+enum credentials { CREDENTIALS_NONE, CREDENTIALS_IN_URLS, CREDENTIALS_THROUGHOUT };
 
 /* Files that the run's settings name, identified so that links to them match. Zeroed is valid. */
 struct secret_files {
@@ -38,7 +42,14 @@ void secret_files_release(struct secret_files *files);
 /* Classifies the file `name` of `directory`. `content` is NULL for a file that is not read. */
 enum secrecy secrecy_of(const struct secret_files *named, const char *directory, const char *name,
 			const struct buf *content);
+/* Likewise, but reads the file if it has at most `limit` bytes. */
+enum secrecy secrecy_of_file(const struct secret_files *named, const char *directory,
+			     const char *name, uint64_t limit);
 bool secrecy_withholds(enum secrecy secrecy);
 const char *secrecy_describe(enum secrecy secrecy); /* NULL for SECRECY_NONE */
+
+enum credentials secrecy_credentials(const char *name);
+bool secrecy_has_credentials(const char *path, enum credentials where);
+void secrecy_redact(struct buf *text); /* removes user names and passwords from HTTP URLs */
 
 #endif

@@ -39,9 +39,6 @@ int directory_list_except(struct directory *out, const char *path, const char *n
  * symbolic links. Skips .git, __pycache__ and what directory_list always skips. */
 int directory_list_input(struct directory *out, const char *path, struct error *err);
 
-/* True if .dstrainignore excludes the file `name` in `path`, or it is a private file of a tool. */
-bool directory_excludes(const char *path, const char *name);
-
 void directory_add(struct directory *directory, char *owned); /* appends a name */
 bool directory_has(const struct directory *directory, const char *name);
 /* True if it has `name`, or a file below the directory `name`. */

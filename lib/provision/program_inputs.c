@@ -15,7 +15,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
-#include "lib/protocol/ignore.h"
+#include "lib/protocol/file_rules.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/provision/upload/provision_files.h"
@@ -27,7 +27,6 @@
 enum {
 	PACK_BYTES = 16 << 20, /* on average; a file of this size travels by itself */
 	NAMED_BYTES = 1 << 20, /* so does one of this size that the user names */
-	LOCK_BYTES = 64 << 20, /* a larger file is data, whatever its name */
 	KEY_BYTES = 16 << 10,  /* a larger file is not searched for a private key */
 };
 
@@ -233,11 +232,10 @@ static enum secrecy classify(const struct sending *sending, const struct pack_fi
 	static const char *const media[] = { ".jpg", ".jpeg", ".png",  ".webp", ".bmp",
 					     ".tif", ".wav",  ".flac", ".mp3",	".npy",
 					     ".npz", ".pt",   NULL };
-	SCOPED_BUF struct buf content = { 0 };
-	bool is_read = file->stamp.bytes <= KEY_BYTES && !path_has_extension(file->name, media) &&
-		       file_read(&content, file->path, KEY_BYTES, IGNORE_ERROR) == 0;
+	bool is_read = file->stamp.bytes <= KEY_BYTES && !path_has_extension(file->name, media);
 
-	return secrecy_of(&sending->files->secrets, "", file->path + 1, is_read ? &content : NULL);
+	return secrecy_of_file(&sending->files->secrets, "", file->path + 1,
+			       is_read ? KEY_BYTES : 0);
 }
 
 static int end_pack(struct sending *sending, struct error *err)
@@ -276,30 +274,16 @@ static int add_file(struct sending *sending, const struct member *member,
 	return ends_pack(file) ? end_pack(sending, err) : 0;
 }
 
-static bool has_credentials(const struct environment *environment, const struct pack_file *file)
-{
-	enum environment_secrecy secrecy = environment_secrecy(environment, file->name);
-	SCOPED_BUF struct buf content = { 0 };
-	size_t length;
-
-	if (secrecy != ENVIRONMENT_REDACT)
-		return secrecy == ENVIRONMENT_OMIT;
-	if (file_read(&content, file->path, LOCK_BYTES, IGNORE_ERROR) < 0)
-		return false;
-	length = content.length;
-	environment_redact(&content);
-	return content.length < length;
-}
-
 /* Code, and files with the credentials of package indexes, are left to provision_add_directory. */
 static int send_member(struct sending *sending, const struct member *member, struct error *err)
 {
 	struct pack_file file = { .path = member->path, .name = member->name };
+	enum credentials where = environment_credentials(&sending->files->environment, file.name);
 	enum secrecy secrecy;
 
 	if (!member->named && code_snapshot_find(sending->code, file.name))
 		return 0;
-	if (!member->named && has_credentials(&sending->files->environment, &file)) {
+	if (!member->named && secrecy_has_credentials(file.path, where)) {
 		directory_add(&sending->inputs->withheld, xstrdup(file.name));
 		return 0;
 	}
@@ -315,7 +299,9 @@ static int send_member(struct sending *sending, const struct member *member, str
 			       path_below(sending->inputs->directory, file.path) ? file.name
 										 : file.path,
 			       secrecy);
-	return secrecy_withholds(secrecy) ? 0 : add_file(sending, member, &file, err);
+	if (file_rules_for_secrecy(FILE_INPUT, secrecy) != FILE_SEND)
+		return 0;
+	return add_file(sending, member, &file, err);
 }
 
 int program_inputs_add(struct program_inputs *inputs, struct provision_files *files,

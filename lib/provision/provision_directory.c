@@ -10,6 +10,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/protocol/file_rules.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/provision/directory.h"
@@ -120,12 +121,13 @@ static int put_link(struct package *package, char *name, const char *path, struc
 static bool admit(struct package *package, const char *name, const struct buf *content)
 {
 	struct provision_files *out = package->out;
-	enum secrecy secrecy = environment_secrecy(&out->environment, name) == ENVIRONMENT_OMIT
-				       ? SECRECY_CREDENTIALS
-				       : secrecy_of(&out->secrets, package->path, name, content);
+	enum secrecy secrecy =
+		environment_credentials(&out->environment, name) == CREDENTIALS_THROUGHOUT
+			? SECRECY_CREDENTIALS
+			: secrecy_of(&out->secrets, package->path, name, content);
 
 	provision_list(out, name, secrecy);
-	return !secrecy_withholds(secrecy);
+	return file_rules_for_secrecy(FILE_UPLOAD, secrecy) == FILE_SEND;
 }
 
 /* Leaves out the credentials of package indexes. */
@@ -135,9 +137,10 @@ static void put_content(struct package *package, const struct code_file *file)
 
 	if (!admit(package, file->name, &file->content))
 		return;
-	if (environment_secrecy(&package->out->environment, file->name) == ENVIRONMENT_REDACT) {
+	if (environment_credentials(&package->out->environment, file->name) ==
+	    CREDENTIALS_IN_URLS) {
 		buf_add(&copy.content, buf_text(&file->content), file->content.length);
-		environment_redact(&copy.content);
+		secrecy_redact(&copy.content);
 		file = &copy;
 	}
 	code_file_put(file, &package->archive);

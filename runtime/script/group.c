@@ -15,6 +15,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
+#include "lib/protocol/file_rules.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "runtime/script/group_coll.h"
@@ -54,8 +55,6 @@ struct reply {
 	struct buf body;
 	int fd; /* passed to the script; -1: none */
 };
-
-static const char *(*classify_file)(const char *directory, const char *name);
 
 static int channel_start(struct group_service *service, int socket, struct error *err);
 
@@ -135,17 +134,26 @@ static void put_layout(const struct net *net, struct buf *out)
 	}
 }
 
-static int put_secrecy(const struct buf *body, struct buf *out, struct error *err)
+/* The body has a directory and names, as texts. `total` is file_rules.requested, and `bytes` limits
+ * the search for secrets. The reply has a line for each name: its action, and its kind of secret.
+ */
+static int classify_files(const struct group_coll *coll, struct buf *out, struct error *err)
 {
-	struct wire wire = wire_reader(body->data, body->length);
-	SCOPED_FREE char *directory = wire_get_text(&wire), *name = wire_get_text(&wire);
-	const char *secret;
+	struct wire wire = wire_reader(coll->body.data, coll->body.length);
+	SCOPED_FREE char *root = wire_get_text(&wire);
+	struct file_rules rules = file_rules_open(root, FILE_SHARING, coll->request.total != 0);
 
-	if (wire.failed || !classify_file)
-		return error_set(err, "cannot check a file for secrets (protocol error)");
-	secret = classify_file(directory, name);
-	buf_addf(out, "%s", secret ? secret : "");
-	return 0;
+	while (wire.left && !wire.failed) {
+		SCOPED_FREE char *name = wire_get_text(&wire);
+		enum secrecy secrecy;
+		enum file_action action =
+			file_rules_examine(&rules, name, coll->request.bytes, &secrecy);
+
+		buf_addf(out, "%u%s\n", action,
+			 secrecy_withholds(secrecy) ? secrecy_describe(secrecy) : "");
+	}
+	file_rules_release(&rules);
+	return wire.failed ? error_set(err, "cannot classify files (protocol error)") : 0;
 }
 
 static void count_direct(struct group_service *service, const struct group_request *request)
@@ -201,7 +209,7 @@ static int channel_run(struct group_channel *channel, struct reply *reply, struc
 		return group_mail_post(service->mail, peer, &coll->body, err);
 	case GROUP_COLLECT: return group_mail_collect(service->mail, &reply->body, err);
 	case GROUP_QUERY: return group_mail_query(service->mail, &coll->body, &reply->body, err);
-	case GROUP_SECRECY: return put_secrecy(&coll->body, &reply->body, err);
+	case GROUP_CLASSIFY: return classify_files(coll, &reply->body, err);
 	default: return channel_collective(channel, &reply->body, err);
 	}
 }
@@ -316,11 +324,6 @@ static int channel_start(struct group_service *service, int socket, struct error
 	file_close(&channel->socket);
 	free(channel);
 	return error_set(err, "cannot start a thread for the process group: %s", strerror(problem));
-}
-
-void group_secrecy_set(const char *(*classify)(const char *directory, const char *name))
-{
-	classify_file = classify;
 }
 
 int group_service_start(struct group_service **out, int socket, struct net *net,

@@ -16,10 +16,6 @@ struct error;
 struct group_service;
 struct net;
 
-/* Sets the function that returns the kind of secret that a file holds, or NULL if the script may
- * share it. Its rules belong to the orchestrator's layers. Call this before any service starts. */
-void group_secrecy_set(const char *(*classify)(const char *directory, const char *name));
-
 /* Serves a connected Unix stream socket until the script closes it. Owns the socket, also after a
  * failure. Borrows the net until group_service_end, and copies `world` with its cost. A net has at
  * most one service at a time. */

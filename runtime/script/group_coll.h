@@ -11,15 +11,15 @@
 
 /* Keep in sync with dstrain/_group/channel.py. */
 enum group_request_kind {
-	GROUP_LAYOUT,  /* reply: this rank, then for each rank the first rank on its host, and
-			  whether it may share memory with this one, as u32 */
-	GROUP_OPEN,    /* reply: the socket of a new channel */
-	GROUP_MAP,     /* reply: the descriptor of `bytes` of memory, which replaces the old one */
-	GROUP_POST,    /* body: a notice for `peer` */
-	GROUP_COLLECT, /* reply: see group_mail_collect */
-	GROUP_QUERY,   /* body and reply: see group_store_query */
-	GROUP_COUNT,   /* the script sent `bytes` directly, in `total` nanoseconds; no reply */
-	GROUP_SECRECY, /* body: a directory and a name, as texts; reply: see group_secrecy_set */
+	GROUP_LAYOUT,	/* reply: this rank, then for each rank the first rank on its host, and
+			   whether it may share memory with this one, as u32 */
+	GROUP_OPEN,	/* reply: the socket of a new channel */
+	GROUP_MAP,	/* reply: the descriptor of `bytes` of memory, which replaces the old one */
+	GROUP_POST,	/* body: a notice for `peer` */
+	GROUP_COLLECT,	/* reply: see group_mail_collect */
+	GROUP_QUERY,	/* body and reply: see group_store_query */
+	GROUP_COUNT,	/* the script sent `bytes` directly, in `total` nanoseconds; no reply */
+	GROUP_CLASSIFY, /* body and reply: see classify_files in group.c */
 
 	/* Collectives. The body lists the members, as u32. */
 	GROUP_SUM,	 /* of the float32 values in `bytes` at offset `total` */

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -92,13 +91,6 @@ void environment_release(struct environment *environment)
 	*environment = (struct environment){ 0 };
 }
 
-static bool matches(const char *name, const char *const *patterns)
-{
-	while (*patterns && fnmatch(*patterns, name, 0) != 0)
-		patterns++;
-	return *patterns;
-}
-
 static bool is_included(const struct environment *environment, const char *name)
 {
 	const struct json *files = json_get(environment->record, "files");
@@ -110,68 +102,12 @@ static bool is_included(const struct environment *environment, const char *name)
 	return false;
 }
 
-enum environment_secrecy environment_secrecy(const struct environment *environment,
-					     const char *name)
+enum credentials environment_credentials(const struct environment *environment, const char *name)
 {
-	static const char *const omitted[] = { ".netrc", "*/.netrc", ".pypirc", "*/.pypirc", NULL };
-	static const char *const redacted[] = {
-		"*requirements*.txt", "*requirements*.in", "*constraints*.txt", "*pyproject.toml",
-		"*uv.toml",	      "*uv.lock",	   "*pylock*.toml",	"*poetry.lock",
-		"*Pipfile*",	      "*pip.conf",	   "*setup.cfg",	NULL
-	};
+	enum credentials usual = secrecy_credentials(name);
 
 	if (!environment->directory)
-		return ENVIRONMENT_PLAIN;
-	if (matches(name, omitted))
-		return ENVIRONMENT_OMIT;
-	return matches(name, redacted) || is_included(environment, name) ? ENVIRONMENT_REDACT
-									 : ENVIRONMENT_PLAIN;
-}
-
-/* Returns the length of `word` at the start of the text, whose characters are `width` bytes apart,
- * or 0 if it is not there. */
-static size_t prefix_length(const char *text, size_t length, const char *word, size_t width)
-{
-	size_t at = 0;
-
-	for (; *word; word++, at += width)
-		if (at >= length || text[at] != *word)
-			return 0;
-	return at;
-}
-
-/* Returns the length of "user:password@" at the start of the text, or 0. */
-static size_t userinfo_length(const char *text, size_t length, size_t width)
-{
-	size_t found = 0;
-
-	for (size_t at = 0; at < length && !strchr("/ \t\r\n\"'", text[at]); at += width)
-		if (text[at] == '@')
-			found = at + width;
-	return found <= length ? found : length;
-}
-
-/* pip and uv also read UTF-16, which PowerShell writes. */
-void environment_redact(struct buf *text)
-{
-	char *data = text->data;
-	size_t length = text->length, kept = 0;
-	size_t width = length >= 2 && (memcmp(data, "\xff\xfe", 2) == 0 ||
-				       memcmp(data, "\xfe\xff", 2) == 0)
-			       ? 2
-			       : 1;
-
-	for (size_t at = 0; at < length;) {
-		size_t scheme = prefix_length(data + at, length - at, "http://", width) +
-				prefix_length(data + at, length - at, "https://", width);
-		size_t copied = scheme && scheme <= length - at ? scheme : 1;
-
-		memmove(data + kept, data + at, copied);
-		kept += copied;
-		at += copied;
-		if (copied > 1)
-			at += userinfo_length(data + at, length - at, width);
-	}
-	text->length = kept;
-	buf_add(text, "", 0);
+		return CREDENTIALS_NONE;
+	return usual == CREDENTIALS_NONE && is_included(environment, name) ? CREDENTIALS_IN_URLS
+									   : usual;
 }

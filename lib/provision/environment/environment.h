@@ -6,7 +6,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct buf;
+#include "lib/protocol/secrecy.h"
+
 struct error;
 struct host;
 struct json;
@@ -36,15 +37,7 @@ int environment_resolve(struct environment *out, const struct environment_query 
 int environment_save(struct environment *environment, const char *run_dir, struct error *err);
 void environment_release(struct environment *environment);
 
-/* Classifies a file of the program's directory, by its relative name, before it is uploaded. */
-enum environment_secrecy {
-	ENVIRONMENT_PLAIN,
-	ENVIRONMENT_REDACT, /* its URLs may contain credentials */
-	ENVIRONMENT_OMIT,   /* it exists to hold credentials */
-};
-enum environment_secrecy environment_secrecy(const struct environment *environment,
-					     const char *name);
-/* Removes the user names and passwords from all HTTP URLs in a text. */
-void environment_redact(struct buf *text);
+/* Like secrecy_credentials, but knows the files that the requirements include. */
+enum credentials environment_credentials(const struct environment *environment, const char *name);
 
 #endif

@@ -7,29 +7,28 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import fnmatch
 import os
-import pathlib
-import posix  # os has the hooks of _files_hooks
+import posix  # os has the hooks
 import socket
 import stat
+import sys
 import threading
-from collections.abc import Iterator
-from typing import Any, NamedTuple
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
 
 from .. import _snapshot
 from .._connection import notify, warn
-from .._group.channel import SECRECY, adopt
+from .._group.channel import adopt
 from .._group.host import CREDENTIALS
 from .._group.messages import Mail
 from . import hooks, transfer
-from .watch import Change, Watcher, is_shareable, stamp
+from .rules import HOLD, SKIP, Rule, Rules
+from .watch import Change, Watcher, stamp
 
 SMALL = 64 << 10  # bytes of a file that is always copied at the barrier
 LARGE = 32 << 20  # bytes of a transfer that is logged
 CHECKPOINTS = (b"PK\3\4", b"\x80")  # the first bytes that torch.save and pickle write
-PRIVATE = (".*", "*.yaml", "*.yml", "*.env", "*.key", "*.pem", "*credential*", "*secret*",
-           "kaggle.json")
+SEARCHED = 1 << 20  # larger files would delay each barrier, so are searched only when they are sent
 GONE, DIRECTORY, LINK, FILE, DEFERRED = range(5)
 
 
@@ -52,24 +51,21 @@ def _open_for_writing() -> set[str]:
     return paths
 
 
-def _is_private(root: str, name: str) -> bool:
-    """Errs on the side of privacy: it ignores the anchors and negations of .dstrainignore."""
-    patterns = list(PRIVATE)
-    for directory in pathlib.PurePath(root, name).parents:
-        with contextlib.suppress(OSError), open(posix.open(directory / ".dstrainignore", 0),
-                                                errors="replace") as file:
-            patterns += [line.strip().replace("**/", "").strip("/") for line in file]
-    return any(fnmatch.fnmatch(f"/{name}/", f"*/{pattern}/*") for pattern in patterns)
+def _is_inside(name: str) -> bool:
+    return {"", ".", ".."}.isdisjoint(name.split("/"))
 
 
-class Keeper:
+class SharedDirectory:
     """Keeps one directory up to date. Other threads fetch files for readers, and serve hosts."""
 
-    def __init__(self, mail: Mail, root: str, is_copy: bool, watcher: Watcher) -> None:
-        self._root, self._is_copy, self._watcher = root, is_copy, watcher
+    def __init__(self, mail: Mail, watcher: Watcher, is_copy: bool) -> None:
+        self._root = watcher.root
+        self._watcher = watcher
+        self._is_copy = is_copy
         self._port = transfer.Port(mail)
-        self._channel = mail.channel.open()
+        self._search = Rules(mail.channel.open(), self._root)  # may be busy with a large file
         self._address = f"dstrain-files-{os.urandom(16).hex()}"
+        self._temporary = os.path.join(self._root, "." + self._address)
         self._lock = threading.Lock()
         self._written: set[str] = set()  # by this host
         self._offered: set[str] = set()  # served like those, but other hosts may replace them
@@ -83,47 +79,47 @@ class Keeper:
         adopt(listener, ticks=False)
         listener.bind("\0" + self._address)
         listener.listen(socket.SOMAXCONN)
-        threading.Thread(target=self._answer, args=(listener,), name="dstrain-fetch",
+        threading.Thread(target=self._serve_readers, args=(listener,), name="dstrain-fetch",
                          daemon=True).start()
-        threading.Thread(target=transfer.serve,
-                         args=(transfer.Port(mail), self._find, self._refusal),
+        threading.Thread(target=transfer.serve, args=(transfer.Port(mail), self._send),
                          name="dstrain-serve", daemon=True).start()
 
     def _path(self, name: str) -> str:
         return os.path.join(self._root, self._aside.get(name, name))
 
-    def _find(self, name: str) -> tuple[str, int | None]:
-        serves = name in self._written or name in self._offered
-        return self._path(name) if serves else "", self._watcher.known(name)
+    def _send(self, stream: transfer.Stream, name: str, patient: bool) -> transfer.Result:
+        def refusal() -> str:
+            rule = self._search.classify([name], sys.maxsize)[name]
+            if rule.secret:
+                return f"it is secret ({rule.secret})"
+            return "its directory is no longer shared" if rule.action == SKIP else ""
 
-    def _refusal(self, name: str) -> str:
-        """Returns why a file must stay on this host, or "". The worker has the upload's rules."""
-        texts = map(os.fsencode, (self._root, name))
-        body = b"".join(len(text).to_bytes(4, "little") + text for text in texts)
-        kind = self._channel.request(SECRECY, body).decode()
-        return kind and f"it is secret ({kind})"
+        if name not in self._written and name not in self._offered:
+            return None
+        return transfer.send(stream, self._path(name), self._watcher.known(name), patient, refusal)
 
-    def _withholds(self, entry: Entry) -> bool:
-        refusal = self._refusal(entry.name) if entry.kind in (FILE, DEFERRED) else ""
-        if refusal and entry.name not in self._withheld:
-            self._withheld.add(entry.name)
-            warn(f"not sharing '{entry.name}' with other hosts, because {refusal}; if other ranks "
-                 "need it, broadcast its contents")
-        return bool(refusal)
+    def _classify(self, names: Collection[str]) -> dict[str, Rule]:
+        """Warns of secrets, and omits the other skipped names."""
+        rules = self._watcher.rules.classify(names, SEARCHED, requested=self._is_copy)
+        for name, rule in rules.items():
+            if rule.secret and name not in self._withheld:
+                self._withheld.add(name)
+                warn(f"not sharing '{name}' with other hosts, because it is secret "
+                     f"({rule.secret}); if other ranks need it, broadcast its contents")
+        return {name: rule for name, rule in rules.items() if rule.action != SKIP or rule.secret}
 
-    def _defers(self, name: str, size: int, rewritten: bool) -> bool:
+    def _defers(self, name: str, size: int, rewritten: bool, is_held: bool) -> bool:
         """Checkpoints and logs are rarely read, and only through functions that have hooks. The
         user's settings leave this machine only if the script reads them."""
         start = b""
         with contextlib.suppress(OSError), open(posix.open(self._path(name), 0), "rb") as file:
             start = file.read(16)
-        if not self._is_copy and (rewritten or start.startswith(b"-----BEGIN")
-                                  or _is_private(self._root, name)):
+        if not self._is_copy and (is_held or rewritten or start.startswith(b"-----BEGIN")):
             return True
         return size > SMALL and (rewritten or name.endswith(".safetensors")
                                  or start.startswith(CHECKPOINTS))
 
-    def _describe(self, name: str, change: Change) -> Entry | None:
+    def _describe(self, name: str, change: Change, rule: Rule) -> Entry | None:
         status = change.status
         if _snapshot.current and _snapshot.current.find(self._path(name)):
             return None  # the user has edited the code
@@ -132,22 +128,26 @@ class Keeper:
         if stat.S_ISDIR(status.st_mode):
             return Entry(name, DIRECTORY, 0, status.st_mtime_ns)
         if stat.S_ISREG(status.st_mode):
-            kind = DEFERRED if self._defers(name, status.st_size, change.existed) else FILE
-            return Entry(name, kind, status.st_size, status.st_mtime_ns)
-        parent, target = os.path.dirname(self._path(name)), hooks.link_target(self._path(name))
+            defers = self._defers(name, status.st_size, change.existed, rule.action == HOLD)
+            return Entry(name, DEFERRED if defers else FILE, status.st_size, status.st_mtime_ns)
+        parent = os.path.dirname(self._path(name))
+        target = hooks.link_target(self._path(name))
         target = target and os.path.relpath(os.path.join(parent, target), self._root)
-        return Entry(name, LINK, 0, status.st_mtime_ns, target) if is_shareable(target) else None
+        return Entry(name, LINK, 0, status.st_mtime_ns, target) if _is_inside(target) else None
 
     def offer(self, names: list[str]) -> list[Entry]:
         """Only names that the watcher knows are inside the directory."""
-        self._offered = {name for name in names if self._watcher.known(name)}
-        entries = (self._describe(name, Change(self._watcher.status(name), existed=True))
-                   for name in self._offered)
-        return [entry for entry in entries if entry and not self._withholds(entry)]
+        rules = self._classify([name for name in names if self._watcher.known(name)])
+        self._offered = set(rules)
+        entries = (self._describe(name, Change(self._watcher.status(name), existed=True), rule)
+                   for name, rule in rules.items() if not rule.secret)
+        return [entry for entry in entries if entry]
 
     def announce(self) -> list[Entry]:
         with self._lock:
-            self._fresh = self._watcher.changes()
+            changes = self._watcher.changes()
+            rules = self._classify(changes)
+            self._fresh = {name: changes[name] for name in rules}
             moved = [name for name in self._fresh if hooks.is_placeholder(self._path(name))
                      and name not in self._pending]
             entries = []
@@ -157,12 +157,12 @@ class Keeper:
                 self._placed.pop(name, None)
                 if self._pending.pop(name, None) and moved and not change.status:
                     continue  # another program moved the placeholder; the only copy must stay
-                entry = self._describe(name, change)
+                entry = self._describe(name, change, rules[name])
                 if entry and entry.kind > DIRECTORY:
                     self._written.add(name)
                 else:
                     self._written.discard(name)
-                if entry and not self._withholds(entry):
+                if entry and not rules[name].secret:
                     entries.append(entry)
             return entries
 
@@ -198,11 +198,9 @@ class Keeper:
                 posix.mkdir(path)
                 posix.utime(path, ns=(time_ns, time_ns))
 
-    def _temporary(self) -> str:
-        return os.path.join(self._root, "." + self._address)
-
     def _place(self, owner: int, entry: Entry) -> None:
-        name, (parent, base) = entry.name, os.path.split(entry.name)
+        name = entry.name
+        parent, base = os.path.split(name)
         self._make_directory(parent, entry.time_ns)
         if (not self._is_copy and self._watcher.status(name) and name not in self._aside
                 and not self._is_placed(name) and not hooks.is_placeholder(self._path(name))):
@@ -213,9 +211,9 @@ class Keeper:
                   if entry.kind == LINK else hooks.PLACEHOLDER + self._address)
         with self._changing(name, entry.time_ns) as path:
             with contextlib.suppress(FileNotFoundError):
-                posix.unlink(self._temporary())
-            posix.symlink(target, self._temporary())
-            posix.rename(self._temporary(), path)
+                posix.unlink(self._temporary)
+            posix.symlink(target, self._temporary)
+            posix.rename(self._temporary, path)
         self._pending.pop(name, None)
         if entry.kind != LINK:
             self._pending[name] = owner, entry
@@ -233,14 +231,23 @@ class Keeper:
                 and (self._is_copy or self._is_placed(name))):
             self._remove(name)
 
-    def apply(self, entries: list[tuple[int, Entry]], defers: bool) -> list[Any]:
+    def _permitted(self, entries: list[tuple[int, Entry]]) -> list[tuple[int, Entry]]:
+        """Keeps other hosts out of skipped directories, and inside the working directory."""
+        names = {name for _, e in entries for name in (e.name, e.target) if _is_inside(name)}
+        names -= self._watcher.rules.skipped(names)
+        return [(owner, e) for owner, e in entries if {e.name, e.target or e.name} <= names]
+
+    def apply(self, entries: list[tuple[int, Entry]],
+              defers: bool) -> tuple[dict[str, str], list[str]]:
         """Takes the changes of other hosts. Returns the aliases, and the newly outdated files."""
+        entries = self._permitted(entries)
         with self._lock:
             for name in sorted((e.name for _, e in entries if e.kind == GONE), reverse=True):
                 self._delete(name)
             wanted: dict[int, list[str]] = collections.defaultdict(list)
             latest = {e.name: (owner, e) for owner, e in reversed(entries) if e.kind != GONE}
-            outdated, in_use = [], _open_for_writing()
+            outdated = []
+            in_use = _open_for_writing()
             for name, (owner, entry) in sorted(latest.items()):
                 try:
                     if entry.kind == DIRECTORY:
@@ -248,7 +255,8 @@ class Keeper:
                     elif (name in self._written or self._is_changed(name)
                           or self._path(name) in in_use):
                         self._contested.add(name)
-                        outdated += [] if name in self._fresh else [self._path(name)]
+                        if name not in self._fresh:
+                            outdated.append(self._path(name))
                     else:
                         self._place(owner, entry)
                         if entry.kind == FILE or (entry.kind == DEFERRED and not defers):
@@ -257,30 +265,31 @@ class Keeper:
                     warn(f"cannot provide '{name}', which rank {owner} wrote: {error}")
             for owner, names in wanted.items():
                 self._fetch(owner, names, patient=not defers)  # a reader will learn of failures
-            return [{os.path.join(self._root, n): self._path(n) for n in self._aside}, outdated]
+            return {os.path.join(self._root, n): self._path(n) for n in self._aside}, outdated
 
     def _fetch(self, owner: int, names: list[str], patient: bool) -> str:
         """Replaces placeholders. Returns the reason for a failure, or ""."""
-        size, problem = sum(self._pending[name][1].size for name in names), ""
+        size = sum(self._pending[name][1].size for name in names)
+        problem = ""
         if size >= LARGE:
             what = f"'{names[0]}'" if len(names) == 1 else f"{len(names)} files"
             notify(f"copying {what} ({size >> 20} MiB) from rank {owner}")
         try:
-            for name, result in transfer.fetch(self._port, owner,
-                                               dict.fromkeys(names, self._temporary()), patient):
+            results = transfer.fetch(self._port, owner, names, self._temporary, patient)
+            for name, result in zip(names, results):
                 if isinstance(result, str):
                     problem = result
                 elif not self._is_placed(name):  # the script has overwritten it meanwhile
                     del self._pending[name]
                 elif result:
-                    self._install(name, result[1])
+                    self._install(name, result.time_ns)
                 else:
                     self._remove(name)
                     notify(f"rank {owner} deleted or renamed '{name}' before it was copied")
         except (OSError, RuntimeError) as error:
             problem = str(error)
         with contextlib.suppress(OSError):
-            posix.unlink(self._temporary())
+            posix.unlink(self._temporary)
         return problem
 
     def _install(self, name: str, time_ns: int) -> None:
@@ -289,7 +298,7 @@ class Keeper:
         with open(posix.open(self._path(".dstrain-received"), flags, 0o600), "wb") as received:
             received.write(os.fsencode(f"{time_ns} {name}\n"))
         with self._changing(name) as path:
-            posix.rename(self._temporary(), path)
+            posix.rename(self._temporary, path)
         del self._pending[name]
 
     def _provide(self, path: str) -> str:
@@ -304,7 +313,7 @@ class Keeper:
                     break
             return problem
 
-    def _answer(self, listener: socket.socket) -> None:
+    def _serve_readers(self, listener: socket.socket) -> None:
         """Fetches files for the hooks of any process on this host."""
         while True:
             with contextlib.suppress(OSError), listener.accept()[0] as sock:
@@ -320,4 +329,4 @@ class Keeper:
             if self._is_placed(name):
                 self._remove(name)
         with contextlib.suppress(OSError):
-            posix.unlink(self._temporary())
+            posix.unlink(self._temporary)

@@ -6,7 +6,6 @@ collective and after the script has ended, when Python cannot start threads.
 
 from __future__ import annotations
 
-import functools
 import io
 import itertools
 import json
@@ -15,7 +14,7 @@ import posix
 import queue
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import NamedTuple, Union
 
 import torch
 
@@ -26,22 +25,32 @@ from .watch import stamp
 KEY = 1 << 56  # apart from the keys of groups
 REQUEST, DONE, FIRST_REPLY = range(3)  # tags
 CHUNK = 1 << 20
-QUIET_S, PATIENCE_S = 1.0, 60.0  # a file that has changed since the barrier must come to rest
+QUIET_S = 1.0  # a file that has changed since the barrier must come to rest
+PATIENCE_S = 60.0
 CHANGING = "it is still being written"
 
 _numbers = itertools.count(KEY)
 _tags = itertools.count(FIRST_REPLY)
 
 
-class Port(Messages):
+class Sent(NamedTuple):
+    mode: int
+    time_ns: int
+
+
+Result = Union[Sent, str, None]  # of a file: a success, the reason for a failure, or None if gone
+
+
+class Port:
     """Sends and receives bytes on the calling thread. Serves one thread at a time."""
 
     def __init__(self, mail: Mail) -> None:
-        super().__init__(mail, KEY, range(len(mail.hosts)))
+        self._mail = mail
+        self._messages = Messages(mail, KEY, range(len(mail.hosts)))
 
-    def put(self, peer: int, tag: int, data: Any) -> None:
+    def put(self, peer: int, tag: int, data: bytearray) -> None:
         number = next(_numbers)
-        self._transfer(True, peer, number, torch.frombuffer(bytearray(data), dtype=torch.uint8))
+        self._messages.transfer(True, peer, number, torch.frombuffer(data, dtype=torch.uint8))
         self._mail.post(peer, "envelope", KEY, tag, number, len(data))
 
     def get(self, peer: int | None, tag: int) -> tuple[int, bytearray]:
@@ -57,38 +66,46 @@ class Port(Messages):
                 if peer in self._mail.exits and self._mail.cancel(KEY, tag, receive):
                     raise ConnectionError(f"rank {peer} has exited") from None
         data = bytearray(size)
-        self._transfer(False, sender, number, torch.frombuffer(data, dtype=torch.uint8))
+        self._messages.transfer(False, sender, number, torch.frombuffer(data, dtype=torch.uint8))
         return sender, data
 
 
 class Stream:
-    """A sequence of JSON values and blocks of bytes, sent in messages of about CHUNK bytes."""
+    """The blocks of files, each file followed by its result, in messages of about CHUNK bytes."""
 
     def __init__(self, port: Port, peer: int, tag: int) -> None:
-        self._port, self._peer, self._tag = port, peer, tag
-        self._output, self._input = bytearray(), io.BytesIO()
+        self._port = port
+        self._peer = peer
+        self._tag = tag
+        self._output = bytearray()
+        self._input = io.BytesIO()
 
-    def write(self, value: Any, block: bytes = b"") -> None:
-        self._output += json.dumps([value, len(block)]).encode() + b"\n" + block
+    def write(self, item: bytes | Result) -> None:
+        if isinstance(item, bytes):
+            self._output += b"%d\n" % len(item) + item
+        else:
+            self._output += json.dumps(item).encode() + b"\n"
         if len(self._output) >= CHUNK:
             self.flush()
 
     def flush(self) -> None:
         if self._output:
             self._port.put(self._peer, self._tag, self._output)
-            self._output.clear()
+            self._output = bytearray()
 
-    def read(self) -> tuple[Any, bytes]:
+    def read(self) -> bytes | Result:
         while not (line := self._input.readline()):
             self._input = io.BytesIO(self._port.get(self._peer, self._tag)[1])
-        value, length = json.loads(line)
-        return value, self._input.read(length)
+        value: int | list[int] | str | None = json.loads(line)
+        if isinstance(value, int):
+            return self._input.read(value)
+        return Sent(*value) if isinstance(value, list) else value
 
 
-def _send(stream: Stream, path: str, expected: int | None, patient: bool,
-          refusal: Callable[[], str]) -> Any:
-    """Writes a file's blocks. Returns its mode and time, why it failed, or None if it is gone."""
-    deadline = time.monotonic() + PATIENCE_S * patient
+def send(stream: Stream, path: str, expected: int | None, patient: bool,
+         refusal: Callable[[], str]) -> Result:
+    """Writes a file's blocks, unless `refusal` returns a reason. `expected` is its latest stamp."""
+    deadline = time.monotonic() + (PATIENCE_S if patient else 0)
     try:
         while (found := stamp(posix.lstat(path))) != expected:
             if time.monotonic() >= deadline:
@@ -101,8 +118,8 @@ def _send(stream: Stream, path: str, expected: int | None, patient: bool,
             while stamp(status := os.fstat(file.fileno())) == expected:
                 block = file.read(CHUNK)
                 if not block and stamp(os.fstat(file.fileno())) == expected:
-                    return [status.st_mode & 0o777, status.st_mtime_ns]
-                stream.write(True, block)
+                    return Sent(status.st_mode & 0o777, status.st_mtime_ns)
+                stream.write(block)
         return CHANGING
     except FileNotFoundError:
         return None
@@ -110,47 +127,43 @@ def _send(stream: Stream, path: str, expected: int | None, patient: bool,
         return error.strerror
 
 
-def serve(port: Port, find: Callable[[str], tuple[str, int | None]],
-          refusal: Callable[[str], str]) -> None:
-    """Answers requests. `find` returns the path and the announced stamp of a name, and `refusal`
-    the reason not to send it, if any."""
+def serve(port: Port, send_file: Callable[[Stream, str, bool], Result]) -> None:
     while True:
         try:
             peer, request = port.get(None, REQUEST)
             tag, names, patient = json.loads(request)
             stream = Stream(port, peer, tag)
             for name in names:
-                stream.write(_send(stream, *find(name), patient, functools.partial(refusal, name)))
+                stream.write(send_file(stream, name, patient))
             stream.flush()
         except (OSError, RuntimeError):  # the worker has ended the service
             return
 
 
-def _receive(stream: Stream, path: str) -> Any:
-    """Returns _send's result. Takes all blocks from the stream, even if they cannot be written."""
-    value, block = stream.read()
+def _receive(stream: Stream, path: str) -> Result:
+    """Takes all blocks from the stream, even if they cannot be written."""
+    item = stream.read()
     try:
         with open(posix.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-            while value is True:
-                file.write(block)
-                value, block = stream.read()
-        if isinstance(value, list):
-            posix.chmod(path, value[0] & 0o777)
-            posix.utime(path, ns=(value[1], value[1]))
-        return value
+            while isinstance(item, bytes):
+                file.write(item)
+                item = stream.read()
+        if isinstance(item, Sent):
+            posix.chmod(path, item.mode & 0o777)
+            posix.utime(path, ns=(item.time_ns, item.time_ns))
+        return item
     except ConnectionError:
         raise
     except OSError as error:
-        while value is True:
-            value, _ = stream.read()
+        while isinstance(item, bytes):
+            item = stream.read()
         return f"this host cannot store it: {error.strerror}"
 
 
-def fetch(port: Port, owner: int, paths: dict[str, str],
-          patient: bool) -> Iterator[tuple[str, Any]]:
-    """Writes the owner's files to the paths given for their names. Yields names and results."""
+def fetch(port: Port, owner: int, names: list[str], path: str, patient: bool) -> Iterator[Result]:
+    """Writes each of the owner's files to `path` in turn."""
     tag = next(_tags)
-    port.put(owner, REQUEST, json.dumps([tag, list(paths), patient]).encode())
+    port.put(owner, REQUEST, bytearray(json.dumps([tag, names, patient]), "ascii"))
     stream = Stream(port, owner, tag)
-    for name, path in paths.items():
-        yield name, _receive(stream, path)
+    for _ in names:
+        yield _receive(stream, path)

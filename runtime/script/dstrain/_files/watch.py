@@ -5,16 +5,19 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import os
-import posix  # os has the hooks of _files_hooks
+import posix  # os has the hooks
 import stat
 import struct
 from typing import NamedTuple
 
+from .rules import Rules
+
 EVENT = struct.Struct("=iIII")  # struct inotify_event, without the name
-MODIFY, ATTRIB, CLOSE_WRITE, MOVE, CREATE, DELETE = 0x2, 0x4, 0x8, 0xC0, 0x100, 0x200
-OVERFLOW, IS_DIRECTORY = 0x4000, 0x40000000
-SKIPPED = ("__pycache__", ".git")
-SKIPPED_WITH = ({"pyvenv.cfg"}, {"conda-meta"}, {"recipe.yaml", "hosts.yaml", "lock"})  # entries
+MODIFY = 0x2
+ATTRIB = 0x4
+WATCHED = 0x3CE  # these two, and IN_CLOSE_WRITE, IN_MOVE, IN_CREATE and IN_DELETE
+OVERFLOW = 0x4000
+IS_DIRECTORY = 0x40000000
 
 
 class Change(NamedTuple):
@@ -31,29 +34,28 @@ def stamp(status: os.stat_result | None) -> int | None:
     return hash((status.st_ino, status.st_size, status.st_mtime_ns, status.st_mode))
 
 
-def is_shareable(name: str) -> bool:
-    return not any(part in ("", ".", "..", *SKIPPED) or part.startswith(".dstrain-")
-                   for part in name.split("/"))
-
-
 class Watcher:
-    """Names are relative to the root. Symbolic links are not followed."""
+    """Names are relative to the root. Symbolic links and skipped directories are not entered."""
 
-    def __init__(self, root: str, since: float) -> None:
+    def __init__(self, root: str, rules: Rules, since: float) -> None:
         """Files that changed after the time `since` are the first changes."""
-        self._root, self._since = root, since
+        self.root = root
+        self.rules = rules
+        self._since = since
         self._libc = ctypes.CDLL(None)
         self._inotify = self._libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         self._watches: dict[int, str] = {}
         self._tree: dict[str, dict[str, int]] = {}  # the stamps of each directory's entries
         self._changes: dict[str, Change] = {}
+        self._unscanned: set[str] = set()  # directories
         self.polls = False  # some changes cause no event
         self._scan("")
+        self._descend()
         self._since = 0
 
     def status(self, name: str) -> os.stat_result | None:
         try:
-            return posix.lstat(os.path.join(self._root, name))
+            return posix.lstat(os.path.join(self.root, name))
         except OSError:
             return None
 
@@ -65,25 +67,31 @@ class Watcher:
     def accept(self, name: str) -> None:
         """Makes a file's present state not count as a change."""
         parent, base = os.path.split(name)
-        entries, new = self._tree.setdefault(parent, {}), stamp(self.status(name))
+        entries = self._tree.setdefault(parent, {})
+        new = stamp(self.status(name))
         if new is None:
             entries.pop(base, None)
         else:
             entries[base] = new
 
     def _scan(self, directory: str) -> None:
-        path, bases = os.path.join(self._root, directory), set()
+        path = os.path.join(self.root, directory)
+        bases = set()
         with contextlib.suppress(OSError):
-            watch = self._libc.inotify_add_watch(self._inotify, os.fsencode(path), MODIFY | ATTRIB
-                                                 | CLOSE_WRITE | MOVE | CREATE | DELETE)
+            watch = self._libc.inotify_add_watch(self._inotify, os.fsencode(path), WATCHED)
             bases = set(posix.listdir(path))
             self._watches[watch] = directory
             self.polls |= watch < 0
-        if directory and any(entries <= bases for entries in SKIPPED_WITH):
-            self._tree.pop(directory, None)
-            return
         for base in bases.union(self._tree.setdefault(directory, {})):
             self._examine(directory, base)
+
+    def _descend(self) -> None:
+        """Needs one request to the worker for each level of the tree."""
+        while self._unscanned:
+            level = {name for name in self._unscanned if self.known(name) == 0}
+            self._unscanned.clear()
+            for directory in level - self.rules.skipped(level):
+                self._scan(directory)
 
     def _forget(self, directory: str) -> None:
         for base in self._tree.pop(directory, ()):
@@ -98,17 +106,19 @@ class Watcher:
 
     def _examine(self, directory: str, base: str, written: bool = False) -> None:
         """`written` reveals a change within the resolution of the modification time."""
-        entries, name = self._tree.get(directory), os.path.join(directory, base)
-        if entries is None or not is_shareable(base):
+        entries = self._tree.get(directory)
+        if entries is None:
             return
+        name = os.path.join(directory, base)
         status = self.status(name)
-        old, new = entries.pop(base, None), stamp(status)
+        old = entries.pop(base, None)
+        new = stamp(status)
         if new is not None:
             entries[base] = new
         if (old != new or (written and new)) and (not status or self._is_recent(status)):
             self._changes[name] = Change(status, old is not None)
         if new == 0:
-            self._scan(name)
+            self._unscanned.add(name)
         else:
             self._forget(name)
 
@@ -118,7 +128,8 @@ class Watcher:
         lost = self.polls
         with contextlib.suppress(OSError):  # no more events
             while True:
-                data, at = os.read(self._inotify, 1 << 16), 0
+                data = os.read(self._inotify, 1 << 16)
+                at = 0
                 while at < len(data):
                     watch, mask, _, length = EVENT.unpack_from(data, at)
                     at += EVENT.size + length
@@ -133,7 +144,9 @@ class Watcher:
         events = self._events()
         if events is None:
             self._scan("")
-        for (directory, base), mask in (events or {}).items():
-            self._examine(directory, base, bool(mask & MODIFY))
+        else:
+            for (directory, base), mask in events.items():
+                self._examine(directory, base, bool(mask & MODIFY))
+        self._descend()
         changes, self._changes = self._changes, {}
         return changes

@@ -17,7 +17,7 @@ from torch import Tensor
 from .._torch.tensors import pin
 
 # Request types, as in runtime/script/group_coll.h.
-LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, SECRECY = range(8)
+LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, CLASSIFY = range(8)
 SUM, BROADCAST, BARRIER, EXCHANGE = range(8, 12)
 REQUEST, REPLY, TRANSFER = struct.Struct("=IIQQQQ"), struct.Struct("=QQ"), struct.Struct("<QQQQ")
 ALIGNMENT = 64  # of tensors in shared memory

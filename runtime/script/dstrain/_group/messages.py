@@ -192,7 +192,7 @@ class Messages:
         self._channels: dict[bool, Channel] = {}
         self._numbers = itertools.count(key + (1 << 39))  # apart from the group's collectives
 
-    def _transfer(self, sends: bool, peer: int, number: int, tensor: Tensor) -> None:
+    def transfer(self, sends: bool, peer: int, number: int, tensor: Tensor) -> None:
         """Needs no timeout: the other worker takes part without its script."""
         if sends not in self._channels:
             self._channels[sends] = self._mail.channel.open()
@@ -208,7 +208,7 @@ class Messages:
         peer, number = self._ranks[member], next(self._numbers)
 
         def action() -> None:
-            self._transfer(True, peer, number, tensor)
+            self.transfer(True, peer, number, tensor)
             self._mail.post(peer, "envelope", self._key, tag, number, size_of(tensor))
 
         job = Job(action, [tensor])
@@ -224,13 +224,13 @@ class Messages:
         def action() -> None:
             peer, number, size = matched[0]
             if size == size_of(tensor):
-                self._transfer(False, peer, number, tensor)
+                self.transfer(False, peer, number, tensor)
                 return
             count, rest = divmod(size, tensor.element_size())
             if size > size_of(tensor) or rest or not tensor.is_contiguous():
                 raise RuntimeError(f"recv failed: rank {peer} sent {size} bytes, but the tensor "
                                    f"has {size_of(tensor)}")
-            self._transfer(False, peer, number, tensor.detach().view(-1)[:count])
+            self.transfer(False, peer, number, tensor.detach().view(-1)[:count])
 
         def deliver(envelope: Envelope) -> None:
             matched.append(envelope)
