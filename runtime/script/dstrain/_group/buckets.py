@@ -7,75 +7,18 @@ until its last tensor is freed. It is a memfd, which needs no space in /dev/shm.
 from __future__ import annotations
 
 import contextlib
-import ctypes
-import mmap
-import os
-import threading
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import torch
-from torch import Tensor
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from .._patch import untraced
+from .._torch.tensors import untraced
+from .arenas import Arena, live_arenas, new_arena
 from .channel import Channel, aligned, is_plain, size_of
 
 ARENAS = 16  # each takes three descriptors and a thread; further models are copied
-MAP_FIXED = 0x10
-_mmap = ctypes.CDLL(None).mmap
-
-
-class Arena(mmap.mmap):
-    """The buckets of one model. Their tensors own it, and the worker unmaps it with the channel."""
-
-    channel: Channel
-    lock: threading.Lock  # held during a request, and forever after one has failed
-    descriptor: int
-    address: int
-
-
-_arenas: list[weakref.ref[Arena]] = []
-
-
-def _new_arena(parent: Channel, size: int) -> Arena:
-    channel = parent.open(ticks=True)
-    descriptor = channel.allocate(size)
-    os.set_inheritable(descriptor, False)
-    weakref.finalize(channel, os.close, descriptor).atexit = False
-    arena = Arena(descriptor, 0)
-    arena.channel, arena.lock, arena.descriptor = channel, threading.Lock(), descriptor
-    arena.address = ctypes.addressof(ctypes.c_char.from_buffer(arena))
-    _arenas[:] = [*(ref for ref in _arenas if ref() is not None), weakref.ref(arena)]
-    return arena
-
-
-def _live_arenas() -> list[Arena]:
-    return [arena for arena in [ref() for ref in _arenas[:]] if arena is not None]
-
-
-def _make_private() -> None:
-    """Keeps a forked child's writes from the parent's gradients."""
-    for arena in _live_arenas():
-        _mmap(ctypes.c_void_p(arena.address), ctypes.c_size_t(len(arena)),
-              mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_PRIVATE | MAP_FIXED, arena.descriptor,
-              ctypes.c_long(0))
-
-
-os.register_at_fork(after_in_child=_make_private)
-
-
-@contextlib.contextmanager
-def shared(tensor: Tensor) -> Iterator[tuple[Channel | None, int]]:
-    """Yields an idle channel whose memory contains the tensor, or None, and the tensor's offset."""
-    for arena in _live_arenas() if is_plain(tensor) else ():
-        offset = tensor.data_ptr() - arena.address
-        if 0 <= offset <= len(arena) - size_of(tensor) and arena.lock.acquire(blocking=False):
-            yield arena.channel, offset
-            arena.lock.release()
-            return
-    yield None, 0
 
 
 class Allocator(TorchDispatchMode):
@@ -93,9 +36,9 @@ class Allocator(TorchDispatchMode):
                 or result.dtype != torch.float32 or result.dim() != 1
                 or not 0 < size_of(result) <= self._size - self._used):
             return result
-        if self._arena is None and len(_live_arenas()) < ARENAS:
+        if self._arena is None and len(live_arenas()) < ARENAS:
             with contextlib.suppress(OSError, RuntimeError):  # out of descriptors or addresses
-                self._arena = _new_arena(self._parent, self._size)
+                self._arena = new_arena(self._parent, self._size)
         if self._arena is None:
             return result
         offset, self._used = self._used, self._used + aligned(size_of(result))

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import torch
 from torch import Tensor
 
-from .buckets import shared
+from .arenas import shared
 from .channel import (
     BARRIER,
     BROADCAST,
