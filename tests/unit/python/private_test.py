@@ -91,7 +91,7 @@ class MissingNameTest(unittest.TestCase):
 
     def test_an_optional_feature_warns_once_and_only_when_it_is_used(self):
         with contextlib.redirect_stderr(io.StringIO()) as log, \
-                without("profiler", torch.autograd, "_profiler_enabled"):
+                without("profiler", torch._C._autograd, "_profiler_enabled"):
             self.assertEqual(log.getvalue(), "")
             self.assertFalse(private.usable("profiler") or private.usable("profiler"))
         self.assertEqual(log.getvalue().count("_profiler_enabled"), 1)

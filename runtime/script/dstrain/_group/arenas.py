@@ -36,7 +36,9 @@ def new_arena(parent: Channel, size: int) -> Arena:
     os.set_inheritable(descriptor, False)
     weakref.finalize(channel, os.close, descriptor).atexit = False
     arena = Arena(descriptor, 0)
-    arena.channel, arena.lock, arena.descriptor = channel, threading.Lock(), descriptor
+    arena.channel = channel
+    arena.lock = threading.Lock()
+    arena.descriptor = descriptor
     arena.address = ctypes.addressof(ctypes.c_char.from_buffer(arena))
     _arenas[:] = [*(ref for ref in _arenas if ref() is not None), weakref.ref(arena)]
     return arena
@@ -60,7 +62,9 @@ os.register_at_fork(after_in_child=_make_private)
 @contextlib.contextmanager
 def shared(tensor: Tensor) -> Iterator[tuple[Channel | None, int]]:
     """Yields an idle channel whose memory contains the tensor, or None, and the tensor's offset."""
-    for arena in live_arenas() if is_plain(tensor) else ():
+    for arena in live_arenas():
+        if not is_plain(tensor):
+            break
         offset = tensor.data_ptr() - arena.address
         if 0 <= offset <= len(arena) - size_of(tensor) and arena.lock.acquire(blocking=False):
             yield arena.channel, offset

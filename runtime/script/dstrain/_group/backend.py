@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import time
 from collections.abc import Callable, Sequence
 from datetime import timedelta
-from typing import Any
+from typing import Any, Protocol, Union
 
 import torch
 import torch.distributed as dist
 from torch import Tensor
 
-from .._torch.tensors import capturing, untraced
-from .base import BaseGroup, require
+from .._patch import untraced
+from .._torch import private
+from .._torch.tensors import capturing
+from .base import BaseGroup, Options, require
 from .channel import assign, size_of
 from .collectives import REDUCTIONS, Collective, flattened, fold
 from .island import batches, pack, unpack
@@ -24,23 +27,25 @@ from .work import Job, Lane, profiled, work_of
 OPERATIONS = {name: getattr(dist.ReduceOp, name) for name in (*REDUCTIONS, "AVG", "PREMUL_SUM")}
 BARRIER_TAG = -1  # of monitored_barrier; the tags of scripts are not negative
 
-
-def on_gpu(tensor: Tensor) -> bool:
-    return bool(tensor.is_cuda)
+Tensors = Union[Tensor, Sequence["Tensors"]]
 
 
-def listed(tensors: Any) -> list[Tensor]:
+def listed(tensors: Tensors) -> list[Tensor]:
     """Returns the tensors in an argument, which is a tensor or a nested list."""
     if isinstance(tensors, (list, tuple)):
         return [tensor for part in tensors for tensor in listed(part)]
     return [tensors] if isinstance(tensors, torch.Tensor) else []
 
 
+class Rooted(Options, Protocol):
+    rootRank: int
+
+
 class Reduction:
     """A ReduceOp, as one of REDUCTIONS with optional steps before and after it."""
 
-    def __init__(self, options: Any, tensors: Sequence[Tensor]) -> None:
-        operation = getattr(options, "reduceOp", options)
+    def __init__(self, options: Options | dist.ReduceOp | None, tensors: Sequence[Tensor]) -> None:
+        operation: Any = getattr(options, "reduceOp", options)
         self.name = next(name for name, known in OPERATIONS.items()
                          if operation is None or operation == known)
         self.basic = self.name if self.name in REDUCTIONS else "SUM"
@@ -49,7 +54,7 @@ class Reduction:
             require(not any(t.is_floating_point() or t.is_complex() for t in tensors),
                     f"Cannot use ReduceOp.{self.name} with non-integral dtype")
 
-    def prepare(self, tensor: Tensor) -> Any:
+    def prepare(self, tensor: Tensor) -> Tensor:
         return tensor if self._factor is None else (tensor.detach() * self._factor).to(tensor.dtype)
 
     def finish(self, tensor: Tensor, count: int) -> None:
@@ -63,23 +68,27 @@ def operation(method: Callable[..., Job]) -> Callable[..., dist.Work]:
     """Makes a method return a Work, counts its tensors, and leaves them to NCCL if it applies."""
     name = method.__name__
 
-    def wrapper(group: Group, *args: Any, **options: Any) -> Any:
+    def wrapper(group: Group, *args: Any, **options: Any) -> dist.Work:
         tensors = listed(args[:2])
         usage.note(name, tensors)
         if "gather" in name and tensors and not group.is_private and not usage.evaluates:
             usage.gathered.update(tensors[-1].shape[:1])
-        if group.nccl and tensors and on_gpu(tensors[0]):
+        on_gpu = bool(tensors) and tensors[0].is_cuda
+        if on_gpu:
+            group.gpu = tensors[0].device
+        if on_gpu and group.nccl:
             known = next(n for n in (name, *ALIASES.get(name, ())) if hasattr(group.nccl, n))
-            return getattr(group.nccl, known)(*args, **options)
-        require(not (tensors and on_gpu(tensors[0]) and capturing()),
+            work: dist.Work = getattr(group.nccl, known)(*args, **options)
+            return work
+        require(not (on_gpu and capturing()),
                 f"cannot capture {name} in a CUDA graph, because it does not use NCCL alone; use "
                 "the nccl backend and, between hosts, --set transport=nccl")
         require(name == "allreduce" or all(t.layout == torch.strided for t in tensors),
                 f"{name} does not support sparse tensors; use to_dense()")
         start = functools.partial(method, group, *args, **options)
-        if name in EVENTS and torch.autograd._profiler_enabled():
+        if private.usable("profiler") and torch._C._autograd._profiler_enabled():
             title, inputs = EVENTS[name]
-            backend = "nccl" if tensors and on_gpu(tensors[0]) else "gloo"
+            backend = "nccl" if on_gpu else "gloo"
             job = profiled(start, f"{backend}:{title}", listed(args[inputs : inputs + 1]))
         else:
             job = start()
@@ -117,8 +126,8 @@ ALIASES = {
 
 
 class Group(BaseGroup):
-    def _member(self, options: Any) -> int:
-        member: int = getattr(options, "rootRank", options)
+    def _member(self, options: Rooted | int) -> int:
+        member = options if isinstance(options, int) else options.rootRank
         require(0 <= member < self._count, f"invalid rank {member} in a group of {self._count}")
         return member
 
@@ -149,10 +158,12 @@ class Group(BaseGroup):
         reduction.finish(tensor, self._count)
 
     @operation
-    def allreduce(self, tensors: Any, opts: Any = None, *, op: Any = None) -> Job:
+    def allreduce(self, tensors: Tensors, opts: Options | None = None, *,
+                  op: dist.ReduceOp | None = None) -> Job:
         tensors = listed(tensors)
         require(tensors, "all_reduce requires a non-empty tensor list")
-        first, reduction = tensors[0], Reduction(op if opts is None else opts, tensors)
+        first = tensors[0]
+        reduction = Reduction(op if opts is None else opts, tensors)
         require(all(t.shape == first.shape and t.dtype == first.dtype for t in tensors[1:]),
                 "all_reduce: invalid tensor size or type; all tensors must be alike")
         require(not first.is_sparse or reduction.name == "SUM",
@@ -175,7 +186,7 @@ class Group(BaseGroup):
         return self.submit(call, sparse if first.is_sparse else dense, opts, tensors)
 
     @operation
-    def allreduce_coalesced(self, tensors: list[Tensor], opts: Any = None) -> Job:
+    def allreduce_coalesced(self, tensors: list[Tensor], opts: Options | None = None) -> Job:
         reduction = Reduction(opts, tensors)
 
         def action(collective: Collective) -> None:
@@ -188,8 +199,9 @@ class Group(BaseGroup):
         return self.submit(call, action, opts, tensors)
 
     @operation
-    def reduce(self, tensors: Any, opts: Any, op: Any = None) -> Job:
-        (tensor,), root = listed(tensors), self._member(opts)
+    def reduce(self, tensors: Tensors, opts: Rooted | int, op: dist.ReduceOp | None = None) -> Job:
+        (tensor,) = listed(tensors)
+        root = self._member(opts)
         reduction = Reduction(op if isinstance(opts, int) else opts, [tensor])
 
         def action(collective: Collective) -> None:
@@ -200,8 +212,10 @@ class Group(BaseGroup):
         return self.submit(call, action, opts, [tensor])
 
     @operation
-    def broadcast(self, tensors: Any, opts: Any = None, *, root: int = 0) -> Job:
-        tensors, root = listed(tensors), self._member(root if opts is None else opts)
+    def broadcast(self, tensors: Tensors, opts: Rooted | int | None = None, *,
+                  root: int = 0) -> Job:
+        tensors = listed(tensors)
+        root = self._member(root if opts is None else opts)
         index = getattr(opts, "rootTensor", 0)
         require(0 <= index < len(tensors), f"broadcast: invalid root tensor {index}")
         first = tensors[index]
@@ -215,31 +229,33 @@ class Group(BaseGroup):
         return self.submit(f"broadcast(from member {root})", action, opts, tensors)
 
     def _exchange(self, call: str, outputs: list[list[Tensor]], inputs: list[list[Tensor]],
-                  options: Any) -> Job:
+                  options: Options | int | None) -> Job:
         return self.submit(call, lambda collective: collective.exchange(outputs, inputs), options,
                             listed(outputs), listed(inputs))
 
-    def _allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor], options: Any) -> Job:
+    def _allgather(self, outputs: list[list[Tensor]], inputs: list[Tensor],
+                   options: Options | None) -> Job:
         return self.submit("all_gather",
                             lambda collective: self.island.allgather(collective, outputs, inputs),
                             options, listed(outputs), inputs)
 
     @operation
-    def allgather(self, outputs: Any, inputs: Any, opts: Any = None) -> Job:
+    def allgather(self, outputs: Tensors, inputs: Tensors, opts: Options | None = None) -> Job:
         (tensor,) = listed(inputs)
         parts = self._per_member("all_gather", listed(outputs), tensor)
         return self._allgather(parts, [tensor], opts)
 
     @operation
     def allgather_coalesced(self, outputs: list[list[Tensor]], inputs: list[Tensor],
-                            opts: Any = None) -> Job:
+                            opts: Options | None = None) -> Job:
         require(len(outputs) == self._count and all(len(part) == len(inputs) for part in outputs),
                 f"all_gather_coalesced: expected {self._count} lists of {len(inputs)} tensors")
         for i, tensor in enumerate(inputs):
             self._per_member("all_gather_coalesced", [part[i] for part in outputs], tensor)
         return self._allgather(outputs, inputs, opts)
 
-    def _gather_into(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> Job:
+    def _gather_into(self, outputs: list[Tensor], inputs: list[Tensor],
+                     options: Options | None) -> Job:
         for whole, part in zip(outputs, inputs):
             self._check_whole("all_gather", whole, part)
 
@@ -253,17 +269,18 @@ class Group(BaseGroup):
         return self.submit("all_gather", action, options, outputs, inputs)
 
     @operation
-    def all_gather_single(self, output: Tensor, tensor: Tensor, opts: Any = None) -> Job:
+    def all_gather_single(self, output: Tensor, tensor: Tensor, opts: Options | None = None) -> Job:
         return self._gather_into([output], [tensor], opts)
 
     @operation
     def all_gather_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor],
-                                    opts: Any = None) -> Job:
+                                    opts: Options | None = None) -> Job:
         return self._gather_into(outputs, inputs, opts)
 
     @operation
-    def gather(self, outputs: Any, inputs: Any, opts: Any) -> Job:
-        (tensor,), root = listed(inputs), self._member(opts)
+    def gather(self, outputs: Tensors, inputs: Tensors, opts: Rooted | int) -> Job:
+        (tensor,) = listed(inputs)
+        root = self._member(opts)
         parts = (self._per_member("gather", listed(outputs), tensor) if root == self._index
                  else [[]] * self._count)
 
@@ -274,9 +291,10 @@ class Group(BaseGroup):
         return self.submit(f"gather(to member {root})", action, opts, listed(parts), [tensor])
 
     @operation
-    def gather_single(self, output: Tensor, tensor: Tensor, opts: Any) -> Job:
+    def gather_single(self, output: Tensor, tensor: Tensor, opts: Rooted | int) -> Job:
         root = self._member(opts)
-        call, inputs = f"gather(to member {root})", self._only(root, tensor)
+        call = f"gather(to member {root})"
+        inputs = self._only(root, tensor)
         if root != self._index:
             return self._exchange(call, [[]] * self._count, inputs, opts)
         self._check_whole("gather", output, tensor)
@@ -290,13 +308,15 @@ class Group(BaseGroup):
         return self.submit(call, action, opts, [output], [tensor])
 
     @operation
-    def scatter(self, outputs: Any, inputs: Any, opts: Any) -> Job:
-        (tensor,), root = listed(outputs), self._member(opts)
+    def scatter(self, outputs: Tensors, inputs: Tensors, opts: Rooted | int) -> Job:
+        (tensor,) = listed(outputs)
+        root = self._member(opts)
         parts = (self._per_member("scatter", listed(inputs), tensor) if root == self._index
                  else [[]] * self._count)
         return self._exchange(f"scatter(from member {root})", self._only(root, tensor), parts, opts)
 
-    def _reduce_scatter(self, outputs: list[Tensor], inputs: list[Tensor], options: Any) -> Job:
+    def _reduce_scatter(self, outputs: list[Tensor], inputs: Sequence[Tensor | list[Tensor]],
+                        options: Options | None) -> Job:
         """Each input is a list of one tensor per member, or one tensor to divide."""
         reduction = Reduction(options, outputs)
         for output, given in zip(outputs, inputs):
@@ -317,21 +337,24 @@ class Group(BaseGroup):
         return self.submit(call, action, options, outputs, listed(inputs))
 
     @operation
-    def reduce_scatter(self, outputs: Any, inputs: Any, opts: Any = None) -> Job:
-        single = isinstance(outputs, torch.Tensor)
-        return self._reduce_scatter(listed(outputs), [inputs] if single else inputs, opts)
+    def reduce_scatter(self, outputs: Tensors, inputs: Tensors, opts: Options | None = None) -> Job:
+        if isinstance(outputs, Tensor):
+            return self._reduce_scatter([outputs], [listed(inputs)], opts)
+        return self._reduce_scatter(listed(outputs), [listed(part) for part in inputs], opts)
 
     @operation
-    def reduce_scatter_single(self, output: Tensor, tensor: Tensor, opts: Any = None) -> Job:
+    def reduce_scatter_single(self, output: Tensor, tensor: Tensor,
+                              opts: Options | None = None) -> Job:
         return self._reduce_scatter([output], [tensor], opts)
 
     @operation
     def reduce_scatter_single_coalesced(self, outputs: list[Tensor], inputs: list[Tensor],
-                                        opts: Any = None) -> Job:
+                                        opts: Options | None = None) -> Job:
         return self._reduce_scatter(outputs, inputs, opts)
 
     @operation
-    def alltoall(self, outputs: list[Tensor], inputs: list[Tensor], opts: Any = None) -> Job:
+    def alltoall(self, outputs: list[Tensor], inputs: list[Tensor],
+                 opts: Options | None = None) -> Job:
         require(len(inputs) == self._count,
                 f"all_to_all: expected {self._count} tensors, one per rank, but got {len(inputs)}")
         parts = self._per_member("all_to_all", outputs, inputs[self._index])
@@ -348,7 +371,7 @@ class Group(BaseGroup):
 
     @operation
     def all_to_all_single(self, output: Tensor, tensor: Tensor, output_sizes: Sequence[int],
-                          input_sizes: Sequence[int], opts: Any = None) -> Job:
+                          input_sizes: Sequence[int], opts: Options | None = None) -> Job:
         inputs = [[part] for part in self._split(tensor, input_sizes)]
         outputs = self._per_member("all_to_all", self._split(output, output_sizes),
                                    inputs[self._index][0])
@@ -356,9 +379,12 @@ class Group(BaseGroup):
                             opts, [output], [tensor])
 
     @operation
-    def barrier(self, opts: Any = None) -> Job:
+    def barrier(self, opts: Options | None = None) -> Job:
         if "cuda" in self.island.devices and torch.cuda.is_initialized():
-            torch.cuda.synchronize()  # as NCCL's barrier does
+            # Like NCCL, ignores the current device, on which this rank may have no context.
+            guess = int(os.environ.get("LOCAL_RANK", "0")) % torch.cuda.device_count()
+            for device in getattr(opts, "device_ids", None) or [self.gpu or guess]:
+                torch.cuda.synchronize(device)
         return self.submit("barrier", self._barrier, opts)
 
     def _barrier(self, collective: Collective) -> None:
@@ -395,7 +421,8 @@ class Group(BaseGroup):
         """Uses gloo's protocol and error messages, which programs look for."""
         given = self._timeout if timeout is None else timeout
         seconds = given.total_seconds() if isinstance(given, timedelta) else given
-        token, late = torch.empty(0, device="cpu"), []
+        token = torch.empty(0, device="cpu")
+        late = []
         passed = torch.zeros(1, dtype=torch.bool, device="cpu")
         if self._index:
             self._messages.send(token, 0, BARRIER_TAG)
@@ -425,7 +452,7 @@ class Group(BaseGroup):
                 f"to pass monitoredBarrier in {seconds * 1000:.0f} ms")
 
     @untraced
-    def _start_coalescing(self, device: Any = None) -> None:
+    def _start_coalescing(self, device: torch.device | None = None) -> None:
         """PyTorch 1.13 passes no device, and keeps the operations' own Work objects."""
         if self.nccl and (device is None or device.type == "cuda"):
             self.nccl._start_coalescing(*([device] if device else []))
@@ -434,7 +461,8 @@ class Group(BaseGroup):
 
     @untraced
     def _end_coalescing(self, argument: Any) -> Any:
-        jobs, self.batch = self.batch, None
+        jobs = self.batch
+        self.batch = None
         if jobs is None:
             return self.nccl._end_coalescing(argument) if self.nccl else None
 

@@ -8,17 +8,20 @@ import time
 import zlib
 from collections.abc import Callable, Sequence
 from datetime import timedelta
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, Protocol
 
 import torch
 import torch.distributed as dist
 from torch import Tensor
+from torch._C._distributed_c10d import Store
 
 from .._connection import SIGNAL_S, warn
 from .._files.sharing import Files
-from .._torch.tensors import untraced
+from .._patch import untraced
 from .channel import Channel
 from .collectives import Collective
+from .communicator import Communicator, abort_all
 from .host import HostCollective, Neighbours, connect
 from .island import Island
 from .messages import Mail, Messages, Sequencer
@@ -27,27 +30,45 @@ from .usage import CONTINUES, usage
 from .work import Job, Lane, blocks
 
 
-def require(condition: Any, problem: str) -> None:
+class Options(Protocol):
+    """Any of PyTorch's options of a collective, such as AllreduceOptions."""
+
+    timeout: timedelta
+
+
+def require(condition: object, problem: str) -> None:
     if not condition:
         raise RuntimeError(problem)
 
 
 class BaseGroup(dist.ProcessGroup):
-    """Runs collectives in call order. After one has failed, all later ones fail, as with gloo."""
+    """Runs collectives in call order. After one has failed, all later ones fail, as with gloo.
 
-    def __init__(self, mail: Mail, key: int, ranks: Sequence[int], store: Any,
+    The group owns the communicators that are created for it. `nccl` and `island.local` borrow them.
+    """
+
+    def __init__(self, mail: Mail, key: int, ranks: Sequence[int], store: Store,
                  timeout: timedelta) -> None:
         super().__init__(ranks.index(mail.rank), len(ranks))
         self.ranks = list(ranks)
-        self.nccl: Any = None  # a group of the same ranks, for all CUDA tensors
+        self.backend = "gloo"  # the name under which PyTorch's own group would describe itself
+        # Empty during creation, or PyTorch attaches its flight recorder, which needs a C++ backend.
+        self.device_types: list[str] = []
+        self.gpu: torch.device | None = None  # of the latest operation
+        self.communicators: list[Communicator] = []
+        self.nccl: dist.ProcessGroup | None = None  # of the same ranks, for all CUDA tensors
         self.island = Island(self.ranks, mail.rank, mail.hosts)
         self.files: Files | None = None  # shared at barriers, if the group has all ranks
         self.batch: list[Job] | None = None  # the operations since _start_coalescing
-        self._mail, self.key, self._store = mail, key, store
-        self._index, self._count = self.ranks.index(mail.rank), len(ranks)
+        self._mail = mail
+        self.key = key
+        self._store = store
+        self._index = self.ranks.index(mail.rank)
+        self._count = len(ranks)
         self._timeout = timeout.total_seconds()
         self._name = self._description = ""
-        self._lane, self._sequencer = Lane(), Sequencer(mail, key, ranks)
+        self._lane = Lane()
+        self._sequencer = Sequencer(mail, key, ranks)
         self._messages = Messages(mail, key, ranks)
         self._channel: Channel | None = None
         self._neighbours: Neighbours | None = None
@@ -71,19 +92,21 @@ class BaseGroup(dist.ProcessGroup):
 
     def _explain(self, call: str, line: str, collective: Collective) -> None:
         """Tells the user, once for each line, that a result makes up for lost ranks."""
-        usage.copied = line if collective.copies else usage.copied
+        if collective.copies:
+            usage.copied = line
         text = f"the result of {call.partition('(')[0]} at {line} {collective.notes[0]}"
         if self._index == 0 and text not in self._warned:
             self._warned.add(text)
             warn(text)
 
-    def submit(self, call: str, action: Callable[[Collective], None], options: Any,
-                results: Sequence[Tensor] = (), inputs: Sequence[Tensor] = (),
-                inline: bool = False) -> Job:
+    def submit(self, call: str, action: Callable[[Collective], None], options: Options | int | None,
+               results: Sequence[Tensor] = (), inputs: Sequence[Tensor] = (),
+               inline: bool = False) -> Job:
         """Queues a collective. `call` describes it, and must be the same on all members."""
         limit = getattr(options, "timeout", None)
         timeout = limit.total_seconds() if limit and limit > timedelta(0) else self._timeout
-        line, in_backward = "" if self.is_private else usage.caller(), usage.in_backward
+        line = "" if self.is_private else usage.caller()
+        in_backward = usage.in_backward
         waits = inline or blocks(options)
 
         def run() -> None:
@@ -119,38 +142,67 @@ class BaseGroup(dist.ProcessGroup):
 
     def _close(self, problem: str) -> None:
         if not self.problem:
-            self.problem, self._channel, self._neighbours = problem, None, None
+            self.problem = self._sequencer.problem = problem
+            self._channel = self._neighbours = None
             self._messages.close()
             with contextlib.suppress(OSError, RuntimeError):  # the worker may have closed it first
                 self._mail.count(0, 0, flush=True)
                 self._sequencer.report(closed=True)
 
-    def shutdown(self) -> None:
-        """Closes the group after its queued collectives."""
-        job = Job(lambda: self._close("the process group has been destroyed"), ())
+    def _after_queue(self, action: Callable[[], None]) -> None:
+        job = Job(action, ())
         self._lane.submit(job, inline=True)
         job.wait()
 
-    abort = shutdown
+    def close(self) -> None:
+        """Leaves the communicators, whose shutdown can wait for ranks that will never come."""
+        self._after_queue(lambda: self._close("the process group has been destroyed"))
+
+    def destroy_communicators(self) -> None:
+        if self.communicators:
+            self._after_queue(lambda: None)
+        self.nccl = self.island.local = None
+        while self.communicators:
+            dist.destroy_process_group(self.communicators[-1].group)
+            self.communicators.pop()  # until now, another thread could abort it
 
     # PyTorch's ProcessGroup forwards the following to a C++ backend, which this class lacks.
 
+    def shutdown(self) -> None:
+        self.close()
+        self.destroy_communicators()
+
+    def abort(self) -> None:
+        self._close("the process group has been aborted")
+        abort_all(self.communicators)
+
+    def set_timeout(self, timeout: timedelta) -> None:
+        self._timeout = timeout.total_seconds()
+        for communicator in self.communicators:
+            communicator.set_timeout(timeout)
+
     @untraced
-    def _get_backend(self, device: Any) -> Any:
+    def _get_backend(self, device: torch.device) -> Any:
+        """Returns NCCL's backend only if it spans the group. Otherwise the group stands in."""
         return self.nccl._get_backend(device) if self.nccl and device.type == "cuda" else self
 
     get_backend = _get_backend
     supports_splitting = supports_coalescing = False
 
     @property
+    def options(self) -> SimpleNamespace:
+        return SimpleNamespace(backend=self.backend, _timeout=timedelta(seconds=self._timeout))
+
+    @property
     @untraced
-    def _device_types(self) -> list[Tensor]:
-        if self not in dist.distributed_c10d._pg_map:
-            return []  # or PyTorch attaches its flight recorder, which needs a C++ backend
-        return [torch.device("cpu"), *([torch.device("cuda")] if torch.cuda.is_available() else [])]
+    def _device_types(self) -> list[torch.device]:
+        return [torch.device(name) for name in self.device_types]
+
+    def _has_hooks(self) -> bool:
+        return False
 
     def getBackendName(self) -> str:
-        return "dstrain"
+        return self.backend
 
     def getGroupName(self) -> str:
         return self._name
@@ -161,17 +213,16 @@ class BaseGroup(dist.ProcessGroup):
     def getGroupDesc(self) -> str:
         return self._description
 
-    def setGroupDesc(self, description: str) -> None:
-        self._description = description
+    def setGroupDesc(self, desc: str) -> None:
+        self._description = desc
 
-    group_name, group_desc = property(getGroupName), property(getGroupDesc)
-    _set_group_name, _set_group_desc = setGroupName, setGroupDesc
+    group_name = property(getGroupName)
+    group_desc = property(getGroupDesc)
+    _set_group_name = setGroupName
+    _set_group_desc = setGroupDesc
 
-    def get_group_store(self) -> Any:
+    def get_group_store(self) -> Store:
         return self._store
-
-    def set_timeout(self, timeout: timedelta) -> None:
-        self._timeout = timeout.total_seconds()
 
     def _get_sequence_number_for_group(self) -> int:
         return self._sequencer.count

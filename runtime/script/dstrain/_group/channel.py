@@ -19,7 +19,9 @@ from .._torch.tensors import pin
 # Request types, as in runtime/script/group_coll.h.
 LAYOUT, OPEN, MAP, POST, COLLECT, QUERY, COUNT, CLASSIFY = range(8)
 SUM, BROADCAST, BARRIER, EXCHANGE = range(8, 12)
-REQUEST, REPLY, TRANSFER = struct.Struct("=IIQQQQ"), struct.Struct("=QQ"), struct.Struct("<QQQQ")
+REQUEST = struct.Struct("=IIQQQQ")
+REPLY = struct.Struct("=QQ")
+TRANSFER = struct.Struct("<QQQQ")
 ALIGNMENT = 64  # of tensors in shared memory
 TICK_S = 0.1  # interval between checks of a request that has not been answered
 

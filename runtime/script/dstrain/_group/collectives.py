@@ -31,8 +31,9 @@ from .channel import (
 SMALL = 32 << 10  # up to this many bytes per rank, one exchange of whole tensors is faster than two
 VALUE = struct.Struct("<Q504s")  # the length of a JSON value, and its first bytes
 INVARIANTS = "check_sparse_tensor_invariants"  # versions that have it warn unless told
-REDUCTIONS = {"SUM": torch.add, "PRODUCT": torch.mul, "MIN": torch.minimum, "MAX": torch.maximum,
-              "BAND": torch.bitwise_and, "BOR": torch.bitwise_or, "BXOR": torch.bitwise_xor}
+REDUCTIONS: dict[str, Callable[..., Tensor]] = {
+    "SUM": torch.add, "PRODUCT": torch.mul, "MIN": torch.minimum, "MAX": torch.maximum,
+    "BAND": torch.bitwise_and, "BOR": torch.bitwise_or, "BXOR": torch.bitwise_xor}
 
 Value = TypeVar("Value")
 Parts = Sequence[Sequence[Tensor]]  # the tensors for, or from, each member
@@ -93,8 +94,12 @@ class Collective:
 
     def __init__(self, channel: Channel, ranks: Sequence[int], rank: int, number: int,
                  tick: Callable[[], None]) -> None:
-        self._channel, self.ranks, self._number, self._tick = channel, ranks, number, tick
-        self.index, self.count = ranks.index(rank), len(ranks)
+        self._channel = channel
+        self.ranks = ranks
+        self._number = number
+        self._tick = tick
+        self.index = ranks.index(rank)
+        self.count = len(ranks)
         self.direct_bytes = 0  # sent without the worker
         self.missed: set[int] | None = None  # if set, collects lost ranks instead of failing
         self.notes: list[str] = []  # how the result makes up for lost ranks
@@ -227,11 +232,12 @@ class Collective:
         counts = torch.zeros(self.count, dtype=torch.int64, device="cpu")
         self.exchange([[count] for count in counts],
                       [[counts.new_tensor(own._nnz())]] * self.count)
-        indices, values = own.indices(), own.values()
+        indices = own.indices()
+        values = own.values()
         parts = [[indices.new_empty(len(indices), n), values.new_empty(n, *values.shape[1:])]
                  for n in counts.tolist()]
         self.exchange(parts, [[indices, values]] * self.count)
-        checks = {"check_invariants": False} if hasattr(torch.sparse, INVARIANTS) else {}
+        checks: Any = {"check_invariants": False} if hasattr(torch.sparse, INVARIANTS) else {}
         return torch.sparse_coo_tensor(torch.cat([part[0] for part in parts], 1),
                                        torch.cat([part[1] for part in parts]), own.shape,
                                        device=own.device, **checks).coalesce()

@@ -102,7 +102,8 @@ class HostCollective(Collective):
             except BlockingIOError:
                 self._tick()
             except ConnectionError:
-                header, descriptors = b"", []
+                header = b""
+                descriptors = []
                 break
         for descriptor in descriptors:
             buffers[member] = Buffer(descriptor)
@@ -117,7 +118,8 @@ class HostCollective(Collective):
     def _move(self, outputs: Parts, inputs: Parts) -> Places:
         neighbours = self._neighbours
         neighbours.rounds += 1
-        buffers, descriptors = neighbours.buffers[neighbours.rounds % 2], []
+        buffers = neighbours.buffers[neighbours.rounds % 2]
+        descriptors = []
         spans, end = lay_out(inputs)
         if end > buffers[self.index].size:
             descriptors = [self._channel.allocate(max(end, 2 * buffers[self.index].size))]
@@ -135,7 +137,8 @@ class HostCollective(Collective):
             os.close(descriptor)
         for member in neighbours.sockets:
             spans[member] = self._receive(member, buffers)
-            length, expected = spans[member][1], length_of(outputs[member])
+            length = spans[member][1]
+            expected = length_of(outputs[member])
             if length != expected:
                 raise RuntimeError(f"rank {self.ranks[member]} sent a message of {length} bytes "
                                    f"instead of {expected}")

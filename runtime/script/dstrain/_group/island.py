@@ -42,9 +42,12 @@ class Island:
         by_host: dict[int, list[int]] = {}
         for member in ranks:
             by_host.setdefault(host_of[member], []).append(member)
-        self._ranks, self._rank = ranks, rank
-        self.hosts, self.here = list(by_host.values()), by_host[host_of[rank]]
-        self.index, self.fewest = self.here.index(rank), min(map(len, self.hosts))
+        self._ranks = ranks
+        self._rank = rank
+        self.hosts = list(by_host.values())
+        self.here = by_host[host_of[rank]]
+        self.index = self.here.index(rank)
+        self.fewest = min(map(len, self.hosts))
         self.devices: tuple[str, ...] = ()  # types of those whose tensors take two levels
         self.local: dist.ProcessGroup | None = None  # NCCL on this host, or the workers stand in
 
@@ -54,7 +57,8 @@ class Island:
     def _reduce_here(self, collective: Collective, flat: Tensor, operation: str, root: int) -> None:
         if self.local and flat.device.type in self.devices and flat.numel():
             options = torch._C._distributed_c10d.ReduceOptions()
-            options.reduceOp, options.rootRank = getattr(dist.ReduceOp, operation), root
+            options.reduceOp = getattr(dist.ReduceOp, operation)
+            options.rootRank = root
             self.local.reduce([flat], options).wait()
         elif flat.numel():
             collective.among(self.here).allreduce(flat, operation)
@@ -70,7 +74,9 @@ class Island:
 
     def share(self, collective: Collective | None, parts: Parts) -> None:
         """Gives all members on this host the tensors parts[i] of the i-th of them."""
-        for root, tensors in enumerate(parts if len(self.here) > 1 else ()):
+        if len(self.here) == 1:
+            return
+        for root, tensors in enumerate(parts):
             for batch in batches(tensors):
                 count = sum(tensor.numel() for tensor in batch)
                 flat = pack(batch) if root == self.index else batch[0].new_empty(count)

@@ -51,7 +51,8 @@ class Mail:
         self.rank = numbers[0]
         self.hosts = numbers[1::2]  # for each rank, the first rank on its host
         self.shares = numbers[2::2]  # for each rank, whether it may share memory with this one
-        self._uncounted = 0, 0.0
+        self._uncounted_bytes = 0
+        self._uncounted_s = 0.0
         self.progress: dict[tuple[int, int], Progress] = {}  # by key and rank
         self.exits: dict[int, float] = {}  # when each rank's script was found to have exited
         self.lost: set[int] = set()  # ranks without which the run continues
@@ -70,16 +71,19 @@ class Mail:
     def count(self, size: int, seconds: float, flush: bool = False) -> None:
         """Adds collectives that bypass the worker to its statistics."""
         with self._lock:
-            size, seconds = size + self._uncounted[0], seconds + self._uncounted[1]
+            size += self._uncounted_bytes
+            seconds += self._uncounted_s
             flush = flush or size >= 1024 or seconds >= 0.01
-            self._uncounted = (0, 0.0) if flush else (size, seconds)
+            self._uncounted_bytes = 0 if flush else size
+            self._uncounted_s = 0.0 if flush else seconds
         if flush:
             self.channel.notify(COUNT, size, int(seconds * 1e9))
 
     def _listen(self, channel: Channel) -> None:
         while True:
             try:
-                data, at = channel.request(COLLECT), 0
+                data = channel.request(COLLECT)
+                at = 0
             except (OSError, RuntimeError):  # the worker has ended the service
                 return
             while at < len(data):
@@ -90,7 +94,8 @@ class Mail:
     def _take(self, sender: int, kind: str, key: int = 0, *fields: Any) -> None:
         if kind in ("exit", "lost"):
             self.exits[sender] = time.monotonic()
-            self.lost |= {sender} if kind == "lost" else set()
+            if kind == "lost":
+                self.lost.add(sender)
         elif kind == "progress":
             self.progress[key, sender] = Progress(dict(fields[0]), fields[1])
         elif kind in self.listeners:
@@ -102,7 +107,8 @@ class Mail:
 
     def _match(self, box: tuple[int, int]) -> None:
         """At most one pair can match, because every addition is followed by this call."""
-        envelopes, receives = self._envelopes[box], self._receives[box]
+        envelopes = self._envelopes[box]
+        receives = self._receives[box]
         for receive, envelope in itertools.product(receives, envelopes):
             if receive.sender in (None, envelope.sender):
                 receives.remove(receive)
@@ -139,17 +145,21 @@ class Sequencer:
     """
 
     def __init__(self, mail: Mail, key: int, ranks: Sequence[int]) -> None:
-        self._mail, self._key = mail, key
+        self._mail = mail
+        self._key = key
         self._peers = [rank for rank in ranks if rank != mail.rank]
         self._calls: collections.deque[tuple[int, str]] = collections.deque(maxlen=16)
         self._start = self._timeout = 0.0
         self._reported = False
         self.count = 0
+        self.problem = ""  # ends the current collective
 
     def begin(self, call: str, timeout: float) -> None:
         self.count += 1
         self._calls.append((self.count, call))
-        self._start, self._timeout, self._reported = time.monotonic(), timeout, False
+        self._start = time.monotonic()
+        self._timeout = timeout
+        self._reported = False
 
     def report(self, closed: bool = False) -> None:
         self._reported = True
@@ -158,9 +168,10 @@ class Sequencer:
 
     def tick(self) -> None:
         """Raises an exception if the current collective cannot finish."""
-        now, absent = time.monotonic(), []
-        if self._mail.exiting:
-            raise RuntimeError("the script is exiting")
+        now = time.monotonic()
+        absent = []
+        if self.problem or self._mail.exiting:
+            raise RuntimeError(self.problem or "the script is exiting")
         self._mail.count(0, 0, flush=True)  # shows the worker that this rank is waiting
         if now - self._start < min(SLOW_S, self._timeout):
             return
@@ -187,8 +198,11 @@ class Messages:
     """A group's send and recv. A send completes without waiting for the matching receive."""
 
     def __init__(self, mail: Mail, key: int, ranks: Sequence[int]) -> None:
-        self._mail, self._key, self._ranks = mail, key, list(ranks)
-        self._lanes = Lane(), Lane()  # receives, sends
+        self._mail = mail
+        self._key = key
+        self._ranks = list(ranks)
+        self._sends = Lane()
+        self._receives = Lane()
         self._channels: dict[bool, Channel] = {}
         self._numbers = itertools.count(key + (1 << 39))  # apart from the group's collectives
 
@@ -205,14 +219,15 @@ class Messages:
             buffer.get(0, tensor)
 
     def send(self, tensor: Tensor, member: int, tag: int) -> Job:
-        peer, number = self._ranks[member], next(self._numbers)
+        peer = self._ranks[member]
+        number = next(self._numbers)
 
         def action() -> None:
             self.transfer(True, peer, number, tensor)
             self._mail.post(peer, "envelope", self._key, tag, number, size_of(tensor))
 
         job = Job(action, [tensor])
-        self._lanes[True].submit(job)
+        self._sends.submit(job)
         return job
 
     def receive(self, tensor: Tensor, member: int | None, tag: int, timeout: float) -> Job:
@@ -234,8 +249,9 @@ class Messages:
 
         def deliver(envelope: Envelope) -> None:
             matched.append(envelope)
-            job.source, job.tick = self._ranks.index(envelope.sender), None
-            self._lanes[False].submit(job)
+            job.source = self._ranks.index(envelope.sender)
+            job.tick = None
+            self._receives.submit(job)
 
         def tick(waited: float, limit: float | None) -> None:
             if waited >= (limit or timeout):
@@ -248,7 +264,8 @@ class Messages:
                 job.tick = None
                 job.fail(RuntimeError(f"recv failed: {name_ranks(senders)} {why}"))
 
-        job, receive = Job(action, [tensor]), Receive(sender, deliver)
+        job = Job(action, [tensor])
+        receive = Receive(sender, deliver)
         job.tick = tick
         self._mail.expect(self._key, tag, receive)
         return job

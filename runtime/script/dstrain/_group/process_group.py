@@ -3,61 +3,74 @@
 The backend is registered with PyTorch as "dstrain". Two private functions of
 torch.distributed.distributed_c10d are wrapped, so that a script gets this backend whichever it
 names: `rendezvous`, which finds the store, and `_new_process_group_helper`, which creates a group.
+So are the functions that would look for one of PyTorch's own backends inside a group.
 """
 
 from __future__ import annotations
 
 import atexit
 import collections
+import functools
 import hashlib
 import inspect
 import os
 import socket
 import sys
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
-from typing import Any
+from typing import Any, Union
 
 import torch
 import torch.distributed as dist
-from torch.distributed import PrefixStore
+from torch._C._distributed_c10d import PrefixStore
+from torch._C._distributed_c10d import Store as NativeStore
 from torch.distributed import distributed_c10d as c10d
 
 from .._files import hooks
 from .._files.sharing import Files
-from . import buckets
+from .._patch import intercept, replace_aliases
+from .._torch import private
+from . import work
 from .backend import Group
 from .channel import Channel
 from .collectives import Value
+from .communicator import Communicator, abort_all
 from .messages import Mail
 from .store import Store
 from .usage import CONTINUES, usage
-from .work import pool
 
-NCCL = "nccl"  # the backend for CUDA tensors
 # A host's ranks wait in NCCL for an exchange or for a rank that evaluates, which have no limit.
 HOST_TIMEOUT = timedelta(days=7)
+# The result of _new_process_group_helper, which includes the store since PyTorch 2.0.
+Created = Union[dist.ProcessGroup, tuple[dist.ProcessGroup, NativeStore]]
 
 
 class Session:
     """The groups of this process, and its connection to the worker."""
 
     def __init__(self, sock: socket.socket) -> None:
+        private.require("group")
         self.pid = os.getpid()
         self.mail = Mail(Channel(sock))
         self.store = Store(self.mail.channel.open())
         self.files = Files(self.mail)
-        self.rank, self.world = self.mail.rank, len(self.mail.hosts)
+        self.rank = self.mail.rank
+        self.world = len(self.mail.hosts)
         self.groups: list[Group] = []
         self.generation = 0  # number of default groups so far
-        self.host_group: Any = None
+        self.create_native: Callable[..., Created]  # PyTorch's own _new_process_group_helper
+        self.host_group: dist.ProcessGroup | None = None  # the default group owns it
         self.private: Group | None = None  # for gather_values
         self.sums_on_hosts = False  # a group of all ranks has used NCCL
-        self.device: Any = None  # the default group's device_id
         self._created: collections.Counter[tuple[int, ...]] = collections.Counter()
-        buckets.install(self.mail.channel, self._uses_worker)
+        work.install()
+        if private.usable("buckets"):
+            from . import buckets
 
-    def _uses_worker(self, group: Any) -> bool:
+            buckets.install(self.mail.channel, self._uses_worker)
+
+    def _uses_worker(self, group: object) -> bool:
         return not CONTINUES and any(
             group is own and not all(self.mail.shares[rank] for rank in own.ranks)
             for own in self.groups)
@@ -70,7 +83,7 @@ class Session:
                     f"{self.rank} of {self.world}; dstrain starts one process per rank, so omit "
                     "the argument or read the RANK and WORLD_SIZE environment variables")
 
-    def new_group(self, ranks: Sequence[int], prefixed: Any, timeout: timedelta) -> Group:
+    def new_group(self, ranks: Sequence[int], prefixed: NativeStore, timeout: timedelta) -> Group:
         """Needs no communication: all members create the groups of these ranks in one order."""
         self._created[tuple(ranks)] += 1
         digest = hashlib.sha256(repr((list(ranks), self._created[tuple(ranks)])).encode()).digest()
@@ -82,7 +95,7 @@ class Session:
 
     def close_groups(self) -> None:
         while self.groups:
-            self.groups.pop().shutdown()
+            self.groups.pop().close()
         self.host_group = None
 
     def on_host(self, ranks: Sequence[int]) -> list[int]:
@@ -91,7 +104,6 @@ class Session:
 
 _session: Session | None = None
 _open_socket: Callable[[], socket.socket] | None = None
-_pytorch_helper: Any = None  # PyTorch's own _new_process_group_helper, once it is wrapped
 
 
 def connect(sock: socket.socket) -> None:
@@ -117,7 +129,7 @@ def close() -> None:
         _session.mail.exiting = hasattr(sys, "last_value")  # an uncaught exception
         _session.close_groups()
         _session.files.close()
-        pool.drain()
+        work.pool.drain()
 
 
 def has_nccl() -> bool:
@@ -129,10 +141,11 @@ def _rehearses() -> bool:
     return os.environ.get("DSTRAIN_NCCL") == "gloo"
 
 
-def _agree_on_nccl(group: Group, backend: str, timeout: timedelta) -> bool:
+def _agree_on_nccl(group: Group, timeout: timedelta) -> bool:
     """Returns whether all members want NCCL. Those that do not need not wait for the others."""
-    store, key = _connected().store, f"uses-nccl/{group.key}"
-    if not (_rehearses() or (("nccl" in backend or backend == "undefined") and has_nccl())):
+    store = _connected().store
+    key = f"uses-nccl/{group.key}"
+    if not (_rehearses() or group.backend == "nccl"):
         store.set(key, "no")
         return False
     if store.add(f"{key}/count", 1) == group.size():
@@ -141,24 +154,25 @@ def _agree_on_nccl(group: Group, backend: str, timeout: timedelta) -> bool:
     return store.get(key) == b"yes"
 
 
-def _nccl_group(ranks: list[int], name: str, device_id: Any = None, **options: Any) -> Any:
+def _nccl_group(owner: Group, ranks: list[int], name: str, options: dict[str, object],
+                least_timeout: timedelta = timedelta(0)) -> dist.ProcessGroup:
     """Creates one of PyTorch's own groups, which exchanges NCCL's unique id through our store."""
     # NCCL's monitor thread would poll the store, which needs the GIL, during interpreter shutdown.
     os.environ.setdefault("TORCH_NCCL_DUMP_ON_TIMEOUT", "0")
     session = _connected()
-    if "device_id" in inspect.signature(_pytorch_helper).parameters and not _rehearses():
-        options["device_id"] = device_id or session.device
-    name = f"{name}-nccl-{ranks[0]}"
-    made = _pytorch_helper(len(ranks), ranks.index(session.rank), [],
-                           "gloo" if _rehearses() else NCCL,
-                           PrefixStore(f"nccl/{session.generation}", session.store),
-                           group_name=name, **options)
+    if _rehearses() or not hasattr(owner, "bound_device_id"):
+        options.pop("device_id", None)
+    made = session.create_native(len(ranks), ranks.index(session.rank), [],
+                                 "gloo" if _rehearses() else "nccl",
+                                 PrefixStore(f"nccl/{owner.key}", session.store),
+                                 group_name=f"{name}-nccl-{ranks[0]}", **options)
     group = made[0] if isinstance(made, tuple) else made
     c10d._pg_group_ranks[group] = {rank: i for i, rank in enumerate(ranks)}
+    owner.communicators.append(Communicator(group, least_timeout))
     return group
 
 
-def _add_nccl(group: Group, name: str, options: dict[str, Any]) -> None:
+def _add_nccl(group: Group, options: dict[str, object]) -> None:
     session = _connected()
     here = group.island.here
     if here == group.ranks and _rehearses():
@@ -166,62 +180,130 @@ def _add_nccl(group: Group, name: str, options: dict[str, Any]) -> None:
     group.island.devices = ("cpu" if _rehearses() else "cuda",)
     session.sums_on_hosts |= len(group.ranks) == session.world
     if here == group.ranks or os.environ.get("DSTRAIN_NCCL") == "all":
-        group.nccl = _nccl_group(group.ranks, name, **options)
+        group.nccl = _nccl_group(group, group.ranks, c10d._pg_names[group], options)
     elif len(here) > 1:
-        group.island.local = _nccl_group(here, name, **options)
+        group.island.local = _nccl_group(group, here, c10d._pg_names[group], options)
 
 
-def _rendezvous(url: str, rank: int = -1, world_size: int = -1,
-                **_: Any) -> Iterator[tuple[Any, int, int]]:
+def _describe(group: Group, backend: str, device: torch.device | None) -> None:
+    """Makes a group look like the script's backend. PyTorch places tensors by these properties."""
+    c10d._pg_map[group] = backend, c10d._pg_map[group][1]
+    config = ""
+    if hasattr(c10d, "BackendConfig"):  # since PyTorch 2.0
+        config = c10d._pg_backend_config[group] = str(c10d.BackendConfig(backend))
+    group.device_types = ["cpu", "cuda"] if torch.cuda.is_available() else ["cpu"]
+    if ("nccl" in backend or backend == "undefined") and has_nccl():
+        group.backend = "nccl"
+        if "cpu:" not in config:
+            group.device_types = ["cuda"]
+    if device:
+        group.bound_device_id = device
+        group.gpu = device if device.type == "cuda" else None
+
+
+def _rendezvous(call: Callable[..., object], url: str, rank: int = -1, world_size: int = -1,
+                **_: Any) -> Iterator[tuple[NativeStore, int, int]]:
     session = _connected()
     session.check_place(rank, world_size)
     yield PrefixStore(str(session.generation), session.store), session.rank, session.world
 
 
-def _new_group(size: int, rank: int | None, ranks: list[int], backend: str, prefixed: Any,
-               *args: Any, **options: Any) -> Any:
-    """Replaces _new_process_group_helper. get_backend() returns the name that the script used."""
+def _new_group(call: Callable[..., Created], size: int, rank: int | None, ranks: list[int],
+               backend: str, prefixed: NativeStore, *args: Any, **options: Any) -> Created:
     if backend == "fake":
-        return _pytorch_helper(size, rank, ranks, backend, prefixed, *args, **options)
+        return call(size, rank, ranks, backend, prefixed, *args, **options)
     session = _connected()
+    session.create_native = call
     if not ranks:  # the default group
         session.check_place(rank, size)
         session.close_groups()
         session.generation += 1
-        session.device = options.get("device_id")
         if session.generation == 1:
             session.files.offer(lambda value: gather_values("init_process_group", value))
         if backend == "mpi":  # PyTorch leaves these to MPI
-            size, rank = session.world, session.rank
+            size = session.world
+            rank = session.rank
             prefixed = PrefixStore(f"mpi/{session.generation}", session.store)
-    # With a device, PyTorch would derive subgroups from the default group's NCCL communicator.
     for_nccl = {key: options.pop(key) for key in ("pg_options", "backend_options", "device_id")
                 if key in options}
-    made = _pytorch_helper(size, rank, ranks, "dstrain", prefixed, *args, **options)
+    made = call(size, rank, ranks, "dstrain", prefixed, *args, **options)
     group = made[0] if isinstance(made, tuple) else made
-    if group in session.groups:
-        c10d._pg_map[group] = backend, c10d._pg_map[group][1]
-        if not group.island.devices and _agree_on_nccl(group, backend, options["timeout"]):
-            _add_nccl(group, c10d._pg_names[group], {**for_nccl, "timeout": options["timeout"]})
+    if isinstance(group, Group) and not group.device_types:  # a tag can name an existing group
+        _describe(group, backend, for_nccl.get("device_id"))
+        if _agree_on_nccl(group, options["timeout"]):
+            _add_nccl(group, dict(for_nccl.items(), timeout=options["timeout"]))
     return made
 
 
-def _create(options: Any, _: Any) -> Group:
+def _create(options: torch._C._distributed_c10d._DistributedBackendOptions, _: None) -> Group:
     session = _connected()
     ranks = list(options.global_ranks_in_group or range(session.world))
     return session.new_group(ranks, options.store, options.timeout)
 
 
+def _affected(group: dist.ProcessGroup | None) -> list[Group]:
+    """Returns the groups that end with a group, the latest first. The default group ends all."""
+    groups = list(c10d._pg_map) if group in (None, dist.group.WORLD) else [group]
+    return [own for own in reversed(groups) if isinstance(own, Group)]
+
+
+def _destroy(call: Callable[..., None], group: dist.ProcessGroup | None = None) -> None:
+    for own in _affected(group):
+        own.destroy_communicators()
+    call(group)
+
+
+def _abort(call: Callable[..., None], group: dist.ProcessGroup | None = None) -> None:
+    abort_communicators(group)
+    for own in _affected(group):
+        own.abort()
+    dist.destroy_process_group(group)
+
+
+def _set_timeout(call: Callable[..., None], timeout: timedelta,
+                 group: dist.ProcessGroup | None = None) -> None:
+    group = group or dist.group.WORLD
+    if isinstance(group, Group):
+        group.set_timeout(timeout)
+    else:
+        call(timeout, group)
+
+
+def _split(call: Callable[..., dist.ProcessGroup], parent_pg: dist.ProcessGroup | None = None,
+           split_ranks: list[list[int]] | None = None, timeout: timedelta | None = None,
+           *args: Any, **options: Any) -> object:
+    """A device mesh splits a default group that has a device, instead of calling new_group."""
+    parent = parent_pg or dist.group.WORLD
+    if not isinstance(parent, Group) or not split_ranks:
+        return call(parent_pg, split_ranks, timeout, *args, **options)
+    if parent is not dist.group.WORLD:
+        raise RuntimeError("dstrain can split only the default group; use new_group instead")
+    options.update(zip(("pg_options", "group_desc", "backend"), args))
+    if "sort_ranks" in inspect.signature(dist.new_group).parameters:
+        options["sort_ranks"] = False
+    groups = [dist.new_group(ranks, timeout, **options) for ranks in split_ranks]
+    outside = groups[0] if "sort_ranks" in options else None  # as each version marks a non-member
+    return next((group for group in groups if isinstance(group, Group)), outside)
+
+
 def _install() -> None:
-    global _pytorch_helper
-    if _pytorch_helper or not dist.is_available():
+    private.require("group")
+    if hasattr(dist.Backend, "DSTRAIN"):
         return
-    register = dist.Backend.register_backend
-    devices = {"devices": ["cpu", "cuda"]} if "devices" in inspect.signature(
-        register).parameters else {}
-    register("dstrain", _create, extended_api=True, **devices)
-    _pytorch_helper = c10d._new_process_group_helper
-    c10d._new_process_group_helper, c10d.rendezvous = _new_group, _rendezvous
+    register: Callable[..., None] = dist.Backend.register_backend
+    if "devices" in inspect.signature(register).parameters:
+        register = functools.partial(register, devices=["cpu", "cuda"])
+    register("dstrain", _create, extended_api=True)
+    intercept((c10d, "rendezvous"), _rendezvous, aliases=False)
+    intercept((c10d, "_new_process_group_helper"), _new_group, aliases=False)
+    handlers: dict[str, Callable[..., object]] = {
+        "destroy_process_group": _destroy, "_abort_process_group": _abort,
+        "_set_pg_timeout": _set_timeout, "split_group": _split,
+        "_get_split_source": lambda *_: None,  # communicators do not derive from each other
+    }
+    replace_aliases([intercept((c10d, name), handler, aliases=False)
+                     for name, handler in handlers.items() if hasattr(c10d, name)])
+    warnings.filterwarnings("ignore", r"barrier\(\): using the device under current context")
 
 
 def redirect(open_socket: Callable[[], socket.socket]) -> None:
@@ -260,10 +342,11 @@ def private_group(ranks: Sequence[int] | None = None) -> Group:
 
 def gather_values(purpose: str, value: Value) -> list[Value | None]:
     """Returns each rank's JSON value, or None for a lost one. Call it on the training thread."""
-    session, values = _connected(), []
+    session = _connected()
+    values: list[Value | None] = []
     session.private = session.private or private_group()
     session.private.submit(purpose, lambda ranks: values.extend(ranks.gather_values(value)), None,
-                            inline=True).wait()
+                           inline=True).wait()
     return values
 
 
@@ -271,18 +354,15 @@ def close_groups() -> None:
     _connected().close_groups()
 
 
-def abort_communicators() -> None:
-    """Aborts all NCCL communicators, which ends the waits for their streams. Any thread may call
-    it."""
-    for group in list(c10d._pg_map):
-        if not isinstance(group, Group) and hasattr(group, "abort"):
-            group.abort()
+def abort_communicators(group: dist.ProcessGroup | None = None) -> None:
+    """Ends the waits for the NCCL streams of a group, by default of all. Any thread may call it."""
+    abort_all(inner for own in _affected(group) for inner in own.communicators)
 
 
 def nccl_devices() -> tuple[str, ...]:
     """Returns the types of devices for whose tensors the default group uses NCCL within hosts."""
-    world: Any = dist.group.WORLD
-    return tuple(world.island.devices) if world in _connected().groups else ()
+    world = dist.group.WORLD
+    return world.island.devices if isinstance(world, Group) and world in _connected().groups else ()
 
 
 def host_group(device: torch.device | None) -> dist.ProcessGroup | None:
@@ -293,20 +373,15 @@ def host_group(device: torch.device | None) -> dist.ProcessGroup | None:
     if len(here) < 2 or not nccl_devices():
         return None
     if not session.host_group:
-        session.host_group = _nccl_group(here, "host", device, timeout=HOST_TIMEOUT)
+        world = session.groups[0]
+        options: dict[str, object] = {"device_id": device or world.gpu, "timeout": HOST_TIMEOUT}
+        session.host_group = _nccl_group(world, here, "host", options, HOST_TIMEOUT)
     return session.host_group
 
 
 def carries_between_hosts(group: dist.ProcessGroup) -> bool:
     """Returns whether dstrain's connections, and not NCCL, link this group's hosts."""
-    if not _session or group not in _session.groups or group.nccl:
-        return False
-    return bool(_session.on_host(group.ranks) != group.ranks)
-
-
-def statistics() -> tuple[int, int]:
-    """Returns the bytes of all tensors passed to collectives so far, and the number of calls."""
-    return usage.bytes, usage.calls
+    return isinstance(group, Group) and not group.nccl and len(group.island.hosts) > 1
 
 
 def watch_waits() -> None:

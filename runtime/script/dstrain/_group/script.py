@@ -6,15 +6,19 @@ import atexit
 import os
 import socket
 import sys
+from collections.abc import Iterator
 from typing import Any
 
 import torch
 import torch.distributed as dist
+from torch._C._distributed_c10d import HashStore
 from torch.optim import Optimizer
+from torch.optim import optimizer as optimizers
 
 from .. import _connection
 from .._connection import Link, notify
 from .._messages import HEAD, Failed, Initial, Leave, Memory
+from .._patch import patch
 from . import process_group
 from .usage import usage
 from .variables import set_variables
@@ -43,7 +47,8 @@ class Updates:
     def _end_step(self) -> None:
         enough = min(self._parameters, max(self._parameters // 10, METRICS + 1))
         self._synchronised |= self._elements >= enough > 0
-        self._busy_steps += self._elements > METRICS
+        if self._elements > METRICS:
+            self._busy_steps += 1
         self._elements = 0
 
     def note_update(self, optimizer: Optimizer) -> None:
@@ -65,21 +70,16 @@ class Updates:
                 f"strategy='ddp', devices=1, num_nodes={self._world}")
 
     def watch(self) -> None:
-        from torch.optim import optimizer
+        def zero_grad(optimizer: Optimizer, *args: Any, **options: Any) -> Iterator[None]:
+            if optimizer.state:  # it has updated weights
+                self.note_update(optimizer)
+            yield
 
         usage.listener = self.note_collective
-        if hasattr(optimizer, "register_optimizer_step_pre_hook"):
-            optimizer.register_optimizer_step_pre_hook(lambda which, *_: self.note_update(which))
-            return
-        base: Any = optimizer.Optimizer
-        zero_grad = base.zero_grad
-
-        def noted(which: Any, *args: Any, **options: Any) -> None:  # before PyTorch 2.0
-            if which.state:  # it has updated weights
-                self.note_update(which)
-            zero_grad(which, *args, **options)
-
-        base.zero_grad = noted
+        if hasattr(optimizers, "register_optimizer_step_pre_hook"):  # since PyTorch 2.0
+            optimizers.register_optimizer_step_pre_hook(lambda which, *_: self.note_update(which))
+        else:
+            patch(Optimizer, "zero_grad", zero_grad)
 
 
 def _leave(link: Link, updates: Updates, pid: int) -> None:
@@ -111,7 +111,7 @@ def init_process_group(backend: str | None = None, **options: Any) -> None:
         return
     if _connection.current is None:
         notify("not started by `dstrain run`; training in one process")
-        dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
+        dist.init_process_group("gloo", store=HashStore(), rank=0, world_size=1)
         return
     if not usage.listener:  # a script may destroy its group and create another
         _join(_connection.current)

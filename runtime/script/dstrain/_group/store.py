@@ -6,8 +6,9 @@ import struct
 import time
 from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any
+from typing import Union
 
+import torch
 import torch.distributed as dist
 
 from .channel import QUERY, Channel
@@ -15,20 +16,22 @@ from .channel import QUERY, Channel
 SET, GET, ADD, APPEND, COMPARE_SET, DELETE, KEYS = range(7)  # as in runtime/script/group_store.c
 LENGTH = struct.Struct("<I")
 StoreError = getattr(dist, "DistStoreError", RuntimeError)
+Value = Union[str, bytes, list[int]]  # old versions of PyTorch pass lists
 
 
-def _encode(value: Any) -> bytes:
-    """Old versions of PyTorch pass values as lists of integers."""
+def _encode(value: Value) -> bytes:
     return value.encode() if isinstance(value, str) else bytes(value)
 
 
-class Store(dist.Store):
+class Store(torch._C._distributed_c10d.Store):
+    timeout: timedelta
+
     def __init__(self, channel: Channel) -> None:
         super().__init__()
         self._channel = channel
 
-    def _query(self, operation: int, key: str = "", value: Any = b"",
-               expected: Any = b"") -> bytes | None:
+    def _query(self, operation: int, key: str = "", value: Value = b"",
+               expected: Value = b"") -> bytes | None:
         fields = (_encode(field) for field in (key, value, expected))
         answer = self._channel.request(
             QUERY, bytes([operation]) + b"".join(LENGTH.pack(len(f)) + f for f in fields))
@@ -36,7 +39,8 @@ class Store(dist.Store):
 
     def _await(self, keys: Sequence[str], timeout: timedelta | None) -> list[bytes]:
         seconds = (self.timeout if timeout is None else timeout).total_seconds()
-        start, values = time.monotonic(), []
+        start = time.monotonic()
+        values = []
         for key in keys:
             while (value := self._query(GET, key)) is None:
                 waited = time.monotonic() - start
@@ -47,7 +51,7 @@ class Store(dist.Store):
             values.append(value)
         return values
 
-    def set(self, key: str, value: Any) -> None:
+    def set(self, key: str, value: Value) -> None:
         self._query(SET, key, value)
 
     def get(self, key: str) -> bytes:
@@ -65,10 +69,10 @@ class Store(dist.Store):
             raise StoreError(f"cannot add to the key '{key}': its value is not a 64-bit integer")
         return int(total)
 
-    def append(self, key: str, value: Any) -> None:
+    def append(self, key: str, value: Value) -> None:
         self._query(APPEND, key, value)
 
-    def compare_set(self, key: str, expected: Any, desired: Any) -> bytes:
+    def compare_set(self, key: str, expected: Value, desired: Value) -> bytes:
         value = self._query(COMPARE_SET, key, desired, expected)
         return _encode(expected) if value is None else value
 
@@ -76,7 +80,9 @@ class Store(dist.Store):
         return self._query(DELETE, key) is not None
 
     def list_keys(self) -> list[str]:
-        data, keys, at = self._query(KEYS) or b"", [], 0
+        data = self._query(KEYS) or b""
+        keys = []
+        at = 0
         while at < len(data):
             start = at + LENGTH.size
             at = start + LENGTH.unpack_from(data, at)[0]
@@ -93,4 +99,7 @@ class Store(dist.Store):
         return self
 
     # The names that PyTorch's C++ code looks up.
-    compareSet, deleteKey, listKeys, getNumKeys = compare_set, delete_key, list_keys, num_keys
+    compareSet = compare_set
+    deleteKey = delete_key
+    listKeys = list_keys
+    getNumKeys = num_keys

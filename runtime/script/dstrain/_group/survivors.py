@@ -34,7 +34,9 @@ class Survivors(Collective):
     def __init__(self, plain: Collective, hosts: Sequence[int],
                  agreed: dict[tuple[int, ...], set[int]]) -> None:
         vars(self).update(vars(plain))
-        self._hosts, self._agreed, self._group = hosts, agreed, self.ranks
+        self._hosts = hosts
+        self._agreed = agreed
+        self._group = self.ranks
         self._gathers = False
         self._in_pass = usage.in_pass
 
@@ -47,7 +49,9 @@ class Survivors(Collective):
         if len({self._hosts[rank] for rank in ranks}) == 1:
             return plain
         subset = copy.copy(self)
-        subset.ranks, subset.index, subset.count = ranks, plain.index, plain.count
+        subset.ranks = ranks
+        subset.index = plain.index
+        subset.count = plain.count
         return subset
 
     def _refuse(self) -> NoReturn:
@@ -63,19 +67,19 @@ class Survivors(Collective):
 
         nothing: list[list[Tensor]] = [[] for _ in alive]
         if direct.index > 0:
-            verdict = flags()
-            direct.exchange([verdict, *nothing[1:]], [flags(), *nothing[1:]])
+            result = flags()
+            direct.exchange([result, *nothing[1:]], [flags(), *nothing[1:]])
             if alive[0] in missed:
                 self._lost.add(alive[0])
                 self._refuse()
-            return listed(verdict)
+            return listed(result)
         reports = [[], *(flags() for _ in alive[1:])]
         direct.exchange(reports, nothing)
         missed.update(*[listed(part) for rank, part in zip(alive, reports)
                         if part and rank not in missed])
-        verdict = flags()
-        direct.exchange(nothing, [[], *[verdict] * (len(alive) - 1)])
-        return listed(verdict)
+        result = flags()
+        direct.exchange(nothing, [[], *[result] * (len(alive) - 1)])
+        return listed(result)
 
     def _repeat(self, attempt: Callable[[Collective, list[int]], None]) -> None:
         """`attempt` gets the indices of the members that remain."""
@@ -95,7 +99,8 @@ class Survivors(Collective):
 
     def reduce_by(self, reduce: Callable[[Collective, Tensor], None], tensor: Tensor,
                   operation: str) -> None:
-        original, repeats = tensor.detach().clone(), False
+        original = tensor.detach().clone()
+        repeats = False
 
         def attempt(direct: Collective, _: list[int]) -> None:
             nonlocal repeats
@@ -137,7 +142,8 @@ class Survivors(Collective):
     def broadcast(self, tensor: Tensor, root: int) -> None:
         with flattened(tensor) as flat:
             for piece in flat.split(self.piece // tensor.element_size()):
-                part, sends = [piece], self.index == root
+                part = [piece]
+                sends = self.index == root
                 self.exchange([part if i == root and not sends else [] for i in range(self.count)],
                               [part if sends and i != root else [] for i in range(self.count)])
 

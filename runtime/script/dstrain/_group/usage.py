@@ -20,7 +20,7 @@ MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/"
 
 class Usage:
     def __init__(self) -> None:
-        self.bytes = self.calls = 0
+        self.bytes = 0
         self.listener: Callable[[str, int], None] | None = None  # gets a method and its elements
         self.waits: dict[str, float] = collections.defaultdict(float)  # seconds by calling line
         self.busy_s = self.blocked_s = 0.0  # in all collectives; in those that stop the script
@@ -38,7 +38,6 @@ class Usage:
             count = (tensor._values() if tensor.is_sparse else tensor).numel()
             self.bytes += count * tensor.element_size()
             elements += tensor.numel()
-        self.calls += 1
         if self.listener:
             self.listener(method, elements)
 

@@ -8,7 +8,8 @@ import re
 def set_variables() -> None:
     """Sets torchrun's environment variables, which Accelerate, Transformers and Lightning read.
     Each rank appears as a separate host, because it sees only one GPU."""
-    rank, world = os.environ["DSTRAIN_RANK"], os.environ["DSTRAIN_WORLD"]
+    rank = os.environ["DSTRAIN_RANK"]
+    world = os.environ["DSTRAIN_WORLD"]
     os.environ.update(RANK=rank, WORLD_SIZE=world, GROUP_RANK=rank, GROUP_WORLD_SIZE=world,
                       LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
     os.environ.setdefault("MASTER_ADDR", "dstrain.invalid")  # required, but never connected to
@@ -27,7 +28,9 @@ def uses_group(path: str) -> bool:
     """Returns whether a script, or a module that it imports from its directory, calls
     dstrain.init_process_group. Scripts that call attach must not get torchrun's variables, which
     would make their libraries start a process group."""
-    root, pending, seen = os.path.dirname(path), [path], {path}
+    root = os.path.dirname(path)
+    pending = [path]
+    seen = {path}
     for file in pending:
         try:
             with open(file, "rb") as stream:

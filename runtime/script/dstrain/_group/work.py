@@ -17,13 +17,13 @@ from typing import Any
 
 import torch
 from torch import Tensor
+from torch._C import _distributed_c10d as _c10d
 from torch.futures import Future
 
-from .._patch import untraced
+from .._patch import intercept, untraced
 from .channel import TICK_S
 
-_c10d = torch._C._distributed_c10d
-NativeWork: Any = _c10d.Work
+Streams = dict[torch.device, torch.cuda.Stream]
 
 
 class Pool:
@@ -72,18 +72,19 @@ class Job:
         self.blocks = False  # a Python caller waits for it at once
         self.source = -1  # the sender of a received message
         self.tick: Callable[[float, float | None], None] | None = None  # see wait()
-        self.recorded: Any = None  # a future that completes with the profiler's event
+        self.recorded: Future[None] | None = None  # completes with the profiler's event
         self._results = list(results)
         self._events = {device: torch.cuda.current_stream(device).record_event()
                         for device in {t.device for t in (*results, *inputs) if t.is_cuda}}
         self._error: Exception | None = None
-        self._futures: tuple[Any, Any] | None = None
+        self._promise: Future[list[Tensor]] | None = None
         self._published = False
-        self._guard, self._running = threading.Lock(), threading.Lock()
+        self._guard = threading.Lock()
+        self._running = threading.Lock()
         self._running.acquire()
 
     @contextlib.contextmanager
-    def _on_streams(self, streams: dict[Any, Any]) -> Iterator[None]:
+    def _on_streams(self, streams: Streams) -> Iterator[None]:
         with contextlib.ExitStack() as stack:
             for device, event in self._events.items():
                 if device not in streams:
@@ -95,7 +96,7 @@ class Job:
             for device in self._events:
                 streams[device].synchronize()
 
-    def run(self, streams: dict[Any, Any]) -> None:
+    def run(self, streams: Streams) -> None:
         assert self.action
         try:
             if self._events:
@@ -112,40 +113,46 @@ class Job:
             self.action = None
 
     def fail(self, error: Exception) -> None:
-        self._error, self.action = error, None
+        self._error = error
+        self.action = None
         self.publish()
 
     def publish(self) -> None:
         """Runs the future's callbacks, which may start and await other operations."""
         with self._guard:
-            self._published, futures = True, self._futures
-        if futures:
-            self._resolve(futures[0])
+            self._published = True
+            promise = self._promise
+        if promise:
+            self._resolve(promise)
         self._running.release()
 
-    def _resolve(self, future: Any) -> None:
-        if self._error:
-            future.set_exception(self._error)
-        else:
-            future.set_result(self._results)
+    def _resolve(self, promise: Future[list[Tensor]]) -> None:
+        with contextlib.ExitStack() as stack:
+            # A future selects this thread's device for its callbacks, which creates a context.
+            for device in self._events:
+                stack.enter_context(torch.cuda.device(device))
+            if self._error:
+                promise.set_exception(self._error)  # type: ignore[arg-type]
+            else:
+                promise.set_result(self._results)
 
     def get_future(self) -> Future[list[Tensor]]:
         with self._guard:
-            if not self._futures:
-                devices = {"devices": list(self._events)} if self._events else {}
-                first = torch.futures.Future(**devices)
+            if not self._promise:
+                self._promise = Future(devices=[*self._events])
                 # C++ callers see an exception only if a callback has raised it.
-                self._futures = first, first.then(lambda done: done.wait())
+                self._future = self._promise.then(lambda done: done.wait())
                 if self._published:
-                    self._resolve(first)
-            return self._futures[1]
+                    self._resolve(self._promise)
+            return self._future
 
     def wait(self, timeout: timedelta | None = None) -> bool:
         """Calls `tick`, if set, with the seconds waited and the limit, instead of timing out."""
         limit = timeout.total_seconds() if timeout and timeout > timedelta(0) else None
         start = time.monotonic()
         while not self._running.acquire(timeout=min(TICK_S, limit or TICK_S)):
-            waited, tick = time.monotonic() - start, self.tick
+            waited = time.monotonic() - start
+            tick = self.tick
             if tick:
                 tick(waited, limit)
             elif limit and waited >= limit:
@@ -179,8 +186,8 @@ class Job:
 def profiled(start: Callable[[], Job], name: str, inputs: Sequence[Tensor]) -> Job:
     """Records a job as an asynchronous event, which for the profiler is one that ends on another
     thread."""
-    event = torch.autograd._record_function_with_args_enter(name, *inputs)
-    ended: Any = torch.futures.Future()
+    event = torch._C._autograd._record_function_with_args_enter(name, *inputs)
+    ended: Future[None] = Future()
     recorded = torch.ops.profiler._call_end_callbacks_on_jit_fut(event, ended)
     try:
         job = start()
@@ -201,7 +208,7 @@ class Lane:
         self._lock = threading.Lock()
         # By device. On a shared stream, the NCCL calls of two groups would wait for each other, in
         # an order that differs between ranks.
-        self._streams: dict[Any, Any] = {}
+        self._streams: Streams = {}
 
     def submit(self, job: Job, inline: bool = False) -> None:
         """With `inline`, an idle lane runs the job on the calling thread, which is faster."""
@@ -228,33 +235,29 @@ class Lane:
 
 METHODS = ("wait", "is_completed", "is_success", "exception", "result", "source_rank",
            "_source_rank", "get_future")
-_jobs: weakref.WeakKeyDictionary[Any, Job] = weakref.WeakKeyDictionary()
+_jobs: weakref.WeakKeyDictionary[_c10d.Work, Job] = weakref.WeakKeyDictionary()
 
 
-class Work(NativeWork):
+class Work(_c10d.Work):
     def __init__(self, job: Job) -> None:
         super().__init__()
         self.job = job
 
 
-def _forward(name: str) -> Any:
-    native = getattr(NativeWork, name)
-
-    def method(work: Any, *args: Any, **options: Any) -> Any:
+def _forward(name: str) -> Callable[..., object]:
+    def method(call: Callable[..., object], work: _c10d.Work, *args: Any, **options: Any) -> object:
         job = work.job if isinstance(work, Work) else _jobs.get(work)
-        return getattr(job, name)(*args, **options) if job else native(work, *args, **options)
+        return getattr(job, name)(*args, **options) if job else call(work, *args, **options)
 
     return untraced(method)
 
 
 # In older versions, C++ callers neither keep a Python subclass of Work alive nor call its result().
 # They get PyTorch's wrapper of a future instead, whose Python methods must be completed.
-SUBCLASSES = hasattr(NativeWork, "timeout") and hasattr(NativeWork, "block_current_stream")
-for _name in METHODS:
-    setattr(Work if SUBCLASSES else NativeWork, _name, _forward(_name))
+SUBCLASSES = hasattr(_c10d.Work, "timeout") and hasattr(_c10d.Work, "block_current_stream")
 
 
-def blocks(options: Any) -> bool:
+def blocks(options: object) -> bool:
     """Returns whether the caller of a group's method will wait for the result at once."""
     if SUBCLASSES and hasattr(options, "asyncOp"):
         return not options.asyncOp
@@ -265,7 +268,7 @@ def blocks(options: Any) -> bool:
                 and not frame.f_locals.get("async_op", True))
 
 
-def work_of(job: Job) -> torch.distributed.Work:
+def work_of(job: Job) -> _c10d.Work:
     if SUBCLASSES or job.blocks:
         return Work(job)
     work = _c10d._create_work_from_future(job.get_future())
@@ -273,15 +276,16 @@ def work_of(job: Job) -> torch.distributed.Work:
     return work
 
 
-_set_join_work = _c10d.Reducer._set_forward_pass_work_handle
-
-
-def _set_native_join_work(reducer: Any, work: Any, static_world_size: bool) -> None:
+def _set_join_work(call: Callable[..., None], reducer: _c10d.Reducer, work: _c10d.Work,
+                   static_world_size: bool) -> None:
     """Under Join, DDP's reducer keeps only the C++ part of a Work, which would never complete."""
     if isinstance(work, Work):
         work = _c10d._create_work_from_future(work.job.get_future())
-    _set_join_work(reducer, work, static_world_size)
+    call(reducer, work, static_world_size)
 
 
-if SUBCLASSES:
-    _c10d.Reducer._set_forward_pass_work_handle = _set_native_join_work
+def install() -> None:
+    for name in METHODS:
+        intercept((Work if SUBCLASSES else _c10d.Work, name), _forward(name))
+    if SUBCLASSES:
+        intercept((_c10d.Reducer, "_set_forward_pass_work_handle"), _set_join_work)

@@ -58,7 +58,12 @@ FEATURES = {
     "group": Feature("provide the process group", "torch", [
         Row("torch.distributed.distributed_c10d",
             "_new_process_group_helper rendezvous _pg_map _pg_names _pg_group_ranks"),
-        Row(C10D, "_create_work_from_future BroadcastOptions ReduceOptions"),
+        Row("torch.distributed.distributed_c10d", "BackendConfig _pg_backend_config "
+            "_get_split_source", since=(2, 6)),
+        Row("torch.distributed.distributed_c10d", "_abort_process_group _set_pg_timeout",
+            since=(2, 6), until=(2, 16)),
+        Row(C10D, "_DistributedBackendOptions _create_work_from_future BroadcastOptions "
+            "ReduceOptions"),
         Row(f"{C10D}:ProcessGroup", "_allgather_base _reduce_scatter_base _start_coalescing "
             "_end_coalescing _get_sequence_number_for_group"),
         Row(f"{C10D}:ProcessGroup", "_get_backend _device_types _set_group_name _set_group_desc",
@@ -68,7 +73,7 @@ FEATURES = {
         Row("torch:Tensor", "_nnz _values"),
     ]),
     "profiler": Feature("show collectives in the profiler", "torch", [
-        Row("torch.autograd", "_profiler_enabled _record_function_with_args_enter"),
+        Row("torch._C._autograd", "_profiler_enabled _record_function_with_args_enter"),
         Row("torch:ops.profiler", "_call_end_callbacks_on_jit_fut"),
     ]),
     "buckets": Feature("keep gradients in shared memory", "torch", [
