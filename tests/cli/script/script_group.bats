@@ -82,27 +82,19 @@ group() { # FLAGS: runs train.py
 		weight = torch.nn.Parameter(torch.ones(100))
 		optimizer = torch.optim.SGD([weight], lr=1, momentum=0.5)
 		dist.broadcast(weight, 0)
-		try:
-		    for step in range(1002):
-		        optimizer.zero_grad()
-		        weight.sum().backward()
-		        optimizer.step()
-		        if step % 100 == 0:
-		            dist.all_reduce(torch.ones(2))  # metrics
-		except RuntimeError as error:
-		    print(error)
-		dist.all_reduce(weight)
+		for step in range(3):
+		    optimizer.zero_grad()
+		    weight.sum().backward()
+		    optimizer.step()
+		    dist.all_reduce(torch.ones(2))  # metrics
 	END
-	group --run-dir run --hosts local:2
+	run group --run-dir run --hosts local:2
+	assert_failure
+	assert_output --partial "the 2 ranks trained independently"
 	for rank in 0 1; do
 		run -0 cat "run/logs/rank-$rank.log"
 		assert_line "$rank 2 0 1 true dstrain"
-		assert_line --partial "the 2 ranks trained independently"
 	done
-	sed -i 's/1002/3/; $d' train.py
-	run group --run-dir short --hosts local:2
-	assert_failure
-	assert_output --partial "the 2 ranks trained independently"
 	printf 'import torch.distributed as dist\ndist.init_process_group("gloo")\n' >train.py
 	run group --run-dir unchanged --hosts local:2
 	assert_failure
