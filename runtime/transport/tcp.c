@@ -54,7 +54,7 @@ static const char *const stream_words[NET_STREAMS_MAX + 2] = { "auto", "1",  "2"
 static const struct opt options[] = {
 	{ "encrypt", OPT_BOOL, offsetof(struct tcp_params, encrypt), "yes",
 	  "encrypt traffic between ranks; peers are always authenticated" },
-	{ "kernel_tls", OPT_BOOL, offsetof(struct tcp_params, kernel_tls), "yes",
+	{ "kernel_tls", OPT_BOOL, offsetof(struct tcp_params, kernel_tls), "no",
 	  "let the kernel encrypt traffic between hosts, where it can" },
 	{ "shared_memory", OPT_BOOL, offsetof(struct tcp_params, shared_memory), "yes",
 	  "use shared memory between ranks on the same host" },

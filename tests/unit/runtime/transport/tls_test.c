@@ -1,5 +1,5 @@
 /* Connections whose keys are used up: OpenSSL updates the key, and a connection with kernel TLS is
- * replaced. The kernel takes part only where its `tls` module is loaded. */
+ * replaced. */
 /* tags: threads */
 #define _GNU_SOURCE /* syscall */
 #include "tests/support/unit.h"
@@ -15,13 +15,28 @@
 enum { WORDS = (3 << 20) + 1 }; /* more than the sockets hold */
 
 static bool ignores_options;
+static atomic_int attempts, attached,
+	keys; /* to attach the module; successful ones; keys it took */
 
 /* Replaces the C library's function, for OpenSSL too. */
 int setsockopt(int fd, int level, int name, const void *value, socklen_t length)
 {
-	if (ignores_options && (level == SOL_TLS || (level == IPPROTO_TCP && name == TCP_ULP)))
+	bool attaches = level == IPPROTO_TCP && name == TCP_ULP;
+	char module[16] = "";
+	socklen_t size = sizeof(module) - 1;
+
+	if (attaches)
+		attempts++;
+	if (ignores_options && (level == SOL_TLS || attaches))
 		return 0;
-	return (int)syscall(SYS_setsockopt, fd, level, name, value, length);
+	if (syscall(SYS_setsockopt, fd, level, name, value, length) < 0)
+		return -1;
+	if (attaches && getsockopt(fd, level, name, module, &size) == 0 &&
+	    strcmp(module, "tls") == 0)
+		attached++;
+	if (level == SOL_TLS)
+		keys++;
+	return 0;
 }
 
 static uint32_t *message_of(int rank)
@@ -55,6 +70,7 @@ static void run_pair(const char *spec, double silence_s, cluster_body *body)
 {
 	struct cluster c = { .spec = spec, .world = 2 };
 
+	attempts = attached = keys = 0;
 	cluster_prepare(&c);
 	c.env[0].silence_s = c.env[1].silence_s = silence_s;
 	cluster_start(&c, body, NULL);
@@ -66,13 +82,14 @@ static void messages_outlast_their_keys(void **state)
 	(void)state;
 	run_pair("tcp", 60, exchange);
 	run_pair("tcp streams=2", 60, exchange);
-	run_pair("tcp kernel_tls=no", 60, exchange);
+	assert_int_equal(attempts, 0); /* kernel TLS is off by default */
 }
 
 static void a_connection_that_cannot_be_resumed_updates_its_keys(void **state)
 {
 	(void)state;
-	run_pair("tcp", 0, exchange);
+	run_pair("tcp kernel_tls=yes", 0, exchange);
+	assert_int_equal(attempts, 0);
 }
 
 /* A sandbox such as gVisor reports success for socket options that it does not know. */
@@ -80,8 +97,9 @@ static void a_kernel_that_ignores_the_key_gets_no_plaintext(void **state)
 {
 	(void)state;
 	ignores_options = true;
-	run_pair("tcp", 60, exchange);
+	run_pair("tcp kernel_tls=yes", 60, exchange);
 	ignores_options = false;
+	assert_true(attempts > 0);
 }
 
 /* Each stream has its own thread, which may still be encrypting. */
@@ -107,6 +125,17 @@ static void aborted_sends_return_their_buffers(void **state)
 	run_pair("tcp streams=2", 60, abort_sends);
 }
 
+static void the_tls_kernel_module_gets_a_key_for_each_new_connection(void **state)
+{
+	(void)state;
+	run_pair("tcp kernel_tls=yes", 60, exchange);
+	if (!attached)
+		skip();
+	assert_true(keys > 2);
+	run_pair("tcp kernel_tls=yes streams=2", 60, exchange);
+	run_pair("tcp kernel_tls=yes streams=2", 60, abort_sends);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -114,6 +143,7 @@ int main(void)
 		cmocka_unit_test(a_connection_that_cannot_be_resumed_updates_its_keys),
 		cmocka_unit_test(a_kernel_that_ignores_the_key_gets_no_plaintext),
 		cmocka_unit_test(aborted_sends_return_their_buffers),
+		cmocka_unit_test(the_tls_kernel_module_gets_a_key_for_each_new_connection),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
