@@ -33,6 +33,7 @@ struct build {
 	struct upload *upload;
 	const struct environment *environment;
 	struct builder *builders; /* [upload->count] */
+	struct json *variants;	  /* the hosts' kinds of GPU, with repetitions */
 };
 
 static bool is_pending(const struct upload *upload, size_t i)
@@ -52,7 +53,7 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	struct buf text = { 0 };
 	SCOPED_FREE char *directory = NULL;
 
-	if (!is_pending(build->upload, i))
+	if (!is_pending(build->upload, i) || builder->needs)
 		return 0;
 	directory = session->host->local
 			    ? xstrdup(build->environment->directory)
@@ -117,6 +118,7 @@ static void supply(struct build *build, size_t first)
 	json_copy_member(request, build->builders[first].reply, "needs");
 	json_add(request, "record", json_clone(build->environment->record));
 	json_add_text(request, "directory", build->environment->directory);
+	json_add(request, "variants", json_clone(build->variants));
 	json_add_text(request, "state", build->environment->state);
 	record = environment_call(NULL, request, upload->stop, &err);
 	for (size_t i = 0; i < upload->count; i++)
@@ -145,14 +147,25 @@ static bool run_round(struct build *build)
 	struct upload *upload = build->upload;
 	SCOPED_FREE struct error *errors = xcalloc(upload->count, sizeof(*errors));
 	SCOPED_FREE int *status = xcalloc(upload->count, sizeof(*status));
-	bool again = false;
+	bool again = false, awaits_python = false;
 
 	fanout(upload->count, upload->count, ask_host, build, status, errors, NULL);
+	/* The version of PyTorch depends on all GPUs, which hosts need a Python to describe. */
+	for (size_t i = 0; i < upload->count; i++) {
+		const struct json *needs = json_get(build->builders[i].reply, "needs");
+
+		if (json_get_text(needs, "variant"))
+			json_add_text(build->variants, NULL, json_get_text(needs, "variant"));
+		if (needs && !json_get(needs, "platform")) {
+			supply(build, i);
+			awaits_python = true;
+		}
+	}
 	for (size_t i = 0; i < upload->count; i++) {
 		if (status[i] < 0) {
 			upload->status[i] = -1;
 			upload->errors[i] = errors[i];
-		} else if (build->builders[i].needs) {
+		} else if (build->builders[i].needs && !awaits_python) {
 			supply(build, i);
 		}
 		again |= is_pending(upload, i);
@@ -167,6 +180,7 @@ void environment_build(struct upload *upload)
 	if (!build.environment->record)
 		return;
 	build.builders = xcalloc(upload->count, sizeof(*build.builders));
+	build.variants = json_array_new();
 	for (int round = 1; run_round(&build) && round < MOST_ROUNDS; round++)
 		;
 	for (size_t i = 0; i < upload->count; i++) {
@@ -177,5 +191,6 @@ void environment_build(struct upload *upload)
 				upload->sessions[i].host->name, MOST_ROUNDS);
 		json_free(build.builders[i].record);
 	}
+	json_free(build.variants);
 	free(build.builders);
 }

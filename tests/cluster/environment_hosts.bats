@@ -65,6 +65,20 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	assert_line --regexp '^ok +h2: the environment is ready'
 }
 
+@test "all hosts get the newest version of PyTorch that has a build for each of them" {
+	mock_gpus
+	export PIP_INDEX_URL=http://$INDEX/newer
+	sed -i '/^  h1/s/env: {/&UV_TORCH_BACKEND: cpu, /; /^  h2/s/env: {/&UV_TORCH_BACKEND: cu126, /' hosts.yaml
+	echo torch==2.2 >program/requirements.txt
+	run -1 launch -- torch
+	assert_output --partial "require 'torch==2.0'"
+	refute_output --regexp 'fetched|building'
+	echo torch >program/requirements.txt
+	run -0 launch --ranks 1..2 -- torch
+	assert_equal "$(last_lines)" $'torch 2.0+cpu\ntorch 2.0+cu126'
+	assert grep -q '"torch 2.0"' run/environment/environment.json
+}
+
 @test "hosts download what they can, and the password of an index stays on this machine" {
 	printf -- '--index-url http://%s/open\n-r more\nalpha==1.0\n' "$SHARED" >program/requirements.txt
 	printf -- '--extra-index-url http://user:s3cret@%s/private\ninhouse\n' "$INDEX" >program/more

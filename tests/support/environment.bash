@@ -53,6 +53,28 @@ old_uv() { # DIRECTORY
 	chmod +x "$1/uv"
 }
 
+# A host's GPU is $DRIVER, a version and a compute capability, or the architecture $AMD.
+# With $OFFLINE, PyTorch's indexes are unreachable.
+# shellcheck disable=SC2016 # the scripts expand them
+mock_gpus() {
+	mkdir mock
+	cat >mock/uv <<-END
+		#!/bin/bash
+		words=()
+		[[ ! \$OFFLINE || \$* != *--torch-backend* ]] || { echo 'error: Failed to fetch' >&2 && exit 2; }
+		while [ \$# -gt 0 ]; do
+			[ "\$1" != --torch-backend ] || { shift; set -- --index "http://$INDEX/\$1" "\${@:2}"; }
+			words+=("\$1") && shift
+		done
+		exec "$REAL_UV" "\${words[@]}"
+	END
+	printf '#!/bin/sh\ncase $1 in *cap) echo "${DRIVER#* }" ;; *) echo "${DRIVER%% *}" ;; esac\n' >mock/nvidia-smi
+	printf '#!/bin/sh\necho "$AMD"\n' >mock/rocm_agent_enumerator
+	chmod +x mock/*
+	[ ! -e /sys/module/nvidia/version ] || skip "the hardware has a real driver"
+	PATH=$PWD/mock:$PATH
+}
+
 last_lines() { # [RUN]: of all ranks
 	tail -qn 1 "${1:-run}"/logs/rank-*.log
 }

@@ -2,7 +2,7 @@
 
 /open/ needs no password, /private/ needs user:s3cret, and /cpu/ and /auto/ stand in for PyTorch's
 indexes. Each wheel has a module with VERSION, a console script and a data file. Requests are logged
-to stderr. /stale/ has only an old `alpha`.
+to stderr. /stale/ has only an old `alpha`, and /newer/ adds versions of `torch` with fewer builds.
 
 The download of `slow` waits while PORT_FILE.hold exists. `kernels` has only a source distribution,
 whose build imports `alpha` without declaring it. Its script prints what the build saw.
@@ -32,13 +32,24 @@ OPEN = [
     ("nvidia-cuda-runtime", "13.0"),
     ("nvidia-cuda-runtime-cu12", "12.8"),
 ]
+NEWER = [
+    ("torch", "2.1", "nvidia-cuda-runtime", "beta"),
+    ("torch", "2.2", "nvidia-cuda-runtime", "beta"),
+    ("addon", "1.0", "torch"),
+    ("addon", "2.0", "torch>=2.2"),
+]
 INDEXES = {
     "open": OPEN,
     "private": [*OPEN, ("inhouse", "1.0")],
     "stale": [("alpha", "1.0")],
-    "cpu": [("torch", "2.0+cpu", "beta")],
+    "newer": [*OPEN, *NEWER],
+    "cpu": [("torch", f"{version}+cpu", "beta") for version in ("2.0", "2.1", "2.2")],
     "cu126": [("torch", "2.0+cu126", "nvidia-cuda-runtime-cu12", "beta")],
-    "auto": [("torch", "2.0+cu128", "nvidia-cuda-runtime-cu12", "beta")],
+    "auto": [
+        ("torch", "2.0+cu128", "nvidia-cuda-runtime-cu12", "beta"),
+        ("torch", "2.1+cu128", "nvidia-cuda-runtime-cu12", "beta"),
+        ("torch", "2.2+cpu", "beta"),  # uv's last resort
+    ],
 }
 BACKEND = """
 import os, zipfile, alpha

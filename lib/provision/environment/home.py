@@ -8,6 +8,7 @@ The result of a resolution is the record, which the run directory keeps as envir
   active          a local interpreter that already satisfies the requirements, or null
   python, lock    the minor version of Python, and the text of pylock.toml; the lock is null
                   until a host needs it
+  is_new          no host has received the lock, so its version of PyTorch may still change
   wheels, roots   wheels of local directories, and import paths within the program's directory
 """
 
@@ -137,7 +138,7 @@ def names_wheel(text: str) -> bool:
     return "dstrain" in text and "runtime/script" not in text
 
 
-def compile_lock(record: dict[str, Any], pins: list[str], work: Path) -> str:
+def compile_lock(record: dict[str, Any], pins: list[str], limit: str, work: Path) -> str:
     """Prefers `pins`, the versions that local ranks use, so that all ranks have the same."""
     source = Path(record["source"])
     tools.emit("info", f"resolving the packages in '{source}' for Python {record['python']}")
@@ -151,6 +152,10 @@ def compile_lock(record: dict[str, Any], pins: list[str], work: Path) -> str:
         (work / "without.txt").write_text("dstrain; python_version < '0'\n")  # never true
         for file in work / "without.txt", *os.environ.get("UV_OVERRIDE", "").split():
             command += ["--override", file]
+    if limit:
+        (work / "limit.txt").write_text(limit)
+        for file in work / "limit.txt", *os.environ.get("UV_CONSTRAINT", "").split():
+            command += ["-c", file]
     if pins:
         (work / "pins.txt").write_text("\n".join(pins))
         lock = tools.attempt([*command, "-c", work / "pins.txt"], source.parent)
@@ -174,7 +179,8 @@ def name_index(package: pylock.Package, record: dict[str, Any]) -> pylock.Packag
     return pylock.Package(package.text.replace("\n", f"\n{line}\n", 1))
 
 
-def add_lock(record: dict[str, Any], program: Path) -> None:
+def add_lock(record: dict[str, Any], program: Path, limit: str = "") -> None:
+    """`limit` is a further constraint, which has no effect on the user's own lock file."""
     source, uv = Path(record["source"]), record["uv"]
     record["python"] = choose_python(record)
     try:
@@ -187,7 +193,8 @@ def add_lock(record: dict[str, Any], program: Path) -> None:
             installed = tools.attempt(freeze) if record["active"] else ""
             pins = re.findall(r"(?m)^[\w.-]+==[^+\s]+", installed)
             key = [record["digest"], record["python"], pins, sources.settings()]
-            lock = tools.cached(key, lambda work: compile_lock(record, pins, work))
+            key += [limit] if limit else []
+            lock = tools.cached(key, lambda work: compile_lock(record, pins, limit, work))
     except tools.Failure as error:
         raise tools.Failure(f"cannot resolve the packages in '{source}': {error}") from None
     locked = pylock.packages(pylock.with_absolute_paths(lock, source.parent))
@@ -201,6 +208,27 @@ def add_lock(record: dict[str, Any], program: Path) -> None:
     for package in locked:
         if package.directory:
             wheels.build_local(record, package, program)
+
+
+def fit_to_hosts(record: dict[str, Any], program: Path, found: list[str]) -> dict[str, Any]:
+    """Returns a record whose version of PyTorch has a build for each variant."""
+    needed = sorted(set(found) - {"cpu"})
+    key = ["remedy", record["lock"], record["python"], needed, sources.settings()]
+    problem, version = tools.cached(key, lambda _: variants.find_remedy(record, needed))
+    if not problem:
+        return record
+    advice = f"require 'torch=={version}', or {variants.CHOOSE}"
+    if record["active"]:
+        raise tools.Failure(f"{problem}, but local ranks use it in '{record['active']}'; {advice}")
+    older = {**record, "wheels": [], "roots": []}
+    try:
+        add_lock(older, program, f"torch<={version}")
+    except tools.Failure as error:
+        raise tools.Failure(f"{problem}; {advice}: {error}") from None
+    if variants.find_problem(older, needed):
+        raise tools.Failure(f"{problem}, but '{record['source']}' requires it; {advice}")
+    tools.emit("info", f"{problem}; all hosts get {variants.version_of(older['lock'])}")
+    return older
 
 
 def find_source(request: dict[str, Any], program: Path) -> Path | None:
@@ -289,7 +317,8 @@ def resolve(request: dict[str, Any]) -> dict[str, Any]:
         tools.emit("warning", f"{warning}; to apply them, resume with --allow-changes")
     if not record and not source:
         return {}
-    record = record or {**current, "active": None, "lock": None, "wheels": [], "roots": []}
+    empty = {**current, "active": None, "lock": None, "wheels": [], "roots": []}
+    record = {**(record or empty), "is_new": not record}
     sources.adopt_pip_settings([*map(Path, record["files"])])
     if os.path.exists(record["source"]):  # also on resume, as this machine's uv rereads them
         add_build_settings(record)
@@ -304,21 +333,36 @@ def resolve(request: dict[str, Any]) -> dict[str, Any]:
     return record
 
 
+def settle(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
+    """Returns the final record, once the first hosts have described their GPUs."""
+    program = Path(request["directory"]).resolve()
+    if not record["lock"]:  # a host joins a run that began on this machine alone
+        record["uv"] = require_uv()
+        add_lock(record, program)
+    if record.get("is_new") and record["has_variants"] and "variant" in request["needs"]:
+        return {**fit_to_hosts(record, program, request["variants"]), "is_new": False}
+    return record
+
+
 def supply(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
     """Returns the lock, wheels and uv that a host has asked for."""
     needs, state = request["needs"], request["state"] and Path(request["state"])
     sources.adopt_pip_settings([*map(Path, record["files"])])
-    if not record["lock"] and state:  # a host joins a run that began on this machine alone
-        with tools.locked(state / "lock"):
-            record = {**(load(state) or record), "uv": require_uv()}
-            if not record["lock"]:
-                add_lock(record, Path(request["directory"]).resolve())
-                save(record, state)
+    if not state:
+        record = settle(request, record)
+    elif not record["lock"] or (record.get("is_new") and record["has_variants"]):
+        with tools.locked(state / "lock"):  # the orchestrator's copy may be outdated
+            record = settle(request, load(state) or record)
+            save(record, state)
     reply = {**record, "supplied": needs, "uploads": []}
     if record["has_variants"] and needs.get("variant"):
         stored = state and state / f"pylock.{needs['variant'].replace('.', '_')}.toml"
         known = sources.read(stored) if stored else ""
         reply["lock"] = known or variants.lock_for(record, needs["variant"])
+        if not reply["lock"]:
+            problem, version = variants.find_remedy(record, [needs["variant"]])
+            raise tools.Failure(f"{problem}, and the run keeps its lock; require 'torch=={version}'"
+                                f" and resume with --allow-changes, or {variants.CHOOSE}")
         if stored and not known:
             with tools.locked(state / "lock"):
                 replace(stored, reply["lock"])

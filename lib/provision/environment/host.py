@@ -223,9 +223,10 @@ class Build:
 
     def check_variant(self) -> None:
         found = [*filter(os.path.exists, GPU_FILES)]
-        is_cpu = self.record["has_variants"] and self.needs["variant"] == "cpu"
+        is_cpu = self.record["has_variants"] and "+cpu" in self.describe_torch()
         if found and is_cpu and os.environ.get("UV_TORCH_BACKEND") != "cpu":
-            tools.emit("warning", f"using PyTorch's CPU build, because no GPU driver answers "
+            cause = "no GPU driver answers" if self.needs["variant"] == "cpu" else "it is locked"
+            tools.emit("warning", f"using PyTorch's CPU build, because {cause} "
                        f"although '{found[0]}' exists; set UV_TORCH_BACKEND in the host's env")
 
     def fill(self, python: str, directory: Path) -> dict[str, Any]:

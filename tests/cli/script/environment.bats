@@ -184,29 +184,54 @@ environments() {
 }
 
 @test "PyTorch's build follows the GPU and its driver, and each has a lock in the run directory" {
-	mkdir mock
-	cat >mock/uv <<-END
-		#!/bin/bash
-		words=()
-		while [ \$# -gt 0 ]; do
-			[ "\$1" != --torch-backend ] || { shift; set -- --index "http://$INDEX/\$1" "\${@:2}"; }
-			words+=("\$1") && shift
-		done
-		exec "$REAL_UV" "\${words[@]}"
-	END
-	printf '#!/bin/sh\ncase $1 in *cap) echo "${DRIVER#* }" ;; *) echo "${DRIVER%% *}" ;; esac\n' >mock/nvidia-smi
-	chmod +x mock/*
-	[ ! -e /sys/module/nvidia/version ] || skip "the hardware has a real driver"
+	mock_gpus
 	echo torch >program/requirements.txt
 	for expected in ": 2.0+cpu:cpu" "570.86 8.6:nvidia_cuda_runtime_cu12 2.0+cu128:nvidia-570_86" \
 		"580.1 6.1:nvidia_cuda_runtime_cu12 2.0+cu126:nvidia-580_1-legacy" \
 		"580.1 7.5:nvidia_cuda_runtime 2.0:nvidia-580_1"; do
 		IFS=: read -r driver result lock <<<"$expected"
-		DRIVER=$driver PATH=$PWD/mock:$PATH launch --hosts local -- sh -c \
+		DRIVER=$driver launch --hosts local -- sh -c \
 			'echo "$(ls "$VIRTUAL_ENV/bin" | grep "^nvidia[^-]*$") $(torch | cut -c 7-)"'
 		assert_equal "$(last_lines)" "$result"
 		assert [ -s "run/environment/pylock.$lock.toml" ]
 	done
+}
+
+@test "an unpinned torch gets the newest version with a build for the GPU, and the run keeps it" {
+	mock_gpus
+	export PIP_INDEX_URL=http://$INDEX/newer
+	printf 'torch\naddon\n' >program/requirements.txt
+	DRIVER="570.86 8.6" run -1 launch --hosts local -- sh -c 'echo "$(torch) $(addon)"; exit 1'
+	assert_output --partial "PyTorch 2.2 has no build for 'nvidia-570.86' hosts; all hosts get 2.1"
+	assert_equal "$(last_lines)" "torch 2.1+cu128 addon 1.0"
+	DRIVER="580.1 8.6" run -1 ./dstrain resume run
+	assert_equal "$(last_lines)" "torch 2.1 addon 1.0"
+	DRIVER="580.1 7.0" run -1 ./dstrain resume run
+	assert_output --partial "the run keeps its lock; require 'torch==2.0' and resume with --allow-changes"
+	DRIVER="580.1 7.0" run -1 ./dstrain resume run --allow-changes
+	assert_equal "$(last_lines)" "torch 2.0+cu126 addon 1.0"
+	requests=$(wc -l <"$BATS_FILE_TMPDIR/index.log")
+	DRIVER="570.86 8.6" launch --hosts local -- torch
+	assert_equal "$(wc -l <"$BATS_FILE_TMPDIR/index.log")" "$requests"
+}
+
+@test "a build of PyTorch that cannot use the GPU is not installed, and the error names the pin" {
+	mock_gpus
+	export PIP_INDEX_URL=http://$INDEX/newer DRIVER="570.86 8.6"
+	echo torch==2.2 >program/requirements.txt
+	run -1 launch -- true
+	assert_output --partial "PyTorch 2.2 has no build for 'nvidia-570.86' hosts; require 'torch==2.1'"
+	echo torch >program/requirements.txt
+	uv pip compile -q --default-index "$PIP_INDEX_URL" program/requirements.txt -o pylock.toml
+	run -1 launch --set environment=pylock.toml -- true
+	assert_output --partial "pylock.toml' requires it; require 'torch==2.1'"
+	DRIVER='' AMD=gfx900 run -1 launch -- true
+	assert_output --partial "no build for 'amd-gfx900' hosts, and no version suits all hosts"
+	DRIVER="550.1 8.6" OFFLINE=1 run -1 launch -- true
+	assert_output --partial "Failed to fetch; the default build does not suit 'nvidia-550.1' hosts"
+	assert_equal "$(environments)" 0
+	DRIVER='' OFFLINE=1 run -0 launch -- true
+	assert_output --partial "using the default build of PyTorch for 'cpu' hosts"
 }
 
 @test "the driver is found under WSL 2, and a build without a GPU's kernels is not chosen" {
@@ -225,7 +250,7 @@ environments() {
 		        assert variants.suits(lock, host.detect_variant()) == (cuda in suited), (caps, cuda)
 		assert variants.backend_for("nvidia-581.15-blackwell") == ("auto", {"UV_CUDA_DRIVER_VERSION": "581.15"})
 		host.WSL, host.GPU_FILES = "none", ["wsl"]
-		host.Build.check_variant(types.SimpleNamespace(record={"has_variants": True},
+		host.Build.check_variant(types.SimpleNamespace(record={"has_variants": True}, describe_torch=lambda: "2.0+cpu",
 		                                               needs={"variant": host.detect_variant()}))
 	END
 	assert_output --partial "using PyTorch's CPU build, because no GPU driver answers although 'wsl' exists"
