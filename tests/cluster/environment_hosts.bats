@@ -74,7 +74,8 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	assert_output --partial "require 'torch==2.0'"
 	refute_output --regexp 'fetched|building'
 	echo torch >program/requirements.txt
-	run -0 launch --ranks 1..2 -- torch
+	rm -r run
+	run -0 user run --hosts hosts.yaml --run-dir run --set launch.directory=program --ranks 1..2 -- torch
 	assert_equal "$(last_lines)" $'torch 2.0+cpu\ntorch 2.0+cu126'
 	assert grep -q '"torch 2.0"' run/environment/environment.json
 }
