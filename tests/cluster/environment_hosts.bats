@@ -75,8 +75,9 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	refute_output --regexp 'fetched|building'
 	echo torch >program/requirements.txt
 	rm -r run
-	run -0 user run --hosts hosts.yaml --run-dir run --set launch.directory=program --ranks 1..2 -- torch
-	assert_equal "$(last_lines)" $'torch 2.0+cpu\ntorch 2.0+cu126'
+	run -0 user run --hosts hosts.yaml --run-dir run --set model.directory=program --ranks 1..2 -- \
+		python -I -c 'import torch; torch.main()'
+	assert_equal "$(grep -h ^torch run/logs/rank-*.log)" $'torch 2.0+cpu\ntorch 2.0+cu126'
 	assert grep -q '"torch 2.0"' run/environment/environment.json
 }
 

@@ -73,11 +73,7 @@ steps() {
 	run -0 survive "-H two.yaml" 1:10 saves waits
 	assert_equal "$(starts)" "1/2 21/2"
 	assert_equal "$(json '[m["ranks"] for m in it["members"]]' <run/result.json)" "2 1 2"
-}
-
-@test "a script that ignores its checkpoint does not get to overwrite it" {
-	run -1 survive "-H two.yaml --set model.max_restarts=0" 1:10 saves waits forgets
-	assert_output --partial "the script was restarted at its checkpoint, but has not loaded it"
+	assert_line "continues restore" # recovery_test.py checks what the script must then have loaded
 }
 
 @test "losing rank 0 restarts the script, and a fresh rank 0 does not replace the others' weights" {

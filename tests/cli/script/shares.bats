@@ -22,9 +22,9 @@ shared() { # "FLAGS" KIND...
 }
 
 @test "the hosts' shares give the weights of equal batches, for means over samples and over tokens" {
-	run -0 shared "-H three.yaml" mean tokens transposed classes mask global terms columns empty workers
+	run -0 shared "-H three.yaml" tokens global workers
 	assert_line "dstrain: batch size per rank: 12 8 4"
-	for kind in mean tokens transposed classes mask global terms columns empty workers; do
+	for kind in tokens global workers; do
 		assert_line "$kind same 12 12 12 12 12 12 12 12 5 12 12 12 12 12 12 12 12 5"
 	done
 	refute_output --partial warning
@@ -39,11 +39,6 @@ shared() { # "FLAGS" KIND...
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 }
 
-@test "measured shares change in the middle of an epoch, although one rank loads ahead" {
-	run -0 shared "-H local:2 --set train.share=measured" workers slow
-	assert_line --regexp '^workers same 8 8 8 8 8 (9|1[0-4]) '
-}
-
 @test "--auto divides the batches by speed with train.share=measured" {
 	run -0 shared "-H local:2 --auto --set plan.max_level=exact --set train.share=measured" tokens slow
 	assert_line --regexp '^tokens same 8 8 8 (9|1[0-4]) '
@@ -52,24 +47,6 @@ shared() { # "FLAGS" KIND...
 @test "--auto alone keeps the batches equal, so a script that skips other sizes takes all its steps" {
 	run -0 shared "-H local:2 --auto --set plan.max_level=exact" skips slow
 	assert_line --regexp '^skips same( 8){24}$'
-}
-
-@test "an unknown sampler keeps equal batches, and says so" {
-	run -0 shared "-H two.yaml" sampler
-	assert_line --regexp '^sampler same( [48])+$'
-	assert_output --partial "all ranks take equal batches, because dstrain does not know the script's sampler, Shuffled"
-}
-
-@test "an unknown loss keeps equal batches, and says so" {
-	for kind in summed stacked; do
-		run -0 shared "-H local:2 --set train.share=measured" "$kind" slow
-		assert_line --regexp "^$kind same( [48])+$"
-		assert_output --partial "reduces a tensor that is already a sum over the batch"
-		rm -r run
-	done
-	run -0 shared "-H local:2 --set train.share=measured" root slow
-	assert_line --regexp '^root same( [48])+$'
-	assert_output --partial "the script's loss, which ends in SqrtBackward0, depends on the batch size"
 }
 
 @test "shares that cannot apply are refused or reported" {

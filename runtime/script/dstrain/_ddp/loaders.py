@@ -14,16 +14,24 @@ import itertools
 import os
 import threading
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from types import SimpleNamespace
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
+
+import torch
+from torch import Tensor, nn
+from torch.utils.data import BatchSampler, DataLoader, DistributedSampler, dataloader
 
 from .._group.usage import usage
-from .._patch import patch
+from .._patch import intercept, patch
+from .._torch import private
+
+if TYPE_CHECKING:
+    from accelerate.data_loader import BatchSamplerShard, SkipBatchSampler
 
 ACCELERATE = "accelerate.data_loader"
 SMALL = 4  # a larger batch never shrinks to one sample, which scripts may squeeze away
-Parts = list[list[Any]]  # the indices of each rank
+Batches = Iterable[list[int]]  # a batch sampler
 
 
 class Division(NamedTuple):
@@ -60,75 +68,84 @@ def divide(equal: tuple[int, ...], division: Division | None, normalises: bool) 
     return tuple(sizes)
 
 
-def _is_of_accelerate(batches: Any, name: str) -> bool:
+def _is_of_accelerate(batches: Batches, name: str) -> bool:
     return (type(batches).__module__, type(batches).__name__) == (ACCELERATE, name)
 
 
-def obstacle_of(batches: Any, rank: int, world: int) -> str:
+def obstacle_of(batches: Batches, rank: int, world: int) -> str:
     """Returns why the batches of other ranks cannot be computed from this batch sampler, or ""."""
-    from torch.utils.data import BatchSampler, DistributedSampler
-
+    if type(batches).__module__ == ACCELERATE and private.problem("accelerate_loaders"):
+        return private.problem("accelerate_loaders")
     if _is_of_accelerate(batches, "SkipBatchSampler"):
-        return obstacle_of(batches.batch_sampler, rank, world)
+        return obstacle_of(cast("SkipBatchSampler", batches).batch_sampler, rank, world)
     if _is_of_accelerate(batches, "BatchSamplerShard"):
-        if not batches.even_batches and not batches.drop_last:
+        shard = cast("BatchSamplerShard", batches)
+        if not shard.even_batches and not shard.drop_last:
             return "Accelerate's even_batches is off"
-        place = batches.process_index, batches.num_processes
+        position = shard.process_index, shard.num_processes
     else:
         sampler = batches.sampler if type(batches) is BatchSampler else batches
         kind = type(sampler)
         if kind.__name__ == "_InfiniteConstantSampler":
             return "the script loads an IterableDataset"
         wraps = kind.__name__ == "DistributedSamplerWrapper" and "lightning" in kind.__module__
-        if sampler is batches or not (wraps or kind.__iter__ is DistributedSampler.__iter__):
-            return f"dstrain does not know the script's sampler, {kind.__name__}"
-        place = sampler.rank, sampler.num_replicas
-    return "" if place == (rank, world) else "the script's sampler is not for all ranks"
+        if (sampler is batches or not isinstance(sampler, DistributedSampler)
+                or not (wraps or type(sampler).__iter__ is DistributedSampler.__iter__)):
+            return (private.problem("lightning_loaders")
+                    or f"dstrain does not know the script's sampler, {kind.__name__}")
+        position = sampler.rank, sampler.num_replicas
+    return "" if position == (rank, world) else "the script's sampler is not for all ranks"
 
 
 class Branch(SimpleNamespace):
     """Replaces the batch sampler that a BatchSamplerShard wraps, which extends its lists."""
 
-    def __iter__(self) -> Iterator[list[Any]]:
+    def __iter__(self) -> Iterator[list[int]]:
         return map(list, self.batches)
 
 
-def all_parts(batches: Any, world: int) -> Iterator[Parts]:
-    """Iterates over the sampler once, so that it draws the same random numbers as without this."""
-    if _is_of_accelerate(batches, "SkipBatchSampler"):
-        yield from itertools.islice(all_parts(batches.batch_sampler, world),
-                                    batches.skip_batches, None)
-    elif _is_of_accelerate(batches, "BatchSamplerShard"):
-        shards = [copy.copy(batches) for _ in range(world)]
-        for rank, branch in enumerate(itertools.tee(batches.batch_sampler, world)):
-            shards[rank].process_index = rank
-            shards[rank].batch_sampler = Branch(batches=branch, batch_size=batches.batch_size)
-        yield from map(list, zip(*shards))
-    else:
+def all_parts(batches: Batches, world: int) -> Iterator[list[list[int]]]:
+    """Yields the indices of all ranks for each batch, from a sampler that has no obstacle. Iterates
+    over the sampler once, so that it draws the same random numbers as without this."""
+    if type(batches) is BatchSampler:
         whole = copy.copy(batches.sampler)
-        whole.rank, whole.num_replicas, whole.num_samples = 0, 1, whole.total_size
-        order, size = iter(whole), batches.batch_size * world
-        while chunk := list(itertools.islice(order, size)):
-            if len(chunk) == size or not batches.drop_last:
+        assert isinstance(whole, DistributedSampler)
+        whole.rank = 0
+        whole.num_replicas = 1
+        whole.num_samples = whole.total_size
+        order = iter(whole)
+        while chunk := list(itertools.islice(order, batches.batch_size * world)):
+            if len(chunk) == batches.batch_size * world or not batches.drop_last:
                 yield [chunk[rank::world] for rank in range(world)]
+    elif _is_of_accelerate(batches, "SkipBatchSampler"):
+        rest = cast("SkipBatchSampler", batches)
+        yield from itertools.islice(all_parts(rest.batch_sampler, world), rest.skip_batches, None)
+    else:
+        own = cast("BatchSamplerShard", batches)
+        shards = [copy.copy(own) for _ in range(world)]
+        for rank, branch in enumerate(itertools.tee(own.batch_sampler, world)):
+            shards[rank].process_index = rank
+            shards[rank].batch_sampler = Branch(batches=branch, batch_size=own.batch_size)
+        yield from map(list, zip(*shards))
 
 
-def leading_sizes(value: Any, depth: int = 4) -> list[int]:
+def leading_sizes(value: object, depth: int = 4) -> list[int]:
     """Returns the first dimension of each tensor in a model's arguments."""
     if isinstance(value, (Mapping, list, tuple)) and depth:
         parts = value.values() if isinstance(value, Mapping) else value
         return [size for part in itertools.islice(parts, 16)
                 for size in leading_sizes(part, depth - 1)]
-    return list(value.shape[:1]) if hasattr(value, "grad_fn") else []
+    return list(value.shape[:1]) if isinstance(value, Tensor) else []
 
 
 class Epoch:
     """An iteration over a loader's batches of indices. Its workers fetch ahead of the script."""
 
-    def __init__(self, loaders: Loaders, dataset: int, batches: Any) -> None:
+    def __init__(self, loaders: Loaders, dataset: int, batches: Batches) -> None:
         self.dataset = dataset
-        self._rank, self._parts = loaders.rank, all_parts(batches, loaders.world)
-        self._lock, self.normalises = loaders.lock, loaders.normalises()
+        self._loaders = loaders
+        self._parts = all_parts(batches, loaders.world)
+        self._normalises = loaders.normalises()
         # Each division, with the number of the first batch to which it applies.
         self.divisions = [(0, loaders.division if loaders.expects_training(dataset) else None)]
         self.issued = 0  # batches so far
@@ -139,26 +156,29 @@ class Epoch:
     def __iter__(self) -> Epoch:
         return self
 
-    def __next__(self) -> list[Any]:
+    def __next__(self) -> list[int]:
         parts = next(self._parts)
-        with self._lock:
+        with self._loaders.lock:
             division = next(d for first, d in reversed(self.divisions) if first <= self.issued)
             self.issued += 1
-        equal, whole = tuple(map(len, parts)), [index for part in parts for index in part]
-        sizes = divide(equal, division, self.normalises)
+        equal = tuple(map(len, parts))
+        whole = [index for part in parts for index in part]
+        sizes = divide(equal, division, self._normalises)
         self.digest = self.digest or zlib.crc32(repr(whole).encode())
         self.loading.append(Batch(equal, sizes))
-        return whole[sum(sizes[: self._rank]) :][: sizes[self._rank]]
+        return whole[sum(sizes[: self._loaders.rank]) :][: sizes[self._loaders.rank]]
 
 
 class Indices:
     """Replaces a loader's batch sampler for its iterators."""
 
-    def __init__(self, loaders: Loaders, dataset: int, batches: Any) -> None:
-        self._loaders, self._dataset, self._batches = loaders, dataset, batches
+    def __init__(self, loaders: Loaders, dataset: int, batches: Batches) -> None:
+        self._loaders = loaders
+        self._dataset = dataset
+        self._batches = batches
 
     def __len__(self) -> int:
-        return len(self._batches)
+        return len(cast(Sized, self._batches))
 
     def __iter__(self) -> Epoch:
         return Epoch(self._loaders, self._dataset, self._batches)
@@ -167,8 +187,9 @@ class Indices:
 class Loaders:
     """`models` returns the modules that the script has wrapped for data parallelism."""
 
-    def __init__(self, models: Callable[[], list[Any]]) -> None:
-        self.rank, self.world = int(os.getenv("RANK", 0)), int(os.getenv("WORLD_SIZE", 1))
+    def __init__(self, models: Callable[[], list[nn.Module]]) -> None:
+        self.rank = int(os.getenv("RANK", 0))
+        self.world = int(os.getenv("WORLD_SIZE", 1))
         self.lock = threading.Lock()  # keeps a thread that loads ahead from passing a review
         self._models = models
         self.division: Division | None = None  # for the epochs that begin from now on
@@ -182,38 +203,31 @@ class Loaders:
         self._mixed = 0  # successive training passes for which several were
 
     def install(self) -> None:
-        from torch.utils.data import dataloader
-
-        loader_class: Any = dataloader.DataLoader
-        original = loader_class._index_sampler.fget
-
-        def indices(loader: Any) -> Any:
-            batches = original(loader)
-            if (obstacle_of(batches, self.rank, self.world) or hasattr(loader, "state_dict")
-                    or not getattr(loader, "in_order", True)):
-                return batches
-            return Indices(self, id(loader.dataset), batches)
-
-        loader_class._index_sampler = property(indices)
+        if private.problem("loaders"):
+            self._latest = private.problem("loaders")
+            return
+        intercept((DataLoader, "_index_sampler"), self._indices)
         patch(dataloader._BaseDataLoaderIter, "__next__", self._load)
 
-    def normalises(self) -> bool:
-        from torch.nn.modules.batchnorm import SyncBatchNorm, _BatchNorm
+    def _indices(self, call: Callable[..., Batches], loader: DataLoader[object]) -> Batches:
+        batches = call(loader)
+        if (obstacle_of(batches, self.rank, self.world) or hasattr(loader, "state_dict")
+                or not getattr(loader, "in_order", True)):
+            return batches
+        return Indices(self, id(loader.dataset), batches)
 
-        return any(isinstance(layer, _BatchNorm) and not isinstance(layer, SyncBatchNorm)
+    def normalises(self) -> bool:
+        return any(isinstance(layer, nn.modules.batchnorm._BatchNorm)
+                   and not isinstance(layer, nn.SyncBatchNorm)
                    for model in self._models() for layer in model.modules())
 
     def _is_training(self) -> bool:
-        import torch
-
         return torch.is_grad_enabled() and any(model.training for model in self._models())
 
     def expects_training(self, dataset: int) -> bool:
         return self._is_training() and (dataset in self._trained or not self._trained)
 
-    def _load(self, iterator: Any) -> Iterator[None]:
-        import torch
-
+    def _load(self, iterator: dataloader._BaseDataLoaderIter) -> Iterator[None]:
         yield
         epoch = iterator._sampler_iter
         batch = epoch.loading.popleft() if isinstance(epoch, Epoch) else None
@@ -228,24 +242,28 @@ class Loaders:
             obstacle_of(iterator._index_sampler, self.rank, self.world)
             or "the script's loader has a state of its own, or loads out of order")
 
-    def begin_pass(self, arguments: Any) -> None:
+    def begin_pass(self, arguments: object) -> None:
         """Frameworks load ahead, and scripts may skip batches or use one twice. The inputs' sizes
         reveal that where it matters, which is after a change of the division."""
-        sizes, last = leading_sizes(arguments), self.batch
+        sizes = leading_sizes(arguments)
         self._mixed = self._mixed + 1 if len(self._feeding) > 1 else 0
-        self._feeding, usage.evaluates = set(), False
+        self._feeding = set()
+        usage.evaluates = False
         epoch = self.epoch if self.epoch and self.epoch.loaded else self._latest
         if isinstance(epoch, str):
-            self.epoch, self.batch, self.problem = None, None, epoch
+            self.epoch = self.batch = None
+            self.problem = epoch
             self.taken.append((sizes[0] if sizes else 0,) * self.world)
             return
         self.problem = "each step reads several loaders" if self._mixed > 1 else ""
         self._trained.add(epoch.dataset)
-        self.epoch, loaded = epoch, epoch.loaded
-        place = next((i for i, batch in enumerate(loaded) if batch.sizes[self.rank] in sizes), -1)
-        if not loaded or (place < 0 and last and last.sizes[self.rank] in sizes):
+        self.epoch = epoch
+        skipped = next((i for i, batch in enumerate(epoch.loaded)
+                        if batch.sizes[self.rank] in sizes), None)
+        repeats = skipped is None and self.batch and self.batch.sizes[self.rank] in sizes
+        if repeats or not epoch.loaded:
             return
-        for _ in range(max(place, 0) + 1):
-            self.batch = loaded.popleft()
-        assert self.batch
+        for _ in range(skipped or 0):
+            epoch.loaded.popleft()
+        self.batch = epoch.loaded.popleft()
         self.taken.append(self.batch.sizes)

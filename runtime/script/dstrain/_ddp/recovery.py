@@ -6,7 +6,10 @@ import os
 import signal
 import threading
 from collections.abc import Iterable, Iterator
-from typing import Any
+
+import torch
+from torch import Tensor
+from torch.optim import Optimizer
 
 from .._connection import inform, warn
 from .._group import process_group
@@ -21,25 +24,26 @@ def saves_on_signal() -> bool:
     return callable(handler) and "lightning" not in type(handler).__module__
 
 
-def progress_of(state: dict[str, Any]) -> float:
+def progress_of(state: dict[str, Tensor | float]) -> float:
     """Tells the optimizer states of different steps apart. SGD does not count its steps."""
     if "step" in state:
         return float(state["step"])
     return next((float(value.abs().max()) for value in state.values()
-                 if hasattr(value, "abs") and not hasattr(value, "device_mesh")), 0.0)
+                 if isinstance(value, Tensor) and not hasattr(value, "device_mesh")), 0.0)
 
 
-def find_obstacle(replicas: Iterable[Replica], optimizers: list[Any]) -> str:
+def find_obstacle(replicas: Iterable[Replica], optimizers: list[Optimizer]) -> str:
     """Returns why the loss of a rank would lose a part of the training state, or ""."""
-    mail, replicated = process_group.mail(), set()
+    mail = process_group.mail()
+    replicated: set[int] = set()
     for replica in replicas:
-        group = replica.group
-        hosts = {mail.hosts[rank] for rank in getattr(group, "ranks", ())}
+        hosts = {mail.hosts[rank] for rank in getattr(replica.group, "ranks", ())}
         if replica.joins():
             return "the script uses DistributedDataParallel.join"
         if hosts == set(mail.hosts):
             replicated |= {id(weight) for _, weight in replica.weights()}
-    if any(type(optimizer).__name__ == "ZeroRedundancyOptimizer" for optimizer in optimizers):
+    if any(kind.__name__ == "ZeroRedundancyOptimizer" for optimizer in optimizers
+           for kind in type(optimizer).__mro__):
         return "each rank has its own shard of the optimizer state"
     if not all(id(weight) in replicated or weight.grad is None for optimizer in optimizers
                for group in optimizer.param_groups for weight in group["params"]):
@@ -57,37 +61,34 @@ class Recovery:
         self._read_state = self._saved = False  # of an optimizer; and then torch.save, in this step
         self._has_checkpoint = False
         self._checked: tuple[int, ...] = ()
-        self._told: dict[str, bool] = {}
+        self._sent: dict[str, bool] = {}
 
     def install(self) -> None:
-        import torch
-
         patch(torch, "save", self._save)
-        vars(torch.serialization)["save"] = torch.save  # where pickle looks for it
         patch(torch.nn.Module, "load_state_dict", self._load_weights)
-        patch(torch.optim.Optimizer, "load_state_dict", self._load_state)
-        patch(torch.optim.Optimizer, "state_dict", self._state_dict)
+        patch(Optimizer, "load_state_dict", self._load_state)
+        patch(Optimizer, "state_dict", self._state_dict)
         usage.watch()
 
-    def _load_weights(self, *_: Any, **__: Any) -> Iterator[None]:
+    def _load_weights(self, *_: object, **__: object) -> Iterator[None]:
         yield
         self._loaded_weights = True
 
-    def _load_state(self, *_: Any, **__: Any) -> Iterator[None]:
+    def _load_state(self, *_: object, **__: object) -> Iterator[None]:
         yield
         self._loaded_states += 1
 
-    def _state_dict(self, *_: Any, **__: Any) -> Iterator[None]:
+    def _state_dict(self, *_: object, **__: object) -> Iterator[None]:
         yield
         self._loaded_states -= 1  # Accelerate reads and loads the state to move it
         self._read_state |= threading.get_ident() == self._trainer
 
-    def _save(self, *_: Any, **__: Any) -> Iterator[None]:
+    def _save(self, *_: object, **__: object) -> Iterator[None]:
         yield
         self._saved |= self._read_state and threading.get_ident() == self._trainer
         self._has_checkpoint |= self._saved
 
-    def begin(self, optimizers: Iterable[Any]) -> None:
+    def begin(self, optimizers: Iterable[Optimizer]) -> None:
         """Refuses to train on after a restart unless all ranks have loaded the same checkpoint.
         DDP has given everyone the weights of rank 0, which may be on a fresh host."""
         self._trainer = threading.get_ident()
@@ -97,9 +98,11 @@ class Recovery:
                     for state in optimizer.state.values() if state), None)
         self._has_checkpoint = own is not None or self._loaded_states > 0
         states = process_group.gather_values(
-            "comparing checkpoints", [[self._has_checkpoint, own], self._loaded_weights])
+            "comparing checkpoints", ((self._has_checkpoint, own), self._loaded_weights))
+        assert states[0]  # no run continues without rank 0
+        progress, has_weights = states[0]
         other = next((rank for rank, state in enumerate(states)
-                      if state[0] != states[0][0] or state[1] > states[0][1]), 0)
+                      if state and (state[0] != progress or (state[1] and not has_weights))), 0)
         if other:
             raise RuntimeError(
                 f"ranks 0 and {other} have not loaded the same checkpoint after the restart; the "
@@ -110,18 +113,19 @@ class Recovery:
                 "optimizer; training from the start would overwrite it, so add the script's option "
                 "for resuming, as in `dstrain resume RUN -- OPTION`")
 
-    def _tell(self, key: str, value: bool) -> None:
-        if self._told.get(key) != value:
-            self._told[key] = value
+    def _inform(self, key: str, value: bool) -> None:
+        if self._sent.get(key) != value:
+            self._sent[key] = value
             inform(**{key: value})
 
-    def check(self, replicas: list[Replica], optimizers: list[Any], obstacle: str) -> None:
+    def check(self, replicas: list[Replica], optimizers: list[Optimizer], obstacle: str) -> None:
         """Call it before an update, while the weights have their gradients."""
         counts = len(replicas), len(optimizers)
         if counts == self._checked:
             return
-        self._checked, obstacle = counts, obstacle or find_obstacle(replicas, optimizers)
-        self._tell("survives", not obstacle)
+        self._checked = counts
+        obstacle = obstacle or find_obstacle(replicas, optimizers)
+        self._inform("survives", not obstacle)
         if obstacle and self._is_first:
             warn(f"the loss of a host will restart the script, because {obstacle}")
 
@@ -131,7 +135,7 @@ class Recovery:
         if self._is_first and (skipped or self._saved):
             inform(skipped=skipped, checkpointed=self._saved)
         if self._is_first:
-            self._tell("saves_on_signal", saves_on_signal())
+            self._inform("saves_on_signal", saves_on_signal())
         self._read_state = self._saved = False
         usage.copied = ""
 

@@ -14,9 +14,13 @@ from __future__ import annotations
 
 import math
 import statistics
-from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from typing import NamedTuple, Protocol, cast
 
+from torch import Tensor
+from torch.utils.hooks import RemovableHandle
+
+from .._torch import private
 from .loaders import Batch
 
 IDENTITIES = ("Alias", "Clone", "NanToNum", "ReshapeAlias", "Squeeze", "ToCopy", "UnsafeView",
@@ -30,6 +34,20 @@ class UnknownLoss(Exception):
     pass
 
 
+class Node(Protocol):
+    """A node of autograd's graph. Each kind has only the saved values that its derivative needs."""
+
+    next_functions: tuple[tuple[Node | None, int], ...]
+    name: Callable[[], str]
+    register_hook: Callable[..., RemovableHandle]
+    register_prehook: Callable[..., RemovableHandle]
+    _saved_self: Tensor
+    _saved_other: Tensor | float
+    _saved_target: Tensor
+    _saved_weight: Tensor | None
+    _saved_ignore_index: int
+
+
 class Summary(NamedTuple):
     """A rank's part of a term."""
 
@@ -39,12 +57,11 @@ class Summary(NamedTuple):
     by_owner: dict[str, float] | None  # the same; None: they cannot be assigned to samples
 
 
-def kind_of(node: Any) -> str:
-    name: str = node.name()
-    return name.rpartition("::")[2].partition("Backward")[0]
+def kind_of(node: Node) -> str:
+    return node.name().rpartition("::")[2].partition("Backward")[0]
 
 
-def shape_of(node: Any) -> list[int]:
+def shape_of(node: Node) -> list[int]:
     for name in "_saved_self_sym_sizes", "_saved_self_sizes":
         if hasattr(node, name):
             return list(getattr(node, name))
@@ -52,26 +69,28 @@ def shape_of(node: Any) -> list[int]:
                  else node._saved_self).shape)
 
 
-def slopes_of(node: Any, output: int) -> Sequence[float] | None:
+def slopes_of(node: Node, output: int) -> Sequence[float] | None:
     """Returns the derivative of a scalar for each input of its node, or None for a term."""
-    kind, inputs = kind_of(node), [child for child, _ in node.next_functions]
+    kind = kind_of(node)
+    inputs = [child for child, _ in node.next_functions]
     varies = [child is not None for child in inputs]
     if kind in IDENTITIES or kind == "AccumulateGrad":
         return [1.0] * len(inputs)
     if kind == "_DDPSink":
-        return [float(i == output) for i in range(len(inputs))]
+        return [1.0 if i == output else 0.0 for i in range(len(inputs))]
     if kind in ("Neg", "Rsub") and len(inputs) == 1:
         return [-float(getattr(node, "_saved_alpha", 1))]
     if kind in ("Add", "Sub"):
         return [1.0, float(getattr(node, "_saved_alpha", 1)) * (1 if kind == "Add" else -1)]
-    if kind == "Mul" and sum(varies) == 1:
+    if kind == "Mul" and varies.count(True) == 1:
         return [float(node._saved_other if varies[0] else node._saved_self)] * 2
     if kind == "Div" and not any(varies[1:]):
         divisor = float(node._saved_other)
         return [1 / divisor if divisor else math.inf]
     if kind in ("Mean", "Sum"):
         count = math.prod(shape_of(node))
-        stacks = kind_of(inputs[0]) == "Stack" and len(inputs[0].next_functions) == count
+        source = next(sources(node))
+        stacks = kind_of(source) == "Stack" and len(source.next_functions) == count
         return [1 / count if kind == "Mean" else 1.0] if stacks or not shape_of(node) else None
     if kind == "Stack":
         return [1.0] * len(inputs)
@@ -81,20 +100,21 @@ def slopes_of(node: Any, output: int) -> Sequence[float] | None:
                       "depends on the batch size")
 
 
-def sources(node: Any) -> Iterator[Any]:
+def sources(node: Node) -> Iterator[Node]:
     """Yields the nearest nodes from which this one's input was computed."""
     for _ in range(NEAR):
-        node = next((child for child, _ in node.next_functions if child is not None), None)
-        if node is None:
+        inputs = [child for child, _ in node.next_functions if child is not None]
+        if not inputs:
             return
+        node = inputs[0]
         yield node
 
 
-def is_sum(node: Any) -> bool:
+def is_sum(node: Node) -> bool:
     return kind_of(node) == "Sum" or getattr(node, "_saved_reduction", 0) == SUM
 
 
-def follows_batch_sum(node: Any, size: int) -> bool:
+def follows_batch_sum(node: Node, size: int) -> bool:
     """A sum without dimensions covers all of them."""
     level = {node}
     for _ in range(NEAR):
@@ -105,12 +125,14 @@ def follows_batch_sum(node: Any, size: int) -> bool:
     return False
 
 
-def find_terms(loss: Any, size: int) -> dict[Any, float]:
+def find_terms(loss: object, size: int) -> dict[Node, float]:
     """Returns the node of each term, with its factor in the loss. `size` is that of the batch."""
-    if getattr(loss, "grad_fn", None) is None or loss.numel() != 1:
+    if private.problem("loss_terms"):
+        raise UnknownLoss(private.problem("loss_terms"))
+    if not isinstance(loss, Tensor) or loss.grad_fn is None or loss.numel() != 1:
         raise UnknownLoss("the script calls backward() on something other than a scalar loss")
-    terms: dict[Any, float] = {}
-    pending = [(loss.grad_fn, loss.output_nr, 1.0)]
+    terms: dict[Node, float] = {}
+    pending = [(cast(Node, loss.grad_fn), loss.output_nr, 1.0)]
     while pending:
         node, output, slope = pending.pop()
         slopes = slopes_of(node, output)
@@ -126,30 +148,31 @@ def find_terms(loss: Any, size: int) -> dict[Any, float]:
     return terms
 
 
-def compares_samples(node: Any, size: int) -> bool:
+def compares_samples(node: Node, size: int) -> bool:
     """Returns whether a term may be a contrastive loss, whose classes are the batch's samples."""
     return kind_of(node) == "NllLoss" and list(node._saved_self.shape) == [size, size]
 
 
-def mask_of(node: Any, count: int) -> Any:
+def mask_of(node: Node, count: int) -> Tensor | None:
     """Returns the weight of each of a node's `count` elements, or None if they are all 1."""
-    kind, inputs = kind_of(node), [child for child, _ in node.next_functions]
+    kind = kind_of(node)
+    inputs = [child for child, _ in node.next_functions]
     if kind.startswith("NllLoss"):
         target = node._saved_target
         known = target != (node._saved_ignore_index + (1 << 63)) % (1 << 64) - (1 << 63)
         weight = node._saved_weight
         return known if weight is None else weight[target.long() * known] * known
-    if kind == "Mul" and sum(child is not None for child in inputs) == 1:
+    if kind == "Mul" and len(inputs) - inputs.count(None) == 1:
         mask = node._saved_self if inputs[0] is None else node._saved_other
-        return mask if getattr(mask, "numel", int)() == count else None
-    return mask_of(inputs[0], count) if kind == "Sum" or kind in IDENTITIES else None
+        return mask if isinstance(mask, Tensor) and mask.numel() == count else None
+    return mask_of(next(sources(node)), count) if kind == "Sum" or kind in IDENTITIES else None
 
 
-def by_sample(tensor: Any, outer: int, size: int) -> Any:
+def by_sample(tensor: Tensor, outer: int, size: int) -> Tensor:
     return tensor.reshape(outer, size, -1)
 
 
-def outer_size(node: Any, size: int) -> int:
+def outer_size(node: Node, size: int) -> int:
     """Returns the length of the sequences if that dimension precedes the batch's, and else 1."""
     shape = shape_of(node) or [1]
     if len(shape) == 1:  # it may have been flattened
@@ -159,10 +182,11 @@ def outer_size(node: Any, size: int) -> int:
     return shape[0] if shape[0] != size and shape[1:2] == [size] and fits else 1
 
 
-def summarise(node: Any, slope: float, owners: list[int]) -> Summary:
+def summarise(node: Node, slope: float, owners: list[int]) -> Summary:
     shape = shape_of(node)
     count = math.prod(shape)
-    mask, rows = mask_of(node, count), 1 if count % len(owners) else len(owners)
+    mask = mask_of(node, count)
+    rows = 1 if count % len(owners) else len(owners)
     counts = ([count / rows] * rows if mask is None else
               by_sample(mask, outer_size(node, rows), rows).sum((0, 2)).tolist())
     by_owner: dict[str, float] = {}
@@ -190,7 +214,7 @@ def factors_of(own: Summary, parts: list[Summary], owners: list[int] | None) -> 
     return [own.divisor / statistics.fmean(divisors)]
 
 
-def scale(node: Any, factors: list[float]) -> Any:
+def scale(node: Node, factors: list[float]) -> RemovableHandle:
     """Returns the handle of a hook that scales the gradient of each sample."""
     if are_close(factors):
         return node.register_prehook(
@@ -205,22 +229,22 @@ def scale(node: Any, factors: list[float]) -> Any:
 class Weights:
     def __init__(self, rank: int) -> None:
         self._rank = rank
-        self._growing: set[Any] = set()  # terms whose tensors have differed in shape between ranks
+        self._growing: set[Hashable] = set()  # terms whose shape has varied by rank
 
-    def describe(self, terms: dict[Any, float], batch: Batch) -> list[Summary]:
+    def describe(self, terms: dict[Node, float], batch: Batch) -> list[Summary]:
         owners = batch.owners(self._rank)
         return [summarise(node, slope, owners) for node, slope in terms.items()]
 
-    def apply(self, loss: Any, terms: dict[Any, float], batch: Batch,
-              described: list[list[Any] | None]) -> Iterator[Any]:
+    def apply(self, loss: object, terms: dict[Node, float], batch: Batch,
+              described: list[list[Summary] | None]) -> Iterator[RemovableHandle]:
         """Yields the handles of hooks. A rank's description is empty if its loss is unknown, and
         None if the rank is lost. Whatever has no better rule counts as a mean over samples."""
         present = [summaries for summaries in described if summaries is not None]
         plain = [batch.sizes[self._rank] / statistics.fmean(
             size for size, summaries in zip(batch.sizes, described) if summaries is not None)]
         if not terms or any(len(summaries) != len(terms) for summaries in present):
-            if getattr(loss, "grad_fn", None):
-                yield scale(loss.grad_fn, plain)
+            if isinstance(loss, Tensor) and loss.grad_fn:
+                yield scale(cast(Node, loss.grad_fn), plain)
             return
         owners = batch.owners(self._rank) if len(present) == len(described) else None
         for i, (node, own) in enumerate(zip(terms, described[self._rank] or ())):
