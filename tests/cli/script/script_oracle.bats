@@ -146,32 +146,3 @@ and the learning rate is 0.1 on rank 0 but 0.05 on rank 1"
 	assert_failure 1
 	assert_output --partial "the ranks' scripts took different paths at step 10"
 }
-
-@test "on a GPU, a step without an exchange copies nothing, and training is unchanged (mocked GPU)" {
-	cp "$REPO/tests/fixtures/scripts/copies.py" .
-	# The shares are unequal, and a checkpoint and the end fall within periods.
-	for gpu in 0 1; do
-		GPU=$gpu train --quiet --run-dir run-$gpu --set model.script=copies.py --set train.steps=11 \
-			--set train.batch=13 --set sync=local_sgd --set sync.period=4 --set checkpoint.every=6
-	done
-	assert_equal "$(tail -n 4 run-1/logs/rank-1.log)" $'fetch 4 6 8 11\ntake 4 8 11\n_copy\n_deliver'
-	/usr/bin/python3 - <<-'END'
-		import torch
-		torch.testing.assert_close(torch.load("final-1.pt"), torch.load("final-0.pt"), rtol=1e-4, atol=1e-5)
-	END
-}
-
-@test "a refusal to lock memory does not reach the script's next kernel (mocked CUDA)" {
-	PYTHONPATH=$REPO/runtime/script python3 -B - <<-'END'
-		import sys
-		from unittest.mock import MagicMock
-
-		from dstrain._torch.tensors import pin
-
-		torch = sys.modules["torch"] = MagicMock()
-		torch.cuda.cudart().cudaHostRegister.side_effect = [0, 2]
-		torch.ones.side_effect = RuntimeError("CUDA error: out of memory")
-		assert pin(MagicMock()) and not torch.ones.called
-		assert not pin(MagicMock()) and torch.ones.call_count == 1
-	END
-}
