@@ -36,6 +36,7 @@ class Gradients:
         # Copies gradients during the backward pass.
         self._side = torch.cuda.Stream() if weights.on_gpu else None
         self._leaving: list[tuple[torch.cuda.Event, Ready]] = []  # pending copies
+        self._delivered: torch.cuda.Event | None = None  # follows the copies to the GPU
         leaves = worker.layout.leaves_momentum  # so only the exchange applies momentum
         for part in weights.parts:
             part.idle &= worker.sums and not (leaves and isinstance(part, Parameter))
@@ -76,6 +77,7 @@ class Gradients:
         if 0 < self._sent < len(self._plan):
             raise RuntimeError("the previous backward pass failed after some of its gradients were "
                                "sent, so training cannot continue; do not catch its exception")
+        self.await_delivery()
         # Recovering a compressor from a loss scaler's overflow needs the whole gradient.
         self._skips = bool(self._idle) and not (self._worker.compresses
                                                 and loss_scale.current_scale())
@@ -185,6 +187,14 @@ class Gradients:
             if weights.buffers:
                 weights.base.sub_(weights.change)
                 weights.set_buffers(weights.base, [b for b in weights.buffers if b not in skipped])
+        if weights.on_gpu:
+            self._delivered = torch.cuda.current_stream().record_event()
+
+    def await_delivery(self) -> None:
+        """Waits until the GPU has read the sums, so that the shared memory may change again."""
+        if self._delivered is not None:
+            self._delivered.synchronize()
+            self._delivered = None
 
     def _scale(self, factor: float) -> None:
         for part in self._weights.parameters:
@@ -240,5 +250,6 @@ class Gradients:
 
 def sparse(indices: Tensor, values: Tensor, part: Part) -> Tensor:
     if hasattr(torch.sparse, "check_sparse_tensor_invariants"):  # since PyTorch 2.0
-        return torch.sparse_coo_tensor(indices, values, part.shape, check_invariants=True)
+        return torch.sparse_coo_tensor(indices, values, part.shape, device="cpu",
+                                       check_invariants=True)
     return torch.sparse_coo_tensor(indices, values, part.shape)

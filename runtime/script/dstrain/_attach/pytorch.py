@@ -296,6 +296,7 @@ class Script(Run):
             self._check()
             if self.rank == 0 and isinstance(self._worker.link, Link):
                 self._audit.check_average(self._saved.kept.things)
+        self._gradients.await_delivery()
         self._updated()
 
     def _begin_step(self, changed: bool) -> None:

@@ -13,11 +13,11 @@ from torch.nn import Module
 from torch.optim import Optimizer
 from torch.optim.lr_scheduler import ReduceLROnPlateau
 
-from .._torch.tensors import digests, first_difference
+from .._torch.tensors import Digests, digests, first_difference
 from .._torch.weights import Weights
 from .kept import Stateful, warn_once
 
-Summary = tuple[list[float], dict[str, Any], dict[str, Any]]  # see Audit.summarise
+Summary = tuple[list[float], Digests, Digests]  # see Audit.summarise
 
 UNATTACHED = ("the script trains a parameter {} that is not attached, so ranks do not share it; "
               "pass lists of all modules and optimizers to dstrain.attach")
@@ -34,7 +34,7 @@ class Audit:
         self._frozen = [(n, p) for n, p in model.named_parameters() if not p.requires_grad]
         self._kind = self._kind_now()
         self._count = self._count_now()
-        self._strangers: dict[int, tuple[Tensor, object]] = {}  # other parameters, with digests
+        self._strangers: dict[int, tuple[Tensor, Digests]] = {}  # parameters outside the model
         self._sought_scheduler = False
         for group in self._groups():
             for parameter in group["params"]:

@@ -104,7 +104,7 @@ class Samples:
     def batch(self, samples: Sequence[int]) -> object:
         collate = self.options.get("collate_fn")
         if isinstance(self.dataset, data.TensorDataset) and not collate:
-            return self.dataset[torch.tensor(samples)]  # one index tensor for all its tensors
+            return self.dataset[torch.tensor(samples, device="cpu")]  # indexes all its tensors
         if hasattr(self.dataset, "__getitems__"):
             parts = self.dataset.__getitems__(list(samples))
         else:
@@ -118,7 +118,8 @@ class Samples:
             return (self.batch(samples) for samples in steps)
         if options.get("num_workers"):  # other methods would rerun the script
             options.setdefault("multiprocessing_context", "fork")
-        options.setdefault("generator", torch.Generator().manual_seed(seed))
+        device = torch.empty(0).device  # the default, on which the loader draws its seed
+        options.setdefault("generator", torch.Generator(device).manual_seed(seed))
         return iter(data.DataLoader(self.dataset, batch_sampler=steps, **options))
 
 

@@ -90,7 +90,7 @@ def _digest(tensor: Tensor) -> list[float]:
     tensor = tensor.detach()
     if tensor.is_complex():
         tensor = torch.view_as_real(tensor.resolve_conj())
-    total = torch.zeros(1 + SUMS, dtype=torch.float64)
+    total = torch.zeros(1 + SUMS, dtype=torch.float64, device="cpu")
     for chunk in tensor.reshape(-1).split(CHUNK):
         values = torch.nn.functional.pad(chunk.float(), (0, -len(chunk) % SUMS))
         values = values.nan_to_num(0.0, 0.0, 0.0).clamp_(-1e15, 1e15)  # keeps the squares finite

@@ -37,7 +37,7 @@ class Part:
         # Each view has a storage of its own, because torch.save writes whole storages.
         self.at = [torch.frombuffer(memory, dtype=torch.float32, count=count,
                                     offset=4 * (b * block + offset)).view(self.shape)
-                   if count else torch.empty(self.shape, dtype=torch.float32)
+                   if count else torch.empty(self.shape, dtype=torch.float32, device="cpu")
                    for b in range(BLOCKS)]
         self.at[WEIGHT].copy_(real(self.tensor.detach()))
 
