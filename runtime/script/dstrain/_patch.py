@@ -173,6 +173,8 @@ class Hook:
 def replace_aliases(hooks: Iterable[Hook]) -> None:
     """Puts the wrappers wherever a module has imported their functions, except in posix and _io."""
     wrappers = {id(hook.chain.original): hook.chain.wrapper for hook in hooks if hook.chain}
+    if not wrappers:
+        return
     for name, module in list(sys.modules.items()):
         if issubclass(type(module), ModuleType) and name not in ("posix", "_io"):
             names = object.__getattribute__(module, "__dict__")  # leaves a lazy module unloaded

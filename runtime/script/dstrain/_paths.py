@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import os
 import posix
+import sys
 
-from ._patch import intercept, replace_aliases, when_imported
+from ._patch import Hook, intercept, replace_aliases, when_imported
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from types import ModuleType
     from typing import Any, Literal
 
     Access = Literal[
@@ -82,7 +82,7 @@ def _resolve(path: str, access: Access) -> str:
 
 def _handler(position: int, key: str, use: Access) -> Callable[..., object]:
     """Returns a handler that resolves one argument."""
-    directory_key = "dir_fd" if key == "path" else f"{key}_dir_fd"
+    directory_key = {"src": "src_dir_fd", "dst": "dst_dir_fd"}.get(key, "dir_fd")
 
     def handle(call: Callable[..., object], /, *args: Any, **options: Any) -> object:
         given = args[position] if position < len(args) else options.get(key)
@@ -113,20 +113,24 @@ def _handler(position: int, key: str, use: Access) -> Callable[..., object]:
     return handle
 
 
+def _hook(module: str, needs: tuple[Access, ...] | None) -> list[Hook]:
+    hooks = []
+    for name, arguments in FUNCTIONS[module].items():
+        is_needed = not needs or any(use in needs for _, _, use in arguments)
+        if is_needed and (module, name) not in _hooked and hasattr(sys.modules[module], name):
+            _hooked.add((module, name))
+            hooks += [intercept(f"{module}.{name}", _handler(*argument), aliases=False)
+                      for argument in reversed(arguments)]
+    return hooks
+
+
 def add(resolver: Resolver) -> None:
     """Adds a resolver to the chain, and hooks the functions that it needs."""
-
-    def hook(module: ModuleType) -> None:
-        hooks = []
-        for name, arguments in FUNCTIONS[module.__name__].items():
-            is_needed = not resolver.needs or any(use in resolver.needs for *_, use in arguments)
-            if is_needed and (module.__name__, name) not in _hooked and hasattr(module, name):
-                _hooked.add((module.__name__, name))
-                hooks += [intercept((module, name), _handler(*argument), aliases=False)
-                          for argument in reversed(arguments)]
-        if hooks:
-            replace_aliases(hooks)
-
     resolvers[:] = sorted([*resolvers, resolver], key=lambda entry: ORDER.index(entry.name))
+    hooks = []
     for module in FUNCTIONS:
-        when_imported(module, hook)
+        if module in sys.modules:
+            hooks += _hook(module, resolver.needs)
+        else:
+            when_imported(module, lambda new: replace_aliases(_hook(new.__name__, resolver.needs)))
+    replace_aliases(hooks)
