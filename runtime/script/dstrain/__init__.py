@@ -89,7 +89,10 @@ def init_process_group(backend: str | None = None, **options: Any) -> None:
         backend: "nccl" keeps NCCL among the GPUs of one host. See dstrain-group(7).
         options: Other arguments of PyTorch's function, such as `timeout`.
     """
-    __import__("torch")  # first, because its import hook loads the modules of _group
+    __import__("torch")  # first, because its import hook loads the following modules
+    from ._torch import private
+
+    private.require("group")
     from ._group import script
 
     script.init_process_group(backend, **options)

@@ -61,6 +61,7 @@ class Entry:
         link = self.connect()
         if link:
             private.require(*REQUIRED)
+            private.usable("broadcast")  # warns only in the process that trains
         return link
 
     def refuse(self, /, *_: object, **__: object) -> None:

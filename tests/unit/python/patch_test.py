@@ -15,6 +15,7 @@ import warnings
 import weakref
 
 import torch
+
 from dstrain._patch import intercept, patch, untraced, when_imported
 
 

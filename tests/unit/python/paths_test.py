@@ -1,6 +1,5 @@
 """Passes every function that takes a path through every resolver."""
 
-import builtins
 import contextlib
 import io
 import os
@@ -15,6 +14,7 @@ from pathlib import Path
 from unittest import mock
 
 import torch
+
 from dstrain import _paths
 from dstrain._files import hooks
 from dstrain._snapshot import Snapshot
@@ -43,8 +43,8 @@ def write(path, data=b"new"):
 
 # A call for each row of the table.
 READERS = {
-    "builtins.open": lambda path: read(builtins.open(file=path, mode="rb")),  # noqa: SIM115
-    "io.open_code": lambda path: read(io.open_code(path)),
+    "builtins.open": lambda path: read(open(file=path, mode="rb")),  # noqa: SIM115
+    "io.open_code": lambda path: read(io.open_code(path)),  # noqa: SIM115
     "os.open": lambda path: read(io.FileIO(os.open(path, os.O_RDONLY))),
     "os.access": lambda path: os.access(path, os.R_OK),
     "os.chmod": lambda path: os.chmod(path, 0o600) is None,

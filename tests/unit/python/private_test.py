@@ -10,6 +10,7 @@ import unittest
 from unittest import mock
 
 import torch
+
 from dstrain._torch import private
 
 TABLE = pathlib.Path(private.__file__)
@@ -17,7 +18,7 @@ FILES = [path for path in TABLE.parents[2].rglob("*.py") if path != TABLE]
 TREES = {path: ast.parse(path.read_text()) for path in FILES}
 ROWS = [row for feature in private.FEATURES.values() for row in feature.rows]
 OF_PYTHON = {"_NormalAccessor", "_asdict", "_exit", "_fields", "_functools", "_getframe", "_io",
-             "_make", "_replace", "_signal", "_thread", "_typeshed"}
+             "_make", "_replace", "_signal", "_thread", "_typeshed", "_current_frames"}
 
 
 def used_names(tree):
@@ -74,6 +75,12 @@ class TableTest(unittest.TestCase):
                 for name in (*used_names(tree), *defined_names(tree))}
         self.assertEqual({name for row in ROWS for name in row.names.split()} - used, set())
 
+    def test_every_feature_is_consulted(self):
+        lines = [line for path in FILES for line in path.read_text().splitlines()
+                 if re.search(r"private\.(problem|require|usable)\(|(REQUIRED|feature) = ", line)]
+        consulted = re.findall(r'"(\w+)"', "".join(lines))
+        self.assertEqual(private.FEATURES.keys() - consulted, set())
+
     def test_every_row_holds_in_the_installed_libraries(self):
         for name, feature in private.FEATURES.items():
             if importlib.util.find_spec(feature.module.partition(".")[0]):
@@ -97,7 +104,7 @@ class MissingNameTest(unittest.TestCase):
         self.assertEqual(log.getvalue().count("_profiler_enabled"), 1)
 
     def test_missing_modules_classes_and_instance_attributes_are_found(self):
-        for owner in "torch._gone", "torch:Gone", "torch.nn:Module()":
+        for owner in "torch._gone", "torch:Gone", "node:Gone", "torch.nn:Module()":
             self.assertEqual(private.missing(private.Row(owner, "_scale")), ["_scale"])
 
     def test_a_name_is_not_required_outside_its_versions(self):

@@ -52,5 +52,5 @@ def _broadcast(call: Callable[..., None], /, process_group: dist.ProcessGroup,
 
 
 def install() -> None:
-    if private.usable("broadcast"):
+    if not private.problem("broadcast"):
         intercept("torch.distributed.utils._sync_params_and_buffers", _broadcast, aliases=False)

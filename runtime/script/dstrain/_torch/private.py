@@ -30,7 +30,7 @@ VERSION = tuple(map(int, re.findall(r"\d+", torch.__version__)[:2]))
 
 
 class Row(NamedTuple):
-    owner: str  # "module", "module:Class", or "module:Class()" for the attributes of instances
+    owner: str  # "module", "module:Class", "module:Class()" for instances, or "node:AutogradNode"
     names: str
     since: tuple[int, int] = (0, 0)  # the first tested version of PyTorch that has them
     until: tuple[int, int] = (99, 0)  # and the last
@@ -46,7 +46,6 @@ C10D = "torch._C._distributed_c10d"
 DDP = "torch.nn.parallel:DistributedDataParallel"
 FSDP = "torch.distributed.fsdp._fully_shard"
 LOADER = "torch.utils.data.dataloader"
-NODES = "torch._C:_functions"
 
 FEATURES = {
     "compile": Feature("hide its hooks from torch.compile", "torch._dynamo", [
@@ -127,15 +126,16 @@ FEATURES = {
     ]),
     "loss_terms": Feature("weight the loss of unequal batches", "torch", [
         Row("torch.nn.parallel.distributed", "_DDPSink"),
-        Row(f"{NODES}.MeanBackward0", "_saved_self_sizes", since=(1, 12), until=(1, 12)),
-        Row(f"{NODES}.AddBackward0", "_saved_alpha", since=(2, 6)),
-        Row(f"{NODES}.SubBackward0", "_saved_alpha", since=(2, 6)),
-        Row(f"{NODES}.RsubBackward1", "_saved_alpha", since=(2, 6)),
-        Row(f"{NODES}.DivBackward0", "_saved_other", since=(2, 6)),
-        Row(f"{NODES}.MulBackward0", "_saved_other _saved_self", since=(2, 6)),
-        Row(f"{NODES}.SumBackward1", "_saved_dim _saved_self_sym_sizes", since=(2, 6)),
-        Row(f"{NODES}.NllLossBackward0",
-            "_saved_ignore_index _saved_reduction _saved_target _saved_weight", since=(2, 6)),
+        Row("node:AddBackward0", "_saved_alpha"),
+        Row("node:SubBackward0", "_saved_alpha"),
+        Row("node:RsubBackward1", "_saved_alpha"),
+        Row("node:DivBackward0", "_saved_other"),
+        Row("node:MulBackward0", "_saved_other _saved_self"),
+        Row("node:MeanBackward0", "_saved_self_sizes", until=(1, 13)),
+        Row("node:MeanBackward0", "_saved_self_sym_sizes", since=(2, 6)),
+        Row("node:SumBackward1", "_saved_dim _saved_self_sym_sizes"),
+        Row("node:NllLossBackward0",
+            "_saved_ignore_index _saved_reduction _saved_target _saved_weight"),
     ]),
     "attach": Feature("find the model's buffers", "torch", [
         Row("torch.nn:Module()", "_non_persistent_buffers_set"),
@@ -168,18 +168,22 @@ def _attributes(kind: type) -> set[str]:
     return names
 
 
+def _find(owner: str) -> object:
+    module, _, path = owner.partition(":")
+    if module == "node":  # PyTorch 1.13 does not export these classes
+        return next((kind for kind in object.__subclasses__() if kind.__name__ == path), None)
+    try:
+        return functools.reduce(getattr, re.findall(r"\w+", path), importlib.import_module(module))
+    except (ImportError, AttributeError):
+        return None
+
+
 def missing(row: Row) -> list[str]:
     """Returns the names that this version should have, but lacks."""
     if not row.since <= VERSION <= row.until:
         return []
-    module, _, path = row.owner.partition(":")
-    try:
-        owner: object = sys.modules.get(module) or importlib.import_module(module)
-        for name in re.findall(r"\w+", path):
-            owner = getattr(owner, name)
-    except (ImportError, AttributeError):
-        return row.names.split()
-    known = _attributes(owner) if isinstance(owner, type) and path.endswith("()") else ()
+    owner = _find(row.owner)
+    known = _attributes(owner) if isinstance(owner, type) and row.owner.endswith("()") else ()
     return [name for name in row.names.split() if name not in known and not hasattr(owner, name)]
 
 
