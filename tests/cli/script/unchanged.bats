@@ -106,11 +106,14 @@ setup() {
 	done
 }
 
-@test "compression takes over the optimizer's momentum, and survives a loss scaler's overflow" {
+@test "compression takes over the optimizer's momentum" {
 	adopt bsp "" sgd --steps 32
 	adopt dgc "--set compress=dgc --set compress.share=1 --set compress.warmup=0" sgd --steps 32
 	assert_true "$(printed dgc loss) < 2 && $(printed dgc loss) >= 0.5 * $(printed bsp loss)"
-	[ "${PYTHON:-}" ] || return 0 # PyTorch 1.13 has no loss scaler for CPUs, and no torch.compile
+}
+
+@test "compression and local steps survive a loss scaler's overflow, also with torch.compile" {
+	[ "${PYTHON:-}" ] || skip "PyTorch 1.13 has no loss scaler for CPUs, and no torch.compile; set PYTHON"
 	adopt powersgd "--set compress=powersgd" scaler
 	assert_equal "$(printed powersgd weights 1)" "$(printed powersgd weights 0)"
 	assert_true "$(printed powersgd loss) < 2"
