@@ -28,6 +28,7 @@ agree() { # DIR
 	assert_true "$(printed "$1" loss) < 1"
 }
 
+# bats test_tags=extended
 @test "compressed sums of shards train as FSDP's own do" {
 	sharded plain "" 2
 	rm -r saved
@@ -45,6 +46,7 @@ agree() { # DIR
 	assert_equal "$(printed run step | tail -n 1)" 50
 }
 
+# bats test_tags=extended
 @test "--auto relaxes the exchange between hosts on a slow network" {
 	printf 'nic: 5mbit\nhosts: 2\noverrides: {h1: {slots: 2}, h2: {slots: 2}}\n' >slow.yaml
 	./dstrain run --run-dir run --emulate slow.yaml --auto -- "$python" "$script" 2
@@ -53,6 +55,7 @@ agree() { # DIR
 	assert_equal "$(printed run middle | sort -u)" "$(printed run saved)"
 }
 
+# bats test_tags=extended
 @test "a replica continues, and saves a whole checkpoint, when the other is lost" {
 	run -0 sharded run "--ranks 2..4 --set on_failure=continue --set sync=local_sgd --set sync.period=4" 2 dies
 	assert_output --partial "with 2 of 4 ranks"
@@ -60,6 +63,7 @@ agree() { # DIR
 	assert_equal "$(printed run step | tail -n 1)" 50
 }
 
+# bats test_tags=extended
 @test "sharding over a slow network is reported with the mesh to use" {
 	printf 'nic: 20mbit\nhosts: 2\n' >slow.yaml
 	./dstrain run --run-dir run --emulate slow.yaml -- "$python" "$script" 1 2>said 3>&- &
@@ -68,6 +72,7 @@ agree() { # DIR
 	wait $! || true
 }
 
+# bats test_tags=extended
 @test "other layouts and strategies are refused by name" {
 	run -1 sharded whole "--set sync=diloco" 1
 	assert_output --partial "FSDP shards the model over all ranks, without a replicate dimension"
