@@ -194,7 +194,9 @@ finds() { # CHECK MESSAGE-LINE
 
 @test "python: the findings of ruff and mypy are reported" {
 	mkdir -p runtime/script "$REPO/build"
-	ln -s "$REPO/build" build # ruff is installed there once
+	ln -s "$REPO/build" build # ruff and mypy are installed there once
+	mkdir -p tests/extended/pytorch
+	cp "$REPO"/tests/extended/pytorch/{environment,pinned.txt} tests/extended/pytorch
 	tests/lint/ruff || skip "PyPI's ruff could not be installed"
 	write tests/go '#!/usr/bin/env python3' 'import os'
 	write runtime/script/dstrain.py 'def double(x: int) -> str:' '    return 2 * x'
@@ -203,7 +205,7 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line "lint: 1 checks, 2 problems; see .github/CONTRIBUTING.md"
 }
 
-@test "python: without PyPI, mypy alone checks it" {
+@test "python: without PyPI, ruff is left out with a message" {
 	write tests/go '#!/usr/bin/env python3' 'import os'
 	PIP_NO_INDEX=1 PIP_FIND_LINKS='' lint python
 	assert_success
