@@ -16,7 +16,7 @@ jobs:
       image: debian:bookworm # the oldest supported glibc, so that the packages also run on later releases
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3-venv
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: tests/deps compile
       - run: make -j "$(nproc)" hosts ARCH=aarch64
       - run: make -j "$(nproc)" wheel deb
@@ -28,7 +28,7 @@ jobs:
       - name: Check that the tag names this version
         if: github.ref_type == 'tag'
         run: ls build/dstrain-"${GITHUB_REF_NAME#v}"-*.whl
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages
           path: |
