@@ -92,7 +92,7 @@ last_line_is() {
 @test "Python's tests, subtests, skips, import errors and crashes are counted" {
 	mkdir -p tests/unit/python tests/support
 	cp "$REPO/tests/support/python_units.py" tests/support
-	touch tests/support/torch.py
+	echo '__version__ = "1.13"' >tests/support/torch.py
 	cat >tests/unit/python/a_test.py <<-'END'
 		import sys, unittest
 		class Cases(unittest.TestCase):
@@ -139,6 +139,32 @@ while time.process_time() < 1: pass'
 	run -1 tests/run bats
 	assert_line --partial "LeakSanitizer: planted"
 	last_line_is "1 passed, 1 failed"
+}
+
+@test "files that have only extended tests are left out, unless EXTENDED is set" {
+	file one short true
+	file two extended false
+	printf '%s\n' '# bats test_tags=extended' '@test "three" { false; }' >tests/cli/three.bats
+	EXTENDED='' run -0 tests/run bats
+	EXTENDED=1 run -1 tests/run bats
+	last_line_is "1 passed, 2 failed"
+}
+
+@test "undefined behaviour is reported with its line, in a thread that blocks all signals" {
+	cat >overflow.c <<-'END'
+		#include <signal.h>
+		int main(int count, char **words) {
+		sigset_t all;
+		sigfillset(&all);
+		pthread_sigmask(SIG_SETMASK, &all, 0);
+		signal(SIGILL, SIG_DFL);
+		return count + 2147483647; }
+	END
+	gcc -O1 -g1 -fsanitize=address,undefined -fsanitize-undefined-trap-on-error -Wl,--wrap=sigfillset \
+		overflow.c "$REPO/tests/support/traps.c"
+	file one short './a.out || true'
+	run -1 tests/run bats
+	assert_line --partial overflow.c:7
 }
 
 # Skips the test if files cannot be run side by side here.

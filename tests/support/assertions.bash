@@ -39,7 +39,7 @@ missing() { # NAME
 	return 1
 }
 
-# Prints the first argument in `make check`, and the second in `make check-extended`.
+# Prints the first argument, or the second in `make check-extended`.
 by_tier() { # QUICK THOROUGH
 	if [ "${EXTENDED:-}" ]; then echo "$2"; else echo "$1"; fi
 }

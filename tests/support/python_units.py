@@ -4,11 +4,12 @@ PyTorch is imported once. Each file then runs in a forked process, because the p
 libraries and keeps state in its modules.
 """
 import gc
-import importlib
 import multiprocessing
 import sys
 import unittest
 from pathlib import Path
+
+import torch
 
 PACKAGE = Path(__file__).resolve().parents[2] / "runtime/script"
 
@@ -28,7 +29,7 @@ class Result(unittest.TestResult):
         self.report("ok", test)
 
     def addSkip(self, test, reason):
-        self.report("ok", test, f" # skip {reason}")
+        self.report("ok", test, f" # skip with PyTorch {torch.__version__}: {reason}")
 
     def addError(self, test, err):
         super().addError(test, err)
@@ -55,7 +56,6 @@ def run_file(path):
 
 
 def main():
-    importlib.import_module("torch")
     gc.freeze()  # a collection would copy every page in each child
     sys.dont_write_bytecode = True
     for file in sys.argv[1:]:
