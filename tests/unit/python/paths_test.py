@@ -26,8 +26,14 @@ except ImportError:
     safetensors = None
 
 WEIGHTS = {"w": torch.ones(2)}
-SCRIPTED = torch.jit.trace(torch.nn.Identity(), torch.ones(1))
+SCRIPTED = hasattr(torch.jit, "save") and torch.jit.trace(torch.nn.Identity(), torch.ones(1))
 MAPPED = {"mmap": True} if hasattr(torch, "compile") else {}
+
+
+def exists(row):
+    """safetensors is optional, and PyTorch 2.16 has no TorchScript."""
+    module, _, name = row.rpartition(".")
+    return hasattr(sys.modules.get(module), name)
 
 
 def read(file):
@@ -93,7 +99,7 @@ class PathsTest(unittest.TestCase):
         """Yields a row, a call of its function, and a new name for any of the directories."""
         for index, table in enumerate(tables):
             for row, call in table.items():
-                if safetensors or not row.startswith("safetensors"):
+                if exists(row):
                     folder = f"{row}-{index}-{len(os.listdir(self.work))}"
                     for directory in "work", "copy", "results":
                         os.makedirs(f"{self.top}/{directory}/{folder}")
@@ -113,7 +119,7 @@ class PathsTest(unittest.TestCase):
         rows = [(module, name) for module, names in _paths.FUNCTIONS.items() for name in names]
         self.assertEqual(set(map(".".join, rows)), {*READERS, *WRITERS, *OTHERS})
         for module, name in rows:
-            if module in sys.modules:
+            if exists(f"{module}.{name}"):
                 function = getattr(sys.modules[module], name)
                 self.assertTrue(function.dstrain_chain.hooks)
                 self.assertIs(pickle.loads(pickle.dumps(function)), function)
