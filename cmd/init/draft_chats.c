@@ -37,12 +37,8 @@ int draft_chats_layout(const struct draft *draft, enum chat_layout *out, struct 
 	prompt = json_get_text(reader.source.record, "prompt");
 	if (status < 0 && prompt && json_get_text(reader.source.record, "completion"))
 		status = 0; /* it may be valid once the roles are assigned */
-	if (status < 0 && strstr(err->text, "assign the roles") && !reader.source.table) {
-		struct error unclear = *err;
-
-		error_set(err, "%s, or name the text of plain documents with data.fields",
-			  unclear.text);
-	}
+	if (status < 0 && err->kind == ERROR_ROLES && !reader.source.table)
+		error_append(err, ", or name the text of plain documents with data.fields");
 	*out = json_get(first, "pair") ? LAYOUT_PAIRS : LAYOUT_MESSAGES;
 	if (json_get(first, "prompt"))
 		*out = is_rendered(prompt) ? LAYOUT_RENDERED : LAYOUT_COMPLETIONS;

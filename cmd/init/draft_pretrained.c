@@ -5,7 +5,6 @@
 #include "cmd/cli/job_flags.h"
 #include "cmd/init/draft.h"
 #include "cmd/recipe/job_load.h"
-#include "cmd/recipe/job_pretrained.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -189,15 +188,6 @@ static void add_training(struct draft *draft, size_t samples)
 	draft_add(out, NULL, "  schedule: {name: cosine, warmup: %zu}", plan.steps / 20);
 }
 
-/* Returns the middle of "FILE: REASON; REMEDY". Caller frees. */
-static char *unsupported_part(const char *problem)
-{
-	const char *start = strstr(problem, MODEL_FOLDER_CONFIG "': ");
-
-	start = start ? start + strlen(MODEL_FOLDER_CONFIG "': ") : problem;
-	return xstrndup(start, strcspn(start, ";"));
-}
-
 int draft_pretrained(struct draft *draft, const char *model, struct dataset *train,
 		     struct error *err)
 {
@@ -213,9 +203,9 @@ int draft_pretrained(struct draft *draft, const char *model, struct dataset *tra
 	if (layout == LAYOUT_PAIRS) {
 		draft->script_reason = xstrdup("the records are preference pairs");
 	} else if (load_draft(draft, &first, err) < 0) {
-		if (!job_pretrained_needs_script(err->text))
+		if (!first.unsupported || first.problems.count > 1)
 			return -1;
-		draft->script_reason = unsupported_part(err->text);
+		draft->script_reason = TAKE(first.unsupported);
 	}
 	if (draft->script_reason)
 		return draft_script(draft, model, layout == LAYOUT_PAIRS, train, err);

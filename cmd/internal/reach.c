@@ -141,13 +141,15 @@ static struct json *describe_script(const struct json *request)
 static struct json *describe_host(const struct json *hints)
 {
 	struct json *facts = json_object_new();
-	struct error err;
+	struct error err = { "" };
 
 	add_facts(facts);
 	if (!json_get_text(hints, "network") || !json_get_text(hints, "data_addr"))
 		json_add_text(facts, "problem", "internal error: invalid host check request");
 	else if (listen_as(hints, facts, &err) < 0)
 		json_add_text(facts, "problem", err.text);
+	if (err.kind == ERROR_LOOPBACK)
+		json_add_bool(facts, "has_remedy", true);
 	json_add_real(facts, "wall_s", clock_wall());
 	return facts;
 }

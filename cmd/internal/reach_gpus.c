@@ -12,7 +12,6 @@
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_library.h"
 #include "runtime/gpu/gpu_probe.h"
-#include "runtime/gpu/gpu_remedy.h"
 #include "runtime/gpu/gpu_ring.h"
 
 static void __attribute__((format(printf, 4, 5)))
@@ -55,7 +54,7 @@ static bool report_self_test(struct json *findings, size_t number)
 	if (!passed) {
 		add_finding(
 			findings, FINDING_PROBLEM,
-			gpu_is_full(&err)
+			err.kind == ERROR_GPU_FULL
 				? "stop the processes that use its memory, which nvidia-smi lists"
 				: "repair it, or leave it out of `gpus:` in the hosts file",
 			"GPU %zu failed the self-test: %s", number, err.text);

@@ -74,14 +74,6 @@ static int test_gpu(struct json *reply, const struct json *request, struct error
 	return 0;
 }
 
-/* Drops the "GPU 0 (NAME): " of gpu_check, as the caller names the GPU. */
-static const char *without_device(const char *text)
-{
-	const char *end = strstr(text, "): ");
-
-	return strncmp(text, "GPU ", 4) == 0 && end ? end + 3 : text;
-}
-
 static int selftest_main(const struct flags *flags)
 {
 	const char *text = flags->operand_count ? flags->operands[0] : NULL;
@@ -90,8 +82,10 @@ static int selftest_main(const struct flags *flags)
 	struct error err;
 
 	request = text ? json_parse(text, strlen(text), &err) : NULL;
-	if (text ? !request || test_gpu(reply, request, &err) < 0 : list_gpus(reply, &err) < 0)
-		json_add_text(reply, "error", without_device(err.text));
+	if (text ? !request || test_gpu(reply, request, &err) < 0 : list_gpus(reply, &err) < 0) {
+		json_add_text(reply, "error", err.text + err.reason); /* the caller names the GPU */
+		json_add_count(reply, "kind", err.kind);
+	}
 	json_print(reply, 0, &line);
 	printf("\n%s", buf_text(&line));
 	fflush(stdout);

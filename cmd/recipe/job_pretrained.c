@@ -88,15 +88,10 @@ static int read_config(struct settings *out, size_t *context, const char *folder
 	if (!json_get_text(config, "model_type"))
 		return error_set(err, "'%s/%s': model_type is missing", folder,
 				 MODEL_FOLDER_CONFIG);
-	if (translate(out, config, &why) < 0)
-		return error_set(err, "'%s/%s': %s; %s", folder, MODEL_FOLDER_CONFIG, why.text,
-				 script_remedy);
-	return 0;
-}
-
-bool job_pretrained_needs_script(const char *problem)
-{
-	return strstr(problem, script_remedy) != NULL;
+	if (translate(out, config, &why) == 0)
+		return 0;
+	error_as(err, ERROR_UNSUPPORTED, "%s", why.text);
+	return error_prefix(err, "'%s/%s'", folder, MODEL_FOLDER_CONFIG);
 }
 
 static int check_config(const char *folder, struct error *err)
@@ -288,6 +283,10 @@ int job_pretrained_expand(struct job_load *load)
 		return 0; /* the recipe is complete, and its files need not exist */
 	if (status == 0)
 		status = describe_model(given, &model, &err);
+	if (status < 0 && err.kind == ERROR_UNSUPPORTED) {
+		load->unsupported = xstrdup(err.text + err.reason);
+		error_append(&err, "; %s", script_remedy);
+	}
 	if (status < 0)
 		problems_add(&load->problems, place, "model.pretrained: %s", err.text);
 	free(model.folder);

@@ -10,9 +10,6 @@ struct settings;
 /* Finds or downloads the model, if the recipe names one, and adds to load->given. Returns -1 after
  * adding a problem. Removes HF_TOKEN from the environment, which workers may inherit. */
 int job_pretrained_expand(struct job_load *load);
-/* True if the text of a problem says that the model's architecture, or its variant, is not built
- * in. Only the model's config.json has then been downloaded. */
-bool job_pretrained_needs_script(const char *problem);
 /* Removes the settings that job_pretrained_expand has added. */
 void job_pretrained_collapse(struct settings *given);
 

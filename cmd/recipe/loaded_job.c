@@ -40,4 +40,5 @@ void job_load_release(struct job_load *load)
 	problems_release(&load->problems);
 	settings_release(&load->discarded);
 	free(load->command);
+	free(load->unsupported);
 }

@@ -29,6 +29,7 @@ struct job_load {
 	bool has_auto_flag;	    /* --auto was given */
 	bool tokens_settled;	    /* see job_adapters_settle */
 	size_t room;		    /* ranks in the emulated network; 0: no emulation */
+	char *unsupported;	    /* why model.pretrained needs a script; NULL: it does not */
 	char *path;		    /* recipe file; NULL: not loaded from a file */
 	char *command;		    /* the command, for messages; NULL: none */
 };

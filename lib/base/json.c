@@ -50,7 +50,8 @@ struct json *json_parse(const char *text, size_t length, struct error *err)
 
 	if (value)
 		return outside(value);
-	error_set(err, "line %d, column %d: %s", reason.line, reason.column, reason.text);
+	error_set(err, "%s", reason.text);
+	error_prefix(err, "line %d, column %d", reason.line, reason.column);
 	return NULL;
 }
 

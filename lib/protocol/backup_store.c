@@ -43,8 +43,7 @@ int backup_store_create(const char *store, struct error *err)
 	if (dir_make(parent, err) == 0 && owned_create(store, BACKUP_STORE_KIND, err) == 0 &&
 	    dir_make(data, err) == 0 && dir_make(links, err) == 0)
 		return 0;
-	err->kind = ERROR_WRITE;
-	return -1;
+	return error_set_kind(err, ERROR_WRITE);
 }
 
 /* Hashes the file, and copies it unless `to` is -1. Sets errno on failure. */

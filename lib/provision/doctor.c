@@ -153,7 +153,7 @@ static void examine(struct checks *checks, struct checked *checked)
 	if (problem)
 		doctor_add(
 			checks, checked->host, FINDING_PROBLEM,
-			strstr(problem, "`network:`")
+			json_get_bool(checked->facts, "has_remedy", false)
 				? NULL
 				: "set `network:` or `data_addr:` for this host in the hosts file",
 			"%s", problem);

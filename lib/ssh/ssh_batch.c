@@ -249,9 +249,9 @@ static void add_command(struct ssh_arguments *arguments, const struct ssh_batch 
 }
 
 /* MPICH's mpirun ends as soon as a program has not read 64 KiB of its input. */
-void ssh_batch_explain(const struct ssh_batch *batch, struct error *err)
+void ssh_batch_explain(const struct ssh_batch *batch, const char *output, struct error *err)
 {
-	if (strstr(err->text, "[mpiexec@"))
+	if (strstr(output, "[mpiexec@"))
 		error_set(err,
 			  "%s: '%s' is MPICH's launcher, which dstrain cannot use to transfer "
 			  "files; put Open MPI's mpirun first in PATH",

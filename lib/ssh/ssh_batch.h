@@ -16,7 +16,7 @@ int ssh_batch_open(struct ssh_batch **out, const struct host *host, enum host_cl
 int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process *out,
 		    struct error *err);
 /* After a failed upload, replaces the error with a remedy if an unsuitable mpirun caused it. */
-void ssh_batch_explain(const struct ssh_batch *batch, struct error *err);
+void ssh_batch_explain(const struct ssh_batch *batch, const char *output, struct error *err);
 void ssh_batch_close(struct ssh_batch *batch); /* ends all commands; may be NULL */
 
 #endif

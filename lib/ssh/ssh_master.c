@@ -35,8 +35,6 @@ enum {
 	STDERR_BYTES = 800,
 };
 
-#define DROPPED "connection closed before login"
-
 #define LOOK_S 0.02 /* interval of looking whether ssh has logged in */
 #define END_S  1.0  /* time for ssh to end, or for its end to be seen */
 
@@ -211,7 +209,9 @@ static int await_login(struct ssh_master *master, const struct host *host, struc
 		if (ssh_is_stopped(until))
 			return error_set(err, "interrupted");
 		if (process_wait(&master->process, clock_now() + LOOK_S, &status))
-			return error_set(err, "%s", or_else(quote_ssh(master), DROPPED));
+			return error_as(
+				err, quote_ssh(master)[0] ? ERROR_OWN : ERROR_DROPPED, "%s",
+				or_else(quote_ssh(master), "connection closed before login"));
 		if (clock_now() >= until.deadline)
 			return error_set(
 				err, "login to %s port %u timed out after %g s; %s", host->address,
@@ -244,7 +244,7 @@ static bool master_is_dropped(const struct ssh_master *master, const struct erro
 {
 	static const char words[] = "kex_exchange_identification";
 
-	return strncmp(master->words, words, strlen(words)) == 0 || strcmp(err->text, DROPPED) == 0;
+	return strncmp(master->words, words, strlen(words)) == 0 || err->kind == ERROR_DROPPED;
 }
 
 /* Retries while the server drops connections; see ssh_pause. */

@@ -81,11 +81,15 @@ static bool is_ready(const struct exchange *exchange)
 	       line[length] == '\n';
 }
 
-/* Quotes stderr or, if that is empty, stdout. */
+static const struct buf *messages_of(const struct child *child)
+{
+	return child->errors.length ? &child->errors : &child->output;
+}
+
 static int explain_failure(const struct exchange *exchange, struct error *err)
 {
 	const struct child *child = &exchange->child;
-	const struct buf *stream = child->errors.length ? &child->errors : &child->output;
+	const struct buf *stream = messages_of(child);
 	SCOPED_BUF struct buf quoted = { 0 };
 	struct error how;
 
@@ -259,9 +263,9 @@ int ssh_upload(struct ssh *ssh, const struct ssh_upload *upload, struct error *e
 	if (open_upload(&exchange, err) == 0 &&
 	    upload_script(&script, upload, exchange.size, err) == 0)
 		status = exchange_run(&exchange, ssh, script, err);
+	if (status < 0 && ssh->batch)
+		ssh_batch_explain(ssh->batch, buf_text(messages_of(&exchange.child)), err);
 	child_release(&exchange.child);
 	file_close(&exchange.file);
-	if (status < 0 && ssh->batch)
-		ssh_batch_explain(ssh->batch, err);
 	return status;
 }

@@ -104,10 +104,10 @@ static int convert(const struct text_decoder *decoder, struct buf *text, const c
 		length = next_character(encoding, from + done, text->length - done, &code);
 		if (length == 0) {
 			buf_release(&out);
-			return error_set(
-				err,
-				"'%s' is encoded as %s, but has an invalid sequence at byte %zu",
-				name, encoding->name, decoder->offset + done + 1);
+			return error_file(
+				err, name,
+				"is encoded as %s, but has an invalid sequence at byte %zu",
+				encoding->name, decoder->offset + done + 1);
 		}
 		out.length += utf8_put((unsigned char *)buf_reserve(&out, 4), code);
 	}
@@ -208,18 +208,18 @@ static int check_bytes(struct text_decoder *decoder, const struct buf *text, con
 		return 0;
 	}
 	if (decoder->encoding == &encodings[UTF8])
-		return error_set(err,
-				 "'%s' mixes UTF-8 with another encoding (line %zu, byte 0x%02x); "
-				 "save all of it as UTF-8",
-				 name, line_of(text, good, line), (unsigned char)text->data[good]);
+		return error_file(err, name,
+				  "mixes UTF-8 with another encoding (line %zu, byte 0x%02x); "
+				  "save all of it as UTF-8",
+				  line_of(text, good, line), (unsigned char)text->data[good]);
 	for (size_t i = good; i < text->length; i++)
 		if ((unsigned char)text->data[i] >= 0x80 && !is_western(text, i))
-			return error_set(
-				err,
-				"'%s' is not UTF-8, and its encoding cannot be detected (line %zu, "
+			return error_file(
+				err, name,
+				"is not UTF-8, and its encoding cannot be detected (line %zu, "
 				"byte 0x%02x); save it as UTF-8, or convert it with iconv -t UTF-8 "
 				"-f ENCODING",
-				name, line_of(text, i, line), (unsigned char)text->data[i]);
+				line_of(text, i, line), (unsigned char)text->data[i]);
 	decoder->encoding = &encodings[WESTERN];
 	return 0;
 }
@@ -294,7 +294,7 @@ int decode_part(struct text_decoder *decoder, struct buf *text, const char *name
 	if (wide && convert(decoder, text, name, err) < 0)
 		return -1;
 	if (memchr(text->data, '\0', text->length))
-		return error_set(err, "'%s' is not a text file", name);
+		return error_file(err, name, "is not a text file");
 	for (char *end = text->data; decoder->returns && (end = strchr(end, '\r')); end++)
 		*end = '\n';
 	if (!wide && check_bytes(decoder, text, name, line, err) < 0)

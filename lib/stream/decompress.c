@@ -63,11 +63,11 @@ int decompress_check_ratio(const char *path, uint64_t packed, uint64_t plain, st
 		return error_prefix(err, "DSTRAIN_MAX_EXPANSION");
 	if (ratio == 0 || (double)plain <= (double)ratio * (double)packed)
 		return 0;
-	return error_set(err,
-			 "'%s' expands more than %llu times when decompressed (%s to %s); if that "
-			 "is expected, raise DSTRAIN_MAX_EXPANSION, or set it to 0 for no limit",
-			 path, (unsigned long long)ratio, units_show_bytes((double)packed).text,
-			 units_show_bytes((double)plain).text);
+	return error_file(err, path,
+			  "expands more than %llu times when decompressed (%s to %s); if that "
+			  "is expected, raise DSTRAIN_MAX_EXPANSION, or set it to 0 for no limit",
+			  (unsigned long long)ratio, units_show_bytes((double)packed).text,
+			  units_show_bytes((double)plain).text);
 }
 
 static int refuse_read(const struct decompress *file, struct error *err)
@@ -77,7 +77,7 @@ static int refuse_read(const struct decompress *file, struct error *err)
 
 static int refuse_truncated(const struct decompress *file, struct error *err)
 {
-	return error_set(err, "'%s' is truncated: unexpected end of compressed data", file->path);
+	return error_file(err, file->path, "is truncated: unexpected end of compressed data");
 }
 
 /* The window is allocated in full, so it may take at most half of the available memory. */
@@ -152,23 +152,22 @@ static ssize_t read_gzip(struct decompress *file, void *out, size_t length, stru
 	if (got >= 0)
 		return got;
 	if (got == GZIP_CORRUPT)
-		return error_set(err, "'%s' is corrupt: %s", file->path, reason);
+		return error_file(err, file->path, "is corrupt: %s", reason);
 	return got == GZIP_TRUNCATED ? refuse_truncated(file, err) : refuse_read(file, err);
 }
 
 static int refuse_zstd(const struct decompress *file, size_t result, struct error *err)
 {
 	if (ZSTD_getErrorCode(result) == ZSTD_error_dictionary_wrong)
-		return error_set(err, "'%s' needs a zstd dictionary; decompress it with zstd -d -D",
-				 file->path);
+		return error_file(err, file->path,
+				  "needs a zstd dictionary; decompress it with zstd -d -D");
 	if (ZSTD_getErrorCode(result) != ZSTD_error_frameParameter_windowTooLarge &&
 	    ZSTD_getErrorCode(result) != ZSTD_error_memory_allocation)
-		return error_set(err, "'%s' is corrupt: %s", file->path, ZSTD_getErrorName(result));
-	return error_set(err,
-			 "'%s' needs too much memory for its zstd window (the limit is %s); "
-			 "compress it without --long, or decompress it",
-			 file->path,
-			 units_show_bytes((double)(UINT64_C(1) << file->window_log)).text);
+		return error_file(err, file->path, "is corrupt: %s", ZSTD_getErrorName(result));
+	return error_file(err, file->path,
+			  "needs too much memory for its zstd window (the limit is %s); "
+			  "compress it without --long, or decompress it",
+			  units_show_bytes((double)(UINT64_C(1) << file->window_log)).text);
 }
 
 static ssize_t read_zstd(struct decompress *file, void *out, size_t length, struct error *err)

@@ -287,10 +287,9 @@ static int produce(struct cache_writer *writer, int fd, struct error *err)
 		if (read_stamp(writer, i, &now, err) < 0)
 			return -1;
 		if (!file_stamp_equal(&now, &writer->stamps[i]))
-			return error_set(err,
-					 "'%s' changed while it was being read; wait until it is "
-					 "fully written",
-					 request->sources[i]);
+			return error_file(err, request->sources[i],
+					  "changed while it was being read; wait until it is "
+					  "fully written");
 	}
 	return status < 0 ? -1 : spool_flush(cache_output(writer), err);
 }

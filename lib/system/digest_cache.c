@@ -69,7 +69,7 @@ int file_stamp_read(struct file_stamp *out, const char *path, struct error *err)
 	if (S_ISDIR(about.st_mode))
 		return stamp_folder(out, path, &about, err);
 	if (!S_ISREG(about.st_mode))
-		return error_set(err, "'%s' is not a regular file", path);
+		return error_file(err, path, "is not a regular file");
 	*out = (struct file_stamp){
 		.device = about.st_dev,
 		.inode = about.st_ino,
@@ -169,9 +169,9 @@ int digest_cached(char hex[DIGEST_HEX], struct file_stamp *stamp, const char *pa
 	    file_stamp_read(&after, path, err) < 0)
 		return -1;
 	if (!file_stamp_equal(stamp, &after))
-		return error_set(
-			err, "'%s' changed while it was being read; wait until it is fully written",
-			path);
+		return error_file(
+			err, path,
+			"changed while it was being read; wait until it is fully written");
 	digest_cache_write(hex, stamp);
 	return 0;
 }

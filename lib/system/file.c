@@ -56,7 +56,7 @@ int file_read(struct buf *out, const char *path, size_t limit, struct error *err
 		total += (size_t)got;
 		if (total > limit) {
 			close(fd);
-			return error_set(err, "'%s' is larger than %zu bytes", path, limit);
+			return error_file(err, path, "is larger than %zu bytes", limit);
 		}
 	}
 	buf_add(out, "", 0);
@@ -200,9 +200,9 @@ int file_size(uint64_t *out, const char *path, struct error *err)
 	if (stat(path, &about) < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
 	if (S_ISDIR(about.st_mode))
-		return error_set(err, "'%s' is a directory; name a file inside it", path);
+		return error_file(err, path, "is a directory; name a file inside it");
 	if (!S_ISREG(about.st_mode))
-		return error_set(err, "'%s' is not a regular file", path);
+		return error_file(err, path, "is not a regular file");
 	*out = (uint64_t)about.st_size;
 	return 0;
 }
@@ -231,7 +231,7 @@ int dir_make(const char *path, struct error *err)
 			break;
 	}
 	if (stat(path, &about) < 0 || !S_ISDIR(about.st_mode))
-		return error_set(err, "'%s' is not a directory", path);
+		return error_file(err, path, "is not a directory");
 	return 0;
 }
 

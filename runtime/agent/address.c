@@ -211,8 +211,8 @@ static int check_picked(const struct address_hints *hints, const char *picked, s
 				 hints->data_addr, picked);
 	if (sock_is_loopback(picked) && !hints->loopback_allowed &&
 	    (hints->data_addr[0] || hints->network[0]))
-		return error_set(
-			err,
+		return error_as(
+			err, ERROR_LOOPBACK,
 			"'%s' is a loopback address, which other hosts cannot reach; change "
 			"`network:` or `data_addr:` for this host in the hosts file",
 			picked);

@@ -317,8 +317,8 @@ static int add_notes(struct dataset *out, const struct statistics *statistics, e
 	add_reader_notes(&notes, statistics, split);
 	if (total == 0) {
 		buf_flatten_tail(&notes, NOTES_SHOWN);
-		return error_set(err, "'%s' has no %s conversations%s%s", path, split,
-				 notes.length ? ": " : "", buf_text(&notes));
+		return error_file(err, path, "has no %s conversations%s%s", split,
+				  notes.length ? ": " : "", buf_text(&notes));
 	}
 	if (statistics->unanswered.count == total)
 		return error_set(

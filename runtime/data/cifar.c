@@ -59,8 +59,9 @@ static int check_labels(const char *path, const struct mapped *file, const struc
 		unsigned label = file->bytes[i * record + layout->label];
 
 		if (label >= layout->classes)
-			return error_set(err, "'%s': record %zu: label %u is out of range 0..%zu",
-					 path, i + 1, label, layout->classes - 1);
+			return error_file(err, path,
+					  ": record %zu: label %u is out of range 0..%zu", i + 1,
+					  label, layout->classes - 1);
 	}
 	return 0;
 }
@@ -75,12 +76,12 @@ static int open_file(struct mapped *file, const char *path, const struct layout 
 	if (file->length > 0 && file->length % record == 0)
 		return 0;
 	if (file->length == 0)
-		error_set(err, "'%s' is empty", path);
+		error_file(err, path, "is empty");
 	else
-		error_set(err,
-			  "'%s' is truncated or not in CIFAR's binary format: %zu bytes are left "
-			  "after %zu records of %zu bytes",
-			  path, file->length % record, file->length / record, record);
+		error_file(err, path,
+			   "is truncated or not in CIFAR's binary format: %zu bytes are left "
+			   "after %zu records of %zu bytes",
+			   file->length % record, file->length / record, record);
 	mapped_release(file);
 	return -1;
 }

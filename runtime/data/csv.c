@@ -188,8 +188,8 @@ static int check_columns(void *arg, const struct frame *frame, struct error *err
 		return 0;
 	if (tables->params->join)
 		return table_join_check_empty(tables->params->join, frame->path, err);
-	return error_set(err, "'%s' has no features: every column except the label is omitted",
-			 frame->path);
+	return error_file(err, frame->path,
+			  "has no features: every column except the label is omitted");
 }
 
 /* Reads all files of a split as one table. A preview reads samples of evenly spaced files. */
@@ -218,8 +218,7 @@ static int read_files(struct tables *tables, enum data_part part, struct frame *
 		add_notes(&tables->notes[part], &notes, path);
 	}
 	if (status == 0 && paths->count && !out->columns)
-		status = error_set(err, "'%s' and the other files have no data rows",
-				   paths->values[0]);
+		status = error_file(err, paths->values[0], "and the other files have no data rows");
 	return status;
 }
 
@@ -248,12 +247,11 @@ static int learn_words(struct tables *tables, struct error *err)
 	schema_table_learn_words(&tables->schema, train->rows->strings + FIELD_CATEGORY,
 				 tables->params->vocabulary, tables->params->min_frequency);
 	if (schema_table_inputs(&tables->schema) == 0)
-		return error_set(
-			err, "'%s' has no features: its categorical and text columns are empty%s",
-			train->path,
-			tables->params->min_frequency > 1
-				? ", or no word reaches data.min_frequency"
-				: "");
+		return error_file(err, train->path,
+				  "has no features: its categorical and text columns are empty%s",
+				  tables->params->min_frequency > 1
+					  ? ", or no word reaches data.min_frequency"
+					  : "");
 	if (tables->params->frame.version >= 6)
 		schema_table_ignore_case(&tables->schema);
 	csv_note_categories(train, &tables->schema, &tables->notes[DATA_TRAIN]);

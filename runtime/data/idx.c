@@ -58,34 +58,33 @@ static int idx_read_header(struct idx *idx, const char *path, size_t rank, struc
 	size_t length = idx->file.length, bytes = 1, there;
 
 	if (length < 4 || header[0] || header[1] || header[3] < 1 || header[3] > MOST_RANK)
-		return error_set(err, "'%s' is not an IDX file", path);
+		return error_file(err, path, "is not an IDX file");
 	if (header[2] != TYPE_BYTE)
-		return error_set(
-			err,
-			"'%s' has element type 0x%02x; only unsigned bytes (0x08) are supported",
-			path, (unsigned)header[2]);
+		return error_file(
+			err, path,
+			"has element type 0x%02x; only unsigned bytes (0x08) are supported",
+			(unsigned)header[2]);
 	idx->rank = header[3];
 	if (rank && idx->rank != rank)
-		return error_set(err, "'%s' has %zu dimensions, expected %zu", path, idx->rank,
-				 rank);
+		return error_file(err, path, "has %zu dimensions, expected %zu", idx->rank, rank);
 	if (length < 4 + 4 * idx->rank)
-		return error_set(err, "'%s' is truncated: its header is incomplete", path);
+		return error_file(err, path, "is truncated: its header is incomplete");
 	for (size_t i = 0; i < idx->rank; i++) {
 		idx->dim[i] = big_endian(header + 4 + 4 * i);
 		if (idx->dim[i] == 0)
-			return error_set(err, "'%s' is empty: dimension %zu is 0", path, i);
+			return error_file(err, path, "is empty: dimension %zu is 0", i);
 		if (idx->dim[i] > SIZE_MAX / 2 / bytes)
-			return error_set(err, "'%s' has an invalid header: the array is too large",
-					 path);
+			return error_file(err, path,
+					  "has an invalid header: the array is too large");
 		bytes *= idx->dim[i];
 	}
 	idx->elements = header + 4 + 4 * idx->rank;
 	there = length - 4 - 4 * idx->rank;
 	if (there < bytes)
-		return error_set(err, "'%s' is truncated: it has %zu of %zu elements", path, there,
-				 bytes);
+		return error_file(err, path, "is truncated: it has %zu of %zu elements", there,
+				  bytes);
 	if (there > bytes)
-		return error_set(err, "'%s' has extra bytes after its %zu elements", path, bytes);
+		return error_file(err, path, "has extra bytes after its %zu elements", bytes);
 	return 0;
 }
 
@@ -134,8 +133,9 @@ static int idx_take_labels(const struct idx *labels, const char *path, struct da
 		unsigned label = labels->elements[i];
 
 		if (label >= out->classes)
-			return error_set(err, "'%s': record %zu: label %u is out of range 0..%zu",
-					 path, i + 1, label, out->classes - 1);
+			return error_file(err, path,
+					  ": record %zu: label %u is out of range 0..%zu", i + 1,
+					  label, out->classes - 1);
 		out->targets[i] = (float)label;
 	}
 	return 0;
@@ -153,8 +153,8 @@ static int load_labels(const struct idx_params *params, enum data_part part, str
 	if (labels.dim[0] == out->count)
 		status = idx_take_labels(&labels, path, out, err);
 	else
-		status = error_set(err, "'%s' has %zu labels, but '%s' has %zu images", path,
-				   labels.dim[0], params->images[part], out->count);
+		status = error_file(err, path, "has %zu labels, but '%s' has %zu images",
+				    labels.dim[0], params->images[part], out->count);
 	mapped_release(&labels.file);
 	return status;
 }

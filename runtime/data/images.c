@@ -89,14 +89,13 @@ static int map_samples(const struct images_params *params, const char *path,
 	valid = image_pack_parse(pack, file.bytes, file.length);
 	dataset_add_file(out, &file, pack->samples, 0);
 	if (!valid)
-		return error_set(err, "'%s' is not a folder with one subfolder of images per class",
-				 path);
+		return error_file(err, path,
+				  "is not a folder with one subfolder of images per class");
 	if (pack->params.size != wanted.size || pack->params.channels != wanted.channels ||
 	    pack->params.background != wanted.background)
-		return error_set(err,
-				 "'%s' was decoded with a different data.size, data.channels "
-				 "or data.background",
-				 path);
+		return error_file(err, path,
+				  "was decoded with a different data.size, data.channels "
+				  "or data.background");
 	out->shape =
 		(struct shape){ .dim = { wanted.channels, wanted.size, wanted.size }, .rank = 3 };
 	out->count = pack->count;
@@ -151,10 +150,10 @@ static int take_targets(const struct image_pack *pack, const struct json *classe
 		out->targets[i] = (float)target;
 	}
 	if (unseen && (!notes || unseen == pack->count))
-		return error_set(err,
-				 "'%s' has class '%s', which the training data lacks; rename or "
-				 "remove that subfolder",
-				 path, first);
+		return error_file(err, path,
+				  "has class '%s', which the training data lacks; rename or "
+				  "remove that subfolder",
+				  first);
 	if (unseen)
 		buf_addf(notes,
 			 "test images: %zu of %zu have unseen classes, such as '%s'; they count as "
@@ -177,11 +176,10 @@ static int check_training_classes(const struct image_pack *pack, const char *pat
 			"its files, or remove it if it is not a class",
 			pack->classes[next], path);
 	if (pack->class_count < 2)
-		return error_set(
-			err,
-			"'%s' has only one class, '%s'; it needs one subfolder for each of "
-			"at least two classes",
-			path, pack->classes[0]);
+		return error_file(err, path,
+				  "has only one class, '%s'; it needs one subfolder for each of "
+				  "at least two classes",
+				  pack->classes[0]);
 	return 0;
 }
 
@@ -272,8 +270,7 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 	if (schema && json_get(json_get(schema, "label"), "classes"))
 		classes = json_clone(json_get(json_get(schema, "label"), "classes"));
 	else if (schema)
-		return error_set(err, "'%s' has classes, but the model is a regression model",
-				 path);
+		return error_file(err, path, "has classes, but the model is a regression model");
 	else if (part == DATA_TEST)
 		status = read_split(params, DATA_TRAIN, seed, &classes, &train, err);
 	if (status == 0)

@@ -134,7 +134,7 @@ static int samples_map(const struct samples *samples, struct dataset *out, struc
 
 static int libsvm_blame(struct origin origin, struct error *err)
 {
-	return error_prefix(err, "%s:%zu", origin.path, origin.line);
+	return error_prefix_line(err, origin.path, origin.line);
 }
 
 static int label_value(const char *label, double *out, struct error *err)
@@ -231,10 +231,10 @@ static int libsvm_read(struct libsvm *file, enum data_part part, bool output, st
 			return -1;
 		file->done += size;
 		if (file->samples.count == before)
-			return error_set(err, "'%s' is empty", paths->values[i]);
+			return error_file(err, paths->values[i], "is empty");
 		if (file->samples.count > UINT32_MAX)
-			return error_set(err, "'%s' has more than %u samples", paths->values[i],
-					 UINT32_MAX);
+			return error_file(err, paths->values[i], "has more than %u samples",
+					  UINT32_MAX);
 	}
 	return 0;
 }
@@ -344,7 +344,7 @@ static int libsvm_finish(const struct libsvm_splits *s, const struct libsvm *fil
 	bool classify = params->task == TASK_CLASSIFY;
 
 	if (columns == 0)
-		return error_set(err, "'%s' has no features", params->paths[DATA_TRAIN].values[0]);
+		return error_file(err, params->paths[DATA_TRAIN].values[0], "has no features");
 	if (file->unseen) {
 		dataset_note(out,
 			     "'%s': ignoring features above index %zu, which the model lacks, in "
@@ -504,7 +504,7 @@ static int read_new(struct libsvm_rows *r, char **at, struct error *err)
 		r->warned = true;
 	}
 	if (got < 0)
-		return error_prefix(err, "%s:%zu", text_stream_name(&r->stream), line->number);
+		return error_prefix_line(err, text_stream_name(&r->stream), line->number);
 	if (got == 0 || !line->label)
 		return got;
 	if (!r->label)

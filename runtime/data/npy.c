@@ -131,10 +131,10 @@ static int move_channels(const struct npy_params *params, struct npy_file *x, st
 	}
 	if (x->rank >= 4 && json_size(dims) == found.rank &&
 	    memcmp(found.dim, wanted.dim, sizeof(found.dim)) != 0)
-		return error_set(err,
-				 "%s has samples of shape %s, but the model expects %s, with the "
-				 "channels last (data.channels)",
-				 x->name, shape_show(here, &found), shape_show(there, &wanted));
+		return npy_file_error(err, x,
+				      "has samples of shape %s, but the model expects %s, with the "
+				      "channels last (data.channels)",
+				      shape_show(here, &found), shape_show(there, &wanted));
 	npy_samples_move_channels(x);
 	return 0;
 }
@@ -220,11 +220,12 @@ static int load_labels(const struct npy_params *params, enum data_part part,
 			return -1;
 	}
 	if (count != out->count)
-		return error_set(err, "'%s' has %zu label%s, but '%s' has %zu sample%s%s",
-				 paths->values[0], count, count == 1 ? "" : "s",
-				 source_of(params, part, false).paths->values[0], out->count,
-				 out->count == 1 ? "" : "s",
-				 paths->count > 1 ? " (totals over all files)" : "");
+		return error_file(err, paths->values[0],
+				  "has %zu label%s, but '%s' has %zu sample%s%s", count,
+				  count == 1 ? "" : "s",
+				  source_of(params, part, false).paths->values[0], out->count,
+				  out->count == 1 ? "" : "s",
+				  paths->count > 1 ? " (totals over all files)" : "");
 	return 0;
 }
 
@@ -269,9 +270,10 @@ static int match_splits(const struct npy_params *params, const struct dataset *t
 	if (memcmp(&train->shape, &test->shape, sizeof(train->shape)) == 0 &&
 	    train->stride == test->stride)
 		return 0;
-	return error_set(err, "'%s' has a different sample shape or dtype than '%s'",
-			 source_of(params, DATA_TEST, false).paths->values[0],
-			 params->x[DATA_TRAIN].values[0]);
+	error_file(err, source_of(params, DATA_TEST, false).paths->values[0],
+		   "has a different sample shape or dtype than '%s'",
+		   params->x[DATA_TRAIN].values[0]);
+	return error_set_kind(err, ERROR_SHAPE);
 }
 
 /* Scales the samples of either split as the training samples require. */

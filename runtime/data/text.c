@@ -184,8 +184,8 @@ static int refuse_unit(const struct corpus_chunk *chunk, size_t start, size_t en
 		snprintf(name, sizeof(name), "character %u", (unsigned)*at);
 	else
 		snprintf(name, sizeof(name), "'%.*s'", (int)(end - start), (const char *)at);
-	return error_set(err, "%s:%zu: %s does not occur in the training text", chunk->path,
-			 corpus_line(chunk, start), name);
+	error_set(err, "%s does not occur in the training text", name);
+	return error_prefix_line(err, chunk->path, corpus_line(chunk, start));
 }
 
 static int encode_units(void *encoder, const struct corpus_chunk *chunk, struct error *err)

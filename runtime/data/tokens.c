@@ -53,19 +53,18 @@ static int tokens_read_header(const char *path, const struct mapped *file, struc
 	uint32_t count = wire_get_u32(&wire);
 
 	if (magic != MAGIC_16 && magic != MAGIC_32)
-		return error_set(err,
-				 "'%s' is not an llm.c token file; for raw tokens without a "
-				 "header, set data.layout to uint16 or uint32",
-				 path);
+		return error_file(err, path,
+				  "is not an llm.c token file; for raw tokens without a "
+				  "header, set data.layout to uint16 or uint32");
 	if (version != (magic == MAGIC_16 ? 1 : 7))
-		return error_set(err, "'%s' has unsupported format version %u", path, version);
+		return error_file(err, path, "has unsupported format version %u", version);
 	row->width = magic == MAGIC_16 ? 2 : 4;
 	row->start = file->bytes + HEADER;
 	row->count = (file->length - HEADER) / row->width;
 	if (row->count != count || (file->length - HEADER) % row->width)
-		return error_set(err, "'%s' %s: its header declares %u tokens, but it has %zu",
-				 path, row->count < count ? "is truncated" : "has extra bytes",
-				 count, row->count);
+		return error_file(err, path, "%s: its header declares %u tokens, but it has %zu",
+				  row->count < count ? "is truncated" : "has extra bytes", count,
+				  row->count);
 	return 0;
 }
 
@@ -78,10 +77,10 @@ static int find_row(const struct tokens_params *params, const char *path, const 
 	row->start = file->bytes;
 	row->count = file->length / row->width;
 	if (file->length % row->width)
-		return error_set(err,
-				 "'%s' is truncated: its size of %zu bytes is not a multiple of "
-				 "the token size",
-				 path, file->length);
+		return error_file(err, path,
+				  "is truncated: its size of %zu bytes is not a multiple of "
+				  "the token size",
+				  file->length);
 	return 0;
 }
 

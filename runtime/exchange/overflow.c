@@ -63,11 +63,11 @@ int overflow_unscale(struct exchange *exchange, double scale, const struct bucke
 	if (scale == 0)
 		return 0;
 	if (!(scale >= FLT_MIN && scale <= FLT_MAX))
-		return error_diverged(err,
-				      "the loss scale reached %g because the gradient is NaN or "
-				      "infinite at every "
-				      "scale; try a lower learning rate or gradient clipping",
-				      scale);
+		return error_as(err, ERROR_DIVERGED,
+				"the loss scale reached %g because the gradient is NaN or "
+				"infinite at every "
+				"scale; try a lower learning rate or gradient clipping",
+				scale);
 	if (!exchange->overflow) {
 		exchange->overflow = xcalloc(1, sizeof(*overflow));
 		exchange->overflow->round = coll_round_new(net_world(exchange->env.net));

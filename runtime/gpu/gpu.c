@@ -65,6 +65,11 @@ static int find_device(struct gpu *gpu, int number)
 }
 
 /* Returns the number of GPUs. */
+static enum error_kind kind_of(int status)
+{
+	return status == FOREIGN_OUT_OF_MEMORY ? ERROR_GPU_FULL : ERROR_OWN;
+}
+
 static int open_driver(struct gpu *gpu, int number, struct error *err)
 {
 	static const char *const names[] = { GPU_DRIVER, NULL };
@@ -82,8 +87,8 @@ static int open_driver(struct gpu *gpu, int number, struct error *err)
 				 missing);
 	status = gpu_instances_init(gpu->cuInit, (size_t)number);
 	if (status)
-		return error_set(err, "the NVIDIA driver found no GPU: %s%s", text_of(gpu, status),
-				 gpu_remedy(status));
+		return error_as(err, kind_of(status), "the NVIDIA driver found no GPU: %s%s",
+				text_of(gpu, status), gpu_remedy(status));
 	count = find_device(gpu, gpu_instances() ? 0 : number);
 	if (count == 0)
 		return error_set(err, "the NVIDIA driver found no usable GPU with compute "
@@ -152,10 +157,11 @@ int gpu_check(struct gpu *gpu, struct error *err)
 	if (gpu->problem == 0)
 		return 0;
 	if (gpu->problem > BLAS_FAILURES)
-		return error_set(err, "GPU %d (%s): cuBLAS failed with status %d", gpu->device,
-				 gpu->name, gpu->problem - BLAS_FAILURES);
-	return error_set(err, "GPU %d (%s): %s%s", gpu->device, gpu->name,
-			 text_of(gpu, gpu->problem), gpu_remedy(gpu->problem));
+		error_set(err, "cuBLAS failed with status %d", gpu->problem - BLAS_FAILURES);
+	else
+		error_as(err, kind_of(gpu->problem), "%s%s", text_of(gpu, gpu->problem),
+			 gpu_remedy(gpu->problem));
+	return error_prefix(err, "GPU %d (%s)", gpu->device, gpu->name);
 }
 
 void gpu_fail(struct gpu *gpu)
@@ -300,9 +306,10 @@ int gpu_alloc(struct gpu *gpu, void **out, size_t bytes, struct error *err)
 	uint64_t at = 0;
 	int status = GPU_WATCH(gpu->cuMemAlloc_v2(&at, bytes ? bytes : 1));
 
-	if (status == FOREIGN_OUT_OF_MEMORY)
-		return error_set(err, "GPU %d (%s): out of memory allocating %zu bytes",
-				 gpu->device, gpu->name, bytes);
+	if (status == FOREIGN_OUT_OF_MEMORY) {
+		error_as(err, ERROR_GPU_FULL, "out of memory allocating %zu bytes", bytes);
+		return error_prefix(err, "GPU %d (%s)", gpu->device, gpu->name);
+	}
 	if (status) { /* of earlier work */
 		gpu_note(gpu, status);
 		return gpu_check(gpu, err);

@@ -55,7 +55,8 @@ static struct json *ask_child(const struct json *request, struct error *err)
 
 		reply = line ? json_parse(line, strlen(line), err) : NULL;
 		if (!reply || json_get_text(reply, "error")) {
-			error_set(err, "%s", reply ? json_get_text(reply, "error") : "no result");
+			error_as(err, (enum error_kind)json_get_count(reply, "kind", ERROR_OWN),
+				 "%s", json_get_text_or(reply, "error", "no result"));
 			json_free(reply);
 			reply = NULL;
 		}

@@ -2,17 +2,9 @@
 #include "runtime/gpu/gpu_remedy.h"
 
 #include <stdlib.h>
-#include <string.h>
 
-#include "lib/base/error.h"
 #include "lib/system/file.h"
 #include "runtime/gpu/foreign.h"
-
-bool gpu_is_full(const struct error *failure)
-{
-	return strstr(failure->text, "out of memory") !=
-	       NULL; /* the driver's words, and gpu_alloc's */
-}
 
 const char *gpu_remedy(int status)
 {

@@ -20,7 +20,6 @@
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/data/core/statistics.h"
-#include "runtime/data/text/arrow_file.h"
 #include "runtime/job/job.h"
 
 /* Another kind of shards stays, and is reported as a conflict. */
@@ -126,73 +125,65 @@ void census_inputs_release(struct census_inputs *inputs)
 	*inputs = (struct census_inputs){ 0 };
 }
 
-/* Returns a fixed description of the kind of error in a row. */
-static const char *census_reason(const char *text)
+#define DETAILS "for details, run `dstrain check RECIPE --set data.where=here` on that host"
+
+static int describe_row(const char *path, enum error_kind kind, const struct error_location *at,
+			bool names_columns, struct error *err)
 {
-	if (strstr(text, "does not occur in the training data") || strstr(text, "out of range 0.."))
-		return "its label is not an agreed class; a class must have data.min_count "
-		       "training rows on at least one host";
-	if (strstr(text, "set data.missing to"))
-		return "a value is missing; set data.missing";
-	return "invalid row; " CENSUS_DETAILS;
+	if (kind == ERROR_CLASS)
+		error_set(err, "its label is not an agreed class; a class must have data.min_count "
+			       "training rows on at least one host");
+	else if (kind == ERROR_NO_VALUE)
+		error_set(err, "a value is missing; set data.missing");
+	else if (names_columns && at->column[0])
+		error_set(err,
+			  "invalid row; column '%s' has an invalid value; correct it, or add the "
+			  "column to data.categorical or data.omit; " DETAILS,
+			  at->column);
+	else
+		error_set(err, "invalid row; " DETAILS);
+	return at->line ? error_prefix_line(err, path, at->line)
+			: error_prefix(err, "'%s': sample %zu", path, at->sample);
 }
 
-/* `rest` follows the quoted path in the original message. */
-static int census_redact_file(const char *path, const char *rest, const char *known,
-			      struct error *err)
+static int describe_file(const char *path, enum error_kind kind, const char *column,
+			 const char *known, struct error *err)
 {
-	const char *first = strstr(rest, "(first on line ");
-	/* A name that comes from another file of this host may be a cell of its first row. */
-	bool local = strstr(rest, "', but '") && !strstr(rest, "', but 'model.safetensors' does");
-	char column[128];
-	size_t line;
-
-	if (sscanf(rest, ": sample %zu:", &line) == 1)
-		return error_set(err, "'%s': sample %zu: %s", path, line, census_reason(rest));
-	if (first && sscanf(first, "(first on line %zu)", &line) == 1)
-		return error_set(err, "%s:%zu: %s", path, line, census_reason(rest));
-	if (!local && sscanf(rest, " has no column '%127[^']", column) == 1 &&
-	    strstr(known, column))
-		return error_set(err, "'%s' has no column '%s'", path, column);
-	if (strcmp(rest, " has an unconfirmed header") == 0)
+	if (kind == ERROR_NO_PACKAGE)
 		return error_set(err,
-				 "'%s': column names are disclosed only if the first line is known "
-				 "to be a header; set data.label to the name of the label column, "
-				 "or set data.header: no",
+				 "reading '%s' needs the Python package pyarrow on this host, "
+				 "because the data stays there; install it with `python3 -m pip "
+				 "install pyarrow`, or convert the file to CSV on the host",
 				 path);
-	if (strstr(rest, " has a different sample shape") == rest)
-		return error_set(err, "'%s' differs from the other files in sample shape or dtype",
-				 path);
-	return error_set(err, "'%s' is invalid or does not match the other files; " CENSUS_DETAILS,
-			 path);
+	if (kind == ERROR_NO_COLUMN && column[0] && strstr(known, column))
+		return error_file(err, path, "has no column '%s'", column);
+	if (kind == ERROR_NO_HEADER)
+		return error_file(err, path,
+				  ": column names are disclosed only if the first line is known "
+				  "to be a header; set data.label to the name of the label column, "
+				  "or set data.header: no");
+	if (kind == ERROR_SHAPE)
+		return error_file(err, path,
+				  "differs from the other files in sample shape or dtype");
+	return error_file(err, path, "is invalid or does not match the other files; " DETAILS);
 }
 
-int census_redact(const struct json *files, const char *known, struct error *err)
+int census_redact(const struct json *files, const char *known, bool names_columns,
+		  struct error *err)
 {
-	const struct error original = *err;
-	const char *text = original.text;
-	size_t line;
+	const struct error_location at = err->at;
 
 	for (size_t i = 0; i < json_size(files); i++) {
 		const char *path = json_get_text(json_at(files, i), "path");
-		const char *source = json_get_text(json_at(files, i), "source"); /* of a copy */
-		const char *name = source ? source : path;
-		size_t length = strlen(path);
+		const char *name = json_get_text_or(json_at(files, i), "source", path);
 
-		if (strncmp(text, path, length) == 0 && sscanf(text + length, ":%zu:", &line) == 1)
-			return error_set(err, "%s:%zu: %s", name, line, census_reason(text));
-		if (strstr(text, ARROW_MISSING) && strstr(text, path))
-			return error_set(
-				err,
-				"reading '%s' " ARROW_MISSING " on this host, because the "
-				"data stays there; install it with `python3 -m pip install "
-				"pyarrow`, or convert the file to CSV on the host",
-				name);
-		if (text[0] == '\'' && strncmp(text + 1, path, length) == 0 &&
-		    text[length + 1] == '\'')
-			return census_redact_file(name, text + length + 2, known, err);
+		if (strcmp(at.file, path) != 0)
+			continue;
+		if (at.line || at.sample)
+			return describe_row(name, err->kind, &at, names_columns, err);
+		return describe_file(name, err->kind, at.column, known, err);
 	}
-	return error_set(err, "cannot read the data; " CENSUS_DETAILS);
+	return error_set(err, "cannot read the data; " DETAILS);
 }
 
 static struct json *census_split(const struct dataset *data, size_t least, size_t least_of_class)

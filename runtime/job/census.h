@@ -16,9 +16,6 @@ struct job;
 struct json;
 struct pooled;
 
-/* Ends the errors from which census_redact has removed the data. */
-#define CENSUS_DETAILS "for details, run `dstrain check RECIPE --set data.where=here` on that host"
-
 /* For job_read. Selects the sharding of data.where: hosts. */
 void census_read_job(struct job *job);
 
@@ -36,9 +33,11 @@ bool census_has_grown(const struct json *file);
 int census_use_files(struct census_inputs *inputs, struct job *job, const struct json *files,
 		     struct error *err);
 void census_inputs_release(struct census_inputs *inputs);
-/* Replaces an error of a data format, which may quote a row, with its file and line. Column names
- * are kept only if they occur in `known`, a text that came from the orchestrator. */
-int census_redact(const struct json *files, const char *known, struct error *err);
+/* Replaces an error of a data format, which may quote a row, with a message written only from its
+ * kind and location. Names a missing column only if it occurs in `known`, a text that came from the
+ * orchestrator, and the column of an invalid cell only with `names_columns`. */
+int census_redact(const struct json *files, const char *known, bool names_columns,
+		  struct error *err);
 /* Loads both splits with the job's stored schema, and adds their aggregates to `host`. */
 int census_count(struct json *host, const struct job *job, struct error *err);
 

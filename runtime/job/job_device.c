@@ -11,7 +11,6 @@
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_instances.h"
 #include "runtime/gpu/gpu_probe.h"
-#include "runtime/gpu/gpu_remedy.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_parallel.h"
@@ -122,12 +121,11 @@ static int advise_on_memory(const struct job *job, struct error *err)
 {
 	bool can_quantise =
 		job->model_params.lora_rank && job->model_params.base != MODEL_BASE_INT8;
-	struct error reason = *err;
 
-	if (!gpu_is_full(&reason))
+	if (err->kind != ERROR_GPU_FULL)
 		return -1;
-	return error_set(err, "%s; to use less memory, set train.micro_batch or train.recompute%s",
-			 reason.text, can_quantise ? ", or model.base: int8" : "");
+	return error_append(err, "; to use less memory, set train.micro_batch or train.recompute%s",
+			    can_quantise ? ", or model.base: int8" : "");
 }
 
 static int build_on_gpu(struct model **out, struct attempt *attempt, struct error *err)
@@ -178,7 +176,7 @@ static bool try_next(struct model **out, struct attempt *attempt, const struct e
 static int fall_back(const struct attempt *attempt, struct error *err)
 {
 	struct error reason = *err, none;
-	bool has_others = gpu_probe_list(&none)->count > 1 && !gpu_is_full(&reason);
+	bool has_others = gpu_probe_list(&none)->count > 1 && err->kind != ERROR_GPU_FULL;
 
 	if (stop_signal())
 		return error_set(err, "interrupted");

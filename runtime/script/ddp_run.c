@@ -245,10 +245,10 @@ int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err)
 	if (steps == 0 || !has_mean(ddp))
 		return 0;
 	if (!isfinite(cpu_sum_squares(mean, model_count(model))))
-		return error_diverged(err,
-				      "the final weights are NaN or infinite (first seen in '%s'); "
-				      "try a lower learning rate or gradient clipping",
-				      model_nonfinite(model, mean, NULL));
+		return error_as(err, ERROR_DIVERGED,
+				"the final weights are NaN or infinite (first seen in '%s'); "
+				"try a lower learning rate or gradient clipping",
+				model_nonfinite(model, mean, NULL));
 	/* An empty evaluation reports the traffic since the last step. */
 	metrics_eval(&loop->metrics, steps, &(struct backend_test){ 0 }, NULL, &(struct best){ 0 });
 	checkpoint_save_model(&ddp->backend, mean, steps, &loop->sender);

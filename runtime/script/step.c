@@ -273,10 +273,10 @@ int script_update(struct backend *backend, size_t done, struct backend_step *out
 	script->changed = reads;
 	script->stale = !reads;
 	if (message.updated.has_loss && !isfinite(message.updated.mean_loss) && !backend->tolerates)
-		return error_diverged(err,
-				      "the loss became NaN or infinite at step %zu; try a lower "
-				      "learning rate or gradient clipping",
-				      done + 1);
+		return error_as(err, ERROR_DIVERGED,
+				"the loss became NaN or infinite at step %zu; try a lower "
+				"learning rate or gradient clipping",
+				done + 1);
 	*out = (struct backend_step){ .score = { .loss_sum = message.updated.mean_loss *
 							     message.updated.samples,
 						 .correct = (size_t)message.updated.correct,

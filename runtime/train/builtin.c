@@ -226,11 +226,10 @@ static int builtin_diverged(struct backend *backend, const struct batch *part,
 	    backend_fetch(backend, err) < 0)
 		return -1;
 	where = model_nonfinite(backend->model, backend->weight, part);
-	return error_diverged(
-		err,
-		"the loss became NaN or infinite at step %zu (first seen in '%s'); try a "
-		"lower train.optimizer.lr or gradient clipping (train.clip)",
-		builtin_of(backend)->step + 1, where ? where : otherwise);
+	return error_as(err, ERROR_DIVERGED,
+			"the loss became NaN or infinite at step %zu (first seen in '%s'); try a "
+			"lower train.optimizer.lr or gradient clipping (train.clip)",
+			builtin_of(backend)->step + 1, where ? where : otherwise);
 }
 
 /* Runs both passes of each micro-batch. The gradients are final, and go to `ready`, in the last. */

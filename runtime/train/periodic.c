@@ -77,8 +77,8 @@ static int compare_replicas(struct loop *loop, size_t completed, struct error *e
 		return -1;
 	if (equal)
 		return 0;
-	return error_diverged(
-		err,
+	return error_as(
+		err, ERROR_DIVERGED,
 		"the ranks' weights differ at step %zu, so a GPU or NCCL has computed wrong "
 		"results; "
 		"the figures since the last checkpoint are invalid and nothing was saved; "
@@ -97,11 +97,10 @@ static int save(struct loop *loop, size_t completed, bool last, struct error *er
 		return -1;
 	/* Keeps the previous checkpoints instead of writing one with invalid weights. */
 	if (!isfinite(cpu_sum_squares(whole->weight, model_count(whole->model))))
-		return error_diverged(
-			err,
-			"the weights became NaN or infinite at step %zu (first seen in "
-			"'%s'); try a lower learning rate or gradient clipping",
-			completed, model_nonfinite(whole->model, whole->weight, NULL));
+		return error_as(err, ERROR_DIVERGED,
+				"the weights became NaN or infinite at step %zu (first seen in "
+				"'%s'); try a lower learning rate or gradient clipping",
+				completed, model_nonfinite(whole->model, whole->weight, NULL));
 	if (compare_replicas(loop, completed, err) < 0)
 		return -1;
 	return checkpoint_save(&loop->parts, completed, !last, &loop->sender, err);

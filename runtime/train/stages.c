@@ -242,7 +242,7 @@ static int check_finite(const struct run *run, double value)
 {
 	if (isfinite(value) || !run->call->strict)
 		return 0;
-	return error_diverged(run->err, "stage %d", run->stages->ring->index);
+	return error_as(run->err, ERROR_DIVERGED, "stage %d", run->stages->ring->index);
 }
 
 /* Runs the embedding on stage 0, and the blocks on later stages. */

@@ -95,8 +95,7 @@ int catalog_save(const struct catalog *catalog, struct error *err)
 		return -1;
 	if (file_write(catalog->path, bytes.data, bytes.length, err) == 0)
 		return 0;
-	err->kind = ERROR_WRITE;
-	return -1;
+	return error_set_kind(err, ERROR_WRITE);
 }
 
 struct generation *catalog_add(struct catalog *catalog, const struct output_files *files,

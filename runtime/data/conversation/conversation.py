@@ -46,6 +46,10 @@ class InputError(Exception):
     """An error whose text is a complete message."""
 
 
+class RolesError(InputError):
+    """The recipe must assign the roles of a record's fields."""
+
+
 def listed(names: Any) -> str:
     return ", ".join(f"'{name[:40]}'" for name in list(names)[:12])
 
@@ -267,7 +271,7 @@ class Reader:
         questions = [name for name in lists if name not in fields.used][:1]
         questions = questions or fields.named(QUESTIONS) or fields.named(CONTEXTS[:1])
         if len(questions) > 1:
-            raise InputError(f"each of {listed(questions)} could be the question; {ASSIGN}")
+            raise RolesError(f"each of {listed(questions)} could be the question; {ASSIGN}")
         return questions and questions + [n for n in fields.named(CONTEXTS) if n not in questions]
 
     def add_instance(self, fields: Fields) -> None:
@@ -285,14 +289,14 @@ class Reader:
         fields.used.update(self.given["user"] + self.given["assistant"])
         assistant = self.given["assistant"] or fields.named(ANSWERS)
         if not self.given["assistant"] and len(assistant) > 1:
-            raise InputError(f"each of {listed(assistant)} could be the answer; {ASSIGN}")
+            raise RolesError(f"each of {listed(assistant)} could be the answer; {ASSIGN}")
         answer = self.side(fields, assistant, "assistant")
         if answer and answer[0]["role"] in ("system", "user"):  # it includes the prompt
             return answer
         user = self.given["user"] or self.find_user(fields, lists)
         if not user or not assistant:
             what = "the answer" if user else "the question"
-            raise InputError(f"cannot tell which of {listed(fields.record)} is {what}; {ASSIGN}")
+            raise RolesError(f"cannot tell which of {listed(fields.record)} is {what}; {ASSIGN}")
         prompt = self.side(fields, user, "user")
         history = decoded(fields.take_any("history"), "history") or []
         if not turns_of(history):
@@ -343,7 +347,7 @@ class Reader:
             known = fields.named((*SYSTEMS, *REASONING, *ARGUMENTS))
             for name, value in fields.unused().items():
                 if name not in known and is_prose(name, value) and answer not in str(value):
-                    raise InputError(f"the role of the text in '{name}' is unclear; {ASSIGN}")
+                    raise RolesError(f"the role of the text in '{name}' is unclear; {ASSIGN}")
         return {"messages": messages} if messages else None
 
     def is_marked_bad(self, fields: Fields) -> bool:
@@ -394,7 +398,7 @@ class Reader:
         if not all(isinstance(text, (str, int, float)) for text in pair.values()):
             return None
         if fields.take_any(*SYSTEMS):
-            raise InputError(f"the field 'system' would be ignored; to use it, {ASSIGN}")
+            raise RolesError(f"the field 'system' would be ignored; to use it, {ASSIGN}")
         for name in fields.named((*CONTEXTS, "history", "tools")):
             if fields.record[name]:
                 self.notes.add(f"ignoring the field '{name}'; to use it, {ASSIGN}")
@@ -434,7 +438,7 @@ def main() -> None:
                 result = (reader.read if verb == b"read" else reader.summary)(request)
             reply = {"result": result}
         except InputError as error:
-            reply = {"error": str(error)}
+            reply = {"error": str(error), "roles": isinstance(error, RolesError)}
         except Exception as error:
             reply = {"error": f"malformed record ({type(error).__name__}: {error!s:.200})"}
         print(json.dumps(reply), flush=True)

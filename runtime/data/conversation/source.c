@@ -33,7 +33,6 @@ static int read_more(struct source *source, struct error *err)
 /* Extends the error about an invalid line. Examines only the text read so far. */
 static void count_invalid(struct json_lines rest, struct error *err)
 {
-	struct error first = *err;
 	struct json *record;
 	size_t more = 0;
 
@@ -41,8 +40,8 @@ static void count_invalid(struct json_lines rest, struct error *err)
 	     json_free(record))
 		more += status < 0;
 	if (more)
-		error_set(err, "%s (and at least %zu more invalid line%s)", first.text, more,
-			  more == 1 ? "" : "s");
+		error_append(err, " (and at least %zu more invalid line%s)", more,
+			     more == 1 ? "" : "s");
 }
 
 static int next_line(struct source *source, struct error *err)
@@ -110,8 +109,9 @@ static int next_object(struct source *source, struct error *err)
 	if (status < 0 || (length == 0 && !source->text.length && !source->in_array))
 		return status;
 	if (length == 0)
-		return error_set(err, "'%s' is incomplete, or has invalid JSON in record %zu",
-				 source->path, source->place + 1);
+		return error_file(err, source->path,
+				  "is incomplete, or has invalid JSON in record %zu",
+				  source->place + 1);
 	source->place++;
 	source->at += length;
 	buf_add(&source->json, start, length);
@@ -121,26 +121,6 @@ static int next_object(struct source *source, struct error *err)
 	return source->record ? 1 : source_locate(source, err);
 }
 
-/* Leaves out the remedies, which are keys of other formats. Answers often span lines, so only in a
- * tab-separated file is a stray quote the likelier cause. */
-static void add_table_notes(struct source *source)
-{
-	bool tabs = table_reader_layout(source->table)->delimiter == '\t';
-	SCOPED_FREE char *notes = NULL;
-
-	table_reader_notes(source->table, &source->notes);
-	notes = buf_take(&source->notes);
-	for (char *line = notes, *end; (end = strchr(line, '\n')); line = end + 1) {
-		char *remedy;
-
-		*end = '\0';
-		remedy = strstr(line, "set data.") ? strstr(line, "; if ") : NULL;
-		if (tabs || !strstr(line, "data.quote"))
-			buf_addf(&source->notes, "%.*s\n", (int)((remedy ? remedy : end) - line),
-				 line);
-	}
-}
-
 static int next_row(struct source *source, struct error *err)
 {
 	const struct table_layout *layout = table_reader_layout(source->table);
@@ -148,7 +128,7 @@ static int next_row(struct source *source, struct error *err)
 	int status = table_reader_record(source->table, &row, err);
 
 	if (status == 0)
-		add_table_notes(source);
+		table_reader_notes(source->table, &source->notes);
 	if (status <= 0)
 		return status;
 	source->place = row.line;
@@ -158,8 +138,7 @@ static int next_row(struct source *source, struct error *err)
 							     : xasprintf("column %zu", i + 1);
 
 		if (json_get(source->record, name))
-			return error_set(err, "'%s' has two columns named '%s'", source->path,
-					 name);
+			return error_file(err, source->path, "has two columns named '%s'", name);
 		json_add_text(source->record, name, row.fields[i]);
 	}
 	json_print(source->record, 0, &source->json);
@@ -179,8 +158,11 @@ static size_t count_names(const struct table_layout *layout)
 static int open_table(struct source *source, struct error *err)
 {
 	static const struct table_params params[] = {
-		{ .header = HEADER_YES, .quote = true, .version = TABLE_VERSION },
-		{ .header = HEADER_AUTO, .quote = true, .version = TABLE_VERSION },
+		{ .header = HEADER_YES, .quote = true, .of_chats = true, .version = TABLE_VERSION },
+		{ .header = HEADER_AUTO,
+		  .quote = true,
+		  .of_chats = true,
+		  .version = TABLE_VERSION },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(params); i++) {
@@ -192,9 +174,8 @@ static int open_table(struct source *source, struct error *err)
 		if (count_names(table_reader_layout(source->table)) > 1)
 			return 0;
 	}
-	return error_set(err,
-			 "'%s' is neither JSON nor a table with a header and two or more columns",
-			 source->path);
+	return error_file(err, source->path,
+			  "is neither JSON nor a table with a header and two or more columns");
 }
 
 int source_open(struct source *source, const char *path, struct error *err)
@@ -229,6 +210,7 @@ int source_next(struct source *source, struct error *err)
 
 int source_locate(const struct source *source, struct error *err)
 {
+	error_set_file(err, source->path);
 	return error_prefix(err, "%s:%s%zu", source->path, source->numbered ? " record " : "",
 			    source->place);
 }

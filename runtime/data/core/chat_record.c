@@ -59,9 +59,9 @@ int chat_record_check(const uint8_t *bytes, size_t length, size_t vocabulary, co
 			break;
 		for (size_t i = 0; i < record.count && !(record.flags & CHAT_NOTE); i++)
 			if (chat_record_token(&record, i) >= vocabulary)
-				return error_set(
-					err, "'%s' has token %u, which is out of range 0..%zu",
-					path, chat_record_token(&record, i), vocabulary - 1);
+				return error_file(err, path,
+						  "has token %u, which is out of range 0..%zu",
+						  chat_record_token(&record, i), vocabulary - 1);
 		at += (size_t)record.count * WORD;
 	}
 	return error_set(err,

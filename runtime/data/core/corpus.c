@@ -98,13 +98,14 @@ static int check_encoding(struct corpus *c, struct error *err)
 	if (!c->params->raw && !c->params->bytes)
 		return convert_file(c, err);
 	if (c->file.bytes[at] == '\0')
-		return error_set(err, "'%s' is not a text file: byte %zu is NUL", c->chunk.path,
-				 at + 1);
-	return error_set(err,
-			 "%s:%zu: invalid UTF-8 at byte %zu of the file; to train on raw bytes, "
-			 "set data.unit to byte",
-			 c->chunk.path,
-			 1 + text_stream_count_lines((const char *)c->file.bytes, at), at + 1);
+		return error_file(err, c->chunk.path, "is not a text file: byte %zu is NUL",
+				  at + 1);
+	error_set(err,
+		  "invalid UTF-8 at byte %zu of the file; to train on raw bytes, "
+		  "set data.unit to byte",
+		  at + 1);
+	return error_prefix_line(err, c->chunk.path,
+				 1 + text_stream_count_lines((const char *)c->file.bytes, at));
 }
 
 static int visit_text(struct corpus *c, struct error *err)
@@ -133,7 +134,7 @@ static int read_plain(struct corpus *c, struct error *err)
 	size_t length = c->file.length;
 
 	if (at == length)
-		return error_set(err, "'%s' is empty", c->chunk.path);
+		return error_file(err, c->chunk.path, "is empty");
 	for (size_t end; at < length; at = end) {
 		end = length - at < CHUNK ? length : at + CHUNK;
 		while (end < length && !c->params->bytes && is_attached(c->file.bytes + end))
@@ -178,10 +179,10 @@ static int refuse_fields(const struct corpus *c, const char *problem, struct err
 			buf_addf(&names, "%s%s", count ? ", " : "",
 				 count < LISTED_FIELDS ? key : "...");
 	if (json_line_refuse_chat(record, c->chunk.path, err) == 0)
-		error_set(err,
-			  "'%s' %s; set data.fields to the fields that hold the text (the first "
-			  "record has: %s)",
-			  c->chunk.path, problem, buf_text(&names));
+		error_file(err, c->chunk.path,
+			   "%s; set data.fields to the fields that hold the text (the first "
+			   "record has: %s)",
+			   problem, buf_text(&names));
 	return -1;
 }
 
@@ -235,7 +236,7 @@ static int visit_records(struct corpus *c, bool *found, struct buf *notes, struc
 	if (empty && notes)
 		buf_addf(notes, "'%s': skipped %zu record%s without text, first on line %zu\n",
 			 c->chunk.path, empty, empty == 1 ? "" : "s", first_empty);
-	return got < 0 ? error_prefix(err, "%s:%zu", c->chunk.path, lines.line) : 0;
+	return got < 0 ? error_prefix_line(err, c->chunk.path, lines.line) : 0;
 }
 
 static int read_records(struct corpus *c, struct buf *notes, struct error *err)
@@ -306,7 +307,7 @@ int corpus_read(const char *path, const struct corpus_params *params, corpus_vis
 		status = refuse_fields(&c, "is a table", err);
 	else if (status == 0)
 		status = c.file.length ? read_corpus(&c, notes, err)
-				       : error_set(err, "'%s' is empty", path);
+				       : error_file(err, path, "is empty");
 	mapped_release(&c.file);
 	cache_file_close(converted);
 	buf_release(&c.text);

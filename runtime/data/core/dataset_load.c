@@ -13,6 +13,7 @@
 #include "lib/system/digest_cache.h"
 #include "lib/system/file.h"
 #include "lib/system/program.h"
+#include "lib/system/stop.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_image.h"
 #include "runtime/data/text/tokenizer.h"
@@ -173,7 +174,7 @@ static int load_image(struct conversion *c, struct dataset *const splits[2], str
 	return status;
 }
 
-/* True if the message names a file of the options that start with `prefix`. */
+/* True if the error is in a file of the options that start with `prefix`. */
 static bool blames(const struct conversion *c, const char *prefix, const struct error *err)
 {
 	for (const struct opt *row = c->format->entry.options; row->key; row++) {
@@ -182,7 +183,7 @@ static bool blames(const struct conversion *c, const char *prefix, const struct 
 
 		for (size_t i = 0; paths && i < count; i++)
 			if (strncmp(row->key, prefix, strlen(prefix)) == 0 &&
-			    strstr(err->text, paths[i]))
+			    strcmp(err->at.file, paths[i]) == 0)
 				return true;
 	}
 	return false;
@@ -203,7 +204,7 @@ static int load_parsed(struct conversion *c, struct dataset *const splits[2], st
 		c->parts[0] = c->parts[1] = true;
 		if (load_image(c, splits, err) == 0)
 			return 0;
-		if (!blames(c, splits[DATA_TRAIN] ? "test" : "train", err))
+		if (stop_signal() || blames(c, splits[DATA_TRAIN] ? "train" : "test", err))
 			return -1;
 	}
 	c->parts[0] = splits[0];

@@ -3,6 +3,8 @@
 #include "runtime/data/core/npy_file.h"
 
 #include <math.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,24 +47,22 @@ static int read_type(struct npy_file *out, const char *header, struct error *err
 	size_t length = type && *type == '\'' ? strcspn(++type, "'") : 0, size = 0, end = 2;
 
 	if (type && *type == '[')
-		return error_set(
-			err,
-			"%s is a structured array; save a plain one, such as the result of "
-			"numpy.lib.recfunctions.structured_to_unstructured()",
-			out->name);
+		return npy_file_error(
+			err, out,
+			"is a structured array; save a plain one, such as the result of "
+			"numpy.lib.recfunctions.structured_to_unstructured()");
 	if (length < 2 || !strchr("<>|", type[0]))
-		return error_set(err, "%s has a corrupt .npy header", out->name);
+		return npy_file_error(err, out, "has a corrupt .npy header");
 	if (type[1] == 'O')
-		return error_set(err,
-				 "%s is an array of pickled Python objects; save it after "
-				 "astype('float32'), or astype(str) for text labels",
-				 out->name);
+		return npy_file_error(err, out,
+				      "is an array of pickled Python objects; save it after "
+				      "astype('float32'), or astype(str) for text labels");
 	for (; type[end] >= '0' && type[end] <= '9' && size <= MOST_CHARACTERS; end++)
 		size = size * 10 + (size_t)(type[end] - '0');
 	if (end != length || !is_supported(type[1], size))
-		return error_set(err,
-				 "%s has unsupported dtype '%.*s'; save it after astype('float32')",
-				 out->name, (int)(length < 20 ? length : 20), type);
+		return npy_file_error(
+			err, out, "has unsupported dtype '%.*s'; save it after astype('float32')",
+			(int)(length < 20 ? length : 20), type);
 	out->big_endian = type[0] == '>';
 	out->kind = type[1] == 'b' ? 'u' : type[1];
 	out->width = out->kind == 'U' ? 4 * size : size;
@@ -80,22 +80,20 @@ static int read_shape(struct npy_file *out, const char *header, struct error *er
 		for (; *at >= '0' && *at <= '9'; at++)
 			dim = dim < SIZE_MAX / 100 ? dim * 10 + (size_t)(*at - '0') : dim;
 		if (out->rank == NPY_MOST_RANK)
-			return error_set(err, "%s has more than %d dimensions", out->name,
-					 NPY_MOST_RANK);
+			return npy_file_error(err, out, "has more than %d dimensions",
+					      NPY_MOST_RANK);
 		if (dim == 0)
-			return error_set(err, "%s is empty: dimension %zu is 0", out->name,
-					 out->rank);
+			return npy_file_error(err, out, "is empty: dimension %zu is 0", out->rank);
 		if (dim > SIZE_MAX / 64 / out->count)
-			return error_set(err, "%s has an invalid header: the array is too large",
-					 out->name);
+			return npy_file_error(err, out,
+					      "has an invalid header: the array is too large");
 		out->dim[out->rank++] = dim;
 		out->count *= dim;
 		at += strspn(at, "L, "); /* Python 2 wrote "3L" */
 	}
 	if (*at != ')' || out->rank == 0)
-		return error_set(err,
-				 "%s contains a scalar or has a corrupt header; expected an array",
-				 out->name);
+		return npy_file_error(
+			err, out, "contains a scalar or has a corrupt header; expected an array");
 	return 0;
 }
 
@@ -104,7 +102,7 @@ static int npy_file_read_header(struct npy_file *out, const char *header, struct
 	const char *fortran = value_of(header, "'fortran_order'");
 
 	if (!fortran || (strncmp(fortran, "False", 5) != 0 && strncmp(fortran, "True", 4) != 0))
-		return error_set(err, "%s has a corrupt .npy header", out->name);
+		return npy_file_error(err, out, "has a corrupt .npy header");
 	if (read_type(out, header, err) < 0 || read_shape(out, header, err) < 0)
 		return -1;
 	for (size_t i = 0, stride = 1; i < out->rank; i++) {
@@ -121,11 +119,11 @@ static int check_length(const struct npy_file *out, uint64_t bytes, struct error
 	size_t there = bytes / out->width;
 
 	if (there < out->count)
-		return error_set(err, "%s is truncated: it has %zu of %zu elements", out->name,
-				 there, out->count);
+		return npy_file_error(err, out, "is truncated: it has %zu of %zu elements", there,
+				      out->count);
 	if (bytes > out->count * out->width)
-		return error_set(err, "%s has extra bytes after its %zu elements", out->name,
-				 out->count);
+		return npy_file_error(err, out, "has extra bytes after its %zu elements",
+				      out->count);
 	return 0;
 }
 
@@ -139,19 +137,18 @@ static int parse(struct npy_file *out, uint64_t bytes, struct error *err)
 	if (out->file.length < MAGIC || memcmp(out->file.bytes, "\x93NUMPY", MAGIC) != 0)
 		return signature_check(out->file.bytes, out->file.length, true, out->path, err) < 0
 			       ? -1
-			       : error_set(err, "%s is not a .npy file", out->name);
+			       : npy_file_error(err, out, "is not a .npy file");
 	if (out->file.length < MAGIC + 4)
-		return error_set(err, "%s is truncated: its header is incomplete", out->name);
+		return npy_file_error(err, out, "is truncated: its header is incomplete");
 	wire = wire_reader(out->file.bytes + MAGIC, out->file.length - MAGIC);
 	length = wire_get_u16(&wire) & 0xff; /* version: major, minor */
 	if (length < 1 || length > 3)
-		return error_set(err, "%s has unsupported .npy version %zu", out->name, length);
+		return npy_file_error(err, out, "has unsupported .npy version %zu", length);
 	length = length == 1 ? wire_get_u16(&wire) : wire_get_u32(&wire);
 	if (length > MOST_HEADER)
-		return error_set(err, "%s has a header of more than %d bytes", out->name,
-				 MOST_HEADER);
+		return npy_file_error(err, out, "has a header of more than %d bytes", MOST_HEADER);
 	if (wire.failed || length > wire.left)
-		return error_set(err, "%s is truncated: its header is incomplete", out->name);
+		return npy_file_error(err, out, "is truncated: its header is incomplete");
 	header = xstrndup((const char *)wire.next, length);
 	start = out->file.length - wire.left + length;
 	if (npy_file_read_header(out, header, err) < 0 || check_length(out, bytes - start, err) < 0)
@@ -179,12 +176,13 @@ static int open_plain(struct npy_file *out, const struct npz_query *query, struc
 	if (mapped_open(&out->file, out->path, err) < 0 || parse(out, out->file.length, err) < 0)
 		return -1;
 	if (query->split == NPZ_TEST)
-		return error_set(
-			err, "%s has only the training samples; set data.test.x to the test file",
-			out->name);
+		return npy_file_error(
+			err, out,
+			"has only the training samples; set data.test.x to the test file");
 	if (query->with_samples)
-		return error_set(err, "%s has only the samples; set data.%s.y to the label file",
-				 out->name, query->split == NPZ_TRAIN ? "train" : "test");
+		return npy_file_error(err, out,
+				      "has only the samples; set data.%s.y to the label file",
+				      query->split == NPZ_TRAIN ? "train" : "test");
 	return 0;
 }
 
@@ -213,6 +211,25 @@ int npy_file_peek(struct npy_file *out, const char *path, const struct npz_query
 		  struct error *err)
 {
 	return open_array(out, path, query, false, err);
+}
+
+int npy_file_error(struct error *err, const struct npy_file *file, const char *format, ...)
+{
+	char text[sizeof(err->text)];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	error_set(err, "%s %s", file->name, text);
+	return error_set_file(err, file->path);
+}
+
+int npy_file_blame(const struct npy_file *file, size_t sample, struct error *err)
+{
+	err->at.sample = sample + 1;
+	error_set_file(err, file->path);
+	return error_prefix(err, "'%s': sample %zu", file->path, sample + 1);
 }
 
 bool npy_file_has_text(const struct npy_file *file)

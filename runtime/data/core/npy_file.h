@@ -36,6 +36,11 @@ int npy_file_open(struct npy_file *out, const char *path, const struct npz_query
 /* Like npy_file_open, but reads only the first elements of an array in an archive. */
 int npy_file_peek(struct npy_file *out, const char *path, const struct npz_query *query,
 		  struct error *err);
+/* Like error_file, but also names the array of an archive. */
+int npy_file_error(struct error *err, const struct npy_file *file, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+/* Adds the file and a sample, counted from 0, to an error. Returns -1. */
+int npy_file_blame(const struct npy_file *file, size_t sample, struct error *err);
 bool npy_file_has_text(const struct npy_file *file);
 /* Returns the number at index `i`, in the order of storage. */
 double npy_file_element(const struct npy_file *file, size_t i);

@@ -180,8 +180,9 @@ static int convert(struct npy_file *x, struct mapped *out, struct error *err)
 static int refuse_value(const struct npy_file *x, size_t sample, size_t feature, double value,
 			struct error *err)
 {
-	return error_set(err, "'%s': sample %zu: feature %zu is %s", x->path, sample + 1,
-			 feature + 1, isnan(value) ? "NaN" : "infinite or too large for float32");
+	error_set(err, "feature %zu is %s", feature + 1,
+		  isnan(value) ? "NaN" : "infinite or too large for float32");
+	return npy_file_blame(x, sample, err);
 }
 
 static int check_floats(const struct npy_file *x, const struct mapped *file, const float *floats,
@@ -275,17 +276,17 @@ static int take_shape(struct dataset *out, const struct npy_file *x, struct erro
 	struct shape shape = sample_shape(x);
 
 	if (npy_file_has_text(x))
-		return error_set(
-			err, "%s has text, but samples must be numbers; for text, save a CSV file",
-			x->name);
+		return npy_file_error(
+			err, x, "has text, but samples must be numbers; for text, save a CSV file");
 	if (out->count + x->dim[0] > UINT32_MAX)
-		return error_set(err, "%s has more than %u samples%s", x->name, UINT32_MAX,
-				 out->count ? " together with the previous files" : "");
+		return npy_file_error(err, x, "has more than %u samples%s", UINT32_MAX,
+				      out->count ? " together with the previous files" : "");
 	if (out->count &&
-	    (memcmp(&shape, &out->shape, sizeof(shape)) != 0 || sample_bytes(x) != out->stride))
-		return error_set(
-			err, "'%s' has a different sample shape or dtype than the previous file",
-			x->path);
+	    (memcmp(&shape, &out->shape, sizeof(shape)) != 0 || sample_bytes(x) != out->stride)) {
+		error_file(err, x->path,
+			   "has a different sample shape or dtype than the previous file");
+		return error_set_kind(err, ERROR_SHAPE);
+	}
 	out->shape = shape;
 	out->stride = sample_bytes(x);
 	return 0;

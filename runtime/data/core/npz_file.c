@@ -113,9 +113,8 @@ static int list_arrays(struct npz_file *file, int fd, uint64_t file_bytes, struc
 	if (zip)
 		unzClose(zip);
 	if (status != UNZ_END_OF_LIST_OF_FILE)
-		return error_set(
-			err, "'%s' is a truncated or damaged zip archive; copy or save it again",
-			file->path);
+		return error_file(err, file->path,
+				  "is a truncated or damaged zip archive; copy or save it again");
 	return 0;
 }
 
@@ -203,7 +202,7 @@ const struct npz_array *npz_file_find(const struct npz_file *file, const struct 
 		 query->split == NPZ_TRAIN ? "train" : "test", query->labels ? 'y' : 'x');
 	for (size_t i = 0; i < file->count && i < LISTED; i++)
 		buf_addf(&text, "%s'%.40s'", i ? ", " : "", file->arrays[i].name);
-	error_set(err, "'%s' %s%s", file->path, text.data, file->count > LISTED ? ", ..." : "");
+	error_file(err, file->path, "%s%s", text.data, file->count > LISTED ? ", ..." : "");
 	return NULL;
 }
 
@@ -221,8 +220,9 @@ struct extraction {
 
 static int refuse_damage(const struct extraction *from, const char *how, struct error *err)
 {
-	return error_set(err, "'%s' is damaged: its array '%s' %s; copy or save the file again",
-			 from->file->path, from->array->name, how);
+	return error_file(err, from->file->path,
+			  "is damaged: its array '%s' %s; copy or save the file again",
+			  from->array->name, how);
 }
 
 /* Call end_array even after failure. */
@@ -234,11 +234,9 @@ static int start_array(struct extraction *from, struct error *err)
 	*from = (struct extraction){ from->file, array,
 				     open(from->file->path, O_RDONLY | O_CLOEXEC) };
 	if (!array->readable)
-		return error_set(
-			err,
-			"'%s' is encrypted or uses an unsupported compression method; save it "
-			"with numpy.savez_compressed()",
-			from->file->path);
+		return error_file(err, from->file->path,
+				  "is encrypted or uses an unsupported compression method; save it "
+				  "with numpy.savez_compressed()");
 	if (!read_at(from->fd, array->at, header, sizeof(header)) ||
 	    memcmp(header, "PK\3\4", 4) != 0 || (!array->deflated && array->packed != array->bytes))
 		return refuse_damage(from, "has an invalid header", err);

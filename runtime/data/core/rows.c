@@ -42,13 +42,12 @@ static int fit_samples(struct dataset *data, const struct dataset *about, const 
 	bool bytes = data->piece_count && !data->floats;
 
 	if (memcmp(&data->shape, &about->shape, sizeof(data->shape)) != 0)
-		return error_set(err, "'%s' has samples of shape %s, but the model expects %s",
-				 path, shape_show(here, &data->shape),
-				 shape_show(there, &about->shape));
+		return error_file(err, path, "has samples of shape %s, but the model expects %s",
+				  shape_show(here, &data->shape), shape_show(there, &about->shape));
 	if (bytes != (about->stride > 0))
-		return error_set(err, "'%s' has %s, but the model was trained on %s", path,
-				 bytes ? "uint8 data" : "non-uint8 data",
-				 bytes ? "non-uint8 data" : "uint8 data");
+		return error_file(err, path, "has %s, but the model was trained on %s",
+				  bytes ? "uint8 data" : "non-uint8 data",
+				  bytes ? "non-uint8 data" : "uint8 data");
 	if (!about->scale)
 		return 0;
 	data->scale = xcalloc(channels, sizeof(*data->scale));

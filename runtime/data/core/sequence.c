@@ -38,10 +38,10 @@ int row_check(const struct row *row, size_t vocabulary, const char *path, struct
 {
 	for (size_t i = 0; i < row->count; i++)
 		if (token_at(row, i) >= vocabulary)
-			return error_set(err,
-					 "'%s': the token at position %zu has ID %u, which is out "
-					 "of range 0..%zu",
-					 path, i + 1, token_at(row, i), vocabulary - 1);
+			return error_file(err, path,
+					  ": the token at position %zu has ID %u, which is out "
+					  "of range 0..%zu",
+					  i + 1, token_at(row, i), vocabulary - 1);
 	return 0;
 }
 
@@ -50,18 +50,17 @@ static int sequence_check(const struct sequence_params *params, enum data_part p
 			  struct error *err)
 {
 	if (row->count == 0)
-		return error_set(err, "'%s' is empty", path);
+		return error_file(err, path, "is empty");
 	if (row->count <= params->length)
-		return error_set(err,
-				 "'%s' has only %zu %stokens, but needs more than the context "
-				 "length of %zu; reduce data.context or add data",
-				 path, row->count, part == DATA_TEST ? "test " : "",
-				 params->length);
+		return error_file(err, path,
+				  "has only %zu %stokens, but needs more than the context "
+				  "length of %zu; reduce data.context or add data",
+				  row->count, part == DATA_TEST ? "test " : "", params->length);
 	if (out->token_width && out->token_width != row->width)
-		return error_set(
-			err,
-			"'%s' has %zu-byte tokens, but the previous files have %zu-byte tokens",
-			path, row->width, out->token_width);
+		return error_file(
+			err, path,
+			"has %zu-byte tokens, but the previous files have %zu-byte tokens",
+			row->width, out->token_width);
 	return 0;
 }
 
@@ -88,8 +87,8 @@ int sequence_add(const struct sequence_params *params, enum data_part part, cons
 	dataset_add_file(out, file, row->start, out->count);
 	out->count += (row->count - params->length - 1) / stride + 1;
 	if (out->count > UINT32_MAX)
-		return error_set(err, "'%s' yields more than %u samples; increase data.stride",
-				 path, UINT32_MAX);
+		return error_file(err, path, "yields more than %u samples; increase data.stride",
+				  UINT32_MAX);
 	return 0;
 }
 

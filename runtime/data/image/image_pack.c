@@ -83,10 +83,9 @@ static int pack_pictures(struct packing *p, struct error *err)
 static int check_classes(const struct packing *p, struct error *err)
 {
 	if (p->folder.class_count == 0)
-		return error_set(err,
-				 "'%s' has no subfolders with files; put the images of each "
-				 "class in a subfolder that is named after it",
-				 p->root);
+		return error_file(err, p->root,
+				  "has no subfolders with files; put the images of each "
+				  "class in a subfolder that is named after it");
 	for (size_t i = 0; i < p->folder.class_count; i++) {
 		const char *name = p->folder.classes[i];
 
@@ -120,9 +119,9 @@ static int finish_pack(struct packing *p, struct error *err)
 	wire_put_u32(&header, (uint32_t)p->params->background);
 	wire_put_u32(&header, (uint32_t)p->count);
 	if (p->count == 0)
-		return error_set(err,
-				 "'%s' has no readable JPEG or PNG images in its subfolders: %.*s",
-				 p->root, (int)strcspn(buf_text(&notes), "\n"), buf_text(&notes));
+		return error_file(err, p->root,
+				  "has no readable JPEG or PNG images in its subfolders: %.*s",
+				  (int)strcspn(buf_text(&notes), "\n"), buf_text(&notes));
 	if (spool_append(out, p->trailer.data, p->trailer.length, err) < 0 ||
 	    spool_flush(out, err) < 0)
 		return -1;

@@ -114,9 +114,9 @@ static int image_rows_next(struct rows_reader *reader, struct rows **rows, size_
 	tally_print(&r->tally, &notes);
 	r->rows.data.notes = buf_take(&notes);
 	if (r->records == 0)
-		return error_set(err, "'%s' has no JPEG or PNG images%s%.*s", r->env.path,
-				 r->tally.count ? ": " : "", (int)strcspn(r->rows.data.notes, "\n"),
-				 r->rows.data.notes);
+		return error_file(err, r->env.path, "has no JPEG or PNG images%s%.*s",
+				  r->tally.count ? ": " : "",
+				  (int)strcspn(r->rows.data.notes, "\n"), r->rows.data.notes);
 	return left > 0;
 }
 

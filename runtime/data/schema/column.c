@@ -5,22 +5,38 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/utf8.h"
 
 enum { SHOWN_BYTES = 80 };
 
-struct column_text column_show(const char *name, size_t index)
+static struct column_text shorten(const char *name)
 {
 	size_t length = name ? utf8_printable(name, strnlen(name, SHOWN_BYTES)) : 0;
-	struct column_text out;
+	struct column_text out = { "" };
 
 	if (length)
-		snprintf(out.text, sizeof(out.text), "column '%.*s%s'", (int)length, name,
+		snprintf(out.text, sizeof(out.text), "%.*s%s", (int)length, name,
 			 name[length] ? "..." : "");
+	return out;
+}
+
+struct column_text column_show(const char *name, size_t index)
+{
+	struct column_text shown = shorten(name), out;
+
+	if (shown.text[0])
+		snprintf(out.text, sizeof(out.text), "column '%.*s'", SHOWN_BYTES + 3, shown.text);
 	else
 		snprintf(out.text, sizeof(out.text), "column %zu", index + 1);
 	return out;
+}
+
+int column_blame(const char *name, size_t index, struct error *err)
+{
+	snprintf(err->at.column, sizeof(err->at.column), "%s", shorten(name).text);
+	return error_prefix(err, "%s", column_show(name, index).text);
 }
 
 struct column *columns_new(char *const *names, size_t width)

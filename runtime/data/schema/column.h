@@ -37,6 +37,8 @@ static inline bool column_has_words(const struct column *column)
 /* Formats a column for a message: "column 'age'", or "column 3" for index 2 if `name` is NULL or
  * empty. The text is valid until the end of the full expression. */
 struct column_text column_show(const char *name, size_t index);
+/* Adds the column to an error. Returns -1. */
+int column_blame(const char *name, size_t index, struct error *err);
 
 /* Returns numeric columns with copies of names[width], which may be NULL. */
 struct column *columns_new(char *const *names, size_t width);

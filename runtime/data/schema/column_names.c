@@ -1,6 +1,7 @@
 /* Finds the columns of a table by name, in constant time. */
 #include "runtime/data/schema/column_names.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -92,6 +93,13 @@ const char *column_names_suggest(const struct column_names *names, const char *n
 	return near;
 }
 
+int column_names_refuse(const char *path, const char *wanted, struct error *err)
+{
+	error_file(err, path, "has no column '%s'", wanted);
+	snprintf(err->at.column, sizeof(err->at.column), "%s", wanted);
+	return error_set_kind(err, ERROR_NO_COLUMN);
+}
+
 int column_names_resolve(const struct column_names *names, const char *path, const char *wanted,
 			 size_t *column, struct error *err)
 {
@@ -106,11 +114,11 @@ int column_names_resolve(const struct column_names *names, const char *path, con
 		return 0;
 	}
 	near = column_names_suggest(names, wanted);
+	column_names_refuse(path, wanted, err);
 	if (near)
-		return error_set(err, "'%s' has no column '%s'; did you mean '%s'?", path, wanted,
-				 near);
-	return error_set(err, "'%s' has no column '%s' (%zu columns%s)", path, wanted, names->count,
-			 names->folded.count ? "" : ", no header found; use a column number");
+		return error_append(err, "; did you mean '%s'?", near);
+	return error_append(err, " (%zu columns%s)", names->count,
+			    names->folded.count ? "" : ", no header found; use a column number");
 }
 
 int column_names_range(const struct column_names *names, const char *path, const char *wanted,
@@ -127,9 +135,9 @@ int column_names_range(const struct column_names *names, const char *path, const
 	    column_names_resolve(names, path, is_range ? dash + 1 : wanted, &range[1], err) < 0)
 		return -1;
 	if (range[1] < range[0])
-		return error_set(err,
-				 "'%s': column range %s is reversed; write it from left to right",
-				 path, wanted);
+		return error_file(err, path,
+				  ": column range %s is reversed; write it from left to right",
+				  wanted);
 	return 0;
 }
 

@@ -38,6 +38,8 @@ int column_names_resolve(const struct column_names *names, const char *path, con
  * the first and last column. */
 int column_names_range(const struct column_names *names, const char *path, const char *wanted,
 		       size_t range[2], struct error *err);
+/* Sets an ERROR_NO_COLUMN. Returns -1. */
+int column_names_refuse(const char *path, const char *wanted, struct error *err);
 void column_names_release(struct column_names *names);
 
 #endif

@@ -30,9 +30,9 @@ bool label_missing(const char *label)
 
 static int refuse_missing(const char *label, struct error *err)
 {
-	return error_set(err,
-			 "the label is missing%s%s%s; to skip such rows, set data.missing to drop",
-			 label[0] ? " ('" : "", label, label[0] ? "')" : "");
+	return error_as(err, ERROR_NO_VALUE,
+			"the label is missing%s%s%s; to skip such rows, set data.missing to drop",
+			label[0] ? " ('" : "", label, label[0] ? "')" : "");
 }
 
 static int class_number(const char *label, size_t classes, size_t *out, struct error *err)
@@ -42,7 +42,8 @@ static int class_number(const char *label, size_t classes, size_t *out, struct e
 	if (units_real(&number, label, err) < 0 || number != floor(number))
 		return error_set(err, "label '%s' is not an integer class index", label);
 	if (number < 0 || number >= (double)classes)
-		return error_set(err, "label %s is out of range 0..%zu", label, classes - 1);
+		return error_as(err, ERROR_CLASS, "label %s is out of range 0..%zu", label,
+				classes - 1);
 	*out = (size_t)number;
 	return 0;
 }
@@ -280,12 +281,11 @@ static int refuse_unseen(const struct label_classes *classes, const char *label,
 {
 	for (size_t i = 0; i < classes->count && i < LABEL_LOOKED; i++)
 		if (classes->entries[i].text && strcasecmp(classes->entries[i].text, label) == 0)
-			return error_set(
-				err,
-				"label '%s' does not occur in the training data, which has "
-				"'%s'; labels are case-sensitive",
-				label, classes->entries[i].text);
-	return error_set(err, "label '%s' does not occur in the training data", label);
+			return error_as(err, ERROR_CLASS,
+					"label '%s' does not occur in the training data, which has "
+					"'%s'; labels are case-sensitive",
+					label, classes->entries[i].text);
+	return error_as(err, ERROR_CLASS, "label '%s' does not occur in the training data", label);
 }
 
 int label_number(const struct label_classes *classes, const char *label, float *out,

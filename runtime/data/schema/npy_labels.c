@@ -25,13 +25,14 @@ static bool is_one_hot(const struct npy_file *y)
 static int check_layout(const struct npy_file *y, bool classifies, struct error *err)
 {
 	if (is_one_hot(y) && (!classifies || y->rank != 2 || npy_file_has_text(y)))
-		return error_set(err, "%s has %zu labels per sample; save one, such as y[:, 0]",
-				 y->name, y->count / y->dim[0]);
+		return npy_file_error(err, y,
+				      "has %zu labels per sample; save one, such as y[:, 0]",
+				      y->count / y->dim[0]);
 	if (npy_file_has_text(y) && !classifies)
-		return error_set(err,
-				 "%s has text labels, but regression needs numbers; set data.task: "
-				 "classify, or save them after astype('float32')",
-				 y->name);
+		return npy_file_error(
+			err, y,
+			"has text labels, but regression needs numbers; set data.task: "
+			"classify, or save them after astype('float32')");
 	return 0;
 }
 
@@ -114,7 +115,7 @@ int npy_labels_scan(struct npy_labels *labels, const struct npy_file *y, struct 
 		if (status == 0 && label.text && labels->seen.count > NPY_MOST_CLASSES)
 			status = error_set(err, "there are more than %d classes", NPY_MOST_CLASSES);
 		if (status < 0)
-			return error_prefix(err, "'%s': sample %zu", y->path, i + 1);
+			return npy_file_blame(y, i, err);
 		add_label(labels, label.text, label.value);
 	}
 	if (is_one_hot(y)) /* the last class may have no sample */
@@ -191,15 +192,17 @@ static int encode_label(const struct npy_labels *labels, const struct label_clas
 				 label->text ? "numbers" : "text");
 	if (!classes->entries) {
 		if (classes->count && (label->value < 0 || label->value >= (double)classes->count))
-			return error_set(err, "label %.0f is out of range 0..%zu", label->value,
-					 classes->count - 1);
+			return error_as(err, ERROR_CLASS, "label %.0f is out of range 0..%zu",
+					label->value, classes->count - 1);
 		return 0;
 	}
 	found = bsearch(label, classes->entries, classes->count, sizeof(*label), compare_labels);
 	if (!found && label->text)
-		error_set(err, "label '%.60s' does not occur in the training data", label->text);
+		error_as(err, ERROR_CLASS, "label '%.60s' does not occur in the training data",
+			 label->text);
 	else if (!found)
-		error_set(err, "label %.0f does not occur in the training data", label->value);
+		error_as(err, ERROR_CLASS, "label %.0f does not occur in the training data",
+			 label->value);
 	*out = found ? (float)(found - classes->entries) : (float)classes->count;
 	return !found;
 }
@@ -216,9 +219,8 @@ int npy_labels_encode(const struct npy_labels *labels, const struct npy_file *y,
 	if (check_layout(y, classifies, err) < 0)
 		return -1;
 	if (is_one_hot(y) && labels->classes.entries)
-		return error_set(err,
-				 "%s has one-hot labels, but the classes are not indices from 0",
-				 y->name);
+		return npy_file_error(err, y,
+				      "has one-hot labels, but the classes are not indices from 0");
 	for (size_t i = 0; i < y->dim[0]; i++) {
 		int status = read_label(y, i, classifies, &label, &text, err);
 
@@ -229,7 +231,7 @@ int npy_labels_encode(const struct npy_labels *labels, const struct npy_file *y,
 		if (status > 0 && note && unseen < y->dim[0])
 			status = 0;
 		if (status != 0)
-			return error_prefix(err, "'%s': sample %zu", y->path, i + 1);
+			return npy_file_blame(y, i, err);
 	}
 	if (unseen)
 		buf_addf(note,

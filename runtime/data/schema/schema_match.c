@@ -52,10 +52,13 @@ static int samples_by_name(const struct schema_match *match, struct column_names
 			take_column(&match->columns[found], column);
 		} else if (column->kind != CELL_OMITTED) {
 			if (column_names_find(names, column->name) != SIZE_MAX)
-				return error_set(err, "'%s' has fewer columns named '%s' than '%s'",
-						 match->path, column->name, schema->path);
-			return error_set(err, "'%s' has no column '%s', but '%s' does", match->path,
-					 column->name, schema->path);
+				return error_file(err, match->path,
+						  "has fewer columns named '%s' than '%s'",
+						  column->name, schema->path);
+			column_names_refuse(match->path, column->name, err);
+			if (!schema->of_model) /* the name may be a cell of another file */
+				err->kind = ERROR_OWN;
+			return error_append(err, ", but '%s' does", schema->path);
 		}
 	}
 	omit_unknown(match, names, notes);
@@ -71,8 +74,8 @@ static int samples_by_position(const struct schema_match *match, struct error *e
 	for (size_t i = 0; i < schema->width; i++)
 		kept += schema->columns[i].kind != CELL_OMITTED;
 	if (match->width != schema->width && match->width != kept)
-		return error_set(err, "'%s' has %zu columns, but '%s' has %zu", match->path,
-				 match->width, schema->path, schema->width);
+		return error_file(err, match->path, "has %zu columns, but '%s' has %zu",
+				  match->width, schema->path, schema->width);
 	for (size_t i = 0, to = 0; i < schema->width; i++)
 		if (match->width == schema->width || schema->columns[i].kind != CELL_OMITTED)
 			take_column(&match->columns[to++], &schema->columns[i]);
@@ -106,9 +109,9 @@ int schema_match_check_order(const struct schema_match *match, struct error *err
 		const char *was = schema->columns[i].name, *is = match->columns[i].name;
 
 		if (was && is && schema->columns[i].kind != CELL_OMITTED && strcmp(was, is) != 0)
-			return error_set(err,
-					 "'%s': column %zu is '%s', but the model expects '%s'",
-					 match->path, i + 1, is, was);
+			return error_file(err, match->path,
+					  ": column %zu is '%s', but the model expects '%s'", i + 1,
+					  is, was);
 	}
 	return 0;
 }
@@ -119,14 +122,13 @@ static int refuse_absent(const struct column_names *names, const char *name, con
 	const char *near = column_names_suggest(names, name);
 
 	if (column_names_find(names, name) != SIZE_MAX)
-		return error_set(err, "'%s' has fewer columns named '%s' than the training data",
-				 path, name);
+		return error_file(err, path, "has fewer columns named '%s' than the training data",
+				  name);
+	column_names_refuse(path, name, err);
 	if (near)
-		return error_set(
-			err, "'%s' has no column '%s', which the model needs; did you mean '%s'?",
-			path, name, near);
-	return error_set(
-		err, "'%s' has no column '%s', which the model needs%s", path, name,
+		return error_append(err, ", which the model needs; did you mean '%s'?", near);
+	return error_append(
+		err, ", which the model needs%s",
 		names->count > 1 ? "" : "; if the file has no header, use --set data.header=no");
 }
 
@@ -157,10 +159,9 @@ static int inputs_by_position(const struct schema_match *match, bool *labelled, 
 	bool whole = match->width == schema->width;
 
 	if (schema->unplaced)
-		return error_set(
-			err,
-			"'%s' has no header; the model needs column names to find its features",
-			match->path);
+		return error_file(
+			err, match->path,
+			"has no header; the model needs column names to find its features");
 	if (!whole && match->width != schema->feature_count)
 		return error_set(
 			err,

@@ -442,7 +442,7 @@ int schema_table_read(struct schema_table *out, const struct json *json,
 	const struct json *inputs = json_get(json, "inputs");
 	struct column_names names;
 
-	*out = (struct schema_table){ .path = "model.safetensors" };
+	*out = (struct schema_table){ .path = "model.safetensors", .of_model = true };
 	read_columns(out, json);
 	names = columns_index(out->columns, out->width);
 	read_inputs(out, &names, inputs);

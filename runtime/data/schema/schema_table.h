@@ -36,6 +36,7 @@ struct scaling {
 /* Zeroed is valid, and has no columns. */
 struct schema_table {
 	const char *path;	/* borrowed; the source of the columns, for messages */
+	bool of_model;		/* that source is a stored schema, not a table */
 	struct column *columns; /* [width + unplaced] those of the training file, in its order */
 	size_t width;
 	size_t unplaced; /* columns without a position: early releases stored only their names */

@@ -135,10 +135,11 @@ int stored_scale(const struct json *schema, const char *path, struct dataset *sa
 	if (schema_describe(schema, &model, err) < 0)
 		return -1;
 	if (memcmp(&model.shape, &samples->shape, sizeof(model.shape)) != 0 ||
-	    (model.stride != 0) != !samples->floats)
-		return error_set(
-			err, "'%s' has a different sample shape or dtype than the model expects",
-			path);
+	    (model.stride != 0) != !samples->floats) {
+		error_file(err, path,
+			   "has a different sample shape or dtype than the model expects");
+		return error_set_kind(err, ERROR_SHAPE);
+	}
 	samples->scale = model.scale;
 	samples->shift = model.shift;
 	model.scale = model.shift = NULL;

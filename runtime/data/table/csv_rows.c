@@ -114,22 +114,15 @@ static void keep(const struct csv_rows *r, const struct record *record, struct r
 	rows->ends[number] = rows->kept.length;
 }
 
-static int refuse_number(const struct csv_rows *r, size_t at, const char *why, struct error *err)
-{
-	return error_set(err, "%s: %s",
-			 column_show(r->layout->names ? r->layout->names[at] : NULL, at).text, why);
-}
-
 static int parse_number(const struct csv_rows *r, struct slice *slice, const struct record *record,
 			size_t at, struct error *err)
 {
 	const struct scaling *scaling = &r->schema.scaling[r->columns[at].slot];
 	double *out = &slice->numbers[r->columns[at].slot];
 	struct numeral_unit unit = r->columns[at].unit;
-	struct error why;
 
-	if (numeral_cell(out, record->fields[at], &r->rules, &unit, &why) < 0)
-		return refuse_number(r, at, why.text, err);
+	if (numeral_cell(out, record->fields[at], &r->rules, &unit, err) < 0)
+		return column_blame(r->layout->names ? r->layout->names[at] : NULL, at, err);
 	if (!isnan(*out) || !isnan(scaling->missing))
 		return 0;
 	if (slice->gaps->count++ == 0)
@@ -208,7 +201,7 @@ static int add_record(const struct csv_rows *r, struct slice *slice, const struc
 		if (column_has_words(column))
 			slice->strings[column->slot] = record->fields[i];
 		else if (column->kind == CELL_NUMBER && parse_number(r, slice, record, i, err) < 0)
-			return error_prefix(err, "%s:%zu", r->layout->name, record->line);
+			return error_prefix_line(err, r->layout->name, record->line);
 	}
 	if (slice->incomplete) {
 		error_set(err,

@@ -55,8 +55,9 @@ void frame_release(struct frame *frame)
 
 int frame_blame(const char *path, size_t line, struct error *err)
 {
+	error_set_file(err, path);
 	return line == SIZE_MAX ? error_prefix(err, "'%s'", path)
-				: error_prefix(err, "%s:%zu", path, line);
+				: error_prefix_line(err, path, line);
 }
 
 size_t frame_label(const struct frame *frame)
@@ -187,9 +188,9 @@ static int find_means(struct column_sums *sums, struct error *err)
 		if (column->kind != CELL_NUMBER)
 			continue;
 		if (sums->missing[k] == train->count)
-			return error_set(err,
-					 "'%s': %s has only missing values; add it to data.omit",
-					 train->path, column_show(column->name, c).text);
+			return error_file(err, train->path,
+					  ": %s has only missing values; add it to data.omit",
+					  column_show(column->name, c).text);
 		sums->mean[k] /= (double)(train->count - sums->missing[k]);
 	}
 	return 0;

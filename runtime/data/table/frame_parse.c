@@ -153,13 +153,13 @@ static int refuse_strings(const struct frame *file, size_t field, const char *li
 
 	while (at + 1 < file->width && !column_has_field(&file->columns[at], field, last))
 		at++;
-	return error_set(err, "'%s': %s has too many distinct %s (%zu so far, %s); %s", file->path,
-			 column_show(file->columns[at].name, at).text,
-			 field == last ? "words" : "values", file->rows->strings[field].count,
-			 limit,
-			 field == FIELD_LABEL	? "check data.label, or set data.task: regress"
-			 : field == FIELD_GROUP ? "check data.group"
-						: "if it holds IDs, move it to data.omit");
+	return error_file(err, file->path, ": %s has too many distinct %s (%zu so far, %s); %s",
+			  column_show(file->columns[at].name, at).text,
+			  field == last ? "words" : "values", file->rows->strings[field].count,
+			  limit,
+			  field == FIELD_LABEL	 ? "check data.label, or set data.task: regress"
+			  : field == FIELD_GROUP ? "check data.group"
+						 : "if it holds IDs, move it to data.omit");
 }
 
 static int check_strings(struct parse *parse, struct error *err)
@@ -243,8 +243,7 @@ static int store_slice(void *arg, size_t thread, struct error *err)
 	    row_store_add(store, &slice->block, &slice->packed, err) < 0)
 		return -1;
 	if (store->count > UINT32_MAX)
-		return error_set(err, "'%s': the table has more than %u rows", file->path,
-				 UINT32_MAX);
+		return error_file(err, file->path, ": the table has more than %u rows", UINT32_MAX);
 	return 0;
 }
 

@@ -54,9 +54,9 @@ static int find_columns(struct frame *file, const struct table_layout *layout,
 	const struct schema_table *schema = source->schema;
 
 	if (layout->width == 1 && !layout->syntax)
-		return error_set(
-			err, "'%s' has only one column when split at each %s; check data.delimiter",
-			file->path, dialect_name(layout->delimiter));
+		return error_file(err, file->path,
+				  "has only one column when split at each %s; check data.delimiter",
+				  dialect_name(layout->delimiter));
 	file->width = layout->width;
 	file->columns = columns_new(layout->names, layout->width);
 	if (source->params->version > 1)
@@ -131,7 +131,7 @@ static int read_rows(struct frame *frame, struct frame *file, struct table_reade
 	if (file != frame)
 		file->rows = NULL;
 	if (status == 0 && tally.records == 0)
-		status = error_set(err, "'%s' has a header but no data rows", file->path);
+		status = error_file(err, file->path, "has a header but no data rows");
 	if (status == 0 && (status = frame_tally_check_points(&tally, file, err)) == 0) {
 		table_reader_notes(reader, notes);
 		frame_add_members(frame, first);

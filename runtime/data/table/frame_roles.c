@@ -26,15 +26,15 @@ static int mark_column(struct choice *choice, size_t column, const char *name, e
 	struct frame *frame = choice->frame;
 
 	if (frame->columns[column].kind == CELL_LABEL)
-		return error_set(err,
-				 "'%s': column '%s' is the label, so it cannot also be listed as a "
-				 "feature or omitted; check data.label",
-				 frame->path, name);
+		return error_file(err, frame->path,
+				  ": column '%s' is the label, so it cannot also be listed as a "
+				  "feature or omitted; check data.label",
+				  name);
 	if (choice->listed[column])
-		return error_set(err,
-				 "'%s': column '%s' is listed more than once; keep it in only one "
-				 "key, such as data.categorical or data.omit",
-				 frame->path, name);
+		return error_file(err, frame->path,
+				  ": column '%s' is listed more than once; keep it in only one "
+				  "key, such as data.categorical or data.omit",
+				  name);
 	frame->columns[column].kind = kind;
 	choice->listed[column] = true;
 	return 0;

@@ -40,7 +40,7 @@ struct parser {
 
 static int blame_cell(const struct parser *parser, size_t column, struct error *err)
 {
-	error_prefix(err, "%s", column_show(parser->slice->columns[column].name, column).text);
+	column_blame(parser->slice->columns[column].name, column, err);
 	return frame_blame(parser->file->path, parser->line, err);
 }
 
@@ -113,8 +113,9 @@ static double parse_target(const struct parser *parser)
 
 	if (numeral_cell(&value, text, &slice->rules, unit, &why) == 0) {
 		if (isnan(value) && parser->source->params->missing == MISSING_ERROR) {
-			error_set(&why, "the regression target is missing; to skip such rows, set "
-					"data.missing to drop");
+			error_as(&why, ERROR_NO_VALUE,
+				 "the regression target is missing; to skip such rows, set "
+				 "data.missing to drop");
 			note_fault(parser, &slice->tally.invalid, &why);
 		}
 		if (!isnan(value) && slice->rules.decimal == DECIMAL_AUTO && !slice->rules.legacy)
@@ -128,7 +129,7 @@ static double parse_target(const struct parser *parser)
 		note_fault(parser, &slice->tally.ambiguous, &why);
 		return value;
 	}
-	if (strstr(why.text, "data.categorical")) /* a remedy for features */
+	if (why.kind == ERROR_CATEGORY) /* its remedy is for features */
 		error_set(&why,
 			  "'%s' is not a finite number; check data.label and data.task, or list "
 			  "missing-value markers in data.na_values",

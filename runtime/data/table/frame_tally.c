@@ -78,9 +78,10 @@ int frame_tally_check_points(const struct frame_tally *tally, const struct frame
 		if (!column->whole || !column->pointed_line)
 			continue;
 		error_set(err,
-			  "%s: cannot tell whether '%s' uses '.' as a decimal or thousands "
+			  "cannot tell whether '%s' uses '.' as a decimal or thousands "
 			  "separator; set data.decimal to 'point' or 'comma'",
-			  column_show(file->columns[i].name, i).text, column->pointed);
+			  column->pointed);
+		column_blame(file->columns[i].name, i, err);
 		return frame_blame(file->path, column->pointed_line, err);
 	}
 	return 0;
@@ -102,7 +103,7 @@ static int refuse_missing(const struct frame_tally *tally, const struct frame *f
 			  struct error *err)
 {
 	SCOPED_BUF struct buf text = { 0 };
-	size_t listed = 0;
+	size_t listed = 0, line = 0;
 
 	for (size_t i = 0; i < frame->width; i++) {
 		const struct column_tally *column = &tally->columns[i];
@@ -112,13 +113,16 @@ static int refuse_missing(const struct frame_tally *tally, const struct frame *f
 		buf_addf(&text, "%s %s", listed > 1 ? "," : "",
 			 column_show(frame->columns[i].name, i).text);
 		buf_addf(&text, " is missing %zu of %zu values", column->missing, tally->records);
-		if (column->missing_line != SIZE_MAX)
-			buf_addf(&text, " (first on line %zu)", column->missing_line);
+		if (column->missing_line == SIZE_MAX)
+			continue;
+		buf_addf(&text, " (first on line %zu)", column->missing_line);
+		line = line ? line : column->missing_line;
 	}
 	if (listed > LISTED)
 		buf_addf(&text, ", and %zu more with missing values", listed - LISTED);
-	error_set(err, "'%s':%s; set data.missing to mean or drop", frame->path, buf_text(&text));
-	return -1;
+	error_file(err, frame->path, ":%s; set data.missing to mean or drop", buf_text(&text));
+	err->at.line = line;
+	return error_set_kind(err, ERROR_NO_VALUE);
 }
 
 int frame_tally_check_missing(const struct frame_tally *tally, const struct frame *file,
@@ -138,11 +142,10 @@ int frame_tally_check_missing(const struct frame_tally *tally, const struct fram
 	if (tally->dropped < tally->records)
 		return 0;
 	if (!any || !missing)
-		return error_set(err, "'%s': no row has a label; check data.label", file->path);
-	return error_set(err,
-			 "'%s': every row has a missing value; set data.missing to mean, or list "
-			 "the columns that are mostly empty in data.omit",
-			 file->path);
+		return error_file(err, file->path, ": no row has a label; check data.label");
+	return error_file(err, file->path,
+			  ": every row has a missing value; set data.missing to mean, or list "
+			  "the columns that are mostly empty in data.omit");
 }
 
 void frame_tally_note_sentinels(const struct frame_tally *tally, const struct frame *file,

@@ -71,8 +71,8 @@ static int adapt_params(struct table_join *join, struct table_params *params,
 
 	join->discreet = ids != 1;
 	if (ids != 1)
-		return error_set(err, "'%s' has %s column '%s'; check data.id", layout->name,
-				 ids ? "more than one" : "no", params->id);
+		return error_file(err, layout->name, "has %s column '%s'; check data.id",
+				  ids ? "more than one" : "no", params->id);
 	join->absent = json_object_new();
 	join->has_label = count_named(layout, params->label) > 0;
 	keep_present(join, &params->categorical, layout, params->id);
@@ -111,10 +111,9 @@ int table_join_check_empty(struct table_join *join, const char *path, struct err
 	if (join->has_label)
 		return 0;
 	join->discreet = true;
-	return error_set(err,
-			 "'%s' has neither features nor labels; give it a column that is not in "
-			 "data.omit, or train without this host",
-			 path);
+	return error_file(err, path,
+			  "has neither features nor labels; give it a column that is not in "
+			  "data.omit, or train without this host");
 }
 
 struct row_id {
@@ -168,11 +167,10 @@ static int list_ids(struct row_id **out, size_t *dropped, struct table_join *joi
 	if (status < 0 || !ids.first)
 		return status;
 	join->discreet = true;
-	return error_set(err,
-			 "'%s' has %zu row%s without an ID and %zu with the ID of an earlier row "
-			 "(first in data row %zu); give each row its own value of data.id",
-			 frame->path, ids.missing, ids.missing == 1 ? "" : "s", ids.repeated,
-			 ids.first);
+	return error_file(err, frame->path,
+			  "has %zu row%s without an ID and %zu with the ID of an earlier row "
+			  "(first in data row %zu); give each row its own value of data.id",
+			  ids.missing, ids.missing == 1 ? "" : "s", ids.repeated, ids.first);
 }
 
 /* Removes the differences that spreadsheets and databases introduce: blanks, case, leading zeros
@@ -270,7 +268,7 @@ int table_join_select(struct table_join *join, size_t part, struct frame *frame,
 	} else if (!join->alone &&
 		   (!matched || strlen(matched) != (frame->count + SET_BITS - 1) / SET_BITS)) {
 		join->discreet = true;
-		return error_set(err, "'%s' has changed since its rows were matched", frame->path);
+		return error_file(err, frame->path, "has changed since its rows were matched");
 	} else {
 		keep_matched(frame, ids, matched);
 		order_splits(join->order + part, ids, frame, test, test ? share : 0, seed);

@@ -96,8 +96,10 @@ int table_summarise(struct json **out, const struct frame *train, const struct s
 	SCOPED_JSON struct json *columns = json_array_new();
 	struct spool *spool;
 
-	if (!header_is_confirmed(train, rules->frame->label))
-		return error_set(err, "'%s' has an unconfirmed header", train->path);
+	if (!header_is_confirmed(train, rules->frame->label)) {
+		error_file(err, train->path, "has an unconfirmed header");
+		return error_set_kind(err, ERROR_NO_HEADER);
+	}
 	spool = cache_scratch(train->rows->store.conversion->writer, err);
 	if (!spool || frame_count_words(train, err) < 0 ||
 	    (!rules->regress && frame_count_labels(train, NULL, err) < 0))

@@ -37,7 +37,7 @@ static int blame_label(const struct frame *frame, const char *label, struct erro
 	uint32_t id = vocabulary_find(&frame->rows->strings[FIELD_LABEL], label, strlen(label));
 	const struct row_place *place = &frame->rows->label_places[id];
 
-	error_prefix(err, "%s", show_label(frame).text);
+	column_blame(frame->columns[frame_label(frame)].name, frame_label(frame), err);
 	return frame_blame(place->path, place->line, err);
 }
 
@@ -71,7 +71,7 @@ int targets_drop_missing(const struct targets *targets, struct frame *frame, str
 	if (row_store_scan(&frame->rows->store, &scan, err) < 0)
 		return -1;
 	if (frame->count == 0)
-		return error_set(err, "'%s': no row has a label; check data.label", frame->path);
+		return error_file(err, frame->path, ": no row has a label; check data.label");
 	if (frame->count < before)
 		buf_addf(notes, "'%s': dropped %zu of %zu rows with a missing label ('%s')\n",
 			 frame->path, before - frame->count, before, labels->words[id].text);

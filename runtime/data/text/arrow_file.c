@@ -61,8 +61,10 @@ static int explain_exit(struct converter *c, const char *purpose, struct error *
 	struct process_status status = interpreter_finish(&c->interpreter);
 	const struct buf *errors = &c->interpreter.child.errors;
 
-	if (status.exited && status.code == INTERPRETER_NO_PACKAGE)
-		return interpreter_lacks(&c->interpreter, purpose, "pyarrow", err);
+	if (status.exited && status.code == INTERPRETER_NO_PACKAGE) {
+		interpreter_lacks(&c->interpreter, purpose, "pyarrow", err);
+		return error_set_file(err, c->path);
+	}
 	if (status.signal)
 		return error_set(err, "cannot read '%s': '%s' was killed by signal %d%s", c->path,
 				 c->interpreter.python, status.signal,
@@ -109,7 +111,7 @@ static int write_converted(void *arg, struct cache_writer *writer, struct error 
 	error_set(&purpose, "reading '%s'", c->path);
 	if (!c->interpreter.python &&
 	    interpreter_start(&c->interpreter, arrow_module, purpose.text, "pyarrow", err) < 0)
-		return -1;
+		return err->kind == ERROR_NO_PACKAGE ? error_set_file(err, c->path) : -1;
 	buf_addf(&child->input, "%s ", forms[c->form]);
 	for (const char *at = c->path; *at; at++)
 		buf_addf(&child->input, "%02x", (unsigned char)*at);

@@ -9,9 +9,6 @@ struct cache_file;
 struct error;
 struct opt_texts;
 
-/* Every error about a missing interpreter or package contains this. */
-#define ARROW_MISSING "needs the Python package pyarrow"
-
 enum arrow_form {
 	ARROW_TABLE,   /* for typed_table.h */
 	ARROW_SAMPLE,  /* likewise, but only some rows of a large file */

@@ -53,11 +53,11 @@ int interpreter_start(struct interpreter *interpreter, const char *module, const
 				 "DSTRAIN_PYTHON to an interpreter",
 				 purpose, name);
 	if (!python || access(python, X_OK) < 0)
-		return error_set(err,
-				 "%s needs the Python package %s, but '%s' was not found; install "
-				 "Python and run `python3 -m pip install %s`, or set "
-				 "DSTRAIN_PYTHON to an interpreter that has it",
-				 purpose, package, name, package);
+		return error_as(err, ERROR_NO_PACKAGE,
+				"%s needs the Python package %s, but '%s' was not found; install "
+				"Python and run `python3 -m pip install %s`, or set "
+				"DSTRAIN_PYTHON to an interpreter that has it",
+				purpose, package, name, package);
 	if (process_start(&interpreter->child.process,
 			  (char *[]){ python, option, loader, length, NULL }, NULL, err) < 0)
 		return -1;
@@ -78,11 +78,11 @@ struct process_status interpreter_finish(struct interpreter *interpreter)
 int interpreter_lacks(const struct interpreter *interpreter, const char *purpose,
 		      const char *package, struct error *err)
 {
-	return error_set(err,
-			 "%s needs the Python package %s; install it with `%s -m pip install %s`, "
-			 "reinstall dstrain's wheel with the extra [%s], or set DSTRAIN_PYTHON to "
-			 "an interpreter that has it",
-			 purpose, package, shell_path(interpreter->python).text, package, package);
+	return error_as(err, ERROR_NO_PACKAGE,
+			"%s needs the Python package %s; install it with `%s -m pip install %s`, "
+			"reinstall dstrain's wheel with the extra [%s], or set DSTRAIN_PYTHON to "
+			"an interpreter that has it",
+			purpose, package, shell_path(interpreter->python).text, package, package);
 }
 
 static void explain_exit(struct interpreter *interpreter, struct error *err)
@@ -127,7 +127,8 @@ struct json *interpreter_request(struct interpreter *interpreter, const char *ve
 	if (json_get(reply, "result"))
 		return json_clone(json_get(reply, "result"));
 	if (json_get_text(reply, "error"))
-		error_set(err, "%s", json_get_text(reply, "error"));
+		error_as(err, json_get_bool(reply, "roles", false) ? ERROR_ROLES : ERROR_OWN, "%s",
+			 json_get_text(reply, "error"));
 	else
 		error_set(err, "unexpected output from '%s': %.80s", interpreter->python, line);
 	utf8_mask_controls(err->text);

@@ -25,7 +25,8 @@ int interpreter_start(struct interpreter *interpreter, const char *module, const
 		      const char *package, struct error *err);
 /*
  * Sends a line with the verb, a space and the JSON object in `text`. The reply is a line with an
- * object that has the member "result" or "error". Returns the result, or NULL. Caller frees.
+ * object that has the member "result" or "error". "roles": true marks an ERROR_ROLES. Returns the
+ * result, or NULL. Caller frees.
  */
 struct json *interpreter_request(struct interpreter *interpreter, const char *verb,
 				 const char *text, size_t length, struct error *err);

@@ -149,7 +149,7 @@ struct json *json_line_parse(const char *line, size_t length, struct error *err)
 	const char *end = line + length, *start = skip_blanks(line, end);
 	SCOPED_BUF struct buf text = { 0 };
 	struct json *record = NULL;
-	struct error reason;
+	struct error why;
 
 	if (end - start > 3 && memcmp(start, "\xef\xbb\xbf", 3) == 0) /* of a concatenated file */
 		start = skip_blanks(start + 3, end);
@@ -163,9 +163,9 @@ struct json *json_line_parse(const char *line, size_t length, struct error *err)
 	}
 	buf_reserve(&text, length + length / 2);
 	if (rewrite_line(start, end, &text, err) == 0) {
-		record = json_parse(text.data, text.length, &reason);
-		if (!record) /* the column in the reason is that of the rewritten line */
-			error_set(err, "invalid JSON:%s", strchr(reason.text, ':') + 1);
+		record = json_parse(text.data, text.length, &why);
+		if (!record) /* the column in the prefix is that of the rewritten line */
+			error_set(err, "invalid JSON: %s", why.text + why.reason);
 	}
 	return record;
 }
@@ -228,12 +228,12 @@ int json_line_refuse_chat(const struct json *record, const char *path, struct er
 		     (json_get(turn, "content") || json_get(turn, "parts") ||
 		      json_get(turn, "message"))) ||
 		    (json_get(turn, "from") && json_get(turn, "value")))
-			return error_set(
-				err,
-				"'%s' has chat conversations in the field '%s'; to fine-tune a "
+			return error_file(
+				err, path,
+				"has chat conversations in the field '%s'; to fine-tune a "
 				"model on them, use data.format: chat, or pass --model to dstrain "
 				"init",
-				path, key);
+				key);
 	}
 	return 0;
 }

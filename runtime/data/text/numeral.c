@@ -323,10 +323,11 @@ static int numeral_refuse(const char *text, const char *number, enum decimal dec
 			err, "'%s' is a date or time, not a number; add its column to data.omit",
 			text);
 	if (marks && decimal != DECIMAL_AUTO && strpbrk(number, ".,"))
-		return error_set(
-			err, "cannot parse '%s' as a number with a decimal %s; check data.decimal",
-			text, decimal == DECIMAL_COMMA ? "comma" : "point");
-	return error_set(err, "'%s' is not a finite number", text);
+		return error_as(
+			err, ERROR_DECIMAL,
+			"cannot parse '%s' as a number with a decimal %s; check data.decimal", text,
+			decimal == DECIMAL_COMMA ? "comma" : "point");
+	return error_as(err, ERROR_NOT_NUMBER, "'%s' is not a finite number", text);
 }
 
 int numeral_read(double *out, const char *text, enum decimal decimal, struct error *err)
@@ -340,17 +341,17 @@ int numeral_read(double *out, const char *text, enum decimal decimal, struct err
 	if (*out == 1 || strcasecmp(text, "false") == 0)
 		return 0;
 	if (!spell(number, text) || !is_digit(number[strcspn(number, "0123456789")]))
-		return error_set(err, "'%s' is not a finite number", text);
+		return error_as(err, ERROR_NOT_NUMBER, "'%s' is not a finite number", text);
 	if (decimal == DECIMAL_AUTO && mark_of(number) == DECIMAL_COMMA)
-		return error_set(err, "'%s' has %s; set data.decimal: comma", text,
-				 strchr(number, ',') ? "a decimal comma"
-						     : "points as thousands separators");
+		return error_as(err, ERROR_DECIMAL, "'%s' has %s; set data.decimal: comma", text,
+				strchr(number, ',') ? "a decimal comma"
+						    : "points as thousands separators");
 	if (decimal == DECIMAL_AUTO && mark_of(number) == DECIMAL_AUTO &&
 	    is_grouped(number + 1, strlen(number + 1)) && strchr(number, ','))
-		return error_set(err,
-				 "cannot tell whether '%s' uses ',' as a decimal or thousands "
-				 "separator; set data.decimal to 'point' or 'comma'",
-				 text);
+		return error_as(err, ERROR_DECIMAL,
+				"cannot tell whether '%s' uses ',' as a decimal or thousands "
+				"separator; set data.decimal to 'point' or 'comma'",
+				text);
 	if (!simplify(number, decimal == DECIMAL_COMMA ? ',' : '.') ||
 	    units_real(out, number, err) < 0)
 		return numeral_refuse(text, number, decimal, err);
@@ -501,33 +502,31 @@ static int read_quantity(double *out, const char *text, enum decimal decimal,
 			 struct numeral_unit *unit, struct error *err)
 {
 	char number[MOST];
-	struct error why;
 
 	if (is_accounting_zero(text, unit)) {
 		*out = 0;
 		return 0;
 	}
 	if (split_unit(text, number, unit)) {
-		if (numeral_read(out, number, decimal, &why) == 0)
+		if (numeral_read(out, number, decimal, err) == 0)
 			return 0;
-		if (strstr(why.text, "data.decimal"))
-			return error_set(err, "%s", why.text);
+		if (err->kind == ERROR_DECIMAL)
+			return -1;
 	}
 	*unit = (struct numeral_unit){ .known = true, .text = { strchr(text, '%') ? '%' : '\0' } };
-	if (numeral_read(out, text, decimal, &why) == 0)
+	if (numeral_read(out, text, decimal, err) == 0)
 		return 0;
-	if (strstr(why.text, "data.")) /* already names a remedy */
-		return error_set(err, "%s", why.text);
+	if (err->kind != ERROR_NOT_NUMBER)
+		return -1;
+	if (strpbrk(text, "0123456789"))
+		return error_append(
+			err, "; correct it, or list missing-value markers in data.na_values");
+	err->kind = ERROR_CATEGORY;
 	if (strcasecmp(text, "yes") == 0 || strcasecmp(text, "no") == 0)
-		return error_set(err,
-				 "%s; write true or false, or train with the column in "
-				 "data.categorical",
-				 why.text);
-	return error_set(err, "%s; %s missing-value markers in data.na_values", why.text,
-			 strpbrk(text, "0123456789")
-				 ? "correct it, or list"
-				 : "list non-numeric columns in data.categorical, data.text or "
-				   "data.omit, and");
+		return error_append(
+			err, "; write true or false, or train with the column in data.categorical");
+	return error_append(err, "; list non-numeric columns in data.categorical, data.text or "
+				 "data.omit, and missing-value markers in data.na_values");
 }
 
 int numeral_cell(double *out, const char *text, const struct numeral_rules *rules,

@@ -271,8 +271,8 @@ const struct signature *signature_of(const void *head, size_t length)
 
 int signature_refuse(const struct signature *signature, const char *path, struct error *err)
 {
-	return error_set(err, "'%s' is %s%s%s", path, signature->name,
-			 signature->remedy ? "; " : "", signature->remedy ? signature->remedy : "");
+	return error_file(err, path, "is %s%s%s", signature->name, signature->remedy ? "; " : "",
+			  signature->remedy ? signature->remedy : "");
 }
 
 int signature_check(const void *head, size_t length, bool markup, const char *path,

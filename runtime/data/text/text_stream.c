@@ -51,7 +51,7 @@ static int stream_begin(struct text_stream *stream, struct error *err)
 	decode_begin(&stream->decoder, raw, stream->ended);
 	stream->begun = true;
 	if (!decode_is_wide(&stream->decoder) && memchr(raw->data, '\0', raw->length))
-		return error_set(err, "'%s' is not a text file", name);
+		return error_file(err, name, "is not a text file");
 	return 0;
 }
 
@@ -92,10 +92,11 @@ int text_stream_read(struct text_stream *stream, struct buf *text, struct error 
 	while (length == 0 && !stream->ended) {
 		int got;
 
-		if (stream->raw.length > TEXT_STREAM_LINE)
-			return error_set(err, "%s:%zu: the line is longer than the limit of %d MiB",
-					 text_stream_name(stream), stream->lines + 1,
-					 TEXT_STREAM_LINE >> 20);
+		if (stream->raw.length > TEXT_STREAM_LINE) {
+			error_set(err, "the line is longer than the limit of %d MiB",
+				  TEXT_STREAM_LINE >> 20);
+			return error_prefix_line(err, text_stream_name(stream), stream->lines + 1);
+		}
 		got = input_read(stream->input, &stream->raw, read_length(stream), err);
 		stream->ended = got == 0;
 		if (got < 0 || (!stream->begun && stream_begin(stream, err) < 0))

@@ -178,10 +178,10 @@ static int solver_step(struct loop *loop, size_t index, struct error *err)
 		return -1;
 	score = objective_score(objective, next);
 	if (!isfinite(score.loss_sum))
-		return error_diverged(err,
-				      "the loss became NaN or infinite at step %zu; standardise "
-				      "the data, or use the solver's default settings",
-				      index + 1);
+		return error_as(err, ERROR_DIVERGED,
+				"the loss became NaN or infinite at step %zu; standardise "
+				"the data, or use the solver's default settings",
+				index + 1);
 	memcpy(backend->weight, next, bytes);
 	loop->recovery.completed = index + 1;
 	straggler_delay(loop, index, clock_now() - (objective->busy_s - busy_s), 1);

@@ -326,10 +326,10 @@ static int vertical_gradients(struct backend *backend, model_ready *ready, void 
 	if (v->split.holds) {
 		top_forward(v, &out->score);
 		if (!isfinite(out->score.loss_sum))
-			return error_diverged(err,
-					      "the loss became NaN or infinite at step %zu; try a "
-					      "lower train.optimizer.lr or fewer sync.local_steps",
-					      v->batch.step / local_steps(v) + 1);
+			return error_as(err, ERROR_DIVERGED,
+					"the loss became NaN or infinite at step %zu; try a "
+					"lower train.optimizer.lr or fewer sync.local_steps",
+					v->batch.step / local_steps(v) + 1);
 		top_backward(v);
 		if (corrects(v))
 			v->curvature = probe_curvature(v);

@@ -1,7 +1,6 @@
 /* The census on a host that holds some of the columns. */
 #include "runtime/methods/vertical/vertical_census.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -24,26 +23,8 @@ int census_join(struct table_join *join, struct job *job, const struct json *mat
 int census_redact_join(const struct table_join *join, const struct json *files, const char *known,
 		       struct error *err)
 {
-	const char *named = strstr(err->text, ": column '"), *details;
-	char column[128];
-	struct error redacted;
-	size_t line;
-	/* The header is confirmed, and its names are disclosed anyway. */
-	bool has_column =
-		join->absent && named &&
-		sscanf(strchr(err->text, ':'), ":%zu: column '%127[^']", &line, column) == 2;
-
-	if (join->discreet)
-		return -1;
-	census_redact(files, known, err);
-	redacted = *err;
-	details = strstr(redacted.text, CENSUS_DETAILS);
-	if (!details || !has_column)
-		return -1;
-	return error_set(err,
-			 "%.*scolumn '%s' has an invalid value; correct it, or add the column to "
-			 "data.categorical or data.omit; " CENSUS_DETAILS,
-			 (int)(details - redacted.text), redacted.text, column);
+	/* With `absent`, the header is confirmed, and its names are disclosed anyway. */
+	return join->discreet ? -1 : census_redact(files, known, join->absent != NULL, err);
 }
 
 /* A host's inputs have the same order in both schemas, and no other host has their columns. */

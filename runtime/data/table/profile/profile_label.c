@@ -156,10 +156,9 @@ static int guess_label(struct profile *profile, struct error *err)
 	const char *reason = "guessed from its name";
 
 	if (found == SIZE_MAX && last == SIZE_MAX)
-		return error_set(err,
-				 "'%s' has no column that looks like a label; choose one with "
-				 "--label COLUMN",
-				 profile->path);
+		return error_file(err, profile->path,
+				  "has no column that looks like a label; choose one with "
+				  "--label COLUMN");
 	if (found == SIZE_MAX)
 		found = find_suggested(profile, last);
 	if (found == SIZE_MAX) {
@@ -229,24 +228,22 @@ int profile_choose_label(struct profile *profile, const char *wanted, struct err
 	struct column_profile *label;
 
 	if (profile->count == 0)
-		return error_set(err, "'%s' has a header but no data rows", profile->path);
+		return error_file(err, profile->path, "has a header but no data rows");
 	if (profile->width < 2)
-		return error_set(
-			err,
-			"'%s' has only one column; training needs a label and at least one feature",
-			profile->path);
+		return error_file(
+			err, profile->path,
+			"has only one column; training needs a label and at least one feature");
 	if ((wanted ? column_names_resolve(&profile->names, profile->path, wanted, &profile->label,
 					   err)
 		    : guess_label(profile, err)) < 0)
 		return -1;
 	label = &profile->columns[profile->label];
 	if (label->mixed)
-		return error_set(
-			err,
-			"'%s': the label, %s, has %s, such as '%s'; correct the values, or "
-			"list markers of missing values in data.na_values",
-			profile->path, column_show(label->name, profile->label).text, label->reason,
-			label->odd);
+		return error_file(err, profile->path,
+				  ": the label, %s, has %s, such as '%s'; correct the values, or "
+				  "list markers of missing values in data.na_values",
+				  column_show(label->name, profile->label).text, label->reason,
+				  label->odd);
 	if (wanted)
 		label->reason = "set with --label";
 	if (profile_classifies(profile))

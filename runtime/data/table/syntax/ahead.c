@@ -57,7 +57,7 @@ static void ahead_split(struct ahead *ahead, const struct table_layout *layout,
 	ahead->failed = got < 0;
 	ahead->unterminated = reader.unterminated;
 	if (ahead->failed)
-		error_prefix(&ahead->err, "%s:%zu", layout->name, reader.line);
+		error_prefix_line(&ahead->err, layout->name, reader.line);
 	record_release(&reader);
 }
 

@@ -134,7 +134,7 @@ static int survey_lines(struct survey *s, const char *text, size_t length, struc
 	while ((got = json_lines_next(&lines, &record, &ignored)) != 0) {
 		if (got < 0 && !s->layout->model) {
 			*err = ignored;
-			return error_prefix(err, "%s:%zu", s->layout->name, lines.line);
+			return error_prefix_line(err, s->layout->name, lines.line);
 		}
 		s->line = lines.line;
 		s->records++;
@@ -325,18 +325,17 @@ static int choose_columns(struct survey *s, struct error *err)
 	else if (train && train->columns[0].name)
 		choose_as_trained(s, train);
 	else if (is_one_document(s))
-		return error_set(
-			err,
-			"'%s' is a single JSON object, not JSON Lines; convert it with "
-			"pandas.read_json(FILE).to_json(OUT, orient='records', lines=True)",
-			layout->name);
+		return error_file(
+			err, layout->name,
+			"is a single JSON object, not JSON Lines; convert it with "
+			"pandas.read_json(FILE).to_json(OUT, orient='records', lines=True)");
 	else if (layout->params->fields.count)
 		choose_listed(s);
 	else
 		for (uint32_t id = s->fields[0].next; id; id = s->fields[id].next)
 			choose_field(s, id);
 	if (s->out->names.count == 0)
-		return error_set(err, "'%s' has no usable fields", layout->name);
+		return error_file(err, layout->name, "has no usable fields");
 	return 0;
 }
 

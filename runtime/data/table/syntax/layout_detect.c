@@ -186,10 +186,11 @@ static int name_columns(struct look *look, struct error *err)
 
 	while (count > width && !names->fields[count - 1][0])
 		count--;
-	if (count != width && count + 1 != width)
-		return error_set(err,
-				 "%s:%zu: the header has %zu names, but the rows have %zu columns",
-				 layout->name, names->line, count, width);
+	if (count != width && count + 1 != width) {
+		error_set(err, "the header has %zu names, but the rows have %zu columns", count,
+			  width);
+		return error_prefix_line(err, layout->name, names->line);
+	}
 	shift = count < width &&
 		!records_lack_column(ahead->records + samples, ahead->count - samples, width - 1);
 	layout->names = xcalloc(width, sizeof(*layout->names));
@@ -240,18 +241,16 @@ static void note_guesses(const struct look *look, struct buf *notes)
 			 "override\n",
 			 layout->name, dialect_name(layout->delimiter));
 	if (header->doubt)
-		buf_addf(notes,
-			 "'%s': treating line %zu as the header because %s; if it is data, set "
-			 "data.header: no\n",
-			 layout->name, look->ahead.records[header->names].line, header->doubt);
+		buf_addf(notes, "'%s': treating line %zu as the header because %s%s\n",
+			 layout->name, look->ahead.records[header->names].line, header->doubt,
+			 params->of_chats ? "" : "; if it is data, set data.header: no");
 	if (look->comment && layout->params->header == HEADER_AUTO)
-		buf_addf(
-			notes,
-			"'%s': treating the comment on line %zu as the header; if it has no column "
-			"names, set data.header: no\n",
-			layout->name,
-			1 + text_stream_count_lines(look->source->data,
-						    (size_t)(look->comment - look->source->data)));
+		buf_addf(notes, "'%s': treating the comment on line %zu as the header%s\n",
+			 layout->name,
+			 1 + text_stream_count_lines(look->source->data,
+						     (size_t)(look->comment - look->source->data)),
+			 params->of_chats ? ""
+					  : "; if it has no column names, set data.header: no");
 	if (!layout->names && !layout->model && !params->train && params->header == HEADER_AUTO &&
 	    params->version >= 4)
 		buf_addf(notes,
@@ -284,8 +283,10 @@ static int look_detect(struct look *look, bool ended, struct buf *notes, struct 
 		return 0;
 	/* With --skip-invalid, inference answers the rows before an invalid one. */
 	if (ahead->failed && (ended || !ahead->unterminated) &&
-	    (!look->layout->model || ahead->count == 0))
-		return error_set(err, "%s", ahead->err.text);
+	    (!look->layout->model || ahead->count == 0)) {
+		*err = ahead->err;
+		return -1;
+	}
 	if (ahead->count == 0)
 		return 0;
 	adopt_shape(look);

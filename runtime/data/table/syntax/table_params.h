@@ -25,6 +25,7 @@ struct table_params {
 	/* Not options. */
 	bool unlabelled; /* `label` names the group column, and all targets are 0 */
 	const struct schema_table *train; /* of the first training file, when reading others */
+	bool of_chats;			  /* the recipe lacks data.header and data.quote */
 };
 
 /* Returns the table keys within the params of a table format. */

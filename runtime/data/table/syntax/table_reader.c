@@ -82,10 +82,11 @@ static int check_record_length(const struct table_reader *reader, struct error *
 {
 	if (unread(reader) <= TEXT_STREAM_LINE)
 		return 0;
-	return error_set(err,
-			 "%s:%zu: the row is longer than the limit of %d MiB; check for an "
-			 "unterminated quote, or set data.quote: no",
-			 reader->layout.name, reader->lines + 1, TEXT_STREAM_LINE >> 20);
+	error_set(err,
+		  "the row is longer than the limit of %d MiB; check for an "
+		  "unterminated quote, or set data.quote: no",
+		  TEXT_STREAM_LINE >> 20);
+	return error_prefix_line(err, reader->layout.name, reader->lines + 1);
 }
 
 /* Returns 1, 0 if the text has no record yet, or -1. */
@@ -103,8 +104,8 @@ static int detect_layout(struct table_reader *reader, struct buf *notes, struct 
 		if (layout->syntax->look(layout, text->data, text->length, notes, err) < 0)
 			return -1;
 		if (layout->width > TABLE_COLUMNS)
-			return error_set(err, "'%s' has more than %d columns", layout->name,
-					 TABLE_COLUMNS);
+			return error_file(err, layout->name, "has more than %d columns",
+					  TABLE_COLUMNS);
 		return 1;
 	}
 	if ((layout->params->version >= 5 ||
@@ -121,9 +122,8 @@ static int check_fields(const struct table_layout *layout, struct error *err)
 	if (!params->fields.count || layout->model || params->train ||
 	    layout->syntax == &json_table_syntax)
 		return 0;
-	return error_set(err,
-			 "'%s' is not JSON Lines, so data.fields does not apply; use data.omit",
-			 layout->name);
+	return error_file(err, layout->name,
+			  "is not JSON Lines, so data.fields does not apply; use data.omit");
 }
 
 static int read_layout(struct table_reader *reader, struct buf *notes, struct error *err)
@@ -132,7 +132,7 @@ static int read_layout(struct table_reader *reader, struct buf *notes, struct er
 
 	while (got == 0) {
 		if (reader->ended)
-			return error_set(err, "'%s' is empty", reader->layout.name);
+			return error_file(err, reader->layout.name, "is empty");
 		reader->offset = 0;
 		if (check_record_length(reader, err) < 0 || read_text(reader, err) < 0)
 			return -1;
@@ -407,8 +407,12 @@ void table_reader_notes(struct table_reader *reader, struct buf *notes)
 	}
 	for (size_t i = 0; i < TABLE_EVENTS; i++) {
 		const struct table_tally *tally = &reader->events[i];
+		bool in_answer = i == TABLE_SWALLOWED && reader->layout.params->of_chats;
 
-		if (tally->count == 0 || reader->reported[i])
+		/* Answers often span lines, so only with tabs is a stray quote the likelier cause.
+		 */
+		if (tally->count == 0 || reader->reported[i] ||
+		    (in_answer && reader->layout.delimiter != '\t'))
 			continue;
 		reader->reported[i] = true;
 		buf_addf(notes, "'%s': %s %zu %s%s%s", reader->layout.name, texts[i].verb,
@@ -418,7 +422,7 @@ void table_reader_notes(struct table_reader *reader, struct buf *notes)
 		if (tally->line)
 			buf_addf(notes, " (%sline %zu)", tally->count == 1 ? "" : "first on ",
 				 tally->line);
-		buf_addf(notes, "%s\n", texts[i].remedy);
+		buf_addf(notes, "%s\n", in_answer ? "" : texts[i].remedy);
 	}
 }
 

@@ -242,7 +242,7 @@ int table_slice_next(struct table_slice *slice, struct record *record, struct er
 	if (!slice->invalid)
 		reader->next = reader->end;
 	return slice->unnumbered ? error_prefix(err, "%s", slice->layout->name)
-				 : error_prefix(err, "%s:%zu", slice->layout->name, reader->line);
+				 : error_prefix_line(err, slice->layout->name, reader->line);
 }
 
 void table_slice_first(struct table_slice *slice, struct table_layout *layout)

@@ -31,8 +31,8 @@ static int typed_look(struct table_layout *layout, const char *text, size_t leng
 	(void)notes;
 	layout->state = header;
 	if (!end || !json_at(names, 0))
-		return error_set(err, "'%s': the converted table is damaged; run `dstrain clean`",
-				 layout->name);
+		return error_file(err, layout->name,
+				  ": the converted table is damaged; run `dstrain clean`");
 	layout->width = json_size(names);
 	layout->names = xcalloc(layout->width, sizeof(*layout->names));
 	for (size_t i = 0; i < layout->width; i++) {
