@@ -177,6 +177,20 @@ finds() { # CHECK MESSAGE-LINE
 	assert_line --partial "4 problems"
 }
 
+@test "functions: searching an error message is forbidden" {
+	write lib/links/links.c 'strstr(err->text, "full");' 'strncmp(host->error.text, a, 2);' \
+		'struct error first, late;' 'sscanf(' $'\tlate.text + 1, "%d", &a);' 'strcmp(why.text, DROPPED);' \
+		'strstr(buf_text(&a), strerror(ENOSPC));' 'strstr(problem, "full");' \
+		'strstr(output, "denied");' 'strcmp(err.text, late.text);' 'strchr(cell.text, 1);'
+	write tests/links_test.c 'strstr(err.text, "full");'
+	write cmd/init.c 'bool names_key(void)' '{' $'\tstrstr(why, a);' '}' 'int f(void)' '{' $'\tstrstr(why, a);' '}'
+	finds functions "cmd/init.c:7: an error message is searched; test the error's kind or location"
+	for line in 1 2 5 6 7 8; do
+		assert_line --partial "lib/links/links.c:$line: an error message is searched"
+	done
+	assert_line --partial " 7 problems"
+}
+
 @test "functions: at home they are welcome" {
 	write lib/base/memory.c "p = malloc(1);"
 	write lib/system/clock.c "clock_gettime(id, &now);"

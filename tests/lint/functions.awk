@@ -1,4 +1,5 @@
-# Functions that have one home, or none. Input: C files, named from the repository root.
+# Functions that have one home, or none, and searches of error messages.
+# Input: C files, named from the repository root.
 # Comments and strings are blanked first. A rule is: functions; files that may; what to use.
 
 BEGIN {
@@ -15,6 +16,14 @@ BEGIN {
 	rule("system popen", "^tests/", "use lib/system/process.h")
 	rule("printf vprintf puts putchar", "^(cmd|tests)/", "only cmd/ prints results")
 	rule("exit", "^(cmd|tests)/|^lib/base/memory\\.c$", "return -1 and fill struct error")
+
+	# These read another program's messages, which child_run returns as the error.
+	may_search["cmd/internal/reach.c ask_python"]
+	may_search["cmd/report/predictions.c run_eval"]
+	# These only shorten a message, or add a hint to it.
+	may_search["cmd/init.c names_key"]
+	may_search["lib/queue/live.c take_lost"]
+	may_search["lib/plan/choice.c reason_length"]
 }
 
 function rule(functions, home, instead,    list, i) {
@@ -51,11 +60,38 @@ function code(line,    out, c, two) {
 	return out
 }
 
+# Reports a search in the text of a struct error, in a string that is named like a message, or for
+# strerror(). Comparing two whole messages, to log each once, is allowed.
+function check_search(statement,    names, message) {
+	if (match(statement, /struct error \*?[a-z_]+(, \*?[a-z_]+)*[,;) ]/)) {
+		names = substr(statement, RSTART + 13, RLENGTH - 14)
+		gsub(/\*/, "", names)
+		gsub(/, /, "|", names)
+		errors = errors "|" names
+	}
+	if (statement !~ /(str[a-z]*|memmem|memcmp|sscanf|_suffix)\(/ || (FILENAME " " current) in may_search)
+		return
+	message = "\\( *(([^(),]*[.>])?(" errors ")(\\.|->)text|message|problem|why)( \\+[^,]*)?, *"
+	if (statement ~ "(str(case)?str|strr?chr|strn(case)?cmp|memmem|memcmp|sscanf|_suffix)" message ||
+	    statement ~ "str(case)?cmp" message "[\"A-Z]" ||
+	    statement ~ /str(case)?(str|n?cmp)\(([^()]|\([^()]*\))*strerror\(/)
+		printf "%s:%d: an error message is searched; test the error's kind or location\n", FILENAME, FNR
+}
+
 FILENAME == "tests/lab/wire.c" { next } # built on its own, without the library
 FNR == 1 { in_comment = 0 }
+FNR == 1 || /^}/ { errors = "err|error|failure|problem|reason|why" }
+/^[a-z]/ && match($0, /[a-z_0-9]+\(/) { current = substr($0, RSTART, RLENGTH - 1) }
 
 {
 	text = code($0)
+	sub(/^[ \t]+/, "", text)
+	pending = pending " " text
+	if (text ~ /[;{}]/) {
+		if (FILENAME !~ /^tests\//)
+			check_search(pending)
+		pending = ""
+	}
 	while (match(text, /[A-Za-z_][A-Za-z_0-9]*[ \t]*\(/)) {
 		before = substr(text, 1, RSTART - 1)
 		name = substr(text, RSTART, RLENGTH)

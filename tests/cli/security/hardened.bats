@@ -37,7 +37,7 @@ code_of() { # FUNCTION
 @test "stacks are guarded, and calls of libc know how large their buffers are" {
 	run -0 code_of ssh_login_name
 	assert_output --partial __stack_chk_fail
-	run -0 code_of error_prefix
+	run -0 code_of column_show
 	assert_output --partial __snprintf_chk
 }
 
