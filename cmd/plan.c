@@ -35,7 +35,6 @@
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/model/stage.h"
-#include "runtime/sync/core/sync.h"
 
 enum { PERIOD = 8, DEFAULT_BYTES = 4 << 20 };
 enum { OVERLAY_RANKS = 4096 }; /* the time grows with the cube, and memory with the square */

@@ -59,13 +59,12 @@ static bool is_replaced(const char *path)
 /* Appends the state of the output to an error. Always returns -1. */
 static int explain_output(const struct output *output, const char *path, struct error *err)
 {
-	struct error cause = *err;
 	size_t rows = output->records - output->csv;
 
 	if (is_replaced(path))
-		return error_set(err, "%s; '%s' was not written", cause.text, path);
-	return error_set(err, "%s; the output is incomplete (%zu row%s written)", cause.text, rows,
-			 rows == 1 ? "" : "s");
+		return error_append(err, "; '%s' was not written", path);
+	return error_append(err, "; the output is incomplete (%zu row%s written)", rows,
+			    rows == 1 ? "" : "s");
 }
 
 static bool print_lines(void *arg, const char *text, size_t length)

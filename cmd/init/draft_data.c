@@ -270,11 +270,8 @@ static int refuse_format(const struct head *head, struct error *err)
 			  head->path);
 	else
 		signature_refuse(head->signature, head->path, err);
-	if (head->signature->kind == FILE_TEXT) {
-		struct error why = *err;
-
-		error_set(err, "%s; for a language model, use --set data.format=text", why.text);
-	}
+	if (head->signature->kind == FILE_TEXT)
+		error_append(err, "; for a language model, use --set data.format=text");
 	return -1;
 }
 

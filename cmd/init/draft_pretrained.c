@@ -13,7 +13,6 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
-#include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 #include "runtime/data/chat.h"

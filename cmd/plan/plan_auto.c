@@ -16,7 +16,6 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
-#include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "lib/plan/speedup.h"
 #include "runtime/job/job_pattern.h"

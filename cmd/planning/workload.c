@@ -6,7 +6,6 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_load_model.h"
 #include "lib/base/error.h"
-#include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"

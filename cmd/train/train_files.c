@@ -14,7 +14,6 @@
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
-#include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/data/chat.h"

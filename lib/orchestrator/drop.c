@@ -10,7 +10,6 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/failure.h"
-#include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/postmortem.h"
 #include "lib/orchestrator/watch.h"
 #include "lib/rundir/collect.h"

@@ -2,7 +2,6 @@
 #include "lib/protocol/eval_metrics.h"
 
 #include <math.h>
-#include <string.h>
 
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"

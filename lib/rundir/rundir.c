@@ -96,11 +96,9 @@ char *rundir_best_checkpoint(const char *path, struct manifest *manifest, struct
 
 int rundir_advise_restart(const char *path, struct error *err)
 {
-	struct error why = *err;
-
-	return error_set(err,
-			 "%s; to start over: dstrain run %s/" RUNDIR_RECIPE " --run-dir NEW_DIR",
-			 why.text, shell_path(path).text);
+	return error_append(err,
+			    "; to start over: dstrain run %s/" RUNDIR_RECIPE " --run-dir NEW_DIR",
+			    shell_path(path).text);
 }
 
 int rundir_check_resumable(const char *path, struct error *err)

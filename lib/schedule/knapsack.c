@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "lib/schedule/room.h"
 #include "lib/schedule/stretch.h"
 
 enum { CELLS = 10000000 }; /* jobs times slots that are solved exactly */

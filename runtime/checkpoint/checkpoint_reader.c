@@ -24,7 +24,6 @@
 #include "runtime/checkpoint/checkpoint_layout.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/coll/coll.h"
-#include "runtime/coll/coll_cost.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/backend.h"
 #include "runtime/model/model.h"

@@ -8,7 +8,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
 #include "runtime/coll/coll_channel.h"
-#include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/coll/coll_hierarchy.h"
 

@@ -8,7 +8,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_sparse.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange_internal.h"

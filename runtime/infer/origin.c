@@ -11,7 +11,6 @@
 #include "lib/system/file.h"
 #include "runtime/data/chat.h"
 #include "runtime/data/core/sequence.h"
-#include "runtime/data/schema/stored.h"
 #include "runtime/job/job.h"
 
 const char *origin_tokenizer(const struct job *job)

@@ -12,7 +12,6 @@
 #include "runtime/job/job.h"
 #include "runtime/job/version1.h"
 #include "runtime/optim/optim.h"
-#include "runtime/sync/core/sync.h"
 
 enum { MANY_RANKS = 8 };      /* from which compressed updates trail bsp noticeably */
 enum { ENOUGH_PERCENT = 20 }; /* of the coordinates, if they are chosen at random */

@@ -16,7 +16,6 @@
 #include "runtime/job/job.h"
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_parallel.h"
-#include "runtime/sync/core/sync.h"
 #include "runtime/train/activity.h"
 #include "runtime/transport/transport.h"
 

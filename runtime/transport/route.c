@@ -12,7 +12,6 @@
 #include "runtime/transport/engine.h"
 #include "runtime/transport/tcp_path.h"
 #include "runtime/transport/tls.h"
-#include "runtime/transport/transport.h"
 
 static const double direct_s = 5;	/* time for direct attempts: at least three SYNs */
 static const double recheck_s = 1;	/* the same for hosts that needed the relay before */

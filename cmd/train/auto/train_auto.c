@@ -25,7 +25,6 @@
 #include "lib/links/rack_names.h"
 #include "lib/links/segment_index.h"
 #include "lib/metrics/metrics.h"
-#include "lib/plan/choice_search.h"
 #include "lib/provision/links_cache.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"

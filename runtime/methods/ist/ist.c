@@ -10,7 +10,6 @@
 #include "runtime/job/method.h"
 #include "runtime/methods/ist/subnet_job.h"
 #include "runtime/methods/ist/subnets.h"
-#include "runtime/sync/core/sync.h"
 
 static const struct opt options[] = {
 	{ "period", OPT_COUNT, offsetof(struct ist_params, period), "20",

@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "runtime/data/core/data.h"
+#include "runtime/job/backend.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/model.h"
 
@@ -151,13 +152,6 @@ static struct score pass_linear(struct objective *objective, const struct pass *
 	return score;
 }
 
-static void ignore_ready(void *arg, size_t offset, size_t count)
-{
-	(void)arg;
-	(void)offset;
-	(void)count;
-}
-
 static struct score pass_model(struct objective *objective, const struct pass *pass)
 {
 	SCOPED_FREE uint32_t *index = xcalloc(objective->traits.max_batch, sizeof(*index));
@@ -175,8 +169,8 @@ static struct score pass_model(struct objective *objective, const struct pass *p
 		score_add(&score, &part);
 		if (!pass->derives)
 			continue;
-		model_backward(objective->model, pass->weight, batch, objective->work, ignore_ready,
-			       NULL);
+		model_backward(objective->model, pass->weight, batch, objective->work,
+			       backend_ignore_ready, NULL);
 		for (size_t k = 0; k < objective->count; k++)
 			objective->sum[k] += objective->work[k];
 	}

@@ -2,7 +2,6 @@
 #include "runtime/sync/core/batch.h"
 
 #include "lib/base/slice.h"
-#include "runtime/coll/coll_cost.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/sync/core/strategy.h"
 
