@@ -202,7 +202,8 @@ class BaseGroup(dist.ProcessGroup):
         return False
 
     def getBackendName(self) -> str:
-        return self.backend
+        """DDP's logger casts a group that is named gloo to the C++ class of that backend."""
+        return "dstrain" if self.backend == "gloo" else self.backend
 
     def getGroupName(self) -> str:
         return self._name
