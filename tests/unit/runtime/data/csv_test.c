@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
+#include "lib/system/cache_file.h"
 #include "tests/support/format.h"
 
 /* Numbers stay as they are, unless `more` says otherwise. */
@@ -555,9 +556,27 @@ static void damaged_text_never_crashes(void **state)
 	part_release(&part);
 }
 
+static void large_training_data_loads_despite_an_invalid_test_file(void **state)
+{
+	struct buf text = { 0 };
+	struct dataset data;
+
+	(void)state;
+	setenv("XDG_CACHE_HOME", scratch, 1);
+	buf_addf(&text, "a,y\n");
+	while (text.length < CACHE_SMALL_BYTES)
+		buf_addf(&text, "0.1234567890123456,0\n0.6543210987654321,1\n");
+	write_text("empty.csv", "");
+	data = format_read_text("csv", "large.csv", text.data, "test=empty.csv");
+	format_refuses("csv", "train=large.csv test=empty.csv", DATA_TEST, "'empty.csv' is empty");
+	dataset_release(&data);
+	buf_release(&text);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(large_training_data_loads_despite_an_invalid_test_file),
 		cmocka_unit_test(many_ways_of_writing_are_read),
 		cmocka_unit_test(the_label_is_found_by_name_or_number),
 		cmocka_unit_test(words_are_numbered_in_sorted_order),
