@@ -26,8 +26,6 @@
 enum { DEFAULT_CONTEXT = 1024 };
 
 static const struct location derived = { .file = "model.pretrained" };
-static const char script_remedy[] =
-	"train this model with a PyTorch script instead (see dstrain-pytorch(7))";
 
 /* Returns NULL if the setting is missing or empty. */
 static const char *value_of(const struct settings *settings, const char *key)
@@ -285,7 +283,8 @@ int job_pretrained_expand(struct job_load *load)
 		status = describe_model(given, &model, &err);
 	if (status < 0 && err.kind == ERROR_UNSUPPORTED) {
 		load->unsupported = xstrdup(err.text + err.reason);
-		error_append(&err, "; %s", script_remedy);
+		error_append(&err, "; train this model with a PyTorch script instead "
+				   "(see dstrain-pytorch(7))");
 	}
 	if (status < 0)
 		problems_add(&load->problems, place, "model.pretrained: %s", err.text);

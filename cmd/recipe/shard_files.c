@@ -21,11 +21,6 @@
 
 enum { MOST_WRAPPERS = 8 };
 
-static bool is_word(const char *text, size_t length, const char *word)
-{
-	return length == strlen(word) && strncasecmp(text, word, length) == 0;
-}
-
 /* "README.md" is documentation, but "license.csv" is data. */
 static bool is_documentation(const char *name)
 {
@@ -35,7 +30,8 @@ static bool is_documentation(const char *name)
 	size_t stem = strcspn(name, ".");
 
 	for (size_t i = 0; i < ARRAY_SIZE(stems); i++)
-		for (size_t k = 0; is_word(name, stem, stems[i]) && k < ARRAY_SIZE(endings); k++)
+		for (size_t k = 0; split_is_word(name, stem, stems[i]) && k < ARRAY_SIZE(endings);
+		     k++)
 			if (strcasecmp(name + stem, endings[k]) == 0)
 				return true;
 	return false;
@@ -85,7 +81,7 @@ static const char *file_type(const char *path, size_t *length)
 		if (at[-1] != '.')
 			continue;
 		*length = (size_t)(end - at);
-		if (!is_word(at, *length, "gz") && !is_word(at, *length, "zst") &&
+		if (!split_is_word(at, *length, "gz") && !split_is_word(at, *length, "zst") &&
 		    strspn(at, "0123456789") < *length)
 			return at;
 		end = at - 1;

@@ -29,11 +29,6 @@ struct split_name {
 	bool plain;
 };
 
-static bool equals_word(const char *text, size_t length, const char *word)
-{
-	return length == strlen(word) && strncasecmp(text, word, length) == 0;
-}
-
 static const struct split_word *find_split_word(const char *text, size_t length)
 {
 	static const struct split_word words[] = {
@@ -44,7 +39,7 @@ static const struct split_word *find_split_word(const char *text, size_t length)
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (equals_word(text, length, words[i].word))
+		if (split_is_word(text, length, words[i].word))
 			return &words[i];
 	return NULL;
 }
@@ -55,7 +50,7 @@ static bool is_filler(const char *text, size_t length)
 					     "batch", "part",	 "shard", "images" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (equals_word(text, length, words[i]))
+		if (split_is_word(text, length, words[i]))
 			return true;
 	return false;
 }
@@ -167,11 +162,11 @@ static enum shard_split guess_split(const char *path)
 
 	for (size_t length; *path; path += length) {
 		length = word_length(path);
-		if (equals_word(path, length, "the")) /* a title, such as "The Test of Time" */
+		if (split_is_word(path, length, "the")) /* a title, such as "The Test of Time" */
 			break;
 		for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
 			if (length <= strlen(synonyms[i].from) &&
-			    equals_word(path, strlen(synonyms[i].from), synonyms[i].from))
+			    split_is_word(path, strlen(synonyms[i].from), synonyms[i].from))
 				buf_addf(&words, "%s_", synonyms[i].to);
 		buf_addf(&words, "%.*s_", (int)length, path);
 	}
@@ -214,4 +209,9 @@ enum shard_split *split_names_guess(char *const *paths, size_t count, size_t roo
 bool split_names_suggests_test(const char *path)
 {
 	return guess_split(path) > SPLIT_TRAIN;
+}
+
+bool split_is_word(const char *text, size_t length, const char *word)
+{
+	return length == strlen(word) && strncasecmp(text, word, length) == 0;
 }

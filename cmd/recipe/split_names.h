@@ -13,5 +13,7 @@ enum shard_split *split_names_find(char *const *paths, size_t count, size_t root
 enum shard_split *split_names_guess(char *const *paths, size_t count, size_t root);
 /* True if the path has a word such as "test", whether or not that names a split. */
 bool split_names_suggests_test(const char *path);
+/* Compares text[length] with `word`, ignoring case. */
+bool split_is_word(const char *text, size_t length, const char *word);
 
 #endif

@@ -2,7 +2,6 @@
 #include "cmd/train/drive.h"
 
 #include <math.h>
-#include <signal.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
@@ -63,19 +62,10 @@ static void drive_status(void *arg, struct json *status)
 		elastic_add_status(train->elastic, status);
 }
 
-static void drive_stop(void *arg, double grace_s, bool now)
-{
-	(void)arg;
-	(void)grace_s;
-	(void)now;
-	log_info("stop requested");
-	stop_note(SIGTERM);
-}
-
 /* Replaces the handlers of an attempt, whose state has gone with it. */
 static void drive_listen(struct drive *drive)
 {
-	const struct control_handlers handlers = { drive_status, drive_stop, drive };
+	const struct control_handlers handlers = { drive_status, control_note_stop, drive };
 
 	control_handlers(drive->train->server, &handlers);
 }

@@ -192,10 +192,9 @@ static struct json *read_saved(const struct train *train, const char *name, stru
 	SCOPED_FREE char *path = rundir_file(&train->rundir, name);
 	SCOPED_BUF struct buf text = { 0 };
 	struct json *json = NULL;
-	struct error why;
 
-	if (file_read(&text, path, SIZE_MAX / 2, &why) < 0)
-		error_set(err, "%s; to make a new plan, use --set plan.links=probe", why.text);
+	if (file_read(&text, path, SIZE_MAX / 2, err) < 0)
+		error_append(err, "; to make a new plan, use --set plan.links=probe");
 	else if (!(json = json_parse(text.data, text.length, err)))
 		error_prefix(err, "%s/%s", train->rundir.path, name);
 	return json;

@@ -8,7 +8,6 @@
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,15 +94,6 @@ static void report_status(void *arg, struct json *out)
 	json_add_text(out, "state", stop_signal() ? "stopping" : "starting");
 }
 
-static void stop_by_server(void *arg, double grace_s, bool now)
-{
-	(void)arg;
-	(void)grace_s;
-	(void)now;
-	log_info("stop requested");
-	stop_note(SIGTERM);
-}
-
 static void *launch_set_up(void *arg)
 {
 	struct setup *setup = arg;
@@ -123,7 +113,7 @@ static void *launch_set_up(void *arg)
 static void serve_until_done(struct control_server *server, int done)
 {
 	const struct control_handlers handlers = { .status = report_status,
-						   .stop = stop_by_server };
+						   .stop = control_note_stop };
 	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
 
 	control_handlers(server, &handlers);

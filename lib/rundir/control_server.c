@@ -4,6 +4,7 @@
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -22,6 +23,7 @@
 #include "lib/system/local.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "lib/system/stop.h"
 
 enum { QUESTION = 4096, UNREAD = 1 << 23, HISTORY = 1 << 16 };
 
@@ -426,4 +428,13 @@ void control_server_close(struct control_server *server, const struct json *resu
 	free(server->picture);
 	free(server->dir);
 	free(server);
+}
+
+void control_note_stop(void *arg, double grace_s, bool now)
+{
+	(void)arg;
+	(void)grace_s;
+	(void)now;
+	log_info("stop requested");
+	stop_note(SIGTERM);
 }

@@ -57,5 +57,7 @@ void control_server_output(struct control_server *server, const char *stream, co
  * log. */
 void control_server_close(struct control_server *server,
 			  const struct json *result); /* may be NULL */
+/* A stop handler that acts like SIGTERM. */
+void control_note_stop(void *arg, double grace_s, bool now);
 
 #endif

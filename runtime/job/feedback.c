@@ -98,8 +98,8 @@ static void move_clip(struct job *job)
 }
 
 /* Momentum correction works where ranks sum gradients: elsewhere they sum updates, which include
- * momentum already. */
-bool feedback_adapt(struct job *job, const struct optim_momentum *momentum)
+ * momentum already. Returns true if the optimizer must disable its momentum. */
+static bool feedback_adapt(struct job *job, const struct optim_momentum *momentum)
 {
 	struct exchange_params *params = &job->exchange_params;
 	bool moves = job_strategy(job)->replicated, leaves = false;

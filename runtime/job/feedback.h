@@ -16,11 +16,8 @@ struct settings;
 
 /* Resolves job->exchange_params.feedback if it is 0 (auto). Call it after reading the recipe. */
 void feedback_settle(struct job *job);
-/* Like feedback_settle, for the given momentum. Returns true if the optimizer must disable its
- * momentum. */
-bool feedback_adapt(struct job *job, const struct optim_momentum *momentum);
 /* Like feedback_settle, for a script's optimizer. `adaptive`: it scales its steps by statistics of
- * the gradients, and can run separately on each rank. Sets *leaves as feedback_adapt does. */
+ * the gradients, and can run separately on each rank. Sets *leaves if it must drop its momentum. */
 int feedback_of_script(struct job *job, const struct optim_momentum *momentum, bool adaptive,
 		       bool *leaves, struct error *err);
 /* Appends a warning and a remedy if the scheme does not suit the job under these conditions. */

@@ -45,14 +45,6 @@ static int check_types(const struct safetensors *tensors, struct error *err)
 	return 0;
 }
 
-static bool has_tensor(const struct tensor *tensors, size_t count, const char *name)
-{
-	for (size_t i = 0; i < count; i++)
-		if (strcmp(tensors[i].name, name) == 0)
-			return true;
-	return false;
-}
-
 /* Drops what some files store although it follows from the rest: RoPE's frequencies, and a head
  * that is tied to the embedding. */
 static int drop_redundant(struct safetensors *file, bool tied, struct error *err)
@@ -87,7 +79,7 @@ static int open_weights(struct pretrained *weights, const struct job *job,
 
 	if (pretrained_open(weights, paths->values, paths->count, err) < 0 ||
 	    (preset->adapt && preset->adapt(file, err) < 0) ||
-	    drop_redundant(file, !has_tensor(tensors, count, "lm_head.weight"), err) < 0 ||
+	    drop_redundant(file, !weights_has_tensor(tensors, count, "lm_head.weight"), err) < 0 ||
 	    check_types(file, err) < 0 || weights_check(tensors, count, file, err) < 0) {
 		pretrained_release(weights);
 		return -1;

@@ -65,14 +65,6 @@ static bool same_shape(const struct tensor *tensor, const struct safetensor *fou
 	       memcmp(whole->dim, found->dim, found->rank * sizeof(*found->dim)) == 0;
 }
 
-static bool is_known(const struct tensor *tensors, size_t count, const char *name)
-{
-	for (size_t i = 0; i < count; i++)
-		if (strcmp(tensors[i].name, name) == 0)
-			return true;
-	return false;
-}
-
 int weights_check(const struct tensor *tensors, size_t count, const struct safetensors *file,
 		  struct error *err)
 {
@@ -88,7 +80,7 @@ int weights_check(const struct tensor *tensors, size_t count, const struct safet
 			list_shape(&shapes, &tensors[i], found);
 	}
 	for (size_t i = 0; i < file->count; i++)
-		if (!is_known(tensors, count, file->entries[i].name))
+		if (!weights_has_tensor(tensors, count, file->entries[i].name))
 			list_name(&unexpected, "unexpected ", file->entries[i].name);
 	list_end(&missing, &all);
 	list_end(&unexpected, &all);
@@ -267,7 +259,7 @@ static void merge_files(struct buf *out, const struct model *model,
 	for (size_t i = 0; i < shared->count; i++)
 		entries[count++] = shared->entries[i];
 	for (size_t i = 0; i < own->count; i++)
-		if (is_known(model->tensors, model->tensor_count, own->entries[i].name))
+		if (weights_has_tensor(model->tensors, model->tensor_count, own->entries[i].name))
 			entries[count++] = own->entries[i];
 	safetensors_header(out, entries, count, NULL);
 	for (size_t i = 0; i < count; i++)
@@ -367,4 +359,12 @@ bool weights_shorten(const struct part *part)
 	const struct preset *preset = PART_AS(part, struct preset);
 
 	return preset && preset->shortens;
+}
+
+bool weights_has_tensor(const struct tensor *tensors, size_t count, const char *name)
+{
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(tensors[i].name, name) == 0)
+			return true;
+	return false;
 }

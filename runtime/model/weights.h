@@ -47,5 +47,6 @@ int weights_write_file(const float *weight, const struct model *model, const str
 		       const char *path, struct error *err);
 /* True if weights_read_file also accepts weights with a longer context. The preset may be empty. */
 bool weights_shorten(const struct part *preset);
+bool weights_has_tensor(const struct tensor *tensors, size_t count, const char *name);
 
 #endif

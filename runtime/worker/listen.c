@@ -23,15 +23,14 @@ static int listen_in_range(const struct control_plan *plan, const struct job *jo
 {
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
 	const char *ports = plan->ports[0] ? plan->ports : job->params.port;
-	struct error why;
 
 	if (transport->listen(job->transport.params, at->address, ports, &at->port, listener,
-			      &why) == 0)
+			      err) == 0)
 		return 0;
 	if (strcmp(ports, "0") == 0)
-		return error_set(err, "%s", why.text);
-	return error_set(err, "%s; %s must include a free port for each rank", why.text,
-			 plan->ports[0] ? "`public_ports:`" : "the transport.port range");
+		return -1;
+	return error_append(err, "; %s must include a free port for each rank",
+			    plan->ports[0] ? "`public_ports:`" : "the transport.port range");
 }
 
 /* Launched programs listen on all addresses, and connect to the one reported without any relay. */

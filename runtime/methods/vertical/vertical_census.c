@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "runtime/data/core/pooled.h"
