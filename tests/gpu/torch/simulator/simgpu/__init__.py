@@ -57,9 +57,11 @@ class _TorchFinder:
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None = None,
                   target: ModuleType | None = None) -> importlib.machinery.ModuleSpec | None:
-        spec = importlib.machinery.PathFinder.find_spec(name, path) if name == "torch" else None
-        if spec:
-            spec.loader = _TorchLoader(name, spec.origin)
+        if name != "torch" and name not in startup.EDITS:
+            return None
+        spec = importlib.machinery.PathFinder.find_spec(name, path)
+        loader = _TorchLoader if name == "torch" else startup.EditingLoader
+        spec.loader = loader(name, spec.origin)
         return spec
 
 
