@@ -10,7 +10,6 @@ import argparse
 import os
 from collections.abc import Callable
 from typing import Any
-from unittest import mock
 
 import torch
 import torch.distributed as dist
@@ -60,10 +59,7 @@ def wrap(net: nn.Sequential) -> nn.Module:
 
 
 def captured(step: Callable[[], None]) -> Callable[[], None]:
-    """Returns a function that replays the step. Without a GPU, it runs the step as if captured."""
-    if not on_gpu:
-        return mock.patch.multiple(torch.cuda, is_initialized=lambda: True,
-                                   is_current_stream_capturing=lambda: True)(step)
+    """Returns a function that replays the step."""
     graph = torch.cuda.CUDAGraph()
     with torch.cuda.graph(graph, stream=torch.cuda.current_stream()):
         step()
@@ -71,15 +67,13 @@ def captured(step: Callable[[], None]) -> Callable[[], None]:
 
 
 def count_copies(name: str, copied: list[int]) -> None:
-    """Makes a method of tensors record the bytes that leave the GPU. Without a GPU, copies of
-    uint8 tensors stand in for them."""
+    """Makes a method of tensors record the bytes that leave the GPU."""
     original = getattr(torch.Tensor, name)
 
     def counted(tensor: torch.Tensor, *arguments: Any, **options: Any) -> torch.Tensor:
         result = original(tensor, *arguments, **options)
         source = arguments[0] if name == "copy_" else tensor
-        if (source.is_cuda and not result.is_cuda if on_gpu
-                else name == "copy_" and source.dtype == torch.uint8):
+        if source.is_cuda and not result.is_cuda:
             copied.append(result.numel() * result.element_size())
         return result
 
@@ -137,7 +131,7 @@ def train() -> dict[str, Any]:
 
 
 join()
-if on_gpu and args.form == "graph":  # DDP must be built and warmed up on another stream
+if args.form == "graph":  # DDP must be built and warmed up on another stream
     torch.cuda.set_stream(torch.cuda.Stream())
 torch.save(train(), os.path.join(args.out, f"{rank}.pt"))
 dist.barrier()

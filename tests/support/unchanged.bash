@@ -27,7 +27,7 @@ print(sum(row.get("payload_sent", 0) for row in map(json.loads, open(sys.argv[1]
 same_weights() { # SAVED MODEL
 	"$python" - "$@" <<-'END'
 		import json, sys, torch
-		own, data = torch.load(sys.argv[1]), open(sys.argv[2], "rb").read()
+		own, data = torch.load(sys.argv[1], "cpu"), open(sys.argv[2], "rb").read()
 		size = int.from_bytes(data[:8], "little")
 		header = json.loads(data[8 : 8 + size])
 		header.pop("__metadata__", None)

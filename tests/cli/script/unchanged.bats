@@ -122,15 +122,6 @@ setup() {
 	assert_true "$(printed local loss) < 1"
 }
 
-@test "NCCL sums gradients within a host, whose first rank compresses them (mock GPUs)" {
-	adopt bsp "--hosts local:3" sgd
-	script=unchanged_gpu.py
-	printf 'nic: 10gbit\nhosts: 2\noverrides: {h1: {slots: 2}}\n' >net.yaml
-	DSTRAIN_NCCL=gloo adopt gpu "--hosts local:3 --emulate net.yaml --set compress=fp16" sgd
-	assert_equal "$(printed gpu weights | uniq -c | awk '{ print $1 }')" 3 # they share a log
-	assert_true "($(printed gpu loss | sed -n 1p) - $(printed bsp loss)) ^ 2 < 0.002 ^ 2"
-}
-
 @test "ranks that drift apart under bsp are reported" {
 	run adopt run "" drift
 	assert_success

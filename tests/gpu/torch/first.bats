@@ -1,16 +1,12 @@
 #!/usr/bin/env bats
-# The checks of tests/gpu/first for scripts, on CPU tensors.
+# The checks of tests/gpu/first for scripts, on simulated GPUs.
+# shellcheck disable=SC2154 # names of simulated_gpus.bash
 
 load ../../support/dstrain
-load ../../support/lean
-bats_require_minimum_version 1.5.0
-
-setup_file() {
-	lean_torch
-}
+load ../../support/simulated_gpus
 
 first() {
-	DSTRAIN=$PWD/dstrain TMPDIR=$PWD PYTHON=${PYTHON:-/usr/bin/python3} "$REPO/tests/gpu/first" scripts --cpu "$@"
+	DSTRAIN=$PWD/dstrain TMPDIR=$PWD PYTHON=$python "$REPO/tests/gpu/first" scripts "$@"
 }
 
 @test "a step in a CUDA graph is not counted under bsp, and is refused by other strategies" {

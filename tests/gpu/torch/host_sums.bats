@@ -1,22 +1,23 @@
 #!/usr/bin/env bats
-# Unchanged scripts on hosts with several ranks, with gloo in place of NCCL.
-# shellcheck disable=SC2154 # names of unchanged.bash
+# Unchanged scripts on hosts with several GPUs, which NCCL sums before the hosts exchange anything.
+# shellcheck disable=SC2154 # names of simulated_gpus.bash
 # bats file_tags=long
 
 load ../../support/dstrain
-load ../../support/lean
+load ../../support/simulated_gpus
 load ../../support/unchanged
 
-setup_file() {
-	lean_torch
+@test "unequal hosts compress their sums, and reach the loss of a single GPU" {
+	on_gpus one 1 "" fixed_batches.py 8 0
+	on_gpus three 2,1 "--set compress=fp16" fixed_batches.py 8 0
+	assert_equal "$(results three replicated | uniq -c | awk '{ print $1 }')" 3
+	assert_true "($(results three replicated-loss | uniq) - $(results one replicated-loss)) ^ 2 < 0.002 ^ 2"
+	assert_true "$(payload three) < 1.01 * 2 * 8 * 2 * 357120" # hosts, steps, bytes, weights
 }
 
-setup() {
-	unchanged_setup unchanged_uses.py
-}
-
+# bats test_tags=extended
 @test "a host with four ranks sends no more than a host with one, and trains the same model" {
-	DSTRAIN=$PWD/dstrain "$REPO/tests/bench/gpu" --scripts --json --slots 1,1 4,2 >counts.json
+	DSTRAIN=$PWD/dstrain GPU_PYTHON=$python "$REPO/tests/bench/gpu" --scripts --json --slots 1,1 4,2 >counts.json
 	run -0 python3 - <<-'END'
 		import json
 		one, four = json.load(open("counts.json"))
@@ -32,12 +33,10 @@ setup() {
 
 # bats test_tags=extended
 @test "a script that is interrupted saves the average of unequal hosts, and so does the run" {
-	printf 'nic: 10gbit\nhosts: 2\noverrides: {h1: {slots: 2}}\n' >net.yaml
-	DSTRAIN_NCCL=gloo ./dstrain run --emulate net.yaml --run-dir run --grace 120 --set sync=diloco \
-		--set sync.period=7 -- "$python" "$script" endless slow evaluates >out 2>said 3>&- &
-	wait_for 120 grep -qx "step 20" out
-	kill -INT $!
-	wait $! || assert_equal $? 130
-	refute grep "could not average" said
-	same_weights final.pt run/checkpoints/step-*/model.safetensors
+	begin_on_gpus run 2,1 "--grace 120 --set sync=diloco --set sync.period=7" train.py --steps 20 --evaluate 9 --idle
+	wait_for 120 grep -qx IDLE run.out
+	kill -INT "$orchestrator"
+	wait "$orchestrator" || assert_equal $? 130
+	refute grep "could not average" run.out
+	same_weights interrupted.pt run/checkpoints/step-*/model.safetensors
 }
