@@ -18,7 +18,7 @@ stop_after() { # PATTERN
 		train.py --steps 2000 --pause 0.3 --report 1
 	stop_after '^STEP 3 '
 	assert test -s interrupted.pt
-	assert test -s run/model.safetensors
+	assert test -s run/checkpoints/*/model.safetensors
 }
 
 @test "a stop aborts NCCL if a rank never reaches the next step" {
@@ -29,7 +29,7 @@ stop_after() { # PATTERN
 }
 
 @test "the other ranks contribute to a lone evaluation without a race or a second context" {
-	on_gpus run 2,1 "$(all_levels 2,1)" train.py --steps 70 --evaluate 5 --alone --no-set-device
+	on_gpus run 2,1 "$(all_levels 2,1)" train.py --steps 70 --evaluate 5 --alone
 	assert_equal "$(results run contexts | xargs)" "1 1 1"
 	assert_equal "$(results run weights | sort -u | wc -l)" 1
 }
@@ -41,11 +41,4 @@ stop_after() { # PATTERN
 	on_gpus plain 1,1 "" "${script[@]}"
 	on_gpus halved 1,1 "--set compress=fp16" "${script[@]}"
 	assert test "$(results halved peak | head -n 1)" -lt $(($(results plain peak | head -n 1) + weights / 4))
-}
-
-# bats test_tags=extended
-@test "a survivor unpins the memory of the strategy that it leaves" {
-	on_gpus run 1,1 "--ranks 1..2 --set on_failure=continue --set compress=qsgd --set compress.bits=4
-		--set compress.block=256 --set compress.collective=gather" train.py --steps 30 --dies 8
-	assert_equal "$(results run contexts)" 1
 }

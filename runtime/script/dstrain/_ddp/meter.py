@@ -12,6 +12,7 @@ from torch import Tensor
 from torch.optim import Optimizer
 
 from .._messages import DdpUpdated
+from .._patch import untraced
 from .._torch import loss_scale
 from .._torch.tensors import capturing
 
@@ -22,6 +23,7 @@ class Meter:
         self.lr = math.nan
         self.all_waited_s = 0.0
         self._waited_s = 0.0
+        self._computed = 0.0  # when the backward pass began to wait
         self._loss: Tensor | None = None
         self._late: tuple[Tensor, torch.cuda.Event] | None = None  # a loss on its way from the GPU
 
@@ -32,13 +34,20 @@ class Meter:
             return
         value = loss.detach().float().sum()
         self._loss = value if self._loss is None else self._loss + value.to(self._loss.device)
-        # Callbacks run in order at the end of the pass, so this one precedes DDP's wait.
-        queue = torch.autograd.Variable._execution_engine.queue_callback
-        computed: list[float] = []
-        with loss.register_hook(lambda _: queue(lambda: computed.append(time.monotonic()))):
+        self._computed = 0.0
+        with loss.register_hook(lambda _: self._queue_mark()):
             yield
-        if computed:
-            self._waited_s += time.monotonic() - computed[-1]
+        if self._computed:
+            self._waited_s += time.monotonic() - self._computed
+
+    @untraced
+    def _queue_mark(self) -> None:
+        """Callbacks run in order at the end of the pass, so this one precedes DDP's wait."""
+        torch.autograd.Variable._execution_engine.queue_callback(self._mark)
+
+    @untraced
+    def _mark(self) -> None:
+        self._computed = time.monotonic()
 
     def read_lr(self, optimizer: Optimizer) -> None:
         lr = optimizer.param_groups[0].get("lr") if optimizer.param_groups else None

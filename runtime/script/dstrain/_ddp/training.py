@@ -100,7 +100,6 @@ class Training:
     # The wrappers.
 
     def _wrap(self, ddp: DistributedDataParallel, /, *_: object, **__: object) -> Iterator[None]:
-        private.require("ddp")
         if self.view:
             self.view.show()  # DDP broadcasts the weights of rank 0
         yield
@@ -160,7 +159,6 @@ class Training:
 
     def _backward(self, loss: object = None, gradient: object = None, retains: object = None, /,
                   *_: object, **__: object) -> Iterator[None]:
-        private.require("ddp")
         is_outermost = not self.steps.backwards
         if self.view and self.steps.forwarded:
             self.view.restore()

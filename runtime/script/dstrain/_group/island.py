@@ -78,8 +78,7 @@ class Island:
             return
         for root, tensors in enumerate(parts):
             for batch in batches(tensors):
-                count = sum(tensor.numel() for tensor in batch)
-                flat = pack(batch) if root == self.index else batch[0].new_empty(count)
+                flat = pack(batch)  # an aborted broadcast must leave valid weights
                 self._broadcast_here(collective, flat, root)
                 if root != self.index:
                     unpack(flat, batch)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol, TypeVar
 
 import torch
@@ -13,7 +13,7 @@ T = TypeVar("T")
 
 
 class Gather(Protocol):
-    def __call__(self, value: T, /) -> list[T]: ...
+    def __call__(self, value: T, /) -> Sequence[T | None]: ...
 
 
 def is_adaptive(optimizer: Optimizer) -> bool:
