@@ -39,26 +39,3 @@ setup() {
 	assert_failure 3
 	assert_output --partial "step 2: '0.weight' contains NaN or infinite values"
 }
-
-@test "after --auto has fallen back, a rank with its own loss scale gets the mean in that scale" {
-	PYTHONPATH=$REPO/runtime/script:${PYTHONPATH:-} "$python" -B - <<-'END'
-		from unittest import mock
-		import torch
-		from dstrain._ddp import sums as _ddp_sums
-		from dstrain._group import process_group as _process_group
-		from dstrain._torch import loss_scale as _scaler
-
-		def allreduce(tensors):  # the other rank's gradient is 3
-		    done = torch.futures.Future()
-		    done.set_result([tensors[0].add_(3 / 2)])
-		    return mock.Mock(get_future=lambda: done)
-
-		_process_group.mail = mock.Mock()
-		sums, group = _ddp_sums.Sums(False), mock.Mock(size=lambda: 2, allreduce=allreduce)
-		_scaler.watch()
-		_scaler._watcher.scale = 256
-		assert sums.reduce(group, torch.tensor([256.0])).wait() == 2 * 256
-		_scaler.forget()
-		assert sums.reduce(group, torch.tensor([1.0])).wait() == 2
-	END
-}

@@ -155,6 +155,15 @@ class Steps(Case):
         self.optimizer.step(closure=closure)
         self.assertEqual((run.step, len(self.worker.all(messages.Ready))), (1, 3))
 
+    def test_optimizer_state_is_averaged_on_request(self):
+        os.environ["DSTRAIN_WORLD"] = "2"
+        self.train([(X, Y)])
+        state = copy.deepcopy(self.optimizer.state_dict()["state"])
+        self.worker.before[0] = [messages.Step(0, 8, 1.0, messages.SHARES_STATE)]
+        self.attach()
+        self.assertEqual(len(self.worker.all(messages.Gather)), 1 + len(state))
+        torch.testing.assert_close(self.optimizer.state_dict()["state"], state)
+
     def test_own_loop_exits_after_a_stop(self):
         self.worker.before[1] = [messages.End(stopped=True)]
         run = self.attach(None)

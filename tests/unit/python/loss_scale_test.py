@@ -5,6 +5,7 @@ from unittest import mock
 
 import torch
 
+from dstrain._ddp import sums
 from dstrain._torch import loss_scale, private
 
 
@@ -34,3 +35,17 @@ class LossScale(unittest.TestCase):
         with mock.patch.object(private, "usable", return_value=False):
             self.scaler.scale(torch.ones(()))
         self.assertEqual(loss_scale.current_scale(), 64)
+
+
+class Fallback(unittest.TestCase):
+    def test_rank_gets_the_mean_gradient_in_its_own_scale(self):
+        def allreduce(tensors):  # the other rank's gradient is 3
+            done = torch.futures.Future()
+            done.set_result([tensors[0].add_(3 / 2)])
+            return mock.Mock(get_future=lambda: done)
+
+        group = mock.Mock(size=lambda: 2, allreduce=allreduce)
+        reduce = sums.Sums(False).reduce
+        with mock.patch.object(loss_scale, "current_scale", return_value=256):
+            self.assertEqual(reduce(group, torch.tensor([256.0])).wait(), 2 * 256)
+        self.assertEqual(reduce(group, torch.tensor([1.0])).wait(), 2)
