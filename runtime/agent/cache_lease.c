@@ -28,8 +28,7 @@ static struct {
 	char *path;
 } own;
 
-/* Returns the path of the next lease whose name starts with `prefix` (caller frees); at the end,
- * closes `dir` and returns NULL. */
+/* Returns the path of the next lease whose name starts with `prefix` (caller frees), or NULL. */
 static char *next_lease(DIR *dir, const char *leases, const char *prefix)
 {
 	const struct dirent *entry;
@@ -41,8 +40,6 @@ static char *next_lease(DIR *dir, const char *leases, const char *prefix)
 		    strncmp(entry->d_name, prefix, strlen(prefix)) == 0)
 			return path_join(leases, entry->d_name);
 	}
-	if (dir)
-		closedir(dir);
 	return NULL;
 }
 
@@ -56,7 +53,7 @@ static void remove_record(const char *lease)
 /* Removes the leases of this host's killed processes. A new lease may not be locked yet. */
 static void remove_expired(const char *leases, const char *prefix)
 {
-	DIR *dir = opendir(leases);
+	SCOPED_DIR DIR *dir = opendir(leases);
 	struct stat about;
 
 	for (char *path; (path = next_lease(dir, leases, prefix)); free(path)) {
@@ -111,7 +108,7 @@ void cache_lease_end(void)
 bool cache_lease_covers(const char *cache, const char *digest)
 {
 	SCOPED_FREE char *leases = path_join(cache, "leases");
-	DIR *dir = opendir(leases);
+	SCOPED_DIR DIR *dir = opendir(leases);
 	bool covered = false;
 
 	for (char *path; (path = next_lease(dir, leases, "")); free(path)) {

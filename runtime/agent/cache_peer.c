@@ -133,7 +133,8 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 /* The receiver notices and reports every failure. */
 static void serve(struct cache_peers *peers, struct cache_link *link, uint64_t round)
 {
-	struct json *request = cache_link_receive(link, clock_now() + BLOCK_STALL_S, IGNORE_ERROR);
+	SCOPED_JSON struct json *request =
+		cache_link_receive(link, clock_now() + BLOCK_STALL_S, IGNORE_ERROR);
 	const struct json *files = json_get(request, "files");
 	struct block_packer packer = { 0 };
 
@@ -146,7 +147,6 @@ static void serve(struct cache_peers *peers, struct cache_link *link, uint64_t r
 		    serve_file(peers, link, round, first, &packer) < 0)
 			break;
 	}
-	json_free(request);
 	cache_link_free(link);
 }
 
@@ -366,10 +366,8 @@ static struct cache_link *await_parent(struct cache_peers *peers, const struct j
 	while (peers->parent_round < peers->begun &&
 	       pthread_cond_timedwait(&peers->changed, &peers->lock, &deadline) == 0)
 		;
-	if (peers->parent_round == peers->begun) {
-		link = peers->parent;
-		peers->parent = NULL;
-	}
+	if (peers->parent_round == peers->begun)
+		link = TAKE(peers->parent);
 	*err = peers->dial_error;
 	pthread_mutex_unlock(&peers->lock);
 	return link;
@@ -384,7 +382,7 @@ struct cache_link *cache_peers_request(struct cache_peers *peers, const struct j
 	if (!link)
 		return NULL;
 	request = json_object_new();
-	wanted = json_array_new();
+	wanted = json_add_array(request, "files");
 	for (size_t i = 0; i < json_size(files); i++) {
 		struct json *entry = json_add_object(wanted, NULL);
 		uint64_t file = json_count(json_at(files, i), 0);
@@ -392,7 +390,6 @@ struct cache_link *cache_peers_request(struct cache_peers *peers, const struct j
 		json_add_count(entry, "file", file);
 		json_add_count(entry, "offset", peers->store->files[file].held);
 	}
-	json_add(request, "files", wanted);
 	if (cache_link_send(link, request, err) == 0)
 		return link;
 	cache_link_free(link);

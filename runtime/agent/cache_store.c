@@ -56,8 +56,6 @@ static const char *next_name(DIR *folder)
 	while (folder && (entry = readdir(folder)))
 		if (starts_with_digest(entry->d_name) && entry->d_name[DIGITS] == '.')
 			return entry->d_name;
-	if (folder)
-		closedir(folder);
 	return NULL;
 }
 
@@ -90,7 +88,7 @@ static bool is_partial(const char *name)
 
 static void remove_abandoned(const struct cache_store *store)
 {
-	DIR *folder = open_folder(store, "data");
+	SCOPED_DIR DIR *folder = open_folder(store, "data");
 
 	for (const char *name; (name = next_name(folder));) {
 		SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, name);
@@ -288,7 +286,7 @@ static struct json *version_new(const struct cache_store *store, size_t file, co
 struct json *cache_store_versions(const struct cache_store *store)
 {
 	struct json *versions = json_array_new();
-	DIR *folder = open_folder(store, "origins");
+	SCOPED_DIR DIR *folder = open_folder(store, "origins");
 
 	for (const char *name; (name = next_name(folder));) {
 		const char *digest = name + DIGITS + 1;
@@ -319,7 +317,7 @@ void cache_store_extend(const struct cache_store *store, struct store_file *file
 
 static size_t count_origins(const struct cache_store *store, const char *digest)
 {
-	DIR *folder = open_folder(store, "origins");
+	SCOPED_DIR DIR *folder = open_folder(store, "origins");
 	size_t count = 0;
 
 	for (const char *name; (name = next_name(folder));)

@@ -98,12 +98,11 @@ static double input_s(const char *directory, const char *prefix)
 static struct owner_sample take_sample(struct owner_watch *watch)
 {
 	time_t now = (time_t)clock_wall();
-	char *file = path_expand("~/" OWNER_FILE);
+	SCOPED_FREE char *file = path_expand("~/" OWNER_FILE);
 	struct owner_sample sample = { .busy = file_exists(file), .input_s = INFINITY };
 	double looked = clock_now(), used = watch->owner.cpu > 0 ? used_s() : 0;
 	struct tm day;
 
-	free(file);
 	if (localtime_r(&now, &day))
 		sample.minute = day.tm_hour * 60 + day.tm_min;
 	if (watch->owner.idle_s > 0)

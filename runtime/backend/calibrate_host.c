@@ -203,15 +203,14 @@ double calibrate_blocks(const struct job *job, const struct model_env *outline, 
 	struct model_env env = *outline;
 	struct job stored = *job;
 	struct link_host host;
-	struct error ignored;
 
-	if (device->needs_gpus || (device->has_gpus && gpu_probe_list(&ignored)->count > 0))
+	if (device->needs_gpus || (device->has_gpus && gpu_probe_list(IGNORE_ERROR)->count > 0))
 		return NAN;
 	stored.model_params.base = MODEL_BASE_STORED; /* int8 would write to the cache */
 	env.recompute = MODEL_RECOMPUTE_NO;
 	env.input.dim[0] = env.labels = numbers_min(env.labels, QUICK_TOKENS);
 	env.max_batch = numbers_min(env.max_batch, QUICK_TOKENS / env.labels);
-	if (time_stages(&host, &stored, env, ranks_here, false, &ignored) < 0)
+	if (time_stages(&host, &stored, env, ranks_here, false, IGNORE_ERROR) < 0)
 		return NAN;
 	return host.block_flops_per_s;
 }

@@ -2,7 +2,6 @@
 #include "runtime/checkpoint/checkpoint_layout.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -337,11 +336,6 @@ static void list_flats(struct listing *listing, const struct summary *all,
 		}
 }
 
-static size_t add_head(struct buf *head, const struct listing *listing, const struct json *schema)
-{
-	return safetensors_header(head, listing->whole.entries, listing->whole.count, schema);
-}
-
 /* Gives the listed ranges to the sender, and releases the listing. `head` is the header's length,
  * if another rank determines it. */
 static void add_file(struct checkpoint_sender *sender, const char *name, struct listing *listing,
@@ -349,7 +343,8 @@ static void add_file(struct checkpoint_sender *sender, const char *name, struct 
 {
 	struct checkpoint_file file = { .name = xstrdup(name), .arrays = listing->own };
 	const struct selection *selection = &file.arrays.selection;
-	size_t data = add_head(&file.head, listing, schema);
+	size_t data = safetensors_header(&file.head, listing->whole.entries, listing->whole.count,
+					 schema);
 
 	head = head ? head : file.head.length;
 	file.size = head + data;
@@ -387,46 +382,40 @@ static void add_shared(const struct checkpoint_parts *parts, const float *mean,
 
 static size_t measure_model_head(const struct checkpoint_parts *parts)
 {
-	struct listing model = { 0 };
+	SCOPED(checkpoint_arrays_release) struct checkpoint_arrays model = { 0 };
 	SCOPED_BUF struct buf head = { 0 };
-	size_t length;
 
-	checkpoint_arrays_add(&model.whole, "", backend_undivided(parts->backend), NULL);
-	add_head(&head, &model, parts->backend->report.schema);
-	length = head.length;
-	checkpoint_arrays_release(&model.whole);
-	return length;
+	checkpoint_arrays_add(&model, "", backend_undivided(parts->backend), NULL);
+	safetensors_header(&head, model.entries, model.count, parts->backend->report.schema);
+	return head.length;
 }
 
 int checkpoint_layout_save(const struct checkpoint_parts *parts, const float *mean,
 			   struct checkpoint_sender *sender, struct error *err)
 {
 	size_t world = (size_t)parts->everyone->count;
-	struct summary *all = xcalloc(world + 1, sizeof(*all)), *own = &all[world];
+	SCOPED_FREE struct summary *all = xcalloc(world + 1, sizeof(*all));
+	struct summary *own = &all[world];
 	struct listing listing = listing_of(parts, true, false);
-	struct checkpoint_arrays flats = { 0 };
+	SCOPED(checkpoint_arrays_release) struct checkpoint_arrays flats = { 0 };
 	char name[64];
-	int status;
 
 	checkpoint_arrays_flats(&flats, parts);
 	summarise(own, parts, &flats);
 	own->model_head = measure_model_head(parts);
-	status = gather(parts, own, all, err);
-	if (status == 0) {
-		add_shared(parts, mean, all, sender);
-		list_flats(&listing, all, &flats);
-		list_replica(&listing);
-	}
-	for (size_t i = 0; i < world && status == 0; i++)
+	if (gather(parts, own, all, err) < 0)
+		return -1;
+	add_shared(parts, mean, all, sender);
+	list_flats(&listing, all, &flats);
+	list_replica(&listing);
+	for (size_t i = 0; i < world; i++)
 		if (all[i].deviates && all[i].replica == own->replica)
 			list_member_slots(&listing, all[i].part, all[i].parameters,
 					  i == (size_t)parts->everyone->index);
 	snprintf(name, sizeof(name), "rank-%zu.safetensors", own->replica);
 	if (listing.whole.count)
 		add_file(sender, name, &listing, NULL, 0, own->leads);
-	checkpoint_arrays_release(&flats);
-	free(all);
-	return status;
+	return 0;
 }
 
 static void take_listing(struct checkpoint_arrays *out, struct listing *listing)
@@ -457,7 +446,7 @@ static void list_forms(struct listing *listing,
 	const struct checkpoint_parts *parts = listing->parts;
 	size_t parameters = checkpoint_is_divided(parts) ? model_count(parts->backend->model) : 0;
 	bool has_all = parameters == model_count(backend_undivided(parts->backend));
-	struct checkpoint_arrays flats = { 0 };
+	SCOPED(checkpoint_arrays_release) struct checkpoint_arrays flats = { 0 };
 	char part[PART_NAME];
 
 	name_part(part, parts);
@@ -473,7 +462,6 @@ static void list_forms(struct listing *listing,
 			list_intact(listing, flat->name, NULL, flat->x, flat->count);
 		list_intact(listing, flat->name, part, flat->x, flat->count);
 	}
-	checkpoint_arrays_release(&flats);
 }
 
 void checkpoint_layout_shared(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)

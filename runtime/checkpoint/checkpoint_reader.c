@@ -182,8 +182,7 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 {
 	struct file *file = arg;
 	const struct checkpoint_parts *parts = file->parts;
-	struct checkpoint_arrays wanted = { 0 };
-	int status;
+	SCOPED(checkpoint_arrays_release) struct checkpoint_arrays wanted = { 0 };
 
 	if (file->stream.selection)
 		return place_wanted(file, &file->selected, read, to, err);
@@ -199,9 +198,7 @@ static int reader_place(void *arg, const struct safetensors *read, float **to, s
 		wanted = checkpoint_arrays_local(parts->backend, true).arrays;
 	else
 		checkpoint_arrays_own(&wanted, parts);
-	status = place_wanted(file, &wanted, read, to, err);
-	checkpoint_arrays_release(&wanted);
-	return status;
+	return place_wanted(file, &wanted, read, to, err);
 }
 
 struct checkpoint_reader *checkpoint_reader_new(const struct checkpoint_parts *parts,

@@ -40,14 +40,13 @@ static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *c
 static void send_spool(struct checkpoint_sender *sender, struct control_chunk *chunk,
 		       const struct state_spool *spool)
 {
-	struct buf piece = { 0 };
+	SCOPED_BUF struct buf piece = { 0 };
 	struct error err;
 	size_t at = 0;
 
 	for (; at < spool->length && state_spool_read(spool, at, &piece, &err) == 0;
 	     at += piece.length)
 		send_bytes(sender, chunk, piece.data, piece.length);
-	buf_release(&piece);
 	if (at == spool->length)
 		return;
 	log_warn("%s", err.text);
@@ -217,13 +216,11 @@ void checkpoint_sender_begin(struct checkpoint_sender *sender, size_t step)
 
 void checkpoint_sender_add(struct checkpoint_sender *sender, const struct checkpoint_file *file)
 {
-	struct checkpoint_file *added;
+	struct checkpoint_file added = *file;
 
-	sender->files = xgrow(sender->files, sender->count, sizeof(*sender->files));
-	added = &sender->files[sender->count++];
-	*added = *file;
-	if (!added->size)
-		added->size = checkpoint_file_bytes(file);
+	if (!added.size)
+		added.size = checkpoint_file_bytes(file);
+	ARRAY_APPEND(sender->files, sender->count, added);
 }
 
 void checkpoint_sender_send(struct checkpoint_sender *sender, bool continues)

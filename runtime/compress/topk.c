@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/sparse.h"
 #include "runtime/compress/core/sparse_coarse.h"
@@ -91,17 +92,15 @@ static size_t topk_encode(const void *params, const struct compress_input *input
 			  unsigned char *out)
 {
 	const struct topk_params *topk = params;
-	size_t count = input->count, chosen = topk_chosen_of(topk, count), length;
-	struct compress_pairs pairs;
+	size_t count = input->count, chosen = topk_chosen_of(topk, count);
+	SCOPED(topk_pairs_release) struct compress_pairs pairs = { 0 };
 
 	if (!topk->chunk && !topk->coarse)
 		return sparse_encode(input->x, count, select_largest(input->x, count, chosen),
 				     chosen, out);
 	pairs = select_by_chunk(topk, input);
-	length = topk->coarse ? sparse_coarse_pack(&pairs, count, out)
-			      : sparse_pack(pairs.indices, pairs.values, chosen, 0, count, out);
-	topk_pairs_release(&pairs);
-	return length;
+	return topk->coarse ? sparse_coarse_pack(&pairs, count, out)
+			    : sparse_pack(pairs.indices, pairs.values, chosen, 0, count, out);
 }
 
 static int topk_pairs(const void *params, const unsigned char *bytes, size_t length, size_t first,
@@ -118,7 +117,7 @@ static int topk_decode_add(const void *params, const unsigned char *bytes, size_
 {
 	const struct topk_params *topk = params;
 	size_t chosen = topk_chosen_of(topk, count);
-	struct compress_pairs pairs;
+	SCOPED(topk_pairs_release) struct compress_pairs pairs = { 0 };
 	int status;
 
 	if (!topk->coarse)
@@ -127,21 +126,19 @@ static int topk_decode_add(const void *params, const unsigned char *bytes, size_
 	status = topk_pairs(topk, bytes, length, 0, count, &pairs, err);
 	for (size_t k = 0; k < pairs.count; k++)
 		y[pairs.indices[k]] += scale * pairs.values[k];
-	topk_pairs_release(&pairs);
 	return status;
 }
 
 static double topk_left_out(const void *params, const struct compress_input *input)
 {
 	const struct topk_params *topk = params;
-	struct compress_pairs pairs = select_by_chunk(topk, input);
+	SCOPED(topk_pairs_release) struct compress_pairs pairs = select_by_chunk(topk, input);
 	double squares = 0;
 
 	if (topk->coarse) {
-		unsigned char *payload = xmalloc(topk_bound(topk, input->count));
+		SCOPED_FREE unsigned char *payload = xmalloc(topk_bound(topk, input->count));
 
 		sparse_coarse_pack(&pairs, input->count, payload);
-		free(payload);
 	}
 	for (size_t i = 0, k = 0; i < input->count; i++) {
 		double left = (double)input->x[i];
@@ -150,7 +147,6 @@ static double topk_left_out(const void *params, const struct compress_input *inp
 			left -= (double)pairs.values[k++];
 		squares += left * left;
 	}
-	topk_pairs_release(&pairs);
 	return sqrt(squares);
 }
 

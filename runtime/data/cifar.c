@@ -184,58 +184,48 @@ static int cifar_describe(const struct cifar_params *params, const struct layout
 	return 0;
 }
 
-static struct layout layout_10(void)
-{
-	return (struct layout){ .labels = 1, .classes = 10 };
-}
+static const struct layout layout_10 = { .labels = 1, .classes = 10 };
 
-static struct layout layout_100(const struct cifar_params *params)
+static const struct layout *layout_100(const struct cifar_params *params)
 {
-	return params->label == LABEL_FINE ? (struct layout){ 2, 1, 100 }
-					   : (struct layout){ 2, 0, 20 };
+	static const struct layout fine = { 2, 1, 100 }, coarse = { 2, 0, 20 };
+
+	return params->label == LABEL_FINE ? &fine : &coarse;
 }
 
 static int load_cifar10(const void *params, enum data_part part, uint64_t seed, struct dataset *out,
 			struct error *err)
 {
-	const struct layout layout = layout_10();
-
-	return cifar_load(params, part, seed, &layout, out, err);
+	return cifar_load(params, part, seed, &layout_10, out, err);
 }
 
 static int describe_cifar10(const void *params, struct dataset *out, struct error *err)
 {
-	const struct layout layout = layout_10();
-
-	return cifar_describe(params, &layout, out, err);
+	return cifar_describe(params, &layout_10, out, err);
 }
 
 static int load_cifar100(const void *params, enum data_part part, uint64_t seed,
 			 struct dataset *out, struct error *err)
 {
-	const struct layout layout = layout_100(params);
-
-	return cifar_load(params, part, seed, &layout, out, err);
+	return cifar_load(params, part, seed, layout_100(params), out, err);
 }
 
 static int describe_cifar100(const void *params, struct dataset *out, struct error *err)
 {
-	const struct layout layout = layout_100(params);
-
-	return cifar_describe(params, &layout, out, err);
+	return cifar_describe(params, layout_100(params), out, err);
 }
 
 /* New images may lack the bytes of their labels. */
-static int load_new(const char *path, struct layout layout, struct dataset *out, bool *labelled,
-		    struct error *err)
+static int load_new(const char *path, const struct layout *layout, struct dataset *out,
+		    bool *labelled, struct error *err)
 {
-	const struct layout bare = { .classes = layout.classes };
+	const struct layout bare = { .classes = layout->classes };
 	struct mapped file;
 
-	*labelled = open_file(&file, path, &layout, err) == 0;
+	*labelled = open_file(&file, path, layout, err) == 0;
 	if (!*labelled && open_file(&file, path, &bare, IGNORE_ERROR) < 0)
 		return -1;
-	*out = empty_dataset(*labelled ? &layout : &bare);
+	*out = empty_dataset(*labelled ? layout : &bare);
 	out->count = file.length / out->stride;
 	dataset_add_file(out, &file, file.bytes + out->stride - PIXELS, 0);
 	return 0;
@@ -245,7 +235,7 @@ static int load_new_10(const void *params, const char *path, struct dataset *out
 		       struct error *err)
 {
 	(void)params;
-	return load_new(path, layout_10(), out, labelled, err);
+	return load_new(path, &layout_10, out, labelled, err);
 }
 
 static int load_new_100(const void *params, const char *path, struct dataset *out, bool *labelled,

@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/channel.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
@@ -188,8 +189,7 @@ static int load_images(const char *path, struct dataset *out, struct error *err)
 static int fit_images(const struct idx_params *params, enum data_part part, uint64_t seed,
 		      struct dataset *out, struct error *err)
 {
-	struct dataset train = { 0 };
-	int status = 0;
+	SCOPED(dataset_release) struct dataset train = { 0 };
 
 	if (part == DATA_TRAIN) {
 		channels_set(&params->channels, out, out);
@@ -199,12 +199,10 @@ static int fit_images(const struct idx_params *params, enum data_part part, uint
 		return -1;
 	holdout_take(&train, params->test_share, seed, DATA_TRAIN);
 	if (memcmp(&train.shape, &out->shape, sizeof(train.shape)) != 0)
-		status = error_set(err, "'%s' and '%s' have different image sizes",
-				   params->images[DATA_TEST], params->images[DATA_TRAIN]);
-	else
-		channels_set(&params->channels, &train, out);
-	dataset_release(&train);
-	return status;
+		return error_set(err, "'%s' and '%s' have different image sizes",
+				 params->images[DATA_TEST], params->images[DATA_TRAIN]);
+	channels_set(&params->channels, &train, out);
+	return 0;
 }
 
 static int idx_describe(const void *params_of_format, struct dataset *out, struct error *err)

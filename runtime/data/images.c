@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/class_scores.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/folder.h"
@@ -119,11 +120,9 @@ static size_t find_class(const struct json *classes, const char *name, size_t fr
 	size_t count = json_size(classes);
 
 	for (size_t i = 0; i < count; i++) {
-		char *known = class_name(classes, (from + i) % count);
-		bool same = strcmp(known, name) == 0;
+		SCOPED_FREE char *known = class_name(classes, (from + i) % count);
 
-		free(known);
-		if (same)
+		if (strcmp(known, name) == 0)
 			return (from + i) % count;
 	}
 	return count;
@@ -195,7 +194,7 @@ static int read_folder(const struct images_params *params, enum data_part part,
 		       struct json **classes, struct dataset *out, struct error *err)
 {
 	const char *path = params->folders[part];
-	struct image_pack pack = { 0 };
+	SCOPED(image_pack_release) struct image_pack pack = { 0 };
 	struct buf notes = { 0 };
 	int status = map_samples(params, path, &pack, out, err);
 
@@ -209,7 +208,6 @@ static int read_folder(const struct images_params *params, enum data_part part,
 	if (status == 0)
 		take_notes(&pack, part, &notes);
 	out->notes = notes.data;
-	image_pack_release(&pack);
 	return status;
 }
 
@@ -232,15 +230,11 @@ static int read_split(const struct images_params *params, enum data_part part, u
 /* Like schema_finish, with the names of the classes. Frees `classes`. */
 static int finish_images(struct dataset *out, struct json *classes, int status)
 {
-	struct json *label;
-
 	if (schema_finish(out, status) < 0) {
 		json_free(classes);
 		return -1;
 	}
-	label = json_object_new();
-	json_add(label, "classes", classes);
-	json_add(out->schema, "label", label);
+	json_add(json_add_object(out->schema, "label"), "classes", classes);
 	return 0;
 }
 
@@ -261,7 +255,7 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 	const struct json *schema = params->stored.schema;
 	const char *path = params->folders[params->folders[part] ? part : DATA_TRAIN];
 	struct json *classes = NULL;
-	struct dataset train = { 0 };
+	SCOPED(dataset_release) struct dataset train = { 0 };
 	int status = 0;
 
 	*out = (struct dataset){ 0 };
@@ -279,7 +273,6 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 		status = stored_scale(schema, path, out, err);
 	else if (status == 0)
 		channels_set(&params->channels, part == DATA_TEST ? &train : out, out);
-	dataset_release(&train);
 	return finish_images(out, classes, status);
 }
 

@@ -198,7 +198,7 @@ static int libsvm_add_lines(struct libsvm *file, struct libsvm_line *line, char 
 
 static int libsvm_read_file(struct libsvm *file, const char *path, struct error *err)
 {
-	struct libsvm_line line = { .first = file->params->first };
+	SCOPED(libsvm_line_release) struct libsvm_line line = { .first = file->params->first };
 	SCOPED(text_stream_release) struct text_stream stream = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 	double done, total;
@@ -212,7 +212,6 @@ static int libsvm_read_file(struct libsvm *file, const char *path, struct error 
 		if (status == 0)
 			status = cache_progress(file->writer, file->done + (uint64_t)done, err);
 	}
-	libsvm_line_release(&line);
 	return status;
 }
 

@@ -91,8 +91,7 @@ static void add_vector(struct batch *batch, const struct vector *vector)
 	struct vector run;
 
 	for (size_t span = 0; exchange_next_opaque(batch->exchange, vector, &span, &run);) {
-		batch->runs = xgrow(batch->runs, batch->run_count, sizeof(*batch->runs));
-		batch->runs[batch->run_count++] = (struct coll_span){ run.x, run.count };
+		ARRAY_APPEND(batch->runs, batch->run_count, (struct coll_span){ run.x, run.count });
 		if (!batch->hierarchical)
 			add_transfer(batch, &run);
 	}

@@ -210,8 +210,7 @@ static void collect(struct factors *factors, const struct exchange *exchange,
 			term.start = factors->start + factors->start_of[span - 1];
 		factors->lefts += left_count(&term);
 		factors->rights += term.rank * term.columns;
-		factors->terms = xgrow(factors->terms, factors->count, sizeof(term));
-		factors->terms[factors->count++] = term;
+		ARRAY_APPEND(factors->terms, factors->count, term);
 	}
 }
 

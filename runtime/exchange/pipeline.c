@@ -31,11 +31,9 @@ static struct coll_round *round_of(struct pipeline *pipeline, size_t segment, si
 {
 	size_t index = segment % (pipeline->depth + 1) * HOPS + hop;
 
-	while (pipeline->round_count <= index) {
-		pipeline->rounds =
-			xgrow(pipeline->rounds, pipeline->round_count, sizeof(struct coll_round *));
-		pipeline->rounds[pipeline->round_count++] = coll_round_new(pipeline->world);
-	}
+	while (pipeline->round_count <= index)
+		ARRAY_APPEND(pipeline->rounds, pipeline->round_count,
+			     coll_round_new(pipeline->world));
 	return pipeline->rounds[index];
 }
 

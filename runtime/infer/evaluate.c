@@ -231,7 +231,6 @@ void evaluation_add_json(struct json *json, const struct evaluation *evaluation,
 		.classes = classes,
 		.names = evaluation->names,
 	};
-	struct json *means;
 
 	json_add_count(json, "parameters", evaluation->parameters);
 	eval_metrics_add(json, &sums);
@@ -239,9 +238,7 @@ void evaluation_add_json(struct json *json, const struct evaluation *evaluation,
 		json_add(json, "predictions", json_clone(evaluation->pairs));
 	if (classes->classes == 0)
 		return;
-	means = json_object_new();
-	class_scores_add_means(means, classes);
-	json_add(json, "class_means", means);
+	class_scores_add_means(json_add_object(json, "class_means"), classes);
 	json_add(json, "classes", class_scores_json(classes, evaluation->names));
 	class_scores_add_confusion(json, classes);
 }

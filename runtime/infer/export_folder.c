@@ -1,7 +1,6 @@
 /* Exports a fine-tuned model as a folder for Hugging Face Transformers or peft. */
 #include "runtime/infer/export_folder.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -201,14 +200,11 @@ static int check_request(const struct export_folder *folder, const struct job *j
 
 static int open_sources(struct export *export, const char *model, struct error *err)
 {
-	const char *type;
-
 	export->config = model_folder_json(export->job->model_params.pretrained_folder,
 					   MODEL_FOLDER_CONFIG, err);
 	if (!export->config)
 		return -1;
-	type = json_get_text(export->config, "model_type");
-	export->tuned.gpt2 = type && strcmp(type, "gpt2") == 0;
+	export->tuned.gpt2 = json_has_text(export->config, "model_type", "gpt2");
 	return tuned_open(&export->tuned, &export->job->model_params.pretrained_weights, model,
 			  err);
 }

@@ -72,8 +72,7 @@ static int learn_schema(struct predictor *p, const struct job *job, struct error
 	if (dataset_load(&job->data, job->params.seed, &train, NULL, err) < 0)
 		return error_prefix(err, "cannot load the training data, which is needed because "
 					 "the model file does not describe its input format");
-	p->schema = train.schema;
-	train.schema = NULL;
+	p->schema = TAKE(train.schema);
 	return 0;
 }
 
@@ -243,9 +242,9 @@ static int write_predictions(struct writing *w, struct error *err)
 static int predict_batch(struct predictor *p, const struct rows *rows, size_t first,
 			 struct error *err)
 {
-	size_t left = rows->data.count - first, width;
+	size_t left = rows->data.count - first;
 	struct score ignored;
-	struct writing writing;
+	struct writing writing = { .p = p, .rows = rows, .first = first };
 
 	p->batch.count = p->batch.total = left < p->most ? left : p->most;
 	for (size_t i = 0; i < p->batch.count; i++)
@@ -255,12 +254,8 @@ static int predict_batch(struct predictor *p, const struct rows *rows, size_t fi
 	    p->batch.count * rows->data.stride)
 		dataset_forget(&rows->data);
 	model_forward(p->frozen.model, p->frozen.weight, &p->batch, &ignored);
-	writing = (struct writing){ .p = p,
-				    .rows = rows,
-				    .outputs = model_outputs(p->frozen.model, &width),
-				    .first = first,
-				    .count = p->batch.count };
-	writing.width = width;
+	writing.outputs = model_outputs(p->frozen.model, &writing.width);
+	writing.count = p->batch.count;
 	if (model_check(p->frozen.model, err) < 0)
 		return -1;
 	return write_predictions(&writing, err);

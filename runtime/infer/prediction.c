@@ -76,12 +76,8 @@ void prediction_format_init(struct prediction_format *out, const struct json *la
 
 void prediction_format_release(struct prediction_format *format)
 {
-	for (size_t i = 0; i < format->classes; i++) {
-		free(format->names[i]);
-		free(format->keys[i]);
-	}
-	free(format->names);
-	free(format->keys);
+	texts_free(format->names, format->classes);
+	texts_free(format->keys, format->classes);
 	vocabulary_release(&format->columns);
 	*format = (struct prediction_format){ 0 };
 }

@@ -85,7 +85,6 @@ int job_chosen(struct job *out, const struct job *job, const char *settings, str
 	SCOPED(settings_release) struct settings given = { 0 }, resolved = { 0 };
 	SCOPED(problems_release) struct problems problems = { 0 };
 	const struct sync_strategy *strategy;
-	int status = 0;
 
 	*out = *job;
 	out->sync = out->compressor = (struct part){ 0 };
@@ -104,11 +103,11 @@ int job_chosen(struct job *out, const struct job *job, const char *settings, str
 	sync_resolve(&out->sync);
 	strategy = job_strategy(out);
 	if (problems.count)
-		status = error_set(err, "%s", buf_text(&problems.text));
-	else if (strategy->async || strategy->evaluates || strategy->chosen_by_plan)
-		status = error_set(err, "decision: sync.strategy '%s' cannot start during a run",
-				   strategy->entry.name);
-	return status;
+		return error_set(err, "%s", buf_text(&problems.text));
+	if (strategy->async || strategy->evaluates || strategy->chosen_by_plan)
+		return error_set(err, "decision: sync.strategy '%s' cannot start during a run",
+				 strategy->entry.name);
+	return 0;
 }
 
 void job_chosen_release(struct job *job)

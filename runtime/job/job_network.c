@@ -3,6 +3,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/rank_plan.h"
 #include "runtime/exchange/scheme.h"
 #include "runtime/job/job.h"
@@ -49,15 +50,13 @@ void job_network_describe(const struct job *job, const struct compress_network *
 	const struct part *part;
 
 	for (size_t i = 0; (part = job_scheme_at(job, i)); i++) {
-		struct scheme scheme = scheme_open(part, 0);
-		struct buf note = { 0 };
+		SCOPED(scheme_release) struct scheme scheme = scheme_open(part, 0);
+		SCOPED_BUF struct buf note = { 0 };
 
 		scheme_derive(&scheme, network, 0, &note);
 		if (note.length > 0)
 			buf_addf(out, "%s%s: %s", out->length ? "; " : "", part->entry->name,
 				 buf_text(&note));
-		buf_release(&note);
-		scheme_release(&scheme);
 	}
 }
 

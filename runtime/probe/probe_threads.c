@@ -115,10 +115,8 @@ static void add_members(struct probe_threads *threads, size_t number, uint32_t s
 		member.meter->tally.cold = threads->site->paths[member.flow.peer].bytes_per_s == 0;
 		threads->unready++;
 	}
-	for (; member.flow.stream < streams; member.flow.stream++) {
-		threads->members = xgrow(threads->members, threads->count, sizeof(member));
-		threads->members[threads->count++] = member;
-	}
+	for (; member.flow.stream < streams; member.flow.stream++)
+		ARRAY_APPEND(threads->members, threads->count, member);
 }
 
 struct probe_threads *probe_threads_begin(const struct probe_site *site,

@@ -94,11 +94,9 @@ int controller_links(struct links *links, const struct rank_plan *plan, const st
 
 void controller_free(struct controller *controller)
 {
-	struct error ignored;
-
 	if (!controller)
 		return;
-	coll_lanes_end(controller->env.net, &controller->sends, 1, 0, &ignored);
+	coll_lanes_end(controller->env.net, &controller->sends, 1, 0, IGNORE_ERROR);
 	choice_watch_free(controller->watch);
 	choice_release(&controller->next);
 	free(controller);

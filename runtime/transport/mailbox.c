@@ -450,9 +450,7 @@ void mailbox_free(struct mailbox *box)
 	for (struct arrival *arrival = box->arrivals; arrival; arrival = arrival->next)
 		if (!arrival->posted)
 			free(arrival->into);
-	for (size_t i = 0; i < box->error_count; i++)
-		free(box->errors[i]);
-	free(box->errors);
+	texts_free(box->errors, box->error_count);
 	free(box->send_queues);
 	free(box->inboxes);
 	pthread_cond_destroy(&box->pending);

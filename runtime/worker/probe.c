@@ -203,27 +203,25 @@ static int try_stages(struct probe *probe, const size_t *slots, struct error *er
 {
 	const struct rank_env *env = probe->rank->env;
 	struct model_env outline = job_model_env(env->job, env->train);
-	float(*all)[6] = xcalloc(probe->hosts, sizeof(*all)), *own = all[probe->rank->rank];
+	SCOPED_FREE float(*all)[6] = xcalloc(probe->hosts, sizeof(*all));
+	float *own = all[probe->rank->rank];
 	struct link_host host;
-	int status = calibrate_host(&host, env->job, &outline, slots[probe->rank->rank], err);
 
-	if (status == 0) {
-		own[0] = (float)host.block_flops_per_s;
-		own[1] = (float)host.head_flops_per_s;
-		own[2] = (float)host.memory_bytes;
-		own[3] = (float)host.gpu_memory_bytes;
-		own[4] = (float)host.rank_memory_bytes;
-		own[5] = (float)host.gpu_integrated;
-		status = share_results(probe, (float *)all, ARRAY_SIZE(*all), err);
-	}
-	if (status == 0) {
-		probe->machines = xcalloc(probe->hosts, sizeof(*probe->machines));
-		for (size_t i = 0; i < probe->hosts; i++)
-			probe->machines[i] = (struct link_host){ all[i][0], all[i][1], all[i][2],
-								 all[i][3], all[i][4], all[i][5] };
-	}
-	free(all);
-	return status;
+	if (calibrate_host(&host, env->job, &outline, slots[probe->rank->rank], err) < 0)
+		return -1;
+	own[0] = (float)host.block_flops_per_s;
+	own[1] = (float)host.head_flops_per_s;
+	own[2] = (float)host.memory_bytes;
+	own[3] = (float)host.gpu_memory_bytes;
+	own[4] = (float)host.rank_memory_bytes;
+	own[5] = (float)host.gpu_integrated;
+	if (share_results(probe, (float *)all, ARRAY_SIZE(*all), err) < 0)
+		return -1;
+	probe->machines = xcalloc(probe->hosts, sizeof(*probe->machines));
+	for (size_t i = 0; i < probe->hosts; i++)
+		probe->machines[i] = (struct link_host){ all[i][0], all[i][1], all[i][2],
+							 all[i][3], all[i][4], all[i][5] };
+	return 0;
 }
 
 /* Measures computation only for a recipe that is trained next. */
@@ -248,12 +246,8 @@ static void probe_release(struct probe *probe)
 	free(probe->compute_s);
 	free(probe->machines);
 	free(probe->report.outline);
-	for (size_t i = 0; i < probe->hosts; i++) {
-		free(probe->names[i]);
-		free(probe->groups[i]);
-	}
-	free(probe->names);
-	free(probe->groups);
+	texts_free(probe->names, probe->hosts);
+	texts_free(probe->groups, probe->hosts);
 }
 
 void *probe_main(void *arg)

@@ -21,10 +21,8 @@ int *process_add_children(int *pids, size_t *count, int parent)
 		FILE *list = fopen(lists.gl_pathv[i], "re");
 		int child;
 
-		while (list && fscanf(list, "%9d", &child) == 1) {
-			pids = xgrow(pids, *count, sizeof(*pids));
-			pids[(*count)++] = child;
-		}
+		while (list && fscanf(list, "%9d", &child) == 1)
+			ARRAY_APPEND(pids, *count, child);
 		if (list)
 			fclose(list);
 	}

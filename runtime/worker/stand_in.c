@@ -52,10 +52,8 @@ static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 	if (fd < 0 || file_write_all(fd, content->data, content->length) < 0)
 		status = error_set(err, "cannot restore '%s' from the code snapshot to '%s': %s",
 				   base, path, strerror(errno));
-	if (fd >= 0) {
-		stand_ins->paths = xgrow(stand_ins->paths, stand_ins->count, sizeof(char *));
-		stand_ins->paths[stand_ins->count++] = xstrdup(path);
-	}
+	if (fd >= 0)
+		ARRAY_APPEND(stand_ins->paths, stand_ins->count, xstrdup(path));
 	file_close(&fd);
 	return status;
 }

@@ -38,7 +38,7 @@ static bool read_rule(struct compress_rules *rules, struct settings *given, cons
 void compress_rules_read(struct compress_rules *rules, struct settings *given, const char *prefix,
 			 struct settings *resolved, struct problems *problems)
 {
-	char *key = xasprintf("%s.rules", prefix), *item = NULL;
+	SCOPED_FREE char *key = xasprintf("%s.rules", prefix);
 	struct setting *whole = settings_find(given, key);
 	bool there = true;
 
@@ -48,15 +48,14 @@ void compress_rules_read(struct compress_rules *rules, struct settings *given, c
 			settings_copy(resolved, key, whole);
 	}
 	for (size_t i = 0; there; i++) {
-		item = xasprintf("%s.%zu", key, i);
+		SCOPED_FREE char *item = xasprintf("%s.%zu", key, i);
+
 		there = read_rule(rules, given, item, resolved, problems);
-		free(item);
 	}
 	if (whole && rules->count == 0 && whole->count > 0)
 		problems_add(problems, whole->value_location,
 			     "%s: invalid rule; write it as {match: \"*.bias\", scheme: none}",
 			     key);
-	free(key);
 }
 
 const struct compress_rule *compress_rules_find(const struct compress_rules *rules,

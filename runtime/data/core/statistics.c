@@ -129,10 +129,9 @@ struct json *statistics_of_words(const struct vocabulary *words, size_t least)
 
 		if (words->words[i].times < least)
 			continue;
-		pair = json_array_new();
+		pair = json_add_array(json, NULL);
 		json_add_text(pair, NULL, words->words[i].text);
 		json_add_count(pair, NULL, words->words[i].times);
-		json_add(json, NULL, pair);
 	}
 	return json;
 }

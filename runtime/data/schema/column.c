@@ -7,6 +7,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 
 enum { SHOWN_BYTES = 80 };
@@ -78,12 +79,11 @@ void columns_assign_slots(struct column *columns, size_t width, size_t *numbers,
 int columns_mark_group(struct column *columns, size_t width, const char *path, const char *name,
 		       struct error *err)
 {
-	struct column_names names = columns_index(columns, width);
+	SCOPED(column_names_release) struct column_names names = columns_index(columns, width);
 	size_t column;
-	int status = column_names_resolve(&names, path, name, &column, err);
 
-	if (status == 0)
-		columns[column].groups = true;
-	column_names_release(&names);
-	return status;
+	if (column_names_resolve(&names, path, name, &column, err) < 0)
+		return -1;
+	columns[column].groups = true;
+	return 0;
 }

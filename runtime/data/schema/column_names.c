@@ -75,22 +75,19 @@ size_t column_names_claim(struct column_names *names, const char *name)
 
 bool column_names_is_unique(const struct column_names *names, size_t column)
 {
-	char *folded = fold_name(names->columns[column].text);
+	SCOPED_FREE char *folded = fold_name(names->columns[column].text);
 	uint32_t id = vocabulary_find(&names->folded, folded, strlen(folded));
 
-	free(folded);
 	return names->columns[names->last[id]].previous == SIZE_MAX;
 }
 
 const char *column_names_suggest(const struct column_names *names, const char *name)
 {
-	const char **texts = xcalloc(names->count, sizeof(*texts)), *near;
+	SCOPED_FREE const char **texts = xcalloc(names->count, sizeof(*texts));
 
 	for (size_t i = 0; i < names->count; i++)
 		texts[i] = names->columns[i].text ? names->columns[i].text : "";
-	near = suggest(name, texts, names->count);
-	free(texts);
-	return near;
+	return suggest(name, texts, names->count);
 }
 
 int column_names_refuse(const char *path, const char *wanted, struct error *err)

@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/schema/schema_match.h"
 #include "runtime/data/table/frame.h"
 #include "runtime/data/table/frame_parse.h"
@@ -122,7 +123,7 @@ static int read_rows(struct frame *frame, struct frame *file, struct table_reade
 		     const struct frame_source *source, struct buf *notes, struct error *err)
 {
 	size_t first = frame->rows->store.count;
-	struct frame_tally tally = { 0 };
+	SCOPED(frame_tally_release) struct frame_tally tally = { 0 };
 	int status;
 
 	frame_tally_reset(&tally, file);
@@ -130,22 +131,22 @@ static int read_rows(struct frame *frame, struct frame *file, struct table_reade
 	status = frame_parse(file, reader, source, &tally, err);
 	if (file != frame)
 		file->rows = NULL;
-	if (status == 0 && tally.records == 0)
-		status = error_file(err, file->path, "has a header but no data rows");
-	if (status == 0 && (status = frame_tally_check_points(&tally, file, err)) == 0) {
-		table_reader_notes(reader, notes);
-		frame_add_members(frame, first);
-		mark_last_label(frame->rows, file->path, tally.last_line);
-		if (!source->conversion->sample_bytes && source->params->version >= 4)
-			frame_tally_note_sentinels(&tally, file, source->regress, notes);
-		if (source->params->version > 1 && tally.last_line != SIZE_MAX)
-			drop_total(frame, file, &tally, notes);
-		if (frame_tally_check_missing(&tally, file, source->params, notes, err) < 0 ||
-		    frame_tally_check_targets(&tally, file, err) < 0)
-			status = -1;
-	}
-	frame_tally_release(&tally);
-	return status;
+	if (status != 0)
+		return status;
+	if (tally.records == 0)
+		return error_file(err, file->path, "has a header but no data rows");
+	if (frame_tally_check_points(&tally, file, err) < 0)
+		return -1;
+	table_reader_notes(reader, notes);
+	frame_add_members(frame, first);
+	mark_last_label(frame->rows, file->path, tally.last_line);
+	if (!source->conversion->sample_bytes && source->params->version >= 4)
+		frame_tally_note_sentinels(&tally, file, source->regress, notes);
+	if (source->params->version > 1 && tally.last_line != SIZE_MAX)
+		drop_total(frame, file, &tally, notes);
+	if (frame_tally_check_missing(&tally, file, source->params, notes, err) < 0)
+		return -1;
+	return frame_tally_check_targets(&tally, file, err);
 }
 
 /* Strings such as "1.1" and "1.10" become the same number. */

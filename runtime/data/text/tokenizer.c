@@ -47,7 +47,7 @@ static int read_added(struct tokenizer *t, const struct json *entry, struct erro
 	const char *text = json_get_text(entry, "content");
 	uint64_t id = json_get_count(entry, "id", BPE_NONE);
 	bool special = json_get_bool(entry, "special", false);
-	struct normalizer_output normal = { 0 };
+	SCOPED(normalizer_output_release) struct normalizer_output normal = { 0 };
 	struct bpe_word *word;
 
 	if (!text || id >= BPE_NONE)
@@ -64,7 +64,6 @@ static int read_added(struct tokenizer *t, const struct json *entry, struct erro
 	}
 	normalizer_apply(&t->normalizer, text, strlen(text), &normal);
 	added_tokens_add(&t->added[NORMALIZED], (uint32_t)id, normal.text.data, entry);
-	normalizer_output_release(&normal);
 	return 0;
 }
 
@@ -75,8 +74,7 @@ static int add_affix(struct tokenizer *t, enum side side, const struct json *id,
 	if (token >= t->bpe.size)
 		return error_set(err,
 				 "the post-processor adds a token that is not in the vocabulary");
-	t->affixes[side] = xgrow(t->affixes[side], t->affix_counts[side], sizeof(uint32_t));
-	t->affixes[side][t->affix_counts[side]++] = (uint32_t)token;
+	ARRAY_APPEND(t->affixes[side], t->affix_counts[side], (uint32_t)token);
 	return 0;
 }
 
@@ -203,7 +201,7 @@ static int encode_between(struct encoding *e, const char *text, size_t start, si
 			  struct error *err)
 {
 	struct normalizer normalizer = e->t->normalizer;
-	struct normalizer_output normal = { 0 };
+	SCOPED(normalizer_output_release) struct normalizer_output normal = { 0 };
 	size_t first = e->out->count;
 	int status;
 
@@ -217,7 +215,6 @@ static int encode_between(struct encoding *e, const char *text, size_t start, si
 		token->start += start;
 		token->end += start;
 	}
-	normalizer_output_release(&normal);
 	return status;
 }
 
@@ -283,14 +280,12 @@ static size_t find_cut(const struct tokenizer *t, const struct buf *text)
 
 struct tokenizer *tokenizer_read(const char *path, struct error *err)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 	struct tokenizer *t;
 	SCOPED_JSON struct json *file = NULL;
 
-	if (file_read(&text, path, LARGEST_FILE, err) < 0) {
-		buf_release(&text);
+	if (file_read(&text, path, LARGEST_FILE, err) < 0)
 		return NULL;
-	}
 	file = json_parse(buf_text(&text), text.length, err);
 	buf_release(&text);
 	t = xcalloc(1, sizeof(*t));

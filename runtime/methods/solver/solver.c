@@ -96,7 +96,7 @@ static void list_unused(const struct settings *resolved, struct buf *out)
 {
 	SCOPED(settings_release) struct settings given = { 0 }, defaults = { 0 };
 	SCOPED(problems_release) struct problems ignored = { 0 };
-	struct job empty = { 0 };
+	SCOPED(job_release) struct job empty = { 0 };
 
 	job_read(&empty, &given, &defaults, &ignored);
 	for (size_t i = 0; i < resolved->count; i++) {
@@ -107,7 +107,6 @@ static void list_unused(const struct settings *resolved, struct buf *out)
 		    strcmp(own->values[0], usual->values[0]) != 0)
 			buf_addf(out, "%s%s", out->length ? ", " : "", own->key);
 	}
-	job_release(&empty);
 }
 
 static void solver_advise(const struct job *job, const struct settings *resolved, size_t ranks,

@@ -5,6 +5,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/data/schema/schema.h"
 #include "runtime/data/table/table_join.h"
@@ -43,7 +44,7 @@ int census_pool_columns(struct pooled **out, const struct json *census, const ch
 {
 	const struct json *hosts = json_get(census, "hosts"), *schema = json_get(census, "schema");
 	const struct json *own = json_get(json_get(census, "schemas"), host);
-	struct json *labelled, *alone;
+	SCOPED_JSON struct json *labelled = json_object_new();
 	struct dataset joined;
 	size_t holder = 0;
 
@@ -52,10 +53,7 @@ int census_pool_columns(struct pooled **out, const struct json *census, const ch
 	while (holder + 1 < json_size(hosts) &&
 	       !json_get_bool(json_at(hosts, holder), "has_label", false))
 		holder++;
-	labelled = json_object_new();
-	alone = json_object_new();
-	json_add(alone, "holder", json_clone(json_at(hosts, holder)));
-	json_add(labelled, "hosts", alone);
+	json_add(json_add_object(labelled, "hosts"), "holder", json_clone(json_at(hosts, holder)));
 	*out = census_pool(labelled, NULL, &joined, 1);
 	(*out)->columns = (struct pooled_columns){
 		.schema = schema,
@@ -63,7 +61,6 @@ int census_pool_columns(struct pooled **out, const struct json *census, const ch
 		.order = { join->order[DATA_TRAIN], join->order[DATA_TEST] },
 		.holder = holder
 	};
-	json_free(labelled);
 	dataset_release(&joined);
 	return 0;
 }

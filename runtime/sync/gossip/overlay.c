@@ -246,7 +246,7 @@ static void describe_overlay(const struct overlay_env *env, const struct candida
 
 struct graph overlay_build(const struct overlay_env *env, enum overlay_kind kind, struct buf *text)
 {
-	struct network net = network_new(env);
+	SCOPED(network_release) struct network net = network_new(env);
 	struct candidate all[OVERLAY_FASTEST] = { 0 };
 	int chosen = kind == OVERLAY_FASTEST ? 0 : (int)kind;
 
@@ -261,15 +261,12 @@ struct graph overlay_build(const struct overlay_env *env, enum overlay_kind kind
 	for (int k = 0; k < OVERLAY_FASTEST; k++)
 		if (k != chosen)
 			graph_release(&all[k].graph);
-	network_release(&net);
 	return all[chosen].graph;
 }
 
 double overlay_cycle_time(const struct overlay_env *env, const struct graph *graph)
 {
-	struct network net = network_new(env);
-	double cycle_s = cycle_time(&net, graph);
+	SCOPED(network_release) struct network net = network_new(env);
 
-	network_release(&net);
-	return cycle_s;
+	return cycle_time(&net, graph);
 }

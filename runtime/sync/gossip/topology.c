@@ -53,14 +53,12 @@ static struct graph overlay_of(const struct topology_params *params, const struc
 static struct graph of_overlay(const struct topology_params *params, const struct sync_env *env,
 			       bool directed)
 {
-	struct graph of_ranks = overlay_of(params, env, directed, NULL), graph;
+	SCOPED(graph_release) struct graph of_ranks = overlay_of(params, env, directed, NULL);
 	SCOPED_FREE int *vertex = xcalloc((size_t)of_ranks.count, sizeof(*vertex));
 
 	for (int v = 0; v < of_ranks.count; v++)
 		vertex[env->world->ranks[v]] = v;
-	graph = graph_relabel(&of_ranks, vertex);
-	graph_release(&of_ranks);
-	return graph;
+	return graph_relabel(&of_ranks, vertex);
 }
 
 static void add_vertex(const struct sync_env *env, int rank, struct buf *out)

@@ -198,17 +198,14 @@ static void form_opinions(struct ds_watch *watch, const struct sight *sights)
 /* Median over the segments with an observation. */
 static double median_of(const struct ds_watch *watch, double (*of)(const struct opinion *))
 {
-	double *known = xcalloc(watch->segments, sizeof(*known)), middle = 1;
+	SCOPED_FREE double *known = xcalloc(watch->segments, sizeof(*known));
 	size_t count = 0;
 
 	for (size_t i = 0; i < watch->segments; i++) {
 		known[count] = of(&watch->opinions[i]);
 		count += known[count] > 0;
 	}
-	if (count)
-		middle = numbers_median(known, count);
-	free(known);
-	return middle;
+	return count ? numbers_median(known, count) : 1;
 }
 
 static double usual_of(const struct opinion *opinion)

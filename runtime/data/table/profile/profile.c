@@ -75,8 +75,7 @@ static int read_slice(struct profile *profile, struct table_reader *reader,
 			fields[i] = places[i] < record.count ? record.fields[places[i]] : absent;
 		record = (struct record){ fields, profile->width,
 					  reader == profile->reader ? record.line : 0 };
-		profile->records = xgrow(profile->records, profile->count, sizeof(record));
-		profile->records[profile->count++] = record;
+		ARRAY_APPEND(profile->records, profile->count, record);
 	}
 	profile->uneven += slice->events[TABLE_SHORT].count;
 	table_reader_count(reader, slice);

@@ -75,14 +75,10 @@ static const char **recipe_names(const struct table_params *params, size_t *coun
 
 	*count = 0;
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-		for (size_t k = 0; k < lists[i]->count; k++) {
-			named = xgrow(named, *count, sizeof(*named));
-			named[(*count)++] = lists[i]->values[k];
-		}
-	if (params->label) {
-		named = xgrow(named, *count, sizeof(*named));
-		named[(*count)++] = params->label;
-	}
+		for (size_t k = 0; k < lists[i]->count; k++)
+			ARRAY_APPEND(named, *count, lists[i]->values[k]);
+	if (params->label)
+		ARRAY_APPEND(named, *count, params->label);
 	return named;
 }
 

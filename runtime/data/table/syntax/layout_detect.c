@@ -131,25 +131,25 @@ static bool look_past_comments(struct look *look, bool ended)
 static bool split_comment(struct look *look, const char *text, char delimiter)
 {
 	struct table_layout *layout = look->layout;
+	SCOPED(record_release)
 	struct record_reader reader = { .delimiter = delimiter,
 					.plain_quotes = !layout->params->quote,
 					.single_quotes = layout->params->quote == QUOTE_SINGLE };
 	SCOPED_FREE char *line = xasprintf("%.*s", (int)strcspn(text, "\n"), text);
 	struct record names;
-	bool fits;
 
 	reader.next = line;
 	reader.end = line + strlen(line);
-	fits = record_next(&reader, IGNORE_ERROR) > 0 && reader.count == layout->width;
+	if (record_next(&reader, IGNORE_ERROR) <= 0 || reader.count != layout->width)
+		return false;
 	names = (struct record){ .fields = reader.fields, .count = reader.count };
-	fits = fits && header_has_words(&names) &&
-	       (delimiter == layout->delimiter || !header_has_numbers(&names));
-	if (fits)
-		layout->names = xcalloc(layout->width, sizeof(*layout->names));
-	for (size_t i = 0; fits && i < layout->width; i++)
+	if (!header_has_words(&names) ||
+	    (delimiter != layout->delimiter && header_has_numbers(&names)))
+		return false;
+	layout->names = xcalloc(layout->width, sizeof(*layout->names));
+	for (size_t i = 0; i < layout->width; i++)
 		layout->names[i] = xstrdup(names.fields[i]);
-	record_release(&reader);
-	return fits;
+	return true;
 }
 
 /* numpy.savetxt writes the header as a comment, with whatever delimiter its caller typed. */
