@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 
 class Steps:
-    """Optimizers and parameters are given by their id()."""
+    """Optimizers and parameters are given as numbers."""
 
     def __init__(self) -> None:
         self.count = 0  # of completed steps

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import mmap
 import os
@@ -69,8 +70,9 @@ class Training:
         self.ddp: weakref.WeakKeyDictionary[Module, DdpReplica] = weakref.WeakKeyDictionary()
         self.fsdp = Fsdp(self._forward_sharded)
         self.trained: weakref.WeakSet[Replica] = weakref.WeakSet()
-        # In the order of their creation, which all ranks share.
-        self.optimizers: weakref.WeakKeyDictionary[Optimizer, None] = weakref.WeakKeyDictionary()
+        # Numbered in the order of their creation, which all ranks share, unlike the reuse of ids.
+        self.optimizers: weakref.WeakKeyDictionary[Optimizer, int] = weakref.WeakKeyDictionary()
+        self.numbers = itertools.count()
         self.optimizer_classes: set[type] = set()
         self.updating: list[Optimizer] = []  # whose step() is running, outermost first
         self.momenta: list[tuple[dict[str, float], float]] = []  # disabled during an update
@@ -124,7 +126,7 @@ class Training:
 
     def _optimizer_init(self, optimizer: Optimizer, /, *_: object, **__: object) -> Iterator[None]:
         yield
-        self.optimizers[optimizer] = None
+        self.optimizers[optimizer] = next(self.numbers)
         if type(optimizer) not in self.optimizer_classes:
             self.optimizer_classes.add(type(optimizer))
             patch(type(optimizer), "step", self._step)
@@ -390,11 +392,12 @@ class Training:
             self.stop.begin_step(self.steps.count, next(weights, torch.empty(0)).device)
 
     def _ends_step(self, optimizer: Optimizer) -> bool:
+        number = self.optimizers.get(optimizer, id(optimizer))  # a copy has none
         if not self.exchange:
-            return self.steps.update(id(optimizer))
+            return self.steps.update(number)
         tensors = self.exchange.tensors
         return tensors is not None and self.steps.update_open(
-            id(optimizer), tensors.owned_by(optimizer),
+            number, tensors.owned_by(optimizer),
             (tensors.owned_by(other) for other in self.optimizers if other is not optimizer))
 
     def _end_step(self, last: bool = False) -> None:

@@ -10,10 +10,11 @@ from torch import Tensor
 from torch.optim import Optimizer
 
 T = TypeVar("T")
+Keys = list[list[str]]  # of the state of each parameter
 
 
 class Gather(Protocol):
-    def __call__(self, value: T, /) -> Sequence[T | None]: ...
+    def __call__(self, value: T, /) -> list[T]: ...
 
 
 def is_adaptive(optimizer: Optimizer) -> bool:
@@ -30,7 +31,8 @@ def momentum_of(optimizer: Optimizer) -> dict[str, float] | None:
             "nesterov": group["nesterov"]}
 
 
-def share_state(optimizers: Iterable[Optimizer], gather: Gather,
+def share_state(optimizers: Iterable[Optimizer],
+                gather: Callable[[Keys], Sequence[Keys | None]],
                 add_up: Callable[[Tensor], Tensor]) -> None:
     """Averages floating-point tensors. `gather` returns a value of each rank, and `add_up` the sum
     of their tensors. A parameter whose state differs in its keys starts again."""
