@@ -1,7 +1,6 @@
 /* dstrain attach: watches a run from another terminal. */
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/live_view.h"
@@ -86,18 +85,16 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 	control_client_close(&client);
 	if (result) {
 		json_add_text(result, "run_dir", run->dir);
-		status = show_result(result, flags, false);
-	} else if (stop_signal()) {
+		return show_result(result, flags, false);
+	}
+	if (stop_signal()) {
 		log_info("the run continues; to stop it: dstrain stop %s",
 			 shell_path(run->dir).text);
-		status = 128 + stop_signal();
-	} else if (run_await_end(run, LEAVE_S)) {
-		status = show_end(run, flags);
-	} else {
-		status =
-			error_set(err, "the orchestrator of '%s' has stopped responding", run->dir);
+		return 128 + stop_signal();
 	}
-	return status;
+	if (run_await_end(run, LEAVE_S))
+		return show_end(run, flags);
+	return error_set(err, "the orchestrator of '%s' has stopped responding", run->dir);
 }
 
 /* Starts another orchestrator in the background, if the workers of the last one may wait for it. */
@@ -127,7 +124,7 @@ static void revive(struct run *run)
 
 static int attach(const struct flags *flags)
 {
-	struct run run;
+	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
 	int status;
 
@@ -136,10 +133,7 @@ static int attach(const struct flags *flags)
 		return output_failure(EXIT_USAGE, &err);
 	revive(&run);
 	status = attach_follow(&run, flags, &err);
-	if (status < 0)
-		status = output_failure(EXIT_FAILED, &err);
-	run_release(&run);
-	return status;
+	return status < 0 ? output_failure(EXIT_FAILED, &err) : status;
 }
 
 static const struct help_item attach_examples[] = {

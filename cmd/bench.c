@@ -71,8 +71,7 @@ static void print_head(const struct bench *bench)
 
 static void keep_row(struct bench *bench, const struct control_row *row)
 {
-	bench->rows = xrealloc(bench->rows, bench->row_count + 1, sizeof(*bench->rows));
-	bench->rows[bench->row_count++] = *row;
+	ARRAY_APPEND(bench->rows, bench->row_count, *row);
 	if (bench->flags->train.common.json)
 		return;
 	if (bench->row_count == 1)

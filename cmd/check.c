@@ -1,7 +1,6 @@
 /* dstrain check: reports all problems of a recipe, or prints it with every default. */
 #include <ctype.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/check/chat_preview.h"
@@ -55,15 +54,14 @@ struct samples {
 
 static void check_add_value(struct json *to, const char *key, const char *text)
 {
-	struct error err;
 	uint64_t count;
 	double real;
 
 	if (text[0] == '0' && isalnum((unsigned char)text[1])) /* a name such as 007 */
 		json_add_text(to, key, text);
-	else if (units_count(&count, text, &err) == 0 && count <= INT64_MAX)
+	else if (units_count(&count, text, IGNORE_ERROR) == 0 && count <= INT64_MAX)
 		json_add_count(to, key, count);
-	else if (units_real(&real, text, &err) == 0)
+	else if (units_real(&real, text, IGNORE_ERROR) == 0)
 		json_add_real(to, key, real);
 	else
 		json_add_text(to, key, text);
@@ -274,13 +272,11 @@ static struct model *check_model(struct job_load *load, size_t ranks, const stru
 	const struct job *job = &load->job;
 	struct model *model;
 	SCOPED_BUF struct buf notes = { 0 };
-	struct dataset data = { 0 }, test = { 0 };
+	SCOPED(dataset_release) struct dataset data = { 0 }, test = { 0 };
 	struct error err;
 
 	if (read_data(job, &data, &test, &err) < 0 ||
 	    (data.masked && !(samples->report = chat_report(&job->data, job->params.seed, &err)))) {
-		dataset_release(&test);
-		dataset_release(&data);
 		job_load_problem(load, "data.format", "%s", err.text);
 		return NULL;
 	}
@@ -293,8 +289,6 @@ static struct model *check_model(struct job_load *load, size_t ranks, const stru
 	if (model && timed && load->problems.count == 0)
 		samples->estimate = duration_estimate(load, &data, &test, timed,
 						      job_sync_world(job, hosts_slots(timed)));
-	dataset_release(&test);
-	dataset_release(&data);
 	return model;
 }
 
@@ -367,9 +361,8 @@ static int check_main(const struct flags *common)
 
 	job_load_operands(&load, common, &flags->job);
 	if (opt_texts_contain(&flags->job.set, "data.where=here") &&
-	    job_method(&load.job)->joins_tables) {
+	    job_method(&load.job)->joins_tables)
 		return check_own_table(flags);
-	}
 	ranks = check_hosts(&load, &hosts);
 	/* A script builds its own model, and data on the hosts is read when the run starts. */
 	if (load.problems.count == 0 && job_data_on_hosts(&load.job))

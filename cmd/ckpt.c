@@ -23,6 +23,7 @@
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
+#include "lib/system/folder.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 
@@ -80,21 +81,18 @@ static size_t find_single(const char *path, struct collect_found **found)
 	const char *name = path_base(path);
 	unsigned long long step;
 	SCOPED(manifest_release) struct manifest about = { 0 };
-	size_t count = 0;
 
-	if (sscanf(name, "step-%llu", &step) == 1 || sscanf(name, ".step-%llu", &step) == 1) {
-		count = 1;
-	} else if (run_file_exists(path, "manifest.json")) { /* a copy under another name */
+	if (sscanf(name, "step-%llu", &step) != 1 && sscanf(name, ".step-%llu", &step) != 1) {
+		if (!run_file_exists(path, "manifest.json"))
+			return 0;
+		/* This is a copy under another name. */
 		step = manifest_parse(&about, path, IGNORE_ERROR) == 0 ? about.step : 0;
-		count = 1;
 	}
-	if (count) {
-		*found = xcalloc(1, sizeof(**found));
-		**found = (struct collect_found){ .step = step,
-						  .path = xstrdup(path),
-						  .unfinished = name[0] == '.' };
-	}
-	return count;
+	*found = xcalloc(1, sizeof(**found));
+	**found = (struct collect_found){ .step = step,
+					  .path = xstrdup(path),
+					  .unfinished = name[0] == '.' };
+	return 1;
 }
 
 static int ckpt_find(struct listing *listing, const char *path, struct error *err)
@@ -299,9 +297,8 @@ static int find_and_examine(struct listing *listing, const char *dir, bool quick
 static char *dir_of(const char *word, struct error *err)
 {
 	size_t length = strlen(word);
-	struct stat about;
 
-	if (stat(word, &about) < 0 || !S_ISDIR(about.st_mode))
+	if (!folder_is(word))
 		return run_path(word, err);
 	while (length > 1 && word[length - 1] == '/')
 		length--;
@@ -310,25 +307,18 @@ static char *dir_of(const char *word, struct error *err)
 
 static int ckpt_show(const char *dir, const struct flags *flags, bool verify)
 {
-	struct listing listing = { 0 };
+	SCOPED(listing_release) struct listing listing = { 0 };
 	struct error err;
-	int status = EXIT_DONE;
 
-	if (find_and_examine(&listing, dir, !verify, &err) < 0) {
-		log_error("%s", err.text);
-		listing_release(&listing);
-		return EXIT_FAILED;
-	}
+	if (find_and_examine(&listing, dir, !verify, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
 	if (flags->json)
 		ckpt_print_json(&listing);
 	else if (verify)
 		print_verdicts(&listing, flags);
 	else
 		print_list(&listing);
-	if (verify)
-		status = report_validity(&listing, dir);
-	listing_release(&listing);
-	return status;
+	return verify ? report_validity(&listing, dir) : EXIT_DONE;
 }
 
 static const char *const words[] = { "list", "verify", NULL };
@@ -340,10 +330,8 @@ static int ckpt(const struct flags *flags)
 	struct error err;
 	SCOPED_FREE char *dir = NULL;
 
-	if (!verify && strcmp(word, "list") != 0) {
-		log_error("unknown ckpt subcommand '%s'; use list or verify", word);
-		return EXIT_USAGE;
-	}
+	if (!verify && strcmp(word, "list") != 0)
+		return output_misuse("unknown ckpt subcommand '%s'; use list or verify", word);
 	dir = dir_of(flags->operands[1], &err);
 	return dir ? ckpt_show(dir, flags, verify) : output_failure(EXIT_USAGE, &err);
 }

@@ -191,12 +191,11 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 	struct json *json = json_object_new(), *items = json_array_new();
 
 	for (size_t k = 0; k < result->count; k++) {
-		struct json *item = json_object_new();
+		struct json *item = json_add_object(items, NULL);
 
 		json_add_text(item, "kind", kinds[result->items[k].kind]);
 		json_add_text(item, "what", result->items[k].what);
 		json_add_count(item, "bytes", result->items[k].bytes);
-		json_add(items, NULL, item);
 	}
 	json_add_text(json, "host", cleaning->hosts->entries[i].name);
 	json_add_text(json, "result",
@@ -302,24 +301,23 @@ static int clean(const struct flags *common)
 	SCOPED_FREE char *allocated = flags->hosts ? NULL : allocation_hosts(NULL, false);
 	const char *spec = flags->hosts ? flags->hosts : allocated;
 	struct error err;
-	int status = EXIT_USAGE;
+	int status;
 
 	stop_install(false);
-	if (!spec) {
-		log_error("no hosts given; use --hosts local for this machine, --hosts FILE or "
-			  "--hosts a:4,b:4");
-	} else if (network_flags_hosts(&hosts, spec, &err) < 0) {
-		log_error("%s", err.text);
-	} else {
-		cleaning.results = xcalloc(hosts.count, sizeof(*cleaning.results));
-		cleaning.status = xcalloc(hosts.count, sizeof(*cleaning.status));
-		cleaning.errors = xcalloc(hosts.count, sizeof(*cleaning.errors));
-		status = act(&cleaning, flags);
-		forget(&cleaning);
-		free(cleaning.results);
-		free(cleaning.status);
-		free(cleaning.errors);
-	}
+	if (!spec)
+		return output_misuse(
+			"no hosts given; use --hosts local for this machine, --hosts FILE or "
+			"--hosts a:4,b:4");
+	if (network_flags_hosts(&hosts, spec, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	cleaning.results = xcalloc(hosts.count, sizeof(*cleaning.results));
+	cleaning.status = xcalloc(hosts.count, sizeof(*cleaning.status));
+	cleaning.errors = xcalloc(hosts.count, sizeof(*cleaning.errors));
+	status = act(&cleaning, flags);
+	forget(&cleaning);
+	free(cleaning.results);
+	free(cleaning.status);
+	free(cleaning.errors);
 	return status;
 }
 

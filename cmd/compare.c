@@ -1,9 +1,10 @@
 /* dstrain compare: a table of runs, with the best one marked. */
+#include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/report/subject.h"
 #include "cmd/sweep/comparison.h"
+#include "lib/base/scoped.h"
 #include "lib/config/opt.h"
-#include "lib/system/log.h"
 
 struct compare_flags {
 	struct flags common;
@@ -14,19 +15,15 @@ struct compare_flags {
 static int compare(const struct flags *common)
 {
 	const struct compare_flags *flags = FLAGS_AS(common, struct compare_flags);
-	struct opt_texts runs =
-		subjects_expand(flags->common.operands, flags->common.operand_count);
+	SCOPED(opt_texts_release)
+	struct opt_texts runs = subjects_expand(common->operands, common->operand_count);
 	const struct comparison_format format = { flags->sort, flags->markdown,
 						  .json = common->json };
-	int status = EXIT_USAGE;
 
 	if (runs.count > COMPARISON_RUNS)
-		log_error("too many runs to compare: %zu; the limit is %d", runs.count,
-			  COMPARISON_RUNS);
-	else
-		status = comparison_print((const char *const *)runs.values, runs.count, &format);
-	opt_texts_release(&runs);
-	return status;
+		return output_misuse("too many runs to compare: %zu; the limit is %d", runs.count,
+				     COMPARISON_RUNS);
+	return comparison_print((const char *const *)runs.values, runs.count, &format);
 }
 
 #define TO(field) offsetof(struct compare_flags, field)

@@ -1,15 +1,14 @@
 /* dstrain completion: scripts for shells, from the tables of commands, flags and registries. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/flags_read.h"
+#include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
-#include "lib/system/log.h"
 #include "runtime/job/job.h"
 
 static const char *const shells[] = { "bash", "zsh", "fish", NULL };
@@ -309,8 +308,7 @@ static int completion(const struct flags *flags)
 			return EXIT_DONE;
 		}
 	}
-	log_error("unsupported shell '%s'; use bash, zsh or fish", flags->operands[0]);
-	return EXIT_USAGE;
+	return output_misuse("unsupported shell '%s'; use bash, zsh or fish", flags->operands[0]);
 }
 
 static const struct help_item completion_examples[] = {

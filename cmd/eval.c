@@ -42,7 +42,7 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 		const char *split =
 			split_name(trained->recipe, trained->run, trained->step, &trained->flags);
 		bool validation = strcmp(split, "validation") == 0;
-		struct json *json = json_object_new();
+		SCOPED_JSON struct json *json = json_object_new();
 
 		json_add_text(json, "model", trained->model);
 		if (flags->host)
@@ -64,7 +64,6 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 			log_info("these scores cover all test samples, whereas the run tested this "
 				 "model on its own part of them (data.shard)");
 		scores_warn(json, NULL);
-		json_free(json);
 	}
 	evaluation_release(&evaluation);
 	return status;

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "cmd/cli/job_flags.h"
+#include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/trained/trained.h"
 #include "lib/base/error.h"
@@ -71,15 +72,11 @@ static int export(const struct flags *common)
 	const struct export_flags *flags = FLAGS_AS(common, struct export_flags);
 	bool is_file = flags->format < FORMAT_TRANSFORMERS;
 
-	if (is_file && flags->dtype != TUNED_FLOAT32) {
-		log_error("--dtype %s needs --format transformers or --format peft",
-			  tuned_dtypes[flags->dtype]);
-		return EXIT_USAGE;
-	}
-	if (!is_file && !flags->output) {
-		log_error("--format %s needs -o FOLDER", formats[flags->format]);
-		return EXIT_USAGE;
-	}
+	if (is_file && flags->dtype != TUNED_FLOAT32)
+		return output_misuse("--dtype %s needs --format transformers or --format peft",
+				     tuned_dtypes[flags->dtype]);
+	if (!is_file && !flags->output)
+		return output_misuse("--format %s needs -o FOLDER", formats[flags->format]);
 	return trained_run_alone(&flags->trained, is_file ? write_file : write_folder);
 }
 

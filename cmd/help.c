@@ -187,12 +187,9 @@ void help_unknown(const char *word)
 	struct error err;
 	size_t count = 0;
 
-	for (size_t i = 0; commands[i]; i++) {
-		if (commands[i]->hidden)
-			continue;
-		names = xrealloc(names, count + 1, sizeof(*names));
-		names[count++] = commands[i]->name;
-	}
+	for (size_t i = 0; commands[i]; i++)
+		if (!commands[i]->hidden)
+			ARRAY_APPEND(names, count, commands[i]->name);
 	output_unknown("command", word, names, count, "dstrain --help", &err);
 	log_error("%s", err.text);
 }

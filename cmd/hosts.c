@@ -1,7 +1,6 @@
 /* dstrain hosts: checks that hosts can train together, or prints their settings. */
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/check/hosts_check.h"
@@ -45,8 +44,6 @@ static void add_login(struct json *json, const struct host *host)
 
 static void add_ssh(struct json *json, const struct host *host)
 {
-	struct json *ssh = json_object_new();
-
 	json_add_text(json, "address", host->address);
 	json_add_count(json, "port", host->port);
 	json_add_text(json, "user", host->user);
@@ -59,8 +56,7 @@ static void add_ssh(struct json *json, const struct host *host)
 	json_add_text(json, "proxy_jump", host->proxy_jump);
 	json_add_real(json, "connect_timeout", host->connect_timeout_s);
 	add_login(json, host);
-	json_add_text(ssh, "client", host_client_words[host->client]);
-	json_add(json, "ssh", ssh);
+	json_add_text(json_add_object(json, "ssh"), "client", host_client_words[host->client]);
 }
 
 static void add_gpus(struct json *json, const char *gpus)
@@ -142,7 +138,6 @@ static int hosts(const struct flags *common)
 	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	SCOPED(hosts_release) struct hosts loaded = { 0 };
 	struct error err;
-	int status = EXIT_USAGE;
 	SCOPED_FREE char *allocated =
 		spec || flags->job.recipe ? NULL : allocation_hosts(NULL, false);
 	bool valid = !flags->job.recipe || job_load(&load, flags->job.recipe, &flags->job) == 0;
@@ -154,14 +149,14 @@ static int hosts(const struct flags *common)
 		spec = allocated;
 	job_load_report(&load);
 	if (strcmp(word, "check") != 0 && strcmp(word, "show") != 0)
-		log_error("unknown hosts subcommand '%s'; use check or show", word);
-	else if (!spec)
-		log_error("no hosts given; use --hosts FILE or --hosts a:4,b:4");
-	else if (valid && network_flags_hosts(&loaded, spec, &err) < 0)
-		log_error("%s", err.text);
-	else if (valid)
-		status = act_on(&loaded, &load, flags);
-	return status;
+		return output_misuse("unknown hosts subcommand '%s'; use check or show", word);
+	if (!spec)
+		return output_misuse("no hosts given; use --hosts FILE or --hosts a:4,b:4");
+	if (!valid)
+		return EXIT_USAGE;
+	if (network_flags_hosts(&loaded, spec, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	return act_on(&loaded, &load, flags);
 }
 
 #define TO(field) offsetof(struct hosts_flags, field)

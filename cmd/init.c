@@ -47,15 +47,12 @@ struct init {
 /* Endings of data files that a directory may have. */
 static bool looks_like_data(const char *name)
 {
-	static const char *const endings[] = { ".csv",	   ".tsv",     ".data",	   ".npy",
-					       ".npz",	   ".svm",     ".libsvm",  ".csv.gz",
-					       ".tsv.gz",  ".data.gz", ".csv.zst", ".tsv.zst",
-					       ".parquet", ".feather", ".arrow" };
+	static const char *const patterns[] = { "*.csv",     "*.tsv",	  "*.data",    "*.npy",
+						"*.npz",     "*.svm",	  "*.libsvm",  "*.csv.gz",
+						"*.tsv.gz",  "*.data.gz", "*.csv.zst", "*.tsv.zst",
+						"*.parquet", "*.feather", "*.arrow",   NULL };
 
-	for (size_t i = 0; name[0] != '.' && i < ARRAY_SIZE(endings); i++)
-		if (path_has_suffix(name, endings[i]))
-			return !strstr(name, "test");
-	return false;
+	return name[0] != '.' && path_matches(name, patterns, 0) && !strstr(name, "test");
 }
 
 /* The only data file of the working directory. *data stays NULL if there is none. */
@@ -441,8 +438,7 @@ static const struct flag init_flag_table[] = {
 	  "COLUMN" },
 	{ { "model", OPT_TEXT, TO(model), "",
 	    "language model to fine-tune on chats, questions and answers, preference pairs or "
-	    "text: "
-	    "a folder, or a name on the Hugging Face hub" },
+	    "text: a folder, or a name on the Hugging Face hub" },
 	  "NAME" },
 	{ { "output", OPT_TEXT, TO(output), "",
 	    "output file, or - for standard output (default: named after the data file)" },

@@ -330,19 +330,18 @@ static int list(const struct flags *common)
 	}
 	if (registry && common->operand_count == 2) {
 		selected[0] = registry_find(registry, common->operands[1]);
-		if (!selected[0]) {
-			log_error("unknown %s '%s'; see `dstrain list %s`", registry->noun,
-				  common->operands[1], registry->category);
-			return EXIT_USAGE;
-		}
+		if (!selected[0])
+			return output_misuse("unknown %s '%s'; see `dstrain list %s`",
+					     registry->noun, common->operands[1],
+					     registry->category);
 		single = (struct registry){ registry->category, registry->noun, selected };
 		registry = &single;
 	}
 	if ((flags->markdown || flags->options) && !registry) {
 		const char *flag = flags->markdown ? "--markdown" : "--options";
 
-		log_error("'%s' needs a category, such as `dstrain list sync %s`", flag, flag);
-		return EXIT_USAGE;
+		return output_misuse("'%s' needs a category, such as `dstrain list sync %s`", flag,
+				     flag);
 	}
 	if (flags->common.json)
 		list_print_json(registry);

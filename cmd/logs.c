@@ -48,10 +48,8 @@ struct sources {
 
 static void add_source(struct sources *sources, char *path, char *prefix)
 {
-	sources->entries =
-		xrealloc(sources->entries, sources->count + 1, sizeof(*sources->entries));
-	sources->entries[sources->count++] =
-		(struct source){ .path = path, .prefix = prefix, .fd = -1 };
+	ARRAY_APPEND(sources->entries, sources->count,
+		     (struct source){ .path = path, .prefix = prefix, .fd = -1 });
 }
 
 /* Ranks are numbered host by host, slot by slot. */
@@ -206,7 +204,7 @@ static int print_logs(const struct run *run, const struct logs_flags *flags)
 static int logs(const struct flags *common)
 {
 	const struct logs_flags *flags = FLAGS_AS(common, struct logs_flags);
-	struct run run;
+	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
 	int status;
 
@@ -217,7 +215,6 @@ static int logs(const struct flags *common)
 	status = print_logs(&run, flags);
 	if (status == EXIT_DONE && stop_signal())
 		status = 128 + stop_signal();
-	run_release(&run);
 	return status;
 }
 

@@ -276,10 +276,9 @@ static int make_plan(struct query *query)
 
 	if (read_network(query) != EXIT_DONE)
 		return EXIT_USAGE;
-	if (network->world > UINT16_MAX) {
-		log_error("too many ranks: %d; the limit is %d", network->world, UINT16_MAX);
-		return EXIT_USAGE;
-	}
+	if (network->world > UINT16_MAX)
+		return output_misuse("too many ranks: %d; the limit is %d", network->world,
+				     UINT16_MAX);
 	query->workload = workload_new(&(struct workload_env){ .load = &query->load,
 							       .links = &network->links,
 							       .host_of = network->host_of,
@@ -309,10 +308,10 @@ static int plan_layout(struct query *query)
 	if (flags->bytes == 0 && flags->compute_s == 0)
 		return plan_stages(&query->load, &query->workload.plan, query->slots[0],
 				   flags->common.json);
-	log_error("%s cannot be used with parallel.stages or parallel.tensor; the recipe gives the "
-		  "model's size, and the links file may give the speed of each host",
-		  flags->bytes ? "--bytes" : "--compute");
-	return EXIT_USAGE;
+	return output_misuse(
+		"%s cannot be used with parallel.stages or parallel.tensor; the recipe gives the "
+		"model's size, and the links file may give the speed of each host",
+		flags->bytes ? "--bytes" : "--compute");
 }
 
 /* True if the recipe has bsp, which would not follow the best plan, and allows any plan. */
@@ -365,10 +364,9 @@ static int plan_main(const struct flags *common)
 	struct query query = { .common = common, .all = flags->all };
 	int status;
 
-	if ((flags->job.set.count > 0 || flags->job.adapts) && flags->common.operand_count == 0) {
-		log_error("%s needs a RECIPE argument", flags->job.adapts ? "--auto" : "--set");
-		return EXIT_USAGE;
-	}
+	if ((flags->job.set.count > 0 || flags->job.adapts) && flags->common.operand_count == 0)
+		return output_misuse("%s needs a RECIPE argument",
+				     flags->job.adapts ? "--auto" : "--set");
 	status = make_plan(&query);
 	if (status == EXIT_DONE && job_has_layout(&query.load.job))
 		status = plan_layout(&query);

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/recipe/file_pattern.h"
 #include "cmd/trained/trained.h"
@@ -190,11 +191,10 @@ static int predict(const struct flags *common)
 	};
 	const char *output = FLAGS_AS(common, struct predict_flags)->output;
 
-	if (output && path_has_extension(output, unsupported)) {
-		log_error("-o: cannot write %s files; use .csv, or .jsonl for JSON Lines",
-			  strrchr(output, '.'));
-		return EXIT_USAGE;
-	}
+	if (output && path_has_extension(output, unsupported))
+		return output_misuse(
+			"-o: cannot write %s files; use .csv, or .jsonl for JSON Lines",
+			strrchr(output, '.'));
 	return trained_run_alone(FLAGS_AS(common, struct trained_flags), print_predictions);
 }
 

@@ -86,9 +86,8 @@ static int check_flags(const struct probe_flags *flags, struct error *err)
 /* Names each rank after its host, with a number if the host has several. Caller releases. */
 static struct opt_texts name_ranks(const struct train *train)
 {
-	struct opt_texts ranks = train_rank_hosts(train),
-			 names = { .values = xcalloc(ranks.count, sizeof(char *)),
-				   .count = ranks.count };
+	SCOPED(opt_texts_release) struct opt_texts ranks = train_rank_hosts(train);
+	struct opt_texts names = { xcalloc(ranks.count, sizeof(char *)), ranks.count };
 
 	for (size_t first = 0, end = 0; first < ranks.count; first = end) {
 		const char *host = ranks.values[first];
@@ -99,7 +98,6 @@ static struct opt_texts name_ranks(const struct train *train)
 			names.values[i] = end - first > 1 ? xasprintf("%s/%zu", host, i - first)
 							  : xstrdup(host);
 	}
-	opt_texts_release(&ranks);
 	return names;
 }
 
@@ -183,8 +181,7 @@ static int dry_run(const struct probe *probe)
 	else
 		output_lines(stdout,
 			     "%zu hosts: would measure %zu flows in %zu steps, take about %s and "
-			     "send %s "
-			     "on 1 Gbit/s links\n",
+			     "send %s on 1 Gbit/s links\n",
 			     probe->names.count, cost.flows, cost.steps,
 			     units_show_seconds(cost.seconds).text,
 			     units_show_bytes(cost.bytes).text);
@@ -310,6 +307,7 @@ static void suggest_plan(const struct probe_flags *flags)
 /* Saves and prints the result; after a signal only the error. Returns the exit status. */
 static int report_result(const struct probe *probe, enum supervise_end end, const struct error *why)
 {
+	const char *incomplete = end == SUPERVISE_DONE ? NULL : why->text;
 	int status = train_exit_status(end);
 	struct error err;
 
@@ -323,13 +321,13 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 		log_error("no bandwidth measurement finished within the time or data limit; "
 			  "increase or omit --seconds and --bytes");
 		status = EXIT_FAILED;
-	} else if (save(probe, end == SUPERVISE_DONE ? NULL : why->text, &err) < 0) {
+	} else if (save(probe, incomplete, &err) < 0) {
 		status = output_failure(EXIT_FAILED, &err);
 	}
 	if (probe->flags->train.common.json)
-		probe_print_json(probe, status, end == SUPERVISE_DONE ? NULL : why->text);
+		probe_print_json(probe, status, incomplete);
 	else
-		probe_print_text(probe, end == SUPERVISE_DONE ? NULL : why->text);
+		probe_print_text(probe, incomplete);
 	if (end == SUPERVISE_DONE && status == EXIT_DONE)
 		suggest_plan(probe->flags);
 	return status;
@@ -349,7 +347,7 @@ static int probe_measure(struct probe *probe)
 	return report_result(probe, end, &err);
 }
 
-static void release(struct probe *probe)
+static void probe_release(struct probe *probe)
 {
 	opt_texts_release(&probe->names);
 	links_release(&probe->before);
@@ -373,7 +371,7 @@ static int probe_main(const struct flags *common)
 		status = hosts_check(&probe.train.hosts, NULL, flags->train.fanout, common);
 	else
 		status = flags->train.dry_run ? dry_run(&probe) : probe_measure(&probe);
-	release(&probe);
+	probe_release(&probe);
 	return status;
 }
 

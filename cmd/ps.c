@@ -52,10 +52,8 @@ static void ps_print_json(struct run *runs, size_t count)
 {
 	struct json *object = json_object_new(), *list = json_add_array(object, "runs");
 
-	for (size_t i = 0; i < count; i++) {
-		json_add(list, NULL, runs[i].facts);
-		runs[i].facts = NULL;
-	}
+	for (size_t i = 0; i < count; i++)
+		json_add(list, NULL, TAKE(runs[i].facts));
 	output_json(object);
 	json_free(object);
 }

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_ids.h"
@@ -100,7 +101,7 @@ static void warn_blocked(struct job_queue *queue, const struct job_ids *ids)
 static int change_jobs(struct job_queue *queue, const struct change *change,
 		       const struct queue_flags *flags)
 {
-	struct job_ids ids = { 0 };
+	SCOPED(job_ids_release) struct job_ids ids = { 0 };
 	int status = EXIT_DONE;
 	struct error err;
 	size_t done = 0;
@@ -122,7 +123,6 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 			 job_queue_find(queue, ids.entries[i].id)->name, change->said);
 	if (status == EXIT_DONE && strcmp(change->word, "resume") == 0)
 		warn_blocked(queue, &ids);
-	job_ids_release(&ids);
 	return status == EXIT_DONE ? status : output_failure(status, &err);
 }
 

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
@@ -89,16 +88,13 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 	struct error err;
 	int status = EXIT_DONE;
 
-	if (flags->serve ? flags->output != NULL : flags->port != 0) {
-		error_set(&err, flags->serve ? "--serve and --output cannot be used together"
-					     : "--port requires --serve");
-		return output_failure(EXIT_USAGE, &err);
-	}
-	if (count > RUNS) {
-		error_set(&err, "too many runs for one report (%zu, limit %d); specify fewer runs",
-			  count, RUNS);
-		return output_failure(EXIT_USAGE, &err);
-	}
+	if (flags->serve ? flags->output != NULL : flags->port != 0)
+		return output_misuse(flags->serve ? "--serve and --output cannot be used together"
+						  : "--port requires --serve");
+	if (count > RUNS)
+		return output_misuse(
+			"too many runs for one report (%zu, limit %d); specify fewer runs", count,
+			RUNS);
 	page.subjects = xcalloc(count, sizeof(*page.subjects));
 	if (flags->serve)
 		stop_install(false);

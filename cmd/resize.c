@@ -1,6 +1,4 @@
 /* dstrain resize: changes the hosts of an active run. */
-#include <stdlib.h>
-
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
@@ -22,12 +20,6 @@ struct resize_flags {
 	char *hosts, *ranks;
 };
 
-/* The run has another working directory. Caller frees. */
-static char *hosts_there(const char *spec)
-{
-	return file_exists(spec) ? path_absolute(spec) : xstrdup(spec);
-}
-
 /* Returns the run's status after the request; NULL: err has the reason. Caller frees. */
 static struct json *ask_to_resize(const struct run *run, const struct resize_flags *flags,
 				  struct error *err)
@@ -35,10 +27,10 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 	SCOPED_JSON struct json *question = control_client_request("resize"), *answer = NULL;
 	struct control_client client;
 
-	if (flags->hosts) {
-		SCOPED_FREE char *hosts = hosts_there(flags->hosts);
+	if (flags->hosts) { /* the run has another working directory */
+		SCOPED_FREE char *path = path_absolute(flags->hosts);
 
-		json_add_text(question, "hosts", hosts);
+		json_add_text(question, "hosts", file_exists(flags->hosts) ? path : flags->hosts);
 	}
 	if (flags->ranks)
 		json_add_text(question, "ranks", flags->ranks);
@@ -59,13 +51,11 @@ static int resize(const struct flags *common)
 	const struct resize_flags *flags = FLAGS_AS(common, struct resize_flags);
 	int status = EXIT_FAILED;
 	SCOPED_JSON struct json *answer = NULL;
-	struct run run;
+	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
 
-	if (!flags->hosts && !flags->ranks) {
-		log_error("resize needs --hosts, --ranks or both");
-		return EXIT_USAGE;
-	}
+	if (!flags->hosts && !flags->ranks)
+		return output_misuse("resize needs --hosts, --ranks or both");
 	if (run_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (!run.live) {
@@ -78,12 +68,10 @@ static int resize(const struct flags *common)
 		if (flags->common.json)
 			output_json(answer);
 		log_info("resize requested; it takes effect when the hosts are ready; see: dstrain "
-			 "status "
-			 "%s",
+			 "status %s",
 			 shell_path(run.dir).text);
 		status = EXIT_DONE;
 	}
-	run_release(&run);
 	return status;
 }
 

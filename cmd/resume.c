@@ -1,6 +1,5 @@
 /* dstrain resume: continues a run from its newest valid checkpoint. */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/output.h"
@@ -31,7 +30,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
-#include "lib/elastic/members.h"
 #include "lib/elastic/orphans.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
@@ -216,7 +214,7 @@ static void log_complete(const struct train *train)
 			    .last_loss = NAN },
 	};
 	bool is_stored;
-	struct json *result = summary_of_complete(&summary, &is_stored);
+	SCOPED_JSON struct json *result = summary_of_complete(&summary, &is_stored);
 
 	/* The orchestrator was killed or stopped after the last checkpoint. With --set, the run may
 	 * be complete only for this command. */
@@ -225,7 +223,6 @@ static void log_complete(const struct train *train)
 		train_store_result(train, result);
 	if (train->flags->common.json)
 		output_json(result);
-	json_free(result);
 	if (has_ended_early(train)) {
 		log_info("already complete: early stopping ended training at step %llu, after %llu "
 			 "evaluations without a better %s; to continue: dstrain resume %s --set "
@@ -301,7 +298,7 @@ static void roll_back(const struct train *train, const struct before *before,
 static int resume_train(struct train *train)
 {
 	struct before before[ARRAY_SIZE(records)] = { 0 };
-	struct json *result = run_file_json(train->rundir.path, RUNDIR_RESULT);
+	SCOPED_JSON struct json *result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	uint64_t step = train->restore.step;
 	int status = EXIT_FAILED;
 	struct error err;
@@ -315,7 +312,6 @@ static int resume_train(struct train *train)
 		if (status != EXIT_DONE && train->saved_step <= step)
 			roll_back(train, before, result);
 	}
-	json_free(result);
 	for (size_t i = 0; i < ARRAY_SIZE(records); i++)
 		buf_release(&before[i].text);
 	return status;

@@ -2,10 +2,10 @@
 #include <stdio.h>
 
 #include "cmd/cli/job_flags.h"
+#include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "cmd/trained/trained.h"
 #include "lib/system/divert.h"
-#include "lib/system/log.h"
 #include "runtime/infer/generate.h"
 
 struct sample_flags {
@@ -51,14 +51,10 @@ static int sample(const struct flags *common)
 {
 	const struct sample_flags *flags = FLAGS_AS(common, struct sample_flags);
 
-	if (flags->chat && !flags->prompt) {
-		log_error("--chat needs the user's message; pass it with --prompt TEXT");
-		return EXIT_USAGE;
-	}
-	if (flags->system && !flags->chat) {
-		log_error("--system needs --chat");
-		return EXIT_USAGE;
-	}
+	if (flags->chat && !flags->prompt)
+		return output_misuse("--chat needs the user's message; pass it with --prompt TEXT");
+	if (flags->system && !flags->chat)
+		return output_misuse("--system needs --chat");
 	return trained_run_alone(&flags->trained, print_sample);
 }
 

@@ -1,6 +1,5 @@
 /* dstrain simulate: replays a trace of jobs under several scheduling policies. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/job_flags.h"
@@ -100,17 +99,15 @@ static int simulate(const struct flags *common)
 {
 	const struct simulate_flags *flags = FLAGS_AS(common, struct simulate_flags);
 	struct policies policies = { 0 };
-	struct scenario scenario = { 0 };
+	SCOPED(scenario_release) struct scenario scenario = { 0 };
 	struct simulation_outcome outcomes[POLICIES];
 	SCOPED_BUF struct buf notes = { 0 };
 	struct error err;
 	int status = EXIT_DONE;
 
 	if (read_policies(&policies, flags->policy, &err) < 0 ||
-	    scenario_open(&scenario, flags, &err) < 0) {
-		scenario_release(&scenario);
+	    scenario_open(&scenario, flags, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
-	}
 	for (size_t i = 0; i < policies.count; i++) {
 		scenario.env.policy = policies.items[i];
 		outcome_make(&outcomes[i], &scenario.env);
@@ -122,7 +119,6 @@ static int simulate(const struct flags *common)
 		status = write_page(&scenario, outcomes, policies.count, buf_text(&notes));
 	for (size_t i = 0; i < policies.count; i++)
 		outcome_release(&outcomes[i]);
-	scenario_release(&scenario);
 	return status;
 }
 

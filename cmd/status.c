@@ -1,7 +1,6 @@
 /* dstrain status: shows the progress of a run and the state of its ranks. */
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/moment.h"
@@ -34,17 +33,15 @@ static void add_seconds(struct table *table, const struct json *facts, const cha
 {
 	double seconds = json_get_real(facts, key, NAN);
 
-	if (isnan(seconds))
-		return;
-	table_add_pair(table, label, "%s", units_show_seconds(seconds).text);
+	if (!isnan(seconds))
+		table_add_pair(table, label, "%s", units_show_seconds(seconds).text);
 }
 
 static void add_text(struct table *table, const struct json *facts, const char *key,
 		     const char *label)
 {
-	if (!json_get_text(facts, key))
-		return;
-	table_add_pair(table, label, "%s", json_get_text(facts, key));
+	if (json_get_text(facts, key))
+		table_add_pair(table, label, "%s", json_get_text(facts, key));
 }
 
 /* Shows the recent speed of an active run, and the mean speed of a run that has ended. */
@@ -100,7 +97,6 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 static void print_run(const struct run *run)
 {
 	struct table table = { .align = "ll" };
-	const char *error = json_get_text(run->facts, "error");
 	const struct json *saving = json_get(run->facts, "saving");
 	SCOPED_FREE char *copy = safe_copy_show(run->facts);
 
@@ -111,8 +107,7 @@ static void print_run(const struct run *run)
 			       run_remote_host(run));
 	add_text(&table, run->facts, "coordinator", "coordinator");
 	add_seconds(&table, run->facts, "collected_s", "since last copy");
-	if (error)
-		table_add_pair(&table, "error", "%s", error);
+	add_text(&table, run->facts, "error", "error");
 	table_add_pair(&table, "started", "%s",
 		       moment_show(json_get_real(run->facts, "started", 0)).text);
 	add_training(&table, run->facts, run->live);
@@ -172,7 +167,7 @@ static void print_ranks(const struct json *ranks)
 {
 	struct table table = { .align = "rllrr" };
 
-	if (!ranks || !json_size(ranks))
+	if (!json_size(ranks))
 		return;
 	table_head(&table,
 		   (const char *const[]){ "rank", "host", "state", "last seen", "memory", NULL });
@@ -184,7 +179,7 @@ static void print_ranks(const struct json *ranks)
 
 static void print_lost(const struct json *lost)
 {
-	for (size_t i = 0; lost && i < json_size(lost); i++) {
+	for (size_t i = 0; i < json_size(lost); i++) {
 		const struct json *host = json_at(lost, i);
 		const char *error = json_get_text(host, "error");
 
@@ -199,18 +194,17 @@ static void print_lost(const struct json *lost)
 /* The measured step times are in the metrics, which are read only if there are decisions. */
 static void print_decisions(const struct run *run)
 {
-	struct metrics_reader metrics = { .dir = run->dir };
+	SCOPED(metrics_reader_release) struct metrics_reader metrics = { .dir = run->dir };
 
 	if (decision_log_read(&metrics.decisions, run->dir))
 		metrics_reader_update(&metrics);
 	decision_log_print(&metrics.decisions);
-	metrics_reader_release(&metrics);
 }
 
 /* Also sets the key that the result has, for a run that has no result yet. */
 static void warn_overlap(struct run *run)
 {
-	struct input_history history = { 0 };
+	SCOPED(input_history_release) struct input_history history = { 0 };
 	struct error why;
 
 	if (input_history_read(&history, run->dir, UINT64_MAX, &why) < 0) {
@@ -220,12 +214,11 @@ static void warn_overlap(struct run *run)
 		log_warn("%s", why.text);
 		json_add_bool(run->facts, "test_may_overlap_train", true);
 	}
-	input_history_release(&history);
 }
 
 static int status(const struct flags *flags)
 {
-	struct run run;
+	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
 
 	if (recover_find(&run, flags->operands[0], &err) < 0)
@@ -243,7 +236,6 @@ static int status(const struct flags *flags)
 		print_lost(json_get(run.facts, "lost"));
 		log_remedy(&run);
 	}
-	run_release(&run);
 	return EXIT_DONE;
 }
 

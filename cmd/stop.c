@@ -1,5 +1,4 @@
 /* dstrain stop: asks a run to save a checkpoint and end. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/output.h"
@@ -160,20 +159,18 @@ static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct e
 static int stop(const struct flags *common)
 {
 	const struct stop_flags *flags = FLAGS_AS(common, struct stop_flags);
-	int status = EXIT_FAILED;
-	struct run run;
+	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
 	bool asked;
 
 	if (recover_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	asked = run.live;
-	if (asked && ask_to_stop(&run, flags, &err) < 0)
+	if (asked && ask_to_stop(&run, flags, &err) < 0) {
 		log_error("cannot stop '%s': %s", run.dir, err.text);
-	else
-		status = report_end(&run, flags, asked);
-	run_release(&run);
-	return status;
+		return EXIT_FAILED;
+	}
+	return report_end(&run, flags, asked);
 }
 
 #define TO(field) offsetof(struct stop_flags, field)

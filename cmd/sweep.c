@@ -1,7 +1,6 @@
 /* dstrain sweep: a run for each combination of values, one after the other. */
 #include <ctype.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -78,11 +77,10 @@ static bool is_separable(const char *key)
 static int read_grid(struct sweep *sweep, const struct sweep_flags *flags, struct error *err)
 {
 	for (size_t i = 0; i < flags->train.job.set.count; i++) {
-		SCOPED_FREE char *key = xstrndup(flags->train.job.set.values[i],
-						 strcspn(flags->train.job.set.values[i], "="));
-		bool separable = is_separable(key);
+		const char *assignment = flags->train.job.set.values[i];
+		SCOPED_FREE char *key = xstrndup(assignment, strcspn(assignment, "="));
 
-		if (grid_add(&sweep->grid, flags->train.job.set.values[i], separable, err) < 0)
+		if (grid_add(&sweep->grid, assignment, is_separable(key), err) < 0)
 			return -1;
 	}
 	if (grid_count(&sweep->grid) < 2 && !flags->adanet)
@@ -161,18 +159,12 @@ static int check_flags(const struct sweep_flags *flags, struct error *err)
 static int sweep_main(const struct flags *common)
 {
 	const struct sweep_flags *flags = FLAGS_AS(common, struct sweep_flags);
-	struct sweep sweep = { 0 };
+	SCOPED(sweep_release) struct sweep sweep = { 0 };
 	struct error err;
-	int status;
 
 	if (check_flags(flags, &err) < 0 || read_grid(&sweep, flags, &err) < 0)
-		status = output_failure(EXIT_USAGE, &err);
-	else if (flags->adanet)
-		status = adanet_search(&sweep.grid, flags);
-	else
-		status = compare_runs(&sweep, flags);
-	sweep_release(&sweep);
-	return status;
+		return output_failure(EXIT_USAGE, &err);
+	return flags->adanet ? adanet_search(&sweep.grid, flags) : compare_runs(&sweep, flags);
 }
 
 #define TO(field) offsetof(struct sweep_flags, field)

@@ -2,7 +2,6 @@
 #include "cmd/check/hosts_check.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/hosts/hosts.h"
@@ -32,14 +32,10 @@ static const char *const level_names[] = {
 /* True for the beginning of a path that may name data, and not a part of the system. */
 static bool may_be_data(const char *path)
 {
-	static const char *const others[] = {
-		"/bin/", "/dev/", "/etc/", "/proc/", "/sys/", "/usr/"
-	};
+	static const char *const others[] = { "/",	"/bin/*", "/dev/*", "/etc/*", "/proc/*",
+					      "/sys/*", "/tmp",	  "/usr/*", NULL };
 
-	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		if (strncmp(path, others[i], strlen(others[i])) == 0)
-			return false;
-	return path[0] == '/' && path[1] && strcmp(path, "/tmp") != 0;
+	return path[0] == '/' && !path_matches(path, others, 0);
 }
 
 /* Adds absolute paths in a text that exist here, each once. Separators delimit them. */
@@ -100,13 +96,11 @@ static void print_scripts(const struct json *scripts, const struct json *paths)
 		table_add(&table, "%s", json_text(json_at(paths, i)));
 	for (size_t i = 0; i < json_size(scripts); i++) {
 		const struct json *script = json_at(scripts, i);
-		const char *python = json_get_text(script, "python"),
-			   *torch = json_get_text(script, "torch");
 		unsigned long long gpus = json_get_count(script, "gpus", 0);
 
 		table_add(&table, "%s", json_get_text(script, "host"));
-		table_add(&table, "%s", python ? python : "none");
-		table_add(&table, "%s", torch ? torch : "none");
+		table_add(&table, "%s", json_get_text_or(script, "python", "none"));
+		table_add(&table, "%s", json_get_text_or(script, "torch", "none"));
 		if (gpus)
 			table_add(&table, "%llu %s", gpus, json_get_text(script, "gpu"));
 		else

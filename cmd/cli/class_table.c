@@ -24,11 +24,10 @@ static void add_ratios(struct table *table, const struct json *from)
 
 static void class_table_add(struct table *table, const struct json *class, bool mistakes)
 {
-	const char *name = json_get_text(class, "class"),
-		   *other = json_get_text(class, "mistaken_for");
+	const char *other = json_get_text(class, "mistaken_for");
 	char text[CLASS_TEXT];
 
-	table_add(table, "%s", class_show(text, name ? name : "?"));
+	table_add(table, "%s", class_show(text, json_get_text_or(class, "class", "?")));
 	table_add(table, "%llu", json_get_count(class, "count", 0));
 	add_ratios(table, class);
 	if (mistakes && other)
@@ -60,8 +59,6 @@ void class_table_print(const struct json *classes, const struct json *means)
 	SCOPED_FREE const struct json **order = NULL;
 	bool mistakes = any_mistakes(classes);
 	struct table table = { .align = mistakes ? "lrrrrl" : "lrrrr" };
-	static const char *const head[] = { "class", "samples",	     "precision", "recall",
-					    "F1",    "mistaken for", NULL };
 
 	if (count == 0)
 		return;
@@ -70,8 +67,8 @@ void class_table_print(const struct json *classes, const struct json *means)
 		order[i] = json_at(classes, i);
 	if (shown < count)
 		qsort(order, count, sizeof(*order), compare);
-	for (size_t i = 0; head[i] && (mistakes || head[i + 1]); i++)
-		table_add(&table, "%s", head[i]);
+	table_head(&table, (const char *const[]){ "class", "samples", "precision", "recall", "F1",
+						  mistakes ? "mistaken for" : NULL, NULL });
 	for (size_t i = 0; i < shown; i++)
 		class_table_add(&table, order[i], mistakes);
 	table_add(&table, "macro average");

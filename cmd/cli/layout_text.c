@@ -3,6 +3,7 @@
 
 #include <math.h>
 
+#include "cmd/cli/output.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
@@ -64,12 +65,7 @@ static void add_size(struct table *table, const struct json *from, const char *k
 
 static void add_time(struct table *table, const struct json *from, const char *key)
 {
-	double seconds = json_get_real(from, key, NAN);
-
-	if (isnan(seconds))
-		table_add(table, "-");
-	else
-		table_add(table, "%.1f", seconds * 1e3);
+	output_add_real(table, json_get_real(from, key, NAN) * 1e3, 1, "");
 }
 
 static void add_blocks(struct table *table, const struct json *rank)

@@ -16,14 +16,6 @@ enum { SMALL = 3, NAMED = 6 };
 
 #define LEAST_CHANGE 0.1
 
-static void add_number(struct table *table, double number, int digits)
-{
-	if (isfinite(number))
-		table_add(table, "%.*f", digits, number);
-	else
-		table_add(table, "-");
-}
-
 static double mbit(double bytes_per_s)
 {
 	return bytes_per_s * 8e-6;
@@ -37,11 +29,11 @@ static void add_pair(struct table *table, const struct links *links, const int *
 
 	table_add(table, "%s", links->names[from]);
 	table_add(table, "%s", links->names[to]);
-	add_number(table, pair->rtt_s * 1e3, 3);
-	add_number(table, mbit(pair->bytes_per_s), 1);
-	add_number(table, pair->spread * 100, 1);
+	output_add_real(table, pair->rtt_s * 1e3, 3, "");
+	output_add_real(table, mbit(pair->bytes_per_s), 1, "");
+	output_add_real(table, pair->spread * 100, 1, "");
 	if (streams)
-		add_number(table, streams[at] ? (double)streams[at] : (double)NAN, 0);
+		output_add_real(table, streams[at] ? (double)streams[at] : (double)NAN, 0, "");
 }
 
 static int by_rate(const void *a, const void *b)
@@ -123,8 +115,8 @@ static void print_segments(const struct links *links)
 		SCOPED_FREE char *to = name_side(links, segment->to);
 
 		table_add(&table, "%s", segment->name);
-		add_number(&table, mbit(segment->bytes_per_s), 1);
-		add_number(&table, segment->spread * 100, 1);
+		output_add_real(&table, mbit(segment->bytes_per_s), 1, "");
+		output_add_real(&table, segment->spread * 100, 1, "");
 		table_add(&table, "%s", from);
 		table_add(&table, "%s", to);
 	}
@@ -255,9 +247,9 @@ void links_table_changes(const struct links *before, const struct links *links)
 		else
 			table_add(&table, "%s to %s", links->names[change->from],
 				  links->names[change->to]);
-		add_number(&table, mbit(change->before), 1);
-		add_number(&table, mbit(change->after), 1);
-		add_number(&table, (change->after / change->before - 1) * 100, 0);
+		output_add_real(&table, mbit(change->before), 1, "");
+		output_add_real(&table, mbit(change->after), 1, "");
+		output_add_real(&table, (change->after / change->before - 1) * 100, 0, "");
 	}
 	if (count)
 		output_table(&table);

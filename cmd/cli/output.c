@@ -1,6 +1,7 @@
 /* Prints results to standard output and logs failures. */
 #include "cmd/cli/output.h"
 
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/table.h"
+#include "lib/protocol/exit_status.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
 
@@ -33,6 +35,14 @@ void output_fit(struct table *table)
 	table->width = terminal_width(STDOUT_FILENO);
 	if (!table->keys)
 		table->keys = 1;
+}
+
+void output_add_real(struct table *table, double value, int decimals, const char *unit)
+{
+	if (isfinite(value))
+		table_add(table, "%.*f%s", decimals, value, unit);
+	else
+		table_add(table, "-");
 }
 
 void output_table(struct table *table)
@@ -125,4 +135,16 @@ int output_failure(int status, const struct error *why)
 {
 	log_error("%s", why->text);
 	return status;
+}
+
+int output_misuse(const char *format, ...)
+{
+	va_list args;
+	SCOPED_FREE char *text = NULL;
+
+	va_start(args, format);
+	text = xvasprintf(format, args);
+	va_end(args);
+	log_error("%s", text);
+	return EXIT_USAGE;
 }

@@ -13,6 +13,8 @@ struct table;
 void output_json(const struct json *json);
 /* Limits a table that has no width to that of the terminal. Other output keeps one line per row. */
 void output_fit(struct table *table);
+/* Adds a cell with a number and its unit, or "-" if the number is not finite. */
+void output_add_real(struct table *table, double value, int decimals, const char *unit);
 void output_table(struct table *table); /* fits, prints and releases it */
 /* Returns `path` relative to the working directory if it is below it; otherwise, with `home`, as
  * "~/..." if possible. Caller frees. */
@@ -30,5 +32,7 @@ int output_unknown(const char *kind, const char *word, const char *const *names,
 		   const char *see, struct error *err);
 /* Logs the error; returns the exit status. */
 int output_failure(int status, const struct error *why);
+/* Logs an error; returns EXIT_USAGE. */
+int output_misuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "cmd/cli/output.h"
-#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/plan/plan.h"
@@ -79,13 +78,6 @@ char *plan_label(const char *name)
 		free(before);
 	}
 	return label;
-}
-
-void plan_label_add(struct buf *out, const char *name)
-{
-	SCOPED_FREE char *label = plan_label(name);
-
-	buf_addf(out, "%s", label);
 }
 
 static bool plan_label_occurs(const struct plan_list *list, const char *needle)

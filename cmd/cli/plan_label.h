@@ -2,13 +2,11 @@
 #ifndef DSTRAIN_CMD_CLI_PLAN_LABEL_H
 #define DSTRAIN_CMD_CLI_PLAN_LABEL_H
 
-struct buf;
 struct plan;
 struct plan_list;
 
 /* Returns the display form of a plan's name; JSON keeps the name itself. Caller frees. */
 char *plan_label(const char *name);
-void plan_label_add(struct buf *out, const char *name);
 /* Explains the table's columns, and the terms that occur in the labels of these plans. */
 void plan_label_legend(const struct plan_list *list);
 /* Explains the step factor and the terms of one label, and mentions --all. */

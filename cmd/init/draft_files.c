@@ -1,5 +1,4 @@
 /* Finds the files that belong to a data file, and writes their keys. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/init/draft.h"
@@ -29,15 +28,14 @@ char *draft_find_sibling(const char *path, const struct swap *swaps, size_t coun
 
 	for (size_t i = 0; i < count; i++) {
 		const char *from = swaps[i].from[0] ? find_last(name, swaps[i].from) : name + stem;
-		char *other;
+		SCOPED_FREE char *other = NULL;
 
 		if (!from)
 			continue;
 		other = xasprintf("%.*s%s%s", (int)(from - path), path, swaps[i].to,
 				  from + strlen(swaps[i].from));
 		if (strcmp(other, path) != 0 && file_exists(other))
-			return other;
-		free(other);
+			return TAKE(other);
 	}
 	return NULL;
 }

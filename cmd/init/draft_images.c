@@ -268,7 +268,7 @@ static void write_images(struct draft *draft, const char *root, const struct ima
 
 int draft_images(struct draft *draft, struct error *err)
 {
-	struct split_folders splits = { 0 };
+	SCOPED(split_folders_release) struct split_folders splits = { 0 };
 	const char *wanted = draft_given(draft, "data.format");
 	struct image_sample sample = { 0 };
 	SCOPED(image_folder_release) struct image_folder folder = { 0 };
@@ -292,7 +292,6 @@ int draft_images(struct draft *draft, struct error *err)
 		list_classes(&draft->classes, &folder);
 		write_images(draft, root, &folder, &sample);
 	}
-	split_folders_release(&splits);
 	tally_release(&sample.left_out);
 	free(sample.invalid);
 	return status;

@@ -177,7 +177,7 @@ static enum role field_role(const struct field_census *census, size_t id)
 
 int draft_jsonl_format(const struct draft *draft, const char **format, struct error *err)
 {
-	struct field_census census = { 0 };
+	SCOPED(field_census_release) struct field_census census = { 0 };
 	size_t roles[ROLE_LONG_TEXT + 1] = { 0 };
 
 	*format = arrow_file_is(draft->path) ? "csv" : "jsonl";
@@ -186,7 +186,6 @@ int draft_jsonl_format(const struct draft *draft, const char **format, struct er
 	take_census(&census, draft->path);
 	for (size_t i = 0; i < census.names.count; i++)
 		roles[field_role(&census, i)]++;
-	field_census_release(&census);
 	if (roles[ROLE_LONG_TEXT] && !roles[ROLE_COLUMN])
 		*format = "text";
 	if (census.chat.text[0] && !draft_given(draft, "data.fields"))
@@ -227,7 +226,7 @@ void draft_jsonl_fields(struct draft *draft, const char *remedy)
 {
 	SCOPED_BUF struct buf chosen = { 0 }, others = { 0 };
 	struct opt_texts given = draft_given_list(draft, "data.fields");
-	struct field_census census = { 0 };
+	SCOPED(field_census_release) struct field_census census = { 0 };
 
 	for (size_t i = 0; i < given.count; i++)
 		opt_texts_add(&draft->fields, given.values[i]);
@@ -250,5 +249,4 @@ void draft_jsonl_fields(struct draft *draft, const char *remedy)
 			 "instead, %s\n",
 			 draft->path, chosen.data, others.data, remedy);
 	buf_addf(&draft->notes, "%s", buf_text(&census.omitted));
-	field_census_release(&census);
 }

@@ -147,8 +147,7 @@ static int take_excerpt(struct excerpts *excerpts, char **path, double *scale, s
 	else if (status == 0)
 		status = cache_file_open(&excerpt.file, &request, err);
 	if (excerpt.file) {
-		excerpts->entries = xgrow(excerpts->entries, excerpts->count, sizeof(excerpt));
-		excerpts->entries[excerpts->count++] = excerpt;
+		ARRAY_APPEND(excerpts->entries, excerpts->count, excerpt);
 		*path = xstrdup(excerpt.file->path);
 	}
 	input_close(input);

@@ -143,22 +143,20 @@ static void print_commented(struct buf *out, const struct settings *changed, con
 
 int draft_override(const struct draft *draft, char **text, struct error *err)
 {
-	struct job_flags flags = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts set = { 0 };
 	SCOPED(job_load_release) struct job_load load = { 0 };
 	struct buf out = { 0 };
-	int status = 0;
 
 	for (size_t i = 0; i < draft->set->count; i++)
 		if (!is_taken(draft, draft->set->values[i]))
-			opt_texts_add(&flags.set, draft->set->values[i]);
-	if (flags.set.count && job_load_text(&load, *text, draft->recipe, &flags) < 0) {
-		status = draft_problem(&load, err);
-	} else if (flags.set.count) {
-		job_pretrained_collapse(&load.given);
-		print_commented(&out, &load.given, *text);
-		free(*text);
-		*text = buf_take(&out);
-	}
-	opt_texts_release(&flags.set);
-	return status;
+			opt_texts_add(&set, draft->set->values[i]);
+	if (set.count == 0)
+		return 0;
+	if (job_load_text(&load, *text, draft->recipe, &(struct job_flags){ .set = set }) < 0)
+		return draft_problem(&load, err);
+	job_pretrained_collapse(&load.given);
+	print_commented(&out, &load.given, *text);
+	free(*text);
+	*text = buf_take(&out);
+	return 0;
 }

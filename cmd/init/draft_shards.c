@@ -11,7 +11,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/config/setting.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 

@@ -2,13 +2,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cmd/cli/output.h"
 #include "cmd/internal/census.h"
 #include "cmd/internal/commands.h"
 #include "cmd/internal/reach.h"
 #include "cmd/unattended/services.h"
 #include "lib/base/memory.h"
 #include "lib/protocol/service.h"
-#include "lib/system/log.h"
 #include "runtime/agent/cache_agent.h"
 #include "runtime/agent/output_agent.h"
 #include "runtime/agent/owner_watch.h"
@@ -39,8 +39,7 @@ static int agent_main(const struct flags *flags)
 		puts("\n" SERVICE_GREETING);
 		return fflush(stdout) == 0 && services[i].serve() == 0 ? EXIT_DONE : EXIT_FAILED;
 	}
-	log_error("unknown service '%s'", flags->operands[0]);
-	return EXIT_USAGE;
+	return output_misuse("unknown service '%s'", flags->operands[0]);
 }
 
 const struct command agent_command = {

@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/flags.h"
@@ -24,10 +23,9 @@ static void add_milliseconds(struct table *table, double seconds)
 
 static void add_candidate(struct table *table, const struct plan *plan, bool coded)
 {
-	char *label = plan_label(plan->name);
+	SCOPED_FREE char *label = plan_label(plan->name);
 
 	table_add(table, "%s", label);
-	free(label);
 	add_milliseconds(table, plan->step_s);
 	add_milliseconds(table, plan->comm_s);
 	if (coded)
@@ -46,14 +44,14 @@ static void add_candidate(struct table *table, const struct plan *plan, bool cod
 static bool repeats_label(const struct plan_list *list, size_t i)
 {
 	SCOPED_FREE char *label = plan_label(list->plans[i].name);
-	bool found = false;
 
-	for (size_t k = 0; k < i && !found; k++) {
+	for (size_t k = 0; k < i; k++) {
 		SCOPED_FREE char *earlier = plan_label(list->plans[k].name);
 
-		found = strcmp(earlier, label) == 0;
+		if (strcmp(earlier, label) == 0)
+			return true;
 	}
-	return found;
+	return false;
 }
 
 /* Adds the best plans and the baseline. The name is last, so that it can wrap. */
@@ -82,13 +80,6 @@ static void fill_best(struct table *table, const struct plan_list *list)
 
 static void fill_table(struct table *table, const struct query *query)
 {
-	static const char *const head[] = { "plan",	   "step ms",	 "comm ms",
-					    "sent/step",   "sync steps", "drift",
-					    "step factor", "bottleneck", NULL };
-	static const char *const coded_head[] = { "plan",     "step ms",     "comm ms",
-						  "codec ms", "sent/step",   "sync steps",
-						  "drift",    "step factor", "bottleneck",
-						  NULL };
 	const struct plan_list *list = &query->survey.list;
 	bool coded = query->survey.verdict; /* adds a column for the time of the codec */
 
@@ -97,7 +88,11 @@ static void fill_table(struct table *table, const struct query *query)
 		return;
 	}
 	table->align = coded ? "lrrrrrrrl" : "lrrrrrrl";
-	table_head(table, coded ? coded_head : head);
+	table_head(table, (const char *const[]){ "plan", "step ms", "comm ms", NULL });
+	if (coded)
+		table_add(table, "codec ms");
+	table_head(table, (const char *const[]){ "sent/step", "sync steps", "drift", "step factor",
+						 "bottleneck", NULL });
 	for (size_t i = 0; i < list->count; i++)
 		if (!repeats_label(list, i))
 			add_candidate(table, &list->plans[i], coded);
@@ -136,15 +131,15 @@ static void print_best(const struct query *query, const char *title)
 {
 	const struct plan *best = &query->survey.list.plans[0];
 	const struct plan *ring = plan_best_ring(&query->survey.list);
+	SCOPED_FREE char *label = plan_label(best->name);
 	SCOPED_BUF struct buf text = { 0 };
 
-	plan_label_add(&text, best->name);
 	if (!query_is_reference(best))
 		buf_addf(&text, ", %.2f times as fast as a ring in the given order",
 			 query_gain(query));
 	if (ring != best && !query_is_reference(ring))
 		buf_addf(&text, " (%.2f in its best order)", ring->step_s / best->step_s);
-	query_print(query, "%s: %s", title, buf_text(&text));
+	query_print(query, "%s: %s%s", title, label, buf_text(&text));
 }
 
 static void print_choice(const struct query *query)

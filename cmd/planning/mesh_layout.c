@@ -321,7 +321,9 @@ static struct json *rank_json(const struct planner *planner, const struct mesh *
 static void add_ranks(struct json *layout, const struct planner *planner, const struct mesh *mesh)
 {
 	SCOPED_FREE size_t *numbers = number_ranks(mesh, planner->env.world);
-	struct json *order = json_array_new(), *ranks = json_array_new(), *spare = json_array_new();
+	struct json *order = json_add_array(layout, "order");
+	struct json *ranks = json_add_array(layout, "ranks");
+	struct json *spare = json_add_array(layout, "spare");
 
 	for (size_t i = 0; i < mesh_count(mesh); i++) {
 		json_add_count(order, NULL, numbers[mesh->ranks[i].rank]);
@@ -331,9 +333,6 @@ static void add_ranks(struct json *layout, const struct planner *planner, const 
 		if (numbers[rank] == SIZE_MAX)
 			json_add_text(spare, NULL,
 				      planner->links.names[planner->env.host_of[rank]]);
-	json_add(layout, "order", order);
-	json_add(layout, "ranks", ranks);
-	json_add(layout, "spare", spare);
 }
 
 static struct json *shape_json(const struct planner *planner, const struct mesh *mesh)
@@ -419,13 +418,13 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 	else if (job->base && job->model_params.base != MODEL_BASE_INT8 &&
 		 reducible.frozen > mesh->missing_bytes)
 		buf_addf(&advice, "set model.base to int8, ");
-	error_set(err,
-		  "out of memory: the model does not fit these hosts; the best layout, with %zu "
-		  "stage%s, lacks %s; %s%sadd hosts",
-		  mesh->stages, mesh->stages == 1 ? "" : "s",
-		  units_show_bytes(mesh->missing_bytes).text, buf_text(&advice),
-		  advice.length ? "or " : "");
-	return -1;
+	return error_set(
+		err,
+		"out of memory: the model does not fit these hosts; the best layout, with %zu "
+		"stage%s, lacks %s; %s%sadd hosts",
+		mesh->stages, mesh->stages == 1 ? "" : "s",
+		units_show_bytes(mesh->missing_bytes).text, buf_text(&advice),
+		advice.length ? "or " : "");
 }
 
 static bool fits(const struct mesh_list *list)
@@ -454,7 +453,7 @@ struct json *mesh_layout_plan(const struct mesh_request *request, struct error *
 	const struct job *job = &request->load->job;
 	const struct parallel_params *asked = &job->parallel;
 	struct planner planner = { .request = request, .job = job, .err = err };
-	struct mesh_list list = { 0 };
+	SCOPED(mesh_list_release) struct mesh_list list = { 0 };
 	struct json *layout = NULL;
 
 	planner.env = (struct mesh_env){ .links = &planner.links,
@@ -479,7 +478,6 @@ struct json *mesh_layout_plan(const struct mesh_request *request, struct error *
 		else if (planner.status == 0)
 			refuse(&planner, &list, err);
 	}
-	mesh_list_release(&list);
 	links_release(&planner.links);
 	free(planner.slowdown);
 	return layout;

@@ -96,7 +96,7 @@ int network_given(struct links *out, const struct network_env *env, struct error
 static int find_hosts(struct rank_plan *out, const struct network_env *env, struct error *err)
 {
 	SCOPED_FREE const char **names = xcalloc(env->hosts->count, sizeof(*names));
-	struct links emulated;
+	SCOPED(links_release) struct links emulated = { 0 };
 
 	if (!env->job->params.emulate) {
 		for (size_t i = 0; i < env->hosts->count; i++)
@@ -108,7 +108,6 @@ static int find_hosts(struct rank_plan *out, const struct network_env *env, stru
 	if (network_emulated(&emulated, &out->host_of, env, err) < 0)
 		return -1;
 	links_init(&out->links, (const char *const *)emulated.names, emulated.hosts);
-	links_release(&emulated);
 	return 0;
 }
 
@@ -116,15 +115,12 @@ static int find_hosts(struct rank_plan *out, const struct network_env *env, stru
 static int select_emulated(struct rank_plan *out, const struct network_env *env,
 			   const struct links *known, struct error *err)
 {
-	struct links emulated;
-	int status;
+	SCOPED(links_release) struct links emulated = { 0 };
 
 	if (network_emulated(&emulated, &out->host_of, env, err) < 0)
 		return -1;
-	status = links_select(&out->links, known ? known : &emulated,
-			      (const char *const *)emulated.names, emulated.hosts, err);
-	links_release(&emulated);
-	return status;
+	return links_select(&out->links, known ? known : &emulated,
+			    (const char *const *)emulated.names, emulated.hosts, err);
 }
 
 int network_select(struct rank_plan *out, const struct network_env *env, const struct links *known,
@@ -140,14 +136,12 @@ int network_read(struct rank_plan *out, const struct network_env *env, struct er
 {
 	const char *path = env->job->plan.links;
 	SCOPED(links_release) struct links all = { 0 };
-	int status;
 
 	if (!network_is_file(path))
 		return select_emulated(out, env, NULL, err);
-	status = network_given(&all, env, err);
-	if (status == 0 && network_select(out, env, &all, err) < 0)
-		status = error_prefix(err, "%s", path);
-	return status;
+	if (network_given(&all, env, err) < 0)
+		return -1;
+	return network_select(out, env, &all, err) < 0 ? error_prefix(err, "%s", path) : 0;
 }
 
 /* Copies the measurements of each host's first rank, `first` [hosts]; -1: the host has no rank. */
@@ -255,7 +249,7 @@ int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_f
 		       const char *rtt, struct error *err)
 {
 	struct links *links = &out->links;
-	struct links_script script = { 0 };
+	SCOPED(links_script_release) struct links_script script = { 0 };
 	int status;
 
 	if (!flags->links)
@@ -273,7 +267,6 @@ int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_f
 		status = error_prefix(err, "%s", flags->links);
 	if (status == 0)
 		out->host_of = rank_plan_spread(*slots, links->hosts, &out->world);
-	links_script_release(&script);
 	return status;
 }
 
@@ -284,10 +277,8 @@ int network_take_rates(struct links *links, const struct links *from, struct err
 
 	if (links_select(&chosen, from, (const char *const *)links->names, links->hosts, err) < 0)
 		return -1;
-	if (chosen.hosts != from->hosts) {
-		free(chosen.compute_s);
-		chosen.compute_s = NULL;
-	}
+	if (chosen.hosts != from->hosts)
+		free(TAKE(chosen.compute_s));
 	links_release(links);
 	*links = chosen;
 	return 0;
@@ -295,10 +286,8 @@ int network_take_rates(struct links *links, const struct links *from, struct err
 
 void network_drop_times(struct links *links, const struct job *job)
 {
-	if (job_kind(job)->model_is_known)
-		return;
-	free(links->compute_s);
-	links->compute_s = NULL;
+	if (!job_kind(job)->model_is_known)
+		free(TAKE(links->compute_s));
 }
 
 int network_find_rates(struct links *links, const struct network_env *env, double max_age_s,

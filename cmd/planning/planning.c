@@ -99,23 +99,18 @@ bool planning_predicts(const struct plan *plan, const struct job *job)
 static char *reason(const struct plan_list *list, const struct plan *chosen, const struct job *job)
 {
 	const struct plan *ring = plan_best_ring(list);
-	SCOPED_FREE char *ring_label = plan_label(ring->name);
+	SCOPED_FREE char *label = plan_label(chosen->name), *ring_label = plan_label(ring->name);
 	struct buf text = { 0 };
 
 	if (job_aggregation(job).mode != AGGREGATION_ALLREDUCE)
 		return xstrdup("the aggregation is chosen from the links");
 	if (!planning_predicts(chosen, job) && !job_has_layout(job))
 		return xasprintf("%s, step time not predicted", job->sync.entry->name);
-	plan_label_add(&text, chosen->name);
-	if (job_has_layout(job)) {
-		buf_addf(&text, " between the replicas");
-		return buf_take(&text);
-	}
-	if (isnan(chosen->step_s)) {
-		buf_addf(&text, ", step time not predicted");
-		return buf_take(&text);
-	}
-	buf_addf(&text, ", predicted %.3g s%s per step", chosen->step_s,
+	if (job_has_layout(job))
+		return xasprintf("%s between the replicas", label);
+	if (isnan(chosen->step_s))
+		return xasprintf("%s, step time not predicted", label);
+	buf_addf(&text, "%s, predicted %.3g s%s per step", label, chosen->step_s,
 		 job_kind(job)->model_is_known ? "" : " of communication");
 	if (chosen->factor >= CHOICE_FREE)
 		buf_addf(&text, ", expect about %.0f %% more steps than bsp for the same loss",
@@ -167,15 +162,11 @@ static int find_none(struct planning *out, const struct job *job)
 {
 	const char *strategy = job->sync.entry->name;
 	const char *sums = coll_algorithm_names[job->sync_params.allreduce];
-	struct error err;
 
-	if (job->sync_params.order == SYNC_ORDER_PLANNED) {
-		error_set(&err,
-			  "cannot optimise the rank order for sync.strategy '%s' with "
-			  "sync.allreduce '%s'; set sync.order=given",
-			  strategy, sums);
-		return output_failure(EXIT_USAGE, &err);
-	}
+	if (job->sync_params.order == SYNC_ORDER_PLANNED)
+		return output_misuse("cannot optimise the rank order for sync.strategy '%s' with "
+				     "sync.allreduce '%s'; set sync.order=given",
+				     strategy, sums);
 	set_why(out, xasprintf("cannot optimise the rank order for sync.strategy '%s' with "
 			       "sync.allreduce '%s'; keeping the given rank order",
 			       strategy, sums));
@@ -272,9 +263,8 @@ int planning_choose(struct planning *out, struct plan *plan, struct workload *wo
 {
 	struct job_load *load = workload->env.load;
 	struct plan_env *env = &workload->plan;
-	struct plan_list list = { 0 };
+	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	struct error err;
-	int status;
 
 	out->count = model_count(workload->model);
 	workload_time_codec(workload);
@@ -290,9 +280,7 @@ int planning_choose(struct planning *out, struct plan *plan, struct workload *wo
 		return output_failure(EXIT_FAILED, &err);
 	if (load->job.params.emulate)
 		add_emulated_compute(workload, &list);
-	status = choose(out, plan, load, &list);
-	plan_list_release(&list);
-	return status;
+	return choose(out, plan, load, &list);
 }
 
 void planning_release(struct planning *planning)
@@ -320,8 +308,7 @@ static char *compare_schemes(const struct workload_env *env, const struct job *q
 {
 	struct workload workload = workload_new(env);
 	const struct plan *dense, *compressed;
-	struct plan_list list = { 0 };
-	char *verdict = NULL;
+	SCOPED(plan_list_release) struct plan_list list = { 0 };
 
 	if (!links_have_all_rates(env->links) || !workload_outline(&workload, quantised))
 		return NULL;
@@ -333,24 +320,21 @@ static char *compare_schemes(const struct workload_env *env, const struct job *q
 		return NULL;
 	dense = plan_first(&list, false);
 	compressed = plan_first(&list, true);
-	if (dense && compressed) {
-		*helps = compressed->step_s < dense->step_s;
-		verdict = plan_compression("qsgd", dense, compressed, *helps);
-	}
-	plan_list_release(&list);
-	return verdict;
+	if (!dense || !compressed)
+		return NULL;
+	*helps = compressed->step_s < dense->step_s;
+	return plan_compression("qsgd", dense, compressed, *helps);
 }
 
 void planning_choose_scheme(const struct workload_env *env)
 {
 	SCOPED_FREE char *why = NULL;
-	struct job quantised = { 0 };
-	struct error err;
+	SCOPED(job_release) struct job quantised = { 0 };
 	bool helps = false;
 
 	if (env->world == 0) {
 		why = xstrdup("all ranks are on one host");
-	} else if (parse_quantised(&quantised, &env->load->resolved, &err) < 0) {
+	} else if (parse_quantised(&quantised, &env->load->resolved, IGNORE_ERROR) < 0) {
 		why = xasprintf("sync.strategy %s cannot use qsgd",
 				env->load->job.sync.entry->name);
 	} else {
@@ -360,7 +344,6 @@ void planning_choose_scheme(const struct workload_env *env)
 	log_info("auto: compress.scheme is %s: %s", helps ? "qsgd" : "none",
 		 why ? why : "the ranks are on several hosts");
 	job_load_set(env->load, "compress.scheme", helps ? "qsgd" : "none");
-	job_release(&quantised);
 }
 
 static bool has_times(const struct links *links)
@@ -377,7 +360,7 @@ static bool find_fewer(struct choice *out, const struct workload *workload, doub
 {
 	SCOPED_FREE double *rank_s = workload_rank_seconds(workload, step_s);
 	struct choice_env env = workload->choice;
-	struct choices found;
+	SCOPED(choices_release) struct choices found = { 0 };
 	const struct choice *best;
 	bool fewer;
 
@@ -387,7 +370,6 @@ static bool find_fewer(struct choice *out, const struct workload *workload, doub
 	fewer = best->keeps && (isnan(step_s) || best->step_s == best->single_s);
 	if (fewer && out)
 		choice_copy(out, best);
-	choices_release(&found);
 	return fewer;
 }
 
@@ -421,17 +403,14 @@ char *planning_explain_aggregation(const struct workload_env *env, const struct 
 				   size_t count)
 {
 	struct aggregation_env rounds = rounds_of(env, (double)(count * sizeof(float)));
-	struct aggregation chosen;
+	SCOPED(aggregation_release) struct aggregation chosen = { 0 };
 	struct error ignored; /* the ranks report it */
-	char *why;
 
 	rounds.plan = plan;
 	if (rounds.mode == AGGREGATION_ALLREDUCE || count == 0 ||
 	    aggregation_choose(&chosen, &rounds, &ignored) < 0)
 		return NULL;
-	why = aggregation_explain(&chosen, &rounds);
-	aggregation_release(&chosen);
-	return why;
+	return aggregation_explain(&chosen, &rounds);
 }
 
 int planning_survey(struct planning_survey *out, struct workload *workload, const double *rank_s)

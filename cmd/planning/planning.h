@@ -10,7 +10,6 @@
 #include "lib/plan/choice.h"
 #include "lib/plan/plan.h"
 
-struct error;
 struct job;
 struct job_load;
 struct json;

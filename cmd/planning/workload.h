@@ -9,7 +9,6 @@
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
 
-struct error;
 struct fault_params;
 struct job;
 struct job_load;

@@ -66,7 +66,7 @@ static const char *allowed_gpus(const struct host *host, const struct opt_texts 
 
 static void add_hosts(struct adding *adding, const struct hosts *hosts)
 {
-	struct json *list = json_array_new();
+	struct json *list = json_add_array(adding->facts, "hosts");
 
 	for (size_t i = 0; i < hosts->count; i++) {
 		const struct host *host = &hosts->entries[i];
@@ -82,7 +82,6 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 		if (gpus)
 			json_add_text(json, "gpus", gpus);
 	}
-	json_add(adding->facts, "hosts", list);
 	json_add_count(adding->facts, "least", adding->range.least);
 	json_add_count(adding->facts, "most", adding->range.most);
 	hosts_print(hosts, &adding->files[ALL_HOSTS].content);
@@ -140,7 +139,7 @@ static int add_run_dir(struct adding *adding, struct job_queue *queue, struct er
 static int add_chain(struct adding *adding, struct job_queue *queue, struct error *err)
 {
 	const struct queue_flags *flags = adding->flags;
-	struct job_ids ids = { 0 };
+	SCOPED(job_ids_release) struct job_ids ids = { 0 };
 	struct json *after;
 
 	if (flags->retries)
@@ -149,11 +148,9 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 		return 0;
 	if (job_queue_read(queue, err) < 0)
 		return -1;
-	if (job_ids_parse(&ids, queue, flags->after, err) < 0) {
-		job_ids_release(&ids);
+	if (job_ids_parse(&ids, queue, flags->after, err) < 0)
 		return error_prefix(err, "--after");
-	}
-	after = json_array_new();
+	after = json_add_array(adding->facts, "after");
 	for (size_t i = 0; i < ids.count; i++) {
 		const struct queue_job *other = job_queue_find(queue, ids.entries[i].id);
 
@@ -163,8 +160,6 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 				 other->id, other->id);
 		json_add_count(after, NULL, other->id);
 	}
-	json_add(adding->facts, "after", after);
-	job_ids_release(&ids);
 	return 0;
 }
 
@@ -230,10 +225,10 @@ static void add_run(struct adding *adding, const struct train *train)
 		json_add_count(adding->facts, "steps",
 			       load->job.params.steps ? load->job.params.steps : load->steps);
 	if (elastic) {
-		char *range = xasprintf("%zu..%zu", adding->range.least, adding->range.most);
+		SCOPED_FREE char *range =
+			xasprintf("%zu..%zu", adding->range.least, adding->range.most);
 
 		json_add_text(adding->facts, "ranks", range);
-		free(range);
 	}
 	add_links(adding->facts, load->job.plan.links);
 	add_time(adding->facts, "patience", adding->flags->train.patience_s);
@@ -267,11 +262,10 @@ static bool has_deferred_data(const struct job_load *load)
 
 static int add_snapshot(struct adding *adding, const struct job *job)
 {
-	struct code_source source = train_snapshot_source(job);
+	SCOPED(code_source_release) struct code_source source = train_snapshot_source(job);
 	struct error err;
 	int status = train_snapshot_pack(&source, &adding->files[SNAPSHOT].content, &err);
 
-	code_source_release(&source);
 	return status < 0 ? output_failure(EXIT_FAILED, &err) : EXIT_DONE;
 }
 
@@ -350,7 +344,6 @@ static int take_command(struct adding *adding)
 	struct json *words = json_array_new();
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct error err;
-	int status = EXIT_DONE;
 	SCOPED_FREE char *name = NULL;
 
 	while (program + 1 < line->operand_count && variable_is_assignment(line->operands[program]))
@@ -365,12 +358,11 @@ static int take_command(struct adding *adding)
 	json_add(adding->facts, "command", words);
 	if (check_program(line->operands[program], &err) < 0 ||
 	    read_hosts(adding, &hosts, "local:1", &err) < 0)
-		status = output_failure(EXIT_USAGE, &err);
-	else if (hosts_slots(&hosts) > 1)
+		return output_failure(EXIT_USAGE, &err);
+	if (hosts_slots(&hosts) > 1)
 		log_info("the command will run once, on this machine; to run a PyTorch script in "
-			 "every "
-			 "slot, add --train");
-	return status;
+			 "every slot, add --train");
+	return EXIT_DONE;
 }
 
 /* Adds a word for sh in a line for cron, where '%' would end the line. */

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
@@ -163,10 +162,7 @@ static void add_row(struct table *table, const struct job_queue *queue, const st
 
 static const struct json *view_of(const struct json *views, const struct queue_job *job)
 {
-	char number[TEXT];
-
-	snprintf(number, sizeof(number), "%u", job->id);
-	return json_get(json_get(views, "jobs"), number);
+	return json_get(json_get(views, "jobs"), units_format("%u", job->id).text);
 }
 
 /* The columns "after" and "attempts" appear only if a job has dependencies or retries. */
@@ -194,7 +190,7 @@ static void print_table(const struct job_queue *queue, const struct json *views)
 /* Adds the times of a step for all ranks that the job can have, once one is measured. */
 static void add_step_times(struct json *to, const struct queue_job *job, const struct json *view)
 {
-	struct json *list = json_array_new();
+	SCOPED_JSON struct json *list = json_array_new();
 	struct live live = { 0 };
 	SCOPED_FREE double *step_s = NULL;
 
@@ -208,9 +204,7 @@ static void add_step_times(struct json *to, const struct queue_job *job, const s
 		json_add_text(json, "source", step_times_source(&live.times, i));
 	}
 	if (json_size(list))
-		json_add(to, "step_times", list);
-	else
-		json_free(list);
+		json_add(to, "step_times", TAKE(list));
 	step_times_release(&live.times);
 }
 

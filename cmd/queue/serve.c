@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <poll.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/inotify.h>
@@ -81,7 +80,7 @@ static void find_interrupted(struct server *server)
 		if (!dispatch_is_alive(&env, job) && (job->state == QUEUE_RUNNING || job->stops))
 			job_process_recover(server->queue, job->id);
 	}
-	job_queue_read(server->queue, &(struct error){ .text = "" });
+	job_queue_read(server->queue, IGNORE_ERROR);
 }
 
 /* Stops jobs that their users paused or removed. */
@@ -250,25 +249,20 @@ static struct json *view_job(struct server *server, const struct queue_decision 
 static void show(struct server *server, const struct queue_decision *decision)
 {
 	SCOPED_JSON struct json *view = json_object_new();
-	struct json *jobs = json_object_new();
+	struct json *jobs = json_add_object(view, "jobs");
 	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct queue_job *job = &server->queue->jobs[i];
-		struct json *json;
-		char number[16];
+		SCOPED_JSON struct json *json = NULL;
 
 		if (queue_job_is_over(job))
 			continue;
 		json = view_job(server, decision, i);
-		snprintf(number, sizeof(number), "%u", job->id);
 		if (json_size(json))
-			json_add(jobs, number, json);
-		else
-			json_free(json);
+			json_add(jobs, units_format("%u", job->id).text, TAKE(json));
 	}
-	json_add(view, "jobs", jobs);
 	json_print(view, 0, &text);
 	if (text.length != server->view.length ||
 	    memcmp(text.data, server->view.data, text.length) != 0) {
@@ -336,8 +330,7 @@ static bool leave(struct server *server)
 	if (journal_lock(&server->queue->journal, &err) == 0 &&
 	    job_queue_read(server->queue, &err) >= 0 && !job_queue_is_busy(server->queue)) {
 		queue_prune(server->queue, clock_wall() - KEPT_S);
-		lock_release(server->lock);
-		server->lock = NULL;
+		lock_release(TAKE(server->lock));
 		leaves = true;
 	}
 	journal_unlock(&server->queue->journal);

@@ -113,8 +113,7 @@ static void advise_on_transport(const struct job *job, size_t ranks)
 {
 	if (ranks > 1 && job_uses_nccl(job))
 		log_warn("transport=nccl: gradients between hosts are not encrypted; use it only "
-			 "on a "
-			 "network that you trust");
+			 "on a network that you trust");
 }
 
 static void advise_on_method(const struct job_load *load, size_t ranks)

@@ -228,15 +228,14 @@ static const char *missing_prefix(const struct launch_params *launch)
 		word[0] == '/' ? xstrdup(word) : path_join(launch->directory, word);
 	SCOPED_FREE char *in_path =
 		strchr(word, '/') ? NULL : path_find_program(word, getenv("PATH"));
-	const char *prefix = NULL;
 
-	if (!in_path && is_program(path))
-		prefix = strchr(word, '/') ? NULL : "./";
-	else if (!in_path && file_exists(path))
-		prefix = path_has_suffix(word, ".py")	? "python3 "
-			 : path_has_suffix(word, ".sh") ? "sh "
-							: NULL;
-	return prefix;
+	if (in_path || !file_exists(path))
+		return NULL;
+	if (is_program(path))
+		return strchr(word, '/') ? NULL : "./";
+	if (path_has_suffix(word, ".py"))
+		return "python3 ";
+	return path_has_suffix(word, ".sh") ? "sh " : NULL;
 }
 
 static void check_start(struct job_load *load, const struct job_flags *flags)

@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/schema/schema.h"
@@ -46,11 +47,10 @@ static void check_rules(const struct job_load *load, const struct model *model,
 /* An unused rule does not prevent training. */
 static void warn_rules(struct job_load *load, const struct model *model)
 {
-	struct problems unused = { 0 };
+	SCOPED(problems_release) struct problems unused = { 0 };
 
 	check_rules(load, model, &unused);
 	log_warn_lines(unused.text.data, LOG_ONCE);
-	problems_release(&unused);
 }
 
 /* See sync_strategy.compute. Only batch normalisation has running statistics. */
@@ -212,7 +212,7 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 /* A pretrained model can be checked without reading the text, which may take long. */
 static bool check_pretrained(struct job_load *load, const struct data_format *format)
 {
-	struct dataset data = { 0 };
+	SCOPED(dataset_release) struct dataset data = { 0 };
 	struct model *model = NULL;
 	struct error err;
 	bool valid = true;
@@ -227,7 +227,6 @@ static bool check_pretrained(struct job_load *load, const struct data_format *fo
 		valid = model && job_mesh_check(load, &env);
 	}
 	model_free(model);
-	dataset_release(&data);
 	return valid;
 }
 

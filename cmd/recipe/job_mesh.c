@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/system/log.h"
@@ -78,15 +79,13 @@ static struct opt_counts read_counts(const struct json *list)
 void job_mesh_apply(struct job_load *load, const struct json *layout)
 {
 	struct parallel_params *parallel = &load->job.parallel;
-	struct settings given = settings_clone(&load->resolved), resolved = { 0 };
-	struct problems none = { 0 }; /* the recipe is valid */
+	SCOPED(settings_release) struct settings given = settings_clone(&load->resolved);
+	SCOPED(settings_release) struct settings resolved = { 0 };
+	SCOPED(problems_release) struct problems none = { 0 }; /* the recipe is valid */
 
 	opt_release(parallel_options, parallel);
 	*parallel = (struct parallel_params){ 0 };
 	opt_read(parallel_options, &given, "parallel", parallel, &resolved, &none);
-	settings_release(&given);
-	settings_release(&resolved);
-	problems_release(&none);
 	if (!layout)
 		return;
 	free(parallel->stages);

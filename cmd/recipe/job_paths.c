@@ -22,16 +22,14 @@
 
 void job_paths_try_recipe_directory(char **path, const char *recipe)
 {
-	char *nearby;
+	SCOPED_FREE char *nearby = NULL;
 
 	if (!recipe || **path == '/' || file_exists(*path))
 		return;
 	nearby = path_sibling(recipe, *path);
 	if (file_exists(nearby)) {
 		free(*path);
-		*path = nearby;
-	} else {
-		free(nearby);
+		*path = TAKE(nearby);
 	}
 }
 

@@ -2,7 +2,6 @@
 #include "cmd/recipe/job_peft.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/recipe/job_paths.h"

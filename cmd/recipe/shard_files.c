@@ -1,7 +1,6 @@
 /* Finds the data files in a folder of shards, from their names. */
 #include "cmd/recipe/shard_files.h"
 
-#include <fnmatch.h>
 #include <glob.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -61,14 +60,13 @@ bool shard_files_skips(const char *path)
 		"*~",
 		"Thumbs.db",
 		"desktop.ini",
+		NULL,
 	};
 	const char *name = path_base(path);
 	uint64_t bytes;
 
-	for (size_t i = 0; i < ARRAY_SIZE(patterns); i++)
-		if (fnmatch(patterns[i], name, 0) == 0)
-			return true;
-	return is_documentation(name) || (file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes == 0);
+	return path_matches(name, patterns, 0) || is_documentation(name) ||
+	       (file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes == 0);
 }
 
 /* Returns the extension, such as "csv" for "a.csv.gz", and its length. A number is not an

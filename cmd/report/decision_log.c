@@ -79,11 +79,6 @@ void decision_log_step(struct decision_log *log, const struct json *row)
 		}
 }
 
-static const char *text_of(const struct json *decision, const char *key)
-{
-	return json_get_text_or(decision, key, "");
-}
-
 static double measured_s(const struct decision_steps *steps)
 {
 	return steps->count > 0 ? steps->sum_s / steps->count : NAN;
@@ -91,9 +86,9 @@ static double measured_s(const struct decision_steps *steps)
 
 bool decision_log_strategy(const struct decision_log *log, char name[DECISION_NAME])
 {
-	return log->list &&
-	       sscanf(text_of(json_at(log->list, json_size(log->list) - 1), "settings"),
-		      "sync=%31s", name) == 1;
+	const struct json *last = json_at(log->list, json_size(log->list) - 1);
+
+	return sscanf(json_get_text_or(last, "settings", ""), "sync=%31s", name) == 1;
 }
 
 struct json *decision_log_json(const struct decision_log *log)
@@ -106,9 +101,9 @@ struct json *decision_log_json(const struct decision_log *log)
 		struct json *json = json_add_object(list, NULL);
 
 		json_add_count(json, "step", json_get_count(decision, "step", 0));
-		json_add_text(json, "summary", text_of(decision, "summary"));
-		json_add_text(json, "why", text_of(decision, "why"));
-		json_add_text(json, "flags", text_of(decision, "flags"));
+		json_add_text(json, "summary", json_get_text_or(decision, "summary", ""));
+		json_add_text(json, "why", json_get_text_or(decision, "why", ""));
+		json_add_text(json, "flags", json_get_text_or(decision, "flags", ""));
 		json_add_real(json, "step_s", json_get_real(decision, "step_s", NAN));
 		json_add_real(json, "measured_s", measured_s(&log->steps[i]));
 		json_add_real(json, "step_factor", json_get_real(decision, "step_factor", 1));
@@ -135,11 +130,11 @@ void decision_log_print(const struct decision_log *log)
 		double factor = json_get_real(decision, "step_factor", 1);
 
 		table_add(&table, "%llu", json_get_count(decision, "step", 0));
-		table_add(&table, "%s", text_of(decision, "summary"));
+		table_add(&table, "%s", json_get_text_or(decision, "summary", ""));
 		add_time(&table, json_get_real(decision, "step_s", NAN));
 		add_time(&table, measured_s(&log->steps[i]));
 		table_add(&table, factor < CHOICE_FREE ? "none" : "%.0f %%", 100 * (factor - 1));
-		table_add(&table, "%s", text_of(decision, "why"));
+		table_add(&table, "%s", json_get_text_or(decision, "why", ""));
 	}
 	printf("\n");
 	output_table(&table);

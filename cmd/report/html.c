@@ -7,15 +7,11 @@
 
 void html_text(struct buf *out, const char *text)
 {
-	for (; *text; text++) {
-		size_t plain = strcspn(text, "&<>\"'");
-
-		buf_add(out, text, plain);
-		text += plain;
-		if (!*text)
-			break;
-		buf_addf(out, "&#%d;", *text);
-	}
+	for (; *text; text++)
+		if (strchr("&<>\"'", *text))
+			buf_addf(out, "&#%d;", *text);
+		else
+			buf_add(out, text, 1);
 }
 
 void html_element(struct buf *out, const char *tag, const char *text)
@@ -27,13 +23,9 @@ void html_element(struct buf *out, const char *tag, const char *text)
 
 void html_json(struct buf *out, const char *json)
 {
-	for (; *json; json++) {
-		size_t plain = strcspn(json, "<>&");
-
-		buf_add(out, json, plain);
-		json += plain;
-		if (!*json)
-			break;
-		buf_addf(out, "\\u%04x", (unsigned)*json);
-	}
+	for (; *json; json++)
+		if (strchr("<>&", *json))
+			buf_addf(out, "\\u%04x", (unsigned)*json);
+		else
+			buf_add(out, json, 1);
 }

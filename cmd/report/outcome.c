@@ -97,7 +97,7 @@ static enum best_by shared_score(const struct subject *runs, size_t count)
 {
 	enum best_by order[] = { kept_by(runs, count), BEST_ACCURACY, BEST_R2, BEST_LOSS };
 
-	for (size_t i = 0; i < sizeof(order) / sizeof(order[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(order); i++)
 		if (order[i] != BEST_NONE && all_have(runs, count, order[i]))
 			return order[i];
 	return BEST_NONE;

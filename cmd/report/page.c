@@ -61,40 +61,32 @@ static void print_when(const void *arg, struct buf *out)
 	buf_addf(out, "Report generated %s.", moment_show(clock_wall()).text);
 }
 
-static void print_errors(const void *arg, struct buf *out)
+/* Prints a paragraph for each run that has the fact `key`, which is also its CSS class. */
+static void print_facts(const struct page *page, const char *key, const char *separator,
+			struct buf *out)
 {
-	const struct page *page = arg;
-
 	for (size_t i = 0; i < page->count; i++) {
-		const char *error = json_get_text(page->subjects[i].run.facts, "error");
+		const char *text = json_get_text(page->subjects[i].run.facts, key);
 
-		if (!error)
+		if (!text)
 			continue;
-		buf_addf(out, "<p class=\"error\">");
+		buf_addf(out, "<p class=\"%s\">", key);
 		html_element(out, "b", page->subjects[i].label);
-		html_text(out, " ended early: ");
-		html_text(out, error);
+		html_text(out, separator);
+		html_text(out, text);
 		buf_addf(out, "</p>\n");
 	}
 }
 
-static void print_advice(const struct subject *subject, struct buf *out)
+static void print_errors(const void *page, struct buf *out)
 {
-	const char *advice = json_get_text(subject->run.facts, "advice");
-
-	if (!advice)
-		return;
-	buf_addf(out, "<p class=\"advice\">");
-	html_element(out, "b", subject->label);
-	html_text(out, ": ");
-	html_text(out, advice);
-	buf_addf(out, "</p>\n");
+	print_facts(page, "error", " ended early: ", out);
 }
 
 static void print_caveats(const void *arg, struct buf *out)
 {
 	const struct page *page = arg;
-	struct caveats caveats;
+	SCOPED(caveats_release) struct caveats caveats = { 0 };
 
 	caveats_find(&caveats, page->subjects, page->count);
 	for (size_t i = 0; i < caveats.count; i++) {
@@ -102,9 +94,7 @@ static void print_caveats(const void *arg, struct buf *out)
 		html_text(out, caveats.texts[i]);
 		buf_addf(out, "</p>\n");
 	}
-	caveats_release(&caveats);
-	for (size_t i = 0; i < page->count; i++)
-		print_advice(&page->subjects[i], out);
+	print_facts(page, "advice", ": ", out);
 }
 
 /* The script fills in new texts by these attributes. */

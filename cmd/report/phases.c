@@ -12,7 +12,6 @@
 #include "lib/config/setting.h"
 #include "lib/plan/groups.h"
 #include "lib/plan/plan.h"
-#include "runtime/coll/coll.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/regroup/ds_schedule.h"
 
@@ -65,7 +64,7 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 	const struct group group = { .ranks = all.ranks, .count = world };
 	const struct sync_env env = { .world = &group, .plan = plan };
 	struct ds_schedule_params params = { 0 };
-	struct ds_schedule schedule = { 0 };
+	SCOPED(ds_schedule_release) struct ds_schedule schedule = { 0 };
 	/* opt_read marks the keys that it uses. */
 	SCOPED(settings_release) struct settings given = settings_clone(recipe), resolved = { 0 };
 	SCOPED(problems_release) struct problems problems = { 0 };
@@ -77,7 +76,6 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 	    (schedule.planned || !recipe_is(recipe, "sync.order", "planned")))
 		json = cycle_json(&schedule.fixed, false,
 				  schedule.planned && !recipe_is(recipe, "sync.replan", "0"));
-	ds_schedule_release(&schedule);
 	free(params.radix.values);
 	return json;
 }
@@ -85,15 +83,14 @@ static struct json *ds_sync_json(const struct settings *recipe, const struct pla
 struct json *phases_json(const struct settings *recipe, const struct json *stored, int world)
 {
 	SCOPED(plan_release) struct plan plan = { 0 };
-	struct json *json = NULL;
 	bool planned;
 
 	if (world < 2 || world > RANKS_SHOWN)
 		return NULL;
 	planned = stored && plan_from_json(&plan, stored, IGNORE_ERROR) == 0;
 	if (recipe_is(recipe, "sync.strategy", "ds_sync"))
-		json = ds_sync_json(recipe, planned ? &plan : NULL, world);
-	else if (planned && plan.kind == PLAN_HIERARCHICAL)
-		json = cycle_json(&plan.schedule, true, false);
-	return json;
+		return ds_sync_json(recipe, planned ? &plan : NULL, world);
+	if (planned && plan.kind == PLAN_HIERARCHICAL)
+		return cycle_json(&plan.schedule, true, false);
+	return NULL;
 }

@@ -31,8 +31,7 @@ static void lines_clear(struct rank_lines *r)
 	for (size_t i = 0; i < r->count; i++)
 		json_free(r->lines[i]);
 	r->count = 0;
-	json_free(r->ranks);
-	r->ranks = NULL;
+	json_free(TAKE(r->ranks));
 }
 
 static size_t count_hosts(const struct json *hosts)
@@ -68,8 +67,7 @@ static void lines_take(struct rank_lines *r, const char *text, size_t length)
 		lines_start(r, line);
 	} else if (json_has_text(line, "kind", "times") && r->world &&
 		   json_size(json_get(line, "steps")) == r->world) {
-		r->lines = xgrow(r->lines, r->count, sizeof(struct json *));
-		r->lines[r->count++] = line;
+		ARRAY_APPEND(r->lines, r->count, line);
 	} else {
 		json_free(line);
 	}
@@ -130,8 +128,7 @@ static struct json *lines_json(struct rank_lines *r)
 	json_add(json, "bytes_sent", bytes);
 	if (r->count)
 		add_own(r, json);
-	json_add(json, "starts", r->starts);
-	r->starts = NULL;
+	json_add(json, "starts", TAKE(r->starts));
 	return json;
 }
 

@@ -179,7 +179,7 @@ static void reader_take_step(struct metrics_reader *reader, struct json *record)
 
 static void reader_take(struct metrics_reader *reader, struct json *record)
 {
-	const char *kind = record ? json_get_text(record, "kind") : NULL;
+	const char *kind = json_get_text(record, "kind");
 
 	if (kind)
 		reader->sent += json_get_real(record, "bytes_sent", 0);

@@ -1,10 +1,8 @@
 /* A simulation in the template of reports. */
 #include "cmd/simulate/page.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "cmd/cli/flags.h"
 #include "cmd/report/html.h"
 #include "cmd/report/template.h"
 #include "cmd/simulate/outcome.h"

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/cli/flags.h"
 #include "cmd/cli/network_flags.h"
 #include "cmd/simulate/scaling.h"
 #include "lib/base/buf.h"

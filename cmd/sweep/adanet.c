@@ -107,7 +107,7 @@ static int check_model(struct search *search, const struct model *model, struct 
 
 static int load_combination(struct job_load *load, const struct search *search, size_t i)
 {
-	struct sweep_run run = { 0 };
+	SCOPED(sweep_run_release) struct sweep_run run = { 0 };
 	struct train_flags own;
 	struct error err;
 	int status;
@@ -119,7 +119,6 @@ static int load_combination(struct job_load *load, const struct search *search, 
 	job_load_report(load);
 	if (status == EXIT_DONE && check_job(&load->job, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
-	sweep_run_release(&run);
 	return status;
 }
 
@@ -366,7 +365,7 @@ static void add_row(struct table *table, const struct json *iteration, const str
 	table_add(table, "%llu", json_get_count(iteration, "iteration", 0));
 	table_add(table, "%s", json_has_text(iteration, "chosen", name) ? "*" : "");
 	table_add(table, "%s", name);
-	for (size_t j = 0; weights && j < json_size(weights); j++)
+	for (size_t j = 0; j < json_size(weights); j++)
 		buf_addf(&text, "%s%.3f", j ? " " : "", json_number(json_at(weights, j), NAN));
 	table_add(table, weights ? "%.5g" : "-", json_get_real(candidate, "loss", NAN));
 	table_add(table, weights ? "%.5g" : "-", json_get_real(candidate, "objective", NAN));

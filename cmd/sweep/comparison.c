@@ -51,6 +51,7 @@ struct comparison {
 /* Adds the defaults that the recipe of an earlier version lacks. */
 static void complete_recipe(struct settings *out, const struct subject *run)
 {
+	SCOPED(job_load_release)
 	struct job_load load = { .trained = true, .recorded = true, .alone = true };
 	const struct job_flags none = { 0 };
 	bool valid = job_load(&load, run->recipe_path, &none) == 0;
@@ -62,7 +63,6 @@ static void complete_recipe(struct settings *out, const struct subject *run)
 		copy->place = copy->value_location =
 			(struct location){ 0 }; /* these borrow the path */
 	}
-	job_load_release(&load);
 }
 
 /* A number, with or without a unit; NAN: another text. */
@@ -401,9 +401,7 @@ static void print_json(const struct comparison *c)
 static void comparison_release(struct comparison *c)
 {
 	for (size_t i = 0; i < c->column_count; i++) {
-		for (size_t k = 0; k < c->count; k++)
-			free(c->columns[i].texts[k]);
-		free(c->columns[i].texts);
+		texts_free(c->columns[i].texts, c->count);
 		free(c->columns[i].values);
 	}
 	free(c->columns);
@@ -415,30 +413,26 @@ static void comparison_release(struct comparison *c)
 
 int comparison_print(const char *const *runs, size_t count, const struct comparison_format *format)
 {
+	SCOPED(comparison_release)
 	struct comparison c = { .runs = xcalloc(count, sizeof(*c.runs)),
 				.count = count,
 				.order = xcalloc(count, sizeof(*c.order)) };
-	int status = EXIT_DONE;
 	struct error err;
 
-	if (subjects_open(c.runs, runs, count, &err) < 0) {
-		status = output_failure(EXIT_USAGE, &err);
-	} else {
-		caveats_find(&c.caveats, c.runs, count);
-		find_differences(&c);
-		find_best(&c);
-		add_columns(&c);
-		if (comparison_sort(&c, format->sort, &err) < 0)
-			status = output_failure(EXIT_USAGE, &err);
-		else if (format->json)
-			print_json(&c);
-		else
-			print_table(&c, format->markdown);
-		if (status == EXIT_DONE)
-			log_best(&c);
-		if (status == EXIT_DONE && format->sweep && c.best < count)
-			next_commands_print(c.runs[c.best].run.facts, format->sweep);
-	}
-	comparison_release(&c);
-	return status;
+	if (subjects_open(c.runs, runs, count, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	caveats_find(&c.caveats, c.runs, count);
+	find_differences(&c);
+	find_best(&c);
+	add_columns(&c);
+	if (comparison_sort(&c, format->sort, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	if (format->json)
+		print_json(&c);
+	else
+		print_table(&c, format->markdown);
+	log_best(&c);
+	if (format->sweep && c.best < count)
+		next_commands_print(c.runs[c.best].run.facts, format->sweep);
+	return EXIT_DONE;
 }

@@ -10,6 +10,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
 #include "lib/config/recipe.h"
@@ -78,8 +79,7 @@ static float *compute_outputs(const struct frozen *frozen, size_t most)
 		const float *outputs;
 		size_t width;
 
-		batch.count = batch.total =
-			train->count - first < most ? train->count - first : most;
+		batch.count = batch.total = numbers_min(train->count - first, most);
 		for (size_t i = 0; i < batch.count; i++)
 			index[i] = (uint32_t)(first + i);
 		dataset_gather(train, index, &batch);
@@ -112,7 +112,7 @@ int member_load(struct member *member, const char *dir, const struct dataset *tr
 		struct error *err)
 {
 	struct frozen frozen = { .train = *train, .on_cpu = true, .copies = true };
-	struct finished run = { 0 };
+	SCOPED(finished_release) struct finished run = { 0 };
 	int status = finished_read(&run, dir, err);
 	size_t batch = job_part_batch(&run.job, run.job.params.batch);
 
@@ -123,12 +123,10 @@ int member_load(struct member *member, const char *dir, const struct dataset *tr
 		member->outputs = compute_outputs(&frozen, batch);
 		member->parameters = model_count(frozen.model);
 		member->depth = depth_of(frozen.model);
-		member->weight = frozen.weight;
-		frozen.weight = NULL;
+		member->weight = TAKE(frozen.weight);
 	}
 	frozen.train = (struct dataset){ 0 }; /* borrowed */
 	frozen_release(&frozen);
-	finished_release(&run);
 	return status;
 }
 
@@ -152,20 +150,20 @@ static int add_member(struct settings *to, const char *dir, size_t i, struct err
 	for (const struct job_section *s = job_sections; s->prefix; s++)
 		for (const struct opt *row = s->options; s->registry == &models && row->key;
 		     row++) {
-			char *key = xasprintf("model.%.*s", (int)strcspn(row->key, "."), row->key);
+			SCOPED_FREE char *key =
+				xasprintf("model.%.*s", (int)strcspn(row->key, "."), row->key);
 
 			settings_remove(&own, key);
-			free(key);
 		}
 	for (size_t k = 0; k < own.count; k++) {
 		const struct setting *entry = &own.entries[k];
 		bool inside = strncmp(entry->key, "model.", strlen("model.")) == 0;
-		char *key = inside ? xasprintf("model.members.%zu%s", i, strchr(entry->key, '.'))
-				   : xstrdup(entry->key);
+		SCOPED_FREE char *key =
+			inside ? xasprintf("model.members.%zu%s", i, strchr(entry->key, '.'))
+			       : xstrdup(entry->key);
 
 		if (inside || i == 0)
 			settings_copy(to, key, entry);
-		free(key);
 	}
 	return status;
 }
@@ -253,6 +251,7 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 {
 	SCOPED_FREE char *checkpoint = path_join(dir, CHECKPOINT);
 	SCOPED_FREE char *path = path_join(checkpoint, MODEL);
+	SCOPED(manifest_release)
 	struct manifest manifest = { .step = 1,
 				     .steps_per_epoch = first->manifest.steps_per_epoch,
 				     .samples = first->manifest.samples,
@@ -269,7 +268,6 @@ static int write_checkpoint(const char *dir, const struct model *model, const fl
 	    move_file(fresh, path, err) == 0 &&
 	    manifest_add(&manifest, checkpoint, MODEL, err) == 0)
 		status = manifest_write(&manifest, checkpoint, err);
-	manifest_release(&manifest);
 	remove(fresh);
 	return status;
 }
@@ -295,9 +293,9 @@ static int write_records(const char *dir, const char *first, const struct buf *r
 int ensemble_write(const char *dir, const struct member *members, const double *weights,
 		   size_t count, struct error *err)
 {
-	struct finished first = { 0 };
+	SCOPED(finished_release) struct finished first = { 0 };
 	SCOPED_BUF struct buf recipe = { 0 };
-	struct job job = { 0 };
+	SCOPED(job_release) struct job job = { 0 };
 	struct model *model = NULL;
 	int status = -1;
 
@@ -313,8 +311,6 @@ int ensemble_write(const char *dir, const struct member *members, const double *
 	if (status == 0)
 		status = write_records(dir, members[0].dir, &recipe, err);
 	model_free(model);
-	job_release(&job);
-	finished_release(&first);
 	return status;
 }
 
@@ -335,8 +331,8 @@ static int write_result(const char *dir, const struct json *scores, struct error
 
 int ensemble_evaluate(struct json *to, const char *dir, struct error *err)
 {
-	struct evaluation evaluation = { 0 };
-	struct finished run = { 0 };
+	SCOPED(evaluation_release) struct evaluation evaluation = { 0 };
+	SCOPED(finished_release) struct finished run = { 0 };
 	struct dataset test = { 0 };
 	int status = finished_read(&run, dir, err);
 	size_t samples;
@@ -353,7 +349,5 @@ int ensemble_evaluate(struct json *to, const char *dir, struct error *err)
 		evaluation_add_json(to, &evaluation, false);
 	if (status == 0)
 		status = write_result(dir, to, err);
-	evaluation_release(&evaluation);
-	finished_release(&run);
 	return status;
 }

@@ -2,7 +2,6 @@
 #include "cmd/sweep/parallel.h"
 
 #include <stdbool.h>
-#include <stdlib.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
@@ -47,7 +46,6 @@ static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 	char any[] = "1..65535";
 	struct queue_flags own = { .train = sweep_run_flags(run, flags) };
 	struct error err;
-	int status;
 
 	own.train.common.operands = operands;
 	own.train.common.operand_count = own.train.common.plain_count = ARRAY_SIZE(operands);
@@ -56,10 +54,8 @@ static int add(struct parallel *all, size_t i, const struct train_flags *flags)
 	    !needs_all_slots(operands[1], &own.train.job))
 		own.train.job.ranks = any;
 	if (sweep_run_prepare(run, &err) < 0)
-		status = output_failure(EXIT_FAILED, &err);
-	else
-		status = queue_add_run(&all->queue, &own, run->name, &all->jobs[i]);
-	return status;
+		return output_failure(EXIT_FAILED, &err);
+	return queue_add_run(&all->queue, &own, run->name, &all->jobs[i]);
 }
 
 /* Waits for all jobs, and logs the end of each. */
@@ -124,16 +120,13 @@ static void remove_all(struct parallel *all)
 
 int sweep_parallel(const struct sweep_run *runs, size_t count, const struct train_flags *flags)
 {
-	struct parallel all = { .runs = runs,
-				.jobs = xcalloc(count, sizeof(*all.jobs)),
-				.count = count };
+	SCOPED_FREE unsigned *jobs = xcalloc(count, sizeof(*jobs));
+	struct parallel all = { .runs = runs, .jobs = jobs, .count = count };
 	int status = EXIT_DONE;
 	struct error err;
 
-	if (job_queue_open(&all.queue, &err) < 0) {
-		free(all.jobs);
+	if (job_queue_open(&all.queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	}
 	for (size_t i = 0; i < count && status == EXIT_DONE; i++)
 		if (runs[i].state != SWEEP_DONE)
 			status = add(&all, i, flags);
@@ -145,6 +138,5 @@ int sweep_parallel(const struct sweep_run *runs, size_t count, const struct trai
 	if (stop_signal() || status != EXIT_DONE)
 		remove_all(&all);
 	job_queue_release(&all.queue);
-	free(all.jobs);
 	return stop_signal() ? 128 + stop_signal() : status;
 }

@@ -40,12 +40,11 @@ int sweep_open(struct sweep *sweep, const struct train_flags *flags)
 		if (status != EXIT_DONE)
 			return status;
 		for (size_t k = 0; k < i; k++)
-			if (strcmp(sweep->runs[k].dir, run->dir) == 0) {
-				log_error("two combinations have the same name '%s'; remove the "
-					  "duplicate value",
-					  run->name);
-				return EXIT_USAGE;
-			}
+			if (strcmp(sweep->runs[k].dir, run->dir) == 0)
+				return output_misuse(
+					"two combinations have the same name '%s'; remove the "
+					"duplicate value",
+					run->name);
 		i++;
 	}
 	return EXIT_DONE;
@@ -53,17 +52,15 @@ int sweep_open(struct sweep *sweep, const struct train_flags *flags)
 
 static void print_runs_json(const struct sweep *sweep)
 {
-	struct json *json = json_object_new(), *runs = json_array_new();
+	struct json *json = json_object_new(), *runs = json_add_array(json, "runs");
 
 	for (size_t i = 0; i < sweep->count; i++) {
-		struct json *run = json_object_new();
+		struct json *run = json_add_object(runs, NULL);
 
 		json_add_text(run, "name", sweep->runs[i].name);
 		json_add_text(run, "run_dir", sweep->runs[i].dir);
 		json_add_text(run, "state", state_names[sweep->runs[i].state]);
-		json_add(runs, NULL, run);
 	}
-	json_add(json, "runs", runs);
 	output_json(json);
 	json_free(json);
 }

@@ -121,7 +121,7 @@ static int check_same(const struct inputs *before, const struct inputs *now, con
 
 int sweep_run_check_recorded(const struct sweep_run *run, struct error *err)
 {
-	struct input_history history = { 0 };
+	SCOPED(input_history_release) struct input_history history = { 0 };
 	int status = input_history_read(&history, run->dir, UINT64_MAX, err);
 	const struct inputs *last = input_history_last(&history);
 
@@ -129,7 +129,6 @@ int sweep_run_check_recorded(const struct sweep_run *run, struct error *err)
 		status = check_same(&run->inputs, last, NULL, err);
 	else if (last)
 		status = check_same(last, &run->inputs, run->name, err);
-	input_history_release(&history);
 	return status;
 }
 
@@ -147,13 +146,12 @@ int sweep_run_check_current(const struct sweep_run *run, const struct train_flag
 	struct train_flags own = sweep_run_flags(run, flags);
 	SCOPED(job_load_release) struct job_load load = { .allocated = true };
 	SCOPED(inputs_release) struct inputs now = { 0 };
-	int status = 0;
 
 	/* The run itself reports a recipe or a file that has become unreadable. */
 	if (job_load(&load, flags->common.operands[0], &own.job) == 0 &&
 	    job_record_collect(&now, &load, IGNORE_ERROR) == 0)
-		status = check_same(&run->inputs, &now, NULL, err);
-	return status;
+		return check_same(&run->inputs, &now, NULL, err);
+	return 0;
 }
 
 static int check_earlier(const struct sweep_run *run, const struct train_flags *flags,
@@ -197,21 +195,19 @@ void sweep_run_assign(struct sweep_run *run, const struct settings *grid, size_t
 {
 	run->name = grid_name(grid, i);
 	for (size_t k = 0; k < grid->count; k++) {
-		char *assignment = xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
+		SCOPED_FREE char *assignment =
+			xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
 
 		opt_texts_add(&run->set, assignment);
-		free(assignment);
 	}
 }
 
 bool sweep_run_is_done(const struct sweep_run *run)
 {
-	struct run found = { 0 };
-	bool done = run_find(&found, run->dir, &(struct error){ "" }) == 0 &&
-		    strcmp(run_state(&found), "done") == 0;
+	SCOPED(run_release) struct run found = { 0 };
 
-	run_release(&found);
-	return done;
+	return run_find(&found, run->dir, IGNORE_ERROR) == 0 &&
+	       strcmp(run_state(&found), "done") == 0;
 }
 
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,

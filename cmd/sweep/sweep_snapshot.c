@@ -39,7 +39,7 @@ static int write_packed(const struct sweep_run *run, struct error *err)
 
 static int check_packed(const struct sweep_run *run, struct error *err)
 {
-	struct code_snapshot code = { 0 };
+	SCOPED(code_snapshot_release) struct code_snapshot code = { 0 };
 	SCOPED_BUF struct buf names = { 0 };
 	int status = code_snapshot_unpack(&code, run->snapshot, err);
 
@@ -48,7 +48,6 @@ static int check_packed(const struct sweep_run *run, struct error *err)
 			 "changes to %s; add --allow-changes to use them in the remaining runs, or "
 			 "choose another --run-dir",
 			 buf_text(&names));
-	code_snapshot_release(&code);
 	return status;
 }
 

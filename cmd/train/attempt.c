@@ -56,12 +56,11 @@ static const struct json *list_owners(struct train *train)
 			SCOPED_FREE char *name = host->slots == 1
 							 ? xstrdup(host->name)
 							 : xasprintf("%s/%zu", host->name, slot);
-			struct json *owner = json_object_new();
+			struct json *owner = json_add_object(owners, name);
 
 			json_add_count(owner, "ranks", 1);
 			if (known && host->slots == 1)
 				json_copy_member(owner, known, "train");
-			json_add(owners, name, owner);
 		}
 	}
 	json_free(train->owners);
@@ -98,7 +97,6 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		.start_step = step,
 		.elapsed_s = train->restore.elapsed_s
 	};
-	struct progress *progress = NULL;
 
 	if (job_method(&train->load->job)->joins_tables)
 		env.census = NULL; /* the hosts have no scores of their own */
@@ -109,11 +107,10 @@ static struct progress *open_progress(struct train *train, uint64_t step, struct
 		env.best = train->restore.best;
 	metrics_close(train->metrics, NULL); /* an earlier attempt's */
 	env.metrics = train->metrics = metrics_open(&params->metrics, &metrics, err);
-	if (env.metrics) {
-		train->plan.planner->watch(train, &env);
-		progress = progress_open(&env);
-	}
-	return progress;
+	if (!env.metrics)
+		return NULL;
+	train->plan.planner->watch(train, &env);
+	return progress_open(&env);
 }
 
 /* The paths of a recipe may resolve differently on the host that has adopted it. */
@@ -319,8 +316,7 @@ static int outlined(void *arg, const char *outline, struct buf *answer, struct e
 	status = job_load_check_outline(load, err);
 	if (status == 0 && attempt->train->plan.pending)
 		status = complete_plan(attempt, answer, err);
-	free(load->outline);
-	load->outline = NULL;
+	free(TAKE(load->outline));
 	return status;
 }
 

@@ -24,11 +24,10 @@ struct json *change_json(const struct change *change)
 	json_add_count(json, "step", change->step);
 	json_add_count(json, "ranks", hosts_slots(change->hosts));
 	for (size_t i = 0; i < change->hosts->count; i++) {
-		struct json *host = json_object_new();
+		struct json *host = json_add_object(hosts, NULL);
 
 		json_add_text(host, "host", change->hosts->entries[i].name);
 		json_add_count(host, "ranks", change->hosts->entries[i].slots);
-		json_add(hosts, NULL, host);
 	}
 	json_add(json, "hosts", hosts);
 	json_add_real(json, "time", clock_wall());
@@ -63,24 +62,20 @@ void changes_print(const struct json *facts)
 	const struct json *members = json_get(facts, "members");
 	struct table table = { .align = "rrlrrl" };
 
-	if (!members || json_size(members) < 2)
+	if (json_size(members) < 2)
 		return;
 	table_head(&table, (const char *const[]){ "after step", "ranks", "hosts", "pause",
 						  "repeated", "reason", NULL });
 	for (size_t i = 0; i < json_size(members); i++) {
 		const struct json *change = json_at(members, i);
 		const char *why = json_get_text(change, "why");
-		double pause_s = json_get_real(change, "pause_s", NAN);
 		SCOPED_BUF struct buf hosts = { 0 };
 
 		show_hosts(&hosts, json_get(change, "hosts"));
 		table_add(&table, "%llu", json_get_count(change, "step", 0));
 		table_add(&table, "%llu", json_get_count(change, "ranks", 0));
 		table_add(&table, "%s", buf_text(&hosts));
-		if (isnan(pause_s))
-			table_add(&table, "-");
-		else
-			table_add(&table, "%.1f s", pause_s);
+		output_add_real(&table, json_get_real(change, "pause_s", NAN), 1, " s");
 		if (json_get(facts, "command"))
 			table_add(&table, "-");
 		else

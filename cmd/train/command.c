@@ -2,7 +2,6 @@
 #include "cmd/train/command.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/train_flags.h"

@@ -45,7 +45,7 @@ static void forward_signals(void)
 	struct sigaction action = { .sa_handler = forward_signal, .sa_flags = SA_RESTART };
 
 	sigemptyset(&action.sa_mask);
-	for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++)
+	for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
 		sigaction(signals[i], &action, NULL);
 	signal(SIGHUP, SIG_IGN);
 }
@@ -98,18 +98,14 @@ static bool logind_kills(const char *user)
 	bool answered = child_run(argv, LOGIND_S, &answer, IGNORE_ERROR) == 0;
 	char *rest;
 	const char *excluded, *only;
-	bool kills;
 
 	buf_add(&answer, "", 0);
 	rest = answered ? answer.data : NULL;
 	excluded = strsep(&rest, "\n");
 	only = strsep(&rest, "\n");
 	if (!rest || strstr(excluded, quoted) || (!strchr(excluded, '"') && !strcmp(user, "root")))
-		kills = false;
-	else
-		kills = strchr(only, '"') ? strstr(only, quoted) != NULL
-					  : !strcmp(rest, "b true\n");
-	return kills;
+		return false;
+	return strchr(only, '"') ? strstr(only, quoted) != NULL : !strcmp(rest, "b true\n");
 }
 
 /* Lingering protects a process only after it has left the scope of the login session. */

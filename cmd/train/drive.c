@@ -404,7 +404,6 @@ int train_launch(struct train *train)
 	if (drive.attempt.programs.began > 0)
 		train->saved_step = 1;
 	attempt_release(&drive.attempt);
-	outputs_free(train->outputs);
-	train->outputs = NULL;
+	outputs_free(TAKE(train->outputs));
 	return status;
 }

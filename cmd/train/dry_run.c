@@ -3,7 +3,6 @@
 
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "cmd/cli/output.h"
@@ -140,12 +139,11 @@ static void dry_run_print_json(const struct train *train)
 		rank += train->hosts.entries[i].slots;
 	}
 	for (size_t i = 0; i < train->files.count && hosts_remote(&train->hosts); i++) {
-		struct json *file = json_object_new();
+		struct json *file = json_add_object(files, NULL);
 
 		json_add_text(file, "path", shown_path(&train->files, i));
 		json_add_text(file, "sha256", train->files.entries[i].digest);
 		json_add_count(file, "bytes", train->files.entries[i].bytes);
-		json_add(files, NULL, file);
 	}
 	json_add_text(result, "result", "dry run");
 	json_add_count(result, "world", rank);

@@ -462,15 +462,12 @@ static void choose_start(struct elastic *elastic, bool inherits)
 {
 	struct train *train = elastic->train;
 	struct views_run run = run_state_of(train);
-	struct error none;
 
 	manifest_release(&train->restore);
-	train->restore = (struct manifest){ 0 };
-	free(train->restore_dir);
-	train->restore_dir = NULL;
+	free(TAKE(train->restore_dir));
 	if (views_inherit(&elastic->views, &run, inherits ? &train->hosts : NULL, &train->restore))
 		return;
-	train_find_checkpoint(train, &none);
+	train_find_checkpoint(train, IGNORE_ERROR);
 	if (train->restore.step == elastic->first_step)
 		train->restore.best = elastic->first_best;
 }

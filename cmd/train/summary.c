@@ -3,8 +3,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cmd/cli/left_out.h"
@@ -35,14 +33,6 @@
 #include "lib/system/log.h"
 
 enum { MOST_ROWS = 100 };
-
-static void add_percent(struct table *table, double part)
-{
-	if (isnan(part))
-		table_add(table, "-");
-	else
-		table_add(table, "%.2f %%", 100 * part);
-}
 
 static void add_loss(struct table *table, const struct json *eval, const char *key)
 {
@@ -119,7 +109,8 @@ static void print_per_host(const struct json *result)
 		table_add(&table, "%llu", json_get_count(host, "samples", 0));
 		add_loss(&table, host, "loss");
 		if (classifies)
-			add_percent(&table, json_get_real(host, "accuracy", NAN));
+			output_add_real(&table, 100 * json_get_real(host, "accuracy", NAN), 2,
+					" %");
 	}
 	output_table(&table);
 	printf("\n");
@@ -145,15 +136,11 @@ static void print_plan(struct table *table, const struct json *result)
 	const struct json *plan = json_get(result, "plan");
 	double measured = json_get_real(plan, "mean_s", json_get_real(plan, "measured_s", NAN));
 	double predicted = json_get_real(plan, "predicted_s", NAN);
-	const char *name;
-	SCOPED_FREE char *label = NULL;
+	SCOPED_FREE char *label = plan_label(json_get_text_or(plan, "name", "unknown"));
 
 	if (!plan)
 		return;
-	name = json_get_text(plan, "name");
-	table_add(table, "plan");
-	label = plan_label(name ? name : "unknown");
-	table_add(table, "%s", label);
+	table_add_pair(table, "plan", "%s", label);
 	table_add(table, json_get(result, "command") ? "communication" : "step");
 	if (isnan(predicted) && isnan(measured))
 		table_add(table, "not predicted");
@@ -215,9 +202,8 @@ static void print_left_out(struct table *table, const struct json *result, const
 {
 	SCOPED_FREE char *rows = left_out_describe(json_get(result, key));
 
-	if (!rows)
-		return;
-	table_add_pair(table, key, "%s (%s)", rows, reason);
+	if (rows)
+		table_add_pair(table, key, "%s (%s)", rows, reason);
 }
 
 static void print_model_file(struct table *table, const struct json *result,
@@ -238,13 +224,10 @@ void summary_add_steps(struct table *table, const struct json *facts)
 		table_add_pair(table, "model", "%llu parameters%s%s",
 			       json_get_count(facts, "parameters", 0), device ? ", on " : "",
 			       device ? device : "");
-	if (step) {
-		table_add(table, "steps");
-		if (steps > step)
-			table_add(table, "%llu of %llu", step, steps);
-		else
-			table_add(table, "%llu", step);
-	}
+	if (step && steps > step)
+		table_add_pair(table, "steps", "%llu of %llu", step, steps);
+	else if (step)
+		table_add_pair(table, "steps", "%llu", step);
 	if (!isnan(loss))
 		table_add_pair(table, "last loss", "%s", units_show_loss(loss).text);
 	if (json_get_real(facts, "step_s", 0) > 0)
@@ -416,16 +399,11 @@ static struct json *plan_result(const struct summary *summary, const struct prog
 	return json;
 }
 
-static const char *end_name(enum supervise_end end)
-{
-	static const char *const names[] = { [SUPERVISE_DONE] = "done",
-					     [SUPERVISE_STOPPED] = "stopped",
-					     [SUPERVISE_ABORTED] = "aborted",
-					     [SUPERVISE_FAILED] = "failed",
-					     [SUPERVISE_LOST] = "lost" };
-
-	return names[end];
-}
+static const char *const end_names[] = { [SUPERVISE_DONE] = "done",
+					 [SUPERVISE_STOPPED] = "stopped",
+					 [SUPERVISE_ABORTED] = "aborted",
+					 [SUPERVISE_FAILED] = "failed",
+					 [SUPERVISE_LOST] = "lost" };
 
 static struct json *evaluations(const struct progress_totals *totals)
 {
@@ -467,11 +445,10 @@ static void add_classes(struct json *json, const struct progress_totals *totals)
 	json_copy_member(json, totals->model, "majority_accuracy");
 	if (!totals->classes)
 		return;
-	means = json_object_new();
+	means = json_add_object(json, "class_means");
 	json_copy_member(means, totals->model, "precision");
 	json_copy_member(means, totals->model, "recall");
 	json_copy_member(means, totals->model, "f1");
-	json_add(json, "class_means", means);
 	json_add(json, "classes", json_clone(totals->classes));
 }
 
@@ -481,8 +458,8 @@ struct json *summary_json(const struct summary *summary)
 	struct json *json = json_object_new();
 
 	json_add_text(json, "kind", "result");
-	json_add_text(json, "result", end_name(summary->end));
-	json_add_text(json, "state", end_name(summary->end));
+	json_add_text(json, "result", end_names[summary->end]);
+	json_add_text(json, "state", end_names[summary->end]);
 	json_add_count(json, "exit_status", (uint64_t)summary->exit_status);
 	if (summary->end > SUPERVISE_STOPPED)
 		json_add_text(json, "error", summary->why->text);
@@ -515,7 +492,7 @@ struct json *summary_json(const struct summary *summary)
 
 bool summary_is_done(const struct json *result)
 {
-	return json_has_text(result, "state", end_name(SUPERVISE_DONE));
+	return json_has_text(result, "state", end_names[SUPERVISE_DONE]);
 }
 
 struct json *summary_of_complete(const struct summary *summary, bool *is_stored)

@@ -39,7 +39,7 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 	SCOPED_JSON struct json *json = run_file_json(run_dir, name);
 
 	*out = (struct terms){ 0 };
-	if (json && json_get_text(json, "ranks")) {
+	if (json_get_text(json, "ranks")) {
 		const char *notify = json_get_text(json, "notify");
 		const char *alert = json_get_text(json, "alert");
 

@@ -98,13 +98,11 @@ void train_find_checkpoint(struct train *train, struct error *why)
 
 void train_continue(struct train *train)
 {
-	struct error none;
-
 	if (train->saved_step == train->restore.step)
 		return;
 	manifest_release(&train->restore);
 	free(train->restore_dir);
-	train_find_checkpoint(train, &none);
+	train_find_checkpoint(train, IGNORE_ERROR);
 }
 
 double train_link_patience(const struct train *train)
@@ -165,9 +163,8 @@ void train_open(struct train *train)
 void train_serve(struct train *train)
 {
 	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
-	struct error ignored;
 
-	backlog_retry(&ignored);
+	backlog_retry(IGNORE_ERROR);
 	control_server_polls(train->server, polls);
 	polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = stop_fd(), .events = POLLIN };
 	if (poll(polls, CONTROL_SERVER_POLLS + 1, WAIT_MS) > 0)
@@ -210,10 +207,8 @@ void train_close(struct train *train, struct json *result)
 	await_backlog(train);
 	if (!run_file_exists(train->rundir.path, RUNDIR_RESULT)) /* another disk may have space */
 		runs_enter(train->rundir.path, result, IGNORE_ERROR);
-	metrics_close(train->metrics, result);
-	train->metrics = NULL;
-	control_server_close(train->server, result);
-	train->server = NULL;
+	metrics_close(TAKE(train->metrics), result);
+	control_server_close(TAKE(train->server), result);
 	train->result = result;
 }
 

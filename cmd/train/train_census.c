@@ -169,13 +169,11 @@ static int match_rows(struct agents *agents, struct train *train, struct error *
 static int agree_on_schema(struct agents *agents, struct train *train, struct error *err)
 {
 	const struct part *data = &train->load->job.data;
-	SCOPED_JSON struct json *summaries = NULL;
+	SCOPED_JSON struct json *summaries = json_object_new();
 	struct json *schema;
-	int status;
 
 	if (ask_all(agents, train, NULL, err) < 0)
 		return -1;
-	summaries = json_object_new();
 	for (size_t i = 0; i < agents->hosts->count; i++) {
 		const struct json *summary = json_get(agents->messages[i], "summary");
 
@@ -184,11 +182,11 @@ static int agree_on_schema(struct agents *agents, struct train *train, struct er
 		warn_withheld(agents->hosts->entries[i].name, summary);
 	}
 	if (job_method(&train->load->job)->joins_tables)
-		status = train_match_columns(train->load->census, data, summaries, err);
-	else if ((status = PART_AS(data, struct data_format)
-				   ->agree(data->params, summaries, &schema, err)) == 0)
-		json_add(train->load->census, "schema", schema);
-	return status;
+		return train_match_columns(train->load->census, data, summaries, err);
+	if (PART_AS(data, struct data_format)->agree(data->params, summaries, &schema, err) < 0)
+		return -1;
+	json_add(train->load->census, "schema", schema);
+	return 0;
 }
 
 /* Returns the path of the first file that differs between two entries of a host, or NULL. */

@@ -153,7 +153,7 @@ void train_directory_add_json(const struct train *train, struct json *to)
 		json_add(to, "inputs", inputs_json(train->files.inputs));
 	if (train->files.listed_count == 0)
 		return;
-	files = json_array_new();
+	files = json_add_array(to, "directory_files");
 	for (size_t i = 0; i < train->files.listed_count; i++) {
 		const struct listed_file *listed = &train->files.listed[i];
 		struct json *file = json_add_object(files, NULL);
@@ -163,5 +163,4 @@ void train_directory_add_json(const struct train *train, struct json *to)
 		if (listed->secrecy != SECRECY_NONE)
 			json_add_text(file, "note", secrecy_describe(listed->secrecy));
 	}
-	json_add(to, "directory_files", files);
 }

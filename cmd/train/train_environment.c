@@ -32,7 +32,7 @@ static const char *own_interpreter(const struct job *job)
 	const char *program = words->count ? words->values[0] : "", *slash = strrchr(program, '/');
 
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++)
-		if (strcmp(slash ? slash + 1 : program, managers[i]) == 0)
+		if (strcmp(path_base(program), managers[i]) == 0)
 			return program;
 	return slash && strncmp(slash + 1, "python", 6) == 0 ? program : NULL;
 }
@@ -42,18 +42,14 @@ static char *find_file(const struct job_load *load, const char *directory)
 {
 	const struct setting *setting = settings_find(&load->resolved, "environment");
 	SCOPED_FREE char *name = path_expand(load->job.params.environment);
-	char *path = NULL;
-	char *places[] = { name[0] == '/' ? xstrdup(name) : path_join(directory, name),
-			   xstrdup(name), path_sibling(setting->value_location.file, name) };
+	SCOPED_FREE char *inside = name[0] == '/' ? xstrdup(name) : path_join(directory, name);
+	SCOPED_FREE char *nearby = path_sibling(setting->value_location.file, name);
+	const char *const places[] = { inside, name, nearby };
 
 	for (size_t i = 0; i < ARRAY_SIZE(places); i++)
-		if (!path && file_exists(places[i]))
-			path = path_absolute(places[i]);
-	if (!path)
-		path = xstrdup(places[0]);
-	for (size_t i = 0; i < ARRAY_SIZE(places); i++)
-		free(places[i]);
-	return path;
+		if (file_exists(places[i]))
+			return path_absolute(places[i]);
+	return TAKE(inside);
 }
 
 /* Completes a query from the recipe and the hosts, and resolves it. */
@@ -180,8 +176,7 @@ void train_environment_add_json(const struct train *train, struct json *to)
 
 	if (!record)
 		return;
-	json = json_object_new();
+	json = json_add_object(to, "environment");
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
 		json_copy_member(json, record, keys[i]);
-	json_add(to, "environment", json);
 }

@@ -1,12 +1,12 @@
 /* The files that the workers of a run need, and their record in the run directory. */
 #include "cmd/train/train_files.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/train.h"
+#include "cmd/train/train_census.h"
 #include "cmd/train/train_directory.h"
 #include "cmd/train/train_environment.h"
 #include "cmd/train/train_inputs.h"
@@ -76,13 +76,12 @@ static int store_template(const struct train *train, struct error *err)
 	const char *path = chat_template_path(&train->load->job.data);
 	SCOPED_FREE char *copy = rundir_file(&train->rundir, RUNDIR_TEMPLATE);
 	SCOPED_BUF struct buf text = { 0 }, stored = { 0 };
-	struct error absent;
 
 	if (!path)
 		return 0;
 	if (file_read(&text, path, SIZE_MAX / 2, err) < 0)
 		return -1;
-	if (file_read(&stored, copy, SIZE_MAX / 2, &absent) == 0 &&
+	if (file_read(&stored, copy, SIZE_MAX / 2, IGNORE_ERROR) == 0 &&
 	    strcmp(buf_text(&stored), buf_text(&text)) == 0)
 		return 0;
 	return file_write(copy, buf_text(&text), text.length, err);
@@ -119,7 +118,7 @@ int train_record(struct train *train, struct error *err)
 	    rundir_record(&train->rundir, &recipe, &hosts, err) == 0 &&
 	    train_snapshot_record(train, err) == 0 &&
 	    environment_save(&train->files.environment, train->rundir.path, err) == 0 &&
-	    train_inputs_record(train, err) == 0)
+	    train_inputs_record(train, err) == 0 && train_census_record(train, err) == 0)
 		return 0;
 	if (!train->begun)
 		return -1;
@@ -131,6 +130,8 @@ void train_files_release(struct train *train)
 {
 	provision_files_release(&train->files);
 	program_inputs_release(&train->program_inputs);
-	train_inputs_release(train);
+	inputs_release(&train->inputs);
+	input_history_release(&train->history);
+	json_free(train->census);
 	json_free(train->owners);
 }

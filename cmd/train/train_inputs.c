@@ -201,7 +201,7 @@ int train_inputs_resume(struct train *train, struct error *err)
 
 /* An elastic run may start after its newest checkpoint, with adopted workers, and may later fall
  * back to that checkpoint. */
-static int record_history(struct train *train, struct error *err)
+int train_inputs_record(struct train *train, struct error *err)
 {
 	struct input_history *history = &train->history;
 	uint64_t step = train->restore.step;
@@ -222,11 +222,6 @@ static int record_history(struct train *train, struct error *err)
 	return input_history_write(&train->history, train->rundir.path, err);
 }
 
-int train_inputs_record(struct train *train, struct error *err)
-{
-	return record_history(train, err) < 0 ? -1 : train_census_record(train, err);
-}
-
 void train_inputs_add_result(const struct train *train, struct json *result)
 {
 	struct error why;
@@ -237,16 +232,9 @@ void train_inputs_add_result(const struct train *train, struct json *result)
 	json_copy_member(result, train->load->census, "dropped");
 }
 
-void train_inputs_release(struct train *train)
-{
-	inputs_release(&train->inputs);
-	input_history_release(&train->history);
-	json_free(train->census);
-}
-
 void train_inputs_warn(struct train *train, bool failed)
 {
-	struct inputs now = { 0 };
+	SCOPED(inputs_release) struct inputs now = { 0 };
 	struct error why;
 
 	if (!failed && input_history_overlaps(&train->history, &train->inputs, &why))
@@ -254,7 +242,6 @@ void train_inputs_warn(struct train *train, bool failed)
 	if (failed && job_record_collect(&now, train->load, &why) == 0 &&
 	    inputs_edited(&train->inputs, &now, "data", &why))
 		log_warn("%s since the run started", why.text);
-	inputs_release(&now);
 }
 
 bool train_inputs_are_small(const struct train *train)

@@ -17,11 +17,10 @@ struct train;
 int train_inputs_resume(struct train *train, struct error *err);
 /* True if the input files can be parsed without delaying the start. */
 bool train_inputs_are_small(const struct train *train);
-/* Adds train->inputs to the history in the run directory, and writes the census, if any. */
+/* Adds train->inputs to the history in the run directory. */
 int train_inputs_record(struct train *train, struct error *err);
 /* Adds the caveats about the data to the result of the run. */
 void train_inputs_add_result(const struct train *train, struct json *result);
-void train_inputs_release(struct train *train);
 /* Warns about test samples that may have been trained on. For a failed run, also reports changed
  * data files, because a worker crashes if a file that it has mapped is truncated. */
 void train_inputs_warn(struct train *train, bool failed);

@@ -2,8 +2,6 @@
 #include "cmd/train/train_layout.h"
 
 #include <math.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cmd/cli/layout_text.h"
 #include "cmd/planning/mesh_layout.h"
@@ -57,9 +55,8 @@ static int *list_hosts(struct links *out, const struct train *train, const struc
 	int *host_of = network_group(&used, &ranks);
 	const char *const *names = (const char *const *)used.values;
 	size_t count = used.count;
-	struct error unknown;
 
-	if (links_select(out, known, names, count, &unknown) < 0)
+	if (links_select(out, known, names, count, IGNORE_ERROR) < 0)
 		links_init(out, names, count);
 	for (size_t h = 0; h < count; h++) {
 		size_t same = links_find(known, names[h]);
@@ -83,7 +80,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 			     const struct links *known, bool decides, struct error *err)
 {
 	const struct job *job = &train->load->job;
-	struct fault_params faults = train_subset_faults(&train->subset);
+	SCOPED(fault_release) struct fault_params faults = train_subset_faults(&train->subset);
 	SCOPED(links_release) struct links links = { 0 };
 	SCOPED_FREE int *host_of = list_hosts(&links, train, hosts, known);
 	struct mesh_request request = { .load = train->load,
@@ -106,7 +103,6 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 		request.ranks_here = job->params.emulate ? request.world : hosts->entries[0].slots;
 	layout = mesh_layout_plan(&request, err);
 	job_mesh_apply(train->load, train->layout.record);
-	fault_release(&faults);
 	return layout;
 }
 
@@ -196,12 +192,9 @@ bool train_layout_restore(struct train *train, const struct json *plan)
 
 struct json *train_layout_saved(const struct train *train)
 {
-	struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
+	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
 
-	if (json_get(json, "layout"))
-		return json;
-	json_free(json);
-	return NULL;
+	return json_get(json, "layout") ? TAKE(json) : NULL;
 }
 
 int train_layout_world(const struct train *train)

@@ -1,7 +1,6 @@
 /* Matches the rows and joins the schemas of hosts that hold different columns. */
 #include "cmd/train/train_match.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -170,8 +169,7 @@ static void match_host(struct host_rows *out, const struct json *reply, const ch
 				  rows - exact->common, rows, split);
 	if (dropped)
 		host_warnings_add(out->warnings, out->host,
-				  "%zu of the %zu matched rows of data.%s lack%s a value or "
-				  "label; "
+				  "%zu of the %zu matched rows of data.%s lack%s a value or label; "
 				  "leaving %s out on all hosts",
 				  dropped, exact->common, split, dropped == 1 ? "s" : "",
 				  dropped == 1 ? "it" : "them");
@@ -212,17 +210,16 @@ static int match_split(struct host_rows *out, const struct hosts *hosts,
 int train_match_rows(struct json *census, const struct hosts *hosts, struct json *const *replies,
 		     struct error *err)
 {
-	struct json *matched, *unmatched, *dropped;
+	struct json *matched = json_add_object(census, "matched");
+	struct json *unmatched = json_add_object(census, "unmatched");
+	struct json *dropped = json_add_object(census, "dropped");
 	SCOPED_FREE struct host_rows *rows = xcalloc(hosts->count, sizeof(*rows));
 	struct host_warnings warnings = { 0 };
 
-	json_add(census, "matched", matched = json_object_new());
-	json_add(census, "unmatched", unmatched = json_object_new());
-	json_add(census, "dropped", dropped = json_object_new());
 	for (size_t i = 0; i < hosts->count; i++) {
-		json_add(matched, hosts->entries[i].name, rows[i].matched = json_object_new());
-		json_add(unmatched, hosts->entries[i].name, rows[i].unmatched = json_object_new());
-		json_add(dropped, hosts->entries[i].name, rows[i].dropped = json_object_new());
+		rows[i].matched = json_add_object(matched, hosts->entries[i].name);
+		rows[i].unmatched = json_add_object(unmatched, hosts->entries[i].name);
+		rows[i].dropped = json_add_object(dropped, hosts->entries[i].name);
 		rows[i].warnings = &warnings;
 		rows[i].host = hosts->entries[i].name;
 	}

@@ -7,6 +7,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/train.h"
 #include "cmd/train/train_inputs.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/system/limit.h"
@@ -126,7 +127,7 @@ static bool describe_data(struct model_env *out, const struct train *train)
 {
 	const struct job *job = &train->load->job;
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
-	struct dataset data = { 0 };
+	SCOPED(dataset_release) struct dataset data = { 0 };
 	struct error ignored; /* training reports it */
 	int status = -1;
 
@@ -138,7 +139,6 @@ static bool describe_data(struct model_env *out, const struct train *train)
 		status = dataset_describe(&job->data, job->params.seed, &data, &ignored);
 	if (status == 0)
 		*out = job_model_env(job, &data);
-	dataset_release(&data);
 	return status == 0;
 }
 

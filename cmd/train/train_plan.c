@@ -81,7 +81,7 @@ static void choose_scheme(struct train *train)
 {
 	struct network_env env = train_network(train);
 	const struct links *planned = &train->plan.rank_plan.links; /* they may be measured */
-	struct rank_plan network = { 0 };
+	SCOPED(rank_plan_release) struct rank_plan network = { 0 };
 	struct error ignored; /* without links, there is no comparison */
 	double age_s;
 
@@ -97,14 +97,13 @@ static void choose_scheme(struct train *train)
 		.world = network.world,
 		.ranks_here = 1,
 		.small_data = train_inputs_are_small(train) });
-	rank_plan_release(&network);
 }
 
 /* Plans the exchange of `model` among the replicas, and takes ownership of it. */
 static int choose_for_model(struct train *train, struct model *model)
 {
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
-	struct fault_params faults = train_subset_faults(&train->subset);
+	SCOPED(fault_release) struct fault_params faults = train_subset_faults(&train->subset);
 	struct workload_env env = { .load = train->load,
 				    .links = &rank_plan->links,
 				    .host_of = rank_plan->host_of,
@@ -119,7 +118,6 @@ static int choose_for_model(struct train *train, struct model *model)
 	status = planning_choose(&train->plan.result, &rank_plan->plan, &workload);
 	if (rank_plan->plan.schedule.phases)
 		rank_plan->world = env.world;
-	fault_release(&faults);
 	return status;
 }
 
@@ -213,19 +211,11 @@ static int restore_links(struct train *train, struct error *err)
 	return status;
 }
 
-static char *saved_reason(const struct plan *plan)
-{
-	struct buf text = { 0 };
-
-	plan_label_add(&text, plan->name);
-	buf_addf(&text, " (saved plan)");
-	return buf_take(&text);
-}
-
 static int take_plan(struct train *train, const struct json *json, struct error *err)
 {
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	size_t world = (size_t)train_layout_world(train);
+	SCOPED_FREE char *label = NULL;
 
 	if (plan_from_json(&rank_plan->plan, json, err) < 0)
 		return error_prefix(err, "%s/%s", train->rundir.path, RUNDIR_PLAN);
@@ -240,12 +230,13 @@ static int take_plan(struct train *train, const struct json *json, struct error 
 	train_layout_replicas(train);
 	rank_plan->world = (int)world;
 	train->plan.result.count = (size_t)json_get_real(json, "parameters", 0);
+	label = plan_label(rank_plan->plan.name);
 	if (!planning_predicts(&rank_plan->plan, &train->load->job))
 		train->plan.result.why =
 			xasprintf("reusing only the saved rank order, because sync.strategy is %s",
 				  train->load->job.sync.entry->name);
 	else
-		train->plan.result.why = saved_reason(&rank_plan->plan);
+		train->plan.result.why = xasprintf("%s (saved plan)", label);
 	return 0;
 }
 
@@ -284,7 +275,6 @@ static bool replans(const struct train *train)
 static int fixed_restore(struct train *train, struct error *err)
 {
 	SCOPED_JSON struct json *json = NULL;
-	const char *kind;
 
 	if (train->elastic) /* it plans for the hosts that are there */
 		return 0;
@@ -299,12 +289,11 @@ static int fixed_restore(struct train *train, struct error *err)
 	json = read_saved(train, RUNDIR_PLAN, err);
 	if (!json)
 		return -1;
-	kind = json_get_text(json, "kind");
-	if (kind && strcmp(kind, TRAIN_PLAN_AUTO) == 0) { /* the strategy is now a named one */
+	if (json_has_text(json, "kind", TRAIN_PLAN_AUTO)) { /* the strategy is now a named one */
 		train->plan.restored = false;
 		return fixed_prepare(train, err);
 	}
-	if (!kind || strcmp(kind, PLANNING_NONE) != 0)
+	if (!json_has_text(json, "kind", PLANNING_NONE))
 		return take_plan(train, json, err);
 	train->plan.result.why = xstrdup("none (saved plan)");
 	return 0;
@@ -401,7 +390,7 @@ void train_plan_record_network(const struct train *train)
 {
 	struct network_env env = train_network(train);
 	SCOPED_FREE int *host_of = NULL;
-	struct links links;
+	SCOPED(links_release) struct links links = { 0 };
 	struct error err;
 
 	if (!env.job->params.emulate || train->plan.rank_plan.world ||
@@ -410,7 +399,6 @@ void train_plan_record_network(const struct train *train)
 		return;
 	if (train_plan_write_links(train, &links, &err) < 0)
 		log_warn("%s", err.text);
-	links_release(&links);
 }
 
 static int write_files(const struct train *train, struct error *err)

@@ -102,8 +102,7 @@ static int take_links(struct train *train, struct probe_launch *probe, enum meas
 	}
 	if (store_links(train, report->has_links ? &report->links : NULL, what, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	train->load->outline = report->outline;
-	report->outline = NULL;
+	train->load->outline = TAKE(report->outline);
 	if (end != SUPERVISE_DONE)
 		log_warn("measuring the links failed: %s; continuing with the results so far",
 			 why->text);

@@ -50,12 +50,10 @@ bool train_detach(const struct train_flags *flags, int *status)
 	if (!flags->detach || flags->dry_run)
 		return false;
 	left = detach_fork(status, &run_dir, &err);
-	if (left < 0) {
-		log_error("%s", err.text);
-		*status = EXIT_FAILED;
-	} else if (left > 0 && run_dir) {
+	if (left < 0)
+		*status = output_failure(EXIT_FAILED, &err);
+	else if (left > 0 && run_dir)
 		print_detached(flags, run_dir);
-	}
 	return left != 0;
 }
 

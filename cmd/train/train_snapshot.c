@@ -56,7 +56,7 @@ static bool lacks_script(const struct code_source *source)
 
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err)
 {
-	struct code_snapshot code = { 0 };
+	SCOPED(code_snapshot_release) struct code_snapshot code = { 0 };
 	const char *packed = job_paths_packed_snapshot();
 	int status = 0;
 
@@ -65,7 +65,6 @@ int train_snapshot_pack(const struct code_source *source, struct buf *out, struc
 	else if (source->directory && !lacks_script(source))
 		status = take_new(&code, source, err);
 	code_snapshot_pack(&code, out);
-	code_snapshot_release(&code);
 	return status;
 }
 
@@ -233,14 +232,13 @@ void train_snapshot_release(struct train *train)
 		log_warn("%s", snapshot->warning);
 	code_source_release(&snapshot->source);
 	code_snapshot_release(&snapshot->code);
-	free(snapshot->warning);
-	snapshot->warning = NULL;
+	free(TAKE(snapshot->warning));
 }
 
 int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, const char *run_dir,
 			    struct error *err)
 {
-	struct code_source source = train_snapshot_source(job);
+	SCOPED(code_source_release) struct code_source source = train_snapshot_source(job);
 	SCOPED_BUF struct buf names = { 0 };
 	int status = source.is_script ? code_snapshot_load(out, run_dir, err) : 0;
 
@@ -251,6 +249,5 @@ int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, co
 		log_warn("using the run's code snapshot, without your changes to %s; pass "
 			 "--allow-changes to use the current files",
 			 buf_text(&names));
-	code_source_release(&source);
 	return status;
 }

@@ -159,9 +159,9 @@ int train_subset_open(struct train_subset *subset, bool named, struct error *err
 struct fault_params train_subset_faults(const struct train_subset *subset)
 {
 	struct network_env env = { &subset->load->job, subset->hosts, &subset->names };
-	struct opt_texts ranks = all_ranks(subset), training = network_rank_hosts(&env);
+	SCOPED(opt_texts_release) struct opt_texts ranks = all_ranks(subset);
+	SCOPED(opt_texts_release) struct opt_texts training = network_rank_hosts(&env);
 	SCOPED_FREE bool *keeps = xcalloc(ranks.count, sizeof(*keeps));
-	struct fault_params faults;
 
 	for (size_t rank = 0; rank < ranks.count; rank++) /* a host's first slots train */
 		keeps[rank] =
@@ -169,17 +169,14 @@ struct fault_params train_subset_faults(const struct train_subset *subset)
 			count_name((const char *const *)ranks.values, rank, ranks.values[rank]) <
 				count_name((const char *const *)training.values, training.count,
 					   ranks.values[rank]);
-	faults = fault_select(&subset->load->job.fault, keeps, ranks.count);
-	opt_texts_release(&ranks);
-	opt_texts_release(&training);
-	return faults;
+	return fault_select(&subset->load->job.fault, keeps, ranks.count);
 }
 
 void train_subset_recipe(const struct train_subset *subset, struct settings *recipe)
 {
 	const struct opt_texts *names = &subset->names;
 	struct setting *setting = settings_find(recipe, key);
-	struct fault_params faults;
+	SCOPED(fault_release) struct fault_params faults = { 0 };
 
 	if (names->count == 0)
 		return;
@@ -188,7 +185,6 @@ void train_subset_recipe(const struct train_subset *subset, struct settings *rec
 		setting_add_value(setting, names->values[i], strlen(names->values[i]));
 	faults = train_subset_faults(subset);
 	fault_write(&faults, recipe);
-	fault_release(&faults);
 }
 
 void train_subset_release(struct train_subset *subset)

@@ -55,10 +55,9 @@ static bool is_evaluated(const struct input_history *history, const struct input
 const char *split_name(const char *recipe, const char *run, uint64_t step,
 		       const struct job_flags *flags)
 {
-	struct input_history history = { 0 };
+	SCOPED(input_history_release) struct input_history history = { 0 };
 	SCOPED(inputs_release) struct inputs named = { 0 }, now = { 0 };
 	const struct job_flags none = { 0 };
-	const char *name = "training";
 	SCOPED_FREE char *was = NULL, *is = NULL;
 	bool selects;
 
@@ -70,8 +69,7 @@ const char *split_name(const char *recipe, const char *run, uint64_t step,
 	if (history.count == 0) /* without a record, the files that the recipe names must do */
 		input_history_add(&history, &named);
 	read_recipe_inputs(&now, &is, recipe, !flags->recipe, flags);
-	if (!input_history_find(&history, "data.train", &now, "data.test"))
-		name = eval_split(selects && is_evaluated(&history, &now, was, is));
-	input_history_release(&history);
-	return name;
+	if (input_history_find(&history, "data.train", &now, "data.test"))
+		return "training";
+	return eval_split(selects && is_evaluated(&history, &now, was, is));
 }

@@ -1,8 +1,6 @@
 /* Loads the job of a trained model, and passes both to a command. */
 #include "cmd/trained/trained.h"
 
-#include <stdlib.h>
-
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
@@ -31,14 +29,14 @@ static bool has_scale(const char *model)
 {
 	SCOPED_JSON struct json *schema = NULL;
 	const struct json *inputs;
-	bool scaled = false;
 
 	if (predict_schema(&schema, model, IGNORE_ERROR) < 0 || !schema)
 		return false;
 	inputs = json_get(schema, "inputs");
-	for (size_t i = 0; inputs && i < json_size(inputs); i++)
-		scaled = scaled || json_get(json_at(inputs, i), "scale");
-	return scaled;
+	for (size_t i = 0; i < json_size(inputs); i++)
+		if (json_get(json_at(inputs, i), "scale"))
+			return true;
+	return false;
 }
 
 /* True if the recipe, which is not that of a run, leaves it to the default to scale numbers. */
@@ -89,7 +87,7 @@ static bool read_schema(struct trained *trained, const struct trained_flags *fla
 
 static void warn_changed_code(const struct code_source *source, const char *run)
 {
-	struct code_snapshot code = { 0 };
+	SCOPED(code_snapshot_release) struct code_snapshot code = { 0 };
 	SCOPED_BUF struct buf names = { 0 };
 	struct error why;
 
@@ -98,23 +96,21 @@ static void warn_changed_code(const struct code_source *source, const char *run)
 	else if (code.path && code_snapshot_compare(&code, source, &names))
 		log_warn("using the current files, which differ from the run's code snapshot: %s",
 			 buf_text(&names));
-	code_snapshot_release(&code);
 }
 
 static int use_with_snapshot(const struct trained *trained, struct job_load *load,
 			     const struct trained_flags *flags, trained_use *use, struct error *err)
 {
-	struct code_source source = train_snapshot_source(&load->job);
+	SCOPED(code_source_release) struct code_source source = train_snapshot_source(&load->job);
 	bool current =
 		!load->recorded || flags->allow_changes || job_record_is_set(load, "model.script");
-	struct code_snapshot code = { 0 };
+	SCOPED(code_snapshot_release) struct code_snapshot code = { 0 };
 	int status = 0;
 
 	if (!current)
 		status = train_snapshot_for_eval(&code, &load->job, trained->run, err);
 	else if (source.is_script && trained->run)
 		warn_changed_code(&source, trained->run);
-	code_source_release(&source);
 	load->job.snapshot = code.path;
 	load->job.private_file = trained->private_file;
 	if (status == 0 && load->job.script.file)
@@ -122,18 +118,17 @@ static int use_with_snapshot(const struct trained *trained, struct job_load *loa
 	if (status == 0)
 		status = use(trained, &load->job, flags, err);
 	load->job.snapshot = NULL;
-	code_snapshot_release(&code);
 	return status;
 }
 
 static int use_with_job(struct trained *trained, const struct trained_flags *flags, bool alone,
 			trained_use *use)
 {
+	SCOPED(job_load_release)
 	struct job_load load = { .trained = true, .recorded = !flags->job.recipe };
 	const char *data = flags->job.data;
 	bool has_folders;
 	struct error err;
-	int status = EXIT_DONE;
 
 	load.alone = read_schema(trained, flags, &has_folders) || alone;
 	trained->flags = flags->job;
@@ -142,23 +137,21 @@ static int use_with_job(struct trained *trained, const struct trained_flags *fla
 			data, json_get(json_get(trained->schema, "label"), "classes"));
 	if (load_recipe(&load, trained) < 0) {
 		job_load_report(&load);
-		status = EXIT_USAGE;
-	} else if (job_load_check_adapters(&load, trained->run, &err) < 0) {
-		status = output_failure(EXIT_USAGE, &err);
-	} else if (job_adopts(&load.job)) {
-		log_error("this model was trained by `%s`, and only that script can run it; load "
-			  "'%s' "
-			  "there with safetensors.torch.load_file",
-			  load.command, trained->model);
-		status = EXIT_FAILED;
-	} else if ((alone ? trained_data_for_inference(trained, &load, &err)
-			  : trained_data_for_test(trained, &load, flags->allow_changes, &err)) <
-			   0 ||
-		   use_with_snapshot(trained, &load, flags, use, &err) < 0) {
-		status = output_failure(EXIT_FAILED, &err);
+		return EXIT_USAGE;
 	}
-	job_load_release(&load);
-	return status;
+	if (job_load_check_adapters(&load, trained->run, &err) < 0)
+		return output_failure(EXIT_USAGE, &err);
+	if (job_adopts(&load.job)) {
+		log_error("this model was trained by `%s`, and only that script can run it; load "
+			  "'%s' there with safetensors.torch.load_file",
+			  load.command, trained->model);
+		return EXIT_FAILED;
+	}
+	if ((alone ? trained_data_for_inference(trained, &load, &err)
+		   : trained_data_for_test(trained, &load, flags->allow_changes, &err)) < 0 ||
+	    use_with_snapshot(trained, &load, flags, use, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	return EXIT_DONE;
 }
 
 static void suggest_swap(const struct flags *line)
@@ -175,7 +168,7 @@ static void suggest_swap(const struct flags *line)
 
 static int run_with(const struct trained_flags *flags, bool alone, trained_use *use)
 {
-	struct trained trained = { 0 };
+	SCOPED(trained_release) struct trained trained = { 0 };
 	struct error err;
 	int status = trained_find(&trained, flags->common.operands[0], flags->job.recipe, &err);
 
@@ -187,7 +180,6 @@ static int run_with(const struct trained_flags *flags, bool alone, trained_use *
 		log_error("%s", err.text);
 	if (status == EXIT_USAGE && !trained.recipe)
 		suggest_swap(&flags->common);
-	trained_release(&trained);
 	return status;
 }
 

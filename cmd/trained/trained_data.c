@@ -175,18 +175,16 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 	SCOPED_FREE struct job_input *files = job_inputs_list(&load->job, &count);
 	SCOPED(inputs_release) struct inputs now = { 0 };
 	struct error change;
-	int status = 0;
 
 	for (size_t i = 0; i < count; i++)
 		if (strcmp(files[i].key, key) == 0)
 			inputs_add(&now, key, files[i].path);
 	if (inputs_hash(&now, &change) < 0 || inputs_differ(before, &now, key, &change))
-		status =
-			error_set(err,
-				  "the model needs the files that it was trained with: %s; restore "
-				  "them, or select the original with --set %s=PATH",
-				  change.text, setting);
-	return status;
+		return error_set(err,
+				 "the model needs the files that it was trained with: %s; restore "
+				 "them, or select the original with --set %s=PATH",
+				 change.text, setting);
+	return 0;
 }
 
 static void warn_replaced(const struct inputs *before, struct job_load *load, const char *key)
@@ -203,7 +201,7 @@ static void warn_replaced(const struct inputs *before, struct job_load *load, co
 static int check_origin(const struct trained *trained, struct job_load *load, struct error *err)
 {
 	static const char *const keys[] = { "data.tokenizer", "data.template" };
-	struct input_history history = { 0 };
+	SCOPED(input_history_release) struct input_history history = { 0 };
 	const struct inputs *before;
 	int status = 0;
 
@@ -223,7 +221,6 @@ static int check_origin(const struct trained *trained, struct job_load *load, st
 			warn_replaced(before, load, keys[i]);
 	if (status == 0)
 		job_record_warn_metadata(before, load);
-	input_history_release(&history);
 	return status;
 }
 
@@ -244,23 +241,21 @@ static int prepare_own_test(struct trained *trained, struct job_load *load, stru
 int trained_data_for_test(struct trained *trained, struct job_load *load, bool allow_changes,
 			  struct error *err)
 {
-	struct data_state state = { 0 };
-	int status = 0;
+	SCOPED(data_state_release) struct data_state state = { 0 };
 
 	if (job_data_on_hosts(&load->job))
-		status = prepare_own_test(trained, load, err);
-	else if (load->job.model_params.pretrained && check_origin(trained, load, err) < 0)
-		status = -1;
-	else if (stored_of(&load->job.data))
-		status = prepare_test(&state, trained, load, allow_changes, err);
-	data_state_release(&state);
-	return status;
+		return prepare_own_test(trained, load, err);
+	if (load->job.model_params.pretrained && check_origin(trained, load, err) < 0)
+		return -1;
+	if (!stored_of(&load->job.data))
+		return 0;
+	return prepare_test(&state, trained, load, allow_changes, err);
 }
 
 int trained_data_for_inference(struct trained *trained, struct job_load *load, struct error *err)
 {
 	struct stored_schema *stored = stored_of(&load->job.data);
-	struct data_state state = { 0 };
+	SCOPED(data_state_release) struct data_state state = { 0 };
 	int status;
 
 	if (stored && trained->schema)
@@ -277,6 +272,5 @@ int trained_data_for_inference(struct trained *trained, struct job_load *load, s
 				   "data, which has changed: %s; restore it, or select the "
 				   "original with --set data.train=FILE",
 				   state.train_change.text);
-	data_state_release(&state);
 	return status;
 }

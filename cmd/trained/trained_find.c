@@ -115,18 +115,16 @@ static int find_in_run(struct trained *out, const char *word, struct error *err)
 static int find_in_checkpoint(struct trained *out, const char *dir, struct error *err)
 {
 	SCOPED(manifest_release) struct manifest manifest = { 0 };
-	int status = EXIT_DONE;
 
 	if (manifest_read(&manifest, dir, err) < 0) {
 		error_prefix(err, "checkpoint '%s'", dir);
-		status = EXIT_FAILED;
-	} else {
-		out->model = path_join(dir, MODEL);
-		find_run_of(out, dir);
-		out->step = manifest.step;
-		out->samples = manifest.samples;
+		return EXIT_FAILED;
 	}
-	return status;
+	out->model = path_join(dir, MODEL);
+	find_run_of(out, dir);
+	out->step = manifest.step;
+	out->samples = manifest.samples;
+	return EXIT_DONE;
 }
 
 static int refuse_recipe(const char *path, struct error *err)
@@ -181,20 +179,17 @@ int trained_find_private(struct trained *out, const char *host, struct error *er
 	SCOPED_FREE char *dir = path_parent(out->model);
 	SCOPED(manifest_release) struct manifest manifest = { 0 };
 	const char *name;
-	int status = EXIT_USAGE;
 
 	if (strcmp(path_base(out->model), MODEL) == 0 &&
 	    manifest_parse(&manifest, dir, IGNORE_ERROR) == 0 && private_in(&manifest)) {
 		name = private_select(&manifest, host, err);
 		out->private_file = name ? path_join(dir, name) : NULL;
-		status = name ? EXIT_DONE : EXIT_USAGE;
-	} else if (host) {
-		error_set(err, "--host: '%s' has no private layers (sync.only); omit --host",
-			  out->model);
-	} else {
-		status = EXIT_DONE;
+		return name ? EXIT_DONE : EXIT_USAGE;
 	}
-	return status;
+	if (!host)
+		return EXIT_DONE;
+	error_set(err, "--host: '%s' has no private layers (sync.only); omit --host", out->model);
+	return EXIT_USAGE;
 }
 
 void trained_release(struct trained *trained)

@@ -3,10 +3,10 @@
 
 #include <math.h>
 #include <signal.h>
-#include <unistd.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/live_view.h"
+#include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
@@ -472,12 +472,11 @@ static int follow_leave(struct follower *follower, enum finding found)
 			 shell_path(dir).text);
 		return 128 + follower->signal;
 	}
-	if (found == FOUND_LIVE && follow->mode == FOLLOW_CHANGED) {
-		log_error("the run is still training on its hosts; to change it, stop it first: "
-			  "dstrain stop %s",
-			  shell_path(dir).text);
-		return EXIT_USAGE;
-	}
+	if (found == FOUND_LIVE && follow->mode == FOLLOW_CHANGED)
+		return output_misuse(
+			"the run is still training on its hosts; to change it, stop it first: "
+			"dstrain stop %s",
+			shell_path(dir).text);
 	log_error("%s; the run may still be training on its hosts; try again later or, if they are "
 		  "gone, continue on others: dstrain resume %s --hosts HOSTS",
 		  follower->why.text, shell_path(dir).text);

@@ -154,15 +154,13 @@ void decisions_log(const struct decisions *decisions)
 static struct json *json_of(const struct decision *decision, bool groups, bool subset)
 {
 	struct choice choice = decision->choice;
-	struct json *json, *hosts = json_array_new();
+	struct json *json;
 	SCOPED_BUF struct buf text = { 0 }, flags = { 0 };
 
 	if (!groups)
 		choice.plan = (struct plan){ 0 };
 	json = choice_json(&choice);
-	for (int rank = 0; rank < choice.world; rank++)
-		json_add_text(hosts, NULL, decision->hosts[rank]);
-	json_add(json, "hosts", hosts);
+	json_add_texts(json, "hosts", decision->hosts, (size_t)choice.world);
 	if (decision->restarted)
 		json_add_count(json, "restart_step", decision->restart_step);
 	if (decision->diverged)
@@ -208,9 +206,7 @@ struct decision *decisions_last(const struct decisions *decisions)
 
 void decisions_remove(struct decisions *decisions, struct decision *decision)
 {
-	for (int rank = 0; rank < decision->choice.world; rank++)
-		free(decision->hosts[rank]);
-	free(decision->hosts);
+	texts_free(decision->hosts, (size_t)decision->choice.world);
 	choice_release(&decision->choice);
 	memmove(decision, decision + 1,
 		(size_t)(decisions_last(decisions) - decision) * sizeof(*decision));

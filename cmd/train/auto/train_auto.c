@@ -238,29 +238,27 @@ static int fewest_ranks(const struct train *train)
 static bool choose_hosts(struct train *train, struct choice *out)
 {
 	const struct rank_plan *rank_plan = &train->plan.rank_plan;
-	struct fault_params faults = train_subset_faults(&train->subset);
+	SCOPED(fault_release) struct fault_params faults = train_subset_faults(&train->subset);
 	struct workload_env env = { .load = train->load,
 				    .links = &rank_plan->links,
 				    .host_of = rank_plan->host_of,
 				    .world = rank_plan->world,
 				    .faults = &faults,
 				    .small_data = train_inputs_are_small(train) };
-	struct workload workload = workload_new(&env);
+	SCOPED(workload_release) struct workload workload = workload_new(&env);
 	bool fewer = links_have_all_rates(env.links) && fewest_ranks(train) > 0 &&
 		     workload_outline(&workload, &train->load->job);
 
 	if (fewer) /* the model's memory is known now, and may raise the fewest ranks */
 		fewer = planning_choose_hosts(out, &workload, fewest_ranks(train),
 					      hosts_remote(&train->hosts));
-	workload_release(&workload);
-	fault_release(&faults);
 	return fewer;
 }
 
 /* Leaves out the hosts that are known to slow a new run down. */
 static void auto_begin(struct train *train)
 {
-	struct choice choice;
+	SCOPED(choice_release) struct choice choice = { 0 };
 	struct decision *added;
 
 	if (train_auto_of(train)->cached_s > 0)
@@ -272,7 +270,6 @@ static void auto_begin(struct train *train)
 	store_kept(train, added);
 	train_subset_apply(&train->subset);
 	train_auto_of(train)->shrunk = true;
-	choice_release(&choice);
 }
 
 /* Notes the step at which the hosts of a decision were left out. */

@@ -2,9 +2,7 @@
  */
 #include "cmd/train/auto/train_replay.h"
 
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
@@ -16,6 +14,7 @@
 #include "lib/config/opt.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
+#include "lib/system/folder.h"
 #include "runtime/job/job_auto.h"
 
 static int check_settings(const struct job *job, const struct choice *choice, struct error *err)
@@ -140,14 +139,12 @@ int train_replay_open(struct train *train, struct error *err)
 {
 	const struct job *job = &train->load->job;
 	SCOPED_FREE char *path = NULL, *inside = NULL;
-	struct stat info;
 
 	if (!job->plan.replay)
 		return 0;
 	path = path_absolute(job->plan.replay);
 	inside = path_join(path, RUNDIR_PLAN);
-	if (read_replay(train, stat(path, &info) == 0 && S_ISDIR(info.st_mode) ? inside : path,
-			err) < 0)
+	if (read_replay(train, folder_is(path) ? inside : path, err) < 0)
 		return error_prefix(err, "plan.replay");
 	setting_replace(settings_find(&train->load->resolved, "plan.replay"), path);
 	if (!train->load->recorded)
