@@ -24,7 +24,8 @@ extern "C" void grid_switch(void **from, void *to);
 __asm__(".text\n.globl grid_switch\n.type grid_switch, @function\ngrid_switch:\n"
 	"push %rbp\npush %rbx\npush %r12\npush %r13\npush %r14\npush %r15\n"
 	"mov %rsp, (%rdi)\nmov %rsi, %rsp\n"
-	"pop %r15\npop %r14\npop %r13\npop %r12\npop %rbx\npop %rbp\nret\n"
+	"pop %r15\npop %r14\npop %r13\npop %r12\npop %rbx\npop %rbp\n"
+	"pop %rax\njmp *%rax\n" /* the processor would mispredict every ret */
 	".size grid_switch, .-grid_switch\n");
 
 static void enter()
@@ -110,7 +111,7 @@ static void begin(block &b, size_t threads)
 					MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 		b.room = threads;
 	}
-	b.fibers.assign(threads, grid_fiber());
+	b.fibers.resize(threads);
 	b.order.resize(threads);
 	for (size_t i = 0; i < threads; i++)
 		b.order[i] = (uint32_t)(how && *how == 'b' ? threads - 1 - i : i);
@@ -119,19 +120,49 @@ static void begin(block &b, size_t threads)
 		b.shuffle();
 }
 
-/* Prepares a fiber to start in `enter`. */
-static void place(block &b, size_t i)
+static void reset_fibers(block &b)
 {
-	grid_fiber &fiber = b.fibers[i];
-	void **top = (void **)(b.stacks + (i + 1) * STACK) - 2;
+	grid_place size = grid_here.block_size;
+	uint32_t number = 0;
 
-	fiber = grid_fiber();
-	fiber.thread.x = (uint32_t)i % grid_here.block_size.x;
-	fiber.thread.y = (uint32_t)i / grid_here.block_size.x % grid_here.block_size.y;
-	fiber.thread.z = (uint32_t)i / grid_here.block_size.x / grid_here.block_size.y;
-	fiber.number = (uint32_t)i;
-	*top = (void *)enter;
-	fiber.stack = top - 6;
+	for (uint32_t z = 0; z < size.z; z++)
+		for (uint32_t y = 0; y < size.y; y++)
+			for (uint32_t x = 0; x < size.x; x++) {
+				grid_fiber &fiber = b.fibers[number];
+
+				fiber = grid_fiber();
+				fiber.thread = grid_place{ x, y, z };
+				fiber.number = number++;
+			}
+}
+
+/* Runs each fiber up to its first barrier. If it ends before, the next fiber reuses its stack,
+ * which is in the cache. */
+static void start_fibers(block &b)
+{
+	char *end = b.stacks + STACK;
+
+	for (uint32_t i : b.order) {
+		void **top = (void **)end - 2;
+
+		*top = (void *)enter;
+		grid_here.fiber = &b.fibers[i];
+		grid_switch(&scheduler, top - 6);
+		if (!b.fibers[i].ended)
+			end += STACK;
+	}
+}
+
+static void resume_fibers(block &b)
+{
+	for (uint32_t i : b.order) {
+		grid_fiber &fiber = b.fibers[i];
+
+		if (fiber.ended || fiber.waits_at)
+			continue;
+		grid_here.fiber = &fiber;
+		grid_switch(&scheduler, fiber.stack);
+	}
 }
 
 /* Releases the lanes of a warp that all wait at the same shuffle; returns their number. */
@@ -196,27 +227,17 @@ static bool is_alive(const block &b)
 
 static const char *run_block(block &b)
 {
-	const char *problem = nullptr;
-
 	shared_is_new = true;
-	for (size_t i = 0; i < b.fibers.size(); i++)
-		place(b, i);
-	while (!problem) {
-		for (uint32_t i : b.order) {
-			grid_fiber &fiber = b.fibers[i];
-
-			if (fiber.ended || fiber.waits_at)
-				continue;
-			grid_here.fiber = &fiber;
-			grid_switch(&scheduler, fiber.stack);
-		}
-		if (!is_alive(b))
-			break;
-		problem = release(b);
+	reset_fibers(b);
+	start_fibers(b);
+	while (is_alive(b)) {
+		if (const char *problem = release(b))
+			return problem;
 		if (b.seed)
 			b.shuffle();
+		resume_fibers(b);
 	}
-	return problem;
+	return nullptr;
 }
 
 const char *grid_run(grid_place size, grid_place block_size, void (*kernel)(const void *),
