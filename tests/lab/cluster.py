@@ -55,7 +55,9 @@ mount -t tmpfs -o mode=1777 shm /dev/shm
 cd /root
 exec """ + SSHD + " -D -e\n"
 
+# OpenSSH prefers the sntrup761 key exchange, which takes most of the CPU time of a login.
 SSHD_CONFIG = """HostKey /etc/ssh/ssh_host_ed25519_key
+KexAlgorithms -sntrup*
 PermitRootLogin prohibit-password
 PasswordAuthentication no
 KbdInteractiveAuthentication no

@@ -28,7 +28,7 @@ def netns_id(path):
 
 def inside(namespaces):
     """The processes in network namespaces, which are given by their ids."""
-    return [int(path.name) for path in pathlib.Path("/proc").glob("[0-9]*") if netns_id(path / "ns/net") in namespaces]
+    return [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and netns_id(f"/proc/{pid}/ns/net") in namespaces]
 
 
 def kill(pid, is_ours):

@@ -79,9 +79,7 @@ pid_of() { # RANK RUN
 
 # Prints the pids of a host's processes that execute dstrain from its cache.
 workers_on() {
-	lab exec "$1" sh -c 'for p in /proc/[0-9]*; do
-		case $(readlink $p/exe) in */dstrain/bin/*) echo ${p#/proc/};; esac
-	done'
+	lab exec "$1" sh -c 'find /proc/[0-9]*/exe -maxdepth 0 -lname "*/dstrain/bin/*" 2>/dev/null | cut -d / -f 3'
 }
 
 # The first process of a host is its sshd. Prints its pid outside the host, because signals from inside cannot stop it.

@@ -42,12 +42,14 @@ CONNECT_S = 6  # the hosts file's connect_timeout
 
 
 def wait_until(condition, seconds, poll_s=0.005):
-    """Whether it came true within so many seconds."""
+    """Whether it came true within so many seconds. Polling takes at most a tenth of a core."""
     deadline = time.monotonic() + seconds
+    used_s = time.thread_time()
     while not condition():
         if time.monotonic() > deadline:
             return False
-        time.sleep(poll_s)
+        time.sleep(max(poll_s, 9 * (time.thread_time() - used_s)))
+        used_s = time.thread_time()
     return True
 
 
