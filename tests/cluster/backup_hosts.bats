@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # Generations of a command's outputs: where they are, what a restart sends, and what cannot remove them.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # what stands in single quotes is expanded on the hosts; names of lab.bash
-# bats file_tags=address
+# bats file_tags=address,long
 
 load ../support/lab
 

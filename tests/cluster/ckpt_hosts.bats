@@ -1,6 +1,8 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2016,SC2154 # programs of awk; pid comes from `begin`
 # Large checkpoints: workers write them to their hosts' stores, and they follow to this machine.
+# Slow: every test saves megabytes on SSH hosts, and most resume.
+# bats file_tags=long
 
 load ../support/lab
 
@@ -59,7 +61,7 @@ assert_as_local() { # STEP
 }
 
 @test "a signal saves to the hosts, and a resume from there is exact and sends under 1 MB" {
-	begin run 4 --grace 8s
+	begin run 4 --grace 8s --set fault.compute=50ms
 	lab rate ctl.down 1mbit
 	stop_run
 	grep -q "step $step has not reached this machine" run.out
@@ -102,7 +104,7 @@ assert_as_local() { # STEP
 
 @test "a host whose disk is full sends and receives its files directly" {
 	lab exec h1 sh -c 'cd /root/.cache/dstrain; mkdir -p saved; mount -t tmpfs -o size=1500k none saved'
-	begin run 4
+	begin run 4 --set fault.compute=50ms
 	stop_run
 	grep -q 'No space left on device; sending them directly' run.out
 	user resume run --set train.steps=$((step + 4))
@@ -111,7 +113,7 @@ assert_as_local() { # STEP
 
 @test "fewer ranks take over the residuals, also in a copy of the run" {
 	sed -i 's/^sync:.*/compress: {scheme: topk, share: 0.01}/' recipe.yaml
-	begin run 4
+	begin run 4 --set fault.compute=50ms
 	stop_run
 	cp -r run alone
 	sed -i '/h2:/d' hosts.yaml
@@ -121,7 +123,7 @@ assert_as_local() { # STEP
 }
 
 @test "a damaged copy is refused, and a deleted checkpoint stays deleted" {
-	begin run 1 --set checkpoint.every=5
+	begin run 1 --set checkpoint.every=5 --set fault.compute=50ms
 	until_true compgen -G 'run/checkpoints/step-*'
 	until_true has_steps run $(($(wc -l <run/metrics.jsonl) + 1))
 	stop_run
@@ -137,7 +139,7 @@ assert_as_local() { # STEP
 
 @test "private tensors reach no store" {
 	sed -i 's/^sync:.*/sync: {strategy: local_sgd, only: ["fc1.*"]}/' recipe.yaml
-	begin run 2
+	begin run 2 --set fault.compute=50ms
 	stop_run
 	[ -e "run/checkpoints/step-$step/private-h1-0.safetensors" ]
 	assert_equal "$(stored_on h1)$(stored_on h2)" ''

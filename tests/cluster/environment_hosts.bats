@@ -2,6 +2,7 @@
 # Python environments on hosts over SSH, which have neither uv nor any of the packages.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # the hosts expand single quotes; names of lab.bash
 # Slow: the hosts build about twenty virtual environments.
+# bats file_tags=long
 
 load ../support/lab
 load ../support/environment

@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
 # A run with --unattended needs the starting machine only to start and to collect it.
 # shellcheck disable=SC2016,SC2030,SC2031,SC2154 # quoted text is expanded on the hosts; pid comes from `begin`
-# bats file_tags=address
+# Slow: every test hands a run over to SSH hosts, and collects it.
+# bats file_tags=address,long
 
 load ../support/lab
 

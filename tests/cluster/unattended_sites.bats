@@ -3,6 +3,7 @@
 # shellcheck disable=SC2030,SC2031,SC2154 # pid comes from `begin`
 
 load ../support/lab
+load ../support/lean
 
 setup_file() {
 	lab_up sites
@@ -37,10 +38,10 @@ teardown() {
 
 @test "an unchanged script trains with --auto and comes home" {
 	/usr/bin/python3 -c 'import importlib.util as u; exit(not u.find_spec("torch"))' || skip 'needs PyTorch'
+	printf '%s\n' 'hosts: {h5: {}, h6: {}}' 'python: /usr/bin/python3' >hosts.yaml
+	lean_torch_on_hosts
 	mkdir project && cd project
 	cp "$REPO"/tests/fixtures/scripts/unchanged.py .
-	echo 'hosts: {h5: {}, h6: {}}
-python: /usr/bin/python3' >../hosts.yaml
 	run --separate-stderr user run --hosts ../hosts.yaml --run-dir ../run --unattended --auto -- python3 unchanged.py
 	assert_success
 	assert_output --partial 'loss'

@@ -1,6 +1,8 @@
 #!/usr/bin/env bats
 # shellcheck disable=SC2016 # expanded on the hosts
 # Uploads cross the user's uplink once, resume, and leave no old copies. Bytes are counted at the interfaces.
+# Slow: eight hosts receive the program, and files of several megabytes.
+# bats file_tags=long
 
 load ../support/lab
 

@@ -16,11 +16,12 @@ lean_torch_on_hosts() { # once per lab; changes hosts.yaml
 	local home
 
 	empty_libraries lean
+	cp "$REPO/tests/support/lean/sitecustomize.py" lean
 	for home in "$LAB_DIR/$LAB_NAME"/hosts/*/home; do
 		cp -a lean "$home"
 	done
 	rm -r lean
-	echo 'env: {LD_LIBRARY_PATH: /root/lean}' >>hosts.yaml
+	echo 'env: {LD_LIBRARY_PATH: /root/lean, PYTHONPATH: /root/lean, OMP_NUM_THREADS: 1}' >>hosts.yaml
 }
 
 lean_torch() { # once per file; leaves the PyTorch that PYTHON selects as it is

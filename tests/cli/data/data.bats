@@ -240,7 +240,7 @@ sharers() {
 		train --quiet --run-dir one --hosts local:3 --set transport=inproc --set train.steps=9
 		train --quiet --run-dir all --hosts local:3 --set train.steps=9
 		assert_same_training one all
-		begin 1 --hosts local:3 --set train.steps=1000000
+		begin 1 --hosts local:3 --set train.steps=1000000 --set fault.compute=3ms
 		assert_equal "$(sharers | wc -l)" 3
 		kill "$orchestrator"
 		wait "$orchestrator" || true

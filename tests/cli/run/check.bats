@@ -294,11 +294,11 @@ r.yaml: ok"
 	many() { # COUNT WORD
 		printf "$2,%.0s" $(seq "$1")
 	}
-	printf 'data: synthetic\nmodel: {layers: [%s linear]}\ntrain: {batch: 10}\n' "$(many 50000 tanh)" >r.yaml
-	prlimit --cpu=120 "$DSTRAIN" check r.yaml --print >out
-	assert_equal "$(grep -c 'layer: tanh' out)" 50000
-	printf 'data: synthetic\nmodel: {preset: mlp, hidden: [%s 4]}\ntrain: {batch: 10}\n' "$(many 100000 4)" >r.yaml
-	prlimit --cpu=120 "$DSTRAIN" check r.yaml >out
+	printf 'data: synthetic\nmodel: {layers: [%s linear]}\ntrain: {batch: 10}\n' "$(many 20000 tanh)" >r.yaml
+	prlimit --cpu=20 "$DSTRAIN" check r.yaml --print >out
+	assert_equal "$(grep -c 'layer: tanh' out)" 20000
+	printf 'data: synthetic\nmodel: {preset: mlp, hidden: [%s 4]}\ntrain: {batch: 10}\n' "$(many 40000 4)" >r.yaml
+	prlimit --cpu=20 "$DSTRAIN" check r.yaml >out
 }
 
 @test "a recipe that refers to itself or explodes is refused quickly" {

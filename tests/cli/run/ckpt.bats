@@ -104,7 +104,7 @@ json() { # PYTHON: over the answer c, of `ckpt` as run before
 }
 
 @test "verifying a run that is still training finds nothing wrong" {
-	begin 40 --set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=3
+	begin 40 --set train.steps=1000000 --set train.eval_every=0 --set checkpoint.every=3 --set fault.compute=3ms
 	for _ in 1 2 3 4 5 6 7 8 9 10; do
 		run ./dstrain ckpt verify run
 		assert_success

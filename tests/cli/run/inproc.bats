@@ -5,7 +5,7 @@
 load ../../support/dstrain
 
 @test "all ranks are in one process, and train as over the network" {
-	begin 10 --hosts local:8 --set transport=inproc --set train.steps=1000000
+	begin 10 --hosts local:8 --set transport=inproc --set train.steps=1000000 --set fault.compute=3ms
 	assert_equal "$(workers | wc -l)" 1
 	assert_equal "$(find run/logs -name 'rank-*')" run/logs/rank-0.log
 	kill -INT "$orchestrator"
@@ -16,7 +16,7 @@ load ../../support/dstrain
 }
 
 @test "its process is lost with all ranks" {
-	begin 10 --hosts local:4 --set transport=inproc --set train.steps=1000000
+	begin 10 --hosts local:4 --set transport=inproc --set train.steps=1000000 --set fault.compute=3ms
 	kill -9 "$(workers)"
 	status=0
 	wait "$orchestrator" || status=$?

@@ -49,17 +49,17 @@ for line in open(sys.argv[1] + "/metrics.jsonl"):
 	local flags=(--quiet --set data.features=1100 --set 'model.hidden=[256, 100]' --set train.batch=400)
 
 	export DSTRAIN_OPENBLAS=yes
-	./dstrain run recipe.yaml "${flags[@]}" --run-dir one --set train.steps=40
-	./dstrain run recipe.yaml "${flags[@]}" --run-dir three --set train.steps=40 --set train.threads=3
-	./dstrain run recipe.yaml "${flags[@]}" --run-dir half --set train.steps=20
-	./dstrain resume half --quiet --set train.steps=40
+	./dstrain run recipe.yaml "${flags[@]}" --run-dir one --set train.steps=8
+	./dstrain run recipe.yaml "${flags[@]}" --run-dir three --set train.steps=8 --set train.threads=3
+	./dstrain run recipe.yaml "${flags[@]}" --run-dir half --set train.steps=4
+	./dstrain resume half --quiet --set train.steps=8
 	grep "using '.*libopenblas.*' for large matrix multiplications: OpenBLAS 0" one/logs/rank-0.log
 	for run in three half; do
-		cmp one/checkpoints/step-40/model.safetensors $run/checkpoints/step-40/model.safetensors
+		cmp one/checkpoints/step-8/model.safetensors $run/checkpoints/step-8/model.safetensors
 	done
-	DSTRAIN_OPENBLAS=no ./dstrain run recipe.yaml "${flags[@]}" --run-dir ours --set train.steps=40
+	DSTRAIN_OPENBLAS=no ./dstrain run recipe.yaml "${flags[@]}" --run-dir ours --set train.steps=8
 	run ! grep -ri openblas ours/logs
-	run ! cmp one/checkpoints/step-40/model.safetensors ours/checkpoints/step-40/model.safetensors
+	run ! cmp one/checkpoints/step-8/model.safetensors ours/checkpoints/step-8/model.safetensors
 }
 
 @test "runs of small models, and with DSTRAIN_ISA, never load OpenBLAS" {

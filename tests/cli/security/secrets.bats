@@ -30,7 +30,7 @@ begin_traced() { # STEPS [FLAGS]
 @test "once the ranks have met, the key is gone from all memory, and it never was in a file" {
 	mkdir tmp
 	export TMPDIR=$PWD/tmp XDG_CACHE_HOME=$PWD/tmp
-	begin_traced 5 --set train.epochs=100000 --verbose
+	begin_traced 5 --set train.epochs=100000 --verbose --set fault.compute=3ms
 
 	[ "${#key}" = 64 ]
 	# shellcheck disable=SC2046
@@ -67,7 +67,7 @@ core_limit() { # PID
 	local most
 
 	most=$(core_limit self)
-	begin 2 --set train.epochs=100000
+	begin 2 --set train.epochs=100000 --set fault.compute=3ms
 	for pid in "$orchestrator" $(workers); do
 		assert [ "$(core_limit "$pid")" -le 1 ]
 	done
@@ -75,7 +75,7 @@ core_limit() { # PID
 	wait "$orchestrator" || true
 	rm -r run
 	export DSTRAIN_CORE=yes
-	begin 2 --set train.epochs=100000
+	begin 2 --set train.epochs=100000 --set fault.compute=3ms
 	for pid in "$orchestrator" $(workers); do
 		assert_equal "$(core_limit "$pid")" "$most"
 	done

@@ -77,7 +77,7 @@ assert_refused() { # WHY
 }
 
 @test "the ranks stop listening once they are connected" {
-	begin 2 --set train.epochs=100000 --set "transport.port=$low-${ports[-1]}"
+	begin 2 --set train.epochs=100000 --set "transport.port=$low-${ports[-1]}" --set fault.compute=3ms
 	run -0 "$tools/stranger" flood 1 "${ports[@]}"
 	assert_output --partial '0 connections were accepted'
 	# shellcheck disable=SC2154 # begin sets it

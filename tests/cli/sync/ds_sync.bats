@@ -62,7 +62,8 @@ assert_evaluated_the_mean() {
 @test "a run that is stopped at any step resumes exactly" {
 	local end
 
-	begin 20 --hosts local:4 --set sync.strategy=ds_sync --set sync.variant=overlap --set train.steps=1000000
+	begin 20 --hosts local:4 --set sync.strategy=ds_sync --set sync.variant=overlap --set train.steps=1000000 \
+		--set fault.compute=3ms
 	# shellcheck disable=SC2154 # set by begin
 	kill -INT "$orchestrator"
 	wait "$orchestrator" || true
