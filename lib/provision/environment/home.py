@@ -317,7 +317,7 @@ def resolve(request: dict[str, Any]) -> dict[str, Any]:
         tools.emit("warning", f"{warning}; to apply them, resume with --allow-changes")
     if not record and not source:
         return {}
-    empty = {**current, "active": None, "lock": None, "wheels": [], "roots": []}
+    empty: dict[str, Any] = {**current, "active": None, "lock": None, "wheels": [], "roots": []}
     record = {**(record or empty), "is_new": not record}
     sources.adopt_pip_settings([*map(Path, record["files"])])
     if os.path.exists(record["source"]):  # also on resume, as this machine's uv rereads them
