@@ -37,11 +37,16 @@ agree() { # DIR
 	assert_true "($(printed compressed loss) - $(printed plain loss)) ^ 2 < 0.01 ^ 2"
 }
 
-@test "evaluations and distributed checkpoints have the average of the replicas, also after a resume" {
+@test "evaluations and distributed checkpoints have the average of the replicas" {
 	run -0 sharded run "--set sync=diloco --set sync.period=7" 2 evaluates
 	refute_output --partial "dstrain: warning"
 	agree run
 	assert_equal "$(printed run held)" 0.50
+}
+
+# bats test_tags=extended
+@test "replicas resume from their distributed checkpoint" {
+	sharded run "--set sync=diloco --set sync.period=7" 2 evaluates
 	./dstrain resume run
 	assert_equal "$(printed run step | tail -n 1)" 50
 }
