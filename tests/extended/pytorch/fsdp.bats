@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# FSDP2 with a replicate dimension. PYTHON selects an interpreter with PyTorch 2.6 or later.
+# FSDP2 with a replicate dimension. PYTHON selects an interpreter with the current PyTorch.
 # Slow: each run starts a recent PyTorch on four ranks.
 # shellcheck disable=SC2154 # names of unchanged.bash
 # bats file_tags=long
