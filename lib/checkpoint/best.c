@@ -49,14 +49,13 @@ void best_add_json(struct json *to, const struct best *best)
 
 	if (best->by == BEST_NONE || best->step == 0)
 		return;
-	json = json_object_new();
+	json = json_add_object(to, "best");
 	json_add_text(json, "by", best_names[best->by]);
 	json_add_real(json, "value", best->value);
 	if (best->by == BEST_R2)
 		json_add_bool(json, "standard_r2", !best->legacy_r2);
 	json_add_count(json, "step", best->step);
 	json_add_count(json, "evaluations_since", best->since);
-	json_add(to, "best", json);
 }
 
 struct best best_get_json(const struct json *from)

@@ -95,12 +95,11 @@ int manifest_write(const struct manifest *manifest, const char *dir, struct erro
 	best_add_json(json, &manifest->best);
 	add_decisions(json, manifest);
 	for (size_t i = 0; i < manifest->file_count; i++) {
-		struct json *file = json_object_new();
+		struct json *file = json_add_object(files, NULL);
 
 		json_add_text(file, "name", manifest->files[i].name);
 		json_add_count(file, "bytes", manifest->files[i].bytes);
 		json_add_text(file, "sha256", manifest->files[i].digest);
-		json_add(files, NULL, file);
 	}
 	json_add(json, "files", files);
 	json_print(json, 2, &text);

@@ -200,9 +200,8 @@ static int read_type(struct safetensor *tensor, const char *name, struct error *
 			return 0;
 		}
 	}
-	error_set(err, "has unsupported dtype '%s'; expected one of %s", name ? name : "",
-		  buf_text(&known));
-	return -1;
+	return error_set(err, "has unsupported dtype '%s'; expected one of %s", name ? name : "",
+			 buf_text(&known));
 }
 
 static int read_tensor(struct safetensor *tensor, const struct json *entry, size_t length,
@@ -286,16 +285,13 @@ struct json *safetensors_schema(const void *bytes, size_t length)
 {
 	size_t end = safetensors_header_length(bytes, length);
 	const char *header = (const char *)bytes + sizeof(uint64_t), *text;
-	struct json *json, *schema = NULL;
+	SCOPED_JSON struct json *json = NULL;
 
 	if (end <= sizeof(uint64_t) || end > length)
 		return NULL;
 	json = json_parse(header, end - sizeof(uint64_t), IGNORE_ERROR);
 	text = json_get_text(json_get(json, "__metadata__"), "schema");
-	if (text)
-		schema = json_parse(text, strlen(text), IGNORE_ERROR);
-	json_free(json);
-	return schema;
+	return text ? json_parse(text, strlen(text), IGNORE_ERROR) : NULL;
 }
 
 int safetensors_read_header(struct safetensors *out, const void *bytes, size_t length, size_t size,

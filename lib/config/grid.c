@@ -70,11 +70,9 @@ int grid_add(struct settings *grid, const char *assignment, bool separable, stru
 	if (!key_length || !text[0] || !text[1])
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
 	key = xstrndup(assignment, key_length);
-	if (settings_find(grid, key)) {
-		error_set(err, "%s is set twice; to try several values, use --set %s=A,B", key,
-			  shell_quote(key).text);
-		return -1;
-	}
+	if (settings_find(grid, key))
+		return error_set(err, "%s is set twice; to try several values, use --set %s=A,B",
+				 key, shell_quote(key).text);
 	entry = settings_add(grid, key, SETTING_LIST, (struct location){ .file = "--set" });
 	text++;
 	if (!is_series(text) && (!separable || is_bracketed(text, strlen(text)))) {

@@ -85,10 +85,9 @@ static int parse_choice(const struct opt *row, const char *text, int *out, struc
 	SCOPED_BUF struct buf all = { 0 };
 	const char *near;
 	size_t count = 0;
-	struct error other;
 	bool truth = false;
 
-	if (extends_boolean(row) && opt_bool(text, &truth, &other) == 0)
+	if (extends_boolean(row) && opt_bool(text, &truth, IGNORE_ERROR) == 0)
 		text = row->choices[truth];
 	for (; row->choices[count]; count++) {
 		if (strcasecmp(text, row->choices[count]) == 0) {
@@ -233,9 +232,7 @@ static const struct setting *effective(const struct opt *row, struct settings *g
 /* Booleans are shown as such in JSON. */
 static void mark_boolean(struct setting *setting)
 {
-	struct error other;
-
-	setting->boolean = opt_bool(setting->values[0], &setting->truth, &other) == 0;
+	setting->boolean = opt_bool(setting->values[0], &setting->truth, IGNORE_ERROR) == 0;
 }
 
 void opt_read(const struct opt *table, struct settings *given, const char *prefix, void *params,

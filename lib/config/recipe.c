@@ -38,10 +38,8 @@ int recipe_set(struct settings *recipe, const char *assignment, struct error *er
 	if (!equals || equals[1] == '\0')
 		return error_set(err, "'%s' is not of the form KEY=VALUE", assignment);
 	key = xstrndup(assignment, (size_t)(equals - assignment));
-	if (!key[0] || key[0] == '.' || equals[-1] == '.' || strstr(key, "..")) {
-		error_set(err, "invalid key '%s'; expected a key such as train.epochs", key);
-		return -1;
-	}
+	if (!key[0] || key[0] == '.' || equals[-1] == '.' || strstr(key, ".."))
+		return error_set(err, "invalid key '%s'; expected a key such as train.epochs", key);
 	settings_set(recipe, key, equals + 1, place);
 	return 0;
 }

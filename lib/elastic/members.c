@@ -151,11 +151,9 @@ void members_replace(struct members *members, struct hosts *hosts, bool only_nam
 
 bool members_prepare(const struct members *members)
 {
-	struct error err;
-
 	for (size_t i = 0; i < members->count; i++)
 		if (!is_present(&members->entries[i]) &&
-		    !reconnect_error(members->entries[i].lost, &err))
+		    !reconnect_error(members->entries[i].lost, IGNORE_ERROR))
 			return true;
 	return false;
 }
@@ -427,7 +425,7 @@ void members_explain(const struct members *members, struct error *err)
 
 void members_add_lost(const struct members *members, struct json *to)
 {
-	struct json *lost = json_array_new();
+	struct json *lost = json_add_array(to, "lost");
 
 	for (size_t i = 0; i < members->count; i++) {
 		const struct elastic_member *member = &members->entries[i];
@@ -436,15 +434,13 @@ void members_add_lost(const struct members *members, struct json *to)
 
 		if (is_present(member))
 			continue;
-		json = json_object_new();
+		json = json_add_object(lost, NULL);
 		json_add_text(json, "host", member->host.name);
 		json_add_text(json, "why", member->why);
 		json_add_real(json, "for_s", clock_now() - member->since);
 		if (reconnect_error(member->lost, &err))
 			json_add_text(json, "error", err.text);
-		json_add(lost, NULL, json);
 	}
-	json_add(to, "lost", lost);
 }
 
 void members_release(struct members *members)

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,7 +12,6 @@
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/rundir.h"
-#include "lib/rundir/runs.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -25,7 +23,7 @@ static bool orphans_read(char mark[MARK + 1], const char *run_dir)
 {
 	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_ORPHANS);
 	SCOPED_JSON struct json *json = file_read_json(path, RECORD_BYTES);
-	const char *run = json ? json_get_text(json, "run") : NULL;
+	const char *run = json_get_text(json, "run");
 	bool valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
 
 	if (valid)
@@ -60,9 +58,8 @@ bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphan
 {
 	bool known = orphans_read(mark, rundir->path);
 	uint64_t number;
-	struct error err;
 
-	if (!known && random_bytes(&number, sizeof(number), &err) == 0)
+	if (!known && random_bytes(&number, sizeof(number), IGNORE_ERROR) == 0)
 		snprintf(mark, MARK + 1, "%016" PRIx64, number);
 	orphans_record(rundir, ranks, orphans_s, mark);
 	return known;

@@ -12,8 +12,7 @@
 
 void views_keep_hosts(struct views *views, struct hosts *hosts)
 {
-	views->hosts = xgrow(views->hosts, views->count, sizeof(*views->hosts));
-	views->hosts[views->count++] = hosts->entries;
+	ARRAY_APPEND(views->hosts, views->count, hosts->entries);
 	*hosts = (struct hosts){ 0 };
 }
 

@@ -102,23 +102,22 @@ static int read_slurm(struct allocation *out, const char *list, struct error *er
 		   *wanted = getenv("SLURM_NTASKS_PER_NODE");
 	SCOPED_FREE char *copy = xstrdup(list);
 	char *next = copy;
-	struct host_names names = { 0 };
+	SCOPED(host_names_release) struct host_names names = { 0 };
 	struct tasks tasks = { 0 };
-	int status = 0;
 
-	while (next && status == 0)
-		status = host_names_expand(&names, host_names_cut(&next), err);
+	while (next)
+		if (host_names_expand(&names, host_names_cut(&next), err) < 0)
+			return -1;
 	if (each && fits(each, names.count))
 		tasks.next = each;
 	else if (wanted)
 		tasks = (struct tasks){ .count = take_count(&wanted), .left = names.count };
-	for (size_t i = 0; i < names.count && status == 0; i++) {
+	for (size_t i = 0; i < names.count; i++) {
 		uint64_t slots = next_tasks(&tasks);
 
 		add_slots(out, names.items[i], slots ? slots : 1);
 	}
-	host_names_release(&names);
-	return status;
+	return 0;
 }
 
 /* "node1 4 node2 4". */
@@ -240,9 +239,8 @@ char *allocation_hosts(const struct hosts *before, bool others)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(systems); i++) {
 		const char *value = getenv(systems[i].variable);
-		struct allocation all = { 0 };
+		SCOPED(allocation_release) struct allocation all = { 0 };
 		struct error err;
-		char *hosts = NULL;
 
 		if (!value || !*value)
 			continue;
@@ -251,11 +249,8 @@ char *allocation_hosts(const struct hosts *before, bool others)
 		} else if (all.names.count && (!before || !is_known(&all, before)) &&
 			   !(others && is_only_here(&all))) {
 			report(&all, &systems[i]);
-			hosts = spell(&all);
+			return spell(&all);
 		}
-		allocation_release(&all);
-		if (hosts)
-			return hosts;
 	}
 	return NULL;
 }
@@ -263,8 +258,7 @@ char *allocation_hosts(const struct hosts *before, bool others)
 char *allocation_slurm(struct error *err)
 {
 	const char *list = getenv(systems[0].variable);
-	struct allocation all = { 0 };
-	char *hosts = NULL;
+	SCOPED(allocation_release) struct allocation all = { 0 };
 
 	if (!list || !*list)
 		error_set(err, "'slurm' selects the hosts of the current Slurm job, but dstrain is "
@@ -272,26 +266,22 @@ char *allocation_slurm(struct error *err)
 	else if (read_slurm(&all, list, err) < 0)
 		error_prefix(err, "%s", systems[0].variable);
 	else
-		hosts = spell(&all);
-	allocation_release(&all);
-	return hosts;
+		return spell(&all);
+	return NULL;
 }
 
 char *allocation_any(struct error *err)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(systems); i++) {
 		const char *value = getenv(systems[i].variable);
-		struct allocation all = { 0 };
-		char *hosts = NULL;
+		SCOPED(allocation_release) struct allocation all = { 0 };
 
 		if (!value || !*value)
 			continue;
-		if (systems[i].read(&all, value, err) < 0)
-			error_prefix(err, "%s", systems[i].variable);
-		else
-			hosts = spell(&all);
-		allocation_release(&all);
-		return hosts;
+		if (systems[i].read(&all, value, err) >= 0)
+			return spell(&all);
+		error_prefix(err, "%s", systems[i].variable);
+		return NULL;
 	}
 	error_set(err, "'mpirun' selects the hosts of the current batch job, but dstrain is not "
 		       "running in a job; for a host named mpirun, write mpirun:1");
@@ -301,13 +291,12 @@ char *allocation_any(struct error *err)
 uint64_t allocation_slots(const char *name)
 {
 	const char *list = getenv(systems[0].variable);
-	struct allocation all = { 0 };
+	SCOPED(allocation_release) struct allocation all = { 0 };
 	uint64_t slots = 0;
 
 	if (list && read_slurm(&all, list, IGNORE_ERROR) == 0)
 		for (size_t i = 0; i < all.names.count; i++)
 			if (strcmp(all.names.items[i], name) == 0)
 				slots += all.slots[i];
-	allocation_release(&all);
 	return slots;
 }

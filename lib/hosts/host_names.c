@@ -58,7 +58,7 @@ int host_names_expand(struct host_names *out, const char *text, struct error *er
 {
 	size_t before = strcspn(text, "[");
 	const char *next = text + before, *end = strchr(next, ']');
-	struct host_names ahead = { 0 };
+	SCOPED(host_names_release) struct host_names ahead = { 0 };
 	int status = 0;
 
 	if (!*next || (before == 0 && strchr(text, ':') && end && !end[1])) {
@@ -79,7 +79,6 @@ int host_names_expand(struct host_names *out, const char *text, struct error *er
 		if (status == 0 && out->count > HOST_NAMES_MOST)
 			status = host_names_refuse(err);
 	}
-	host_names_release(&ahead);
 	return status;
 }
 

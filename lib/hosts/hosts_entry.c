@@ -196,8 +196,8 @@ static void add_one(struct hosts *hosts, const char *name, struct location place
 	bool remote = !flag(given, "local", false), valid = hosts_entry_is_name(name);
 	bool resolves = hosts->resolver && valid && remote &&
 			(flag(given, "ssh_config", true) || is_frozen(given));
-	struct problems found = { 0 };
-	struct settings config = { 0 };
+	SCOPED(problems_release) struct problems found = { 0 };
+	SCOPED(settings_release) struct settings config = { 0 };
 	struct host host = { .resolved = resolves ? clock_now() : 0 };
 	struct error err;
 
@@ -218,8 +218,6 @@ static void add_one(struct hosts *hosts, const char *name, struct location place
 			     name, name);
 	take_host(hosts, &host, place, &found);
 	merge_problems(problems, &found);
-	problems_release(&found);
-	settings_release(&config);
 }
 
 /* Expands a range in an address along with the one in the name; no items if there is none. */
@@ -252,16 +250,16 @@ static void pick(struct settings *one, const char *key, const struct host_names 
 static int add_named(struct hosts *hosts, const struct host_names *names, struct location place,
 		     const struct settings *given, struct problems *problems, struct error *err)
 {
+	SCOPED(host_names_release)
 	struct host_names addresses = { 0 }, data_addrs = { 0 }, data_dirs = { 0 };
-	int status = 0;
 
 	if (names->count > HOST_NAMES_MOST - hosts->count)
-		status = host_names_refuse(err);
-	else if (expand_value(&addresses, given, "address", names->count, err) < 0 ||
-		 expand_value(&data_addrs, given, "data_addr", names->count, err) < 0 ||
-		 expand_value(&data_dirs, given, "data_dir", names->count, err) < 0)
-		status = -1;
-	for (size_t i = 0; i < names->count && status == 0; i++) {
+		return host_names_refuse(err);
+	if (expand_value(&addresses, given, "address", names->count, err) < 0 ||
+	    expand_value(&data_addrs, given, "data_addr", names->count, err) < 0 ||
+	    expand_value(&data_dirs, given, "data_dir", names->count, err) < 0)
+		return -1;
+	for (size_t i = 0; i < names->count; i++) {
 		SCOPED(settings_release) struct settings one = { 0 };
 
 		inherit(&one, given);
@@ -270,10 +268,7 @@ static int add_named(struct hosts *hosts, const struct host_names *names, struct
 		pick(&one, "data_dir", &data_dirs, i);
 		add_one(hosts, names->items[i], place, &one, problems);
 	}
-	host_names_release(&addresses);
-	host_names_release(&data_addrs);
-	host_names_release(&data_dirs);
-	return status;
+	return 0;
 }
 
 void hosts_add(struct hosts *hosts, const char *name, struct location place, struct settings *given,
@@ -281,7 +276,7 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 {
 	const char *at = strrchr(name, '@');
 	SCOPED(problems_release) struct problems found = { 0 };
-	struct host_names names = { 0 };
+	SCOPED(host_names_release) struct host_names names = { 0 };
 	struct error err;
 
 	if (strstr(name, "://")) {
@@ -299,5 +294,4 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 		problems_add(&found, place, "%s", err.text);
 		merge_problems(problems, &found);
 	}
-	host_names_release(&names);
 }

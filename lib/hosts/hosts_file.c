@@ -1,6 +1,5 @@
 /* Hosts files: native YAML, and the one-host-a-line form of MPI. */
 #include <ctype.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

@@ -117,12 +117,11 @@ static void ask_for_all(const struct hosts *hosts, const char *spec, const struc
 			       .ssh_config_file = hosts->ssh_config_file,
 			       .only_names = true };
 	SCOPED(problems_release) struct problems ignored = { 0 }; /* reported again later */
-	struct error err;
 
 	ssh_resolver_open(resolver, hosts->ssh_config_file);
 	if (!ssh_resolver_batches(resolver))
 		return;
-	(void)read_spec(&names, spec, file, &ignored, &err);
+	(void)read_spec(&names, spec, file, &ignored, IGNORE_ERROR);
 	ssh_resolver_run(resolver);
 	hosts_release(&names);
 }

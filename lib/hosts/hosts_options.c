@@ -171,11 +171,10 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 
 static uint64_t port_number(const char *text) /* 0: invalid */
 {
-	struct error ignored;
 	uint64_t port;
 
 	if (text[0] == '0' || text[strspn(text, "0123456789")] ||
-	    units_count(&port, text, &ignored) < 0)
+	    units_count(&port, text, IGNORE_ERROR) < 0)
 		return 0;
 	return port <= UINT16_MAX ? port : 0;
 }
@@ -310,7 +309,7 @@ static void take_other(struct setting *entry, struct problems *problems)
 static void read_options(struct host_options *options, struct host *host, struct settings *given,
 			 struct problems *problems)
 {
-	struct settings known = { 0 };
+	SCOPED(settings_release) struct settings known = { 0 };
 	struct location nowhere = { .file = "hosts" };
 
 	opt_read(host_table, given, "", options, &known, problems);
@@ -321,7 +320,6 @@ static void read_options(struct host_options *options, struct host *host, struct
 	for (size_t i = 0; i < given->count; i++)
 		take_other(&given->entries[i], problems);
 	settings_report_unused(given, &known, problems);
-	settings_release(&known);
 	check_texts(options, given, problems);
 	check_gpus(&options->gpus, given, problems);
 	take_env(given, host, problems);

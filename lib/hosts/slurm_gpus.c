@@ -66,14 +66,13 @@ static void ask_scontrol(void)
 
 static bool lists_host(char *list, const char *host)
 {
-	struct host_names names = { 0 };
+	SCOPED(host_names_release) struct host_names names = { 0 };
 	bool found = false;
 
 	while (list && host_names_expand(&names, host_names_cut(&list), IGNORE_ERROR) == 0)
 		;
 	for (size_t i = 0; i < names.count; i++)
 		found |= strcmp(names.items[i], host) == 0;
-	host_names_release(&names);
 	return found;
 }
 

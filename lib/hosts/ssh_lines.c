@@ -218,10 +218,8 @@ void ssh_lines_release(struct ssh_lines *lines)
 {
 	for (size_t i = 0; i < lines->count; i++)
 		free(lines->entries[i].words);
-	for (size_t i = 0; i < lines->text_count; i++)
-		free(lines->texts[i]);
 	free(lines->entries);
-	free(lines->texts);
+	texts_free(lines->texts, lines->text_count);
 	free(lines->file);
 	free(lines->home);
 	*lines = (struct ssh_lines){ 0 };

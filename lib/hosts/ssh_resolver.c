@@ -143,16 +143,14 @@ static void lookup_release(struct ssh_lookup *lookup)
 
 void ssh_resolver_add(struct ssh_resolver *resolver, const struct ssh_given *given)
 {
-	char *key = make_key(resolver, given);
+	SCOPED_FREE char *key = make_key(resolver, given);
 	struct ssh_lookup *last = resolver->count ? &resolver->entries[resolver->count - 1] : NULL;
 
-	if (!key[0] || (last && strcmp(last->key, key) == 0) || resolver->count == MOST_QUESTIONS) {
-		free(key);
+	if (!key[0] || (last && strcmp(last->key, key) == 0) || resolver->count == MOST_QUESTIONS)
 		return;
-	}
 	resolver->entries = xgrow(resolver->entries, resolver->count, sizeof(*resolver->entries));
 	last = &resolver->entries[resolver->count++];
-	*last = (struct ssh_lookup){ .key = key, .failure = xstrdup("interrupted") };
+	*last = (struct ssh_lookup){ .key = TAKE(key), .failure = xstrdup("interrupted") };
 	set_given(last, given);
 }
 

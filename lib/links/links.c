@@ -63,11 +63,9 @@ void links_copy(struct links *to, const struct links *from)
 
 void links_release(struct links *links)
 {
-	for (size_t i = 0; i < links->hosts; i++)
-		free(links->names[i]);
 	while (links->segment_count)
 		links_drop_segment(links, links->segment_count - 1);
-	free(links->names);
+	texts_free(links->names, links->hosts);
 	free(links->class_of);
 	free(links->pairs);
 	free(links->segments);

@@ -69,7 +69,7 @@ static void print_matrix(const struct links *links, const struct column *column,
 		known += !isnan(*pair_number(&links->pairs[i], column->offset));
 	if (known == 0)
 		return;
-	rows = json_array_new();
+	rows = json_add_array(to, column->key);
 	for (size_t i = 0; i < hosts; i++) {
 		struct json *row = json_add_array(rows, NULL);
 
@@ -77,7 +77,6 @@ static void print_matrix(const struct links *links, const struct column *column,
 			json_add_real(row, NULL,
 				      *pair_number(links_pair(links, i, j), column->offset));
 	}
-	json_add(to, column->key, rows);
 }
 
 /* One side of a segment: "all", "others" (than those of the other side), or their names. */
@@ -95,11 +94,10 @@ static void print_side(const struct links *links, const char *key, const bool *s
 		json_add_text(to, key, members == links->hosts ? "all" : "others");
 		return;
 	}
-	names = json_array_new();
+	names = json_add_array(to, key);
 	for (size_t i = 0; i < links->hosts; i++)
 		if (side[i])
 			json_add_text(names, NULL, links->names[i]);
-	json_add(to, key, names);
 }
 
 struct json *links_json(const struct links *links)

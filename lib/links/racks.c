@@ -46,8 +46,7 @@ static void sets_add(struct sets *sets, struct set set, int world)
 		free(set.ranks);
 		return;
 	}
-	sets->sets = xgrow(sets->sets, sets->count, sizeof(*sets->sets));
-	sets->sets[sets->count++] = set;
+	ARRAY_APPEND(sets->sets, sets->count, set);
 }
 
 static struct set set_of_side(const bool *hosts, const int *host_of, int world)

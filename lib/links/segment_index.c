@@ -110,7 +110,7 @@ double *segment_index_rates(const struct segment_index *index)
 	const struct links *links = index->links;
 	double *rates = xcalloc(links_cells(links), sizeof(*rates));
 	SCOPED_FREE int *crossed = xcalloc(index->count, sizeof(*crossed));
-	struct host_classes all = host_classes_new(links);
+	SCOPED(host_classes_release) struct host_classes all = host_classes_new(links);
 
 	for (size_t h = 0; h < links->hosts; h++) {
 		host_classes_add(&all, h);
@@ -129,17 +129,14 @@ double *segment_index_rates(const struct segment_index *index)
 				rate = fmin(rate, links->segments[crossed[i]].bytes_per_s);
 			rates[links_cell(links, from, to)] = rate;
 		}
-	host_classes_release(&all);
 	return rates;
 }
 
 double *links_rates(const struct links *links)
 {
-	struct segment_index index = segment_index_new(links);
-	double *rates = segment_index_rates(&index);
+	SCOPED(segment_index_release) struct segment_index index = segment_index_new(links);
 
-	segment_index_release(&index);
-	return rates;
+	return segment_index_rates(&index);
 }
 
 bool links_have_all_rates(const struct links *links)

@@ -285,7 +285,6 @@ static struct load load_of_segment(const struct timings *t, const struct timings
 {
 	size_t n = t->hosts, count = 0;
 	SCOPED_FREE struct transfer *flows = xmalloc(n * n * sizeof(*flows));
-	struct load load;
 
 	for (size_t from = 0; from < n; from++) {
 		double begin = round->start[from] - clock_offset(t, from);
@@ -296,8 +295,7 @@ static struct load load_of_segment(const struct timings *t, const struct timings
 					(struct transfer){ begin, begin + duration(t, round, p),
 							   (double)round->bytes[p] };
 	}
-	load = load_of_flows(flows, count);
-	return load;
+	return load_of_flows(flows, count);
 }
 
 /* The best rate of the rounds. A token bucket lets a burst pass at once; the first round

@@ -33,7 +33,7 @@ static double climb(const struct topology *t, int node, int other)
 
 static void set_delays(const struct topology *t, struct links *out, const int *nodes)
 {
-	struct host_classes all = host_classes_new(out);
+	SCOPED(host_classes_release) struct host_classes all = host_classes_new(out);
 
 	for (size_t h = 0; t->has_delay && h < out->hosts; h++)
 		host_classes_add(&all, h);
@@ -49,7 +49,6 @@ static void set_delays(const struct topology *t, struct links *out, const int *n
 				2 * (climb(t, nodes[i], nodes[j]) + climb(t, nodes[j], nodes[i]));
 			pair->rtt_min_s = pair->rtt_s;
 		}
-	host_classes_release(&all);
 }
 
 static void add_segment(const struct topology *t, struct links *out, const int *hosts, int node,

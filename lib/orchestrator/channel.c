@@ -96,9 +96,8 @@ static bool is_runnable_there(const struct channel *channel, bool *cut)
 				       .timeout_s = RETURN_S,
 				       .stop = stop_flag() };
 	SCOPED_BUF struct buf output = { 0 };
-	struct error err;
 
-	*cut = ssh_run(channel->ssh, &command, &output, &err) < 0;
+	*cut = ssh_run(channel->ssh, &command, &output, IGNORE_ERROR) < 0;
 	return !*cut && strstr(buf_text(&output), "yes");
 }
 
@@ -370,10 +369,9 @@ static uint64_t remote_kills(const struct channel *channel)
 	struct ssh_command command = { .command = script, .timeout_s = kill_time(channel) };
 	unsigned long long kills = UINT64_MAX;
 	SCOPED_BUF struct buf output = { 0 };
-	struct error err;
 
 	if (path[strspn(path, plain)] == '\0' &&
-	    ssh_run(channel->ssh, &command, &output, &err) == 0)
+	    ssh_run(channel->ssh, &command, &output, IGNORE_ERROR) == 0)
 		sscanf(buf_text(&output), LIMIT_KILLS_KEY "%llu", &kills);
 	return kills;
 }

@@ -37,7 +37,6 @@
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
-#include "lib/system/log.h"
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
 #include "lib/system/thread.h"

@@ -242,11 +242,10 @@ struct restore *restore_new(const struct restore_env *env)
 struct restore *restore_new_private(const struct restore_env *env, const char *checkpoints)
 {
 	struct restore *restore = restore_new(env);
-	struct error none;
 
 	heartbeat_away(env->heartbeat);
 	restore->env.dir = restore->newest_dir =
-		collect_newest(checkpoints, &restore->newest, &none);
+		collect_newest(checkpoints, &restore->newest, IGNORE_ERROR);
 	heartbeat_back(env->heartbeat);
 	restore->env.manifest = &restore->newest;
 	if (restore->newest_dir)

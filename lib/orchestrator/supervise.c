@@ -242,12 +242,8 @@ static void report_status(void *arg, struct json *out)
 					state_of(w, channel, &w->rank_states[rank]));
 	}
 	json_add(out, "ranks", ranks);
-	if (w->stop.saves) {
-		struct json *saving = json_object_new();
-
-		json_add_count(saving, "bytes", w->stop.bytes);
-		json_add(out, "saving", saving);
-	}
+	if (w->stop.saves)
+		json_add_count(json_add_object(out, "saving"), "bytes", w->stop.bytes);
 	if (w->saver.count || w->unwritten.text[0])
 		json_add_text(out, "advice",
 			      w->saver.count ? w->saver.why.text : w->unwritten.text);

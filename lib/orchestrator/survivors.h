@@ -12,7 +12,6 @@
 #include "lib/provision/connection/host_session.h"
 
 struct channel;
-struct error;
 struct heartbeat;
 struct host;
 struct hosts;

@@ -137,14 +137,11 @@ static int take_classes(struct watch *w, const struct control_frame *frame, stru
 {
 	struct wire wire = wire_reader(frame->payload, frame->length);
 	uint64_t step = wire_get_u64(&wire);
-	struct class_scores part = class_scores_get(&wire);
-	int status =
-		wire.failed || wire.left
-			? error_set(err, "malformed per-class metrics message (protocol error)")
-			: progress_classes(w->s->progress, step, &part, err);
+	SCOPED(class_scores_release) struct class_scores part = class_scores_get(&wire);
 
-	class_scores_release(&part);
-	return status;
+	if (wire.failed || wire.left)
+		return error_set(err, "malformed per-class metrics message (protocol error)");
+	return progress_classes(w->s->progress, step, &part, err);
 }
 
 static void save_chunk(struct watch *w, const struct control_chunk *chunk)

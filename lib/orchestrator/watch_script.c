@@ -50,12 +50,10 @@ static void answer_outline(struct watch *w, const struct control_frame *frame)
 int watch_take_outline(struct watch *w, const struct control_frame *frame, struct error *err)
 {
 	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);
-	const char *device = json_get_text(json, "device");
-	const char *software = json_get_text(json, "software");
 	struct progress_model model = { .parameters = json_get_count(json, "parameters", 0),
 					.several = json_get_count(json, "models", 1) > 1,
-					.device = device ? device : "",
-					.software = software ? software : "" };
+					.device = json_get_text_or(json, "device", ""),
+					.software = json_get_text_or(json, "software", "") };
 
 	if (!json)
 		return error_prefix(err, "malformed description of the model (protocol error)");

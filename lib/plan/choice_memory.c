@@ -13,6 +13,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/links/links.h"
 
 enum { RELIABLE = 3, WINDOW = 5 }; /* samples for the first median, and for later ones */
@@ -223,7 +224,7 @@ void choice_memory_factor(struct choice_memory *memory, double factor)
 
 bool choice_memory_links(struct choice_memory *memory, const struct choice_env *env, double step_s)
 {
-	double *now = transfer_times(env);
+	SCOPED_FREE double *now = transfer_times(env);
 	bool changed = false;
 
 	for (size_t host = 0; host < env->links->hosts; host++) {
@@ -232,12 +233,10 @@ bool choice_memory_links(struct choice_memory *memory, const struct choice_env *
 
 		changed |= most > LINKS_RATIO * least && most - least > LINKS_OF_STEP * step_s;
 	}
-	if (!changed) {
-		free(now);
+	if (!changed)
 		return false;
-	}
 	free(memory->transfer_s);
-	memory->transfer_s = now;
+	memory->transfer_s = TAKE(now);
 	for (size_t i = 0; i < memory->count; i++) {
 		memory->records[i].step_s = memory->records[i].wait_s = NAN;
 		memory->records[i].futile = false;

@@ -127,7 +127,7 @@ static int search_hosts(struct choice *out, const struct choice_env *env, const 
 	SCOPED_FREE double *compute_s = xcalloc((size_t)env->world, sizeof(*compute_s));
 	bool *keeps = xcalloc((size_t)env->world, sizeof(*keeps));
 	struct choice_env fewer = *env;
-	struct choices found = { 0 };
+	SCOPED(choices_release) struct choices found = { 0 };
 	size_t hosts = 0;
 
 	fewer.world = 0;
@@ -157,7 +157,6 @@ static int search_hosts(struct choice *out, const struct choice_env *env, const 
 	out->most = env->most;
 	if (out->shares)
 		spread_shares(out);
-	choices_release(&found);
 	return fewer.world;
 }
 
@@ -202,7 +201,7 @@ static size_t *drop_order(const struct choice_env *env, const double *speed, siz
 	const struct links *links = env->links;
 	SCOPED_FREE double *rates = links_rates(links);
 	SCOPED_FREE double *seconds = xcalloc(links->classes, sizeof(*seconds));
-	struct host_classes classes = host_classes_new(links);
+	SCOPED(host_classes_release) struct host_classes classes = host_classes_new(links);
 	size_t *order = xcalloc(count, sizeof(*order)), filled = 0;
 
 	for (size_t host = 0; host < links->hosts; host++)
@@ -236,7 +235,6 @@ static size_t *drop_order(const struct choice_env *env, const double *speed, siz
 		order[i] = host;
 		add_messages(seconds, env, rates, &classes, host, -1);
 	}
-	host_classes_release(&classes);
 	return order;
 }
 
@@ -313,7 +311,7 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 	SCOPED_FREE double *speed = xcalloc(env->links->hosts, sizeof(*speed));
 	double single_s;
 	SCOPED_FREE bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
-	struct choice single, several = { 0 };
+	SCOPED(choice_release) struct choice single = { 0 }, several = { 0 };
 	size_t fastest = 0;
 	int ranks;
 
@@ -332,8 +330,6 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 		if (several.world)
 			choices_add(out, &several);
 	}
-	choice_release(&single);
-	choice_release(&several);
 	return single_s;
 }
 

@@ -443,7 +443,7 @@ static void hold_shares(struct choice_watch *watch, struct choice *next)
 static void search(struct choice_watch *watch, uint64_t step, struct choice *out)
 {
 	struct choice_env env;
-	struct choices found;
+	SCOPED(choices_release) struct choices found = { 0 };
 
 	watch->env.ending = is_ending(watch, step);
 	if (choice_memory_doubts(watch->memory))
@@ -456,7 +456,6 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 	choice_search(&found, &env);
 	choice_copy(out, &found.entries[0]);
 	out->step = step;
-	choices_release(&found);
 	memcpy(watch->searched_s, watch->compute_s, (size_t)env.world * sizeof(double));
 	hold_shares(watch, out);
 	watch->measured = watch->links_changed = watch->timed = false;

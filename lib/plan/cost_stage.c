@@ -384,7 +384,7 @@ static struct shares find_shares(const struct cost_env *env, const struct partit
 				 .of_segment = count_flows(env, groups),
 				 .delay_s = xcalloc((size_t)groups->groups, sizeof(double)),
 				 .least = INFINITY };
-	struct host_classes group = host_classes_new(env->links);
+	SCOPED(host_classes_release) struct host_classes group = host_classes_new(env->links);
 	const int *ranks = groups->ranks;
 
 	PARTITION_GROUPS (groups, g, ranks) {
@@ -393,7 +393,6 @@ static struct shares find_shares(const struct cost_env *env, const struct partit
 		shares.delay_s[g] = scan_pairs(&shares, &group, slowest);
 		host_classes_clear(&group);
 	}
-	host_classes_release(&group);
 	for (size_t s = 0; s < env->links->segment_count; s++) {
 		double flows = shares.of_segment[s];
 

@@ -170,15 +170,13 @@ static int common_divisor(int a, int b)
 static struct partition strided(int world, const int *order, int size, int stride, int start)
 {
 	SCOPED_FREE int *layout = xcalloc((size_t)world, sizeof(*layout));
-	struct partition partition;
 
 	for (int i = 0; i < world; i++) {
 		int place = (int)(((long long)i * stride + start) % world);
 
 		layout[i] = order ? order[place] : place;
 	}
-	partition = groups_cut(world, layout, size);
-	return partition;
+	return groups_cut(world, layout, size);
 }
 
 static void groups_average(const struct partition *partition, double *x)

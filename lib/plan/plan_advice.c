@@ -63,7 +63,7 @@ static double median(const struct sample *sample)
 static void fill_ports(struct sample *sample, const struct links *links, const double *rates,
 		       bool sends)
 {
-	struct host_classes classes = host_classes_new(links);
+	SCOPED(host_classes_release) struct host_classes classes = host_classes_new(links);
 
 	for (size_t i = 0; i < sample->count; i++)
 		host_classes_add(&classes, sample->host[i]);
@@ -80,7 +80,6 @@ static void fill_ports(struct sample *sample, const struct links *links, const d
 				sample->value[i] = fmax(sample->value[i], rates[cell]);
 		}
 	}
-	host_classes_release(&classes);
 }
 
 static size_t least_of(const struct sample *sample)
@@ -134,7 +133,7 @@ static char *slow_computer(struct sample *sample, const struct links *links,
 
 char *plan_advice(const struct plan_env *env, const struct plan *chosen)
 {
-	struct sample sample = sample_new(env);
+	SCOPED(sample_release) struct sample sample = sample_new(env);
 	char *advice = NULL;
 
 	if (sample.count > 1)
@@ -146,7 +145,6 @@ char *plan_advice(const struct plan_env *env, const struct plan *chosen)
 		if (!advice)
 			advice = slow_port(&sample, env->links, rates, false, chosen);
 	}
-	sample_release(&sample);
 	return advice;
 }
 
@@ -197,15 +195,13 @@ char *plan_verdict(const char *scheme, const struct plan_list *list)
 {
 	const struct plan *dense = plan_first(list, false), *compressed = plan_first(list, true);
 	bool done = list->plans[0].compressed;
-	char *costs, *verdict;
+	SCOPED_FREE char *costs = NULL;
 
 	if (!compressed)
 		return NULL;
 	costs = plan_compression(scheme, dense, compressed, done);
 	if (done)
-		return costs;
-	verdict = xasprintf("%s: %snot compressed", costs,
-			    compressed->step_s < dense->step_s ? "not worth it, " : "");
-	free(costs);
-	return verdict;
+		return TAKE(costs);
+	return xasprintf("%s: %snot compressed", costs,
+			 compressed->step_s < dense->step_s ? "not worth it, " : "");
 }

@@ -33,11 +33,9 @@ static double ring_seconds(void *arg, const int *order)
 	const struct plan_draft *draft = arg;
 	SCOPED(partition_release) struct partition ring = partition_flat(draft->env->world, order);
 	struct cost_env env = draft->cost;
-	double seconds;
 
 	env.brief = true;
-	seconds = cost_ring(&env, &ring).seconds;
-	return seconds;
+	return cost_ring(&env, &ring).seconds;
 }
 
 /* Searches the best order for a ring. The rack order stays unless another is clearly faster. */
@@ -188,7 +186,7 @@ static struct link_pair worst_pair(const struct plan_draft *draft)
 {
 	const struct links *links = &draft->links;
 	struct link_pair worst = { .bytes_per_s = INFINITY, .rtt_s = NAN };
-	struct host_classes classes = host_classes_new(links);
+	SCOPED(host_classes_release) struct host_classes classes = host_classes_new(links);
 	SCOPED_FREE bool *here = hosts_here(draft->env);
 
 	for (size_t h = 0; h < links->hosts; h++)
@@ -206,7 +204,6 @@ static struct link_pair worst_pair(const struct plan_draft *draft)
 			worst.bytes_per_s = fmin(worst.bytes_per_s, draft->rates[cell]);
 			worst.rtt_s = fmax(worst.rtt_s, links->pairs[cell].rtt_s);
 		}
-	host_classes_release(&classes);
 	return worst;
 }
 

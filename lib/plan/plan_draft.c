@@ -43,6 +43,5 @@ char *plan_bottleneck(const struct cost_env *env, const struct cost *cost)
 
 void plan_list_add(struct plan_list *list, const struct plan *plan)
 {
-	list->plans = xgrow(list->plans, list->count, sizeof(*list->plans));
-	list->plans[list->count++] = *plan;
+	ARRAY_APPEND(list->plans, list->count, *plan);
 }

@@ -161,8 +161,7 @@ static struct phase_cost radix_cost(struct choice *choice, int stride, int radix
 			return choice->costs[i].cost;
 	schedule = schedule_radix(world, choice->order->ranks, all, 3);
 	found.cost = phase_cost(choice, &schedule.phase[1]);
-	choice->costs = xgrow(choice->costs, choice->cost_count, sizeof(found));
-	choice->costs[choice->cost_count++] = found;
+	ARRAY_APPEND(choice->costs, choice->cost_count, found);
 	return found.cost;
 }
 

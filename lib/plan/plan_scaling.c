@@ -6,6 +6,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/plan.h"
 
 enum {
@@ -27,7 +28,7 @@ static const struct plan *choose(const struct plan_list *list, bool allreduce)
 static int plan_step(double *step_s, const struct plan_scaling *scaling, size_t ranks,
 		     struct error *err)
 {
-	struct plan_list list = { 0 };
+	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	struct plan_env env = { .links = scaling->links,
 				.host_of = scaling->host_of,
 				.world = (int)ranks,
@@ -41,7 +42,6 @@ static int plan_step(double *step_s, const struct plan_scaling *scaling, size_t 
 	if (plan_build(&list, &env, err) < 0)
 		return -1;
 	*step_s = choose(&list, scaling->allreduce)->step_s;
-	plan_list_release(&list);
 	return 0;
 }
 
@@ -57,19 +57,17 @@ static void interpolate(double *step_s, size_t from, size_t to)
 double *plan_scaling_build(const struct plan_scaling *scaling, size_t most, struct error *err)
 {
 	size_t ranks = scaling->ranks < most ? scaling->ranks : most;
-	double *step_s = xcalloc(most + 1, sizeof(*step_s));
+	SCOPED_FREE double *step_s = xcalloc(most + 1, sizeof(*step_s));
 
 	ranks = ranks < PLANNED ? ranks : PLANNED;
 	for (size_t last = 0, i; last < ranks; last = i) {
 		i = numbers_min(last < DENSE ? last + 1 : 2 * last, ranks);
-		if (plan_step(&step_s[i], scaling, i, err) < 0) {
-			free(step_s);
+		if (plan_step(&step_s[i], scaling, i, err) < 0)
 			return NULL;
-		}
 		if (last)
 			interpolate(step_s, last, i);
 	}
 	for (size_t i = ranks + 1; i <= most; i++)
 		step_s[i] = step_s[ranks];
-	return step_s;
+	return TAKE(step_s);
 }

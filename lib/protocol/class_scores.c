@@ -51,8 +51,7 @@ void class_scores_note(struct class_scores *scores, size_t actual, size_t predic
 
 void class_scores_note_margin(struct class_scores *scores, struct class_margin margin)
 {
-	scores->margins = xgrow(scores->margins, scores->margin_count, sizeof(margin));
-	scores->margins[scores->margin_count++] = margin;
+	ARRAY_APPEND(scores->margins, scores->margin_count, margin);
 }
 
 int class_scores_add(struct class_scores *sum, const struct class_scores *part, struct error *err)
@@ -229,7 +228,7 @@ static double ordered_share(const double *negative, size_t negatives, const doub
 double class_scores_roc_auc(const struct class_scores *scores)
 {
 	size_t count = scores->margin_count, negatives = 0, positives = 0;
-	double *sorted, auc = NAN;
+	SCOPED_FREE double *sorted = NULL;
 
 	if (scores->classes != 2 || count != scores->actual[0] + scores->actual[1])
 		return NAN;
@@ -237,13 +236,11 @@ double class_scores_roc_auc(const struct class_scores *scores)
 	for (size_t i = 0; i < count && !isnan(scores->margins[i].margin); i++)
 		sorted[scores->margins[i].positive ? count - ++positives : negatives++] =
 			scores->margins[i].margin;
-	if (negatives && positives && negatives + positives == count) {
-		numbers_sort(sorted, negatives);
-		numbers_sort(sorted + negatives, positives);
-		auc = ordered_share(sorted, negatives, sorted + negatives, positives);
-	}
-	free(sorted);
-	return auc;
+	if (!negatives || !positives || negatives + positives != count)
+		return NAN;
+	numbers_sort(sorted, negatives);
+	numbers_sort(sorted + negatives, positives);
+	return ordered_share(sorted, negatives, sorted + negatives, positives);
 }
 
 void class_scores_add_confusion(struct json *to, const struct class_scores *scores)

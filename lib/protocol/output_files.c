@@ -41,7 +41,6 @@ static bool is_plain(const char *name)
 int output_pattern_settle(char *pattern, struct error *err)
 {
 	SCOPED_BUF struct buf plain = { 0 };
-	int status = 0;
 
 	for (const char *at = pattern; *at; at += strspn(at, "/")) {
 		int length = (int)strcspn(at, "/");
@@ -51,13 +50,12 @@ int output_pattern_settle(char *pattern, struct error *err)
 		at += length;
 	}
 	if (pattern[0] == '/' || pattern[0] == '~' || !is_plain(buf_text(&plain)))
-		status = error_set(err,
-				   "'%s' is not inside the program's directory; use a relative "
-				   "path without '..', such as out/",
-				   pattern);
-	else
-		memcpy(pattern, plain.data, plain.length + 1);
-	return status;
+		return error_set(err,
+				 "'%s' is not inside the program's directory; use a relative "
+				 "path without '..', such as out/",
+				 pattern);
+	memcpy(pattern, plain.data, plain.length + 1);
+	return 0;
 }
 
 /* Like fnmatch, but a name with brackets also matches itself. */
@@ -140,7 +138,6 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 	bool all = listing->patterns->count == 0;
 	struct output_file file = { .name = name };
 	struct stat about;
-	int status = 0;
 
 	if ((!matches && !is_on_path(listing->patterns, name)) || !is_plain(base) ||
 	    fstatat(dir, base, &about, AT_SYMLINK_NOFOLLOW) < 0 ||
@@ -150,8 +147,7 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 		SCOPED_FREE char *below = xasprintf("%s/", name);
 
 		if (file_rules_for_name(listing->rules, below) == FILE_SEND)
-			status = walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below,
-				      err);
+			return walk(listing, openat(dir, base, DIRECTORY | O_NOFOLLOW), below, err);
 	} else if (S_ISLNK(about.st_mode) || (matches && S_ISREG(about.st_mode))) {
 		SCOPED_FREE char *target = all && S_ISLNK(about.st_mode)
 						   ? output_link_target(listing->root, name)
@@ -164,7 +160,7 @@ static int visit(struct listing *listing, int dir, const char *base, char *name,
 		}
 		output_files_add(&listing->files, &file);
 	}
-	return status;
+	return 0;
 }
 
 /* Takes ownership of `fd`, the result of opening the directory. `below` is "" or "a/b/". */

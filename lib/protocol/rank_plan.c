@@ -28,12 +28,11 @@ int *rank_plan_spread(const size_t *slots, size_t hosts, int *world)
 int *rank_plan_host_of(const struct hosts *hosts)
 {
 	SCOPED_FREE size_t *slots = xcalloc(hosts->count, sizeof(*slots));
-	int *host_of, world;
+	int world;
 
 	for (size_t i = 0; i < hosts->count; i++)
 		slots[i] = hosts->entries[i].slots;
-	host_of = rank_plan_spread(slots, hosts->count, &world);
-	return host_of;
+	return rank_plan_spread(slots, hosts->count, &world);
 }
 
 void rank_plan_print(const struct rank_plan *rank_plan, struct buf *out)

@@ -42,12 +42,11 @@ static const struct code_file *read_file(struct code_snapshot *snapshot, const c
 					 const char *name, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(directory, name);
-	const struct code_file *file = NULL;
 	SCOPED_BUF struct buf content = { 0 };
 
-	if (file_read(&content, path, SIZE_MAX / 2, err) == 0)
-		file = add_file(snapshot, name, &content, access(path, X_OK) == 0);
-	return file;
+	if (file_read(&content, path, SIZE_MAX / 2, err) < 0)
+		return NULL;
+	return add_file(snapshot, name, &content, access(path, X_OK) == 0);
 }
 
 static int code_file_compare(const void *a, const void *b)
@@ -155,7 +154,7 @@ static void list_change(struct buf *names, size_t *count, const char *name, cons
 size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct code_source *source,
 			     struct buf *names)
 {
-	struct code_snapshot now = { 0 };
+	SCOPED(code_snapshot_release) struct code_snapshot now = { 0 };
 	size_t count = 0;
 
 	for (size_t i = 0; i < snapshot->count; i++) {
@@ -175,7 +174,6 @@ size_t code_snapshot_compare(const struct code_snapshot *snapshot, const struct 
 			list_change(names, &count, now.files[i].name, " (new)");
 	if (count > NAMES_SHOWN)
 		buf_addf(names, " and %zu more", count - NAMES_SHOWN);
-	code_snapshot_release(&now);
 	return count;
 }
 

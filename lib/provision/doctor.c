@@ -177,7 +177,7 @@ static void report_host(const struct checks *checks, size_t i)
 /* Lists a host's addresses in the order of preference; returns their number. */
 static size_t addresses_of(const struct checked *checked, const char *out[2])
 {
-	out[0] = checked->facts ? json_get_text(checked->facts, "address") : NULL;
+	out[0] = json_get_text(checked->facts, "address");
 	out[1] = out[0] ? json_get_text(checked->facts, "public_address") : NULL;
 	return !out[0] ? 0 : out[1] && out[1][0] ? 2 : 1;
 }
@@ -216,14 +216,14 @@ static void note_path(struct path *path, const char *address, const struct json 
 	*path = (struct path){ .address = address,
 			       .problem = problem ? xstrdup(problem) : NULL,
 			       .black_hole = result && json_get_count(result, "mtu", 0) > 0,
-			       .seconds = result ? json_get_real(result, "seconds", 0) : 0 };
+			       .seconds = json_get_real(result, "seconds", 0) };
 }
 
 static void read_paths(const struct checks *checks, size_t i, size_t first, size_t end)
 {
 	SCOPED_JSON struct json *reply = receive(&checks->hosts[i], PATHS_S);
 	const struct json *results = json_get(reply, "results");
-	size_t count = results ? json_size(results) : 0, next = 0;
+	size_t next = 0;
 
 	for (size_t step = first; step < end; step++) {
 		size_t to = (i + step) % checks->count;
@@ -231,7 +231,7 @@ static void read_paths(const struct checks *checks, size_t i, size_t first, size
 
 		for (size_t k = 0; k < addresses_of(&checks->hosts[to], addresses); k++, next++)
 			note_path(&checks->paths[i * checks->count + to], addresses[k],
-				  next < count ? json_at(results, next) : NULL);
+				  json_at(results, next));
 	}
 }
 

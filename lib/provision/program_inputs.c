@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
@@ -201,7 +200,7 @@ static int list_members(struct sending *sending, struct program_input *input, st
 	add_parent(sending->inputs, input->matches.names[0]);
 	for (size_t i = 0; i < input->matches.count; i++) {
 		const char *path = input->matches.names[i];
-		struct directory found = { 0 };
+		SCOPED(directory_release) struct directory found = { 0 };
 
 		add_paths(sending->inputs, path);
 		if (!folder_is(path))
@@ -210,7 +209,6 @@ static int list_members(struct sending *sending, struct program_input *input, st
 			return -1;
 		for (size_t k = 0; k < found.count; k++)
 			add_member(sending, input, path_join(path, found.names[k]), false);
-		directory_release(&found);
 	}
 	if (sending->count == before)
 		log_warn("inputs: '%s' has no files to send", input->pattern);

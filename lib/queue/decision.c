@@ -40,9 +40,7 @@ static const struct queue_job *job_of(const struct queue_decision *decision, siz
 /* Slots of a host that a job could have, with those that it has. */
 static size_t room(const struct pool *pool, const struct queue_host *host)
 {
-	size_t free = pool->free[machine_of(pool->decision, host)];
-
-	return free < host->slots ? free : host->slots;
+	return numbers_min(pool->free[machine_of(pool->decision, host)], host->slots);
 }
 
 /* Labels each machine with the lowest machine index in its pool. */
@@ -155,9 +153,8 @@ static size_t keep_slots(struct pool *pool, size_t i, size_t wanted)
 		size_t best = job->host_count, most = 0, take;
 
 		for (size_t k = 0; k < job->host_count; k++) {
-			size_t has = job->hosts[k].has, free = room(pool, &job->hosts[k]);
+			size_t has = numbers_min(job->hosts[k].has, room(pool, &job->hosts[k]));
 
-			has = has < free ? has : free;
 			if (!slots[k] && has > most) {
 				most = has;
 				best = k;
@@ -184,9 +181,8 @@ static size_t add_slots(struct pool *pool, size_t i, size_t wanted)
 
 		for (size_t k = 0; k < job->host_count; k++) {
 			size_t free = pool->free[machine_of(pool->decision, &job->hosts[k])];
-			size_t left = job->hosts[k].slots - slots[k];
+			size_t left = numbers_min(job->hosts[k].slots - slots[k], free);
 
-			left = left < free ? left : free;
 			if (left && (slots[k] ? left + (size_t)1e6 : left) > most) {
 				most = slots[k] ? left + (size_t)1e6 : left;
 				take = left;

@@ -33,7 +33,7 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 			 struct error *err)
 {
 	SCOPED_FREE char *all = job_queue_file(queue, job->id, "all-hosts.yaml");
-	char *path = job_queue_file(queue, job->id, "hosts.yaml");
+	SCOPED_FREE char *path = job_queue_file(queue, job->id, "hosts.yaml");
 	struct hosts hosts = { 0 }, some = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 	int status = hosts_load_stored(&hosts, all, err);
@@ -54,10 +54,7 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 	}
 	free(some.entries);
 	hosts_release(&hosts);
-	if (status == 0)
-		return path;
-	free(path);
-	return NULL;
+	return status == 0 ? TAKE(path) : NULL;
 }
 
 /* True if another job has or had the directory. */

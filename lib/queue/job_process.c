@@ -23,6 +23,7 @@
 #include "lib/queue/process_limits.h"
 #include "lib/queue/queue_lock.h"
 #include "lib/rundir/notify.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -92,7 +93,7 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 					   .directory = json_get_text(job->facts, "directory"),
 					   .passed = -1 };
 	struct process process = { 0 };
-	SCOPED_FREE char **words = NULL;
+	char **words;
 	int status;
 
 	/* The next orchestrator adopts orphaned workers, with their weights. */
@@ -105,8 +106,7 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 	if (status == 0)
 		await_end(&process, end);
 	process_release(&process);
-	for (size_t i = 0; words[i]; i++)
-		free(words[i]);
+	argv_free(words);
 	return status;
 }
 
@@ -132,8 +132,8 @@ static char *last_line(const struct job_queue *queue, const struct queue_job *jo
 
 static struct json *result_of(const struct queue_job *job)
 {
-	SCOPED_FREE char *path = job->run_dir ? path_join(job->run_dir, RUNDIR_RESULT) : NULL;
-	struct json *result = job_run_is_own(job) ? file_read_json(path, SIZE_MAX / 2) : NULL;
+	struct json *result =
+		job_run_is_own(job) ? run_file_json(job->run_dir, RUNDIR_RESULT) : NULL;
 
 	if (result)
 		return result;
@@ -150,9 +150,8 @@ static void notify_end(struct job_queue *queue, unsigned id)
 {
 	const struct queue_job *job;
 	SCOPED_JSON struct json *result = NULL;
-	struct error err;
 
-	job_queue_read(queue, &err);
+	job_queue_read(queue, IGNORE_ERROR);
 	job = job_queue_find(queue, id);
 	if (!job || (job->state != QUEUE_DONE && job->state != QUEUE_FAILED) ||
 	    !json_get_text(job->facts, "notify"))
@@ -229,14 +228,13 @@ int job_process_run(struct job_queue *queue, unsigned id, unsigned start)
 	const struct queue_job *job = NULL;
 	SCOPED_JSON struct json *limits = NULL, *event = NULL;
 	struct lock *lock;
-	struct error err;
 
 	stop_install(true);
 	limits = read_job_file(queue, id, PROCESS_LIMITS_FILE);
 	process_limits_apply(limits);
 	lock = lock_job(queue, id, LOCK_S);
 	/* Reads again, as an earlier process may have ended the attempt. */
-	if (lock && job_queue_read(queue, &err) >= 0)
+	if (lock && job_queue_read(queue, IGNORE_ERROR) >= 0)
 		job = job_queue_find(queue, id);
 	if (job && job->state == QUEUE_RUNNING && job->starts == start) {
 		event = make_attempt(queue, job);

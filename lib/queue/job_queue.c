@@ -227,18 +227,15 @@ static void take_new(struct job_queue *queue, struct json *event, unsigned id, d
 				   .host_count = json_size(hosts),
 				   .submitted = at,
 				   .changed = at };
-	job->name = json_get_text(job->facts, "name");
-	job->name = job->name ? job->name : "";
+	job->name = json_get_text_or(event, "name", "");
 	job->hosts = xcalloc(job->host_count, sizeof(*job->hosts));
 	for (size_t i = 0; i < job->host_count; i++) {
 		const struct json *host = json_at(hosts, i);
-		const char *name = json_get_text(host, "name");
-		const char *machine = json_get_text(host, "machine");
 		const char *gpus = json_get_text(host, "gpus");
 
 		job->hosts[i] = (struct queue_host){
-			.name = xstrdup(name ? name : ""),
-			.machine = xstrdup(machine ? machine : ""),
+			.name = xstrdup(json_get_text_or(host, "name", "")),
+			.machine = xstrdup(json_get_text_or(host, "machine", "")),
 			.slots = (size_t)json_get_count(host, "slots", 1),
 			.allowed_gpus = gpus ? xstrdup(gpus) : NULL,
 		};

@@ -19,19 +19,13 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 
-static char *find_dir(struct error *err)
-{
-	char *dir = cache_state_path("queue");
-
-	if (!dir)
-		error_set(err, "cannot locate the queue directory; set XDG_STATE_HOME or HOME");
-	return dir;
-}
-
 int journal_open(struct journal *out, struct error *err)
 {
-	*out = (struct journal){ .dir = find_dir(err), .lock = -1 };
-	if (out->dir && dir_make(out->dir, err) == 0)
+	*out = (struct journal){ .dir = cache_state_path("queue"), .lock = -1 };
+	if (!out->dir)
+		return error_set(err,
+				 "cannot locate the queue directory; set XDG_STATE_HOME or HOME");
+	if (dir_make(out->dir, err) == 0)
 		return 0;
 	journal_release(out);
 	return -1;
@@ -114,14 +108,11 @@ int journal_add(struct journal *journal, const struct json *event, struct error 
 /* Returns NULL if the line is not an event, or does not contain `filter`. Caller frees. */
 static struct json *parse_line(const char *line, size_t length, const char *filter)
 {
-	struct json *event = NULL;
+	SCOPED_JSON struct json *event = NULL;
 
 	if (memmem(line, length, filter, strlen(filter)))
 		event = json_parse(line, length, IGNORE_ERROR);
-	if (event && json_get_text(event, "event"))
-		return event;
-	json_free(event);
-	return NULL;
+	return json_get_text(event, "event") ? TAKE(event) : NULL;
 }
 
 /* Calls `take` for each whole line; returns their bytes. `only` is as in struct journal. */
@@ -189,7 +180,7 @@ int journal_last_job(const struct journal *journal, unsigned *id, struct error *
 		SCOPED_JSON struct json *event =
 			parse_line(text.data + start, end - start, "\"add\"");
 
-		if (event && strcmp(json_get_text(event, "event"), "add") == 0)
+		if (json_has_text(event, "event", "add"))
 			*id = (unsigned)json_get_count(event, "job", 0);
 		end = start ? start - 1 : 0;
 	}

@@ -133,7 +133,7 @@ static struct json *ask(const struct queue_job *job, struct json *request, doubl
 static bool has_changed(const struct queue_job *job, const struct json *status)
 {
 	const struct json *members = json_get(status, "members"), *hosts;
-	size_t count = members ? json_size(members) : 0, total = 0;
+	size_t count = json_size(members), total = 0;
 
 	if (!count)
 		return false;
@@ -156,7 +156,7 @@ static bool has_changed(const struct queue_job *job, const struct json *status)
 static size_t count_ranks(const struct queue_job *job, const struct json *status)
 {
 	const struct json *members = json_get(status, "members");
-	size_t count = members ? json_size(members) : 0, slots = queue_job_slots(job);
+	size_t count = json_size(members), slots = queue_job_slots(job);
 
 	return count ? (size_t)json_get_count(json_at(members, count - 1), "ranks", slots) : slots;
 }
@@ -184,9 +184,8 @@ static void measure(struct live *live, const struct queue_job *job, size_t ranks
 
 static void take_lost(struct live *live, const struct json *status)
 {
-	const struct json *lost = json_get(status, "lost");
-	const struct json *first = lost && json_size(lost) ? json_at(lost, 0) : NULL;
-	const char *host = first ? json_get_text(first, "host") : NULL, *why;
+	const struct json *first = json_at(json_get(status, "lost"), 0);
+	const char *host = json_get_text(first, "host"), *why;
 	size_t length = host ? strlen(host) : 0;
 
 	free(live->lost);
@@ -247,7 +246,7 @@ int live_resize(const struct queue_job *job, const char *hosts_path)
 
 	json_add_text(question, "hosts", hosts_path);
 	answer = ask(job, question, RESIZE_S);
-	kind = answer ? json_get_text(answer, "kind") : NULL;
+	kind = json_get_text(answer, "kind");
 	if (kind)
 		status = strcmp(kind, "error") == 0;
 	if (status > 0)

@@ -5,8 +5,6 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct error;
-struct host;
 struct job_queue;
 
 struct machine_query;

@@ -154,7 +154,7 @@ void network_plan(struct step_times *times, const struct queue_job *job, uint64_
 {
 	double ranks = (double)queue_job_slots(job);
 	struct exchanged sum = read_steps(job, from);
-	struct network network = { 0 };
+	SCOPED(network_release) struct network network = { 0 };
 	struct error err;
 
 	if (ranks > 1 && sum.bytes > 0 && sum.compute_s > 0)
@@ -173,5 +173,4 @@ void network_plan(struct step_times *times, const struct queue_job *job, uint64_
 		if (step_times_plan(times, &scaling, &err) < 0)
 			log_debug("job %u: %s", job->id, err.text);
 	}
-	network_release(&network);
 }

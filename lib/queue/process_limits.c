@@ -63,10 +63,9 @@ struct json *process_limits_of(int pid)
 
 		if (prlimit(pid, resources[i].resource, NULL, &limit) < 0)
 			continue;
-		pair = json_object_new();
+		pair = json_add_object(limits, resources[i].name);
 		add_limit(pair, "soft", limit.rlim_cur);
 		add_limit(pair, "hard", limit.rlim_max);
-		json_add(limits, resources[i].name, pair);
 	}
 	return limits;
 }

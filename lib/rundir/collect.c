@@ -112,9 +112,7 @@ static uint64_t step_of(const char *name, char *to_name(const char *dir, uint64_
 	if (!digits || sscanf(digits, "%llu", &step) != 1)
 		return 0;
 	path = to_name("", step);
-	if (strcmp(path + 1, name) != 0)
-		step = 0;
-	return step;
+	return strcmp(path + 1, name) == 0 ? step : 0;
 }
 
 /* Steps with a directory named by `to_name`, newest first; caller frees. */

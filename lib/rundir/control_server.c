@@ -155,26 +155,26 @@ static int control_server_resize(struct control_server *server, const struct jso
 static void control_server_answer(struct control_server *server, struct client *client,
 				  const struct json *question)
 {
-	const char *ask = question ? json_get_text(question, "ask") : NULL;
+	const char *ask = json_get_text_or(question, "ask", "");
 	const struct buf *past;
 	struct error err;
 	double grace_s;
 
-	if (ask && strcmp(ask, "resize") == 0) {
+	if (strcmp(ask, "resize") == 0) {
 		if (control_server_resize(server, question, &err) < 0)
 			control_server_refuse(client, err.text);
 		else
 			answer_status(server, client);
 		return;
 	}
-	if (ask && strcmp(ask, "stop") == 0) {
+	if (strcmp(ask, "stop") == 0) {
 		grace_s = json_get_real(question, "grace_s", NAN);
 		client->waits = true;
 		server->handlers.stop(server->handlers.arg, grace_s >= 0 ? grace_s : NAN,
 				      json_get_bool(question, "now", false));
-	} else if (ask && strcmp(ask, "attach") == 0) {
+	} else if (strcmp(ask, "attach") == 0) {
 		client->waits = client->attached = true;
-	} else if (!ask || strcmp(ask, "status") != 0) {
+	} else if (strcmp(ask, "status") != 0) {
 		control_server_refuse(client, "invalid request");
 		return;
 	}

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/progress_totals.h"
 #include "lib/rundir/result.h"
@@ -22,7 +23,8 @@ void evaluations_name(struct evaluations *evals, const struct control_ready *rea
 void evaluations_begin(struct evaluations *evals, const struct control_ready *ready,
 		       bool validation)
 {
-	char text[CLASS_TEXT], *name, *line;
+	char text[CLASS_TEXT];
+	SCOPED_FREE char *name = NULL, *line = NULL;
 
 	evals->constants = (struct eval_sums){ .validation = validation,
 					       .perplexity = ready->perplexity,
@@ -37,8 +39,6 @@ void evaluations_begin(struct evaluations *evals, const struct control_ready *re
 	line = xasprintf("baseline: the majority class '%s' has an accuracy of %.2f %%",
 			 class_show(text, name), 100 * ready->majority_accuracy);
 	log_record(line);
-	free(line);
-	free(name);
 }
 
 static struct class_sum *find_sum(struct evaluations *evals, uint64_t step)
@@ -70,7 +70,7 @@ void evaluations_add_hosts(struct evaluations *evals, const struct json *census,
 	evals->hosts = json_array_new();
 	for (size_t i = 0; i < json_size(hosts); i++) {
 		const struct json *host = json_at(hosts, i), *train = json_get(host, "train");
-		struct json *row = json_object_new();
+		struct json *row = json_add_object(evals->hosts, NULL);
 		struct control_step sum = { 0 };
 
 		for (size_t k = json_get_count(host, "ranks", 0); k > 0; k--, parts++) {
@@ -85,7 +85,6 @@ void evaluations_add_hosts(struct evaluations *evals, const struct json *census,
 		json_add_real(row, "loss", sum.loss_sum / (double)sum.count);
 		if (accuracy)
 			json_add_real(row, "accuracy", (double)sum.correct / (double)sum.count);
-		json_add(evals->hosts, NULL, row);
 	}
 }
 

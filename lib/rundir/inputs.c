@@ -350,7 +350,7 @@ static struct json *inputs_json(const struct inputs *inputs)
 	struct json *json = json_object_new(), *files = json_array_new();
 
 	for (size_t i = 0; i < inputs->count; i++) {
-		struct json *file = json_object_new();
+		struct json *file = json_add_object(files, NULL);
 
 		json_add_text(file, "key", inputs->files[i].key);
 		json_add_text(file, "path", inputs->files[i].path);
@@ -358,7 +358,6 @@ static struct json *inputs_json(const struct inputs *inputs)
 			json_add_text(file, "array", inputs->files[i].array);
 		json_add_count(file, "bytes", inputs->files[i].bytes);
 		json_add_text(file, "sha256", inputs->files[i].digest);
-		json_add(files, NULL, file);
 	}
 	json_add_count(json, "from_step", inputs->from_step);
 	if (inputs->holdout)
@@ -373,7 +372,6 @@ int input_history_write(const struct input_history *history, const char *run_dir
 	struct json *versions = json_array_new();
 	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_INPUTS);
 	SCOPED_BUF struct buf text = { 0 };
-	int status = 0;
 
 	for (size_t i = 0; i < history->count; i++)
 		json_add(versions, NULL, inputs_json(&history->versions[i]));
@@ -382,10 +380,9 @@ int input_history_write(const struct input_history *history, const char *run_dir
 	json_add(json, "history", versions);
 	json_print(json, 2, &text);
 	if (history->count)
-		status = file_write(path, text.data, text.length, err);
-	else
-		unlink(path);
-	return status;
+		return file_write(path, text.data, text.length, err);
+	unlink(path);
+	return 0;
 }
 
 void input_history_release(struct input_history *history)

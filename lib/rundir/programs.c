@@ -61,14 +61,12 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 
 static void keep_output(struct programs *programs, const char *output)
 {
-	char *line = output ? plain_line(output, strlen(output)) : NULL;
+	SCOPED_FREE char *line = output ? plain_line(output, strlen(output)) : NULL;
 
-	if (!line || !setting_is_text(line)) {
-		free(line);
+	if (!line || !setting_is_text(line))
 		return;
-	}
 	free(programs->output);
-	programs->output = line;
+	programs->output = TAKE(line);
 }
 
 /* Adds the fields of the progress line, the least important last. */

@@ -117,7 +117,7 @@ static void write_sums(struct rank_times *times)
 	}
 	json_add(line, "steps", steps);
 	for (size_t c = 0; c < ARRAY_SIZE(columns); c++) {
-		struct json *values = json_array_new();
+		struct json *values = json_add_array(line, columns[c].key);
 
 		for (uint32_t i = 0; i < times->world; i++) {
 			const char *sums = (const char *)&times->sums[i];
@@ -125,7 +125,6 @@ static void write_sums(struct rank_times *times)
 
 			json_add_real(values, NULL, round(seconds * MICROSECONDS) / MICROSECONDS);
 		}
-		json_add(line, columns[c].key, values);
 	}
 	json_add(line, "bytes_sent", bytes);
 	rank_times_write(times, line);

@@ -121,12 +121,10 @@ bool rundir_is_unattended(const char *path)
  * from a directory in which the user keeps a recipe. */
 static bool untrained(const char *path)
 {
-	SCOPED_FREE char *recipe = path_join(path, RUNDIR_RECIPE);
 	SCOPED_FREE char *metrics = path_join(path, RUNDIR_METRICS);
-	SCOPED_FREE char *lock_file = path_join(path, RUNDIR_LOCK);
 	uint64_t bytes = 0;
 
-	return file_exists(recipe) && file_exists(lock_file) &&
+	return run_file_exists(path, RUNDIR_RECIPE) && run_file_exists(path, RUNDIR_LOCK) &&
 	       (file_size(&bytes, metrics, IGNORE_ERROR) < 0 || bytes == 0) &&
 	       !rundir_has_checkpoint(path) && !run_file_exists(path, RUNDIR_UNATTENDED);
 }
@@ -202,11 +200,9 @@ bool rundir_launches(const char *path)
 /* Sets the reason why a new run cannot use the directory. Returns -1. */
 static int refuse(const char *path, struct error *err)
 {
-	SCOPED_FREE char *recipe = path_join(path, RUNDIR_RECIPE);
-	SCOPED_FREE char *metrics = path_join(path, RUNDIR_METRICS);
-
-	if (!file_exists(recipe) ||
-	    !(file_exists(metrics) || rundir_in_use(path) || rundir_has_checkpoint(path)))
+	if (!run_file_exists(path, RUNDIR_RECIPE) ||
+	    !(run_file_exists(path, RUNDIR_METRICS) || rundir_in_use(path) ||
+	      rundir_has_checkpoint(path)))
 		error_set(err, "'%s' is not empty; choose another directory", path);
 	else if (rundir_in_use(path))
 		refuse_in_use(path, err);
@@ -271,10 +267,9 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 		SCOPED_FREE char *logs = rundir_file(&rundir, RUNDIR_LOGS);
 		SCOPED_FREE char *checkpoints = rundir_file(&rundir, RUNDIR_CHECKPOINTS);
 
-		status = owned_remove(logs, NULL, old_logs, err) < 0 || dir_make(logs, err) < 0 ||
-					 dir_make(checkpoints, err) < 0
-				 ? -1
-				 : 0;
+		if (owned_remove(logs, NULL, old_logs, err) < 0 || dir_make(logs, err) < 0 ||
+		    dir_make(checkpoints, err) < 0)
+			status = -1;
 	}
 	if (status < 0)
 		rundir_release(&rundir);
@@ -286,11 +281,10 @@ int rundir_create(struct rundir *out, const char *path, const char *name, struct
 int rundir_open(struct rundir *out, const char *path, struct error *err)
 {
 	struct rundir rundir = { .path = xstrdup(path) };
-	SCOPED_FREE char *recipe = rundir_file(&rundir, RUNDIR_RECIPE);
 	SCOPED_FREE char *logs = rundir_file(&rundir, RUNDIR_LOGS);
 	int status = 0;
 
-	if (!file_exists(recipe))
+	if (!run_file_exists(path, RUNDIR_RECIPE))
 		status = error_set(err, "'%s' is not a run directory: it has no recipe.yaml", path);
 	else
 		status = lock(&rundir, err);
@@ -375,24 +369,22 @@ static int record(const struct rundir *rundir, const char *name, const struct bu
 {
 	SCOPED_FREE char *path = rundir_file(rundir, name);
 	SCOPED_BUF struct buf before = { 0 };
-	int status = 0;
 
 	backlog_cancel(path);
 	if (!file_exists(path))
-		status = file_write_unsynced(path, text->data, text->length, err);
-	else if (file_read(&before, path, SIZE_MAX, err) < 0 || before.length != text->length ||
-		 memcmp(before.data, text->data, text->length) != 0)
-		status = backlog_replace(path, text->data, text->length, err);
-	return status;
+		return file_write_unsynced(path, text->data, text->length, err);
+	if (file_read(&before, path, SIZE_MAX, err) < 0 || before.length != text->length ||
+	    memcmp(before.data, text->data, text->length) != 0)
+		return backlog_replace(path, text->data, text->length, err);
+	return 0;
 }
 
 int rundir_record(const struct rundir *rundir, const struct buf *recipe, const struct buf *hosts,
 		  struct error *err)
 {
-	return record(rundir, RUNDIR_RECIPE, recipe, err) < 0 ||
-			       record(rundir, RUNDIR_HOSTS, hosts, err) < 0
-		       ? -1
-		       : 0;
+	if (record(rundir, RUNDIR_RECIPE, recipe, err) < 0)
+		return -1;
+	return record(rundir, RUNDIR_HOSTS, hosts, err);
 }
 
 int rundir_sync(const struct rundir *rundir, struct error *err)

@@ -23,6 +23,7 @@
 #include "lib/base/suggest.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/result.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -101,8 +102,7 @@ int runs_enter(const char *dir, const struct json *result, struct error *err)
 /* Facts from the registry, for a run directory without a result. */
 static struct json *entry_of(const char *dir)
 {
-	struct error ignored;
-	SCOPED_FREE char *registry = registry_dir(&ignored);
+	SCOPED_FREE char *registry = registry_dir(IGNORE_ERROR);
 	SCOPED_FREE char *path = registry ? entry_path(registry, dir) : NULL;
 	struct json *json = path ? read_object(path) : NULL;
 
@@ -168,9 +168,8 @@ static double file_time(const char *dir, const char *name)
 /* A killed orchestrator died within one interval after the last renewal of its lock. */
 static bool has_orphans(const char *dir)
 {
-	SCOPED_FREE char *path = path_join(dir, RUNDIR_ORPHANS);
-	SCOPED_JSON struct json *record = read_object(path);
-	double wait_s = record ? json_get_real(record, "orphans_s", 0) : 0;
+	SCOPED_JSON struct json *record = run_file_json(dir, RUNDIR_ORPHANS);
+	double wait_s = json_get_real(record, "orphans_s", 0);
 
 	return wait_s > 0 &&
 	       clock_wall() < file_time(dir, RUNDIR_LOCK LOCK_RECORD) + LOCK_RENEW_S + wait_s;
@@ -240,16 +239,14 @@ bool run_await_end(struct run *run, double seconds)
 static bool look_at(struct run *run, const char *dir)
 {
 	SCOPED_FREE char *real = realpath(dir, NULL);
-	SCOPED_FREE char *recipe = real ? path_join(real, RUNDIR_RECIPE) : NULL;
-	bool is_run = recipe && file_exists(recipe);
 
 	*run = (struct run){ 0 };
-	if (is_run) {
-		run->dir = xstrdup(real);
-		run->name = xstrdup(path_base(real));
-		run_refresh(run);
-	}
-	return is_run;
+	if (!real || !run_file_exists(real, RUNDIR_RECIPE))
+		return false;
+	run->dir = xstrdup(real);
+	run->name = xstrdup(path_base(real));
+	run_refresh(run);
+	return true;
 }
 
 static double started(const struct run *run)
@@ -282,14 +279,6 @@ static bool list_entry(const struct json *entry, const char *host, struct run **
 	return true;
 }
 
-static void list_file(const char *path, const char *host, struct run **runs, size_t *count)
-{
-	SCOPED_JSON struct json *entry = read_object(path);
-
-	if (!entry || !list_entry(entry, host, runs, count))
-		unlink(path);
-}
-
 int runs_list(struct run **out, size_t *count, struct error *err)
 {
 	SCOPED_FREE char *registry = registry_dir(err), *host = NULL;
@@ -307,9 +296,13 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 	while (dir && (file = readdir(dir))) {
 		size_t digits = strspn(file->d_name, "0123456789abcdef");
 		SCOPED_FREE char *path = path_join(registry, file->d_name);
+		SCOPED_JSON struct json *entry = NULL;
 
-		if (digits == NAME_BYTES && strcmp(file->d_name + digits, ".json") == 0)
-			list_file(path, host, out, count);
+		if (digits != NAME_BYTES || strcmp(file->d_name + digits, ".json") != 0)
+			continue;
+		entry = read_object(path);
+		if (!entry || !list_entry(entry, host, out, count))
+			unlink(path);
 	}
 	if (*count)
 		qsort(*out, *count, sizeof(**out), compare_runs);
@@ -445,10 +438,9 @@ int run_find(struct run *out, const char *word, struct error *err)
 
 char *run_path(const char *word, struct error *err)
 {
-	SCOPED_FREE char *recipe = path_join(word, RUNDIR_RECIPE);
 	SCOPED(run_release) struct run run = { 0 };
 
-	if (file_exists(recipe))
+	if (run_file_exists(word, RUNDIR_RECIPE))
 		return xstrdup(word);
 	return find_by_name(&run, word, err) == 0 ? xstrdup(run.dir) : NULL;
 }

@@ -168,8 +168,7 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 	double network = 1 - waiting->slowest_s / total_s, idle = 1, percent;
 	bool slow_links = network > MOSTLY;
 	SCOPED_FREE char *gain = NULL;
-	char *advice = NULL;
-	struct choices choices;
+	SCOPED(choices_release) struct choices choices = { 0 };
 
 	for (uint32_t i = 0; i < waiting->world; i++)
 		idle -= waiting->ranks[i].busy_s / total_s / waiting->world;
@@ -188,13 +187,11 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 		gain = speedup_advice(&choices.entries[0], step_s, LEAST_GAIN,
 				      100 / (100 - percent));
 	if (gain && slow_links)
-		advice =
-			xasprintf("ranks spend %s%.0f %% of their time waiting for the network; %s",
-				  percent > 99 ? "over " : "", fmin(percent, 99), gain);
-	else if (gain)
-		advice = xasprintf("ranks spend %.0f %% of their time waiting, as some compute "
-				   "more slowly; %s by giving those smaller shares of the batch",
-				   percent, gain);
-	choices_release(&choices);
-	return advice;
+		return xasprintf("ranks spend %s%.0f %% of their time waiting for the network; %s",
+				 percent > 99 ? "over " : "", fmin(percent, 99), gain);
+	if (gain)
+		return xasprintf("ranks spend %.0f %% of their time waiting, as some compute "
+				 "more slowly; %s by giving those smaller shares of the batch",
+				 percent, gain);
+	return NULL;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/schedule/stretch.h"
 
 enum { CELLS = 10000000 }; /* jobs times slots that are solved exactly */
@@ -99,7 +100,7 @@ static size_t split(const struct knapsack *own, const struct knapsack *roaming, 
 
 void stretch_exactly(size_t *slots, const struct schedule_env *env, struct schedule_room room)
 {
-	struct knapsack own = { 0 }, roaming = { 0 };
+	SCOPED(knapsack_release) struct knapsack own = { 0 }, roaming = { 0 };
 	size_t count[2] = { 0 }, wanted[2] = { 0 }, given;
 
 	if (env->steady) {
@@ -131,6 +132,4 @@ void stretch_exactly(size_t *slots, const struct schedule_env *env, struct sched
 	knapsack_apply(&own, given, slots);
 	given = room.all - given;
 	knapsack_apply(&roaming, given < roaming.room ? given : roaming.room, slots);
-	knapsack_release(&own);
-	knapsack_release(&roaming);
 }

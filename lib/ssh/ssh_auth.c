@@ -221,21 +221,19 @@ static char *ssh_auth_remaining(struct ssh *ssh)
 static int ssh_auth_refuse(struct login *login, struct error *err)
 {
 	const struct host *host = login->ssh->host;
-	char *remaining = ssh_auth_remaining(login->ssh);
+	SCOPED_FREE char *remaining = ssh_auth_remaining(login->ssh);
 	SCOPED_BUF struct buf text = { 0 };
 
 	login->ssh->fallback_reason = "the server refused the keys offered by libssh2";
 	login->ssh->unclear = login->rsa_refused;
-	if (remaining) {
-		error_set(err,
-			  "the server accepted a key for user '%s' but also requires '%s' "
-			  "authentication, which dstrain cannot provide; change "
-			  "AuthenticationMethods in its sshd_config, or log in with ssh first and "
-			  "share that connection (ControlPath)",
-			  host->user, remaining);
-		free(remaining);
-		return -1;
-	}
+	if (remaining)
+		return error_set(
+			err,
+			"the server accepted a key for user '%s' but also requires '%s' "
+			"authentication, which dstrain cannot provide; change "
+			"AuthenticationMethods in its sshd_config, or log in with ssh first and "
+			"share that connection (ControlPath)",
+			host->user, remaining);
 	buf_addf(&text, "permission denied for user '%s'", host->user);
 	if (login->tried.length)
 		buf_addf(&text, " (tried %s)", buf_text(&login->tried));
@@ -257,8 +255,7 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 	else
 		buf_addf(&text, "; for details, run: ssh -v -p %u %s@%s", (unsigned)host->port,
 			 shell_quote(host->user).text, shell_quote(host->address).text);
-	error_set(err, "%s", buf_text(&text));
-	return -1;
+	return error_set(err, "%s", buf_text(&text));
 }
 
 /* Asks for the server's authentication methods; a few servers need none. */

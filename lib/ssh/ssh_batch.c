@@ -261,7 +261,7 @@ void ssh_batch_explain(const struct ssh_batch *batch, const char *output, struct
 int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process *out,
 		    struct error *err)
 {
-	struct ssh_arguments arguments = { 0 };
+	SCOPED(ssh_arguments_release) struct ssh_arguments arguments = { 0 };
 	struct step *step = xcalloc(1, sizeof(*step));
 	int theirs[3] = { -1, -1, -1 }, status = -1, prepared = 0;
 
@@ -280,7 +280,6 @@ int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process
 	step->in = theirs[0];
 	file_close(&theirs[1]);
 	file_close(&theirs[2]);
-	ssh_arguments_release(&arguments);
 	if (status < 0)
 		process_release(out);
 	return status;

@@ -6,7 +6,6 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <libssh2.h>
@@ -261,7 +260,7 @@ void ssh_prefer_known_keys(struct ssh *ssh)
 					    "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521",
 					    "ssh-rsa" };
 	const char *pin = ssh->host->host_key;
-	struct known_keys keys = { 0 };
+	SCOPED(known_keys_release) struct known_keys keys = { 0 };
 	SCOPED_BUF struct buf list = { 0 };
 	SCOPED_FREE char *name = known_name(ssh->host);
 	SCOPED_FREE char *pinned =
@@ -281,7 +280,6 @@ void ssh_prefer_known_keys(struct ssh *ssh)
 		libssh2_session_method_pref(ssh->session, LIBSSH2_METHOD_HOSTKEY, list.data);
 	if (able)
 		libssh2_free(ssh->session, (void *)(size_t)able);
-	known_keys_release(&keys);
 }
 
 static int read_shown(struct ssh *ssh, struct shown_key *shown, struct error *err)
@@ -361,13 +359,12 @@ static int refuse_unknown(const struct host *host, const struct shown_key *shown
 {
 	SCOPED_FREE char *command = accept_command(host, shown, file);
 
-	error_set(
+	return error_set(
 		err,
 		"unknown host key%s%s%s: %s %s; if the fingerprint is correct, accept it with: %s",
 		others->count ? " (known_hosts only has a key of type " : "",
 		others->count ? others->entries[0].type : "", others->count ? ")" : "", shown->type,
 		shown->fingerprint, command);
-	return -1;
 }
 
 /* "|1|SALT|HASH" of a name, which then cannot be read from the file; the name itself where hashing
@@ -456,7 +453,7 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 	const char *file = host->known_hosts_count ? host->known_hosts[0] : "~/.ssh/known_hosts";
 	const struct known_key *which = NULL;
 	SCOPED_FREE char *name = known_name(host), *hashed = hash_name(name);
-	struct known_keys keys = { 0 }, plain = { 0 };
+	SCOPED(known_keys_release) struct known_keys keys = { 0 }, plain = { 0 };
 	enum verdict verdict;
 	bool authority;
 	int status = 0;
@@ -483,8 +480,6 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 		status = add_known(file, host->hash_known_hosts ? hashed : name, shown, err);
 	if (status < 0 && verdict != KEY_REVOKED)
 		note_gap(ssh, authority);
-	known_keys_release(&keys);
-	known_keys_release(&plain);
 	return status;
 }
 

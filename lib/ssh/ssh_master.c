@@ -269,7 +269,7 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 		    struct error *err)
 {
 	struct ssh_master *master;
-	char *program = ssh_client_path();
+	SCOPED_FREE char *program = ssh_client_path();
 
 	if (!program)
 		return error_set(err, "cannot run ssh: the OpenSSH client is not installed, or the "
@@ -280,7 +280,6 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 	master->owners = 1;
 	pthread_mutex_init(&master->lock, NULL);
 	ssh_arguments_add(&master->arguments, "%s", program);
-	free(program);
 	if (ssh_directory_make(&master->directory, err) < 0 ||
 	    ssh_arguments_host(&master->arguments, host, master->directory.path, err) < 0 ||
 	    ssh_launcher_open(&master->launcher, err) < 0 || log_in(master, host, until, err) < 0) {
@@ -400,7 +399,7 @@ int ssh_master_start(struct ssh_master *master, const char *command, struct proc
 	static const char *const options[] = { "-oLogLevel=FATAL", "-T", "-oControlMaster=no",
 					       NULL };
 	struct remote *remote = xcalloc(1, sizeof(*remote));
-	char *wrapped = wrap(command);
+	SCOPED_FREE char *wrapped = wrap(command);
 	int theirs[3] = { -1, -1, -1 }, status = -1;
 
 	*out = (struct process){ -1, -1, -1, &remote_ops, remote };
@@ -421,7 +420,6 @@ int ssh_master_start(struct ssh_master *master, const char *command, struct proc
 	remote->in = theirs[0];
 	file_close(&theirs[1]);
 	file_close(&theirs[2]);
-	free(wrapped);
 	if (status < 0)
 		process_release(out);
 	return status;

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/system/file.h"
 
@@ -343,11 +344,9 @@ static void decode_spaces(struct buf *text)
 
 int decode_file(struct buf *out, const char *path, size_t limit, struct error *err)
 {
-	char *full = path_expand(path);
-	int status = file_read(out, full, limit, err);
+	SCOPED_FREE char *full = path_expand(path);
 
-	free(full);
-	if (status < 0)
+	if (file_read(out, full, limit, err) < 0)
 		return -1;
 	if (decode_text(out, path, err) < 0) {
 		buf_release(out);

@@ -23,8 +23,7 @@ bool survey_suspect(struct survey *survey, const bool *members, enum suspect_kin
 			return false;
 	suspect.members = xcalloc(survey->hosts, sizeof(bool));
 	memcpy(suspect.members, members, survey->hosts * sizeof(bool));
-	survey->suspects = xgrow(survey->suspects, survey->suspect_count, sizeof(suspect));
-	survey->suspects[survey->suspect_count++] = suspect;
+	ARRAY_APPEND(survey->suspects, survey->suspect_count, suspect);
 	return true;
 }
 
@@ -225,8 +224,7 @@ static bool add_turn(struct survey *survey, size_t turn)
 {
 	struct segment_test *test = &survey->test;
 	const struct suspect *suspect = &survey->suspects[test->suspect];
-	struct draft draft = draft_new(survey);
-	bool useful;
+	SCOPED(draft_release) struct draft draft = draft_new(survey);
 
 	hide(survey, &draft, suspect);
 	test->tail = 0;
@@ -241,10 +239,8 @@ static bool add_turn(struct survey *survey, size_t turn)
 		draft_members(survey, &draft, &survey->suspects[test->joining], test->way, false);
 		test->tail = draft.count - before;
 	}
-	useful = draft.count > 1 && (test->kind != TEST_JOIN || test->tail > 0) &&
-		 survey_add(survey, SURVEY_FLOWS, draft.flows, draft.count, "shared links") > 1;
-	draft_release(&draft);
-	return useful;
+	return draft.count > 1 && (test->kind != TEST_JOIN || test->tail > 0) &&
+	       survey_add(survey, SURVEY_FLOWS, draft.flows, draft.count, "shared links") > 1;
 }
 
 static bool survey_segments_start(struct survey *survey, enum segment_test_kind kind, size_t turns)

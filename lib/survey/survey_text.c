@@ -80,7 +80,7 @@ size_t *survey_slots_parse(const char *text, size_t hosts)
 {
 	struct error ignored; /* survey_params_parse reports it */
 	SCOPED_JSON struct json *json = json_parse(text, strlen(text), &ignored);
-	const struct json *list = json ? json_get(json, "slots") : NULL;
+	const struct json *list = json_get(json, "slots");
 	size_t *slots = NULL;
 
 	if (list && json_size(list) == hosts) {

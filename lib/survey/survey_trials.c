@@ -80,21 +80,19 @@ void survey_estimate(struct survey *survey, struct survey_trial *trial)
 size_t survey_add(struct survey *survey, enum survey_kind kind, const struct survey_flow *flows,
 		  size_t count, const char *why)
 {
-	struct survey_flow *kept = xcalloc(count + 1, sizeof(*kept));
+	SCOPED_FREE struct survey_flow *kept = xcalloc(count + 1, sizeof(*kept));
 	struct survey_trial *trial;
 	size_t n = 0;
 
 	for (size_t i = 0; i < count; i++)
 		if (survey_works(survey, flows[i].from, flows[i].to))
 			kept[n++] = flows[i];
-	if (n == 0) {
-		free(kept);
+	if (n == 0)
 		return 0;
-	}
 	survey->trials = xgrow(survey->trials, survey->trial_count, sizeof(*survey->trials));
 	trial = &survey->trials[survey->trial_count++];
 	*trial = (struct survey_trial){
-		{ kind, kept, n, 0.02, why }, xcalloc(n, sizeof(double)), false, 0
+		{ kind, TAKE(kept), n, 0.02, why }, xcalloc(n, sizeof(double)), false, 0
 	};
 	if (kind == SURVEY_FLOWS)
 		trial->step.seconds =

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 
 enum { READ_BYTES = 1 << 16, SMALL_BYTES = 1 << 20 };
@@ -126,9 +127,7 @@ int file_sync(const char *path, struct error *err)
 
 static int sync_parent(const char *path, struct error *err)
 {
-	const char *slash = strrchr(path, '/');
-	SCOPED_FREE char *dir =
-		slash ? xstrndup(path, slash == path ? 1 : (size_t)(slash - path)) : xstrdup(".");
+	SCOPED_FREE char *dir = path_parent(path);
 
 	return file_sync(dir, err);
 }

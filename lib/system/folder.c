@@ -96,7 +96,6 @@ int folder_list(struct folder *out, const char *root, struct error *err)
 	struct folder folder = { 0 };
 	size_t length = strlen(root);
 	SCOPED_FREE char *path = NULL;
-	int status;
 
 	if (!folder_is(root))
 		return error_set(err, "'%s' is not a folder", root);
@@ -104,8 +103,7 @@ int folder_list(struct folder *out, const char *root, struct error *err)
 		length--;
 	path = xstrndup(root, length);
 	folder.root_length = length + 1;
-	status = add_entry(&folder, path, NULL, err);
-	if (status < 0) {
+	if (add_entry(&folder, path, NULL, err) < 0) {
 		folder_release(&folder);
 		return -1;
 	}

@@ -54,13 +54,12 @@ static void add_variables(const struct json *request, struct buf *script)
 {
 	const struct json *record = json_get(request, "record");
 	const char *uv = json_get_text(json_get(record, "sent_uv"), "digest");
-	const char *version = json_get_text(record, "python");
 	bool may_ask = !json_get_bool(request, "local", true) &&
 		       !json_get(json_get(record, "supplied"), "uv");
 
 	host_cache_script(&(struct host){ 0 }, "cache", script);
 	buf_addf(script, "sent_uv=%s may_ask=%s version=", uv ? uv : "", may_ask ? "yes" : "");
-	shell_add_word(script, version ? version : "");
+	shell_add_word(script, json_get_text_or(record, "python", ""));
 	buf_addf(script, "\n");
 }
 
@@ -89,12 +88,11 @@ static void write_script(struct json *request, size_t count, struct buf *script)
 static struct json *await_result(struct child *child, const char *host)
 {
 	const char *name = host ? host : "", *colon = host ? ": " : "";
-	struct error ignored;
 
 	for (;;) {
 		SCOPED_FREE char *text = child_line(child, INFINITY);
 		SCOPED_JSON struct json *line =
-			text ? json_parse(text, strlen(text), &ignored) : NULL;
+			text ? json_parse(text, strlen(text), IGNORE_ERROR) : NULL;
 
 		if (json_get_text(line, "info"))
 			log_info("%s%s%s", name, colon, json_get_text(line, "info"));

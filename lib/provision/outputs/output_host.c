@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/utf8.h"

@@ -221,7 +221,7 @@ static bool is_outdated(const struct output_file *file, const struct output_file
 static const char *find_obstacle(const struct output_round *before, const struct output_round *next,
 				 const struct output_host *host, const char **minor)
 {
-	struct output_files copies = { 0 }, models = { 0 };
+	SCOPED(output_files_release) struct output_files copies = { 0 }, models = { 0 };
 	const char *obstacle = NULL;
 
 	backup_newest(before->backup, &copies, IGNORE_ERROR);
@@ -238,8 +238,6 @@ static const char *find_obstacle(const struct output_round *before, const struct
 			continue;
 		*(is_outdated(file, &models) ? minor : &obstacle) = file->name;
 	}
-	output_files_release(&copies);
-	output_files_release(&models);
 	return obstacle;
 }
 

@@ -651,7 +651,7 @@ int outputs_report(const struct outputs *outputs, bool has_summary, struct error
 {
 	const struct opt_texts *patterns = outputs->env.patterns;
 	const char *home = outputs->home;
-	struct output_files copies = { 0 };
+	SCOPED(output_files_release) struct output_files copies = { 0 };
 	uint64_t bytes = 0;
 
 	output_files_list(&copies, home, patterns, err);
@@ -670,7 +670,6 @@ int outputs_report(const struct outputs *outputs, bool has_summary, struct error
 	if (copies.count && (!has_summary || outputs->missed.text[0]))
 		log_info("outputs: %zu file%s (%s) in '%s'", copies.count,
 			 copies.count == 1 ? "" : "s", units_show_bytes((double)bytes).text, home);
-	output_files_release(&copies);
 	*err = outputs->missed;
 	return err->text[0] ? -1 : 0;
 }
@@ -697,22 +696,19 @@ static int compare_newest(const void *a, const void *b)
 
 void outputs_add_result(const struct outputs *outputs, struct json *result)
 {
-	struct output_files copies = { 0 };
+	SCOPED(output_files_release) struct output_files copies = { 0 };
 	struct json *json, *models;
 
 	output_files_list(&copies, outputs->home, outputs->env.patterns, IGNORE_ERROR);
 	if (copies.count == 0)
 		return;
 	qsort(copies.entries, copies.count, sizeof(*copies.entries), compare_newest);
-	models = json_array_new();
+	json = json_add_object(result, "outputs");
+	json_add_count(json, "files", copies.count);
+	models = json_add_array(json, "models");
 	for (size_t i = 0; i < copies.count && json_size(models) < SHOWN_MODELS; i++)
 		if (has_weights(copies.entries[i].name))
 			json_add_text(models, NULL, copies.entries[i].name);
-	json = json_object_new();
-	json_add_count(json, "files", copies.count);
-	json_add(json, "models", models);
-	json_add(result, "outputs", json);
-	output_files_release(&copies);
 }
 
 const struct backup *outputs_backup(const struct outputs *outputs)

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -103,7 +102,6 @@ static struct json *next_message(struct upload_agent *agent, struct error *err)
 int upload_agent_await(struct upload_agent *agent, upload_beat *beat, void *arg, struct error *err)
 {
 	struct json *message;
-	const char *kind;
 
 	while ((message = next_message(agent, err)) && !json_get(message, "files")) {
 		int status = beat ? beat(arg, message, err) : 0;
@@ -116,8 +114,7 @@ int upload_agent_await(struct upload_agent *agent, upload_beat *beat, void *arg,
 		return -1;
 	json_free(agent->reply);
 	agent->reply = message;
-	kind = json_get_text(message, "kind");
-	if (kind && strcmp(kind, "host") == 0)
+	if (json_has_text(message, "kind", "host"))
 		return error_set(err, "%s", json_get_text(message, "problem"));
 	return 0;
 }
@@ -131,10 +128,9 @@ static void add_address(struct json *addresses, struct host_endpoint at)
 	if (!at.port || !address[0] || address[strspn(address, "0123456789abcdefABCDEF.:")] ||
 	    sock_is_loopback(address))
 		return;
-	entry = json_object_new();
+	entry = json_add_object(addresses, NULL);
 	json_add_text(entry, "address", address);
 	json_add_count(entry, "port", at.port);
-	json_add(addresses, NULL, entry);
 }
 
 static struct json *peer_new(const struct upload_agent *agent, uint64_t id)

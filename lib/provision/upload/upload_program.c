@@ -104,7 +104,6 @@ static bool fetch_program(struct sharing *sharing, size_t host, const struct upl
 	const struct json *addresses = json_get(source->peer, "addresses");
 	struct ssh_command command = { .timeout_s = FETCH_S, .stop = sharing->upload->stop };
 	SCOPED_BUF struct buf script = { 0 }, output = { 0 };
-	struct error err;
 
 	buf_addf(&script, "p='%s' b=%llu d=%s k=%s n=%zu peers='", session->binary,
 		 (unsigned long long)sharing->program->bytes, sharing->digest, sharing->key, host);
@@ -118,7 +117,7 @@ static bool fetch_program(struct sharing *sharing, size_t host, const struct upl
 	buf_addf(&script, "'\n%s", fetch_script);
 	command.input = script.data;
 	command.input_length = script.length;
-	session->lacks_program = ssh_run(session->ssh, &command, &output, &err) < 0;
+	session->lacks_program = ssh_run(session->ssh, &command, &output, IGNORE_ERROR) < 0;
 	if (session->lacks_program)
 		log_debug("%s: cannot fetch the dstrain binary from %s", session->host->name,
 			  source->session->host->name);

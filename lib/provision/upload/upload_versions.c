@@ -1,7 +1,6 @@
 /* Handles older versions of data files in a host's cache. */
 #include "lib/provision/upload/upload_versions.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
 
