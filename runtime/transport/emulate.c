@@ -228,6 +228,7 @@ static int load_network(struct links *links, struct links_script *script, int **
 	if (place_ranks(*host_of, world, links, script, only, err) == 0)
 		return 0;
 	free(*host_of);
+	*host_of = NULL;
 	links_release(links);
 	links_script_release(script);
 	return -1;
