@@ -7,6 +7,7 @@ load ../../support/dstrain
 load ../../support/simulated_gpus
 load ../../support/unchanged
 
+# bats test_tags=extended
 @test "unequal hosts compress their sums, and reach the loss of a single GPU" {
 	on_gpus one 1 "" fixed_batches.py 8 0
 	on_gpus three 2,1 "--set compress=fp16" fixed_batches.py 8 0
@@ -15,7 +16,6 @@ load ../../support/unchanged
 	assert_true "$(payload three) < 1.01 * 2 * 8 * 2 * 357120" # hosts, steps, bytes, weights
 }
 
-# bats test_tags=extended
 @test "a host with four ranks sends no more than a host with one, and trains the same model" {
 	DSTRAIN=$PWD/dstrain GPU_PYTHON=$python "$REPO/tests/bench/gpu" --scripts --json --slots 1,1 4,2 >counts.json
 	run -0 python3 - <<-'END'
