@@ -53,7 +53,8 @@ class Link:
         try:
             self.socket.sendall(message.encode())
         except ConnectionError:
-            _disconnected()
+            if "DSTRAIN_WORKER" not in os.environ:  # a command's script may still be saving
+                _disconnected()
 
     def _read(self, length: int) -> bytes:
         parts = []

@@ -5,6 +5,10 @@
 load ../../support/dstrain
 load ../../support/lean
 
+setup_file() {
+	lean_torch
+}
+
 setup() {
 	dstrain_setup
 	cat >save.py <<-'END'
@@ -63,7 +67,6 @@ stops() { # EXPECTED [FLAGS] -- COMMAND...
 }
 
 @test "a rank that waits for an interrupted one in its backward pass saves too" {
-	lean_torch
 	cat >train.py <<-'END'
 		import time, torch, torch.distributed as dist
 		dist.init_process_group("gloo")
@@ -84,6 +87,51 @@ stops() { # EXPECTED [FLAGS] -- COMMAND...
 	echo 'import subprocess, sys; subprocess.run([sys.executable, "train.py"], capture_output=True)' >outer.py
 	stops "2 2" -H local:2 -- "${PYTHON:-/usr/bin/python3}" outer.py
 	stops "2 2" -H local:2 --set compress=int8 -- "${PYTHON:-/usr/bin/python3}" train.py
+}
+
+# Ranks take local steps until a handler sets a flag. Rank 1 waits for the flag in step $1, and rank 0
+# is ready in step $2. Each saves its step, its own weight, and the weight in its state_dict().
+stop_with_flag() {
+	cat >flag.py <<-'END'
+		import itertools, signal, sys, time, torch, torch.distributed as dist
+		dist.init_process_group("gloo")
+		rank, flag = dist.get_rank(), []
+		signal.signal(signal.SIGTERM, lambda *_: flag.append(1))
+		net = torch.nn.Linear(1, 1, bias=False)
+		net.weight.data.zero_()
+		model = torch.nn.parallel.DistributedDataParallel(net)
+		optimizer = torch.optim.SGD(model.parameters(), lr=1)
+		for step in itertools.count(1):
+		    optimizer.zero_grad()
+		    model(torch.tensor([-2.0 - 2 * rank])).backward()
+		    if step == int(sys.argv[2 - rank]):
+		        open(f"ready{rank}", "w").close()
+		    while step == int(sys.argv[1]) and (rank or sys.argv[1] == sys.argv[2]) and not flag:
+		        time.sleep(0.05)
+		    time.sleep(0.3 * rank * len(flag))
+		    optimizer.step()
+		    if flag:
+		        break
+		with open(f"saved{rank}", "w") as file:
+		    print(step, int(net.weight), int(net.state_dict()["weight"]), file=file)
+		dist.barrier()
+	END
+	./dstrain run --run-dir run --grace 120 -H local:2 --sync local_sgd --set sync.period=8 -- \
+		"${PYTHON:-/usr/bin/python3}" flag.py "$@" >out 2>said 3>&- &
+	wait_for 120 test -e ready0 -a -e ready1
+	kill -INT $!
+	wait $! || assert_equal $? 130
+	is_state run stopped
+}
+
+@test "ranks that finish their step after the signal save the exact average" {
+	stop_with_flag 3 3
+	assert_equal "$(cat saved0 saved1 | xargs)" "3 6 9 3 12 9"
+}
+
+@test "a rank that waits for an exchange finishes its step, although the other stops earlier" {
+	stop_with_flag 2 8
+	assert_equal "$(cat saved0)" "8 16 12"
 }
 
 @test "a stop shows a save that is under way, and interrupts the program only afterwards" {

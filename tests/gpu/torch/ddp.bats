@@ -25,7 +25,6 @@ stop_after() { # PATTERN
 	begin_on_gpus run 2 "--grace 600" train.py --pause 3600 --report 1
 	stop_after '^STEP 1 '
 	assert test -s interrupted.pt
-	assert grep -q 'aborting NCCL' run.out
 }
 
 @test "the other ranks contribute to a lone evaluation without a race or a second context" {

@@ -35,7 +35,7 @@ def start(world):
              for rank in range(world)]
     with mock.patch.multiple(stop.process_group, mail=lambda: mails.pop(0), store=lambda: store,
                              nccl_devices=tuple):
-        return [(status, stop.Stop(status)) for status in statuses]
+        return [(status, stop.Stop(status, bool)) for status in statuses]
 
 
 def request(status, delay_s=0):

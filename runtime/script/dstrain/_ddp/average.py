@@ -22,6 +22,7 @@ from .._group.work import pool
 from .broadcast import fingerprint
 from .exchange import Exchange
 from .status import STOP_URGENT, Mode
+from .stop import has_handler
 from .sums import Sums
 
 END = 1 << 62  # a step that follows all others
@@ -32,6 +33,7 @@ BATCH = 1 << 23  # elements that are averaged at a time, unless one tensor has m
 FARTHEST, PASSES = 6, 3
 POLL_S = 0.25
 SILENT_S = 10.0  # after which a rank that may never reach the requested step answers anyway
+LAST_STEPS = 2  # that a script typically takes after its signal handler has set a flag
 STOP_S = 2.0  # longest wait once the grace period of a stop is running out
 
 
@@ -148,6 +150,10 @@ class Averages:
                 self._closed = True
                 self._changed.notify_all()
 
+    def _may_finish(self, steps: int) -> bool:
+        """Returns whether the script may still take so many steps, although the run is stopping."""
+        return has_handler() and steps <= LAST_STEPS and self._exchange.status.stop != STOP_URGENT
+
     def _await_round(self) -> int | None:
         """Returns the step that this rank wants or else END, or None if nobody wants any."""
         steps, since = self.steps, time.monotonic()
@@ -158,10 +164,12 @@ class Averages:
                 if self._rounds not in self._asked:
                     break
                 # A step stays open if the script skips its update.
-                if self.steps != steps or not (self._mode & Mode.ASYNCHRONOUS
+                stops = self._exchange.status.is_stopping()
+                if self.steps != steps or not (self._mode & Mode.ASYNCHRONOUS or stops
                                                or self._exchange.steps.is_open):
                     steps, since = self.steps, time.monotonic()
-                if (self.steps >= self._asked[self._rounds] or self._exchange.status.is_stopping()
+                missing = self._asked[self._rounds] - self.steps
+                if (missing <= 0 or (stops and not self._may_finish(missing))
                         or time.monotonic() > since + SILENT_S):
                     return END
                 self._changed.wait(POLL_S)

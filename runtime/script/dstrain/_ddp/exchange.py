@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import mmap
+import socket
 import weakref
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, cast
@@ -15,7 +16,7 @@ from torch._C._distributed_c10d import GradBucket
 from torch.futures import Future
 from torch.optim import Optimizer
 
-from .._connection import BLOCKS, GRADIENT, OTHER, WEIGHT, Link
+from .._connection import BLOCKS, GRADIENT, OTHER, WEIGHT, Link, Stopped, notify
 from .._group.island import batches, pack
 from .._messages import (
     CHANGED,
@@ -88,6 +89,7 @@ class Exchange:
         self._map(*shared, tensors)
         self._codes: Codes | None = None  # set while the device quantises gradients or weights
         self._step = DdpStep()  # the worker's latest
+        self._awaits_weights = False
         self.detached: DdpDetached | None = None  # since a rank was lost; all steps are local
         self._pass = BackwardPass(len(slices.rows))
         self.detach: Callable[[], object] = lambda: None  # stops following the replica's lifetime
@@ -145,14 +147,31 @@ class Exchange:
         """Returns whether all ranks apply the same update in this step."""
         return not self._step.flags & DIFFERS
 
-    def _receive(self) -> Message:
-        message = self._link.receive(REPLIES)
-        if isinstance(message, DdpDetached):
+    def _receive(self) -> Message | None:
+        """In a stop, a local step ends even without its exchange, so that the script can save."""
+        self._awaits_weights = bool(self._step.flags & KEEPS_GRADIENT) and not self.sums()
+        message = None
+        try:
+            message = self._link.receive(REPLIES)
+        except Stopped:
+            if not self._awaits_weights:
+                raise
+            notify("other ranks have stopped, so any further steps of this rank are local")
+        finally:
+            self._awaits_weights = False
+        if message is None or isinstance(message, DdpDetached):
             self.detached = message
             self._codes = None
             self.mode &= ~Mode.EXCHANGES
             self._step = DdpStep(flags=KEEPS_GRADIENT | self._step.flags & DIFFERS)
         return message
+
+    def release(self) -> bool:
+        """Ends the strategy if a local step is waiting for it. Call it from another thread."""
+        waits = self._awaits_weights
+        if waits:
+            self._link.socket.shutdown(socket.SHUT_RD)
+        return waits
 
     # Gradients.
 

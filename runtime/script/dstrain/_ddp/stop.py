@@ -27,7 +27,7 @@ from .status import STOP_PENDING, STOP_SIGNALLED, Status
 IDLE_S, POLL_S = 0.1, 0.02
 LONGEST_S = 10.0  # for which a stop is deferred; see DEFER_S in runtime/worker/launch.c
 SLACK_S = 1.0
-STUCK_S = 3.0  # without progress, after which the communicators may be aborted
+STUCK_S = 3.0  # without progress, after which a wait may be ended
 
 
 class Proposal(NamedTuple):
@@ -54,9 +54,20 @@ def agree(proposals: list[Proposal], host: int) -> Agreement | None:
     return None
 
 
+def has_handler() -> bool:
+    """Returns whether the script handles the signal itself, and so may finish its step first."""
+    return (callable(signal.getsignal(signal.SIGTERM))
+            or signal.getsignal(signal.SIGINT) is not signal.default_int_handler)
+
+
 class Stop:
-    def __init__(self, status: Status) -> None:
+    """Calls `release` if the script may be waiting for an exchange with ranks that have stopped
+    earlier. It returns True if it has ended such a wait."""
+
+    def __init__(self, status: Status, release: Callable[[], bool]) -> None:
         self._status = status
+        self._release = release
+        self._are_apart = False  # the ranks get their signals in different steps
         self._mail = process_group.mail()
         self._store = process_group.store()
         self._host = self._mail.hosts[self._mail.rank]
@@ -126,7 +137,9 @@ class Stop:
             step = self._target = self._begun + 1
         self._publish("steps", Proposal(self._mail.rank, self._host, step, min(self._durations)))
         self._await(lambda: len(self._lines("steps")) >= len(alive), alive, deadline)
-        agreed = agree([Proposal(*json.loads(line)) for line in self._lines("steps")], self._host)
+        proposals = [Proposal(*json.loads(line)) for line in self._lines("steps")]
+        self._are_apart = any(proposal.step != step for proposal in proposals)
+        agreed = agree(proposals, self._host)
         if not agreed:
             raise TimeoutError
         self._target = agreed.step
@@ -136,14 +149,15 @@ class Stop:
         self._publish("paused", self._mail.rank)
         self._await(lambda: agreed.ranks <= set(map(int, self._lines("paused"))), agreed.ranks,
                     deadline)
+        self._are_apart &= agreed.ranks != alive
 
     def _instruction(self) -> tuple[FrameType | None, int]:
         frame = sys._current_frames().get(self._trainer)
         return frame, frame.f_lasti if frame else 0
 
-    def _abort_if_stuck(self) -> None:
-        """A script that merely waits may still be saving with the other ranks, so it must also
-        have missed its KeyboardInterrupt, or lost a neighbour."""
+    def _end_waits(self, may_abort: bool) -> None:
+        """A script that merely waits in NCCL may still be saving with the other ranks, so it must
+        also have missed its KeyboardInterrupt, or lost a neighbour."""
         first = last = self._instruction()
         while self._status.stop < STOP_SIGNALLED:
             time.sleep(POLL_S)
@@ -153,8 +167,10 @@ class Stop:
             if self._mail.rank in self._left():
                 return
             now = self._instruction()
-            missed = now == first and not callable(signal.getsignal(signal.SIGTERM))
-            if now == last and (missed or is_alone):
+            missed = now == first and not has_handler()
+            if now == last and self._are_apart and self._release():
+                continue
+            if now == last and may_abort and (missed or is_alone):
                 break
             last = now
         warn("aborting NCCL, because the ranks did not stop after the same step; weights that the "
@@ -170,5 +186,4 @@ class Stop:
             self._meet()
             has_met = True
         self._status.defers_stop = False
-        if self._uses_nccl and not has_met:
-            self._abort_if_stuck()
+        self._end_waits(may_abort=self._uses_nccl and not has_met)

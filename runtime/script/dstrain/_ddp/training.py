@@ -334,7 +334,8 @@ class Training:
         self.mode = Mode(layout.flags)
         self.checks.began = self.meter.start = time.monotonic()
         if dist.is_initialized():
-            self.stop = Stop(Status.of(memory, layout))
+            self.stop = Stop(Status.of(memory, layout),
+                             lambda: bool(self.exchange and self.exchange.release()))
         return memory, layout
 
     def _announce_without_ddp(self, optimizer: Optimizer) -> None:

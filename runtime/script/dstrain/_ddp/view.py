@@ -288,6 +288,7 @@ class View:
             if self._settled is not None:
                 shapes = [copy.shape for copy in copies[: len(self._statistics)]]
                 tensors.update(enumerate(split(self._settled, shapes)))
+            tensors.update(self._own or {})  # an earlier average must not count again
             for i, tensor in tensors.items():
                 copies[i].copy_(tensor)
             return len(tensors) == len(copies) and not self._is_replaced()
@@ -301,7 +302,8 @@ class View:
         if not self._exchange.ranks:  # a shard is no model
             self._exchange.status.final_steps = max(averages.averaged)
         differ = max(averages.differing, default=-1) >= len(self._statistics)
-        if differ and not averages.used and not self._exchange.status.is_stopping():
+        is_first = os.environ["RANK"] == "0"  # the others may leave before it saves
+        if is_first and differ and not averages.used and not self._exchange.status.is_stopping():
             self._warn("unused", "the script never called eval(), state_dict() or torch.save() "
                        "on its model, so any weights that it wrote are those of one rank; the "
                        "run's model.safetensors holds the average")
