@@ -182,7 +182,7 @@ train: {steps: 12, batch: 32}' >script.yaml
 	lab exec h1 sh -c "mkdir -p $old && echo 'raise SystemExit(9)' >$old/dstrain.py && touch $old/notes.py"
 	echo "env: {PYTHONPATH: $old}" >>hosts.yaml
 	user run script.yaml --hosts hosts.yaml --run-dir there --quiet
-	lab exec h1 sh -c 'ls /root/.cache/dstrain/python/*/dstrain/__pycache__/_run.*.pyc'
+	lab exec h1 sh -c 'ls /root/.cache/dstrain/python/*/dstrain/_attach/__pycache__/run.*.pyc'
 	user clean --hosts hosts.yaml
 	assert_equal "$(lab exec h1 find /root/.cache/dstrain/python -type f)" $old/notes.py
 	user run script.yaml --hosts local:2 --run-dir here --quiet --set model.python=/usr/bin/python3
