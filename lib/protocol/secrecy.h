@@ -20,7 +20,7 @@ enum secrecy {
 	SECRECY_CREDENTIALS, /* of package indexes */
 };
 
-/* Where a file may have the credentials of package indexes. */
+/* The parts of a file that may hold the credentials of package indexes. */
 enum credentials { CREDENTIALS_NONE, CREDENTIALS_IN_URLS, CREDENTIALS_THROUGHOUT };
 
 /* Files that the run's settings name, identified so that links to them match. Zeroed is valid. */

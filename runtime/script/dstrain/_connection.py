@@ -117,6 +117,18 @@ def warn(text: str) -> None:
         current.send(Warn(text[:900].encode()))
 
 
+class Warnings:
+    """Gives one warning for each topic."""
+
+    def __init__(self) -> None:
+        self.given: set[str] = set()
+
+    def __call__(self, topic: str, text: str) -> None:
+        if topic not in self.given:
+            self.given.add(topic)
+            warn(text)
+
+
 def inform(**facts: object) -> None:
     """Sends facts about an unchanged script to the orchestrator."""
     if current:

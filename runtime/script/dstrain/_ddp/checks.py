@@ -8,7 +8,7 @@ import time
 
 import torch.distributed as dist
 
-from .._connection import warn
+from .._connection import Warnings
 from .._group import process_group
 from .._torch.tensors import Digests, digests, first_difference
 from .replica import Replica, Tensors
@@ -27,18 +27,13 @@ class Checks:
         self.averaged_s = 0.0  # time that the script has waited for averages
         self.buffers: Digests | None = None  # the initial values of those that are not exchanged
         self._next = FIRST_CHECK
-        self._warned: set[str] = set()
+        self._warn = Warnings()
 
     def are_due(self, steps: int) -> bool:
         if steps != self._next:
             return False
         self._next += max(CHECK_EVERY, steps // 8)
         return True
-
-    def _warn(self, topic: str, text: str) -> None:
-        if topic not in self._warned:
-            self._warned.add(topic)
-            warn(text)
 
     def compare_weights(self, replica: Replica, steps: int) -> None:
         """The first rank to reach this step stores its digests, so that no rank has to wait."""

@@ -16,7 +16,7 @@ import torch
 from torch import Tensor
 from torch.nn import Module
 
-from .._connection import WEIGHT, warn
+from .._connection import WEIGHT, Warnings
 from .._group.usage import usage
 from .._patch import intercept, untraced
 from .._torch.tensors import digests, real
@@ -55,6 +55,7 @@ class View:
     def __init__(self, exchange: Exchange, tensors: Tensors, in_step: Callable[[], bool]) -> None:
         self._exchange = exchange
         self._in_step = in_step
+        self._on_gpu = tensors.on_gpu
         self._root = weakref.ref(tensors.module)
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         self._statistics = [(weakref.ref(tensors.module.get_submodule(layer)), name)
@@ -69,7 +70,7 @@ class View:
         self._sample: Tensor | None = None  # taken after a step, until the next one begins
         self._edits: Tensor | int = 0  # for each sampled tensor, the steps that an edit followed
         self._runs: dict[str, range] = {}  # by kind of use, the last successive updates
-        self._warned: set[str] = set()
+        self._warn = Warnings()
         self._frozen: dict[int, Tensor] | None = None  # copies of a model that may have been freed
         self._closed = False
         self.updates = 0  # of the optimizers
@@ -142,7 +143,7 @@ class View:
     def _is_habit(self, kind: str) -> bool:
         """A use in every step, as for a moving average, is no evaluation."""
         habit = self._count(kind) >= HABIT
-        if habit and not self._exchange.mode & Mode.ADAPTS and kind not in self._warned:
+        if habit and not self._exchange.mode & Mode.ADAPTS and kind not in self._warn.given:
             self._warn(kind, f"the script {kind} its model in every step, at {usage.caller()}, "
                        "where each rank sees its own weights; they are averaged only after "
                        "eval() and for torch.save()")
@@ -151,11 +152,6 @@ class View:
     def _use(self, kind: str) -> None:
         if self._own is None and not self._closed and not self._is_habit(kind):
             self.show()
-
-    def _warn(self, topic: str, text: str) -> None:
-        if topic not in self._warned:
-            self._warned.add(topic)
-            warn(text)
 
     # Replacing the weights.
 
@@ -193,6 +189,8 @@ class View:
 
     def _settle(self) -> None:
         """Copies the running statistics for _read, because forward passes are not fenced."""
+        if not self._on_gpu:
+            return
         parts = [tensor.flatten() for _, tensor in self._tensors(len(self._statistics))
                  if tensor.is_cuda]
         with self._exchange.fence.writing():

@@ -183,7 +183,7 @@ class BaseGroup(dist.ProcessGroup):
 
     @untraced
     def _get_backend(self, device: torch.device) -> Any:
-        """Returns NCCL's backend only if it spans the group. Otherwise the group stands in."""
+        """Returns NCCL's backend if it spans the group, and otherwise the group itself."""
         return self.nccl._get_backend(device) if self.nccl and device.type == "cuda" else self
 
     get_backend = _get_backend

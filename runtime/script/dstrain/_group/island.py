@@ -49,7 +49,7 @@ class Island:
         self.index = self.here.index(rank)
         self.fewest = min(map(len, self.hosts))
         self.devices: tuple[str, ...] = ()  # types of those whose tensors take two levels
-        self.local: dist.ProcessGroup | None = None  # NCCL on this host, or the workers stand in
+        self.local: dist.ProcessGroup | None = None  # NCCL on this host; None: use the workers
 
     def applies(self, tensor: Tensor) -> bool:
         return tensor.device.type in self.devices and 1 < len(self.hosts) < len(self._ranks)
