@@ -48,8 +48,9 @@ bytes() { # rx|tx HOST
 	"${enter[@]}" cat /proc/net/dev | awk -v way="$1" '$1 == "eth0:" { print way == "rx" ? $2 : $10 }'
 }
 
+# Without --launch, the counts would include the ranks' measurement of their links, which grows with the latency.
 @test "a restart takes the checkpoint from the hosts, and a new host receives it once" {
-	begin_command -H h1,h2 -- sh work.sh
+	begin_command --launch -H h1,h2 -- sh work.sh
 	until_true is_safe_on 'h1, h2 and this machine'
 	"$DSTRAIN" stop run
 	wait "$pid" || assert_equal $? 143
