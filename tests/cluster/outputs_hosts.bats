@@ -205,7 +205,7 @@ copies() {
 	(exec lab run -- "$DSTRAIN" resume run >said 2>&1 3>&-) &
 	pid=$!
 	until_true grep -q 'ready 3' run/logs/rank-0.log
-	kill -9 "$pid"
+	kill_run "$pid"
 	until_true no_worker_on h1
 	until_true no_worker_on h2
 	user resume run --quiet

@@ -124,7 +124,9 @@ files_in() { # DIR
 		until [ -e run/outputs/out/a ] && [ -e run/outputs/out/b ]; do sleep 0.05; done
 		echo $$ >pid; exec sleep 600' --set outputs_every=0.1s --detach 3>&-
 	wait_for 60 test -s pid
-	kill -9 "$(./dstrain status run --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
+	orchestrator=$(./dstrain status run --json | json 'it["pid"]')
+	kill -9 "$orchestrator"
+	wait_for 60 sh -c "! ls /proc/$orchestrator/task/*/fd/*" # a thread in fsync still holds the run's lock
 	wait_for 60 test ! -e "/proc/$(cat pid)/cwd"
 	echo other | tee out/a >out/new
 	rm out/b

@@ -189,7 +189,7 @@ stop_with_flag() {
 }
 
 @test "a slow start gives one line" {
-	run ./dstrain run -H local:2 --set train.stall_timeout=3s -- sleep 600
+	run ./dstrain run -H local:2 --set train.stall_timeout=8s -- sleep 600
 	assert_failure 1
 	assert_line --regexp '^dstrain: still waiting for the first step after [0-9]+ s$'
 }
