@@ -391,8 +391,8 @@ int coordinator_main(void)
 	if (!coordinator.record)
 		return -1;
 	coordinator.flags =
-		(struct train_flags){ .fanout = json_get_count(request, "fanout", 1),
-				      .grace_s = json_get_real(request, "grace_s", 0),
+		(struct train_flags){ .fanout = json_get_count(coordinator.record, "fanout", 1),
+				      .grace_s = json_get_real(coordinator.record, "grace_s", 0),
 				      .alert_s = json_get_real(request, "alert_s", 0),
 				      .patience_s = json_get_real(request, "patience_s", 0) };
 	coordinator.load = (struct job_load){ .trained = true, .recorded = true, .alone = true };

@@ -163,9 +163,7 @@ static struct json *request_new(const struct handover *handover)
 	json_add_bool(request, "unprotected", train->privacy.unprotected);
 	json_add_bool(request, "keeps_state", attempt->launched.handover.keeps_state);
 	json_add_real(request, "patience_s", attempt->launched.handover.patience_s);
-	json_add_real(request, "grace_s", train->flags->grace_s);
 	json_add_real(request, "alert_s", train->flags->alert_s);
-	json_add_count(request, "fanout", train->flags->fanout);
 	json_add_count(request, "umask", 0777 & ~file_user_mode(0777));
 	return request;
 }

@@ -145,12 +145,11 @@ static bool task_allow(struct task *task, const char *command)
 static bool task_start(struct keeper *keeper, struct cache_link *link, const char *command)
 {
 	struct task *task = xcalloc(1, sizeof(*task));
-	pthread_t thread;
 
 	*task = (struct task){ .keeper = keeper, .link = link, .child.input.secret = true };
 	keeper->running++;
-	if (task_allow(task, command) && thread_start(&thread, task_main, task, IGNORE_ERROR) == 0)
-		return pthread_detach(thread) == 0;
+	if (task_allow(task, command) && thread_start_detached(task_main, task, IGNORE_ERROR) == 0)
+		return true;
 	keeper->running--;
 	buf_release(&task->child.input);
 	free(task->service);

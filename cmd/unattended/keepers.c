@@ -97,14 +97,11 @@ static void *keepers_accept(void *arg)
 
 	while (poll(&(struct pollfd){ .fd = keepers->listener, .events = POLLIN }, 1, -1) != 0) {
 		struct arrival *arrival = xmalloc(sizeof(*arrival));
-		pthread_t thread;
 
 		*arrival = (struct arrival){ keepers, sock_accept(keepers->listener) };
 		if (++keepers->handshakes <= HANDSHAKES && arrival->fd >= 0 &&
-		    thread_start(&thread, arrival_main, arrival, IGNORE_ERROR) == 0) {
-			pthread_detach(thread);
+		    thread_start_detached(arrival_main, arrival, IGNORE_ERROR) == 0)
 			continue;
-		}
 		keepers->handshakes--;
 		file_close(&arrival->fd);
 		free(arrival);
@@ -117,7 +114,6 @@ struct keepers *keepers_new(int listener, const struct hosts *hosts, const struc
 			    struct error *err)
 {
 	struct keepers *keepers = xcalloc(1, sizeof(*keepers));
-	pthread_t thread;
 
 	*keepers = (struct keepers){ .links = xcalloc(hosts->count, sizeof(*keepers->links)),
 				     .hosts = hosts,
@@ -127,7 +123,7 @@ struct keepers *keepers_new(int listener, const struct hosts *hosts, const struc
 				     .listener = listener };
 	for (size_t i = 0; i < hosts->count; i++)
 		keepers->links[i].host = &hosts->entries[i];
-	if (keepers->setup && thread_start(&thread, keepers_accept, keepers, err) == 0)
+	if (keepers->setup && thread_start_detached(keepers_accept, keepers, err) == 0)
 		return keepers;
 	free(keepers->links);
 	free(keepers);

@@ -227,14 +227,12 @@ enum visit_owner visit_clean_up(const struct hosts *hosts, const char *run_dir,
 {
 	SCOPED_FREE char *records = path_join(run_dir, RUNDIR_WORK);
 	size_t count = json_size(json_get(record, "hosts"));
-	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
-	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 	struct clean_up job = { hosts, record, ending, .source = source };
 
 	job.workdir.records = records;
 	job.workdir.has_outputs = json_get_bool(record, "has_outputs", false);
 	snprintf(job.workdir.id, WORKDIR_ID, "%s", json_get_text_or(record, "work", ""));
-	fanout(count, WIDTH, clean_up_host, &job, status, errors, NULL);
+	fanout_all(count, WIDTH, clean_up_host, &job, NULL, IGNORE_ERROR);
 	if (!job.has_removed[source != VISIT_COORDINATOR])
 		return VISIT_FOREIGN;
 	return job.has_reached_copy && !job.has_removed[1] ? VISIT_DOUBTFUL : VISIT_OURS;

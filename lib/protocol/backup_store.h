@@ -3,9 +3,8 @@
  * service `cache` can pass them between hosts:
  *   data/DIGEST        a verified file, called an object
  *   data/DIGEST.part   its beginning, during a transfer
- *   links/DIGEST.TIME  marks an object that is a hard link to a live file with that modification
- * time collected          exists while the run has these files elsewhere, so `clean` may remove
- * it
+ *   links/DIGEST.TIME  marks an object that is a hard link to a live file of that time
+ *   collected          exists while the run has these files elsewhere, so `clean` may remove them
  */
 #ifndef DSTRAIN_LIB_PROTOCOL_BACKUP_STORE_H
 #define DSTRAIN_LIB_PROTOCOL_BACKUP_STORE_H
@@ -36,7 +35,6 @@ int backup_store_clone(const char *object, const char *path, struct error *err);
  * object's disk space. */
 int backup_store_extract(const char *store, const struct output_file *file, const char *path,
 			 bool links, struct error *err);
-int backup_store_clone(const char *object, const char *path, struct error *err); /* of any file */
 
 /* Lists the objects and their beginnings by name, after removing the links that have changed. */
 void backup_store_list(struct output_files *out, const char *store);

@@ -20,3 +20,10 @@ int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg, struct e
 		return 0;
 	return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(reason));
 }
+
+int thread_start_detached(void *(*run)(void *arg), void *arg, struct error *err)
+{
+	pthread_t thread;
+
+	return thread_start(&thread, run, arg, err) < 0 ? -1 : pthread_detach(thread);
+}

@@ -24,6 +24,11 @@ struct network {
 	unsigned bits;
 };
 
+struct interface {
+	char name[IF_NAMESIZE], address[INET6_ADDRSTRLEN];
+	unsigned flags;
+};
+
 static int parse_network(struct network *out, const char *text)
 {
 	char address[64];
@@ -59,27 +64,25 @@ static bool within(const struct sockaddr *from, const struct network *network)
 	return true;
 }
 
-/* The first address within the network; collects all addresses in `seen`, for the error. */
-static char *pick_within(const struct network *network, struct buf *seen)
+/* Returns the IPv4 and IPv6 addresses of this host. Caller frees. */
+static struct interface *list_interfaces(size_t *count)
 {
-	struct ifaddrs *all = NULL;
-	char *picked = NULL;
+	struct interface *list = NULL;
+	struct ifaddrs *all;
 
+	*count = 0;
 	if (getifaddrs(&all) < 0)
 		return NULL;
-	for (struct ifaddrs *at = all; at && !picked; at = at->ifa_next) {
-		char text[INET6_ADDRSTRLEN];
-		int family = at->ifa_addr ? at->ifa_addr->sa_family : AF_UNSPEC;
+	for (struct ifaddrs *at = all; at; at = at->ifa_next) {
+		struct interface next = { .flags = at->ifa_flags };
 
-		if (family != AF_INET && family != AF_INET6)
-			continue;
-		inet_ntop(family, raw_address(at->ifa_addr), text, sizeof(text));
-		buf_addf(seen, "%s%s", seen->length ? ", " : "", text);
-		if (family == network->family && within(at->ifa_addr, network))
-			picked = xstrdup(text);
+		snprintf(next.name, sizeof(next.name), "%s", at->ifa_name);
+		if (at->ifa_addr && inet_ntop(at->ifa_addr->sa_family, raw_address(at->ifa_addr),
+					      next.address, sizeof(next.address)))
+			ARRAY_APPEND(list, *count, next);
 	}
 	freeifaddrs(all);
-	return picked;
+	return list;
 }
 
 /* Our end of the route to a numeric address; "": there is none. */
@@ -148,19 +151,14 @@ static bool can_bind(const char *address)
 /* The IPv4 address of the first interface that is up and not the loopback; else 127.0.0.1. */
 static char *from_first_interface(void)
 {
-	char text[INET6_ADDRSTRLEN] = "127.0.0.1";
-	struct ifaddrs *all = NULL, *at;
+	size_t count;
+	SCOPED_FREE struct interface *all = list_interfaces(&count);
 
-	if (getifaddrs(&all) < 0)
-		return xstrdup(text);
-	for (at = all; at; at = at->ifa_next)
-		if (at->ifa_addr && at->ifa_addr->sa_family == AF_INET &&
-		    (at->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP)
-			break;
-	if (at)
-		inet_ntop(AF_INET, raw_address(at->ifa_addr), text, sizeof(text));
-	freeifaddrs(all);
-	return xstrdup(text);
+	for (size_t i = 0; i < count; i++)
+		if (!strchr(all[i].address, ':') &&
+		    (all[i].flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP)
+			return xstrdup(all[i].address);
+	return xstrdup("127.0.0.1");
 }
 
 /* The first usable one of the routes to a remote host, the SSH client and the default gateway. */
@@ -184,21 +182,25 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 {
 	struct network network;
 	SCOPED_BUF struct buf seen = { 0 };
-	char *picked;
+	size_t count;
+	SCOPED_FREE struct interface *all = list_interfaces(&count);
 
 	if (parse_network(&network, hints->network) < 0) {
 		error_set(err, "invalid network '%s'; use CIDR notation, such as 10.0.0.0/24",
 			  hints->network);
 		return NULL;
 	}
-	picked = pick_within(&network, &seen);
-	if (!picked && (is_within(hints->dialled, hints->network) ||
-			is_within(hints->data_addr, hints->network)))
-		picked = from_routes(hints); /* the network has its public address */
-	if (!picked)
-		error_set(err, "this host has no address in network '%s'; its addresses are %s",
-			  hints->network, buf_text(&seen));
-	return picked;
+	for (size_t i = 0; i < count; i++) {
+		if (is_within(all[i].address, hints->network))
+			return xstrdup(all[i].address);
+		buf_addf(&seen, "%s%s", i ? ", " : "", all[i].address);
+	}
+	if (is_within(hints->dialled, hints->network) ||
+	    is_within(hints->data_addr, hints->network))
+		return from_routes(hints); /* the network has its public address */
+	error_set(err, "this host has no address in network '%s'; its addresses are %s",
+		  hints->network, buf_text(&seen));
+	return NULL;
 }
 
 static int check_picked(const struct address_hints *hints, const char *picked, struct error *err)
@@ -263,22 +265,13 @@ char *address_reached_by(void)
 
 char *address_interface(const char *address)
 {
-	struct ifaddrs *all = NULL;
-	char *name = NULL;
+	size_t count;
+	SCOPED_FREE struct interface *all = list_interfaces(&count);
 
-	if (getifaddrs(&all) < 0)
-		return NULL;
-	for (struct ifaddrs *at = all; at && !name; at = at->ifa_next) {
-		char text[INET6_ADDRSTRLEN];
-		int family = at->ifa_addr ? at->ifa_addr->sa_family : AF_UNSPEC;
-
-		if ((family == AF_INET || family == AF_INET6) &&
-		    strcmp(inet_ntop(family, raw_address(at->ifa_addr), text, sizeof(text)),
-			   address) == 0)
-			name = xstrdup(at->ifa_name);
-	}
-	freeifaddrs(all);
-	return name;
+	for (size_t i = 0; i < count; i++)
+		if (strcmp(all[i].address, address) == 0)
+			return xstrdup(all[i].name);
+	return NULL;
 }
 
 int address_listen(int *out, const struct json *request, struct json *reply, struct error *err)

@@ -4,7 +4,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +16,8 @@
 #include "lib/protocol/block.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/log.h"
+#include "lib/system/thread.h"
 #include "runtime/agent/cache_lease.h"
 #include "runtime/agent/cache_link.h"
 #include "runtime/agent/cache_peer.h"
@@ -374,20 +373,14 @@ int cache_agent_main(void)
 	struct cache_agent agent = { .inputs = { { .fd = STDIN_FILENO } }, .input_count = 1 };
 	struct json *request;
 	struct error err;
-	pthread_t beats;
 
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* the write fails instead */
 	cache_lease_take("upload");
 	pthread_mutex_init(&agent.output, NULL);
-	if (pthread_create(&beats, NULL, beat_main, &agent) != 0) {
-		log_error("cannot start a thread" LIMIT_THREAD_ADVICE);
-		_exit(1);
-	}
-	while ((request = await_request(&agent, &err))) {
-		agent_handle(&agent, request);
-		json_free(request);
-	}
+	if (thread_start_detached(beat_main, &agent, &err) == 0)
+		for (; (request = await_request(&agent, &err)); json_free(request))
+			agent_handle(&agent, request);
 	log_error("%s", err.text);
 	agent_exit(&agent, 1);
 }

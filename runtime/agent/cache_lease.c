@@ -13,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -33,13 +34,10 @@ static char *next_lease(DIR *dir, const char *leases, const char *prefix)
 {
 	const struct dirent *entry;
 
-	while (dir && (entry = readdir(dir))) {
-		const char *suffix = strrchr(entry->d_name, '.');
-
-		if (suffix && strcmp(suffix, SUFFIX) == 0 &&
+	while (dir && (entry = readdir(dir)))
+		if (path_has_suffix(entry->d_name, SUFFIX) &&
 		    strncmp(entry->d_name, prefix, strlen(prefix)) == 0)
 			return path_join(leases, entry->d_name);
-	}
 	return NULL;
 }
 
@@ -66,12 +64,15 @@ static void remove_expired(const char *leases, const char *prefix)
 	}
 }
 
-static void take_lease(const char *leases, const char *run)
+void cache_lease_take(const char *run)
 {
+	SCOPED_FREE char *leases = run && *run ? cache_path("leases", ".", IGNORE_ERROR) : NULL;
 	struct utsname here;
 	struct error err;
 	SCOPED_FREE char *prefix = NULL;
 
+	if (!leases)
+		return;
 	uname(&here);
 	prefix = xasprintf("%s-", here.nodename);
 	own.path = xasprintf("%s/%s%s-%d" SUFFIX, leases, prefix, run, (int)getpid());
@@ -79,14 +80,6 @@ static void take_lease(const char *leases, const char *run)
 	if (dir_make(leases, &err) < 0 || lock_take(&own.lock, own.path, &err) != 0)
 		log_debug("cannot lock the cache: %s", err.text);
 	remove_expired(leases, prefix);
-}
-
-void cache_lease_take(const char *run)
-{
-	SCOPED_FREE char *leases = run && *run ? cache_path("leases", ".", IGNORE_ERROR) : NULL;
-
-	if (leases)
-		take_lease(leases, run);
 }
 
 void cache_lease_add(const char *digest)

@@ -8,7 +8,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -24,6 +23,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/sock.h"
+#include "lib/system/thread.h"
 #include "runtime/agent/address.h"
 #include "runtime/agent/cache.h"
 #include "runtime/agent/cache_link.h"
@@ -242,13 +242,10 @@ static void *connection_main(void *arg)
 static void connection_start(struct connection connection)
 {
 	struct connection *copy = xmalloc(sizeof(*copy));
-	pthread_t thread;
 
 	*copy = connection;
-	if (pthread_create(&thread, NULL, connection_main, copy) == 0) {
-		pthread_detach(thread);
+	if (thread_start_detached(connection_main, copy, IGNORE_ERROR) == 0)
 		return;
-	}
 	connection.peers->handshakes -= connection.fd >= 0;
 	file_close(&connection.fd);
 	free(connection.address);

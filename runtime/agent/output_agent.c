@@ -64,39 +64,11 @@ static int take_setup(struct output_agent *agent, struct error *err)
 	return 0;
 }
 
-/* An output stays listed even if the user has since uploaded the same file, or it would seem
- * removed. */
-static int omit_uploads(const struct output_agent *agent, struct output_files *files,
-			struct error *err)
-{
-	SCOPED(output_files_release) struct output_files outputs = { 0 };
-	size_t kept = 0;
-
-	for (size_t i = 0; i < files->count; i++) {
-		struct output_file *file = &files->entries[i];
-
-		if (output_file_same(file, output_files_find(&agent->copies, file->name))) {
-			output_files_add(&outputs, file);
-			free(file->name);
-		} else {
-			files->entries[kept++] = *file;
-		}
-	}
-	files->count = kept;
-	if (work_copy_omit_installed(files, agent->root, err) < 0)
-		return -1;
-	for (size_t i = 0; i < outputs.count; i++)
-		output_files_add(files, &outputs.entries[i]);
-	output_files_sort(files);
-	return 0;
-}
-
 /* A dangling link stands for another host's file until a rank reads it, and may outlive the ranks.
  */
 static void clear_placeholders(const struct output_agent *agent, struct output_files *files)
 {
 	static const char prefix[] = "/proc/dstrain-remote/";
-	size_t kept = 0;
 
 	for (size_t i = 0; i < files->count; i++) {
 		struct output_file *file = &files->entries[i];
@@ -108,12 +80,10 @@ static void clear_placeholders(const struct output_agent *agent, struct output_f
 			file->flags = OUTPUT_RECEIVED;
 		if (file->flags == OUTPUT_RECEIVED && !agent->program_runs) {
 			output_remove(agent->root, file->name);
-			free(file->name);
-		} else {
-			files->entries[kept++] = *file;
+			file->flags = OUTPUT_GONE;
 		}
 	}
-	files->count = kept;
+	output_files_omit(files, OUTPUT_GONE);
 }
 
 static int list_changes(struct output_agent *agent, struct output_files *changes, struct error *err)
@@ -122,7 +92,8 @@ static int list_changes(struct output_agent *agent, struct output_files *changes
 
 	agent->program_runs = wire_get_u8(&agent->stream.payload);
 	if (output_files_list(&files, agent->root, &agent->patterns, err) < 0 ||
-	    (agent->is_copy && omit_uploads(agent, &files, err) < 0))
+	    (agent->is_copy &&
+	     work_copy_omit_installed(&files, agent->root, &agent->copies, err) < 0))
 		return -1;
 	clear_placeholders(agent, &files);
 	output_state_find(&files, agent->root, wire_get_u64(&agent->stream.payload));
@@ -271,13 +242,12 @@ int output_agent_main(void)
 	struct output_agent agent = { .stream = { .in = STDIN_FILENO, .out = STDOUT_FILENO } };
 	struct buf report = { 0 };
 	struct error err;
-	pthread_t beats;
 
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGIO, SIG_IGN);
 	pthread_mutex_init(&agent.lock, NULL);
 	pthread_mutex_lock(&agent.lock);
-	if (take_setup(&agent, &err) == 0 && thread_start(&beats, beat_main, &agent, &err) == 0)
+	if (take_setup(&agent, &err) == 0 && thread_start_detached(beat_main, &agent, &err) == 0)
 		while (serve(&agent, &err) == 0)
 			;
 	wire_put_text(&report, err.text);

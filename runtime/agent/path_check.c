@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +16,8 @@
 #include "lib/system/digest.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/sock.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/handshake.h"
 #include "runtime/transport/tcp_path.h"
 
@@ -39,12 +38,10 @@ struct path_dials {
 	struct json **results; /* one for each target */
 };
 
-/* A new socket's buffer has room for these few bytes. */
+/* A new socket's buffer has room for these few bytes. The dialling side reports any loss. */
 static void path_send(int fd, void *bytes, size_t length)
 {
-	struct error ignored; /* the dialling side reports what is missing */
-
-	sock_write(fd, &(struct iovec){ bytes, length }, 1, &ignored);
+	sock_write(fd, &(struct iovec){ bytes, length }, 1, IGNORE_ERROR);
 }
 
 static void *path_serve(void *arg)
@@ -68,7 +65,6 @@ int path_check_listen(const char *address, const char *ports, struct json *facts
 {
 	struct path_server *server;
 	uint16_t port = 0;
-	pthread_t thread;
 	uint64_t token;
 	int listener;
 
@@ -79,12 +75,11 @@ int path_check_listen(const char *address, const char *ports, struct json *facts
 	server->listener = listener;
 	snprintf(server->token, sizeof(server->token), "%016" PRIx64, token);
 	memset(server->sockets, -1, sizeof(server->sockets));
-	if (pthread_create(&thread, NULL, path_serve, server) != 0) {
+	if (thread_start_detached(path_serve, server, err) < 0) {
 		file_close(&listener);
 		free(server);
-		return error_set(err, "cannot start a thread" LIMIT_THREAD_ADVICE);
+		return -1;
 	}
-	pthread_detach(thread);
 	json_add_text(facts, "address", address);
 	json_add_count(facts, "port", port);
 	json_add_text(facts, "token", server->token);
@@ -156,10 +151,8 @@ struct json *path_check_dial(const struct json *targets)
 	size_t count = json_size(targets);
 	struct path_dials dials = { targets, xcalloc(count, sizeof(struct json *)) };
 	struct json *results = json_array_new();
-	struct error ignored; /* each result has its own */
 
-	if (count > 0)
-		fanout_all(count, count, path_dial_one, &dials, NULL, &ignored);
+	fanout_all(count, count, path_dial_one, &dials, NULL, IGNORE_ERROR);
 	for (size_t i = 0; i < count; i++)
 		json_add(results, NULL, dials.results[i]);
 	free(dials.results);

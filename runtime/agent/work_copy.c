@@ -486,25 +486,26 @@ int work_copy_create(const char *copy, struct error *err)
 	return file_write_unsynced(mark, "", 0, err);
 }
 
-int work_copy_omit_installed(struct output_files *files, const char *copy, struct error *err)
+/* An output stays even if the user has since uploaded the same file, or it would seem removed. */
+int work_copy_omit_installed(struct output_files *files, const char *copy,
+			     const struct output_files *outputs, struct error *err)
 {
 	SCOPED(checksums_release) struct checksums installed = { 0 };
-	size_t kept = 0;
 
 	if (read_installed(&installed, copy, err) < 0)
 		return -1;
 	for (size_t i = 0; i < files->count; i++) {
-		const char *sent = checksums_find(&installed, files->entries[i].name);
-		SCOPED_FREE char *path = path_join(copy, files->entries[i].name);
-		uint64_t time = sent ? snapshot_time(sent) : 0, ns = files->entries[i].modified_ns;
+		struct output_file *file = &files->entries[i];
+		const char *sent = checksums_find(&installed, file->name);
+		SCOPED_FREE char *path = path_join(copy, file->name);
+		uint64_t time = sent ? snapshot_time(sent) : 0, ns = file->modified_ns;
 		bool is_dated = ns / NANO == time || ns % NANO == time % NANO + 1; /* by set_time */
 
-		if (sent && (is_dated || is_unchanged(path, sent)))
-			free(files->entries[i].name);
-		else
-			files->entries[kept++] = files->entries[i];
+		if (sent && !output_file_same(file, output_files_find(outputs, file->name)) &&
+		    (is_dated || is_unchanged(path, sent)))
+			file->flags |= OUTPUT_GONE;
 	}
-	files->count = kept;
+	output_files_omit(files, OUTPUT_GONE);
 	return 0;
 }
 

@@ -19,7 +19,8 @@ char *work_copy_update(const struct control_plan *plan, const char *directory, s
 int work_copy_create(const char *copy, struct error *err);
 /* Removes the files from a listing that are still as they were uploaded, also during an update and
  * after an interrupted one. */
-int work_copy_omit_installed(struct output_files *files, const char *copy, struct error *err);
+int work_copy_omit_installed(struct output_files *files, const char *copy,
+			     const struct output_files *outputs, struct error *err);
 
 /* Points the job's script or command at its copy or, on the orchestrator's machine, its snapshot.
  * In a copy, the command's paths to inputs are replaced, too. */

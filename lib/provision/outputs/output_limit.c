@@ -115,16 +115,13 @@ void output_limit_apply(const struct output_round *round, const struct output_fi
 	for (size_t i = 0; i < round->count; i++) {
 		for (size_t k = 0; k < round->hosts[i].listed.count; k++) {
 			struct output_file *file = &round->hosts[i].listed.entries[k];
+			struct candidate next = { file,
+						  output_is_model(file->name) ? MODEL : OTHER };
 
-			if (!needs_room(round, i, file, copies))
-				continue;
-			all = xgrow(all, count, sizeof(*all));
-			all[count] =
-				(struct candidate){ file,
-						    output_is_model(file->name) ? MODEL : OTHER };
 			if (file->flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL))
-				all[count].priority = NEVER_RESTORED;
-			count++;
+				next.priority = NEVER_RESTORED;
+			if (needs_room(round, i, file, copies))
+				ARRAY_APPEND(all, count, next);
 		}
 	}
 	if (count)

@@ -14,9 +14,8 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-#define DISORDER_S                                                                    \
-	0.25 /* after a failure, the earlier generation is preferred in case of doubt \
-	      */
+/* After a failure, the earlier generation is preferred in case of doubt. */
+#define DISORDER_S 0.25
 
 /* An open file may be another's, such as a log of this terminal. A model that
  * has changed since the program ended may be another run's. */
@@ -35,13 +34,10 @@ static bool is_programs(const struct output_local *local, const struct output_ho
 
 static void omit_users(const struct output_pass *pass, struct output_host *host)
 {
-	struct output_files kept = { 0 };
-
 	for (size_t i = 0; i < host->listed.count; i++)
-		if (is_programs(&pass->round->local, host, &host->listed.entries[i]))
-			output_files_add(&kept, &host->listed.entries[i]);
-	output_files_release(&host->listed);
-	host->listed = kept;
+		if (!is_programs(&pass->round->local, host, &host->listed.entries[i]))
+			host->listed.entries[i].flags |= OUTPUT_GONE;
+	output_files_omit(&host->listed, OUTPUT_GONE);
 }
 
 /* A generation can be lost with a host or a directory. Its files then count as changed. */

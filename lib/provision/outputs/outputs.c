@@ -67,9 +67,8 @@ struct outputs {
 
 static struct output_host *add_host(struct output_round *round, char *name)
 {
-	round->hosts = xgrow(round->hosts, round->count, sizeof(*round->hosts));
-	round->hosts[round->count] = (struct output_host){ .name = name };
-	return &round->hosts[round->count++];
+	ARRAY_APPEND(round->hosts, round->count, (struct output_host){ .name = name });
+	return &round->hosts[round->count - 1];
 }
 
 static void release_hosts(struct output_round *round)
@@ -143,12 +142,9 @@ static void load_record(struct outputs *outputs)
 		struct output_host *host = add_host(&outputs->round, wire_get_text(&wire));
 
 		host->writes = version > 3 && wire_get_u8(&wire);
-		for (uint64_t left = wire_get_u64(&wire); left > 0 && !wire.failed; left--) {
-			struct output_file file = output_file_get(&wire);
-
-			output_files_add(&host->known, &file);
-			free(file.name);
-		}
+		for (uint64_t left = wire_get_u64(&wire); left > 0 && !wire.failed; left--)
+			ARRAY_APPEND(host->known.entries, host->known.count,
+				     output_file_get(&wire));
 	}
 	if (wire.failed)
 		release_hosts(&outputs->round);
@@ -652,7 +648,6 @@ int outputs_report(const struct outputs *outputs, bool has_summary, struct error
 	const struct opt_texts *patterns = outputs->env.patterns;
 	const char *home = outputs->home;
 	SCOPED(output_files_release) struct output_files copies = { 0 };
-	uint64_t bytes = 0;
 
 	output_files_list(&copies, home, patterns, err);
 	for (size_t i = 0; outputs->begun && !outputs->missed.text[0] && i < patterns->count; i++) {
@@ -665,11 +660,10 @@ int outputs_report(const struct outputs *outputs, bool has_summary, struct error
 			log_warn("outputs: the program wrote no file that matches '%s'",
 				 patterns->values[i]);
 	}
-	for (size_t i = 0; i < copies.count; i++)
-		bytes += copies.entries[i].size;
 	if (copies.count && (!has_summary || outputs->missed.text[0]))
 		log_info("outputs: %zu file%s (%s) in '%s'", copies.count,
-			 copies.count == 1 ? "" : "s", units_show_bytes((double)bytes).text, home);
+			 copies.count == 1 ? "" : "s",
+			 units_show_bytes((double)output_files_bytes(&copies, 0)).text, home);
 	*err = outputs->missed;
 	return err->text[0] ? -1 : 0;
 }

@@ -13,6 +13,8 @@
 #include "runtime/agent/work_copy.h"
 #include "tests/support/scratch.h"
 
+static const struct output_files no_outputs;
+
 static void a_work_copy_that_cannot_be_locked_is_not_updated(void **state)
 {
 	char cache[] = "cache", work[] = "id";
@@ -60,7 +62,7 @@ static void assert_only_output(const char *name)
 	struct error err;
 
 	assert_int_equal(output_files_list(&files, COPY, &(struct opt_texts){ 0 }, &err), 0);
-	assert_int_equal(work_copy_omit_installed(&files, COPY, &err), 0);
+	assert_int_equal(work_copy_omit_installed(&files, COPY, &no_outputs, &err), 0);
 	assert_int_equal(files.count, 1);
 	assert_string_equal(files.entries[0].name, name);
 }
@@ -110,7 +112,7 @@ static void an_unchanged_source_is_recognised_from_the_listing_alone(void **stat
 	assert_int_equal(output_files_list(&files, copy, &(struct opt_texts){ 0 }, &err), 0);
 	assert_int_equal(files.count, 1);
 	assert_int_equal(unlink("sources/work/id/train.py"), 0);
-	assert_int_equal(work_copy_omit_installed(&files, copy, &err), 0);
+	assert_int_equal(work_copy_omit_installed(&files, copy, &no_outputs, &err), 0);
 	assert_int_equal(files.count, 0);
 }
 
@@ -120,7 +122,8 @@ static void a_damaged_record_of_inputs_fails_the_listing(void **state)
 
 	(void)state;
 	write_text(".dstrain-installed", "damaged\n");
-	assert_int_equal(work_copy_omit_installed(&(struct output_files){ 0 }, ".", &err), -1);
+	assert_int_equal(
+		work_copy_omit_installed(&(struct output_files){ 0 }, ".", &no_outputs, &err), -1);
 	assert_non_null(strstr(err.text, ".dstrain-installed:1: expected a digest"));
 }
 
