@@ -15,6 +15,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/system/cache.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
@@ -98,18 +99,17 @@ static struct json *ask_python(const struct json *words)
 {
 	const char *key = script_python();
 	size_t count = key ? 1 : json_size(words);
-	char *program = path_expand(key ? key : json_text(json_at(words, 0)));
-	SCOPED_FREE char **argv = xcalloc(count + 4, sizeof(*argv));
+	SCOPED_FREE char *program = path_expand(key ? key : json_text(json_at(words, 0)));
+	SCOPED(opt_texts_release) struct opt_texts argv = { 0 };
 	SCOPED_BUF struct buf output = { 0 };
 	struct json *answer = NULL;
 	struct error err;
 
-	argv[0] = xstrdup("/usr/bin/env");
+	words_add(&argv, "/usr/bin/env");
 	for (size_t i = 0; i < count; i++)
-		argv[1 + i] = i ? xstrdup(json_text(json_at(words, i))) : program;
-	argv[count + 1] = xstrdup("-c");
-	argv[count + 2] = xstrdup(look);
-	if (child_run(argv, PYTHON_S, &output, &err) == 0)
+		words_add(&argv, "%s", i ? json_text(json_at(words, i)) : program);
+	words_add_flag(&argv, "-c", look);
+	if (child_run(argv.values, PYTHON_S, &output, &err) == 0)
 		answer = parse_last(&output, &err);
 	if (!answer) {
 		const char *why = strrchr(err.text, ':'); /* env: 'x': No such file or directory */
@@ -119,8 +119,6 @@ static struct json *ask_python(const struct json *words)
 		answer = json_object_new();
 		json_add_text(answer, "problem", problem);
 	}
-	for (size_t i = 0; argv[i]; i++)
-		free(argv[i]);
 	return answer;
 }
 

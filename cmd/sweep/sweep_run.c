@@ -22,6 +22,7 @@
 #include "lib/config/grid.h"
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
+#include "lib/config/words.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
@@ -268,42 +269,31 @@ int sweep_run_prepare(const struct sweep_run *run, struct error *err)
 	return file_write(run->record, run->recipe.data, run->recipe.length, err);
 }
 
-/* Adds a flag with a value, unless that is NULL. */
-static void add_flag(struct opt_texts *words, const char *flag, const char *value)
-{
-	if (!value)
-		return;
-	opt_texts_add(words, flag);
-	opt_texts_add(words, value);
-}
-
 /* Returns the command line that starts or resumes the run. */
 static struct opt_texts command_line(const struct sweep_run *run, const struct train_flags *flags)
 {
 	bool resumes = run->state == SWEEP_BEGUN;
 	struct opt_texts words = { 0 };
 
-	opt_texts_add(&words, "/proc/self/exe");
-	opt_texts_add(&words, resumes ? "resume" : "run");
-	add_flag(&words, "--hosts", flags->job.hosts);
+	words_add(&words, "/proc/self/exe");
+	words_add(&words, resumes ? "resume" : "run");
+	words_add_flag(&words, "--hosts", flags->job.hosts);
 	if (!resumes) {
-		add_flag(&words, "--emulate", flags->job.emulate);
-		add_flag(&words, "--links", flags->job.links);
+		words_add_flag(&words, "--emulate", flags->job.emulate);
+		words_add_flag(&words, "--links", flags->job.links);
 		for (size_t i = 0; i < run->set.count; i++)
-			add_flag(&words, "--set", run->set.values[i]);
+			words_add_flag(&words, "--set", run->set.values[i]);
 		for (size_t i = 0; i < flags->job.env.count; i++)
-			add_flag(&words, "--env", flags->job.env.values[i]);
-		add_flag(&words, "--run-dir", run->dir);
+			words_add_flag(&words, "--env", flags->job.env.values[i]);
+		words_add_flag(&words, "--run-dir", run->dir);
 	}
 	if (!resumes && flags->job.adapts)
-		opt_texts_add(&words, "--auto");
+		words_add(&words, "--auto");
 	if (resumes && flags->allow_changes)
-		opt_texts_add(&words, "--allow-changes");
+		words_add(&words, "--allow-changes");
 	if (flags->common.quiet)
-		opt_texts_add(&words, "--quiet");
-	add_flag(&words, "--", resumes ? run->dir : flags->common.operands[0]);
-	words.values = xrealloc(words.values, words.count + 1, sizeof(*words.values));
-	words.values[words.count] = NULL;
+		words_add(&words, "--quiet");
+	words_add_flag(&words, "--", resumes ? run->dir : flags->common.operands[0]);
 	return words;
 }
 

@@ -23,26 +23,26 @@ enum { NODE_FILE_BYTES = 1 << 24 };
 
 /* Hosts in order; consecutive entries for one host are merged. */
 struct allocation {
-	struct host_names names;
+	struct opt_texts names;
 	uint64_t *slots; /* [names.count] */
 };
 
 static void add_slots(struct allocation *to, const char *name, uint64_t slots)
 {
-	struct host_names *names = &to->names;
+	struct opt_texts *names = &to->names;
 
-	if (names->count && strcmp(names->items[names->count - 1], name) == 0) {
+	if (names->count && strcmp(names->values[names->count - 1], name) == 0) {
 		to->slots[names->count - 1] += slots;
 		return;
 	}
 	to->slots = xgrow(to->slots, names->count, sizeof(*to->slots));
 	to->slots[names->count] = slots;
-	ARRAY_APPEND(names->items, names->count, xstrdup(name));
+	ARRAY_APPEND(names->values, names->count, xstrdup(name));
 }
 
 static void allocation_release(struct allocation *all)
 {
-	host_names_release(&all->names);
+	opt_texts_release(&all->names);
 	free(all->slots);
 }
 
@@ -102,7 +102,7 @@ static int read_slurm(struct allocation *out, const char *list, struct error *er
 		   *wanted = getenv("SLURM_NTASKS_PER_NODE");
 	SCOPED_FREE char *copy = xstrdup(list);
 	char *next = copy;
-	SCOPED(host_names_release) struct host_names names = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts names = { 0 };
 	struct tasks tasks = { 0 };
 
 	while (next)
@@ -115,7 +115,7 @@ static int read_slurm(struct allocation *out, const char *list, struct error *er
 	for (size_t i = 0; i < names.count; i++) {
 		uint64_t slots = next_tasks(&tasks);
 
-		add_slots(out, names.items[i], slots ? slots : 1);
+		add_slots(out, names.values[i], slots ? slots : 1);
 	}
 	return 0;
 }
@@ -196,8 +196,8 @@ static bool is_here(const char *name)
 /* False in a shell of salloc that has GPUs: it is not a job step, so its children see all GPUs. */
 static bool is_only_here(const struct allocation *all)
 {
-	return all->names.count == 1 && is_here(all->names.items[0]) &&
-	       (getenv("SLURMD_NODENAME") || !slurm_gpus_allocated(all->names.items[0]));
+	return all->names.count == 1 && is_here(all->names.values[0]) &&
+	       (getenv("SLURMD_NODENAME") || !slurm_gpus_allocated(all->names.values[0]));
 }
 
 /* A job on this machine alone needs no SSH. */
@@ -208,7 +208,7 @@ static char *spell(const struct allocation *all)
 	if (is_only_here(all))
 		return xasprintf("local:%llu", (unsigned long long)all->slots[0]);
 	for (size_t i = 0; i < all->names.count; i++)
-		buf_addf(&out, "%s%s:%llu", i ? "," : "", all->names.items[i],
+		buf_addf(&out, "%s%s:%llu", i ? "," : "", all->names.values[i],
 			 (unsigned long long)all->slots[i]);
 	return buf_take(&out);
 }
@@ -216,9 +216,8 @@ static char *spell(const struct allocation *all)
 static bool is_known(const struct allocation *all, const struct hosts *before)
 {
 	for (size_t i = 0; i < before->count; i++)
-		for (size_t j = 0; j < all->names.count; j++)
-			if (strcmp(before->entries[i].name, all->names.items[j]) == 0)
-				return true;
+		if (opt_texts_contain(&all->names, before->entries[i].name))
+			return true;
 	return !hosts_remote(before);
 }
 
@@ -230,7 +229,7 @@ static void report(const struct allocation *all, const struct batch_system *syst
 	for (size_t i = 0; i < all->names.count; i++)
 		slots += all->slots[i];
 	log_info("no --hosts given; using the hosts of %s job %s: %s%s, %llu slot%s", system->name,
-		 job ? job : "(unknown)", all->names.items[0],
+		 job ? job : "(unknown)", all->names.values[0],
 		 all->names.count > 1 ? " and others" : "", (unsigned long long)slots,
 		 slots == 1 ? "" : "s");
 }
@@ -296,7 +295,7 @@ uint64_t allocation_slots(const char *name)
 
 	if (list && read_slurm(&all, list, IGNORE_ERROR) == 0)
 		for (size_t i = 0; i < all.names.count; i++)
-			if (strcmp(all.names.items[i], name) == 0)
+			if (strcmp(all.names.values[i], name) == 0)
 				slots += all.slots[i];
 	return slots;
 }

@@ -12,13 +12,13 @@
 
 enum { RANGE_HOSTS = 10000 };
 
-static void names_add(struct host_names *names, char *owned)
+static void names_add(struct opt_texts *names, char *owned)
 {
-	ARRAY_APPEND(names->items, names->count, owned);
+	ARRAY_APPEND(names->values, names->count, owned);
 }
 
 /* Expands "01-08" or "07", each number between the first bytes of `text` and `after`. */
-static int expand_range(struct host_names *out, const char *text, size_t before, const char *range,
+static int expand_range(struct opt_texts *out, const char *text, size_t before, const char *range,
 			const char *after, struct error *err)
 {
 	size_t digits = strspn(range, "0123456789");
@@ -28,17 +28,11 @@ static int expand_range(struct host_names *out, const char *text, size_t before,
 	SCOPED_FREE char *high = xstrndup(range + digits + wide, more);
 	const char *end = range + digits + wide + more;
 	uint64_t first = 0, last = 0;
-	int status;
 
 	if (digits == 0 || (wide && more == 0) || (*end != ',' && *end != ']'))
-		status = error_set(
+		return error_set(
 			err, "invalid host range in '%s'; expected a range such as [01-08]", text);
-	else
-		status = units_count(&first, low, err) < 0 ||
-					 units_count(&last, wide ? high : low, err) < 0
-				 ? -1
-				 : 0;
-	if (status < 0)
+	if (units_count(&first, low, err) < 0 || units_count(&last, wide ? high : low, err) < 0)
 		return -1;
 	if (first > last || last - first >= RANGE_HOSTS)
 		return error_set(err, "the host range in '%s' is empty or has more than %d hosts",
@@ -54,11 +48,11 @@ int host_names_refuse(struct error *err)
 	return error_set(err, "too many hosts; the limit is %d", HOST_NAMES_MOST);
 }
 
-int host_names_expand(struct host_names *out, const char *text, struct error *err)
+int host_names_expand(struct opt_texts *out, const char *text, struct error *err)
 {
 	size_t before = strcspn(text, "[");
 	const char *next = text + before, *end = strchr(next, ']');
-	SCOPED(host_names_release) struct host_names ahead = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts ahead = { 0 };
 	int status = 0;
 
 	if (!*next || (before == 0 && strchr(text, ':') && end && !end[1])) {
@@ -75,7 +69,7 @@ int host_names_expand(struct host_names *out, const char *text, struct error *er
 			status = host_names_refuse(err);
 	}
 	for (size_t i = 0; i < ahead.count && status == 0; i++) {
-		status = host_names_expand(out, ahead.items[i], err);
+		status = host_names_expand(out, ahead.values[i], err);
 		if (status == 0 && out->count > HOST_NAMES_MOST)
 			status = host_names_refuse(err);
 	}
@@ -95,10 +89,4 @@ char *host_names_cut(char **next)
 	while (end > item && strchr(blanks, end[-1]))
 		*--end = '\0';
 	return item;
-}
-
-void host_names_release(struct host_names *names)
-{
-	texts_free(names->items, names->count);
-	*names = (struct host_names){ 0 };
 }

@@ -221,7 +221,7 @@ static void add_one(struct hosts *hosts, const char *name, struct location place
 }
 
 /* Expands a range in an address along with the one in the name; no items if there is none. */
-static int expand_value(struct host_names *out, const struct settings *given, const char *key,
+static int expand_value(struct opt_texts *out, const struct settings *given, const char *key,
 			size_t count, struct error *err)
 {
 	const char *text = scalar(given, key);
@@ -236,22 +236,22 @@ static int expand_value(struct host_names *out, const struct settings *given, co
 			 out->count, count, count == 1 ? "" : "s");
 }
 
-static void pick(struct settings *one, const char *key, const struct host_names *values, size_t i)
+static void pick(struct settings *one, const char *key, const struct opt_texts *values, size_t i)
 {
 	struct setting *entry = values->count ? settings_find(one, key) : NULL;
 
 	if (!entry)
 		return;
 	free(entry->values[0]);
-	entry->values[0] = xstrdup(values->items[i]);
+	entry->values[0] = xstrdup(values->values[i]);
 }
 
 /* Adds the hosts of one entry, each with its own address. */
-static int add_named(struct hosts *hosts, const struct host_names *names, struct location place,
+static int add_named(struct hosts *hosts, const struct opt_texts *names, struct location place,
 		     const struct settings *given, struct problems *problems, struct error *err)
 {
-	SCOPED(host_names_release)
-	struct host_names addresses = { 0 }, data_addrs = { 0 }, data_dirs = { 0 };
+	SCOPED(opt_texts_release)
+	struct opt_texts addresses = { 0 }, data_addrs = { 0 }, data_dirs = { 0 };
 
 	if (names->count > HOST_NAMES_MOST - hosts->count)
 		return host_names_refuse(err);
@@ -266,7 +266,7 @@ static int add_named(struct hosts *hosts, const struct host_names *names, struct
 		pick(&one, "address", &addresses, i);
 		pick(&one, "data_addr", &data_addrs, i);
 		pick(&one, "data_dir", &data_dirs, i);
-		add_one(hosts, names->items[i], place, &one, problems);
+		add_one(hosts, names->values[i], place, &one, problems);
 	}
 	return 0;
 }
@@ -276,7 +276,7 @@ void hosts_add(struct hosts *hosts, const char *name, struct location place, str
 {
 	const char *at = strrchr(name, '@');
 	SCOPED(problems_release) struct problems found = { 0 };
-	SCOPED(host_names_release) struct host_names names = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts names = { 0 };
 	struct error err;
 
 	if (strstr(name, "://")) {

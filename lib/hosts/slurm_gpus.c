@@ -66,14 +66,11 @@ static void ask_scontrol(void)
 
 static bool lists_host(char *list, const char *host)
 {
-	SCOPED(host_names_release) struct host_names names = { 0 };
-	bool found = false;
+	SCOPED(opt_texts_release) struct opt_texts names = { 0 };
 
 	while (list && host_names_expand(&names, host_names_cut(&list), IGNORE_ERROR) == 0)
 		;
-	for (size_t i = 0; i < names.count; i++)
-		found |= strcmp(names.items[i], host) == 0;
-	return found;
+	return opt_texts_contain(&names, host);
 }
 
 /* Counts the indices of GPUs in "gpu:a100:3(IDX:0,2-3),nic:1(IDX:0)". Older versions of Slurm

@@ -12,12 +12,11 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/hosts/ssh_lines.h"
 #include "lib/system/child.h"
 #include "lib/system/file.h"
-
-enum { MOST_ARGUMENTS = 16 };
 
 #define REPLY_S 60.0 /* for commands of the user's Match lines */
 
@@ -142,47 +141,31 @@ static void shorten(char *text)
 	*last = '\0';
 }
 
-static void add_argument(char **argv, const char *flag, char *owned)
-{
-	size_t count = 0;
-
-	while (argv[count])
-		count++;
-	if (owned && flag)
-		argv[count++] = xstrdup(flag);
-	if (owned)
-		argv[count] = owned;
-}
-
-static char *copy(const char *text)
-{
-	return text ? xstrdup(text) : NULL;
-}
-
 int ssh_client_query(struct settings *out, const char *ssh, const struct ssh_lines *lines,
 		     const struct ssh_given *given, struct error *err)
 {
-	char *argv[MOST_ARGUMENTS] = { copy(ssh), copy("-T"), copy("-G") };
+	SCOPED_FREE char *address = given->address ? host_name_option(given->address) : NULL;
+	SCOPED(opt_texts_release) struct opt_texts argv = { 0 };
 	struct location place = { .file = "ssh -G" };
 	SCOPED_BUF struct buf answer = { 0 };
 	char *rest = NULL, *line;
-	int status;
 
-	add_argument(argv, "-F", copy(lines->file));
-	add_argument(argv, "-l", copy(given->user));
-	add_argument(argv, "-p", copy(given->port));
-	add_argument(argv, "-o", given->address ? host_name_option(given->address) : NULL);
-	add_argument(argv, "--", copy(given->name));
-	status = child_run(argv, REPLY_S, &answer, err);
-	if (status == 0 && answer.data)
+	words_add(&argv, "%s", ssh);
+	words_add(&argv, "-T");
+	words_add(&argv, "-G");
+	words_add_flag(&argv, "-F", lines->file);
+	words_add_flag(&argv, "-l", given->user);
+	words_add_flag(&argv, "-p", given->port);
+	words_add_flag(&argv, "-o", address);
+	words_add_flag(&argv, "--", given->name);
+	if (child_run(argv.values, REPLY_S, &answer, err) < 0) {
+		shorten(err->text);
+		return -1;
+	}
+	if (answer.data)
 		for (line = strtok_r(answer.data, "\n", &rest); line;
 		     line = strtok_r(NULL, "\n", &rest))
 			parse_output(out, line, place);
-	if (status == 0)
-		drop_defaults(out, lines, given->name);
-	else
-		shorten(err->text);
-	for (size_t i = 0; argv[i]; i++)
-		free(argv[i]);
-	return status;
+	drop_defaults(out, lines, given->name);
+	return 0;
 }

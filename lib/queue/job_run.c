@@ -5,32 +5,11 @@
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/elastic/orphans.h"
 #include "lib/queue/job_queue.h"
 #include "lib/rundir/rundir.h"
-
-struct words {
-	char **list; /* NULL-terminated */
-	size_t count;
-};
-
-static void add_word(struct words *words, const char *word)
-{
-	words->list = xrealloc(words->list, words->count + 2, sizeof(*words->list));
-	words->list[words->count++] = xstrdup(word);
-	words->list[words->count] = NULL;
-}
-
-/* Adds a flag with a value, unless that is NULL. */
-static void add_flag(struct words *words, const char *flag, const char *value)
-{
-	if (!value)
-		return;
-	add_word(words, flag);
-	add_word(words, value);
-}
 
 static bool has_mark(const struct queue_job *job)
 {
@@ -72,7 +51,7 @@ static bool can_resume(const struct job_queue *queue, const struct queue_job *jo
 
 /* Builds the command line that resumes the job's run, or starts it if it has no checkpoint. If the
  * directory has other contents, `dstrain run` refuses it. */
-static void make_run(struct words *words, const struct job_queue *queue,
+static void make_run(struct opt_texts *words, const struct job_queue *queue,
 		     const struct queue_job *job)
 {
 	SCOPED_FREE char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
@@ -82,29 +61,29 @@ static void make_run(struct words *words, const struct job_queue *queue,
 
 	if (!resumes && has_mark(job))
 		rundir_reset(job->run_dir, &ignored);
-	add_word(words, "/proc/self/exe");
-	add_word(words, resumes ? "resume" : "run");
-	add_word(words, resumes ? job->run_dir : recipe);
-	add_flag(words, "--run-dir", resumes ? NULL : job->run_dir);
+	words_add(words, "/proc/self/exe");
+	words_add(words, resumes ? "resume" : "run");
+	words_add(words, "%s", resumes ? job->run_dir : recipe);
+	words_add_flag(words, "--run-dir", resumes ? NULL : job->run_dir);
 	if (!json_get_bool(job->facts, "emulated", false))
-		add_flag(words, "--hosts", hosts);
+		words_add_flag(words, "--hosts", hosts);
 	if (resumes && job->allows)
-		add_word(words, "--allow-changes");
-	add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
-	add_flag(words, "--patience", json_get_text(job->facts, "patience"));
-	add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
-	add_flag(words, "--alert", json_get_text(job->facts, "alert"));
-	add_flag(words, "--alert-after", json_get_text(job->facts, "alert_after"));
+		words_add(words, "--allow-changes");
+	words_add_flag(words, "--ranks", json_get_text(job->facts, "ranks"));
+	words_add_flag(words, "--patience", json_get_text(job->facts, "patience"));
+	words_add_flag(words, "--orphans", json_get_text(job->facts, "orphans"));
+	words_add_flag(words, "--alert", json_get_text(job->facts, "alert"));
+	words_add_flag(words, "--alert-after", json_get_text(job->facts, "alert_after"));
 }
 
 char **job_run_prepare(const struct job_queue *queue, const struct queue_job *job)
 {
 	const struct json *command = queue_job_command(job);
-	struct words words = { 0 };
+	struct opt_texts words = { 0 };
 
 	for (size_t i = 0; i < json_size(command); i++)
-		add_word(&words, json_text(json_at(command, i)));
+		words_add(&words, "%s", json_text(json_at(command, i)));
 	if (!words.count)
 		make_run(&words, queue, job);
-	return words.list;
+	return words.values;
 }

@@ -2,7 +2,6 @@
 #include "lib/ssh/ssh_arguments.h"
 
 #include <math.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -11,33 +10,11 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/file.h"
 #include "lib/system/sock.h"
-
-static void take(struct ssh_arguments *arguments, char *owned)
-{
-	arguments->texts =
-		xrealloc(arguments->texts, arguments->count + 2, sizeof(*arguments->texts));
-	arguments->texts[arguments->count++] = owned;
-	arguments->texts[arguments->count] = NULL;
-}
-
-void ssh_arguments_add(struct ssh_arguments *arguments, const char *format, ...)
-{
-	va_list args;
-
-	va_start(args, format);
-	take(arguments, xvasprintf(format, args));
-	va_end(args);
-}
-
-void ssh_arguments_release(struct ssh_arguments *arguments)
-{
-	texts_free(arguments->texts, arguments->count);
-	*arguments = (struct ssh_arguments){ 0 };
-}
 
 /* In a value, "%" begins a token. */
 static void add_escaped(struct buf *out, const char *text, const char *special)
@@ -57,14 +34,14 @@ static void add_word(struct buf *out, const char *text, bool tokens)
 	buf_addf(out, "\"");
 }
 
-static void set(struct ssh_arguments *arguments, const char *keyword, const char *value)
+static void set(struct opt_texts *arguments, const char *keyword, const char *value)
 {
 	if (value)
-		ssh_arguments_add(arguments, "-o%s=%s", keyword, value);
+		words_add(arguments, "-o%s=%s", keyword, value);
 }
 
 /* For keywords without tokens. */
-static void set_plain(struct ssh_arguments *arguments, const char *keyword, const char *value)
+static void set_plain(struct opt_texts *arguments, const char *keyword, const char *value)
 {
 	SCOPED_BUF struct buf word = { 0 };
 
@@ -75,7 +52,7 @@ static void set_plain(struct ssh_arguments *arguments, const char *keyword, cons
 }
 
 /* For keywords that take one file, but may be repeated. */
-static void set_files(struct ssh_arguments *arguments, const char *keyword, char *const *paths,
+static void set_files(struct opt_texts *arguments, const char *keyword, char *const *paths,
 		      size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
@@ -87,7 +64,7 @@ static void set_files(struct ssh_arguments *arguments, const char *keyword, char
 }
 
 /* For keywords that take a list of files. */
-static void set_list(struct ssh_arguments *arguments, const char *keyword, char *const *paths,
+static void set_list(struct opt_texts *arguments, const char *keyword, char *const *paths,
 		     size_t count, bool tokens)
 {
 	SCOPED_BUF struct buf words = { 0 };
@@ -100,7 +77,7 @@ static void set_list(struct ssh_arguments *arguments, const char *keyword, char 
 		set(arguments, keyword, words.data);
 }
 
-static void set_identities(struct ssh_arguments *arguments, const struct host *host)
+static void set_identities(struct opt_texts *arguments, const struct host *host)
 {
 	set_files(arguments, "IdentityFile", host->identities, host->identity_count);
 	if (host->agent_only)
@@ -114,7 +91,7 @@ static void set_identities(struct ssh_arguments *arguments, const struct host *h
 
 /* The only key that counts: "TYPE BASE64" is a line for any host, and a fingerprint is compared by
  * a command that prints such a line. */
-static int set_pin(struct ssh_arguments *arguments, const char *pin, const char *directory,
+static int set_pin(struct opt_texts *arguments, const char *pin, const char *directory,
 		   struct error *err)
 {
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
@@ -134,11 +111,11 @@ static int set_pin(struct ssh_arguments *arguments, const char *pin, const char 
 	set(arguments, "GlobalKnownHostsFile", "/dev/null");
 	set(arguments, "StrictHostKeyChecking", "yes");
 	if (!whole)
-		ssh_arguments_add(arguments, "-oKnownHostsCommand=/bin/sh %s %%f %%t %%K", path);
+		words_add(arguments, "-oKnownHostsCommand=/bin/sh %s %%f %%t %%K", path);
 	return 0;
 }
 
-static int set_known_hosts(struct ssh_arguments *arguments, const struct host *host,
+static int set_known_hosts(struct opt_texts *arguments, const struct host *host,
 			   const char *directory, struct error *err)
 {
 	static const char *const words[] = { [HOST_KEY_STRICT] = "yes",
@@ -161,15 +138,15 @@ static int set_known_hosts(struct ssh_arguments *arguments, const struct host *h
 	return 0;
 }
 
-static void set_route(struct ssh_arguments *arguments, const struct host *host)
+static void set_route(struct opt_texts *arguments, const struct host *host)
 {
 	struct buf text = { 0 };
 
 	add_escaped(&text, host->address, "%");
 	set(arguments, "HostName", buf_text(&text));
 	buf_release(&text);
-	ssh_arguments_add(arguments, "-p%u", (unsigned)host->port);
-	ssh_arguments_add(arguments, "-l%s", host->user);
+	words_add(arguments, "-p%u", (unsigned)host->port);
+	words_add(arguments, "-l%s", host->user);
 	if (host->address_family != AF_UNSPEC)
 		set(arguments, "AddressFamily", host_family_word(host));
 	set_plain(arguments, "BindAddress", host->bind_address);
@@ -182,8 +159,8 @@ static void set_route(struct ssh_arguments *arguments, const struct host *host)
 	}
 }
 
-int ssh_arguments_host(struct ssh_arguments *arguments, const struct host *host,
-		       const char *directory, struct error *err)
+int ssh_arguments_host(struct opt_texts *arguments, const struct host *host, const char *directory,
+		       struct error *err)
 {
 	/* Disable prompts, and the user's settings for interactive logins. */
 	static const char *const always[][2] = {
@@ -197,12 +174,12 @@ int ssh_arguments_host(struct ssh_arguments *arguments, const struct host *host,
 		host->ssh_config_file ? host->ssh_config_file : getenv("DSTRAIN_SSH_CONFIG");
 
 	if (only)
-		ssh_arguments_add(arguments, "-F%s", only);
+		words_add(arguments, "-F%s", only);
 	for (size_t i = 0; i < ARRAY_SIZE(always); i++)
 		set(arguments, always[i][0], always[i][1]);
-	ssh_arguments_add(arguments, "-oServerAliveCountMax=%.0f",
-			  fmax(6, ceil(sock_silence(host->patience_s) / 5)));
-	ssh_arguments_add(arguments, "-oConnectTimeout=%.0f", ceil(host->connect_timeout_s));
+	words_add(arguments, "-oServerAliveCountMax=%.0f",
+		  fmax(6, ceil(sock_silence(host->patience_s) / 5)));
+	words_add(arguments, "-oConnectTimeout=%.0f", ceil(host->connect_timeout_s));
 	set_route(arguments, host);
 	set_identities(arguments, host);
 	return set_known_hosts(arguments, host, directory, err);

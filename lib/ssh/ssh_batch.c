@@ -15,9 +15,9 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/slurm_gpus.h"
-#include "lib/ssh/ssh_arguments.h"
 #include "lib/ssh/ssh_launcher.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
@@ -161,7 +161,7 @@ static const struct process_ops step_ops = {
 
 /* Unsets the job's variables, which srun would take as its own options: a step would then get only
  * one task's GPU, or be refused. */
-static void add_unset(struct ssh_arguments *arguments)
+static void add_unset(struct opt_texts *arguments)
 {
 	static const char *const kept[] = { "SLURM_JOB_ID=", "SLURM_CONF=",
 					    "SLURM_WORKING_CLUSTER=" };
@@ -173,13 +173,13 @@ static void add_unset(struct ssh_arguments *arguments)
 		for (size_t i = 0; i < ARRAY_SIZE(kept); i++)
 			unset = unset && strncmp(text, kept[i], strlen(kept[i])) != 0;
 		if (unset)
-			ssh_arguments_add(arguments, "-u%.*s", (int)strcspn(text, "="), text);
+			words_add(arguments, "-u%.*s", (int)strcspn(text, "="), text);
 	}
 }
 
 /* All steps share the job's resources on the host. Without --unbuffered, srun would forward output
  * line by line. */
-static void add_srun(struct ssh_arguments *arguments, const struct ssh_batch *batch)
+static void add_srun(struct opt_texts *arguments, const struct ssh_batch *batch)
 {
 	static const char *const options[] = { "--quiet",    "--overlap",	  "--nodes=1",
 					       "--ntasks=1", "--mem=0",		  "--cpu-bind=none",
@@ -188,64 +188,60 @@ static void add_srun(struct ssh_arguments *arguments, const struct ssh_batch *ba
 	uint64_t gpus = slurm_gpus_request(batch->host->name);
 
 	add_unset(arguments);
-	ssh_arguments_add(arguments, "%s", batch->program);
+	words_add(arguments, "%s", batch->program);
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
-		ssh_arguments_add(arguments, "%s", options[i]);
+		words_add(arguments, "%s", options[i]);
 	if (gpus)
-		ssh_arguments_add(arguments, "%s=%llu", slurm_gpus_option(),
-				  (unsigned long long)gpus);
-	ssh_arguments_add(arguments, "--nodelist=%s", batch->host->name);
+		words_add(arguments, "%s=%llu", slurm_gpus_option(), (unsigned long long)gpus);
+	words_add(arguments, "--nodelist=%s", batch->host->name);
 }
 
 /* By default, all of a user's mpirun processes on a host share a session directory, and one that
  * exits can remove it while another is starting. Open MPI creates and removes this one on every
  * host. It is not in TMPDIR, which may exist only on this machine. */
-static int add_session_dir(struct ssh_arguments *arguments, struct error *err)
+static int add_session_dir(struct opt_texts *arguments, struct error *err)
 {
 	const char *base = getenv("OMPI_MCA_orte_tmpdir_base");
 	unsigned long long id;
 
 	if (random_bytes(&id, sizeof(id), err) < 0)
 		return -1;
-	ssh_arguments_add(arguments, "OMPI_MCA_orte_top_session_dir=%s/ompi.dstrain.%016llx",
-			  base && *base ? base : "/tmp", id);
+	words_add(arguments, "OMPI_MCA_orte_top_session_dir=%s/ompi.dstrain.%016llx",
+		  base && *base ? base : "/tmp", id);
 	return 0;
 }
 
 /* Needs Open MPI's mpirun; see ssh_batch_explain. It adds remarks to the messages of a program that
  * fails; only the first step has them, as they also tell why it cannot reach a host. */
-static int add_mpirun(struct ssh_arguments *arguments, struct ssh_batch *batch, struct error *err)
+static int add_mpirun(struct opt_texts *arguments, struct ssh_batch *batch, struct error *err)
 {
 	static const char *const options[] = { "-n", "1", "-bind-to", "none", "-wdir", "/" };
 
 	if (add_session_dir(arguments, err) < 0)
 		return -1;
 	if (atomic_flag_test_and_set(&batch->begun))
-		ssh_arguments_add(arguments, "OMPI_MCA_orte_execute_quiet=1");
-	ssh_arguments_add(arguments, "%s", batch->program);
-	ssh_arguments_add(arguments, "-host");
-	ssh_arguments_add(arguments, "%s", batch->host->name);
+		words_add(arguments, "OMPI_MCA_orte_execute_quiet=1");
+	words_add(arguments, "%s", batch->program);
+	words_add_flag(arguments, "-host", batch->host->name);
 	for (size_t i = 0; i < ARRAY_SIZE(options); i++)
-		ssh_arguments_add(arguments, "%s", options[i]);
+		words_add(arguments, "%s", options[i]);
 	return 0;
 }
 
 /* As with SSH, the shell starts in the home directory, and SSH_CONNECTION has the host's address.
  * srun provides the address in another way. */
-static void add_command(struct ssh_arguments *arguments, const struct ssh_batch *batch,
+static void add_command(struct opt_texts *arguments, const struct ssh_batch *batch,
 			const char *command)
 {
-	ssh_arguments_add(arguments, "/bin/sh");
-	ssh_arguments_add(arguments, "-c");
+	words_add(arguments, "/bin/sh");
+	words_add(arguments, "-c");
 	if (batch->address)
-		ssh_arguments_add(arguments,
-				  "export SSH_CONNECTION=\"- 0 %s 0\"; cd; exec /bin/sh \"$@\"",
-				  batch->address);
+		words_add(arguments, "export SSH_CONNECTION=\"- 0 %s 0\"; cd; exec /bin/sh \"$@\"",
+			  batch->address);
 	else
-		ssh_arguments_add(arguments, "unset SSH_CONNECTION; cd; exec /bin/sh \"$@\"");
-	ssh_arguments_add(arguments, "sh");
-	ssh_arguments_add(arguments, "-c");
-	ssh_arguments_add(arguments, "%s", command);
+		words_add(arguments, "unset SSH_CONNECTION; cd; exec /bin/sh \"$@\"");
+	words_add(arguments, "sh");
+	words_add_flag(arguments, "-c", command);
 }
 
 /* MPICH's mpirun ends as soon as a program has not read 64 KiB of its input. */
@@ -261,12 +257,12 @@ void ssh_batch_explain(const struct ssh_batch *batch, const char *output, struct
 int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process *out,
 		    struct error *err)
 {
-	SCOPED(ssh_arguments_release) struct ssh_arguments arguments = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts arguments = { 0 };
 	struct step *step = xcalloc(1, sizeof(*step));
 	int theirs[3] = { -1, -1, -1 }, status = -1, prepared = 0;
 
 	*out = (struct process){ -1, -1, -1, &step_ops, step };
-	ssh_arguments_add(&arguments, "/usr/bin/env");
+	words_add(&arguments, "/usr/bin/env");
 	if (batch->client == HOST_CLIENT_SRUN)
 		add_srun(&arguments, batch);
 	else
@@ -275,7 +271,7 @@ int ssh_batch_start(struct ssh_batch *batch, const char *command, struct process
 	if (prepared == 0 && ssh_launcher_pair(&out->in, &theirs[0], err) == 0 &&
 	    ssh_launcher_pair(&out->out, &theirs[1], err) == 0 &&
 	    ssh_launcher_pair(&out->err, &theirs[2], err) == 0)
-		status = ssh_launcher_start(batch->launcher, arguments.texts, theirs,
+		status = ssh_launcher_start(batch->launcher, arguments.values, theirs,
 					    &step->process, err);
 	step->in = theirs[0];
 	file_close(&theirs[1]);

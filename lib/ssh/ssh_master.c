@@ -18,6 +18,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
+#include "lib/config/words.h"
 #include "lib/hosts/ssh_client.h"
 #include "lib/ssh/ssh_arguments.h"
 #include "lib/ssh/ssh_directory.h"
@@ -42,7 +43,7 @@ struct ssh_master {
 	char *name; /* of the host */
 	struct ssh_directory directory;
 	char *socket; /* there, or the user's own */
-	struct ssh_arguments arguments;
+	struct opt_texts arguments;
 	struct process process;	  /* ssh itself; none if the connection is the user's */
 	int said;		  /* stderr of the master */
 	char words[STDERR_BYTES]; /* under lock until they are set: the first that came from there
@@ -70,19 +71,18 @@ struct remote {
 static int start_ssh(struct ssh_master *master, const char *const *options, const char *command,
 		     const int streams[3], struct process *out, struct error *err)
 {
-	SCOPED(ssh_arguments_release) struct ssh_arguments all = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts all = { 0 };
 
-	ssh_arguments_add(&all, "%s", master->arguments.texts[0]);
+	words_add(&all, "%s", master->arguments.values[0]);
 	for (; *options; options++)
-		ssh_arguments_add(&all, "%s", *options);
+		words_add(&all, "%s", *options);
 	for (size_t i = 1; i < master->arguments.count; i++)
-		ssh_arguments_add(&all, "%s", master->arguments.texts[i]);
-	ssh_arguments_add(&all, "-S%s", master->socket);
-	ssh_arguments_add(&all, "--");
-	ssh_arguments_add(&all, "%s", master->name);
+		words_add(&all, "%s", master->arguments.values[i]);
+	words_add(&all, "-S%s", master->socket);
+	words_add_flag(&all, "--", master->name);
 	if (command)
-		ssh_arguments_add(&all, "%s", command);
-	return ssh_launcher_start(master->launcher, all.texts, streams, out, err);
+		words_add(&all, "%s", command);
+	return ssh_launcher_start(master->launcher, all.values, streams, out, err);
 }
 
 static bool ssh_master_lives(const struct ssh_master *master)
@@ -164,7 +164,7 @@ static void master_drop(struct ssh_master *master)
 		return;
 	ssh_directory_remove(&master->directory);
 	file_close(&master->said);
-	ssh_arguments_release(&master->arguments);
+	opt_texts_release(&master->arguments);
 	pthread_mutex_destroy(&master->lock);
 	free(master->name);
 	free(master->socket);
@@ -279,7 +279,7 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 	master->said = -1;
 	master->owners = 1;
 	pthread_mutex_init(&master->lock, NULL);
-	ssh_arguments_add(&master->arguments, "%s", program);
+	words_add(&master->arguments, "%s", program);
 	if (ssh_directory_make(&master->directory, err) < 0 ||
 	    ssh_arguments_host(&master->arguments, host, master->directory.path, err) < 0 ||
 	    ssh_launcher_open(&master->launcher, err) < 0 || log_in(master, host, until, err) < 0) {

@@ -123,7 +123,7 @@ struct tables {
 	struct table_conversion conversion;
 	struct frame train, test;
 	struct schema_table schema; /* learned from `train`, or stored */
-	struct stored_labels stored_labels;
+	struct opt_texts stored_labels;
 	struct targets targets;
 	struct buf notes[2];		/* indexed by enum data_part */
 	struct table_sample samples[2]; /* likewise; the frames borrow their paths */
@@ -150,7 +150,7 @@ static void tables_release(struct tables *tables)
 	frame_release(&tables->test);
 	frame_release(&tables->train);
 	schema_table_release(&tables->schema);
-	stored_labels_release(&tables->stored_labels);
+	opt_texts_release(&tables->stored_labels);
 	label_classes_release(&tables->targets.classes);
 	buf_release(&tables->notes[DATA_TRAIN]);
 	buf_release(&tables->notes[DATA_TEST]);
@@ -336,7 +336,7 @@ static int check_order(const struct tables *tables, struct error *err)
 static int restore_tables(struct tables *tables, bool reads_training, struct error *err)
 {
 	const struct csv_params *params = tables->params;
-	struct stored_labels *labels = &tables->stored_labels;
+	struct opt_texts *labels = &tables->stored_labels;
 	struct targets *targets = &tables->targets;
 	struct buf *notes = &tables->notes[DATA_TRAIN];
 

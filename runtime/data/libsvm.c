@@ -309,12 +309,12 @@ struct libsvm_splits {
 	const struct libsvm_params *params;
 	struct libsvm train, test;
 	struct label_classes classes;
-	struct stored_labels stored; /* holds the names of stored classes */
+	struct opt_texts stored; /* holds the names of stored classes */
 };
 
 static int libsvm_find_classes(struct libsvm_splits *s, struct error *err)
 {
-	struct stored_labels *stored = &s->stored;
+	struct opt_texts *stored = &s->stored;
 
 	if (s->params->task != TASK_CLASSIFY)
 		return 0;
@@ -322,7 +322,7 @@ static int libsvm_find_classes(struct libsvm_splits *s, struct error *err)
 		return libsvm_learn_classes(&s->train, &s->classes, err);
 	stored_labels_read(stored, s->params->stored.schema);
 	return stored_labels_classes(stored,
-				     libsvm_label_rules(s->params, stored->texts, stored->count),
+				     libsvm_label_rules(s->params, stored->values, stored->count),
 				     &s->classes, err);
 }
 
@@ -463,7 +463,7 @@ static int libsvm_convert(const void *params, uint64_t seed, struct cache_writer
 	libsvm_release(&s.train);
 	libsvm_release(&s.test);
 	label_classes_release(&s.classes);
-	stored_labels_release(&s.stored);
+	opt_texts_release(&s.stored);
 	return status;
 }
 

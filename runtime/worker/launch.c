@@ -18,6 +18,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -94,33 +95,19 @@ int launch_reserve(struct rank *rank, const char *range, uint16_t *port, struct 
 		why.text);
 }
 
-/* "NAME=value" texts, owned. */
-struct environment {
-	char **entries; /* NULL-terminated */
-	size_t count;
-};
-
-static void add(struct environment *environment, char *entry)
+static void add_count(struct opt_texts *environment, const char *name, size_t value)
 {
-	environment->entries =
-		xrealloc(environment->entries, environment->count + 2, sizeof(char *));
-	environment->entries[environment->count++] = entry;
-	environment->entries[environment->count] = NULL;
+	words_add(environment, "%s=%zu", name, value);
 }
 
-static void add_count(struct environment *environment, const char *name, size_t value)
-{
-	add(environment, xasprintf("%s=%zu", name, value));
-}
-
-static void add_unless_set(struct environment *environment, const char *name, const char *value)
+static void add_unless_set(struct opt_texts *environment, const char *name, const char *value)
 {
 	if (!getenv(name))
-		add(environment, xasprintf("%s=%s", name, value));
+		words_add(environment, "%s=%s", name, value);
 }
 
 /* Numbers of ranks and hosts. Ranks are numbered host by host. */
-static void add_ranks(struct environment *environment, const struct rank *rank)
+static void add_ranks(struct opt_texts *environment, const struct rank *rank)
 {
 	const struct net_peer *peers = rank->env->peers;
 	uint32_t world = rank->env->plan->world;
@@ -148,7 +135,7 @@ static void add_ranks(struct environment *environment, const struct rank *rank)
 }
 
 /* Libraries that look for an address of their own often find one that other hosts cannot reach. */
-static void add_interface(struct environment *environment, const struct rank *rank)
+static void add_interface(struct opt_texts *environment, const struct rank *rank)
 {
 	SCOPED_FREE char *interface = address_interface(rank->env->peers[rank->rank].address);
 
@@ -178,7 +165,7 @@ static bool has_accelerator(void)
 
 /* Makes Python programs read the run's snapshot, and join dstrain if they are adopted. Launched
  * programs must start even without a cache. */
-static int add_modules(struct environment *environment, const struct rank *rank, struct error *err)
+static int add_modules(struct opt_texts *environment, const struct rank *rank, struct error *err)
 {
 	char *variables[MODULES_VARIABLES] = { 0 };
 	SCOPED_FREE char *modules = modules_install(rank->rank, err);
@@ -193,66 +180,65 @@ static int add_modules(struct environment *environment, const struct rank *rank,
 	}
 	modules_variables(variables, modules, rank->env->job);
 	for (size_t i = 0; i < MODULES_VARIABLES && variables[i]; i++)
-		add(environment, variables[i]);
+		words_take(environment, variables[i]);
 	if (job_adopts(rank->env->job)) /* for the scripts of interpreter.c */
-		add(environment, xasprintf("DSTRAIN_STARTUP=%s/startup", modules));
+		words_add(environment, "DSTRAIN_STARTUP=%s/startup", modules);
 	return 0;
 }
 
 /* With an agent's store, every rank connects to MASTER_PORT, which is how a PyTorch that bypasses
  * dstrain's process group is detected. */
-static void add_rendezvous(struct environment *environment, const struct launched *launched)
+static void add_rendezvous(struct opt_texts *environment, const struct launched *launched)
 {
 	const struct launch_adoption *adoption = launched->adoption;
 	const struct rank_env *env = launched->rank->env;
 
-	add(environment,
-	    xasprintf("MASTER_ADDR=%s", adoption ? "127.0.0.1" : env->peers[0].address));
+	words_add(environment, "MASTER_ADDR=%s", adoption ? "127.0.0.1" : env->peers[0].address);
 	add_count(environment, "MASTER_PORT",
 		  adoption ? adoption->master_port : env->peers[0].port);
-	add(environment, xasprintf("TORCHELASTIC_USE_AGENT_STORE=%s", adoption ? "True" : "False"));
+	words_add(environment, "TORCHELASTIC_USE_AGENT_STORE=%s", adoption ? "True" : "False");
 	if (!adoption)
 		return;
-	add(environment, xasprintf("DSTRAIN_WORKER=%s", adoption->socket));
+	words_add(environment, "DSTRAIN_WORKER=%s", adoption->socket);
 	if (job_uses_nccl(env->job))
-		add(environment, xstrdup("DSTRAIN_NCCL=all"));
+		words_add(environment, "DSTRAIN_NCCL=all");
 }
 
 /* Saves the variables that torchrun would set, since a wrapper may change them before it calls
  * torchrun. A torchrun without dstrain's hooks would train independently on each rank, so it gets
  * an invalid default that explains the problem. See runtime/script/dstrain/_launchers.py. */
-static void add_for_launchers(struct environment *environment)
+static void add_for_launchers(struct opt_texts *environment)
 {
 	struct buf saved = { 0 };
 
 	buf_addf(&saved, "DSTRAIN_RENDEZVOUS=");
 	for (size_t i = 0; i < environment->count; i++) {
-		const char *entry = environment->entries[i];
+		const char *entry = environment->values[i];
 
 		if (strstr(entry, "RANK=") || strstr(entry, "WORLD_SIZE=") ||
 		    strstr(entry, "MASTER_"))
 			buf_addf(&saved, "%s ", entry);
 	}
-	add(environment, buf_take(&saved));
-	add(environment,
-	    xstrdup("PET_MONITOR_INTERVAL=dstrain cannot adapt this launcher; extend "
-		    "PYTHONPATH instead of replacing it, as in PYTHONPATH=.:$PYTHONPATH"));
+	words_take(environment, buf_take(&saved));
+	words_add(environment,
+		  "PET_MONITOR_INTERVAL=dstrain cannot adapt this launcher; extend "
+		  "PYTHONPATH instead of replacing it, as in PYTHONPATH=.:$PYTHONPATH");
 }
 
 /* For dstrain/_ddp/shares.py and dstrain/_ddp/recovery.py. */
-static void add_rules(struct environment *environment, const struct rank_env *env)
+static void add_rules(struct opt_texts *environment, const struct rank_env *env)
 {
 	if (env->plan->shares[0] && env->plan->world > 1)
-		add(environment, xasprintf("DSTRAIN_SHARES=%s", env->plan->shares));
+		words_add(environment, "DSTRAIN_SHARES=%s", env->plan->shares);
 	if (job_continues(env->job))
-		add(environment,
-		    xasprintf("DSTRAIN_CONTINUES=%s", env->plan->restores ? "restore" : "1"));
+		words_add(environment, "DSTRAIN_CONTINUES=%s",
+			  env->plan->restores ? "restore" : "1");
 }
 
-static struct environment environment_of(const struct launched *launched)
+static struct opt_texts environment_of(const struct launched *launched)
 {
 	const struct rank *rank = launched->rank;
-	struct environment environment = { 0 };
+	struct opt_texts environment = { 0 };
 
 	add_ranks(&environment, rank);
 	add_interface(&environment, rank);
@@ -261,8 +247,8 @@ static struct environment environment_of(const struct launched *launched)
 		add_for_launchers(&environment);
 		add_rules(&environment, rank->env);
 	}
-	add(&environment, xstrdup("ROLE_NAME=default"));
-	add(&environment, xasprintf("TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job));
+	words_add(&environment, "ROLE_NAME=default");
+	words_add(&environment, "TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job);
 	add_count(&environment, "TORCHELASTIC_RESTART_COUNT", rank->env->plan->restarts);
 	add_count(&environment, "TORCHELASTIC_MAX_RESTARTS",
 		  rank->env->plan->restartable ? rank->env->job->params.max_restarts : 0);
@@ -277,38 +263,35 @@ static int start(struct launched *launched, struct error *err)
 {
 	const struct rank *rank = launched->rank;
 	const struct launch_params *params = &rank->env->job->launch;
-	struct environment environment = environment_of(launched);
+	SCOPED(opt_texts_release) struct opt_texts environment = environment_of(launched);
 	SCOPED_FREE char **argv = xcalloc(params->command.count + 1, sizeof(*argv));
 	struct process_joining program = { .argv = argv,
 					   .directory = params->directory,
 					   .passed = -1 };
 	char *path = NULL;
-	int status;
 
 	for (size_t i = 0; i < params->command.count; i++)
 		argv[i] = params->command.values[i];
 	launched->name = argv[0];
 	launched->kills_file = limit_kills_file();
 	launched->kills = file_number(launched->kills_file, LIMIT_KILLS_KEY);
-	status = rank->env->job->snapshot || rank->env->job->params.inputs.count ||
-				 job_has_outputs(rank->env->job) || launched->adoption
-			 ? add_modules(&environment, rank, err)
-			 : 0;
-	if (status == 0)
-		status = interpreter_path(&path, rank->env->job, err);
+	if ((rank->env->job->snapshot || rank->env->job->params.inputs.count ||
+	     job_has_outputs(rank->env->job) || launched->adoption) &&
+	    add_modules(&environment, rank, err) < 0)
+		return -1;
+	if (interpreter_path(&path, rank->env->job, err) < 0)
+		return -1;
 	if (path)
-		add(&environment, path);
-	program.environment = environment.entries;
-	if (status == 0)
-		status = stand_ins_make(&launched->stand_ins, argv, rank->env->job, err);
-	if (status == 0 && launched->adoption && rank->rank == 0) {
-		status = capture_start(&launched->capture, rank->env->outbox, err);
+		words_take(&environment, path);
+	program.environment = environment.values;
+	if (stand_ins_make(&launched->stand_ins, argv, rank->env->job, err) < 0)
+		return -1;
+	if (launched->adoption && rank->rank == 0) {
+		if (capture_start(&launched->capture, rank->env->outbox, err) < 0)
+			return -1;
 		program.outputs = launched->capture.writers;
 	}
-	if (status == 0)
-		status = process_start_joining(&launched->process, &program, err);
-	texts_free(environment.entries, environment.count);
-	return status;
+	return process_start_joining(&launched->process, &program, err);
 }
 
 /* First lets the other workers learn of the stop, or they would take this exit for a failure. */

@@ -9,6 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/config/opt.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/rows.h"
@@ -91,23 +92,23 @@ size_t stored_class_count(const struct stored_schema *stored, size_t fallback)
 	return stored->schema ? json_size(classes_of(stored->schema)) : fallback;
 }
 
-void stored_labels_read(struct stored_labels *out, const struct json *schema)
+void stored_labels_read(struct opt_texts *out, const struct json *schema)
 {
 	const struct json *classes = classes_of(schema);
 	bool named = json_text(json_at(classes, 0));
 
-	*out = (struct stored_labels){ .texts = xcalloc(json_size(classes), sizeof(*out->texts)) };
+	*out = (struct opt_texts){ .values = xcalloc(json_size(classes), sizeof(*out->values)) };
 	for (size_t i = 0; i < json_size(classes); i++) {
 		const struct json *class = json_at(classes, i);
 
 		if (json_text(class))
-			out->texts[out->count++] = xstrdup(json_text(class));
+			out->values[out->count++] = xstrdup(json_text(class));
 		else if (!named) /* a number after names is an output without samples */
-			out->texts[out->count++] = xasprintf("%.0f", json_number(class, 0));
+			out->values[out->count++] = xasprintf("%.0f", json_number(class, 0));
 	}
 }
 
-int stored_labels_classes(const struct stored_labels *labels, struct label_rules rules,
+int stored_labels_classes(const struct opt_texts *labels, struct label_rules rules,
 			  struct label_classes *out, struct error *err)
 {
 	struct error ignored;
@@ -117,14 +118,8 @@ int stored_labels_classes(const struct stored_labels *labels, struct label_rules
 	if (labels->count == 0)
 		return 0;
 	for (size_t i = 0; i < labels->count; i++)
-		rules.words = rules.words || units_real(&value, labels->texts[i], &ignored) < 0;
-	return label_classes_find(out, labels->texts, labels->count, rules, &at, err);
-}
-
-void stored_labels_release(struct stored_labels *labels)
-{
-	texts_free(labels->texts, labels->count);
-	*labels = (struct stored_labels){ 0 };
+		rules.words = rules.words || units_real(&value, labels->values[i], &ignored) < 0;
+	return label_classes_find(out, labels->values, labels->count, rules, &at, err);
 }
 
 int stored_scale(const struct json *schema, const char *path, struct dataset *samples,

@@ -28,18 +28,11 @@ int stored_load_train(const struct part *format, uint64_t seed, struct dataset *
 /* Returns the number of classes of the schema, or `fallback` if there is no schema. */
 size_t stored_class_count(const struct stored_schema *stored, size_t fallback);
 
-/* Zeroed is valid and empty. */
-struct stored_labels {
-	char **texts; /* [count] */
-	size_t count;
-};
-
 /* Lists one label for each class of the schema; none for regression. */
-void stored_labels_read(struct stored_labels *out, const struct json *schema);
+void stored_labels_read(struct opt_texts *out, const struct json *schema);
 /* Rebuilds the classes of the original training labels. `out` borrows the strings. */
-int stored_labels_classes(const struct stored_labels *labels, struct label_rules rules,
+int stored_labels_classes(const struct opt_texts *labels, struct label_rules rules,
 			  struct label_classes *out, struct error *err);
-void stored_labels_release(struct stored_labels *labels);
 
 /* Checks the shape and type of dense samples from `path`, and scales them and their regression
  * targets as the schema specifies. */

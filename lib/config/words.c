@@ -1,0 +1,28 @@
+/* Builds command lines and environments. */
+#include "lib/config/words.h"
+
+#include "lib/base/memory.h"
+
+void words_take(struct opt_texts *words, char *owned)
+{
+	words->values = xrealloc(words->values, words->count + 2, sizeof(*words->values));
+	words->values[words->count++] = owned;
+	words->values[words->count] = NULL;
+}
+
+void words_add(struct opt_texts *words, const char *format, ...)
+{
+	va_list args;
+
+	va_start(args, format);
+	words_take(words, xvasprintf(format, args));
+	va_end(args);
+}
+
+void words_add_flag(struct opt_texts *words, const char *flag, const char *value)
+{
+	if (!value)
+		return;
+	words_take(words, xstrdup(flag));
+	words_take(words, xstrdup(value));
+}
