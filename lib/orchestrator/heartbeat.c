@@ -56,11 +56,8 @@ static void *stand_in(void *arg)
 
 	pthread_mutex_lock(&heartbeat->lock);
 	while (!heartbeat->ending) {
-		struct timespec until;
-
 		heartbeat_serve(heartbeat);
-		until = clock_timespec(clock_now() + READ_S);
-		pthread_cond_timedwait(&heartbeat->over, &heartbeat->lock, &until);
+		thread_wait(&heartbeat->over, &heartbeat->lock, clock_now() + READ_S);
 	}
 	pthread_mutex_unlock(&heartbeat->lock);
 	return NULL;

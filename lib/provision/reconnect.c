@@ -36,12 +36,11 @@ struct reconnect {
 /* Returns false if the attempt is cancelled. */
 static bool reconnect_sleep(struct reconnect *reconnect, double seconds)
 {
-	struct timespec until = clock_timespec(clock_now() + seconds);
-	int late = 0;
+	double deadline = clock_now() + seconds;
 
 	pthread_mutex_lock(&reconnect->lock);
-	while (!reconnect->stop && !late)
-		late = pthread_cond_timedwait(&reconnect->ending, &reconnect->lock, &until);
+	while (!reconnect->stop && thread_wait(&reconnect->ending, &reconnect->lock, deadline))
+		;
 	pthread_mutex_unlock(&reconnect->lock);
 	return !reconnect->stop;
 }

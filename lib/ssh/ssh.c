@@ -28,6 +28,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/thread.h"
 
 enum { KEY_BYTES = 1 << 20 };
 
@@ -421,11 +422,8 @@ static struct ssh_jump *jump_new(const struct host *host, const struct ssh_jump 
 static void await_jump(const struct ssh_jump *jump, struct ssh_wait until)
 {
 	while (jump->state == JUMP_OPENING && clock_now() < until.deadline &&
-	       !ssh_is_stopped(until)) {
-		struct timespec at = clock_timespec(clock_now() + SSH_STOP_POLL_S);
-
-		pthread_cond_timedwait(&jumps_changed, &jumps_lock, &at);
-	}
+	       !ssh_is_stopped(until))
+		thread_wait(&jumps_changed, &jumps_lock, clock_now() + SSH_STOP_POLL_S);
 }
 
 /* The last user closes the session. `jump` may be NULL. */

@@ -36,12 +36,7 @@ static void close_stream(struct ssh_stream *stream)
 
 void ssh_channel_drop(struct ssh_channel *channel)
 {
-	bool last;
-
-	pthread_mutex_lock(&channel->lock);
-	last = --channel->owners == 0;
-	pthread_mutex_unlock(&channel->lock);
-	if (!last)
+	if (--channel->owners > 0)
 		return;
 	close(channel->wake);
 	pthread_cond_destroy(&channel->changed);

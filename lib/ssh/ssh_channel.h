@@ -4,6 +4,7 @@
 #define DSTRAIN_LIB_SSH_SSH_CHANNEL_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 
 #include "lib/base/buf.h"
@@ -50,8 +51,8 @@ struct ssh_channel {
 	int wake; /* the pump's eventfd, a duplicate */
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
+	atomic_int owners; /* the pump and the caller */
 	/* All under lock: */
-	int owners; /* the pump and the caller */
 	bool no_input, unwanted;
 	bool started, ended, refused;
 	struct process_status status; /* once ended */

@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/clock.h"
 #include "lib/system/sock.h"
+#include "lib/system/thread.h"
 
 #define DEAD_S	15.0 /* without an answer of the server's machine */
 #define REPLY_S 2.0  /* time to reach a server that has answered before: four attempts */
@@ -30,20 +32,15 @@ struct lookup {
 	char *name;
 	char port[8];
 	int family;
-	int owners; /* under lock: the thread and the caller */
-	bool done;  /* under lock */
+	atomic_int owners; /* the thread and the caller */
+	bool done;	   /* under lock */
 	int status;
 	struct addrinfo *found;
 };
 
 static void lookup_drop(struct lookup *lookup)
 {
-	bool last;
-
-	pthread_mutex_lock(&lookup->lock);
-	last = --lookup->owners == 0;
-	pthread_mutex_unlock(&lookup->lock);
-	if (!last)
+	if (--lookup->owners > 0)
 		return;
 	if (lookup->found)
 		freeaddrinfo(lookup->found);
@@ -93,13 +90,9 @@ static int lookup_wait(struct lookup *lookup, struct ssh_wait until, struct erro
 	int status = 0;
 
 	pthread_mutex_lock(&lookup->lock);
-	while (!lookup->done && clock_now() < until.deadline && !ssh_is_stopped(until)) {
-		double glance = clock_now() + SSH_STOP_POLL_S;
-		struct timespec at =
-			clock_timespec(glance < until.deadline ? glance : until.deadline);
-
-		pthread_cond_timedwait(&lookup->changed, &lookup->lock, &at);
-	}
+	while (!lookup->done && clock_now() < until.deadline && !ssh_is_stopped(until))
+		thread_wait(&lookup->changed, &lookup->lock,
+			    fmin(clock_now() + SSH_STOP_POLL_S, until.deadline));
 	if (ssh_is_stopped(until))
 		status = error_set(err, "interrupted");
 	else if (!lookup->done)
@@ -108,8 +101,6 @@ static int lookup_wait(struct lookup *lookup, struct ssh_wait until, struct erro
 	else if (lookup->status != 0)
 		status = error_set(err, "cannot resolve hostname '%s': %s", lookup->name,
 				   gai_strerror(lookup->status));
-	else
-		status = 0;
 	pthread_mutex_unlock(&lookup->lock);
 	return status;
 }

@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,9 +52,9 @@ struct ssh_master {
 
 	struct ssh_launcher *launcher;
 	pthread_mutex_t lock;
+	atomic_int owners; /* the connection and its commands */
 	/* All under lock: */
 	bool closing;
-	int owners;    /* the connection and its commands */
 	int running;   /* commands that have not ended, as far as we know */
 	bool lost;     /* the connection, with a command */
 	bool separate; /* each command has a connection of its own */
@@ -155,12 +156,7 @@ static const char *or_else(const char *text, const char *other)
 
 static void master_drop(struct ssh_master *master)
 {
-	bool last;
-
-	pthread_mutex_lock(&master->lock);
-	last = --master->owners == 0;
-	pthread_mutex_unlock(&master->lock);
-	if (!last)
+	if (--master->owners > 0)
 		return;
 	ssh_directory_remove(&master->directory);
 	file_close(&master->said);

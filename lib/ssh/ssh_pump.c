@@ -2,6 +2,7 @@
  * channels and local sockets, so that other threads only poll descriptors. */
 #include <errno.h>
 #include <fcntl.h>
+#include <math.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -265,11 +266,9 @@ static bool await_end(struct ssh_channel *channel, struct ssh_wait until, bool s
 	pthread_mutex_lock(&channel->lock);
 	while (!channel->ended && !(start_is_enough && channel->started) &&
 	       clock_now() < until.deadline && !ssh_is_stopped(until)) {
-		/* Stays within the range of a timespec. */
-		double last = clock_now() + (until.stop ? SSH_STOP_POLL_S : 1e6);
-		struct timespec at = clock_timespec(until.deadline < last ? until.deadline : last);
+		double look = until.stop ? clock_now() + SSH_STOP_POLL_S : INFINITY;
 
-		pthread_cond_timedwait(&channel->changed, &channel->lock, &at);
+		thread_wait(&channel->changed, &channel->lock, fmin(look, until.deadline));
 	}
 	reached = channel->ended || (start_is_enough && channel->started);
 	pthread_mutex_unlock(&channel->lock);

@@ -2,6 +2,7 @@
 #include "lib/system/fanout.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -15,9 +16,7 @@ struct fan {
 	struct error *errors;
 	const volatile int *stop;
 	size_t count;
-	pthread_mutex_t lock;
-	size_t next;   /* under lock */
-	size_t failed; /* under lock */
+	atomic_size_t next, failed;
 };
 
 static void act(struct fan *fan, size_t i)
@@ -31,25 +30,16 @@ static void act(struct fan *fan, size_t i)
 	if (fan->status[i] == 0)
 		return;
 	fan->errors[i] = err;
-	pthread_mutex_lock(&fan->lock);
 	fan->failed++;
-	pthread_mutex_unlock(&fan->lock);
 }
 
 static void *take_items(void *arg)
 {
 	struct fan *fan = arg;
 
-	for (;;) {
-		size_t i;
-
-		pthread_mutex_lock(&fan->lock);
-		i = fan->next++;
-		pthread_mutex_unlock(&fan->lock);
-		if (i >= fan->count)
-			return NULL;
+	for (size_t i; (i = fan->next++) < fan->count;)
 		act(fan, i);
-	}
+	return NULL;
 }
 
 size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int *status,
@@ -64,7 +54,6 @@ size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int 
 	size_t wanted = width < count ? width : count, started = 0;
 	SCOPED_FREE pthread_t *threads = xcalloc(wanted, sizeof(*threads));
 
-	pthread_mutex_init(&fan.lock, NULL);
 	while (started < wanted &&
 	       thread_start(&threads[started], take_items, &fan, IGNORE_ERROR) == 0)
 		started++;
@@ -72,7 +61,6 @@ size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int 
 		take_items(&fan);
 	for (size_t i = 0; i < started; i++)
 		pthread_join(threads[i], NULL);
-	pthread_mutex_destroy(&fan.lock);
 	return fan.failed;
 }
 

@@ -194,12 +194,9 @@ static void *renew_lease(void *arg)
 	struct lock *lock = arg;
 
 	pthread_mutex_lock(&lock->mutex);
-	while (!lock->released) {
-		struct timespec next = clock_timespec(clock_now() + LOCK_RENEW_S);
-
-		if (pthread_cond_timedwait(&lock->wake, &lock->mutex, &next) == ETIMEDOUT)
+	while (!lock->released)
+		if (!thread_wait(&lock->wake, &lock->mutex, clock_now() + LOCK_RENEW_S))
 			futimens(lock->record_fd, NULL);
-	}
 	pthread_mutex_unlock(&lock->mutex);
 	return NULL;
 }

@@ -83,13 +83,6 @@ struct style terminal_style(int fd, enum terminal_color color)
 	};
 }
 
-static bool await_change(double deadline)
-{
-	struct timespec until = clock_timespec(deadline);
-
-	return pthread_cond_timedwait(&changed, &lock, &until) == 0;
-}
-
 /* Thread function. A full disk is treated like a blocked terminal. */
 static _Noreturn void *queue_main(void *arg)
 {
@@ -109,7 +102,7 @@ static _Noreturn void *queue_main(void *arg)
 		reason = wrote < 0 ? errno : 0;
 		pthread_mutex_lock(&lock);
 		if (reason == EAGAIN || (!ending && (reason == ENOSPC || reason == EDQUOT))) {
-			await_change(clock_now() + RETRY_S);
+			thread_wait(&changed, &lock, clock_now() + RETRY_S);
 			continue;
 		}
 		queue->failed |= wrote < 0;
@@ -312,7 +305,7 @@ bool terminal_admits(int fd, enum terminal_kind kind, const char *lines)
 	if (kind == TERMINAL_OUTPUT && queue->dropped)
 		most = 0;
 	while (!(admits = queue->tail - queue->head < most) && kind == TERMINAL_OUTPUT && most &&
-	       await_change(deadline))
+	       thread_wait(&changed, &lock, deadline))
 		;
 	if (!admits && fd == STDOUT_FILENO && kind == TERMINAL_OUTPUT && !isatty(fd))
 		queue->failed = queue->has_stdout = true;
@@ -331,7 +324,7 @@ static bool await_empty(double deadline)
 	pthread_mutex_lock(&lock);
 	for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO && !sink; fd++)
 		while (empty && queues[fd] && queues[fd]->head != queues[fd]->tail)
-			empty = await_change(deadline);
+			empty = thread_wait(&changed, &lock, deadline);
 	pthread_mutex_unlock(&lock);
 	return empty;
 }

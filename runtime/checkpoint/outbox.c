@@ -1,7 +1,6 @@
 /* Output queue of a worker: any thread queues frames, and one thread writes them to stdout. */
 #include "runtime/checkpoint/outbox.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
+#include "lib/system/thread.h"
 
 struct outbox {
 	int fd;
@@ -117,13 +117,10 @@ void outbox_send_chunk(struct outbox *outbox, unsigned rank, const struct contro
 
 void outbox_wait(struct outbox *outbox, size_t bytes, double deadline)
 {
-	struct timespec until = clock_timespec(deadline);
-	int status = 0;
-
 	pthread_mutex_lock(&outbox->lock);
 	while (outbox->queue.length + outbox->being_written > bytes && !outbox->closed &&
-	       status != ETIMEDOUT)
-		status = pthread_cond_timedwait(&outbox->changed, &outbox->lock, &until);
+	       thread_wait(&outbox->changed, &outbox->lock, deadline))
+		;
 	pthread_mutex_unlock(&outbox->lock);
 }
 

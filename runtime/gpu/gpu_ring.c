@@ -20,6 +20,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/library.h"
 #include "lib/system/limit.h"
+#include "lib/system/thread.h"
 #include "runtime/gpu/foreign.h"
 #include "runtime/gpu/gpu_library.h"
 #include "runtime/gpu/gpu_watch.h"
@@ -177,9 +178,7 @@ static void *watch(void *arg)
 	ring->cuCtxSetCurrent(ring->context); /* NCCL would otherwise create a context on GPU 0 */
 	pthread_mutex_lock(&ring->lock);
 	while (!ring->failed) {
-		struct timespec until = clock_timespec(clock_now() + WATCH_S);
-
-		pthread_cond_timedwait(&ring->changed, &ring->lock, &until);
+		thread_wait(&ring->changed, &ring->lock, clock_now() + WATCH_S);
 		if (ring->queued && !ring->failed)
 			check_members(ring);
 	}
@@ -436,12 +435,12 @@ void gpu_ring_set_timeout(struct gpu_ring *ring, double seconds)
 /* Returns false if ncclCommAbort blocks. */
 static bool end_watchdog(struct gpu_ring *ring)
 {
-	struct timespec until = clock_timespec(clock_now() + ABORT_S);
+	double deadline = clock_now() + ABORT_S;
 	bool aborted;
 
 	fail(ring, &(struct error){ .text = "" });
 	pthread_mutex_lock(&ring->lock);
-	while (!ring->aborted && pthread_cond_timedwait(&ring->changed, &ring->lock, &until) == 0)
+	while (!ring->aborted && thread_wait(&ring->changed, &ring->lock, deadline))
 		;
 	aborted = ring->aborted;
 	pthread_mutex_unlock(&ring->lock);

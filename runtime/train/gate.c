@@ -1,11 +1,10 @@
 /* Agreement of all ranks on the step at which to stop. */
 #include "runtime/train/gate.h"
 
-#include <errno.h>
 #include <stdint.h>
-#include <time.h>
 
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 
 void gate_init(struct gate *gate, size_t first_step)
 {
@@ -104,12 +103,12 @@ bool gate_ends(struct gate *gate)
 
 bool gate_sleep(struct gate *gate, double until)
 {
-	struct timespec at = clock_timespec(until);
-	bool late = false, held;
+	bool held;
 
 	pthread_mutex_lock(&gate->lock);
-	while (gate->hold == SIZE_MAX && gate->until == SIZE_MAX && !late)
-		late = pthread_cond_timedwait(&gate->changed, &gate->lock, &at) == ETIMEDOUT;
+	while (gate->hold == SIZE_MAX && gate->until == SIZE_MAX &&
+	       thread_wait(&gate->changed, &gate->lock, until))
+		;
 	held = gate->hold != SIZE_MAX || gate->until != SIZE_MAX;
 	pthread_mutex_unlock(&gate->lock);
 	return !held;

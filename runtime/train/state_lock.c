@@ -1,10 +1,8 @@
 /* Lets another thread read the weights and the optimizer state of a rank that computes. */
 #include "runtime/train/state_lock.h"
 
-#include <errno.h>
-#include <time.h>
-
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 
 void state_lock_init(struct state_lock *state)
 {
@@ -32,12 +30,9 @@ void state_lock_yield(struct state_lock *state)
 
 bool state_lock_take(struct state_lock *state, double deadline)
 {
-	struct timespec until = clock_timespec(deadline);
-	int status = 0;
-
 	pthread_mutex_lock(&state->lock);
-	while (state->held && status != ETIMEDOUT)
-		status = pthread_cond_timedwait(&state->changed, &state->lock, &until);
+	while (state->held && thread_wait(&state->changed, &state->lock, deadline))
+		;
 	state->taken = !state->held;
 	pthread_mutex_unlock(&state->lock);
 	return state->taken;

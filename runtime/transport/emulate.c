@@ -6,8 +6,6 @@
  */
 #include "runtime/transport/emulate.h"
 
-#include <errno.h>
-#include <math.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +22,7 @@
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
 #include "lib/system/clock.h"
-#include "lib/system/limit.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/paths.h"
 #include "runtime/transport/transport_ops.h"
 
@@ -126,19 +124,6 @@ static void emulate_hand_over(struct emulator *emulator, struct shipment *shipme
 	end_shipment(emulator, shipment);
 }
 
-/* Sleeps until `until`, or until another thread signals work. */
-static void rest(struct emulator *emulator, double until)
-{
-	struct timespec at;
-
-	if (isinf(until)) {
-		pthread_cond_wait(&emulator->wake, &emulator->lock);
-		return;
-	}
-	at = clock_timespec(until);
-	pthread_cond_timedwait(&emulator->wake, &emulator->lock, &at);
-}
-
 /* Raises the thread's priority as far as permitted, so that it wakes on time, before ranks that
  * compute. */
 static void hurry(void)
@@ -159,7 +144,7 @@ static void *pace(void *arg)
 		struct parcel *parcel;
 
 		if (next > now) {
-			rest(emulator, next);
+			thread_wait(&emulator->wake, &emulator->lock, next);
 			continue;
 		}
 		paths_advance(emulator->paths, now, &arrived);
@@ -245,17 +230,6 @@ int emulator_network(struct links *links, int **host_of, int world, const char *
 	return 0;
 }
 
-static int start_pacer(struct emulator *emulator, struct error *err)
-{
-	int problem = pthread_create(&emulator->pacer, NULL, pace, emulator);
-
-	if (problem)
-		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
-				 strerror(problem));
-	emulator->paces = true;
-	return 0;
-}
-
 struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 			      const struct opt_texts *only, double past_s, struct error *err)
 {
@@ -281,7 +255,8 @@ struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 	links_release(&links);
 	links_script_release(&script);
 	free(host_of);
-	if (start_pacer(emulator, err) == 0)
+	emulator->paces = thread_start(&emulator->pacer, pace, emulator, err) == 0;
+	if (emulator->paces)
 		return emulator;
 	emulator_free(emulator);
 	return NULL;
@@ -399,15 +374,14 @@ static int wait_problem(const struct emulator *emulator, const struct port *port
 int emulator_wait(struct emulator *emulator, int rank, struct net_request *request, double deadline,
 		  struct error *err)
 {
-	struct timespec until = clock_timespec(deadline);
 	struct port *port = &emulator->ports[rank];
 	double start = clock_now();
-	bool late = false;
 	int status = 0;
 
 	pthread_mutex_lock(&emulator->lock);
-	while (!request->done && !port->why && !late)
-		late = pthread_cond_timedwait(&port->change, &emulator->lock, &until) == ETIMEDOUT;
+	while (!request->done && !port->why &&
+	       thread_wait(&port->change, &emulator->lock, deadline))
+		;
 	if (!request->done || request->problem || port->why)
 		status = wait_problem(emulator, port, request, clock_now() - start, err);
 	if (!request->done)
@@ -427,13 +401,12 @@ void emulator_abort(struct emulator *emulator, int rank, const char *why)
 
 void emulator_leave(struct emulator *emulator, int rank, double deadline)
 {
-	struct timespec until = clock_timespec(deadline);
 	struct port *port = &emulator->ports[rank];
-	bool late = false;
 
 	pthread_mutex_lock(&emulator->lock);
-	while (port->shipments && !port->why && !late)
-		late = pthread_cond_timedwait(&port->change, &emulator->lock, &until) == ETIMEDOUT;
+	while (port->shipments && !port->why &&
+	       thread_wait(&port->change, &emulator->lock, deadline))
+		;
 	while (port->shipments)
 		if (!call_back(emulator, port->shipments))
 			pthread_cond_wait(&port->change, &emulator->lock);

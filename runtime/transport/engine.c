@@ -9,7 +9,6 @@
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,9 +17,9 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/conn.h"
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/pipe.h"
@@ -360,10 +359,7 @@ static void *run_shard(void *arg)
 	struct shard *shard = arg;
 	struct engine *engine = shard->engine;
 	struct pollfd *polls = xcalloc(engine_polls(engine), sizeof(*polls));
-	sigset_t all;
 
-	sigfillset(&all); /* signals are handled by the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, NULL);
 	for (;;) {
 		bool ready = !wakeup_before_poll(&shard->wakeup, &polls[0]);
 
@@ -384,16 +380,13 @@ int engine_start(struct engine *engine, struct error *err)
 {
 	for (int i = 1; i < engine->shard_count; i++) {
 		struct shard *shard = &engine->shards[i];
-		int status;
 
 		if (wakeup_fd_open(&shard->wakeup.fd, err) < 0)
 			return -1;
 		shard->engine = engine;
-		status = pthread_create(&shard->thread, NULL, run_shard, shard);
-		if (status) {
+		if (thread_start(&shard->thread, run_shard, shard, err) < 0) {
 			shard->engine = NULL;
-			return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
-					 strerror(status));
+			return -1;
 		}
 	}
 	return 0;

@@ -1,9 +1,7 @@
 /* Ranks as threads of one process: a send copies directly into the peer's mailbox. */
 #define _DEFAULT_SOURCE /* MAP_ANONYMOUS */
-#include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/mailbox.h"
 
 /* The lock guards `boxes` and `present`, which are constant once all ranks are present. */
@@ -99,17 +98,16 @@ struct emulator *net_hub_emulator(const void *arg)
 
 static int join_hub(struct inproc *self, const struct net_env *env, struct error *err)
 {
-	struct timespec until = clock_timespec(clock_now() + env->timeout_s);
+	double deadline = clock_now() + env->timeout_s;
 	struct hub *hub = self->hub;
-	bool late = false;
 	int missing = 0;
 
 	pthread_mutex_lock(&hub->lock);
 	hub->boxes[env->rank] = self->box;
 	hub->present++;
 	pthread_cond_broadcast(&hub->change);
-	while (hub->present < hub->world && !late)
-		late = pthread_cond_timedwait(&hub->change, &hub->lock, &until) == ETIMEDOUT;
+	while (hub->present < hub->world && thread_wait(&hub->change, &hub->lock, deadline))
+		;
 	while (missing < hub->world && hub->boxes[missing])
 		missing++;
 	pthread_mutex_unlock(&hub->lock);
@@ -129,7 +127,6 @@ static int inproc_open(void *state, const void *params, const struct net_env *en
 		       net_handler *deliver, void *arg, struct error *err)
 {
 	struct inproc *self = state;
-	int status;
 
 	(void)params;
 	self->hub = env->hub;
@@ -137,12 +134,9 @@ static int inproc_open(void *state, const void *params, const struct net_env *en
 	self->world = env->world;
 	self->view = env->view;
 	self->box = mailbox_new(env, NULL, deliver, arg);
-	status = pthread_create(&self->progress, NULL, progress, self->box);
-	if (status)
-		error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(status));
-	self->progresses = status == 0;
+	self->progresses = thread_start(&self->progress, progress, self->box, err) == 0;
 	/* Joins after a failure, too, so that the others can close and the hub owns the mailbox. */
-	return join_hub(self, env, err) || status ? -1 : 0;
+	return join_hub(self, env, err) || !self->progresses ? -1 : 0;
 }
 
 static void copy(struct mailbox *peer, struct arrival *arrival, const struct net_request *request)

@@ -5,7 +5,6 @@
  */
 #include "runtime/transport/mailbox.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/queue.h"
 
 enum { UNSEEN_BYTES = 1 << 20 }; /* allocated for a message whose bytes have not arrived */
@@ -552,7 +552,6 @@ static void drop_lead(struct mailbox *box)
 /* Leads if no other thread does. Returns after completion, abort or the deadline. */
 static void wait_done(struct mailbox *box, const struct net_request *request, double deadline)
 {
-	struct timespec until = clock_timespec(deadline);
 	bool leads = false, late = false;
 
 	while (!request->done && !box->why && !late) {
@@ -565,7 +564,7 @@ static void wait_done(struct mailbox *box, const struct net_request *request, do
 			continue;
 		}
 		box->waiting++;
-		late = pthread_cond_timedwait(&box->change, &box->lock, &until) == ETIMEDOUT;
+		late = !thread_wait(&box->change, &box->lock, deadline);
 		box->waiting--;
 	}
 	if (leads)
@@ -642,10 +641,8 @@ void mailbox_rest(struct mailbox *box, double quiet_s)
 	pthread_mutex_lock(&box->lock);
 	while (!box->unsolicited.first && !box->roused) {
 		if (leader->terms != leader->terms_seen) { /* a wait began recently */
-			struct timespec until = clock_timespec(clock_now() + quiet_s);
-
 			leader->terms_seen = leader->terms;
-			pthread_cond_timedwait(&box->pending, &box->lock, &until);
+			thread_wait(&box->pending, &box->lock, clock_now() + quiet_s);
 		} else if (leader->taken) { /* a long wait needs no periodic checks */
 			leader->resting = true;
 			pthread_cond_wait(&box->pending, &box->lock);

@@ -5,7 +5,6 @@
 
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +17,7 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/sock.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/connector.h"
 #include "runtime/transport/engine.h"
 #include "runtime/transport/hello.h"
@@ -108,10 +108,7 @@ static void *progress(void *arg)
 	struct tcp *self = arg;
 	size_t left = 0;
 	double start;
-	sigset_t all;
 
-	sigfillset(&all); /* signals are handled by the main thread */
-	pthread_sigmask(SIG_SETMASK, &all, NULL);
 	while (!self->closing) {
 		mailbox_rest(self->box, quiet_s);
 		tcp_turn(self, clock_now() + 60);
@@ -127,17 +124,6 @@ static void *progress(void *arg)
 			start = clock_now();
 	}
 	return NULL;
-}
-
-static int start_progress(struct tcp *self, struct error *err)
-{
-	int status = pthread_create(&self->progress, NULL, progress, self);
-
-	if (status)
-		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
-				 strerror(status));
-	self->running = true;
-	return 0;
 }
 
 static int tcp_listen(const void *params, const char *address, const char *ports, uint16_t *port,
@@ -310,8 +296,10 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 				     ? TCP_PATH_WINDOW
 				     : NET_STREAM_BYTES;
 	self->polls = xcalloc(engine_polls(self->engine), sizeof(struct pollfd));
-	if (engine_start(self->engine, err) < 0 || start_progress(self, err) < 0)
+	if (engine_start(self->engine, err) < 0 ||
+	    thread_start(&self->progress, progress, self, err) < 0)
 		return -1;
+	self->running = true;
 	return tcp_params->shared_memory ? share_memory(self, err) : 0;
 }
 
