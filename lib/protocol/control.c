@@ -107,17 +107,34 @@ static const struct field ready_fields[] = {
 };
 
 static const struct field step_fields[] = {
-	FIELD(control_step, step),	  FIELD(control_step, loss_sum),
-	FIELD(control_step, lr),	  FIELD(control_step, gradient_norm),
-	FIELD(control_step, correct),	  FIELD(control_step, count),
-	FIELD(control_step, data_s),	  FIELD(control_step, compute_s),
-	FIELD(control_step, comm_s),	  FIELD(control_step, exposed_comm_s),
-	FIELD(control_step, step_s),	  FIELD(control_step, level),
-	FIELD(control_step, epsilon),	  FIELD(control_step, best.by),
-	FIELD(control_step, best.step),	  FIELD(control_step, best.value),
-	FIELD(control_step, best.since),  FIELD(control_step, queued_s),
-	FIELD(control_step, queued_from), FIELD(control_step, ignored),
-	FIELD(control_step, padding),	  { 0 },
+	FIELD(control_step, step),
+	FIELD(control_step, loss_sum),
+	FIELD(control_step, lr),
+	FIELD(control_step, gradient_norm),
+	FIELD(control_step, correct),
+	FIELD(control_step, count),
+	FIELD(control_step, data_s),
+	FIELD(control_step, compute_s),
+	FIELD(control_step, comm_s),
+	FIELD(control_step, exposed_comm_s),
+	FIELD(control_step, step_s),
+	FIELD(control_step, level),
+	FIELD(control_step, epsilon),
+	FIELD(control_step, best.by),
+	FIELD(control_step, best.step),
+	FIELD(control_step, best.value),
+	FIELD(control_step, best.since),
+	FIELD(control_step, queued_s),
+	FIELD(control_step, queued_from),
+	FIELD(control_step, ignored),
+	FIELD(control_step, padding),
+	FIELD(control_step, traffic.payload),
+	FIELD(control_step, traffic.header),
+	FIELD(control_step, traffic.control),
+	FIELD(control_step, traffic.payload_fp32),
+	FIELD(control_step, traffic.coded),
+	FIELD(control_step, traffic.coordinates),
+	{ 0 },
 };
 
 static const struct field chunk_fields[] = {
@@ -279,12 +296,8 @@ int control_get_plan(struct control_plan *out, const struct control_frame *frame
 void control_plan_release(struct control_plan *plan)
 {
 	memory_wipe(plan->key, sizeof(plan->key));
-	for (uint32_t i = 0; i < plan->files; i++) {
-		free(plan->paths[i]);
-		free(plan->digests[i]);
-	}
-	free(plan->paths);
-	free(plan->digests);
+	texts_free(plan->paths, plan->files);
+	texts_free(plan->digests, plan->files);
 	view_state_source_release(&plan->state_source);
 	fields_release(plan, plan_fields);
 	*plan = (struct control_plan){ 0 };
@@ -357,7 +370,6 @@ void control_put_step(struct buf *out, enum control_type type, unsigned rank,
 	struct buf p = { 0 };
 
 	fields_put(&p, step_fields, step);
-	traffic_put(&p, &step->traffic);
 	drift_put(&p, &step->drift);
 	sketch_put(&p, &step->sketch);
 	put_payload(out, type, rank, &p);
@@ -369,7 +381,6 @@ int control_get_step(struct control_step *out, const struct control_frame *frame
 
 	*out = (struct control_step){ 0 };
 	fields_get(out, step_fields, &wire);
-	out->traffic = traffic_get(&wire);
 	out->drift = drift_get(&wire);
 	out->sketch = sketch_get(&wire);
 	return check_end(&wire, frame, err);

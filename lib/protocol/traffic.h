@@ -5,9 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct buf;
 struct json;
-struct wire;
 
 /* All fields are in bytes, except `coordinates`. */
 struct traffic {
@@ -25,8 +23,6 @@ double traffic_ratio(const struct traffic *traffic);
 double traffic_bits(const struct traffic *traffic); /* per element; 0: no compression */
 /* "x7.9 fewer bytes"; "" without compression. Returns text. */
 char *traffic_show_ratio(char *text, size_t size, const struct traffic *traffic);
-void traffic_put(struct buf *out, const struct traffic *traffic);
-struct traffic traffic_get(struct wire *wire);
 void traffic_add_json(struct json *to, const struct traffic *traffic);
 
 #endif
