@@ -3,11 +3,11 @@
 
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 
 static bool is_plain(const char *word, size_t length)
@@ -66,20 +66,17 @@ void shell_add_word(struct buf *out, const char *word)
 struct shell_word shell_quote(const char *word)
 {
 	struct shell_word quoted;
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	shell_add_word(&text, word);
 	snprintf(quoted.text, sizeof(quoted.text), "%s",
 		 text.length < sizeof(quoted.text) ? buf_text(&text) : "(too long)");
-	buf_release(&text);
 	return quoted;
 }
 
 struct shell_word shell_path(const char *path)
 {
-	char *operand = xasprintf("%s%s", path[0] == '-' ? "./" : "", path);
-	struct shell_word quoted = shell_quote(operand);
+	SCOPED_FREE char *operand = xasprintf("%s%s", path[0] == '-' ? "./" : "", path);
 
-	free(operand);
-	return quoted;
+	return shell_quote(operand);
 }

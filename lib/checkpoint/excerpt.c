@@ -11,6 +11,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
 #include "lib/checkpoint/safetensors.h"
 #include "lib/checkpoint/selection.h"
@@ -61,7 +62,7 @@ static int add_source(struct excerpt *excerpt, const char *path, struct error *e
 	struct buf *head = &excerpt->head;
 	struct source *source;
 	uint64_t size, length;
-	int fd, status;
+	SCOPED(file_close) int fd = -1;
 
 	excerpt->sources = xgrow(excerpt->sources, excerpt->count, sizeof(*excerpt->sources));
 	source = &excerpt->sources[excerpt->count++];
@@ -70,18 +71,15 @@ static int add_source(struct excerpt *excerpt, const char *path, struct error *e
 		return -1;
 	excerpt->size = size;
 	head->length = 0;
-	status = read_at(source, fd, 0, &length, sizeof(length), err);
-	if (status == 0) {
-		source->data =
-			numbers_min(safetensors_header_length(&length, sizeof(length)), size);
-		status = read_at(source, fd, 0, buf_reserve(head, source->data), source->data, err);
-		head->length = source->data;
-	}
-	file_close(&fd);
-	if (status == 0 &&
-	    safetensors_read_header(&source->file, head->data, head->length, size, err) < 0)
+	if (read_at(source, fd, 0, &length, sizeof(length), err) < 0)
+		return -1;
+	source->data = numbers_min(safetensors_header_length(&length, sizeof(length)), size);
+	if (read_at(source, fd, 0, buf_reserve(head, source->data), source->data, err) < 0)
+		return -1;
+	head->length = source->data;
+	if (safetensors_read_header(&source->file, head->data, head->length, size, err) < 0)
 		return error_prefix(err, "'%s'", path);
-	return status;
+	return 0;
 }
 
 static struct selection_item all_of(const struct safetensor *array)

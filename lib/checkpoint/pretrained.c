@@ -8,29 +8,27 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/system/file.h"
 
 int pretrained_map(struct pretrained_file *out, const char *path, struct error *err)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC), status = 0;
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct stat info;
 	void *bytes;
 
 	if (fd < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
 	if (fstat(fd, &info) < 0 || !S_ISREG(info.st_mode) || info.st_size == 0)
-		status = error_set(err, "'%s' is empty or not a regular file", path);
-	else if ((bytes = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_SHARED, fd, 0)) ==
-		 MAP_FAILED)
-		status = error_set(err, "cannot map '%s': %s", path, strerror(errno));
-	else
-		*out = (struct pretrained_file){ bytes, (size_t)info.st_size };
-	close(fd);
-	return status;
+		return error_set(err, "'%s' is empty or not a regular file", path);
+	bytes = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_SHARED, fd, 0);
+	if (bytes == MAP_FAILED)
+		return error_set(err, "cannot map '%s': %s", path, strerror(errno));
+	*out = (struct pretrained_file){ bytes, (size_t)info.st_size };
+	return 0;
 }
 
 void pretrained_unmap(const struct pretrained_file *file)

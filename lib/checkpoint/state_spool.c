@@ -22,8 +22,8 @@
 
 int state_spool_open_on_disk(const char *prefix)
 {
-	char *dir = cache_path("", "", IGNORE_ERROR), *path;
-	int fd, reason;
+	SCOPED_FREE char *dir = cache_path("", "", IGNORE_ERROR), *path = NULL;
+	int fd;
 
 	if (!dir) {
 		errno = ENOENT;
@@ -32,12 +32,8 @@ int state_spool_open_on_disk(const char *prefix)
 	dir_make(dir, IGNORE_ERROR);
 	path = xasprintf("%s/%s-XXXXXX", dir, prefix);
 	fd = mkostemp(path, O_CLOEXEC);
-	reason = errno;
 	if (fd >= 0)
 		unlink(path);
-	free(path);
-	free(dir);
-	errno = reason;
 	return fd;
 }
 

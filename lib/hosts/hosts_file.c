@@ -199,22 +199,19 @@ static void read_group(struct reading *r, const struct setting *entry, const cha
 static int read_yaml(struct hosts *hosts, const struct buf *text, const char *path,
 		     struct problems *problems, struct error *err)
 {
-	struct settings all = { 0 }, none = { 0 }, defaults;
+	SCOPED(settings_release) struct settings all = { 0 }, none = { 0 }, defaults = { 0 };
 	struct reading r = { hosts, &all, problems };
-	int status = yaml_read_names(&all, buf_text(text), text->length, path, problems, err);
 
-	if (status == 0) {
-		defaults = level_settings(&r, "", &none);
-		hosts_file_read_hosts(&r, "hosts", &defaults);
-		each_child(&r, "groups", &defaults, read_group);
-		settings_release(&defaults);
-		if (!settings_find(&all, "hosts") && !settings_find(&all, "groups"))
-			problems_add(problems, (struct location){ .file = path },
-				     "missing 'hosts:' section; add 'hosts:' followed by one "
-				     "indented 'NAME:' line per host");
-	}
-	settings_release(&all);
-	return status;
+	if (yaml_read_names(&all, buf_text(text), text->length, path, problems, err) < 0)
+		return -1;
+	defaults = level_settings(&r, "", &none);
+	hosts_file_read_hosts(&r, "hosts", &defaults);
+	each_child(&r, "groups", &defaults, read_group);
+	if (!settings_find(&all, "hosts") && !settings_find(&all, "groups"))
+		problems_add(problems, (struct location){ .file = path },
+			     "missing 'hosts:' section; add 'hosts:' followed by one "
+			     "indented 'NAME:' line per host");
+	return 0;
 }
 
 /* Keys of Open MPI and ours. Those that only limit oversubscription have no effect here. */

@@ -91,19 +91,15 @@ static bool read_range(const char *text, size_t *prefix, uint64_t *first, uint64
 {
 	const char *open = strrchr(text, '['), *dash = open ? strchr(open, '-') : NULL;
 	const char *close = dash ? strchr(dash, ']') : NULL;
-	char *numbers[2];
-	bool fine;
+	SCOPED_FREE char *low = NULL, *high = NULL;
 
 	if (!close || close[1])
 		return false;
-	numbers[0] = xstrndup(open + 1, (size_t)(dash - open) - 1);
-	numbers[1] = xstrndup(dash + 1, (size_t)(close - dash) - 1);
+	low = xstrndup(open + 1, (size_t)(dash - open) - 1);
+	high = xstrndup(dash + 1, (size_t)(close - dash) - 1);
 	*prefix = (size_t)(open - text);
-	fine = units_count(first, numbers[0], IGNORE_ERROR) == 0 &&
-	       units_count(last, numbers[1], IGNORE_ERROR) == 0;
-	free(numbers[0]);
-	free(numbers[1]);
-	return fine;
+	return units_count(first, low, IGNORE_ERROR) == 0 &&
+	       units_count(last, high, IGNORE_ERROR) == 0;
 }
 
 /* Adds numbered hosts from `first`, up to the first invalid one. */

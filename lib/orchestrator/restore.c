@@ -152,9 +152,10 @@ static int read_piece(const struct restore *restore, const struct manifest_file 
 {
 	uint64_t left = file->bytes - offset;
 	size_t wanted = left < PIECE_BYTES ? (size_t)left : PIECE_BYTES;
-	char *path = path_join(restore->env.dir, file->name), *to = buf_reserve(out, wanted);
+	SCOPED_FREE char *path = path_join(restore->env.dir, file->name);
+	char *to = buf_reserve(out, wanted);
 	ssize_t got = 0;
-	int fd;
+	SCOPED(file_close) int fd = -1;
 
 	heartbeat_away(restore->env.heartbeat);
 	fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -167,8 +168,6 @@ static int read_piece(const struct restore *restore, const struct manifest_file 
 		error_set(err, "cannot read '%s': %s", path, strerror(errno));
 	else if (out->length < wanted)
 		error_set(err, "'%s' is truncated", path);
-	file_close(&fd);
-	free(path);
 	return out->length < wanted ? -1 : 0;
 }
 

@@ -119,19 +119,18 @@ static int extract_link(const char *object, const struct output_file *file, cons
 
 int backup_store_clone(const char *object, const char *path, struct error *err)
 {
-	int from = open(object, O_RDONLY | O_CLOEXEC), status = 0;
+	SCOPED(file_close) int from = open(object, O_RDONLY | O_CLOEXEC);
+	SCOPED(file_close)
 	int to = from < 0 ? -1 : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	ssize_t copied = to < 0 ? -1 : ioctl(to, FICLONE, from) != 0;
 
 	while (copied > 0)
 		copied = sendfile(to, from, NULL, INT32_MAX);
-	if (copied < 0 || fdatasync(to) < 0) {
-		status = output_write_error(path, err);
-		unlink(path);
-	}
-	file_close(&from);
-	file_close(&to);
-	return status;
+	if (copied == 0 && fdatasync(to) == 0)
+		return 0;
+	output_write_error(path, err);
+	unlink(path);
+	return -1;
 }
 
 int backup_store_extract(const char *store, const struct output_file *file, const char *path,

@@ -390,11 +390,9 @@ static int open_parent(const char *root, const char **name, bool creates)
 
 int output_open(const char *root, const char *name)
 {
-	int dir = open_parent(root, &name, false);
-	int fd = dir < 0 ? -1 : openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	SCOPED(file_close) int dir = open_parent(root, &name, false);
 
-	file_close(&dir);
-	return fd;
+	return dir < 0 ? -1 : openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 }
 
 /* A script would mistake an empty directory for a checkpoint. The top level stays. */
@@ -414,20 +412,16 @@ static void remove_parents(const char *root, const char *name)
 int output_move(const char *root, const char *from, const char *to, struct error *err)
 {
 	const char *old = from, *new = to;
-	int source = open_parent(root, &old, false);
-	int target = source < 0 ? -1 : open_parent(root, &new, true);
+	SCOPED(file_close) int source = open_parent(root, &old, false);
+	SCOPED(file_close) int target = source < 0 ? -1 : open_parent(root, &new, true);
 	SCOPED_FREE char *path = path_join(root, to);
-	int status = 0;
 
 	if (target >= 0) /* an emptied directory may become a file or a link */
 		rmdir(path);
 	if (target < 0 || renameat(source, old, target, new) < 0)
-		status = output_write_error(path, err);
-	else
-		remove_parents(root, from);
-	file_close(&source);
-	file_close(&target);
-	return status;
+		return output_write_error(path, err);
+	remove_parents(root, from);
+	return 0;
 }
 
 void output_remove(const char *root, const char *name)

@@ -100,11 +100,8 @@ int rank_plan_parse(struct rank_plan *out, const char *text, int world, struct e
 		status = choices_from_json(&out->choices, json_get(json, "decisions"), err);
 	else if (status == 0)
 		status = read_plan(out, json_get(json, "plan"), world, err);
-	if (status == 0)
-		status = read_links(&out->links, json_get(json, "links"), err);
-	if (status == 0)
-		status = read_host_of(out, json_get(json, "host_of"), world, err);
-	if (status == 0)
+	if (status == 0 && read_links(&out->links, json_get(json, "links"), err) == 0 &&
+	    read_host_of(out, json_get(json, "host_of"), world, err) == 0)
 		return 0;
 	rank_plan_release(out);
 	return error_prefix(err, "invalid communication plan");

@@ -199,13 +199,11 @@ char *slot_lock_take(const struct control_plan *plan)
 static int open_gpu(const char *uuid)
 {
 	SCOPED_FREE char *name = xasprintf("gpu-%s", uuid);
-	int directory = slot_lock_directory(), fd;
+	SCOPED(file_close) int directory = slot_lock_directory();
 
 	for (char *slash; (slash = strchr(name, '/'));) /* in MIG names of older drivers */
 		*slash = '-';
-	fd = directory < 0 ? -1 : open_lock(directory, name);
-	file_close(&directory);
-	return fd;
+	return directory < 0 ? -1 : open_lock(directory, name);
 }
 
 /* The lock file of a GPU contains the ID of the last run in which it failed. */
@@ -220,13 +218,10 @@ void slot_lock_reject_gpu(const char *uuid)
 
 bool slot_lock_gpu_is_rejected(const char *uuid)
 {
-	int fd = held.plan ? open_gpu(uuid) : -1;
+	SCOPED(file_close) int fd = held.plan ? open_gpu(uuid) : -1;
 	uint64_t run;
-	bool rejected =
-		fd >= 0 && pread(fd, &run, sizeof(run), 0) == sizeof(run) && run == held.plan->run;
 
-	file_close(&fd);
-	return rejected;
+	return fd >= 0 && pread(fd, &run, sizeof(run), 0) == sizeof(run) && run == held.plan->run;
 }
 
 bool slot_lock_gpu(const char *uuid, unsigned position, unsigned index, bool keeps)

@@ -34,12 +34,14 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 {
 	SCOPED_FREE char *all = job_queue_file(queue, job->id, "all-hosts.yaml");
 	SCOPED_FREE char *path = job_queue_file(queue, job->id, "hosts.yaml");
-	struct hosts hosts = { 0 }, some = { 0 };
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
+	struct hosts some = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	int status = hosts_load_stored(&hosts, all, err);
 
+	if (hosts_load_stored(&hosts, all, err) < 0)
+		return NULL;
 	some.entries = xcalloc(job->host_count, sizeof(*some.entries));
-	for (size_t i = 0; status == 0 && i < hosts.count && i < job->host_count; i++) {
+	for (size_t i = 0; i < hosts.count && i < job->host_count; i++) {
 		if (!job->hosts[i].has)
 			continue;
 		some.entries[some.count] = hosts.entries[i]; /* borrowed */
@@ -48,13 +50,9 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 			some.entries[some.count].gpus = job->hosts[i].gpus;
 		some.count++;
 	}
-	if (status == 0) {
-		hosts_print(&some, &text);
-		status = file_write(path, text.data, text.length, err);
-	}
+	hosts_print(&some, &text);
 	free(some.entries);
-	hosts_release(&hosts);
-	return status == 0 ? TAKE(path) : NULL;
+	return file_write(path, text.data, text.length, err) == 0 ? TAKE(path) : NULL;
 }
 
 /* True if another job has or had the directory. */

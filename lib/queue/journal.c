@@ -78,7 +78,7 @@ static int append(const struct journal *journal, const struct json *event, struc
 {
 	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
 	bool is_new = !file_exists(path);
-	int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600), status = 0;
+	SCOPED(file_close) int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	SCOPED_BUF struct buf line = { 0 };
 
 	if (fd >= 0)
@@ -86,11 +86,8 @@ static int append(const struct journal *journal, const struct json *event, struc
 	json_print(event, 0, &line);
 	buf_add(&line, "\n", 1);
 	if (fd < 0 || file_write_all(fd, line.data, line.length) < 0 || fdatasync(fd) < 0)
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	else if (is_new)
-		status = file_sync(journal->dir, err);
-	file_close(&fd);
-	return status;
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	return is_new ? file_sync(journal->dir, err) : 0;
 }
 
 int journal_add(struct journal *journal, const struct json *event, struct error *err)

@@ -15,10 +15,12 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_master.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
 #include "lib/system/sock.h"
 #include "lib/system/thread.h"
 
@@ -193,15 +195,12 @@ out:
  * that answers. */
 static bool accepts_connection(const struct host *host)
 {
-	int fd;
+	SCOPED(file_close) int fd = -1;
 
 	if (host->proxy_command || ssh_jumps(host))
 		return true;
 	fd = ssh_dial(host, (struct ssh_wait){ .deadline = clock_now() + REPLY_S }, IGNORE_ERROR);
-	if (fd < 0)
-		return false;
-	close(fd);
-	return true;
+	return fd >= 0;
 }
 
 bool ssh_is_reachable(struct ssh *ssh)
@@ -212,7 +211,7 @@ bool ssh_is_reachable(struct ssh *ssh)
 			       .ai_addrlen = sizeof(at) };
 	double end = clock_now() + REPLY_S;
 	bool spent, known;
-	int fd;
+	SCOPED(file_close) int fd = -1;
 
 	if (ssh->batch)
 		return true;
@@ -232,10 +231,7 @@ bool ssh_is_reachable(struct ssh *ssh)
 	do /* reconnects, as TCP resends a lost packet much later */
 		fd = connect_one(&to, (struct ssh_wait){ .deadline = clock_now() + REPLY_S / 4 });
 	while (fd < 0 && errno == ETIMEDOUT && clock_now() < end);
-	if (fd < 0)
-		return errno == ECONNREFUSED;
-	close(fd);
-	return true;
+	return fd >= 0 || errno == ECONNREFUSED;
 }
 
 char *ssh_server_address(struct ssh *ssh)

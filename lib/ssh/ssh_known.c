@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/hosts/ssh_client.h"
@@ -387,12 +388,10 @@ static int add_known(const char *path, const char *name, const struct shown_key 
 		     struct error *err)
 {
 	SCOPED_FREE char *full = path_expand(path);
-	char *slash = strrchr(full, '/');
-	SCOPED_FREE char *dir =
-		slash && slash != full ? xstrndup(full, (size_t)(slash - full)) : xstrdup(".");
+	SCOPED_FREE char *dir = path_parent(full);
 	SCOPED_FREE char *line = NULL;
 	char last = '\n';
-	int fd, status = 0;
+	SCOPED(file_close) int fd = -1;
 	off_t size;
 
 	if (!file_exists(dir) && dir_make(dir, err) < 0)
@@ -403,9 +402,8 @@ static int add_known(const char *path, const char *name, const struct shown_key 
 		last = '\n';
 	line = xasprintf("%s%s %s %s\n", last == '\n' ? "" : "\n", name, shown->type, shown->key);
 	if (fd < 0 || file_write_all(fd, line, strlen(line)) < 0)
-		status = error_set(err, "cannot write '%s': %s", full, strerror(errno));
-	file_close(&fd);
-	return status;
+		return error_set(err, "cannot write '%s': %s", full, strerror(errno));
+	return 0;
 }
 
 enum verdict { KEY_UNKNOWN, KEY_KNOWN, KEY_CHANGED, KEY_REVOKED };

@@ -89,13 +89,10 @@ static int start_ssh(struct ssh_master *master, const char *const *options, cons
 static bool ssh_master_lives(const struct ssh_master *master)
 {
 	struct sockaddr_un at = { .sun_family = AF_UNIX };
-	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	bool lives;
+	SCOPED(file_close) int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
 	snprintf(at.sun_path, sizeof(at.sun_path), "%s", master->socket);
-	lives = connect(fd, (struct sockaddr *)&at, sizeof(at)) == 0 || errno == EAGAIN;
-	close(fd);
-	return lives;
+	return connect(fd, (struct sockaddr *)&at, sizeof(at)) == 0 || errno == EAGAIN;
 }
 
 /* Some servers accept one command and hang up after it, such as TinySSH. */

@@ -153,7 +153,7 @@ int cache_space_trim(const char *dir, struct error *err)
 {
 	const char *given = getenv("DSTRAIN_CACHE_LIMIT");
 	uint64_t limit = DEFAULT_LIMIT_BYTES;
-	struct cache_entries list;
+	SCOPED(release_entries) struct cache_entries list = { 0 };
 	time_t now = (time_t)clock_wall();
 
 	if (given && given[0] && units_bytes(&limit, given, err) < 0)
@@ -166,7 +166,6 @@ int cache_space_trim(const char *dir, struct error *err)
 		    evict_entry(entry, false))
 			list.bytes -= entry->bytes;
 	}
-	release_entries(&list);
 	return 0;
 }
 
@@ -196,7 +195,7 @@ struct cache_space cache_space_claim(int fd, const char *dir, uint64_t wanted)
 {
 	struct cache_space space = measure_space(fd);
 	uint64_t possible = space.available;
-	struct cache_entries list;
+	SCOPED(release_entries) struct cache_entries list = { 0 };
 
 	if (space.available >= wanted || !dir)
 		return space;
@@ -207,6 +206,5 @@ struct cache_space cache_space_claim(int fd, const char *dir, uint64_t wanted)
 		space.available += evict_entry(&list.items[i], false) ? list.items[i].bytes : 0;
 	if (possible < wanted)
 		space.available = possible;
-	release_entries(&list);
 	return space;
 }

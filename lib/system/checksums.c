@@ -49,27 +49,24 @@ const char *checksums_find(const struct checksums *list, const char *name)
 
 int checksums_read(struct checksums *out, const char *path, struct error *err)
 {
-	struct checksums list = { 0 };
+	SCOPED(checksums_release) struct checksums list = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
-	int status = file_read(&text, path, SIZE_MAX / 2, err);
 
-	for (char *line = text.data, *end; status == 0 && line && *line; line = end + 1) {
+	if (file_read(&text, path, SIZE_MAX / 2, err) < 0)
+		return -1;
+	for (char *line = text.data, *end; line && *line; line = end + 1) {
 		end = strchr(line, '\n');
 		if (!end || strspn(line, "0123456789abcdef") != DIGITS ||
-		    strncmp(line + DIGITS, "  ", 2) != 0) {
-			status = error_set(err, "%s:%zu: expected a digest and a file name", path,
-					   list.count + 1);
-			break;
-		}
+		    strncmp(line + DIGITS, "  ", 2) != 0)
+			return error_set(err, "%s:%zu: expected a digest and a file name", path,
+					 list.count + 1);
 		*end = '\0';
 		checksums_add(&list, line + DIGITS + 2, line);
 	}
 	checksums_sort(&list);
-	if (status == 0)
-		*out = list;
-	else
-		checksums_release(&list);
-	return status;
+	*out = list;
+	list = (struct checksums){ 0 };
+	return 0;
 }
 
 int checksums_write(struct checksums *list, const char *path, struct error *err)

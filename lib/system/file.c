@@ -39,7 +39,7 @@ unsigned file_user_mode(unsigned mode)
 
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 	size_t total = 0;
 	ssize_t got;
 
@@ -48,20 +48,14 @@ int file_read(struct buf *out, const char *path, size_t limit, struct error *err
 	while ((got = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES)) != 0) {
 		if (got < 0 && errno == EINTR)
 			continue;
-		if (got < 0) {
-			error_set(err, "cannot read '%s': %s", path, strerror(errno));
-			close(fd);
-			return -1;
-		}
+		if (got < 0)
+			return error_set(err, "cannot read '%s': %s", path, strerror(errno));
 		out->length += (size_t)got;
 		total += (size_t)got;
-		if (total > limit) {
-			close(fd);
+		if (total > limit)
 			return error_file(err, path, "is larger than %zu bytes", limit);
-		}
 	}
 	buf_add(out, "", 0);
-	close(fd);
 	return 0;
 }
 
@@ -85,11 +79,10 @@ int file_write_all(int fd, const void *bytes, size_t length)
 struct json *file_read_json(const char *path, size_t limit)
 {
 	SCOPED_BUF struct buf text = { 0 };
-	struct json *json = NULL;
 
-	if (file_read(&text, path, limit, IGNORE_ERROR) == 0)
-		json = json_parse(buf_text(&text), text.length, IGNORE_ERROR);
-	return json;
+	if (file_read(&text, path, limit, IGNORE_ERROR) < 0)
+		return NULL;
+	return json_parse(buf_text(&text), text.length, IGNORE_ERROR);
 }
 
 uint64_t file_number(const char *path, const char *key)
@@ -115,14 +108,11 @@ void file_close(int *fd)
 
 int file_sync(const char *path, struct error *err)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	int status = 0;
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0 || fsync(fd) < 0)
-		status = error_set(err, "cannot sync '%s': %s", path, strerror(errno));
-	if (fd >= 0)
-		close(fd);
-	return status;
+		return error_set(err, "cannot sync '%s': %s", path, strerror(errno));
+	return 0;
 }
 
 static int sync_parent(const char *path, struct error *err)

@@ -151,16 +151,15 @@ bool owned_is_marked(const char *path, const char *kind)
 
 bool owned_has_others(const char *path, const char *const *names)
 {
-	DIR *dir = open_directory(AT_FDCWD, path);
+	SCOPED_DIR DIR *dir = open_directory(AT_FDCWD, path);
 	const char *entry;
 
 	if (!dir)
 		return true;
 	while ((entry = next_entry(dir)))
 		if (strncmp(entry, OWNED_MARK, strlen(OWNED_MARK)) != 0 && !is_listed(names, entry))
-			break;
-	closedir(dir);
-	return entry != NULL;
+			return true;
+	return false;
 }
 
 static int keep_unproven(const char *path, struct error *err)

@@ -10,7 +10,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
 
 #define PAUSE_S 0.06 /* the kernel lets users change it ten times a second, all together */
 
@@ -20,24 +22,16 @@ enum { IO_PROCESS = 1, IO_IDLE = 3 << 13, TRIES = 60 };
 void priority_keep(void)
 {
 	char now[64] = ""; /* "/autogroup-12 nice 0" */
-	ssize_t written = -1;
-	int fd;
+	SCOPED(file_close) int fd = -1;
 
 	if (getpriority(PRIO_PROCESS, 0) != PRIORITY_LOWEST)
 		return;
 	/* Sessions share the CPUs evenly, whatever the priorities within them are (sched(7)). */
 	fd = open("/proc/self/autogroup", O_RDWR | O_CLOEXEC);
-	if (fd >= 0 && read(fd, now, sizeof(now) - 1) > 0 && strstr(now, " nice 19"))
-		written = 0;
-	for (int i = 0; fd >= 0 && written < 0 && i < TRIES; i++) {
-		written = write(fd, "19", 2);
-		if (written < 0 && errno != EAGAIN)
-			break;
-		if (written < 0)
-			clock_sleep(PAUSE_S);
-	}
-	if (fd >= 0)
-		close(fd);
+	if (fd < 0 || (read(fd, now, sizeof(now) - 1) > 0 && strstr(now, " nice 19")))
+		return;
+	for (int i = 0; i < TRIES && write(fd, "19", 2) < 0 && errno == EAGAIN; i++)
+		clock_sleep(PAUSE_S);
 }
 
 void priority_lower(void)

@@ -11,7 +11,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -20,6 +19,8 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 static const char path[] = "/proc/self/exe";
@@ -93,22 +94,21 @@ int program_read(struct buf *out, struct error *err)
 {
 	enum { START = 4096 };
 	size_t start = out->length, end;
-	int fd = open(path, O_RDONLY | O_CLOEXEC), status;
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 	uint64_t size = 0;
 
 	if (fd < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	status = file_size(&size, path, err);
-	if (status == 0)
-		status = read_until(fd, out, start, START, err);
-	if (status == 0 && size > START) {
+	if (file_size(&size, path, err) < 0 || read_until(fd, out, start, START, err) < 0)
+		return -1;
+	if (size > START) {
 		end = segments_end(out->data + start, START);
-		status = read_until(fd, out, start, end < size ? end : (size_t)size, err);
+		if (read_until(fd, out, start, end < size ? end : (size_t)size, err) < 0)
+			return -1;
 		if (end < size)
 			forget_sections(out->data + start);
 	}
-	file_close(&fd);
-	return status;
+	return 0;
 }
 
 /* Each step is a bijection of a sum, so that no change of a single word is lost. The sums are
@@ -210,21 +210,15 @@ unsigned program_glibc(const struct buf *program)
 
 char *program_relative(const char *name)
 {
-	char program[PATH_MAX], *found = NULL;
+	char program[PATH_MAX];
+	SCOPED_FREE char *found = NULL;
 	ssize_t length = readlink(path, program, sizeof(program) - 1);
-	char *slash;
 
 	if (length <= 0)
 		return NULL;
 	program[length] = '\0';
-	slash = strrchr(program, '/');
-	if (slash)
-		found = xasprintf("%.*s/%s", (int)(slash - program), program, name);
-	if (found && !file_exists(found)) {
-		free(found);
-		found = NULL;
-	}
-	return found;
+	found = path_sibling(program, name);
+	return file_exists(found) ? TAKE(found) : NULL;
 }
 
 /* elf(5): three words, then name and content, each padded to four bytes. */

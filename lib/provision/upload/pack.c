@@ -44,7 +44,7 @@ static int read_entry(const struct pack_file *file, uint64_t offset, char *out, 
 	SCOPED_BUF struct buf head = { 0 };
 	size_t done = 0;
 	ssize_t got;
-	int fd;
+	SCOPED(file_close) int fd = -1;
 
 	put_head(&head, file);
 	if (offset < head.length) {
@@ -57,11 +57,8 @@ static int read_entry(const struct pack_file *file, uint64_t offset, char *out, 
 	got = fd < 0 ? -1
 		     : pread(fd, out + done, length - done, (off_t)(offset + done - head.length));
 	if (got < 0)
-		error_set(err, "cannot read '%s': %s", file->path, strerror(errno));
-	else if ((size_t)got != length - done)
-		got = error_set(err, FILE_CHANGED, file->path);
-	file_close(&fd);
-	return got < 0 ? -1 : 0;
+		return error_set(err, "cannot read '%s': %s", file->path, strerror(errno));
+	return (size_t)got == length - done ? 0 : error_set(err, FILE_CHANGED, file->path);
 }
 
 int pack_read(const struct pack *pack, uint64_t offset, char *out, size_t length, struct error *err)

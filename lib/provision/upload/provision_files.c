@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload_sources.h"
@@ -49,11 +50,9 @@ static void pin_digest(struct provision_files *files, const char *digest)
 bool provision_is_pinned(const char *digest)
 {
 	struct flock pin = pin_of(digest, F_WRLCK);
-	int fd = open_pins();
-	bool pinned = fcntl(fd, F_OFD_GETLK, &pin) < 0 || pin.l_type != F_UNLCK;
+	SCOPED(file_close) int fd = open_pins();
 
-	file_close(&fd);
-	return pinned;
+	return fcntl(fd, F_OFD_GETLK, &pin) < 0 || pin.l_type != F_UNLCK;
 }
 
 static void push(struct provision_files *files, const struct provision_file *file)
