@@ -155,24 +155,21 @@ static void print_new(struct sources *sources, bool all)
 static int logs_follow(struct sources *sources, const char *dir, struct error *err)
 {
 	SCOPED_FREE char *logs = path_join(dir, RUNDIR_LOGS);
-	int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
+	SCOPED(file_close) int watch = inotify_init1(IN_CLOEXEC | IN_NONBLOCK);
 	struct pollfd polls[] = { { .fd = watch, .events = POLLIN },
 				  { .fd = stop_fd(), .events = POLLIN },
 				  { .fd = STDOUT_FILENO } /* its reader may close it */ };
 	char events[4096];
-	int status = 0;
 
 	if (watch < 0 || inotify_add_watch(watch, logs, IN_MODIFY | IN_CREATE) < 0)
-		status = error_set(err, "cannot follow '%s': %s", logs, strerror(errno));
-	while (status == 0 && !stop_signal() && !ferror(stdout) && !polls[2].revents &&
-	       rundir_in_use(dir)) {
+		return error_set(err, "cannot follow '%s': %s", logs, strerror(errno));
+	while (!stop_signal() && !ferror(stdout) && !polls[2].revents && rundir_in_use(dir)) {
 		print_new(sources, false);
 		if (poll(polls, ARRAY_SIZE(polls), LOOK_MS) > 0)
 			while (read(watch, events, sizeof(events)) > 0)
 				;
 	}
-	file_close(&watch);
-	return status;
+	return 0;
 }
 
 /* Returns the exit status. */

@@ -170,16 +170,14 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 {
 	SCOPED_JSON struct json *script =
 		load && hosts_check_applies(&load->job) ? script_request(&load->job) : NULL;
-	struct provision_files files = { 0 };
-	struct findings findings = { 0 };
+	SCOPED(provision_files_release) struct provision_files files = { 0 };
+	SCOPED(findings_release) struct findings findings = { 0 };
 	struct error err;
 	int status;
 
 	if (provision_collect(&files, NULL, 0, hosts_remote(hosts), &err) < 0 ||
-	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0)) {
-		provision_files_release(&files);
+	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0))
 		return output_failure(EXIT_FAILED, &err);
-	}
 	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
 	if (stop_signal())
 		status = 128 + stop_signal(); /* an interrupted check proves nothing */
@@ -187,7 +185,5 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 		hosts_check_print_json(&findings);
 	else
 		print_text(&findings, script, flags);
-	findings_release(&findings);
-	provision_files_release(&files);
 	return status;
 }

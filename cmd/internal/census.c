@@ -225,8 +225,8 @@ static struct json *census_reply(const struct json *request)
 {
 	SCOPED_BUF struct buf known = { 0 };
 	struct json *reply = json_object_new();
-	struct table_join join = { 0 };
-	struct job job = { 0 };
+	SCOPED(table_join_release) struct table_join join = { 0 };
+	SCOPED(job_release) struct job job = { 0 };
 	struct error err;
 
 	json_print(request, 0, &known);
@@ -239,8 +239,6 @@ static struct json *census_reply(const struct json *request)
 		json_add_bool(reply, "has_label", join.has_label);
 		json_add(reply, "absent", json_clone(join.absent));
 	}
-	job_release(&job);
-	table_join_release(&join);
 	return reply;
 }
 

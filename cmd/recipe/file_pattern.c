@@ -44,18 +44,17 @@ static int add_path(struct opt_texts *out, const char *path, const struct file_p
 		    struct error *err)
 {
 	SCOPED(folder_release) struct folder shards = { 0 };
-	int status;
 
 	if (!rules->folders || !folder_is(path)) {
 		opt_texts_add(out, path);
 		return 0;
 	}
-	status = shard_files_list(&shards, path, err);
-	if (status == 0)
-		status = shard_files_check_split(&shards, rules->guess_splits, err);
-	for (size_t i = 0; status == 0 && i < shards.count; i++)
+	if (shard_files_list(&shards, path, err) < 0 ||
+	    shard_files_check_split(&shards, rules->guess_splits, err) < 0)
+		return -1;
+	for (size_t i = 0; i < shards.count; i++)
 		opt_texts_add(out, shards.paths[i]);
-	return status;
+	return 0;
 }
 
 /* A pattern that ends in an extension, such as "*.md", selects exactly what it matches. */

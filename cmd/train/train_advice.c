@@ -21,9 +21,8 @@
 static char *advice_of(const struct train_advice *advice, struct choice_env env)
 {
 	const struct links *planned = advice->planned;
-	struct links emulated = { 0 };
-	char *text = NULL;
-	int *host_of;
+	SCOPED(links_release) struct links emulated = { 0 };
+	SCOPED_FREE int *host_of = NULL;
 
 	if (!advice->env.job->params.emulate) {
 		host_of = rank_plan_host_of(advice->env.hosts);
@@ -34,11 +33,7 @@ static char *advice_of(const struct train_advice *advice, struct choice_env env)
 		return NULL;
 	}
 	env.host_of = host_of;
-	if (host_of[0] != host_of[env.world - 1])
-		text = waiting_advice(advice->waiting, &env);
-	links_release(&emulated);
-	free(host_of);
-	return text;
+	return host_of[0] != host_of[env.world - 1] ? waiting_advice(advice->waiting, &env) : NULL;
 }
 
 /* Differentially private runs get no advice, as `--auto` would replace their scheme. */

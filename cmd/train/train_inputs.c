@@ -112,15 +112,13 @@ static int try_data(struct train *train, const struct json *schema, struct error
 {
 	const struct job *job = &train->load->job;
 	struct stored_schema *stored = stored_of(&job->data);
-	struct dataset data, test;
+	SCOPED(dataset_release) struct dataset data = { 0 }, test = { 0 };
 	int status;
 
 	stored->schema = schema;
 	status = dataset_load(&job->data, job->params.seed, &data, &test, err);
 	if (status == 0)
 		train->restore.samples = data.count; /* the length of an epoch */
-	dataset_release(&data);
-	dataset_release(&test);
 	stored->schema = NULL;
 	if (status < 0)
 		error_prefix(

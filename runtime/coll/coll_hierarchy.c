@@ -281,11 +281,9 @@ int coll_hierarchical_many(struct net *net, const struct group *group,
 
 	if (status == 0)
 		status = cross(net, group, &crossing, err);
-	if (status == 0)
-		status = coll_across_end(net, group, spans, count, err);
 	free(crossing.pieces);
 	free(crossing.owners);
-	return status;
+	return status < 0 ? -1 : coll_across_end(net, group, spans, count, err);
 }
 
 int coll_hierarchical(const struct coll_call *call, float *x, size_t count, struct error *err)

@@ -145,22 +145,19 @@ static int open_tokens(const struct chat_params *params, struct chat_encoder *en
 static int open_files(const struct chat_params *params, const struct opt_texts *paths,
 		      struct dataset *out, struct error *err)
 {
-	struct chat_encoder encoder = encoder_for(params);
-	int status = 0;
+	SCOPED(chat_encoder_release) struct chat_encoder encoder = encoder_for(params);
 
 	out->files = xcalloc(paths->count, sizeof(*out->files));
-	for (size_t i = 0; i < paths->count && status == 0; i++) {
+	for (size_t i = 0; i < paths->count; i++) {
 		struct cache_file *file;
 
-		status = open_tokens(params, &encoder, paths->values[i], out->vocabulary, &file,
-				     err);
-		if (status < 0)
-			break;
+		if (open_tokens(params, &encoder, paths->values[i], out->vocabulary, &file, err) <
+		    0)
+			return -1;
 		file_close(&file->fd); /* there may be many shards; the mapping remains */
 		out->files[out->file_count++] = mapped_cached(file);
 	}
-	chat_encoder_release(&encoder);
-	return status;
+	return 0;
 }
 
 static void occur(struct occurrences *occurrences, const char *path,
@@ -397,15 +394,13 @@ static int chat_prepare(const void *params_of_format, const char *path, struct c
 			struct error *err)
 {
 	const struct chat_params *params = params_of_format;
-	struct chat_encoder encoder = encoder_for(params);
-	int status = 0;
+	SCOPED(chat_encoder_release) struct chat_encoder encoder = encoder_for(params);
 
 	*out = NULL;
 	if (opt_texts_contain(&params->paths[DATA_TRAIN], path) ||
 	    opt_texts_contain(&params->paths[DATA_TEST], path))
-		status = open_tokens(params, &encoder, path, MOST_TOKENS, out, err);
-	chat_encoder_release(&encoder);
-	return status;
+		return open_tokens(params, &encoder, path, MOST_TOKENS, out, err);
+	return 0;
 }
 
 static int chat_store(const void *params, const char *path, const struct cache_file *prepared,

@@ -408,7 +408,7 @@ static int convert_tables(struct tables *tables, struct dataset *train, struct d
 	    (train && finish_train(tables, &encoding.splits[DATA_TRAIN], err) < 0) ||
 	    (test && finish_test(tables, &encoding.splits[DATA_TEST], err) < 0))
 		status = -1;
-	if (status == 0)
+	else
 		status = frame_encode(&encoding, err);
 	free(encoding.splits[DATA_TRAIN].classes);
 	free(encoding.splits[DATA_TEST].classes);
@@ -425,17 +425,13 @@ static int convert_tables(struct tables *tables, struct dataset *train, struct d
 static int csv_convert(const void *params, uint64_t seed, struct cache_writer *writer,
 		       struct dataset *train, struct dataset *test, struct error *err)
 {
-	struct tables tables;
-	int status = 0;
+	SCOPED(tables_release) struct tables tables = { 0 };
 
 	tables_init(&tables, params, seed);
 	tables.conversion.writer = writer;
 	if (tables.params->paths[DATA_TEST].count == 0 && tables.params->test_share == 0)
 		test = NULL;
-	if (train || test)
-		status = convert_tables(&tables, train, test, err);
-	tables_release(&tables);
-	return status;
+	return train || test ? convert_tables(&tables, train, test, err) : 0;
 }
 
 extern const struct data_format format_csv;

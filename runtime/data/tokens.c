@@ -6,6 +6,7 @@
  */
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/mapped.h"
@@ -106,11 +107,10 @@ static int count_vocabulary(const struct tokens_params *params, size_t *vocabula
 			    struct error *err)
 {
 	const struct opt_texts *paths = &params->paths[DATA_TRAIN];
-	int status = 0;
 
 	*vocabulary = known_vocabulary(params);
-	for (size_t i = 0; status == 0 && known_vocabulary(params) == 0 && i < paths->count; i++) {
-		struct mapped file;
+	for (size_t i = 0; known_vocabulary(params) == 0 && i < paths->count; i++) {
+		SCOPED(mapped_release) struct mapped file = { 0 };
 		struct row row;
 		size_t needed;
 
@@ -118,11 +118,10 @@ static int count_vocabulary(const struct tokens_params *params, size_t *vocabula
 			return -1;
 		needed = (size_t)row_largest(&row) + 1;
 		*vocabulary = needed > *vocabulary ? needed : *vocabulary;
-		status = needed > MOST_TOKENS ? row_check(&row, MOST_TOKENS, paths->values[i], err)
-					      : 0;
-		mapped_release(&file);
+		if (needed > MOST_TOKENS && row_check(&row, MOST_TOKENS, paths->values[i], err) < 0)
+			return -1;
 	}
-	return status;
+	return 0;
 }
 
 /* Finds how many tokens are left for training. */

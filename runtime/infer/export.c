@@ -129,16 +129,12 @@ static int export_model(const struct frozen *frozen, const struct json *schema, 
 int export_file(const struct job *job, const char *model, const char *path, bool safetensors,
 		struct error *err)
 {
-	struct frozen frozen = { .on_cpu = true };
-	int status = frozen_load(&frozen, job, err);
-	const struct json *schema = frozen.train.schema;
+	SCOPED(frozen_release) struct frozen frozen = { .on_cpu = true };
 
-	if (status == 0)
-		status = frozen_build(&frozen, job, 1, model, err);
-	if (status == 0)
-		status = safetensors ? weights_write_file(frozen.weight, frozen.model, schema, path,
-							  err)
-				     : export_model(&frozen, schema, path, err);
-	frozen_release(&frozen);
-	return status;
+	if (frozen_load(&frozen, job, err) < 0 || frozen_build(&frozen, job, 1, model, err) < 0)
+		return -1;
+	if (safetensors)
+		return weights_write_file(frozen.weight, frozen.model, frozen.train.schema, path,
+					  err);
+	return export_model(&frozen, frozen.train.schema, path, err);
 }

@@ -320,16 +320,12 @@ static int generate_run(struct writer *w, const struct generate *g, struct error
 int generate_file(const struct generate *generate, const struct job *job, const char *path,
 		  struct error *err)
 {
-	struct writer w = { 0 };
-	int status = generate_load(&w, job, err);
+	SCOPED(writer_release) struct writer w = { 0 };
 
-	if (status == 0)
-		status = generate->chat ? encode_chat(&w, generate, job, err)
-					: encode_prompt(&w, generate->prompt, err);
-	if (status == 0)
-		status = generate_build(&w, job, path, generate->tokens, err);
-	if (status == 0)
-		status = generate_run(&w, generate, err);
-	writer_release(&w);
-	return status;
+	if (generate_load(&w, job, err) < 0 ||
+	    (generate->chat ? encode_chat(&w, generate, job, err)
+			    : encode_prompt(&w, generate->prompt, err)) < 0 ||
+	    generate_build(&w, job, path, generate->tokens, err) < 0)
+		return -1;
+	return generate_run(&w, generate, err);
 }

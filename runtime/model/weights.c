@@ -1,7 +1,6 @@
 /* Reads a model's weights from a safetensors file, as written by dstrain or PyTorch. */
 #include "runtime/model/weights.h"
 
-#include <errno.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -303,8 +302,8 @@ struct output {
 static int write_output(const void *arg, int fd)
 {
 	const struct output *output = arg;
-	struct buf matrix = { 0 };
-	int status = file_write_all(fd, output->head.data, output->head.length), reason;
+	SCOPED_BUF struct buf matrix = { 0 };
+	int status = file_write_all(fd, output->head.data, output->head.length);
 
 	for (size_t i = 0; i < output->count && status == 0; i++) {
 		const struct safetensor *entry = &output->entries[i];
@@ -316,9 +315,6 @@ static int write_output(const void *arg, int fd)
 			file_write_all(fd, entry->transposed ? (const void *)matrix.data : entry->x,
 				       entry->count * sizeof(*entry->x));
 	}
-	reason = errno;
-	buf_release(&matrix);
-	errno = reason;
 	return status;
 }
 

@@ -66,15 +66,13 @@ static int reply_all(struct fd_socket *listener, uint32_t others, uint8_t reply,
 {
 	while (others > 0) {
 		struct pollfd there = { .fd = listener->fd, .events = POLLIN };
-		int fd, status;
+		SCOPED(file_close) int fd = -1;
 
 		poll(&there, 1, -1);
 		fd = fd_socket_accept(listener);
 		if (fd < 0)
 			continue;
-		status = fd_socket_pass(fd, &reply, sizeof(reply), &image, 1, err);
-		file_close(&fd);
-		if (status < 0)
+		if (fd_socket_pass(fd, &reply, sizeof(reply), &image, 1, err) < 0)
 			return -1;
 		others--;
 	}

@@ -122,16 +122,15 @@ int npz_file_open(struct npz_file *out, const char *path, struct error *err)
 {
 	uint64_t bytes;
 	char magic[4];
-	int fd, status = 0;
+	SCOPED(file_close) int fd = -1;
 
 	*out = (struct npz_file){ .path = path };
 	if (file_size(&bytes, path, err) < 0)
 		return -1;
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (read_at(fd, 0, magic, sizeof(magic)) && memcmp(magic, "PK\3\4", sizeof(magic)) == 0)
-		status = list_arrays(out, fd, bytes, err);
-	file_close(&fd);
-	return status;
+		return list_arrays(out, fd, bytes, err);
+	return 0;
 }
 
 /* Returns the last of duplicate names, as numpy.load does. */

@@ -78,20 +78,16 @@ static int open_file(const struct rows_source *source, const void *params,
 		     const struct rows_env *env, struct rows_reader **out, struct error *err)
 {
 	struct file_rows *r = xcalloc(1, sizeof(*r));
-	int fd, status;
+	SCOPED(file_close) int fd = -1;
 	SCOPED_FREE char *path = input_path(env->path, &fd, err);
 
 	r->base = (struct rows_reader){ .next = next_file, .close = close_file };
 	*out = &r->base;
-	if (!path)
+	if (!path || source->load(params, path, &r->rows.data, &r->base.labelled, err) < 0 ||
+	    fit_samples(&r->rows.data, env->about, path, err) < 0)
 		return -1;
-	status = source->load(params, path, &r->rows.data, &r->base.labelled, err);
-	if (status == 0)
-		status = fit_samples(&r->rows.data, env->about, path, err);
-	if (status == 0)
-		scale_note_inputs(&r->rows.data, env->path);
-	file_close(&fd);
-	return status;
+	scale_note_inputs(&r->rows.data, env->path);
+	return 0;
 }
 
 int rows_open(const struct rows_source *source, const void *params, const struct rows_env *env,

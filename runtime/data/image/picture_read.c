@@ -2,14 +2,12 @@
 #include "runtime/data/image/picture_read.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
 
 #include "lib/base/memory.h"
-#include "lib/system/file.h"
 #include "runtime/data/image/decoder.h"
 #include "runtime/device/thread_pool.h"
 
@@ -78,7 +76,6 @@ static FILE *open_regular(struct picture *picture)
 {
 	struct stat about;
 	FILE *file = NULL;
-	int fd = -1;
 
 	if (stat(picture->path, &about) == 0) {
 		if (!S_ISREG(about.st_mode)) {
@@ -86,15 +83,12 @@ static FILE *open_regular(struct picture *picture)
 			return NULL;
 		}
 		picture->file_bytes = (uint64_t)about.st_size;
-		fd = open(picture->path, O_RDONLY | O_CLOEXEC);
+		file = fopen(picture->path, "rbe");
 	}
-	if (fd >= 0)
-		file = fdopen(fd, "rb");
 	if (file)
 		return file;
 	picture->status = PICTURE_INVALID;
 	error_set(&picture->err, "%s", strerror(errno));
-	file_close(&fd);
 	return NULL;
 }
 
