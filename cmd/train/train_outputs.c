@@ -72,11 +72,8 @@ static bool is_users(const void *arg, const char *name)
 
 static bool shares_files(const struct train *train)
 {
-	const struct opt_texts *variables = &train->files.variables;
-
-	for (size_t i = 0; i < variables->count; i++)
-		if (strcmp(variables->values[i], "DSTRAIN_SHARE_FILES=0") == 0)
-			return false;
+	if (opt_texts_contain(&train->files.variables, "DSTRAIN_SHARE_FILES=0"))
+		return false;
 	return train->load->command && job_kind(&train->load->job)->synchronises;
 }
 

@@ -80,3 +80,17 @@ bool path_matches(const char *path, const char *const *patterns, int flags)
 		patterns++;
 	return *patterns != NULL;
 }
+
+bool dotted_starts_with(const char *name, const char *parts)
+{
+	size_t length = strlen(parts);
+
+	return strncmp(name, parts, length) == 0 && (!name[length] || name[length] == '.');
+}
+
+bool dotted_ends_with(const char *name, const char *parts)
+{
+	size_t start = strlen(name) - strlen(parts);
+
+	return path_has_suffix(name, parts) && (start == 0 || name[start - 1] == '.');
+}

@@ -19,4 +19,8 @@ bool path_has_extension(const char *path, const char *const *extensions);
 /* True if one of the NULL-terminated shell patterns matches, with the `flags` of fnmatch. */
 bool path_matches(const char *path, const char *const *patterns, int flags);
 
+/* For dotted names, such as keys and modules: true if `name` starts or ends with whole parts. */
+bool dotted_starts_with(const char *name, const char *parts);
+bool dotted_ends_with(const char *name, const char *parts);
+
 #endif

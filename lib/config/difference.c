@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/setting.h"
@@ -58,14 +59,6 @@ void settings_differences(const struct settings *const *recipes, size_t count, s
 		}
 }
 
-static bool ends_with(const char *key, const char *end)
-{
-	size_t length = strlen(key), skip = strlen(end);
-
-	return length >= skip && strcmp(key + length - skip, end) == 0 &&
-	       (length == skip || key[length - skip - 1] == '.');
-}
-
 /* True if `end` is ambiguous by itself: "name", the number of a layer, or the end of another
  * key. */
 static bool is_vague(const struct settings *keys, const char *key, const char *end)
@@ -74,7 +67,7 @@ static bool is_vague(const struct settings *keys, const char *key, const char *e
 
 	for (size_t i = 0; i < keys->count; i++)
 		found += strcmp(keys->entries[i].key, key) != 0 &&
-			 ends_with(keys->entries[i].key, end);
+			 dotted_ends_with(keys->entries[i].key, end);
 	return found > 0 || strcmp(end, "name") == 0 || isdigit((unsigned char)end[0]);
 }
 

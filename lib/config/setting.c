@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/hash.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/utf8.h"
@@ -171,14 +172,6 @@ static void setting_release(struct setting *setting)
 	free(setting->key);
 }
 
-/* "a.b" is below "a", and below itself. */
-static bool setting_below(const char *key, const char *section)
-{
-	size_t length = strlen(section);
-
-	return strncmp(key, section, length) == 0 && (key[length] == '\0' || key[length] == '.');
-}
-
 bool settings_has(const struct settings *settings, const char *key)
 {
 	return setting_index_find(&settings->index, settings->entries, key) != NULL;
@@ -201,7 +194,7 @@ static void rebuild_index(struct settings *settings)
 
 void setting_rename(struct settings *settings, struct setting *setting, const char *key)
 {
-	size_t known = setting_below(key, setting->key) ? strlen(setting->key) : 0;
+	size_t known = dotted_starts_with(key, setting->key) ? strlen(setting->key) : 0;
 
 	free(setting->key);
 	setting->key = xstrdup(key);
@@ -219,7 +212,7 @@ void settings_remove(struct settings *settings, const char *key)
 	if (!settings_has(settings, key))
 		return;
 	for (size_t i = 0; i < settings->count; i++) {
-		if (setting_below(settings->entries[i].key, key))
+		if (dotted_starts_with(settings->entries[i].key, key))
 			setting_release(&settings->entries[i]);
 		else
 			settings->entries[kept++] = settings->entries[i];
@@ -448,7 +441,7 @@ static char *find_nested(const struct settings *known, const char *key, size_t s
 	for (size_t i = 0; i < known->count; i++) {
 		const char *other = known->entries[i].key, *at = strstr(other, dotted);
 
-		if (at && strncmp(other, key, skip) == 0 && setting_below(at, dotted))
+		if (at && strncmp(other, key, skip) == 0 && dotted_starts_with(at, dotted))
 			return xstrndup(other, (size_t)(at - other) + strlen(dotted));
 	}
 	return NULL;
@@ -527,7 +520,7 @@ void settings_report_unused(const struct settings *settings, const struct settin
 		const struct setting *entry = &settings->entries[i];
 		SCOPED_FREE char *near = NULL;
 
-		if (entry->used || (reported && setting_below(entry->key, reported)))
+		if (entry->used || (reported && dotted_starts_with(entry->key, reported)))
 			continue;
 		if (entry->kind == SETTING_SECTION && settings_has(known, entry->key))
 			continue;

@@ -8,6 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/config/yaml.h"
@@ -21,18 +22,11 @@
 /* A spec that looks like a file is never taken for a host, even if the file is missing. */
 static bool is_path(const char *spec)
 {
-	static const char *const ends[] = { ".yaml", ".yml", ".txt", ".hosts", ".conf" };
-	static const char *const names[] = { "hosts", "hostfile", "hostlist", "machinefile" };
-	size_t length = strlen(spec);
+	static const char *const names[] = { "?*.yaml",	    "?*.yml", "?*.txt",	  "?*.hosts",
+					     "?*.conf",	    "hosts",  "hostfile", "hostlist",
+					     "machinefile", NULL };
 
-	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
-		if (length > strlen(ends[i]) &&
-		    strcmp(spec + length - strlen(ends[i]), ends[i]) == 0)
-			return true;
-	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-		if (strcmp(spec, names[i]) == 0)
-			return true;
-	return strchr(spec, '/') || file_exists(spec);
+	return path_matches(spec, names, 0) || strchr(spec, '/') || file_exists(spec);
 }
 
 /* Colon after the name, which may be "[2001:db8::5]"; NULL if there is none. */

@@ -125,12 +125,6 @@ bool hosts_options_has(const char *key)
 	return false;
 }
 
-static void hosts_options_add_text(char ***list, size_t *count, char *owned)
-{
-	*list = xrealloc(*list, *count + 1, sizeof(**list));
-	(*list)[(*count)++] = owned;
-}
-
 /* The values of a text or list setting, "~" expanded, "none" left out. */
 static void take_paths(struct settings *given, const char *key, char ***list, size_t *count)
 {
@@ -138,7 +132,7 @@ static void take_paths(struct settings *given, const char *key, char ***list, si
 
 	for (size_t i = 0; entry && i < entry->count; i++)
 		if (strcmp(entry->values[i], "none") != 0)
-			hosts_options_add_text(list, count, path_expand(entry->values[i]));
+			ARRAY_APPEND(*list, *count, path_expand(entry->values[i]));
 }
 
 /* True if a text can stand in double quotes for a shell, whatever the login shell is. */
@@ -164,8 +158,8 @@ static void take_env(struct settings *given, struct host *host, struct problems 
 				     "or newlines",
 				     name);
 		else
-			hosts_options_add_text(&host->env, &host->env_count,
-					       xasprintf("%s=%s", name, entry->values[0]));
+			ARRAY_APPEND(host->env, host->env_count,
+				     xasprintf("%s=%s", name, entry->values[0]));
 	}
 }
 
@@ -346,14 +340,6 @@ static void read_owner(struct owner *owner, const struct host_options *options,
 		problems_add(problems, cpu->value_location, "owner.cpu: %s", err.text);
 }
 
-static char *take_text(char **text)
-{
-	char *taken = *text;
-
-	*text = NULL;
-	return taken;
-}
-
 /* As CUDA_VISIBLE_DEVICES has them. */
 static char *gpus_text(const struct opt_counts *gpus)
 {
@@ -364,11 +350,9 @@ static char *gpus_text(const struct opt_counts *gpus)
 	return buf_take(&text);
 }
 
-static char *take_path(char **text)
+static char *expand_path(const char *text)
 {
-	SCOPED_FREE char *taken = take_text(text);
-
-	return taken ? path_expand(taken) : NULL;
+	return text ? path_expand(text) : NULL;
 }
 
 /* The proxy that is given first counts, even if it is "none": a host's own one precedes that of its
@@ -382,27 +366,27 @@ static void take_proxy(struct host *host, struct host_options *options,
 	char **text = jumps ? &options->proxy_jump : &options->proxy_command;
 
 	if (*text && strcasecmp(*text, "none") != 0)
-		*(jumps ? &host->proxy_jump : &host->proxy_command) = take_text(text);
+		*(jumps ? &host->proxy_jump : &host->proxy_command) = TAKE(*text);
 }
 
 static void take_ssh(struct host *host, struct host_options *options, const struct settings *given)
 {
-	host->address = options->address ? take_text(&options->address) : xstrdup(host->name);
-	host->user = options->user ? take_text(&options->user) : ssh_login_name();
+	host->address = options->address ? TAKE(options->address) : xstrdup(host->name);
+	host->user = options->user ? TAKE(options->user) : ssh_login_name();
 	host->port = (uint16_t)options->port;
 	host->address_family = families[options->address_family];
-	host->bind_address = take_text(&options->bind_address);
+	host->bind_address = TAKE(options->bind_address);
 	host->agent_only = options->agent_only;
 	host->identities_only = options->identities_only;
-	host->identity_agent = take_path(&options->identity_agent);
-	host->public_key_algorithms = take_text(&options->public_key_algorithms);
+	host->identity_agent = expand_path(options->identity_agent);
+	host->public_key_algorithms = TAKE(options->public_key_algorithms);
 	host->hash_known_hosts = options->hash_known_hosts;
-	host->host_key_alias = take_text(&options->host_key_alias);
-	host->host_key = take_text(&options->host_key);
+	host->host_key_alias = TAKE(options->host_key_alias);
+	host->host_key = TAKE(options->host_key);
 	host->host_key_check = (enum host_key_check)options->host_key_check;
-	host->host_key_algorithms = take_text(&options->host_key_algorithms);
-	host->control_path = take_path(&options->control_path);
-	host->ssh_config_file = take_path(&options->ssh_config_file);
+	host->host_key_algorithms = TAKE(options->host_key_algorithms);
+	host->control_path = expand_path(options->control_path);
+	host->ssh_config_file = expand_path(options->ssh_config_file);
 	host->client = (enum host_client)options->client;
 	host->connect_timeout_s = options->connect_timeout_s;
 	take_proxy(host, options, given);
@@ -419,13 +403,13 @@ void hosts_options_read(struct host *host, struct settings *given, struct proble
 	host->local = options.local;
 	host->one_slot = !settings_find(given, "slots");
 	host->share = settings_find(given, "share") ? options.share : 0;
-	host->network = take_text(&options.network);
-	host->data_addr = take_text(&options.data_addr);
-	host->group = take_text(&options.group);
-	host->python = take_text(&options.python);
+	host->network = TAKE(options.network);
+	host->data_addr = TAKE(options.data_addr);
+	host->group = TAKE(options.group);
+	host->python = TAKE(options.python);
 	host->data_dir = host->local && options.data_dir && options.data_dir[0] != '~'
 				 ? path_absolute(options.data_dir)
-				 : take_text(&options.data_dir);
+				 : TAKE(options.data_dir);
 	if (settings_find(given, "gpus"))
 		host->gpus = gpus_text(&options.gpus);
 	read_owner(&host->owner, &options, given, problems);

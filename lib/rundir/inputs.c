@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/digest_cache.h"
@@ -67,11 +68,9 @@ int inputs_hash(struct inputs *inputs, struct error *err)
 
 static bool key_is_within(const char *key, const char *parent)
 {
-	size_t length = strlen(parent);
-
-	if (length == 0)
+	if (!parent[0])
 		return strcmp(key, INPUTS_SNAPSHOT) != 0 && strcmp(key, INPUTS_METADATA) != 0;
-	return strncmp(key, parent, length) == 0 && (!key[length] || key[length] == '.');
+	return dotted_starts_with(key, parent);
 }
 
 bool inputs_have(const struct inputs *inputs, const char *key, const char *digest)

@@ -15,6 +15,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/allocation.h"
@@ -592,8 +593,7 @@ static bool prefer_srun(struct ssh **out, const struct host *host, struct ssh_wa
 /* True if the public half of a key file names a security key. */
 static bool is_hardware(const char *identity)
 {
-	size_t length = strlen(identity);
-	bool public = length > 4 && strcmp(identity + length - 4, ".pub") == 0;
+	bool public = path_has_suffix(identity, ".pub");
 	SCOPED_FREE char *path = xasprintf("%s%s", identity, public ? "" : ".pub");
 	SCOPED_BUF struct buf text = { 0 };
 

@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -128,8 +129,7 @@ void digest_cache_write(const char hex[DIGEST_HEX], const struct file_stamp *sta
 {
 	SCOPED_FREE char *path = entry_path(stamp), *key = entry_key(stamp);
 	SCOPED_FREE char *entry = xasprintf("%s%s", key, hex);
-	SCOPED_FREE char *folder =
-		path ? xstrndup(path, (size_t)(strrchr(path, '/') - path)) : NULL;
+	SCOPED_FREE char *folder = path ? path_parent(path) : NULL;
 
 	if (path && dir_make(folder, IGNORE_ERROR) == 0)
 		file_write_unsynced(path, entry, strlen(entry), IGNORE_ERROR);

@@ -15,6 +15,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
@@ -61,8 +62,7 @@ static uint64_t reclaimable_bytes(const char *usage)
 {
 	/* Version 1 has the sums over a group and its children under "total_". */
 	const char *prefix = strstr(usage, "_in_bytes") ? "total_" : "";
-	SCOPED_FREE char *stat =
-		xasprintf("%.*s/memory.stat", (int)(strrchr(usage, '/') - usage), usage);
+	SCOPED_FREE char *stat = path_sibling(usage, "memory.stat");
 	uint64_t sum = 0;
 
 	for (int inactive = 0; inactive < 2; inactive++) {

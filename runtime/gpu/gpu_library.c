@@ -114,9 +114,7 @@ struct gpu_libraries gpu_libraries_find(enum gpu_library library)
 
 void gpu_libraries_release(struct gpu_libraries *libraries)
 {
-	for (size_t i = 0; i < libraries->count; i++)
-		free(libraries->files[i]);
-	free(libraries->files);
+	texts_free(libraries->files, libraries->count);
 	free(libraries->ignored);
 	*libraries = (struct gpu_libraries){ 0 };
 }

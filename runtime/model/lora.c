@@ -6,6 +6,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "runtime/model/base.h"
@@ -20,15 +21,6 @@ static void module_name(char out[TENSOR_NAME], const struct model *model, const 
 	*strrchr(out, '.') = '\0';
 }
 
-/* As in peft, a target is a module's name or its last components. */
-static bool is_target(const char *module, const char *target)
-{
-	size_t length = strlen(module), tail = strlen(target);
-
-	return length >= tail && strcmp(module + length - tail, target) == 0 &&
-	       (length == tail || module[length - tail - 1] == '.');
-}
-
 static bool is_adaptable(const struct node *node, size_t i)
 {
 	return node->plan.tensor[i].projects && strcmp(node->name, "lm_head") != 0;
@@ -40,8 +32,9 @@ static bool is_wanted(const struct model *model, const struct node *node, size_t
 	char module[TENSOR_NAME];
 
 	module_name(module, model, node, i);
+	/* As in peft, a target is a module's name or its last components. */
 	for (size_t k = 0; k < lora->target_count; k++)
-		if (is_target(module, lora->targets[k]))
+		if (dotted_ends_with(module, lora->targets[k]))
 			return true;
 	return lora->target_count == 0;
 }
@@ -143,7 +136,7 @@ static bool find_target(const struct model *model, const char *target, struct bu
 			if (!is_adaptable(&model->nodes[s], i))
 				continue;
 			module_name(module, model, &model->nodes[s], i);
-			if (is_target(module, target))
+			if (dotted_ends_with(module, target))
 				return true;
 			dot = strrchr(module, '.');
 			snprintf(quoted, sizeof(quoted), "'%s'", dot ? dot + 1 : module);

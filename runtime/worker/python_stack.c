@@ -117,13 +117,10 @@ char *python_stack_import(void)
 
 static bool is_library(const char *path)
 {
-	static const char *const signs[] = { "-packages/", "/lib/python3", "/lib64/python3",
-					     "/dstrain/python/" };
+	static const char *const folders[] = { "*-packages/*", "*/lib/python3*", "*/lib64/python3*",
+					       "*/dstrain/python/*", NULL };
 
-	for (size_t i = 0; i < ARRAY_SIZE(signs); i++)
-		if (strstr(path, signs[i]))
-			return true;
-	return path[0] == '<' && strcmp(path, "<string>") != 0;
+	return path_matches(path, folders, 0) || (path[0] == '<' && strcmp(path, "<string>") != 0);
 }
 
 /* Threads are separated by empty lines, and the main thread is the last. */

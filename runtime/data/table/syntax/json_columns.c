@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "runtime/data/schema/schema_table.h"
 #include "runtime/data/table/syntax/table_layout.h"
@@ -34,19 +35,12 @@ struct survey {
 	struct buf *notes;
 };
 
-static bool is_within(const char *name, const char *outer)
-{
-	size_t length = strlen(outer);
-
-	return strncmp(name, outer, length) == 0 && (!name[length] || name[length] == '.');
-}
-
 bool json_columns_selects(const struct table_layout *layout, const char *name)
 {
 	const struct opt_texts *fields = &layout->params->fields;
 
 	for (size_t i = 0; i < fields->count; i++)
-		if (is_within(name, fields->values[i]))
+		if (dotted_starts_with(name, fields->values[i]))
 			return true;
 	return fields->count == 0;
 }
@@ -57,7 +51,7 @@ bool json_columns_needs(const struct table_layout *layout, const char *name)
 
 	for (size_t i = 0; i < model->feature_count; i++)
 		if (column_has_name(model->features[i]) &&
-		    is_within(model->features[i]->name, name))
+		    dotted_starts_with(model->features[i]->name, name))
 			return true;
 	return false;
 }
@@ -194,7 +188,7 @@ static bool choose_within(struct survey *s, const char *outer)
 	bool found = false;
 
 	for (uint32_t id = s->fields[0].next; id; id = s->fields[id].next)
-		if (is_within(s->names.words[id].text, outer)) {
+		if (dotted_starts_with(s->names.words[id].text, outer)) {
 			choose_field(s, id);
 			found = true;
 		}
@@ -280,7 +274,7 @@ static void choose_for_model(struct survey *s)
 static bool has_within(const struct vocabulary *names, const char *outer)
 {
 	for (size_t i = 0; i < names->count; i++)
-		if (is_within(names->words[i].text, outer))
+		if (dotted_starts_with(names->words[i].text, outer))
 			return true;
 	return false;
 }

@@ -60,12 +60,25 @@ static void a_path_is_resolved_by_its_text(void **state)
 	assert_null(path_below("/a", "/ab"));
 }
 
+static void dotted_names_match_only_whole_parts(void **state)
+{
+	(void)state;
+	assert_true(dotted_starts_with("data.train", "data"));
+	assert_true(dotted_starts_with("data", "data"));
+	assert_false(dotted_starts_with("dataset", "data"));
+	assert_true(dotted_ends_with("attn.q_proj", "q_proj"));
+	assert_true(dotted_ends_with("q_proj", "q_proj"));
+	assert_false(dotted_ends_with("attn.q_proj", "proj"));
+	assert_false(dotted_ends_with("proj", "q_proj"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_path_splits_at_its_last_slash),
 		cmocka_unit_test(an_extension_ignores_case_and_needs_a_stem),
 		cmocka_unit_test(a_path_is_resolved_by_its_text),
+		cmocka_unit_test(dotted_names_match_only_whole_parts),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
