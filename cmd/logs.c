@@ -136,16 +136,11 @@ static void print_new(struct sources *sources, bool all)
 {
 	for (size_t i = 0; i < sources->count; i++) {
 		struct source *source = &sources->entries[i];
-		ssize_t got = -1;
 
 		if (source->fd < 0)
 			source->fd = open(source->path, O_RDONLY | O_CLOEXEC);
-		while (source->fd >= 0 &&
-		       (got = read(source->fd, buf_reserve(&source->line, READ_BYTES),
-				   READ_BYTES)) > 0) {
-			source->line.length += (size_t)got;
+		while (source->fd >= 0 && file_read_more(&source->line, source->fd, READ_BYTES) > 0)
 			print_lines(source, false, sources->terminal);
-		}
 		print_lines(source, all, sources->terminal);
 	}
 	fflush(stdout);

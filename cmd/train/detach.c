@@ -53,14 +53,8 @@ static void forward_signals(void)
 /* Reads the run directory, which the child sends when training begins; empty if it ended before. */
 static void await_run_dir(int fd, struct buf *word)
 {
-	ssize_t got;
-
-	do {
-		got = read(fd, buf_reserve(word, READ_BYTES), READ_BYTES);
-		if (got > 0)
-			word->length += (size_t)got;
-	} while (got > 0 || (got < 0 && errno == EINTR));
-	buf_add(word, "", 0);
+	while (file_read_more(word, fd, READ_BYTES) > 0)
+		;
 }
 
 static int exit_status_of(pid_t pid)

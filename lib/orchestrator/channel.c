@@ -225,16 +225,14 @@ void channel_push(struct channel *channel)
 
 static void read_frames(struct channel *channel)
 {
-	struct buf *in = &channel->reader.in;
-	ssize_t got = read(channel->process.out, buf_reserve(in, READ_BYTES), READ_BYTES);
+	ssize_t got = file_read_more(&channel->reader.in, channel->process.out, READ_BYTES);
 
 	if (got > 0) {
-		in->length += (size_t)got;
 		channel->outage = OUTAGE_NONE;
 		channel->cut = false;
 		channel->last_received = clock_now();
 		channel->starved_s = 0;
-	} else if (got == 0 || (errno != EAGAIN && errno != EINTR)) {
+	} else if (got == 0 || errno != EAGAIN) {
 		file_close(&channel->process.out);
 		channel->ended = true;
 	}

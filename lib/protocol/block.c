@@ -14,6 +14,7 @@
 #include "lib/base/wire.h"
 #include "lib/stream/gzip.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
 
 enum { HEADER_BYTES = 24, MESSAGE_BYTES = 64 << 20, SAMPLE_BYTES = 4096 };
 
@@ -75,11 +76,9 @@ void block_put_message(struct buf *out, struct json *message)
 
 int block_fill(struct block_reader *reader, int fd)
 {
-	ssize_t got = read(fd, buf_reserve(&reader->in, BLOCK_BYTES), BLOCK_BYTES);
+	ssize_t got = file_read_more(&reader->in, fd, BLOCK_BYTES);
 
-	if (got > 0)
-		reader->in.length += (size_t)got;
-	return got > 0 || (got < 0 && (errno == EAGAIN || errno == EINTR)) ? 0 : -1;
+	return got > 0 || (got < 0 && errno == EAGAIN) ? 0 : -1;
 }
 
 static void skip_banner(struct block_reader *reader)

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -42,25 +41,17 @@ static int refill(struct exchange *exchange, struct error *err)
 {
 	const struct ssh_upload *upload = exchange->upload;
 	struct buf *input = &exchange->child.input;
-	ssize_t got;
 
 	if (!upload || input->length || exchange->child.ends_input ||
 	    exchange->child.process.in < 0)
 		return 0;
 	if (exchange->taken && upload->progress)
 		upload->progress(upload->arg, exchange->taken, exchange->size);
-	if (upload->content) {
+	if (upload->content)
 		buf_add(input, buf_text(upload->content) + exchange->taken,
 			numbers_min(exchange->size - exchange->taken, PIECE_BYTES));
-	} else {
-		do
-			got = read(exchange->file, buf_reserve(input, PIECE_BYTES), PIECE_BYTES);
-		while (got < 0 && errno == EINTR);
-		if (got < 0)
-			return error_set(err, "cannot read '%s': %s", upload->local_path,
-					 strerror(errno));
-		input->length = (size_t)got;
-	}
+	else if (file_read_more(input, exchange->file, PIECE_BYTES) < 0)
+		return error_set(err, "cannot read '%s': %s", upload->local_path, strerror(errno));
 	exchange->taken += input->length;
 	exchange->child.ends_input = input->length == 0;
 	exchange->deadline = clock_now() + STALL_S;

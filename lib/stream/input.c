@@ -70,21 +70,6 @@ static bool wait_readable(const struct input *input, double until)
 	return left > 0 && poll(&there, 1, (int)(left * 1000) + 1) > 0;
 }
 
-static ssize_t read_some(const struct input *input, struct buf *to, size_t most)
-{
-	char *end = buf_reserve(to, most);
-	ssize_t got;
-
-	do
-		got = read(input->fd, end, most);
-	while (got < 0 && errno == EINTR);
-	if (got > 0) {
-		to->length += (size_t)got;
-		to->data[to->length] = '\0';
-	}
-	return got;
-}
-
 static int read_pipe(struct input *input, struct buf *to, size_t most, struct error *err)
 {
 	size_t start = to->length;
@@ -93,7 +78,7 @@ static int read_pipe(struct input *input, struct buf *to, size_t most, struct er
 	ssize_t got;
 
 	do {
-		got = read_some(input, to, most - (to->length - start));
+		got = file_read_more(to, input->fd, most - (to->length - start));
 		until = until > 0 ? until : clock_now() + WAIT_S;
 	} while (got > 0 && to->length - start < most && wait_readable(input, until));
 	if (got < 0)

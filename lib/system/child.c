@@ -33,13 +33,10 @@ static void keep_tail(struct buf *stream, size_t most)
 /* Closes *fd at its end or on error. */
 static void read_stream(int *fd, struct buf *into, size_t most)
 {
-	ssize_t got = read(*fd, buf_reserve(into, most), most);
+	ssize_t got = file_read_more(into, *fd, most);
 
-	if (got > 0)
-		into->length += (size_t)got;
-	else if (got == 0 || (errno != EAGAIN && errno != EINTR))
+	if (got == 0 || (got < 0 && errno != EAGAIN))
 		file_close(fd);
-	buf_add(into, "", 0);
 }
 
 /* Avoids SIGPIPE, which not all commands ignore. Remote processes have sockets, and local processes

@@ -37,26 +37,32 @@ unsigned file_user_mode(unsigned mode)
 	return mode & 0777 & ~(user_umask < 0 ? 077U : (unsigned)user_umask);
 }
 
+long file_read_more(struct buf *out, int fd, size_t most)
+{
+	char *end = buf_reserve(out, most);
+	ssize_t got;
+
+	do
+		got = read(fd, end, most);
+	while (got < 0 && errno == EINTR);
+	if (got > 0)
+		out->length += (size_t)got;
+	out->data[out->length] = '\0';
+	return got;
+}
+
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err)
 {
 	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
-	size_t total = 0;
+	size_t start = out->length;
 	ssize_t got;
 
 	if (fd < 0)
 		return error_set(err, "cannot open '%s': %s", path, strerror(errno));
-	while ((got = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES)) != 0) {
-		if (got < 0 && errno == EINTR)
-			continue;
-		if (got < 0)
-			return error_set(err, "cannot read '%s': %s", path, strerror(errno));
-		out->length += (size_t)got;
-		total += (size_t)got;
-		if (total > limit)
+	while ((got = file_read_more(out, fd, READ_BYTES)) > 0)
+		if (out->length - start > limit)
 			return error_file(err, path, "is larger than %zu bytes", limit);
-	}
-	buf_add(out, "", 0);
-	return 0;
+	return got < 0 ? error_set(err, "cannot read '%s': %s", path, strerror(errno)) : 0;
 }
 
 int file_write_all(int fd, const void *bytes, size_t length)

@@ -20,6 +20,8 @@ int file_user_umask(void); /* -1: this process has not replaced it */
 unsigned file_user_mode(unsigned mode);
 
 int file_read(struct buf *out, const char *path, size_t limit, struct error *err); /* appends */
+/* Appends at most `most` bytes with one read(2), and returns its result. Retries after a signal. */
+long file_read_more(struct buf *out, int fd, size_t most);
 /* NULL if the file cannot be read, exceeds `limit` or is not JSON. Caller frees. */
 struct json *file_read_json(const char *path, size_t limit);
 /* Replaces a file atomically: temporary name, fsync, rename, fsync of the directory. The file is

@@ -29,15 +29,12 @@ static const char path[] = "/proc/self/exe";
 static int read_until(int fd, struct buf *out, size_t start, size_t end, struct error *err)
 {
 	while (out->length - start < end) {
-		size_t left = end - (out->length - start);
-		ssize_t got = read(fd, buf_reserve(out, left), left);
+		ssize_t got = file_read_more(out, fd, end - (out->length - start));
 
 		if (got == 0)
 			break;
-		if (got < 0 && errno != EINTR)
+		if (got < 0)
 			return error_set(err, "cannot read '%s': %s", path, strerror(errno));
-		if (got > 0)
-			out->length += (size_t)got;
 	}
 	return 0;
 }

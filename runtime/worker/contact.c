@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
 #include "runtime/checkpoint/outbox.h"
@@ -62,12 +63,10 @@ void contact_read(struct contact *contact, struct buf *input, double deadline)
 		contact->heard = clock_now();
 		contact->replaced = true;
 	} else if (polls[0].revents) {
-		got = read(contact->in, buf_reserve(input, READ_BYTES), READ_BYTES);
-		contact->closed = got == 0 || (got < 0 && errno != EINTR && errno != EAGAIN);
-		if (got > 0) {
-			input->length += (size_t)got;
+		got = file_read_more(input, contact->in, READ_BYTES);
+		contact->closed = got == 0 || (got < 0 && errno != EAGAIN);
+		if (got > 0)
 			contact->heard = clock_now();
-		}
 	}
 }
 
