@@ -30,6 +30,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/config/words.h"
 #include "lib/elastic/orphans.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
@@ -114,12 +115,8 @@ static bool same_value(const struct setting *one, const struct setting *two)
 {
 	if (is_blank(one) && is_blank(two))
 		return true;
-	if (!one || !two || one->kind != two->kind || one->count != two->count)
-		return false;
-	for (size_t i = 0; i < one->count; i++)
-		if (strcmp(one->values[i], two->values[i]) != 0)
-			return false;
-	return true;
+	return one && two && one->kind == two->kind &&
+	       words_equal(one->values, one->count, two->values, two->count);
 }
 
 /* Logs the keys that differ between two complete recipes, except options that an entry brings or

@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 
@@ -53,15 +54,10 @@ static char *common_pattern(const struct opt_texts *files)
 static bool selects(const char *name, const struct opt_texts *files)
 {
 	SCOPED(opt_texts_release) struct opt_texts found = { 0 };
-	bool equal;
 
 	opt_texts_add(&found, name);
-	equal = !folder_is_current(name) &&
-		file_pattern_expand(&found, &rules, IGNORE_ERROR) == 0 &&
-		found.count == files->count;
-	for (size_t i = 0; equal && i < found.count; i++)
-		equal = strcmp(found.values[i], files->values[i]) == 0;
-	return equal;
+	return !folder_is_current(name) && file_pattern_expand(&found, &rules, IGNORE_ERROR) == 0 &&
+	       words_equal(found.values, found.count, files->values, files->count);
 }
 
 /* Returns one name that stands for the files, or NULL. Caller frees. */

@@ -1,6 +1,4 @@
 /* Token files: those of llm.c, which have a header, and those of nanoGPT, which have none. */
-#include <stdlib.h>
-
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -24,11 +22,10 @@ static bool has_header(const struct head *head)
 
 bool draft_is_tokens(const struct head *head)
 {
-	char *found = draft_find_sibling(head->path, validation, ARRAY_SIZE(validation));
-	bool raw = found && head->length % 2 == 0;
+	SCOPED_FREE char *found =
+		draft_find_sibling(head->path, validation, ARRAY_SIZE(validation));
 
-	free(found);
-	return raw || has_header(head);
+	return (found && head->length % 2 == 0) || has_header(head);
 }
 
 static uint32_t largest_token(const struct head *head, size_t width)

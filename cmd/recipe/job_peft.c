@@ -13,6 +13,7 @@
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/pretrained.h"
 #include "lib/config/recipe.h"
+#include "lib/config/words.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
 
@@ -130,11 +131,7 @@ static int read_targets(struct buf *list, const struct safetensors *file, size_t
 
 static bool is_same_list(const struct setting *a, const struct setting *b)
 {
-	bool same = a->count == b->count;
-
-	for (size_t i = 0; same && i < a->count; i++)
-		same = strcmp(a->values[i], b->values[i]) == 0;
-	return same;
+	return words_equal(a->values, a->count, b->values, b->count);
 }
 
 /* A recipe may repeat a setting, but not contradict it. `unset` is the key's default. */

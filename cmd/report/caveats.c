@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
+#include "lib/config/words.h"
 #include "lib/rundir/inputs.h"
 #include "lib/rundir/run_file.h"
 
@@ -121,12 +122,7 @@ static bool recipes_differ(const struct subject *a, const struct subject *b, con
 	const struct setting *one = settings_find(&a->recipe, key);
 	const struct setting *two = settings_find(&b->recipe, key);
 
-	if (!one || !two)
-		return false;
-	for (size_t i = 0; i < one->count && i < two->count; i++)
-		if (strcmp(one->values[i], two->values[i]) != 0)
-			return true;
-	return one->count != two->count;
+	return one && two && !words_equal(one->values, one->count, two->values, two->count);
 }
 
 /* Returns the reason why two runs had different test data, or NULL. Without a record of the files,

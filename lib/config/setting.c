@@ -282,10 +282,8 @@ void setting_replace(struct setting *setting, const char *text)
 	size_t length = strlen(text);
 	bool list = length >= 2 && text[0] == '[' && text[length - 1] == ']';
 
-	while (setting->count)
-		free(setting->values[--setting->count]);
-	free(setting->values);
-	setting->values = NULL;
+	texts_free(TAKE(setting->values), setting->count);
+	setting->count = 0;
 	setting->kind = list ? SETTING_LIST : SETTING_SCALAR;
 	if (list)
 		add_items(setting, text + 1, length - 2);

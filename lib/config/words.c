@@ -1,5 +1,7 @@
-/* Builds command lines and environments. */
+/* Lists of strings, such as command lines. */
 #include "lib/config/words.h"
+
+#include <string.h>
 
 #include "lib/base/memory.h"
 
@@ -25,4 +27,12 @@ void words_add_flag(struct opt_texts *words, const char *flag, const char *value
 		return;
 	words_take(words, xstrdup(flag));
 	words_take(words, xstrdup(value));
+}
+
+bool words_equal(char *const *a, size_t a_count, char *const *b, size_t b_count)
+{
+	for (size_t i = 0; i < a_count && i < b_count; i++)
+		if (strcmp(a[i], b[i]) != 0)
+			return false;
+	return a_count == b_count;
 }

@@ -1,4 +1,4 @@
-/* Builds command lines and environments. Each addition leaves a NULL after the last value. */
+/* Lists of strings, such as command lines. Each addition leaves a NULL after the last value. */
 #ifndef DSTRAIN_LIB_CONFIG_WORDS_H
 #define DSTRAIN_LIB_CONFIG_WORDS_H
 
@@ -9,5 +9,7 @@ void words_add(struct opt_texts *words, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 /* Adds a flag with a value, unless that is NULL. */
 void words_add_flag(struct opt_texts *words, const char *flag, const char *value);
+
+bool words_equal(char *const *a, size_t a_count, char *const *b, size_t b_count);
 
 #endif

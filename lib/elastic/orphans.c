@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
+#include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -42,14 +42,12 @@ static void orphans_record(const struct rundir *rundir, const char *ranks, doubl
 			   const char *run)
 {
 	SCOPED_JSON struct json *json = json_object_new();
-	SCOPED_BUF struct buf text = { 0 };
 	struct error err;
 
 	json_add_text(json, "run", run);
 	json_add_text(json, "ranks", ranks);
 	json_add_real(json, "orphans_s", orphans_s);
-	json_print(json, 2, &text);
-	if (rundir_write(rundir, RUNDIR_ORPHANS, text.data, text.length, &err) < 0)
+	if (run_file_write_json(rundir->path, RUNDIR_ORPHANS, json, &err) < 0)
 		log_warn("%s", err.text);
 }
 

@@ -12,6 +12,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
+#include "lib/config/recipe.h"
 #include "lib/config/variable.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/hosts_entry.h"
@@ -116,13 +117,10 @@ static const char *const other_keys[] = { "identity",	 "certificate",
 
 bool hosts_options_has(const char *key)
 {
-	for (const struct opt *row = host_table; row->key; row++)
-		if (strcmp(key, row->key) == 0)
-			return true;
 	for (size_t i = 0; i < ARRAY_SIZE(other_keys); i++)
 		if (strcmp(key, other_keys[i]) == 0)
 			return true;
-	return false;
+	return recipe_option(host_table, key) != NULL;
 }
 
 /* The values of a text or list setting, "~" expanded, "none" left out. */

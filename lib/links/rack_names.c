@@ -14,13 +14,11 @@ static const char *rack_suffix(const struct links *links, const struct link_segm
 {
 	const char *dot = strrchr(segment->name, '.');
 	SCOPED_FREE char *owner = NULL;
-	bool is_host;
 
 	if (!dot || (strcmp(dot, ".up") != 0 && strcmp(dot, ".down") != 0))
 		return NULL;
 	owner = xstrndup(segment->name, (size_t)(dot - segment->name));
-	is_host = links_find(links, owner) < links->hosts;
-	return is_host ? NULL : dot;
+	return links_find(links, owner) < links->hosts ? NULL : dot;
 }
 
 /* `place` [links->hosts] has the index of each host in `named`. */

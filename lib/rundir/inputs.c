@@ -220,9 +220,8 @@ static int parse_history(struct input_history *history, const struct json *json,
 			 struct error *err)
 {
 	const struct json *versions = json_get(json, "history");
-	const char *kind = json_get_text(json, "format");
 
-	if (!kind || strcmp(kind, format) != 0 || json_get_count(json, "version", 0) != VERSION)
+	if (!json_has_text(json, "format", format) || json_get_count(json, "version", 0) != VERSION)
 		return error_set(err, "expected format '%s', version %d", format, VERSION);
 	for (size_t i = 0; i < json_size(versions); i++) {
 		const struct json *version = json_at(versions, i);

@@ -69,12 +69,6 @@ static char *entry_path(const char *registry, const char *dir)
 	return xasprintf("%s/%.*s.json", registry, NAME_BYTES, digest);
 }
 
-/* Reads a JSON object of any length, as older results have every evaluation. */
-static struct json *read_object(const char *path)
-{
-	return file_read_json(path, SIZE_MAX);
-}
-
 int runs_enter(const char *dir, const struct json *result, struct error *err)
 {
 	static const char *const kept[] = { "state", "error" };
@@ -104,7 +98,7 @@ static struct json *entry_of(const char *dir)
 {
 	SCOPED_FREE char *registry = registry_dir(IGNORE_ERROR);
 	SCOPED_FREE char *path = registry ? entry_path(registry, dir) : NULL;
-	struct json *json = path ? read_object(path) : NULL;
+	struct json *json = path ? file_read_json(path, SIZE_MAX) : NULL;
 
 	return json ? json : json_object_new();
 }
@@ -182,7 +176,8 @@ void run_refresh(struct run *run)
 
 	json_free(run->facts);
 	run->live = rundir_holder(run->dir, &holder);
-	run->facts = run->live ? ask_status(run->dir, &holder) : read_object(result);
+	/* Older results have every evaluation, so their length has no limit. */
+	run->facts = run->live ? ask_status(run->dir, &holder) : file_read_json(result, SIZE_MAX);
 	if (!run->facts) {
 		run->facts = entry_of(run->dir);
 		if (rundir_is_unattended(run->dir)) {
@@ -300,7 +295,7 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 
 		if (digits != NAME_BYTES || strcmp(file->d_name + digits, ".json") != 0)
 			continue;
-		entry = read_object(path);
+		entry = file_read_json(path, SIZE_MAX);
 		if (!entry || !list_entry(entry, host, out, count))
 			unlink(path);
 	}

@@ -55,7 +55,7 @@ static bool segment_at(ElfW(Phdr) * out, size_t i, const char *bytes, size_t len
 
 	memcpy(&header, bytes, sizeof(header));
 	at = header.e_phoff + i * sizeof(*out);
-	if (at + sizeof(*out) > length)
+	if (at > length || length - at < sizeof(*out))
 		return false;
 	memcpy(out, bytes + at, sizeof(*out));
 	return true;
@@ -275,21 +275,14 @@ void program_build_id_of(char hex[DIGEST_HEX], const char *file)
 	int fd = open(file, O_RDONLY | O_CLOEXEC);
 	ssize_t got = fd < 0 ? -1 : pread(fd, start, sizeof(start), 0);
 	size_t length = got > 0 ? (size_t)got : 0;
-	ElfW(Ehdr) header = { 0 };
 	ElfW(Phdr) part;
 
 	hex[0] = '\0';
 	file_close(&fd);
-	if (length >= sizeof(header))
-		memcpy(&header, start, sizeof(header));
-	for (size_t i = 0; i < header.e_phnum; i++) {
-		size_t at = header.e_phoff + i * sizeof(part);
-
-		if (at > length || length - at < sizeof(part))
-			return;
-		memcpy(&part, start + at, sizeof(part));
+	if (length < sizeof(ElfW(Ehdr)))
+		return;
+	for (size_t i = 0; i < segments_count(start) && segment_at(&part, i, start, length); i++)
 		if (part.p_type == PT_NOTE && part.p_offset <= length &&
 		    part.p_filesz <= length - part.p_offset)
 			read_notes((unsigned char *)start + part.p_offset, part.p_filesz, hex);
-	}
 }

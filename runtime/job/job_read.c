@@ -63,9 +63,7 @@ void job_expand(struct settings *given)
 /* Version of the defaults. Versions other than 1 and 2 are reported by the option's own check. */
 static unsigned defaults_version(const struct settings *given)
 {
-	const struct setting *version = settings_find(given, "version");
-
-	return version && version->count == 1 && strcmp(version->values[0], "1") == 0 ? 1 : 0;
+	return recipe_is(given, "version", "1") ? 1 : 0;
 }
 
 /* True if a recipe of `owner` reads other sections with this prefix. */

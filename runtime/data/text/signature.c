@@ -1,4 +1,5 @@
 /* The table of file signatures that all readers share. */
+#define _GNU_SOURCE /* memmem */
 #include "runtime/data/text/signature.h"
 
 #include <ctype.h>
@@ -191,14 +192,6 @@ static const struct row rows[] = {
 	  TEXT(FILE_TEXT, "a log file", "extract its fields to CSV or JSON Lines") },
 };
 
-static bool contains(const char *bytes, size_t length, const char *text)
-{
-	for (size_t i = 0, size = strlen(text); i + size <= length; i++)
-		if (memcmp(bytes + i, text, size) == 0)
-			return true;
-	return false;
-}
-
 /* `bytes` end with a NUL. */
 static bool row_matches(const struct row *row, const char *bytes, size_t length)
 {
@@ -207,7 +200,7 @@ static bool row_matches(const struct row *row, const char *bytes, size_t length)
 	return (!row->magic || (length >= row->offset + row->length &&
 				memcmp(bytes + row->offset, row->magic, row->length) == 0)) &&
 	       (!row->begins || strncasecmp(text, row->begins, strlen(row->begins)) == 0) &&
-	       (!row->contains || contains(bytes, length, row->contains)) &&
+	       (!row->contains || memmem(bytes, length, row->contains, strlen(row->contains))) &&
 	       (!row->matches || row->matches(text));
 }
 

@@ -9,6 +9,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/config/words.h"
 #include "runtime/data/text/numeral.h"
 
 enum { FEW_ROWS = 4, LONG_SERIES = 8, MANY_ROWS = 20 };
@@ -145,10 +146,7 @@ static bool counts_columns(const struct record *record)
 
 bool header_same(const struct record *a, const struct record *b)
 {
-	for (size_t c = 0; c < a->count && c < b->count; c++)
-		if (strcmp(a->fields[c], b->fields[c]) != 0)
-			return false;
-	return a->count == b->count;
+	return words_equal(a->fields, a->count, b->fields, b->count);
 }
 
 /* True if field `c` of record `at` occurs again below it; `copies`: not counting copies of the
