@@ -25,9 +25,8 @@ struct nodes {
 /* Takes ownership of `name`. */
 static struct node *add_node(struct nodes *nodes, char *name, const bool *members)
 {
-	nodes->all = xgrow(nodes->all, nodes->count, sizeof(*nodes->all));
-	nodes->all[nodes->count] = (struct node){ name, members, { NAN, NAN } };
-	return &nodes->all[nodes->count++];
+	ARRAY_APPEND(nodes->all, nodes->count, (struct node){ name, members, { NAN, NAN } });
+	return &nodes->all[nodes->count - 1];
 }
 
 static size_t count_members(const bool *members, size_t hosts)

@@ -67,8 +67,8 @@ static void member_release(struct elastic_member *member)
 /* Takes ownership of the hosts, because sessions borrow their strings. */
 static void keep_list(struct members *members, struct hosts *hosts, bool only_names)
 {
-	members->lists = xrealloc(members->lists, members->list_count + 1, sizeof(*members->lists));
-	members->lists[members->list_count++] = (struct members_list){ *hosts, only_names };
+	ARRAY_APPEND(members->lists, members->list_count,
+		     (struct members_list){ *hosts, only_names });
 	*hosts = (struct hosts){ 0 };
 }
 

@@ -58,12 +58,10 @@ static void split_files(struct ssh_line *line, char *text)
 		if (at == start || at[-1] != ' ' || !strchr("/~$%", *at))
 			continue;
 		at[-1] = '\0';
-		line->words = xrealloc(line->words, line->count + 1, sizeof(*line->words));
-		line->words[line->count++] = start;
+		ARRAY_APPEND(line->words, line->count, start);
 		start = at;
 	}
-	line->words = xrealloc(line->words, line->count + 1, sizeof(*line->words));
-	line->words[line->count++] = start;
+	ARRAY_APPEND(line->words, line->count, start);
 }
 
 /* "KEYWORD VALUE", where blanks are part of the value. */
@@ -76,15 +74,12 @@ static void parse_output(struct settings *settings, char *text, struct location 
 		return;
 	*blank = '\0';
 	line.rest = blank + 1;
-	line.words = xcalloc(1, sizeof(*line.words));
-	line.words[line.count++] = text;
+	ARRAY_APPEND(line.words, line.count, text);
 	if (strcasecmp(text, "UserKnownHostsFile") == 0 ||
-	    strcasecmp(text, "GlobalKnownHostsFile") == 0) {
+	    strcasecmp(text, "GlobalKnownHostsFile") == 0)
 		split_files(&line, blank + 1);
-	} else {
-		line.words = xrealloc(line.words, 2, sizeof(*line.words));
-		line.words[line.count++] = blank + 1;
-	}
+	else
+		ARRAY_APPEND(line.words, line.count, blank + 1);
 	ssh_config_take(settings, &line);
 	free(line.words);
 }

@@ -85,12 +85,9 @@ static int split(struct ssh_lines *lines, struct ssh_line *line, char *text, str
 
 static struct ssh_line *add_line(struct ssh_lines *lines, int depth, struct location place)
 {
-	struct ssh_line *line;
-
-	lines->entries = xgrow(lines->entries, lines->count, sizeof(*lines->entries));
-	line = &lines->entries[lines->count++];
-	*line = (struct ssh_line){ .depth = depth, .place = place };
-	return line;
+	ARRAY_APPEND(lines->entries, lines->count,
+		     (struct ssh_line){ .depth = depth, .place = place });
+	return &lines->entries[lines->count - 1];
 }
 
 static char *expand_home(const struct ssh_lines *lines, const char *path)

@@ -525,10 +525,8 @@ int control_get_out(struct view_kept **out, uint32_t *count, const struct contro
 
 	*count = 0;
 	*out = NULL;
-	while (*count < wanted && !wire.failed) {
-		*out = xgrow(*out, *count, sizeof(**out));
-		(*out)[(*count)++] = view_get_kept(&wire);
-	}
+	while (*count < wanted && !wire.failed)
+		ARRAY_APPEND(*out, *count, view_get_kept(&wire));
 	if (!wire.failed && !wire.left)
 		return 0;
 	free(*out);

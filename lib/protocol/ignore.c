@@ -44,8 +44,7 @@ static void add_rule(struct ignore *ignore, const char *below, const char *line,
 		return;
 	rule.below = xstrdup(below);
 	rule.pattern = xstrndup(line, length);
-	ignore->rules = xrealloc(ignore->rules, ignore->count + 1, sizeof(*ignore->rules));
-	ignore->rules[ignore->count++] = rule;
+	ARRAY_APPEND(ignore->rules, ignore->count, rule);
 }
 
 void ignore_read(struct ignore *ignore, const char *below, const char *file)

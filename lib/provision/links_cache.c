@@ -111,10 +111,9 @@ static struct cached *list_entries(const char *dir, size_t *count)
 		if (strspn(file->d_name, "0123456789abcdef") != DIGITS || file->d_name[DIGITS] ||
 		    file_stamp_read(&stamp, path, IGNORE_ERROR) < 0)
 			continue;
-		entries = xgrow(entries, *count, sizeof(*entries));
-		entries[(*count)++] =
-			(struct cached){ TAKE(path),
-					 fabs(clock_wall() - (double)stamp.mtime_ns / 1e9) };
+		ARRAY_APPEND(entries, *count,
+			     (struct cached){ TAKE(path),
+					      fabs(clock_wall() - (double)stamp.mtime_ns / 1e9) });
 	}
 	if (*count > 0)
 		qsort(entries, *count, sizeof(*entries), by_age);

@@ -25,8 +25,7 @@ static void add_id(struct job_ids *ids, unsigned id, bool named)
 			ids->entries[i].named |= named;
 			return;
 		}
-	ids->entries = xrealloc(ids->entries, ids->count + 1, sizeof(*ids->entries));
-	ids->entries[ids->count++] = (struct job_id){ id, named };
+	ARRAY_APPEND(ids->entries, ids->count, (struct job_id){ id, named });
 }
 
 static int add_item(struct job_ids *ids, const struct job_queue *queue, const char *item,

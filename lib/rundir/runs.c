@@ -269,8 +269,7 @@ static bool list_entry(const struct json *entry, const char *host, struct run **
 		return true;
 	if (!dir || !look_at(&run, dir))
 		return elsewhere;
-	*runs = xrealloc(*runs, *count + 1, sizeof(**runs));
-	(*runs)[(*count)++] = run;
+	ARRAY_APPEND(*runs, *count, run);
 	return true;
 }
 

@@ -146,8 +146,7 @@ static void read_known_line(struct ssh *ssh, char *text, const char *name, struc
 	place.type = xstrdup(type);
 	place.key = xstrdup(key);
 	place.file = xstrdup(place.file);
-	out->entries = xrealloc(out->entries, out->count + 1, sizeof(*out->entries));
-	out->entries[out->count++] = place;
+	ARRAY_APPEND(out->entries, out->count, place);
 }
 
 static void read_known_file(struct ssh *ssh, const char *path, const char *name,

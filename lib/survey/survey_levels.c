@@ -125,10 +125,10 @@ static struct edge *full_edges(const struct between *between, size_t *count)
 		for (int b = a + 1; b < between->count; b++) {
 			if (!full(between, a, b) || !full(between, b, a))
 				continue;
-			edges = xgrow(edges, *count, sizeof(*edges));
-			edges[(*count)++] =
+			ARRAY_APPEND(
+				edges, *count,
 				(struct edge){ a, b,
-					       fmin(rate(between, a, b), rate(between, b, a)) };
+					       fmin(rate(between, a, b), rate(between, b, a)) });
 		}
 	if (edges)
 		qsort(edges, *count, sizeof(*edges), faster);

@@ -92,9 +92,8 @@ static struct candidate *list_pairs(const struct survey *survey, size_t *count)
 
 		if (!survey_unsettled(survey, from, to))
 			continue;
-		list = xgrow(list, *count, sizeof(*list));
-		list[(*count)++] =
-			(struct candidate){ { from, to }, isnan(spread) ? INFINITY : spread };
+		ARRAY_APPEND(list, *count,
+			     (struct candidate){ { from, to }, isnan(spread) ? INFINITY : spread });
 	}
 	return list;
 }

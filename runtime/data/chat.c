@@ -233,8 +233,7 @@ static void keep_sample(struct dataset *out, const uint8_t *start, const char *p
 	occur(&statistics->kept, path, &record);
 	note_ends(out, &record, statistics);
 	statistics->targets += targets;
-	out->pieces = xgrow(out->pieces, out->piece_count, sizeof(*out->pieces));
-	out->pieces[out->piece_count++] = (struct piece){ start, out->count++ };
+	ARRAY_APPEND(out->pieces, out->piece_count, (struct piece){ start, out->count++ });
 }
 
 static size_t count_conversations(const struct dataset *dataset)

@@ -38,8 +38,7 @@ static void add_file(struct gpu_libraries *found, const char *file)
 	for (size_t i = 0; i < found->count; i++)
 		if (strcmp(found->files[i], file) == 0)
 			return;
-	found->files = xgrow(found->files, found->count, sizeof(*found->files));
-	found->files[found->count++] = xstrdup(file);
+	ARRAY_APPEND(found->files, found->count, xstrdup(file));
 }
 
 static void add_if_safe(struct gpu_libraries *found, const char *directory, const char *soname)

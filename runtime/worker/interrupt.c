@@ -117,9 +117,7 @@ static void add_scripts(struct interrupt *interrupt, int pid, int script)
 		interrupt->count = before;
 		wraps = false;
 	}
-	interrupt->processes =
-		xrealloc(interrupt->processes, interrupt->count + 1, sizeof(*interrupt->processes));
-	interrupt->processes[interrupt->count++] = (struct interrupted){ pid, wraps };
+	ARRAY_APPEND(interrupt->processes, interrupt->count, (struct interrupted){ pid, wraps });
 }
 
 void interrupt_begin(struct interrupt *interrupt, int program, int script)

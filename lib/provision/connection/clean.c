@@ -198,8 +198,7 @@ static void add_item(struct clean_result *result, const char *word, uint64_t kib
 	if (item.kind == CLEAN_KINDS)
 		return;
 	item.what = xstrdup(what);
-	result->items = xrealloc(result->items, result->count + 1, sizeof(*result->items));
-	result->items[result->count++] = item;
+	ARRAY_APPEND(result->items, result->count, item);
 	if (item.kind != CLEAN_KEPT && item.kind != CLEAN_IN_USE && item.kind != CLEAN_NEEDED)
 		result->bytes += item.bytes;
 	result->busy |=

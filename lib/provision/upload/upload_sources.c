@@ -93,8 +93,7 @@ void upload_sources_add(struct upload_sources *sources, const struct host *host)
 {
 	pthread_mutex_lock(&sources->lock);
 	remove_host(sources, host);
-	sources->hosts = xrealloc(sources->hosts, sources->count + 1, sizeof(*sources->hosts));
-	sources->hosts[sources->count++] = *host;
+	ARRAY_APPEND(sources->hosts, sources->count, *host);
 	pthread_mutex_unlock(&sources->lock);
 }
 
