@@ -72,7 +72,6 @@ static void *look_up(void *arg)
 static struct lookup *lookup_start(const struct host *host)
 {
 	struct lookup *lookup = xcalloc(1, sizeof(*lookup));
-	pthread_t thread;
 
 	pthread_mutex_init(&lookup->lock, NULL);
 	clock_cond_init(&lookup->changed);
@@ -80,9 +79,7 @@ static struct lookup *lookup_start(const struct host *host)
 	snprintf(lookup->port, sizeof(lookup->port), "%u", (unsigned)host->port);
 	lookup->family = host->address_family;
 	lookup->owners = 2;
-	if (pthread_create(&thread, NULL, look_up, lookup) == 0)
-		pthread_detach(thread);
-	else
+	if (thread_start_detached(look_up, lookup, IGNORE_ERROR) < 0)
 		look_up(lookup);
 	return lookup;
 }

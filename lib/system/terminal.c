@@ -246,13 +246,8 @@ static ssize_t write_unmasked(void *cookie, const char *bytes, size_t length)
 
 static struct queue *queue_start(struct queue *queue, int fd, const struct stat *about)
 {
-	pthread_t thread;
-
 	*queue = (struct queue){ fd, S_ISREG(about->st_mode), .ring = xmalloc(RING_BYTES) };
-	if (thread_start(&thread, queue_main, queue, IGNORE_ERROR) < 0)
-		return NULL;
-	pthread_detach(thread);
-	return queue;
+	return thread_start_detached(queue_main, queue, IGNORE_ERROR) < 0 ? NULL : queue;
 }
 
 void terminal_unblock(void)
