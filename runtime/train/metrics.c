@@ -104,6 +104,8 @@ void metrics_step(struct metrics *metrics, size_t step, const struct score *scor
 	metrics->ended = clock_now();
 	control_put_step(&frame, CONTROL_STEP, metrics->rank, &record);
 	outbox_send(metrics->outbox, &frame);
+	/* Very short steps outpace the orchestrator. Checkpoints alone never queue this much. */
+	outbox_wait(metrics->outbox, 2 * OUTBOX_FILE_BYTES, metrics->ended + 1);
 }
 
 /* Classes come first, so that they are there when the evaluation is complete. */
