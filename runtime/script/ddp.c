@@ -155,23 +155,41 @@ static int request_range(void *arg, const struct offload_request *request, struc
 	return ddp_receive(ddp, MESSAGE_FETCHED, &message, err);
 }
 
+/* Between steps. The script takes the weights back before the next. */
+static int ddp_fetch(struct backend *backend, struct error *err)
+{
+	struct ddp *ddp = ddp_of(backend);
+	struct link_message message = { .type = MESSAGE_FETCH };
+
+	ddp->changed = true;
+	if (ddp->holds)
+		return 0;
+	ddp->holds = true;
+	link_send(&ddp->link, &message, NULL, err);
+	return ddp_receive(ddp, MESSAGE_FETCHED, &message, err);
+}
+
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
 	struct link_message message = { .type = MESSAGE_STEP, .ddp_step = { .index = ddp->steps } };
 	struct offload_device device = { (unsigned char *)link_block(&ddp->link, SCRIPT_OTHER),
 					 ddp->link.block * sizeof(float), request_range, ddp };
+	bool differs = !sync_is_replicated(ddp->sync),
+	     whole = sync_needs(ddp->sync, step).count > 0;
 	const struct offload *offload = sync_offload(ddp->sync, backend->offloads ? &device : NULL);
 	bool keeps = !sync_uses_gradients(ddp->sync);
-	bool stays = offload && offload->device.request && !sync_expects_replace(ddp->sync, step);
+	bool stays = offload && offload->device.request;
+	bool frees = !whole && (!differs || (stays && !ddp->holds)); /* a first step reads them */
 
 	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state) |
 				 (keeps ? STEP_KEEPS_GRADIENT : 0) |
-				 (stays ? STEP_KEEPS_WEIGHTS : 0) |
-				 (sync_is_replicated(ddp->sync) ? 0 : STEP_DIFFERS);
+				 (stays ? STEP_KEEPS_WEIGHTS : 0) | (differs ? STEP_DIFFERS : 0) |
+				 (frees ? STEP_FREES_WEIGHTS : 0);
 	ddp->step = step;
-	ddp->changed = ddp->reads = sync_reads_weights(ddp->sync, step);
-	message.ddp_step.sends_weights = ddp->reads;
+	ddp->changed = differs ? sync_reads_weights(ddp->sync, step) : whole;
+	ddp->holds = ddp->changed && !stays;
+	message.ddp_step.sends_weights = ddp->changed;
 	message.ddp_step.fraction = *part =
 		keeps || job_strategy(ddp->job)->own_samples ? 1 : ddp->share;
 	backend->offload = offload;
@@ -294,6 +312,7 @@ const struct backend_ops ddp_ops = {
 	.load = ddp_load,
 	.gradients = ddp_gradients,
 	.update = ddp_update,
+	.fetch = ddp_fetch,
 	.rate = ddp_rate,
 	.free = ddp_free,
 };

@@ -57,8 +57,8 @@ struct ddp {
 	bool observes; /* this rank exchanges nothing, and only records the script's steps */
 	bool detached; /* likewise, since the loss of a rank; the script does the exchanges */
 	bool sharded;  /* by FSDP, into `slices` shards; the script keeps their average itself */
-	bool reads;    /* the strategy reads the weights after the current step */
 	bool changed;  /* the strategy may have changed the weights */
+	bool holds;    /* backend.weight has all current weights */
 	bool idled;    /* it averaged the weights while the script was waiting in a collective */
 	bool stepping; /* the script has started a step that it has not finished */
 	bool may_fall_back; /* the strategy may end before the script does */

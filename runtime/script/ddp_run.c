@@ -81,6 +81,7 @@ static int equalise_weights(struct ddp *ddp, struct loop *loop, struct error *er
 
 	if (coll_equal(loop->net, &loop->world, ddp->backend.weight, bytes, &equal, err) < 0)
 		return -1;
+	ddp->holds = true;
 	ddp->changed = !equal || ddp->backend.layout.slices; /* all slices need the same flags */
 	return equal ? 0
 		     : coll_broadcast(loop->net, &loop->world, 0, ddp->backend.weight, bytes, err);

@@ -19,7 +19,7 @@
 
 /* A script that is suspended for SUSPENDED_S counts as lost; LOOK_S is the polling interval. */
 enum { SUSPENDED_S = 4, LOOK_S = 1 };
-enum { PAGE_FLOATS = 1024 };
+enum { PAGE_FLOATS = 16 << 10 }; /* the largest pages in use */
 
 /* Time limit for the process to exit after its connection has closed. Releasing its memory can be
  * slow on a busy machine. */

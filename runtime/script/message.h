@@ -54,9 +54,9 @@ enum step_flags {
 	STEP_CHANGED = 1,	 /* the weights have changed */
 	STEP_SHARES_STATE = 2,	 /* the ranks must average their optimizer states */
 	STEP_KEEPS_GRADIENT = 4, /* for an unchanged script: the strategy does not need it */
-	STEP_KEEPS_WEIGHTS =
-		8,	  /* it sends only running statistics and samples; see MESSAGE_RANGE */
-	STEP_DIFFERS = 16 /* the ranks apply different updates */
+	STEP_KEEPS_WEIGHTS = 8,	 /* it sends statistics and samples; see MESSAGE_RANGE */
+	STEP_DIFFERS = 16,	 /* the ranks apply different updates */
+	STEP_FREES_WEIGHTS = 32, /* the rank no longer needs the values in SCRIPT_WEIGHT */
 };
 
 /* The body is the member that is named after the type. */

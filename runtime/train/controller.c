@@ -253,7 +253,7 @@ static int average_optimizer(struct loop *loop, struct error *err)
 {
 	struct backend *backend = loop->backend;
 	size_t count = model_count(backend->model);
-	SCOPED_FREE float *mean = xaligned(count * sizeof(*mean));
+	SCOPED_FREE float *mean = xmalloc(count * sizeof(*mean));
 
 	backend->shares_state = true;
 	for (size_t i = 0; i < backend_slots(backend); i++) {
@@ -268,23 +268,43 @@ static int average_optimizer(struct loop *loop, struct error *err)
 	return 0;
 }
 
-static int apply(struct controller *controller, const struct choice *choice, struct error *err)
+/* An unchanged script provides its weights only if they differ, or are about to. */
+static int average_weights(const struct controller_env *env, const struct choice *choice,
+			   struct error *err)
 {
-	struct loop *loop = controller->env.loop;
-	struct backend *backend = loop->backend;
-	bool relaxed = !sync_is_replicated(loop->sync);
+	struct backend *backend = env->loop->backend;
+	struct sync *sync = env->loop->sync;
 	struct sync_range all = { .count = model_count(backend->model),
 				  .slots = true,
 				  .writes = true };
 	const float *mean;
 
-	if (!choice->keeps) {
-		if (backend_lend(backend, &all, err) < 0 ||
-		    sync_mean(loop->sync, backend->weight, &mean, err) < 0)
+	if (!job_kind(env->job)->has_checkpoints) {
+		SCOPED(job_chosen_release) struct job next = { 0 };
+
+		if (job_chosen(&next, env->job, choice->settings, err) < 0)
 			return -1;
-		if (mean != backend->weight)
-			memcpy(backend->weight, mean, all.count * sizeof(*mean));
-		if (controller->env.rebuild(controller->env.arg, choice, err) < 0)
+		if (sync_is_replicated(sync) && job_strategy(&next)->replicated)
+			return 0;
+		if (backend_fetch(backend, err) < 0)
+			return -1;
+	}
+	if (backend_lend(backend, &all, err) < 0 ||
+	    sync_mean(sync, backend->weight, &mean, err) < 0)
+		return -1;
+	if (mean != backend->weight)
+		memcpy(backend->weight, mean, all.count * sizeof(*mean));
+	return 0;
+}
+
+static int apply(struct controller *controller, const struct choice *choice, struct error *err)
+{
+	struct loop *loop = controller->env.loop;
+	bool relaxed = !sync_is_replicated(loop->sync);
+
+	if (!choice->keeps) {
+		if (average_weights(&controller->env, choice, err) < 0 ||
+		    controller->env.rebuild(controller->env.arg, choice, err) < 0)
 			return -1;
 		if (relaxed && sync_is_replicated(loop->sync) && average_optimizer(loop, err) < 0)
 			return -1;

@@ -7,6 +7,7 @@ from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
 CHANGED, SHARES_STATE, KEEPS_GRADIENT, KEEPS_WEIGHTS, DIFFERS = 1, 2, 4, 8, 16  # enum step_flags
+FREES_WEIGHTS = 32
 
 M = TypeVar("M", bound="Message")
 TYPES: dict[int, type["Message"]] = {}  # the first class with each number

@@ -254,11 +254,6 @@ void sync_expect_replace(struct sync *sync, size_t completed)
 	sync->replace_at = completed;
 }
 
-bool sync_expects_replace(const struct sync *sync, size_t step)
-{
-	return step + 1 == sync->replace_at;
-}
-
 bool sync_is_replicated(const struct sync *sync)
 {
 	return sync->strategy->replicated;
@@ -407,7 +402,7 @@ static bool hooks_use_weights(const struct sync *sync, size_t step)
 
 bool sync_reads_weights(const struct sync *sync, size_t step)
 {
-	return sync_expects_replace(sync, step) || hooks_use_weights(sync, step);
+	return step + 1 == sync->replace_at || hooks_use_weights(sync, step);
 }
 
 struct sync_range sync_needs(const struct sync *sync, size_t step)

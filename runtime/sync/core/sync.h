@@ -19,7 +19,6 @@ int sync_replace(struct sync *sync, const struct part *strategy, const struct sy
 		 const struct sync_env *env, struct error *err);
 /* Makes sync_reads_weights true for the step that brings the number of steps to `completed`. */
 void sync_expect_replace(struct sync *sync, size_t completed);
-bool sync_expects_replace(const struct sync *sync, size_t step); /* true for that step */
 bool sync_is_replicated(const struct sync *sync);
 bool sync_pools(const struct sync *sync);	   /* see sync_strategy.pools */
 bool sync_uses_gradients(const struct sync *sync); /* the strategy has gradients() */

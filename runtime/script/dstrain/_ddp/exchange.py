@@ -21,6 +21,7 @@ from .._group.island import batches, pack
 from .._messages import (
     CHANGED,
     DIFFERS,
+    FREES_WEIGHTS,
     KEEPS_GRADIENT,
     KEEPS_WEIGHTS,
     SHARES_STATE,
@@ -33,6 +34,7 @@ from .._messages import (
     DdpReady,
     DdpStep,
     DdpUpdated,
+    Fetch,
     Fetched,
     Message,
 )
@@ -45,6 +47,7 @@ from .slices import Indexed, Slices
 from .status import Mode, Status
 from .steps import Steps
 
+LARGE = 1 << 22  # elements
 REPLIES: dict[int, type[Message]] = {**TYPES, DdpStep.number: DdpStep}
 
 
@@ -98,14 +101,16 @@ class Exchange:
             self._copy_out()
 
     def _map(self, memory: mmap.mmap, layout: DdpMemory, tensors: Tensors) -> None:
-        mode = self.mode = Mode(layout.flags)
+        self._memory = memory
+        self.mode = Mode(layout.flags)
         floats = torch.frombuffer(memory, dtype=torch.float32)
         blocks = floats[: BLOCKS * layout.block_floats].view(BLOCKS, layout.block_floats)
         own = [part.shape for _, part in self._slices.own(tensors.data())]
         self.views = {which: split(blocks[which], own) for which in (WEIGHT, GRADIENT)}
-        self._other = blocks[OTHER]
+        self._blocks = blocks
+        self._pinned: dict[int, Tensor] = {}  # a block is unpinned with its entry
         self.status = Status.of(memory, layout)
-        shapes = [] if mode & Mode.REPLICATED else tensors.shapes()
+        shapes = [] if self.mode & Mode.REPLICATED else tensors.shapes()
         self.means = ([floats.new_zeros(shape) for shape in shapes] if self.ranks
                       else split(floats[blocks.numel() + ctypes.sizeof(Status) // 4 :], shapes))
         # runtime/train/sketcher.c reads evenly spaced parameters, which end with the last.
@@ -113,11 +118,17 @@ class Exchange:
         start = sum(shape.numel() for shape in own[: self._first])
         end = sum(shape.numel() for shape in own)
         self._samples = list(blocks[:, start + (end - start - 1) % spacing : end : spacing])
-        if self._stream and mode & Mode.EXCHANGES:
-            if not mode & Mode.REPLICATED:
-                pin(blocks[WEIGHT], self._device, self)
-            if mode & (Mode.GRADIENTS | Mode.COMPRESSES):
-                pin(blocks[GRADIENT], self._device, self)
+
+    def _keep(self, block: int, is_used: bool) -> None:
+        """Pins a block that steps copy as a whole, or else frees its pages."""
+        floats = self._blocks[block]
+        if is_used and self._stream and block not in self._pinned:
+            pin(floats, self._device, self._pinned.setdefault(block, floats.detach()))
+        elif not is_used and len(floats) >= LARGE:
+            self._synchronize()
+            self._pinned.pop(block, None)
+            with contextlib.suppress(OSError):  # some sandboxes lack it
+                self._memory.madvise(mmap.MADV_REMOVE, 4 * block * len(floats), 4 * len(floats))
 
     def fits(self, tensors: Tensors) -> bool:
         return [id(weight()) for weight in self._weights] == [id(w) for _, w in tensors.weights]
@@ -323,12 +334,12 @@ class Exchange:
                     add(part, self.views[GRADIENT][i], spans[i])
             self._copy_out()
         self._synchronize()
-        self._link.send(Fetched())
 
     def _offload(self) -> None:
         self._codes = None  # unpins its memory
+        self._keep(OTHER, False)
         if self._step.text:
-            self._codes = Codes(self._other, self._step, self.views[GRADIENT], self._device)
+            self._codes = Codes(self._blocks[OTHER], self._step, self.views[GRADIENT], self._device)
             if self._stream:
                 pin(self._codes.memory, self._device, self._codes)
 
@@ -336,16 +347,28 @@ class Exchange:
         """With `alone`, leaves the weights as they are, and the host's other ranks too."""
         last = self._step
         if self.mode & Mode.EXCHANGES:
-            while isinstance(message := self._receive(), DdpRange):
-                self._serve(message, alone)
+            while isinstance(message := self._receive(), (DdpRange, Fetch)):
+                if isinstance(message, DdpRange):
+                    self._serve(message, alone)
+                else:
+                    last.flags &= ~KEEPS_WEIGHTS
+                    self._copy_out()
+                self._link.send(Fetched())
             if isinstance(message, DdpStep):
                 self._step = message
             if self._step.text != last.text:
                 self._offload()
-        own = self._step.flags & KEEPS_WEIGHTS  # the ranks of a host may differ in this
+        own = self._step.flags & (KEEPS_WEIGHTS | FREES_WEIGHTS)  # a host's ranks may differ
         self._step.flags = 0 if alone else self._slices.broadcast(self._step.flags - own)[0] | own
-        if not self._step.flags & CHANGED:
-            return
+        if (flags := self._step.flags) & CHANGED:
+            self._take_weights(last)
+        is_new = flags & CHANGED or (flags, self._step.text) != (last.flags, last.text)
+        if is_new and self.mode & Mode.EXCHANGES and not alone:
+            self._keep(WEIGHT, not flags & FREES_WEIGHTS)
+            sends_floats = not (flags & KEEPS_GRADIENT or self._codes)
+            self._keep(GRADIENT, sends_floats or own == KEEPS_WEIGHTS)  # or whole operands
+
+    def _take_weights(self, last: DdpStep) -> None:
         assert self.tensors
         tensors = self.tensors.data()
         with self.fence.writing():

@@ -1,0 +1,44 @@
+#!/usr/bin/env bats
+# The memory and traffic of unchanged scripts with large models, in bytes per parameter.
+# bats file_tags=long
+
+load ../../support/auto
+load ../../support/dstrain
+load ../../support/lean
+load ../../support/unchanged
+
+BITS=compress=qsgd,compress.bits=4,compress.block=256,compress.collective=gather
+EXACT="12 exact sync=bsp,compress=none"
+
+setup_file() {
+	lean_torch
+}
+
+setup() {
+	if readelf --dyn-syms -W "${DSTRAIN:-$REPO/dstrain}" | grep -qE '__(asan|tsan|ubsan)_'; then
+		skip "sanitizers keep freed memory"
+	fi
+	unchanged_setup unchanged_memory.py
+	export MALLOC_MMAP_THRESHOLD_=1000000 # freed tensors return to the system
+}
+
+replay() { # ARGUMENT...
+	echo "hosts: 2" >two.yaml
+	adopt run "--emulate two.yaml --auto --set plan.replay=replay.json --set train.threads=1" "$@"
+	cat run/logs/rank-0.log
+}
+
+@test "with equal weights, --auto holds only the gradient, also across a switch" {
+	decide "0 $EXACT" "2 12 quantised sync=bsp,$BITS"
+	replay float32 3
+	assert_true "$(printed run training) < 7"
+}
+
+@test "fragments whose memory is freed keep the mean of the ranks, also if the script encodes them" {
+	decide "0 12 stream sync=local_sgd,sync.period=2,sync.fragments=2,sync.delay=1,$BITS" "5 $EXACT"
+	for offload in 0 1; do
+		rm -rf run
+		DSTRAIN_OFFLOAD=$offload replay float32 6
+		assert_true "$(printed run error) < 0.001"
+	done
+}
