@@ -13,9 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 
-/* Makes a partition of `order` [world] (NULL: identity) with `groups` groups; the caller sets their
- * sizes. */
-static struct partition partition_of(int world, const int *order, int groups)
+struct partition partition_cut(int world, const int *order, int groups)
 {
 	struct partition partition = { .ranks = xcalloc((size_t)world, sizeof(int)),
 				       .sizes = xcalloc((size_t)groups, sizeof(int)),
@@ -24,18 +22,15 @@ static struct partition partition_of(int world, const int *order, int groups)
 	assert(world > 0 && groups > 0);
 	for (int i = 0; i < world; i++)
 		partition.ranks[i] = order ? order[i] : i;
+	for (int g = 0; g < groups; g++)
+		partition.sizes[g] = world / groups + (g < world % groups);
 	return partition;
 }
 
 /* Cuts an order into the fewest groups of at most `size` ranks, the larger ones first. */
 static struct partition groups_cut(int world, const int *order, int size)
 {
-	int groups = (world + size - 1) / size;
-	struct partition partition = partition_of(world, order, groups);
-
-	for (int g = 0; g < groups; g++)
-		partition.sizes[g] = world / groups + (g < world % groups);
-	return partition;
+	return partition_cut(world, order, (world + size - 1) / size);
 }
 
 struct partition partition_blocks(int world, int size)
@@ -113,7 +108,7 @@ struct partition partition_leaders(const struct partition *islands, int world)
 
 void partition_copy(struct partition *to, const struct partition *from)
 {
-	*to = partition_of(partition_world(from), from->ranks, from->groups);
+	*to = partition_cut(partition_world(from), from->ranks, from->groups);
 	memcpy(to->sizes, from->sizes, (size_t)from->groups * sizeof(int));
 }
 
@@ -134,13 +129,12 @@ struct schedule schedule_new(int world, int phases)
 /* Makes groups of `radix` ranks whose places in `order` are `stride` apart. */
 static struct partition radix_phase(int world, const int *order, int stride, int radix)
 {
-	struct partition partition = partition_of(world, NULL, world / radix);
+	struct partition partition = partition_cut(world, NULL, world / radix);
 	int filled = 0;
 
 	for (int base = 0; base < world; base++) {
 		if (base / stride % radix != 0)
 			continue;
-		partition.sizes[filled / radix] = radix;
 		for (int digit = 0; digit < radix; digit++, filled++) {
 			int place = base + digit * stride;
 
@@ -497,7 +491,7 @@ static size_t json_ranks(const struct json *groups)
 static struct partition partition_from(const struct json *groups, size_t world)
 {
 	size_t count = json_size(groups), filled = 0;
-	struct partition partition = partition_of((int)world, NULL, (int)count);
+	struct partition partition = partition_cut((int)world, NULL, (int)count);
 
 	for (size_t g = 0; g < count; g++) {
 		const struct json *group = json_at(groups, g);

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
@@ -165,12 +164,12 @@ static double exposed_s(const struct plan *plan)
 	return plan->step_s - plan->compute_s - plan->codec_s;
 }
 
-/* Adds "3.2 ms", with three significant digits. */
-static void add_ms(struct buf *text, double seconds)
+/* Returns "3.2 ms", with three significant digits. Caller frees. */
+static char *show_ms(double seconds)
 {
 	double ms = round(fabs(seconds) * 1e6) * 1e-3;
 
-	buf_addf(text, ms < 1000 ? "%.3g ms" : "%.0f ms", ms);
+	return xasprintf(ms < 1000 ? "%.3g ms" : "%.0f ms", ms);
 }
 
 char *plan_compression(const char *scheme, const struct plan *dense, const struct plan *compressed,
@@ -179,16 +178,13 @@ char *plan_compression(const char *scheme, const struct plan *dense, const struc
 	double longer = compressed->step_s - dense->step_s;
 	double saved = exposed_s(dense) - exposed_s(compressed);
 	bool saves = saved > -1e-9;
-	struct buf text = { 0 };
+	SCOPED_FREE char *step = show_ms(longer), *wire = show_ms(saved);
+	SCOPED_FREE char *codec = show_ms(compressed->codec_s);
 
-	buf_addf(&text, "compressing with %s %s a step ", scheme, done ? "makes" : "would make");
-	add_ms(&text, longer);
-	buf_addf(&text, " %s here (codec ", longer > 0 ? "longer" : "shorter");
-	add_ms(&text, compressed->codec_s);
-	buf_addf(&text, ", %s ", saves ? "saves" : "and");
-	add_ms(&text, saved);
-	buf_addf(&text, " %son the wire)", saves ? "" : "more ");
-	return buf_take(&text);
+	return xasprintf("compressing with %s %s a step %s %s here (codec %s, %s %s %son the wire)",
+			 scheme, done ? "makes" : "would make", step,
+			 longer > 0 ? "longer" : "shorter", codec, saves ? "saves" : "and", wire,
+			 saves ? "" : "more ");
 }
 
 char *plan_verdict(const char *scheme, const struct plan_list *list)

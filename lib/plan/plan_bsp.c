@@ -167,24 +167,12 @@ static void add_grouped(struct plan_draft *draft, const struct way *way, struct 
 	plan_list_add(draft->out, &plan);
 }
 
-/* Groups of `size`, cut from the best ring. */
-static struct partition chunks(const struct plan_draft *draft, int size)
-{
-	const int radix[] = { size, draft->env->world / size };
-	struct schedule grid =
-		schedule_radix(draft->env->world, draft->orders[ORDER_BEST].ranks, radix, 2);
-	struct partition rows;
-
-	partition_copy(&rows, &grid.phase[0]);
-	schedule_release(&grid);
-	return rows;
-}
-
 /* Adds hosts and racks as groups, and groups cut from the best ring, in their best size, if that is
  * faster. */
 static void add_groups(struct plan_draft *draft, const struct way *way)
 {
 	int world = draft->env->world, best = 0;
+	const int *ring = draft->orders[ORDER_BEST].ranks;
 	double least = INFINITY;
 	const struct partition *divisions[2];
 	int known = plan_layout_islands(&draft->layout, divisions);
@@ -205,7 +193,7 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 
 		if (world % size != 0)
 			continue;
-		groups = chunks(draft, size);
+		groups = partition_cut(world, ring, world / size);
 		seconds = seconds_of(draft, way, &groups);
 		if (seconds < least) {
 			least = seconds;
@@ -216,7 +204,7 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 	if (best == 0)
 		return;
 	snprintf(of, sizeof(of), "groups of %d", best);
-	add_grouped(draft, way, chunks(draft, best), of);
+	add_grouped(draft, way, partition_cut(world, ring, world / best), of);
 }
 
 void plan_add_bsp(struct plan_draft *draft, bool compressed)

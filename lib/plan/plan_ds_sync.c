@@ -52,12 +52,6 @@ struct choice {
 	size_t cost_count;
 };
 
-static struct schedule base_phases(const struct choice *choice, const struct plan_shape *shape,
-				   const int *order)
-{
-	return plan_shape_bases(shape, choice->env.world, order, &choice->draft->layout.rack);
-}
-
 static struct schedule whole_schedule(const struct choice *choice, const struct plan_shape *shape,
 				      const int *order)
 {
@@ -195,7 +189,9 @@ static void factorise(struct choice *choice, struct plan_shape *shape, struct ph
 static void base_costs(const struct choice *choice, const struct plan_shape *shape,
 		       const int *order, struct phase_cost *costs)
 {
-	SCOPED(schedule_release) struct schedule bases = base_phases(choice, shape, order);
+	SCOPED(schedule_release)
+	struct schedule bases =
+		plan_shape_bases(shape, choice->env.world, order, &choice->draft->layout.rack);
 
 	for (int p = 0; p < bases.phases; p++)
 		costs[p] = phase_cost(choice, &bases.phase[p]);

@@ -3,10 +3,7 @@
  * that an adaptive optimizer normalises by the gradient of the island, not by the noisier one of a
  * rank. The islands average their weights once per period.
  */
-#include <stdlib.h>
-
 #include "lib/base/memory.h"
-#include "lib/base/slice.h"
 #include "lib/plan/choice_quality.h"
 #include "lib/plan/plan_draft.h"
 
@@ -120,17 +117,24 @@ void plan_add_islands(struct plan_draft *draft)
 	if (known > 0)
 		return;
 	for (int count = 2; count <= MOST_ISLANDS && 2 * count <= world; count *= 2) {
-		struct partition islands = partition_flat(world, order->ranks);
+		struct partition islands = partition_cut(world, order->ranks, count);
 
-		islands.groups = count;
-		islands.sizes = xrealloc(islands.sizes, (size_t)count, sizeof(*islands.sizes));
-		for (int g = 0; g < count; g++) {
-			size_t size;
-
-			slice_start((size_t)world, (size_t)count, (size_t)g, &size);
-			islands.sizes[g] = (int)size;
-		}
 		add_division(draft, &islands, order->name);
 		partition_release(&islands);
 	}
+}
+
+/* In local SGD, every rank is an island. */
+void plan_add_local_sgd(struct plan_draft *draft)
+{
+	int world = draft->env->world, period = draft->env->consensus_period;
+	struct partition alone = partition_cut(world, draft->orders[ORDER_BEST].ranks, world);
+	struct islands_cost cost = price(draft, &alone, false);
+	struct plan plan = plan_of(draft, &alone, &cost, period);
+
+	plan.kind = PLAN_LOCAL_SGD;
+	plan.islands = false;
+	plan.name = xasprintf("local_sgd, every %d steps", period);
+	plan_list_add(draft->out, &plan);
+	partition_release(&alone);
 }

@@ -39,15 +39,10 @@ static void change(const struct plan_search *search, int *order, uint64_t number
 {
 	const struct draw draw = { .seed = search->seed, .stream = number };
 	int world = search->world;
-	int i = (int)draw_below(&draw, 0, world), j = (int)draw_below(&draw, 1, world);
+	int a = (int)draw_below(&draw, 0, world), b = (int)draw_below(&draw, 1, world);
+	int i = a < b ? a : b, j = a < b ? b : a;
 	uint64_t kind = search->ring ? draw_below(&draw, 2, 3) : 0;
 
-	if (i > j) {
-		int kept = i;
-
-		i = j;
-		j = kept;
-	}
 	if (kind == 0) {
 		swap(order, i, j);
 	} else if (kind == 1) {

@@ -23,9 +23,7 @@ static struct schedule racks_and_columns(const struct partition *racks, const in
 		count = racks->sizes[g] < count ? racks->sizes[g] : count;
 	partition_copy(&schedule.phase[0], racks);
 	memcpy(schedule.phase[0].ranks, order, (size_t)world * sizeof(int));
-	*columns = (struct partition){ .ranks = xcalloc((size_t)world, sizeof(int)),
-				       .sizes = xcalloc((size_t)count, sizeof(int)),
-				       .groups = count };
+	*columns = partition_cut(world, NULL, count);
 	for (int c = 0; c < count; c++) {
 		int start = 0, before = filled;
 
@@ -40,13 +38,11 @@ static struct schedule racks_and_columns(const struct partition *racks, const in
 
 static struct schedule radix_and_all(int world, const int *order, const struct plan_shape *shape)
 {
-	struct schedule radix = schedule_radix(world, order, shape->radix, shape->bases);
-	struct schedule schedule = schedule_new(world, shape->bases + 1);
+	struct schedule schedule = schedule_radix(world, order, shape->radix, shape->bases);
 
-	for (int p = 0; p < shape->bases; p++)
-		partition_copy(&schedule.phase[p], &radix.phase[p]);
-	schedule.phase[shape->bases] = partition_flat(world, order);
-	schedule_release(&radix);
+	schedule.phase =
+		xrealloc(schedule.phase, (size_t)shape->bases + 1, sizeof(*schedule.phase));
+	schedule.phase[schedule.phases++] = partition_flat(world, order);
 	return schedule;
 }
 
