@@ -43,8 +43,7 @@ static struct json *candidate_json(const struct choices *choices, size_t i,
 {
 	const struct choice *choice = &choices->entries[i];
 	struct decision decision = { .choice = *choice,
-				     .hosts = xcalloc((size_t)env->world, sizeof(char *)),
-				     .predicted = true };
+				     .hosts = xcalloc((size_t)env->world, sizeof(char *)) };
 	struct json *json;
 
 	for (int rank = 0; rank < env->world; rank++)

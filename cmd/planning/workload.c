@@ -34,7 +34,7 @@ static void read_plan_inputs(const struct job *job, const struct model *model, s
 	env->adam = limits.adam;
 	env->islands = true;
 	env->skewed = job->shard.kind != SHARD_IID;
-	env->equal_weights = limits.most <= CHOICE_QUANTISED;
+	env->equal_weights = limits.most <= CHOICE_QUANTISED || limits.excludes[CHOICE_WEIGHTS];
 	env->bytes = limits.bytes;
 	env->seed = job->params.seed;
 	env->scheme = job_scheme(job);

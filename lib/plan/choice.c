@@ -33,6 +33,18 @@ double choice_seconds(const struct choice *choice)
 	return (choice->step_s + choice->pause_s) * choice->factor;
 }
 
+enum choice_kind choice_kind(const struct choice *choice)
+{
+	if (choice->level > CHOICE_QUANTISED)
+		return CHOICE_WEIGHTS;
+	return strstr(choice->settings, "compress=powersgd") ? CHOICE_FACTORS : CHOICE_GRADIENTS;
+}
+
+enum choice_level choice_safer_level(const struct choice *choice)
+{
+	return choice_kind(choice) == CHOICE_FACTORS ? CHOICE_QUANTISED : choice->level - 1;
+}
+
 struct json *choice_json(const struct choice *choice)
 {
 	struct json *json = json_object_new(), *shares = json_array_new(),
@@ -126,21 +138,16 @@ int choice_from_json(struct choice *out, const struct json *json, struct error *
 	return error_prefix(err, "invalid decision");
 }
 
-static void add_time(struct buf *out, const char *before, double seconds)
-{
-	buf_addf(out, "%s%s", before, units_show_step(seconds).text);
-}
-
 void choice_describe(const struct choice *choice, struct buf *out)
 {
 	buf_addf(out, "%s (%s)", choice->summary, choice->why);
 	if (isfinite(choice->step_s)) {
-		add_time(out, "; predicted ", choice->step_s);
-		buf_addf(out, " per step");
+		buf_addf(out, "; predicted %s per step", units_show_step(choice->step_s).text);
 		if (choice->exact_s > 1.05 * choice->step_s)
-			add_time(out, ", uncompressed bsp ", choice->exact_s);
+			buf_addf(out, ", uncompressed bsp %s",
+				 units_show_step(choice->exact_s).text);
 		if (choice->single_s > 1.05 * choice->step_s)
-			add_time(out, ", one host ", choice->single_s);
+			buf_addf(out, ", one host %s", units_show_step(choice->single_s).text);
 	}
 	if (choice->factor >= CHOICE_FREE)
 		buf_addf(out, "; expect about %.0f %% more steps for the same loss",
@@ -216,6 +223,22 @@ void choice_copy(struct choice *to, const struct choice *from)
 	to->keeps = copy_array(from->keeps, (size_t)from->world * sizeof(*from->keeps));
 	if (from->plan.schedule.phases)
 		plan_copy(&to->plan, &from->plan);
+}
+
+void choice_copy_kept(struct choice *to, const struct choice *from)
+{
+	struct choice kept = *from;
+	char *method = strstr(from->summary, ", "); /* follows "N hosts" */
+
+	kept.summary = method ? method + 2 : from->summary;
+	kept.keeps = NULL;
+	choice_copy(to, &kept);
+	to->world = 0;
+	for (int rank = 0; rank < from->world; rank++) {
+		if (to->shares)
+			to->shares[to->world] = from->shares[rank];
+		to->world += from->keeps[rank];
+	}
 }
 
 void choice_release(struct choice *choice)

@@ -14,7 +14,7 @@ struct buf;
 /* From the safest to the most relaxed. */
 enum choice_level {
 	CHOICE_EXACT,	  /* uncompressed gradients in every step */
-	CHOICE_QUANTISED, /* quantised gradients in every step */
+	CHOICE_QUANTISED, /* quantised gradients, or their factors, in every step */
 	CHOICE_OVERLAP,	  /* weights averaged in every step, during the next one */
 	CHOICE_STREAM,	  /* weights averaged periodically, in the background */
 	CHOICE_SPARSE,	  /* likewise, with sparse updates */
@@ -22,10 +22,11 @@ enum choice_level {
 };
 extern const char *const choice_levels[]; /* NULL-terminated */
 
-#define CHOICE_FREE 1.015 /* smaller step factors are reported as no loss of quality */
-#define CHOICE_SHARES_TEXT                                                    \
-	", batch shares by speed" /* ends the summary of a choice with shares \
-				   */
+/* The contents of the messages, which determine a setting's memory and its loss of quality. */
+enum choice_kind { CHOICE_GRADIENTS, CHOICE_FACTORS, CHOICE_WEIGHTS };
+
+#define CHOICE_FREE	   1.015 /* smaller step factors are reported as no loss of quality */
+#define CHOICE_SHARES_TEXT ", batch shares by speed" /* ends such a summary */
 
 /* All pointers are owned. Zeroed is valid. */
 struct choice {
@@ -37,13 +38,13 @@ struct choice {
 	struct plan plan;	/* the groups; its schedule has no phases if there are none */
 	size_t *shares;		/* [world] samples per batch, 0 if not kept; NULL: equal */
 	/* [world] the ranks that continue, which are whole hosts; NULL: all. If set, the run should
-	 * restart on those, and only the members below apply. */
+	 * restart on those, which the settings and the groups are for. */
 	bool *keeps;
 	double step_s;		  /* predicted; NAN: unknown, like the next two */
 	double exact_s;		  /* likewise, for bsp without compression on all ranks */
 	double single_s;	  /* likewise, for the fastest host alone */
 	double compute_s, comm_s; /* predicted, per step; only a part of comm_s is exposed */
-	double pause_s; /* per step, of the uncompressed averages for evaluations and checkpoints */
+	double pause_s; /* per step, of a restart and of averages for evaluations and checkpoints */
 	size_t period;	/* steps between exchanges */
 	double factor;	/* expected steps to a given loss, relative to bsp */
 	/* Before the run's measurements corrected them: step_s - compute_s, and the factor. */
@@ -54,6 +55,9 @@ struct choice {
 
 /* Returns the time for the progress that bsp makes in one step. */
 double choice_seconds(const struct choice *choice);
+enum choice_kind choice_kind(const struct choice *choice);
+/* Returns the highest max_level that excludes the choice, which must not be exact. */
+enum choice_level choice_safer_level(const struct choice *choice);
 bool choice_has_order(const struct choice *choice); /* its plan is only an order of all ranks */
 struct json *choice_json(const struct choice *choice);
 /* Validates untrusted JSON. `out` is zeroed after a failure. */
@@ -66,6 +70,8 @@ void choice_brief(const struct choice *choice, size_t width, struct buf *out);
 /* Appends the flags that select the same strategy and scheme without `--auto`. */
 void choice_flags(const struct choice *choice, struct buf *out);
 void choice_copy(struct choice *to, const struct choice *from);
+/* Copies a choice with `keeps` as it applies to the ranks that it keeps. */
+void choice_copy_kept(struct choice *to, const struct choice *from);
 void choice_release(struct choice *choice);
 
 /* In ascending order of steps. Zeroed is valid. */

@@ -21,17 +21,23 @@ struct choice_env {
 	size_t steps;	     /* length of the run; 0: unknown */
 	size_t sums; /* small allreduces per step for batch normalisation, if gradients are summed
 		      */
-	double averages; /* evaluations and checkpoints per step */
-	int fewest;	 /* fewest ranks that may train; 0: no host may be left out */
-	bool adam;	 /* the optimizer normalises its updates, or is unknown */
-	int gpus;	 /* ranks of a script whose GPU can quantise its messages */
-	int slices;	 /* workers that share the copies and the encoding of a rank; 0: one */
+	double averages;   /* evaluations and checkpoints per step */
+	double average_s;  /* measured time of averaging the weights for one of them; 0: unknown */
+	double restart_s;  /* measured time in which the workers start */
+	double steps_left; /* that must repay a restart; 0: the run has not begun */
+	int fewest;	   /* fewest ranks that may train; 0: no host may be left out */
+	bool adam;	   /* the optimizer normalises its updates, or is unknown */
+	int gpus;	   /* ranks of a script whose GPU can quantise its messages */
+	int slices;	   /* workers that share the copies and the encoding of a rank; 0: one */
 	enum choice_level most;
+	bool excludes[CHOICE_WEIGHTS + 1]; /* by enum choice_kind */
 	const struct choice
 		*current; /* in force, and kept unless another is clearly better; or NULL */
 	double slowdown;  /* measured time of exchanges, relative to the cost model; 0: unknown */
 	const struct choice_memory *memory; /* the run's measurements; or NULL */
 	bool ending;   /* so few steps remain that lost progress shows in the final loss */
+	bool revises;  /* an earlier search had the same links, and kept these hosts */
+	bool is_last;  /* no later change could undo a mistake */
 	bool measured; /* the ranks have just measured the links themselves */
 };
 

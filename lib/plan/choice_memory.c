@@ -1,9 +1,7 @@
 /*
- * A setting's time is the lowest median of successive samples since it last took effect, because
- * noise only adds. If steps become slower later, all measured settings are assumed to suffer alike,
- * so a machine that becomes busy does not change their order. That favours a setting that has had
- * a few lucky steps, so one that lags behind a safer setting on average is left, too. If the safer
- * setting then proves to have slowed down as well, the lag ends.
+ * A setting's time is the median of its first samples since it last took effect, or a much lower
+ * one later, because noise only adds. If steps become slower, all measured settings are assumed to
+ * suffer alike, so a machine that becomes busy does not change their order.
  */
 #include "lib/plan/choice_memory.h"
 
@@ -16,8 +14,7 @@
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
 
-enum { RELIABLE = 3, WINDOW = 5 }; /* samples for the first median, and for later ones */
-enum { AVERAGED = 15 };		   /* samples for a mean */
+enum { RELIABLE = 3, WINDOW = 15 }; /* samples for the first median, and for later ones */
 
 static const double FASTER = 1.15;	 /* ratio of step times that is worth a new search */
 static const double SAME_WORK = 1.5;	 /* ratio of compute times that a setting may cause */
@@ -30,12 +27,10 @@ static const double LEAST_SCALE = 0.25;	 /* of the table's excess */
 static const double LINKS_RATIO = 2, LINKS_OF_STEP = 0.25;
 
 struct record {
-	struct choice choice;  /* as predicted, without shares */
+	struct choice choice;  /* as predicted */
 	double slowdown;       /* in that prediction */
 	double step_s, wait_s; /* measured; NAN: unknown */
 	double factor;	       /* likewise */
-	double mean_s;	       /* of the steps since it last took effect */
-	size_t samples;	       /* in that mean */
 	bool futile;	       /* it has measured no faster than a safer setting */
 };
 
@@ -45,8 +40,7 @@ struct choice_memory {
 	struct record *current; /* NULL: none yet */
 	double steps_s[WINDOW], waits_s[WINDOW];
 	size_t samples;	    /* of the current setting, since it took effect */
-	double load_s;	    /* by which its latest median exceeds its lowest */
-	double reported_s;  /* its step time when choice_memory_time last returned true */
+	double load_s;	    /* by which its latest median exceeds its time */
 	double *transfer_s; /* [hosts] see transfer_times; on the links that the times are for */
 };
 
@@ -92,16 +86,6 @@ static struct record *find(const struct choice_memory *memory, const struct choi
 	return NULL;
 }
 
-static void remove_shares(struct choice *choice)
-{
-	char *mention = strstr(choice->summary, CHOICE_SHARES_TEXT);
-
-	if (mention)
-		*mention = '\0';
-	free(choice->shares);
-	choice->shares = NULL;
-}
-
 void choice_memory_enter(struct choice_memory *memory, const struct choice *choice, double slowdown)
 {
 	struct record *record = find(memory, choice);
@@ -115,7 +99,6 @@ void choice_memory_enter(struct choice_memory *memory, const struct choice *choi
 	}
 	choice_release(&record->choice);
 	choice_copy(&record->choice, choice);
-	remove_shares(&record->choice);
 	record->slowdown = slowdown;
 	record->futile = false;
 	memory->current = record;
@@ -156,20 +139,6 @@ static bool is_safer(const struct choice *a, const struct choice *b)
 	return a->level <= b->level && a->prior_factor < b->prior_factor;
 }
 
-static bool lags(const struct choice_memory *memory, const struct record *record)
-{
-	if (!is_timed(memory, record) || record->samples < AVERAGED)
-		return false;
-	for (size_t i = 0; i < memory->count; i++) {
-		const struct record *other = &memory->records[i];
-
-		if (is_timed(memory, other) && is_safer(&other->choice, &record->choice) &&
-		    record->mean_s >= CHOICE_NO_GAIN * other->mean_s)
-			return true;
-	}
-	return false;
-}
-
 static void mark_futile(struct choice_memory *memory)
 {
 	struct record *current = memory->current;
@@ -191,18 +160,16 @@ bool choice_memory_time(struct choice_memory *memory, double step_s, double comp
 {
 	struct record *record = memory->current;
 	double wait_s;
-	bool lagged;
+	bool is_faster;
 
 	if (!record)
 		return false;
-	lagged = lags(memory, record);
-	record->samples = memory->samples + 1;
-	record->mean_s += (step_s - record->mean_s) / (double)record->samples;
 	memory->steps_s[memory->samples % WINDOW] = step_s;
 	memory->waits_s[memory->samples++ % WINDOW] = fmax(step_s - compute_s, 0);
 	step_s = median(memory->steps_s, memory->samples);
 	wait_s = median(memory->waits_s, memory->samples);
-	if (memory->samples <= RELIABLE || step_s < record->step_s) {
+	is_faster = FASTER * step_s < record->step_s;
+	if (memory->samples <= WINDOW || is_faster) {
 		record->step_s = step_s;
 		record->wait_s = wait_s;
 	}
@@ -210,10 +177,7 @@ bool choice_memory_time(struct choice_memory *memory, double step_s, double comp
 	if (memory->samples < RELIABLE)
 		return false;
 	mark_futile(memory);
-	if (memory->samples > RELIABLE && FASTER * record->step_s > memory->reported_s)
-		return !lagged && lags(memory, record);
-	memory->reported_s = record->step_s;
-	return true;
+	return memory->samples == RELIABLE || memory->samples == WINDOW || is_faster;
 }
 
 void choice_memory_factor(struct choice_memory *memory, double factor)
@@ -295,13 +259,14 @@ static double unexplained(const struct choice *choice, const struct choice_env *
 	return fmax(seconds, part * excess_of(memory->current, env));
 }
 
-/* Returns the measured extra steps relative to the table's, over all measured settings. */
-static double factor_scale(const struct choice_memory *memory)
+/* Returns the measured extra steps relative to the table's, over the settings of a kind. */
+static double factor_scale(const struct choice_memory *memory, enum choice_kind kind)
 {
 	double measured = 0, prior = 0;
 
 	for (size_t i = 0; i < memory->count; i++) {
-		if (isnan(memory->records[i].factor))
+		if (isnan(memory->records[i].factor) ||
+		    choice_kind(&memory->records[i].choice) != kind)
 			continue;
 		measured += memory->records[i].factor - 1;
 		prior += memory->records[i].choice.prior_factor - 1;
@@ -323,27 +288,18 @@ void choice_memory_correct(struct choice *choice, const struct choice_env *env)
 	if (record && !isnan(record->factor))
 		choice->factor = record->factor;
 	else
-		choice->factor = 1 + (choice->prior_factor - 1) * factor_scale(memory);
+		choice->factor =
+			1 + (choice->prior_factor - 1) * factor_scale(memory, choice_kind(choice));
 }
 
 double choice_memory_handicap(const struct choice *choice, const struct choice_env *env)
 {
 	const struct record *record = find(env->memory, choice);
 
+	if (!record && env->is_last &&
+	    choice->prior_factor > env->memory->current->choice.prior_factor)
+		return INFINITY;
 	if (!record)
 		return env->memory && choice_memory_doubts(env->memory) ? UNTRIED : 1;
-	return record->futile || lags(env->memory, record) ? HANDICAP : 1;
-}
-
-bool choice_memory_recall(struct choice *out, const struct choice_env *env, size_t *next)
-{
-	while (env->memory && *next < env->memory->count) {
-		const struct record *record = &env->memory->records[(*next)++];
-
-		if (is_timed(env->memory, record)) {
-			*out = record->choice;
-			return true;
-		}
-	}
-	return false;
+	return record->futile ? HANDICAP : 1;
 }

@@ -12,8 +12,7 @@ void choice_memory_free(struct choice_memory *memory);
 void choice_memory_enter(struct choice_memory *memory, const struct choice *choice,
 			 double slowdown);
 /* Adds a sample of the time per step, of which `compute_s` is undisturbed computation. Returns
- * true if it completes a first reliable time, lowers that time by much, or shows that the mean
- * step is no faster than that of a safer setting. */
+ * true if it completes a first reliable time or the final one, or lowers that time by much. */
 bool choice_memory_time(struct choice_memory *memory, double step_s, double compute_s);
 void choice_memory_factor(struct choice_memory *memory, double factor);
 /* Call after measuring env->links. If they have really changed, forgets all times and returns
@@ -30,10 +29,7 @@ bool choice_memory_doubts(const struct choice_memory *memory);
 /* Corrects the predicted step_s and factor of a choice. */
 void choice_memory_correct(struct choice *choice, const struct choice_env *env);
 /* Returns a multiplier of the choice's time. It exceeds 1 if the choice measured no faster than a
- * safer one, or if it is untried and there are doubts. */
+ * safer one, or if it is untried and there are doubts. The last change tries nothing riskier. */
 double choice_memory_handicap(const struct choice *choice, const struct choice_env *env);
-/* Sets *out to the next setting with a reliable time, from position *next on. It borrows its texts
- * and its plan. Returns false after the last. */
-bool choice_memory_recall(struct choice *out, const struct choice_env *env, size_t *next);
 
 #endif

@@ -32,6 +32,7 @@ static const double ENDING_POWER = 3;	/* of the step factor, at the end of a run
 /* Step factors up to CLOSE end near bsp's loss. From COSTLY on they do not, and need to reach a
  * given loss CLEARLY sooner than other settings that are also FAST, relative to bsp. */
 static const double CLOSE = 1.15, COSTLY = 1.2, CLEARLY = 1.25, FAST = 2;
+static const double UNEQUAL = 1.1; /* least multiplier of the time if the weights differ */
 
 enum { PRICING_BITS = 4 }; /* per element; more hardly improve the quality */
 #define PRICING_SHARE 0.03 /* of the elements that a sparse update has */
@@ -61,6 +62,12 @@ struct offer {
 	bool islands;
 };
 
+bool choice_is_allowed(const struct choice *choice, const struct choice_env *env)
+{
+	return choice->level == CHOICE_EXACT ||
+	       (choice_safer_level(choice) < env->most && !env->excludes[choice_kind(choice)]);
+}
+
 bool choice_is_needless(const struct choice *choice, const struct choice *safer)
 {
 	return safer->level < choice->level && safer->factor <= choice->factor && !safer->keeps &&
@@ -75,7 +82,8 @@ static double quality_handicap(const struct choice *choice)
 	double costly = fmin((choice->factor - CLOSE) / (COSTLY - CLOSE), 1);
 	double most = choice->exact_s / FAST / (choice->step_s + choice->pause_s);
 
-	return fmax(fmin(1 + costly * (CLEARLY - 1), most), 1);
+	return fmax(fmin(1 + costly * (CLEARLY - 1), most),
+		    choice->level > CHOICE_QUANTISED ? UNEQUAL : 1);
 }
 
 double choice_weighed(const struct choice *choice, const struct choice_env *env)
@@ -213,7 +221,9 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 	};
 
 	if (choice.level > CHOICE_QUANTISED)
-		choice.pause_s = env->averages * pricing->best[CHOICE_EXACT].comm_s;
+		choice.pause_s =
+			env->averages *
+			(env->average_s > 0 ? env->average_s : pricing->best[CHOICE_EXACT].comm_s);
 	add_scheme(&offer->settings, &offer->summary, &offer->method, env->world);
 	if (offer->way != COST_CHOSEN)
 		buf_addf(&offer->settings, " compress.collective=%s",
@@ -223,7 +233,8 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 	choice.wait_s = choice.step_s - compute_s;
 	choice.prior_factor = choice.factor;
 	choice_memory_correct(&choice, env);
-	if (best->world && choice_time(&choice, env) * PLAN_TIE >= choice_time(best, env)) {
+	if (!choice_is_allowed(&choice, env) ||
+	    (best->world && choice_time(&choice, env) * PLAN_TIE >= choice_time(best, env))) {
 		choice_release(&choice);
 		return;
 	}
@@ -476,34 +487,6 @@ static void offer_weights(struct pricing *pricing)
 		pricing_streams(pricing);
 }
 
-/* Replaces each of best[CHOICE_LEVELS] that a measured setting of its level beats. The cost model
- * need not offer a setting again, because its periods depend on compute times. */
-static void offer_measured(struct choice *best, const struct choice_env *env, double compute_s)
-{
-	struct choice choice;
-
-	for (size_t next = 0; choice_memory_recall(&choice, env, &next);) {
-		struct choice *rival = &best[choice.level];
-
-		if (choice.world != env->world || choice.level > env->most || !rival->world ||
-		    strcmp(rival->settings, choice.settings) == 0 ||
-		    (env->most <= CHOICE_QUANTISED && choice.prior_factor >= CHOICE_FREE))
-			continue;
-		choice.most = env->most;
-		choice.compute_s = compute_s;
-		choice.exact_s = best[CHOICE_EXACT].step_s;
-		choice.pause_s = rival->pause_s;
-		choice.why = rival->why;
-		choice_memory_correct(&choice, env);
-		if (choice_time(&choice, env) < choice_time(rival, env)) {
-			struct choice beaten = *rival;
-
-			choice_copy(rival, &choice);
-			choice_release(&beaten);
-		}
-	}
-}
-
 /* Uses the rack order if the given one splits a rack. A searched order would change with the noise
  * of every measurement. */
 static void order_ranks(struct pricing *pricing)
@@ -552,7 +535,6 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 		pricing.islands = islands[i];
 		offer_weights(&pricing);
 	}
-	offer_measured(pricing.best, env, pricing.draft.compute_s);
 	for (int level = 0; level < CHOICE_LEVELS; level++) {
 		pricing.best[level].exact_s = pricing.best[CHOICE_EXACT].step_s;
 		if (pricing.best[level].world)

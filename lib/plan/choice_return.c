@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-static const double RESTARTS_S = 3; /* of a try, without its transfers */
+static const double RESTARTS_S = 3; /* least time of a try, without its transfers */
 static const double EXCHANGES = 4;  /* its transfers, in uncompressed steps */
 static const double PATIENCE = 20;  /* training before the first try, relative to its cost */
 static const double REPAYS = 4;	    /* least possible gain, likewise */
@@ -12,7 +12,8 @@ static const double MOST_STEPS = 1e15;
 
 uint64_t choice_return_step(const struct choice_absence *absence)
 {
-	double cost_s = RESTARTS_S + EXCHANGES * fmax(absence->exact_s, 0);
+	double cost_s =
+		fmax(RESTARTS_S, 2 * absence->restart_s) + EXCHANGES * fmax(absence->exact_s, 0);
 	double wait = ceil(PATIENCE * cost_s * exp2((double)absence->tries) / absence->step_s);
 	double step = (double)absence->step + wait;
 	double gain_s = ((double)absence->last_step - step) * absence->step_s * absence->missing;

@@ -7,6 +7,7 @@
 struct choice_absence {
 	double step_s;	    /* on the remaining hosts */
 	double exact_s;	    /* of an uncompressed step on all hosts, when they were left out */
+	double restart_s;   /* measured; 0: unknown */
 	double missing;	    /* fraction of the ranks that is left out */
 	size_t tries;	    /* earlier returns */
 	uint64_t step;	    /* completed steps */

@@ -17,6 +17,7 @@
 
 static const double SAFE = 1.05;	/* a safer choice may take this much longer */
 static const double FEWER_GAIN = 1.1;	/* required to leave out hosts */
+static const double LATE_GAIN = 1.5;	/* likewise, if an earlier search has kept them */
 static const double SINGLE_GAIN = 1.2;	/* of some of the hosts, required to prefer them to one */
 static const double SHARES_GAIN = 1.15; /* required to change the shares */
 static const double NEAR = 4;		/* times faster than the messages to the farthest host */
@@ -28,15 +29,14 @@ size_t choice_most_share(size_t batch, size_t world)
 	return numbers_min(slice_pieces(3 * batch, 2 * world), batch);
 }
 
-/* Compute time of the slowest rank with `shares` of the batch; NULL: equal shares. */
-static double slowest(const struct choice_env *env, const size_t *shares)
+double choice_slowest(const struct choice_env *env, const size_t *shares, const double *equal_s)
 {
 	double seconds = 0;
 
 	for (int rank = 0; rank < env->world; rank++) {
 		double load = shares ? (double)shares[rank] * env->world / (double)env->batch : 1;
 
-		seconds = fmax(seconds, load * env->compute_s[rank]);
+		seconds = fmax(seconds, load * equal_s[rank]);
 	}
 	return seconds;
 }
@@ -47,6 +47,7 @@ static size_t *find_shares(const struct choice_env *env)
 	size_t world = (size_t)env->world, *shares;
 	const size_t *current = env->current ? env->current->shares : NULL;
 	float *speed, *samples;
+	double limit_s;
 
 	if (env->batch < world)
 		return NULL;
@@ -59,9 +60,10 @@ static size_t *find_shares(const struct choice_env *env)
 	for (size_t rank = 0; rank < world; rank++)
 		shares[rank] = (size_t)samples[rank];
 	free(speed);
-	if (current && slowest(env, current) < SHARES_GAIN * slowest(env, shares))
+	limit_s = SHARES_GAIN * choice_slowest(env, shares, env->compute_s);
+	if (current && choice_slowest(env, current, env->compute_s) < limit_s)
 		return memcpy(shares, current, world * sizeof(*shares));
-	if (slowest(env, NULL) > SHARES_GAIN * slowest(env, shares))
+	if (choice_slowest(env, NULL, env->compute_s) > limit_s)
 		return shares;
 	free(shares);
 	return NULL;
@@ -73,7 +75,7 @@ static void search_ranks(struct choices *out, const struct choice_env *env)
 	size_t first = out->count, bytes = (size_t)env->world * sizeof(size_t);
 	SCOPED_FREE size_t *shares = find_shares(env);
 
-	choice_methods(out, env, slowest(env, shares));
+	choice_methods(out, env, choice_slowest(env, shares, env->compute_s));
 	for (size_t i = first; i < out->count && shares; i++) {
 		struct choice *choice = &out->entries[i];
 		char *summary = xasprintf("%s" CHOICE_SHARES_TEXT, choice->summary);
@@ -151,7 +153,6 @@ static int search_hosts(struct choice *out, const struct choice_env *env, const 
 	search_ranks(&found, &fewer);
 	choice_copy(out, &found.entries[safest(&found, &fewer)]);
 	name_hosts(out, env, hosts, host_of[0]);
-	plan_release(&out->plan);
 	out->keeps = keeps;
 	out->world = env->world;
 	out->most = env->most;
@@ -238,14 +239,16 @@ static size_t *drop_order(const struct choice_env *env, const double *speed, siz
 	return order;
 }
 
-static void keep_faster(struct choice *best, struct choice *other, const struct choice_env *env)
+/* Replaces *best if the hosts that are `kept` have enough ranks, and are faster. */
+static void try_hosts(struct choice *best, const struct choice_env *env, const bool *kept)
 {
-	if (best->world && choice_time(best, env) <= choice_time(other, env)) {
-		choice_release(other);
+	SCOPED(choice_release) struct choice choice = { 0 };
+
+	if (search_hosts(&choice, env, kept) < env->fewest ||
+	    (best->world && choice_time(best, env) <= choice_time(&choice, env)))
 		return;
-	}
 	choice_release(best);
-	*best = *other;
+	choice_copy(best, &choice);
 }
 
 /* Drops the costliest host again and again, and prices every set that is an eighth smaller than
@@ -264,7 +267,6 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 	order = drop_order(env, speed, hosts);
 	for (priced = hosts; --hosts > 1;) {
 		size_t host = order[dropped++];
-		struct choice choice;
 
 		kept[host] = false;
 		total -= speed[host];
@@ -273,10 +275,7 @@ static void drop_hosts(struct choice *several, const struct choice_env *env, con
 		if (8 * hosts > 7 * priced)
 			continue;
 		priced = hosts;
-		if (search_hosts(&choice, env, kept) >= env->fewest)
-			keep_faster(several, &choice, env);
-		else
-			choice_release(&choice);
+		try_hosts(several, env, kept);
 	}
 	free(order);
 }
@@ -290,7 +289,6 @@ static void keep_near(struct choice *several, const struct choice_env *env, cons
 	SCOPED_FREE double *rates = links_rates(env->links);
 	double farthest = 0;
 	SCOPED_FREE bool *kept = xcalloc(hosts, sizeof(*kept));
-	struct choice choice = { 0 };
 
 	for (size_t host = 0; host < hosts; host++)
 		if (speed[host] > 0 && host != centre)
@@ -299,10 +297,8 @@ static void keep_near(struct choice *several, const struct choice_env *env, cons
 		near += kept[host] = host == centre ||
 				     (speed[host] > 0 &&
 				      NEAR * pair_seconds(env, rates, centre, host) < farthest);
-	if (near > 1 && search_hosts(&choice, env, kept) >= env->fewest)
-		keep_faster(several, &choice, env);
-	else
-		choice_release(&choice);
+	if (near > 1)
+		try_hosts(several, env, kept);
 }
 
 /* Appends the best choice on fewer hosts, and on one host. Returns the step time of that host. */
@@ -327,7 +323,7 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 		keep_near(&several, env, speed, fastest);
 		if (ranks >= env->fewest)
 			choices_add(out, &single);
-		if (several.world)
+		if (several.world && !env->is_last)
 			choices_add(out, &several);
 	}
 	return single_s;
@@ -375,7 +371,8 @@ void choice_search(struct choices *out, const struct choice_env *given)
 	search_ranks(out, &env);
 	chosen = safest(out, &env);
 	all = out->count;
-	to_beat_s = choice_weighed(&out->entries[chosen], &env) / FEWER_GAIN;
+	to_beat_s = choice_weighed(&out->entries[chosen], &env) /
+		    (env.revises ? LATE_GAIN : FEWER_GAIN);
 	single_s = search_fewer(out, &env, to_beat_s);
 	for (size_t i = 0; i < out->count; i++) {
 		struct choice *choice = &out->entries[i];
@@ -386,6 +383,9 @@ void choice_search(struct choices *out, const struct choice_env *given)
 			free(choice->why);
 			choice->why = xstrdup(out->entries[0].why);
 		}
+		if (i >= all && env.steps_left > 0) /* the state travels as in an exact sum */
+			choice->pause_s +=
+				(env.restart_s + out->entries[0].comm_s) / env.steps_left;
 		if (i >= all && choice_time(choice, &env) < to_beat_s) {
 			to_beat_s = choice_time(choice, &env) / SINGLE_GAIN;
 			chosen = i;

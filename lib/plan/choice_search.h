@@ -9,6 +9,9 @@
 
 /* Returns the largest share of a batch that a choice gives to one rank. */
 size_t choice_most_share(size_t batch, size_t world);
+/* Returns the compute time of the slowest rank with `shares` of the batch (NULL: equal), given
+ * the times with equal shares. */
+double choice_slowest(const struct choice_env *env, const size_t *shares, const double *equal_s);
 /* Lists the best decision of each level on all hosts, and on fewer hosts if that may be faster.
  * The first is the choice, and the others follow by their time to a given loss. Never empty. */
 void choice_search(struct choices *out, const struct choice_env *env);

@@ -8,15 +8,17 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_methods.h"
+#include "lib/quality/rise.h"
 
 enum {
 	LIKELY_STEPS = 200, /* at least this many remain of a run whose length is unknown */
 	HISTORY = 5,	    /* samples over which compute times are minima, as noise only adds */
 	CONFIRMED = 2,	    /* successive observations that show a change */
-	LOSS_STEPS = 32	    /* steps over which the loss is averaged */
+	MOST_CHANGES = 3    /* while the conditions stay the same */
 };
 
 /* Reports are frequent, because every step may suddenly take far longer. They are added up to
@@ -37,20 +39,25 @@ static const double NEW_FACTOR = 1.05;	 /* ratio of step factors that matters */
 static const double ENDING = 0.8;	 /* fraction of a run's steps after which its end begins */
 static const double WORTH = 0.01;	 /* smallest gain of a switch, as a fraction of the time */
 static const double SHARES_WORTH = 0.05; /* likewise, of one that changes only the shares */
-static const double RESTART_S = 1;	 /* of the workers on fewer hosts, without the checkpoint */
-/* The loss has risen if it exceeds its minimum by these fractions of that minimum, and of its fall
- * since the start. The second matters if the loss is close to zero. */
-static const double RISE = 0.2, RISE_OF_FALL = 0.1;
+static const double LATER_WORTH = 0.08;	 /* likewise, of replacing a setting chosen by its time */
+/* Ratios of compute times and of step factors that count as new conditions. */
+static const double OTHER_COMPUTE = 1.5, OTHER_FACTOR = 1.3;
+
+/* Bytes of memory per parameter, by enum choice_kind. */
+static const double HOST_BYTES[] = { 0, 6, 16 }, GPU_BYTES[] = { 0, 4, 0 };
 
 struct choice_watch {
 	struct choice_env env;
 	struct choice_memory *memory;
 	struct choice current;	      /* world 0: none yet */
+	struct choice planned;	      /* for which the workers have restarted; world 0: none */
 	struct choice_report *sample; /* [world] incomplete */
 	double *history;	      /* [HISTORY][world] compute times of an equal share */
 	size_t samples;		      /* entries ever added to it */
 	double *compute_s;	      /* [world] their minima */
-	double *searched_s;	      /* [world] likewise, at the last search; zeros: one is due */
+	double *searched_s;	      /* [world] likewise, at the last search */
+	double steps, pauses;	      /* of rank 0 */
+	double known_averages;	      /* env.averages by the recipe */
 	double rtt_s;		      /* longest round trip */
 
 	double elapsed_s,
@@ -62,14 +69,18 @@ struct choice_watch {
 	bool measured;		    /* the links are newer than the last search */
 	bool links_changed;	    /* that measurement differs from the former ones */
 	bool timed;		/* the time of the current choice is newer than the last search */
+	bool holds_shares;	/* the last search found better shares, which may be noise */
 	bool switching;		/* no step with the current choice has been reported */
 	double searched_factor; /* of the current choice, at the last search */
 	double measure_at_s, measure_every_s;
-	size_t switches, settles_at; /* shares do not change before that many samples */
+	size_t settles_at; /* shares do not change before that many samples */
+	size_t changes;	   /* of the choice, under the present conditions */
 
-	struct choice_report block; /* loss since the last average */
-	double first_loss, least_loss;
-	int rises;
+	struct choice_ranks ranks;
+	char *warning;
+	bool warned;
+	struct rise rise;
+	bool has_risen;
 	bool must_switch;
 };
 
@@ -82,6 +93,15 @@ static void find_rtt(struct choice_watch *watch)
 		watch->rtt_s = fmax(watch->rtt_s, links->pairs[i].rtt_s);
 }
 
+static void take(struct choice_watch *watch, const struct choice *choice)
+{
+	choice_release(&watch->current);
+	choice_copy(&watch->current, choice);
+	choice_memory_enter(watch->memory, choice, watch->env.slowdown);
+	watch->searched_factor = choice->factor;
+	watch->must_switch = false;
+}
+
 struct choice_watch *choice_watch_new(const struct choice_env *env, const struct choice *current)
 {
 	struct choice_watch *watch = xcalloc(1, sizeof(*watch));
@@ -89,19 +109,20 @@ struct choice_watch *choice_watch_new(const struct choice_env *env, const struct
 
 	watch->env = *env;
 	watch->env.slowdown = 1;
+	watch->known_averages = env->averages;
 	watch->sample = xcalloc(world, sizeof(*watch->sample));
 	watch->history = xcalloc(world * HISTORY, sizeof(double));
 	watch->compute_s = xcalloc(world, sizeof(double));
 	watch->searched_s = xcalloc(world, sizeof(double));
 	watch->measure_every_s = MEASURE_EVERY_S;
-	watch->first_loss = watch->least_loss = NAN;
+	watch->ranks.host_spare = watch->ranks.gpu_spare = INFINITY;
 	watch->env.memory = watch->memory = choice_memory_new(env);
-	if (current) {
-		choice_copy(&watch->current, current);
-		choice_memory_enter(watch->memory, current, 1);
+	if (current && current->keeps) {
+		choice_copy_kept(&watch->planned, current);
+	} else if (current) {
+		take(watch, current);
 		if (current->factor != current->prior_factor)
 			choice_memory_factor(watch->memory, current->factor);
-		watch->searched_factor = current->factor;
 	}
 	find_rtt(watch);
 	return watch;
@@ -112,6 +133,8 @@ void choice_watch_free(struct choice_watch *watch)
 	if (!watch)
 		return;
 	choice_release(&watch->current);
+	choice_release(&watch->planned);
+	free(watch->warning);
 	choice_memory_free(watch->memory);
 	free(watch->sample);
 	free(watch->history);
@@ -135,44 +158,10 @@ static void add_compute(struct choice_watch *watch, int rank, double seconds)
 		watch->compute_s[rank] = fmin(watch->compute_s[rank], history[i * world]);
 }
 
-/* Compute time of the slowest rank with the shares of `choice`, given those with equal shares. */
-static double slowest(const struct choice_watch *watch, const struct choice *choice,
-		      const double *equal_s)
-{
-	double seconds = 0;
-
-	for (int rank = 0; rank < watch->env.world; rank++) {
-		double load = choice->shares ? (double)choice->shares[rank] * choice->world /
-						       (double)watch->env.batch
-					     : 1;
-
-		seconds = fmax(seconds, load * equal_s[rank]);
-	}
-	return seconds;
-}
-
-/* Likewise, with the current shares and without noise. */
+/* Compute time of the slowest rank, without noise. */
 static double calm_compute(const struct choice_watch *watch)
 {
-	return slowest(watch, &watch->current, watch->compute_s);
-}
-
-static void add_loss(struct choice_watch *watch)
-{
-	double loss = watch->block.loss / watch->block.samples, least = watch->least_loss;
-
-	if (watch->block.steps < LOSS_STEPS)
-		return;
-	if (watch->block.samples > 0) {
-		double margin =
-			fmax(RISE * fabs(least), RISE_OF_FALL * (watch->first_loss - least));
-
-		watch->rises = loss > least + margin ? watch->rises + 1 : 0;
-		watch->least_loss = fmin(least, loss);
-		if (isnan(watch->first_loss))
-			watch->first_loss = loss;
-	}
-	watch->block = (struct choice_report){ 0 };
+	return choice_slowest(&watch->env, watch->current.shares, watch->compute_s);
 }
 
 static void tally(int *successive, bool seen)
@@ -184,6 +173,7 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 {
 	const struct choice *current = &watch->current;
 	double steps = reports[0].steps, compute_s = 0, most_comm_s = 0, excess_s;
+	double loss = 0, samples = 0;
 	bool quick;
 
 	watch->step_s = watch->comm_s = INFINITY;
@@ -195,8 +185,8 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 		watch->step_s = fmin(watch->step_s, report->step_s / steps);
 		watch->comm_s = fmin(watch->comm_s, report->comm_s / steps);
 		most_comm_s = fmax(most_comm_s, report->comm_s / steps);
-		watch->block.loss += report->loss;
-		watch->block.samples += report->samples;
+		loss += report->loss;
+		samples += report->samples;
 	}
 	watch->samples++;
 	watch->slowest_s = compute_s;
@@ -211,8 +201,8 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 	quick = most_comm_s < QUICK * current->comm_s;
 	tally(&watch->quick, quick && current->factor >= HARMLESS);
 	watch->refuted |= quick;
-	watch->block.steps += steps;
-	add_loss(watch);
+	for (size_t i = 0; i < (size_t)steps; i++)
+		watch->has_risen |= rise_add(&watch->rise, watch->samples, loss / samples);
 }
 
 static void clear_sample(struct choice_watch *watch)
@@ -275,11 +265,9 @@ void choice_watch_factor(struct choice_watch *watch, double factor)
 	choice_memory_factor(watch->memory, watch->current.factor);
 }
 
-static bool factor_changed(const struct choice_watch *watch)
+static bool differ(double a, double b, double ratio)
 {
-	double ratio = watch->current.factor / watch->searched_factor;
-
-	return ratio > NEW_FACTOR || ratio < 1 / NEW_FACTOR;
+	return a > ratio * b || b > ratio * a;
 }
 
 static bool is_ending(const struct choice_watch *watch, uint64_t step)
@@ -304,13 +292,14 @@ static bool must_measure(const struct choice_watch *watch, uint64_t step)
 	       watch->elapsed_s >= watch->measure_at_s;
 }
 
-static bool compute_changed(const struct choice_watch *watch)
+/* True if a rank's compute time has changed since the last search, by `ratio` and by `least_s`. */
+static bool compute_changed(const struct choice_watch *watch, double ratio, double least_s)
 {
 	for (int rank = 0; rank < watch->env.world; rank++) {
 		double now = watch->compute_s[rank], before = watch->searched_s[rank];
 
-		if (now > CHANGED * before || before > CHANGED * now)
-			return watch->samples >= watch->settles_at;
+		if (before > 0 && differ(now, before, ratio) && fabs(now - before) > least_s)
+			return true;
 	}
 	return false;
 }
@@ -318,27 +307,43 @@ static bool compute_changed(const struct choice_watch *watch)
 /* A choice that follows bsp closely is not to blame for a rising loss. */
 static bool loss_has_risen(struct choice_watch *watch)
 {
-	if (watch->rises < CONFIRMED)
+	if (!watch->has_risen)
 		return false;
-	watch->rises = 0;
-	watch->first_loss = watch->least_loss = NAN;
-	if (watch->current.level <= CHOICE_QUANTISED && watch->current.factor < HARMLESS)
+	watch->has_risen = false;
+	watch->rise = (struct rise){ 0 };
+	if (choice_kind(&watch->current) == CHOICE_GRADIENTS)
 		return false;
-	watch->env.most = watch->current.level - (watch->current.level > CHOICE_QUANTISED);
+	watch->env.most = choice_safer_level(&watch->current);
 	watch->must_switch = true;
 	return true;
 }
 
-void choice_watch_gpus(struct choice_watch *watch, int gpus)
+/* The first pause does not show their frequency. */
+void choice_watch_pause(struct choice_watch *watch, double seconds)
 {
-	watch->env.gpus = gpus;
+	struct choice_env *env = &watch->env;
+
+	watch->steps++;
+	watch->pauses += seconds > 0;
+	env->averages = fmax(watch->known_averages, (watch->pauses - 1) / watch->steps);
+	if (seconds == 0 || watch->switching || watch->current.level <= CHOICE_QUANTISED)
+		return;
+	env->average_s = env->average_s > 0 ? (env->average_s + seconds) / 2 : seconds;
+	watch->current.pause_s = env->averages * env->average_s;
+	watch->timed |= watch->current.pause_s > SLOW * watch->step_s;
 }
 
-void choice_watch_keep_equal(struct choice_watch *watch)
+char *choice_watch_warning(struct choice_watch *watch)
 {
-	if (watch->env.most > CHOICE_QUANTISED)
-		watch->env.most = CHOICE_QUANTISED;
-	watch->must_switch |= watch->current.level > watch->env.most;
+	return TAKE(watch->warning);
+}
+
+void choice_watch_ranks(struct choice_watch *watch, const struct choice_ranks *ranks)
+{
+	watch->ranks = *ranks;
+	watch->env.gpus = ranks->gpus;
+	watch->env.excludes[CHOICE_WEIGHTS] |= ranks->needs_equal;
+	watch->must_switch |= ranks->needs_equal && watch->current.level > CHOICE_QUANTISED;
 }
 
 /* Corrects the cost model if exchanges take longer than the links explain. */
@@ -353,12 +358,23 @@ static bool exchanges_are_slow(struct choice_watch *watch)
 	return true;
 }
 
+/* Noise never justifies more than MOST_CHANGES, but new conditions do. */
+static void allow_changes(struct choice_watch *watch)
+{
+	double expected = fmax(watch->searched_factor, watch->current.prior_factor);
+
+	if (watch->links_changed || watch->current.factor > OTHER_FACTOR * expected ||
+	    compute_changed(watch, OTHER_COMPUTE, VERY_SLOW * watch->step_s))
+		watch->changes = 0;
+}
+
 /* Returns the reason for a new search, "" if it needs no mention, or NULL. */
 static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 {
 	bool timed = !isnan(choice_memory_wait(watch->memory));
 
-	if (watch->current.world == 0 || (watch->samples == 1 && watch->searched_s[0] == 0))
+	if (watch->current.world == 0 ||
+	    (watch->samples == 1 && watch->searched_s[0] == 0 && watch->changes == 0))
 		return "";
 	if (watch->must_switch)
 		return "the script uses its weights in every step";
@@ -366,11 +382,11 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 		return "the training loss has risen";
 	if (watch->links_changed)
 		return "new link measurements";
-	if (!timed) /* a trial is judged only when its time is known */
+	if (!timed || watch->changes >= MOST_CHANGES) /* a trial is judged once its time is known */
 		return NULL;
 	if (!watch->env.ending && is_ending(watch, step))
 		return "the run is near its end";
-	if (factor_changed(watch))
+	if (differ(watch->current.factor, watch->searched_factor, NEW_FACTOR))
 		return "measured quality";
 	if (watch->measured)
 		return "new link measurements";
@@ -378,7 +394,11 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 		return "slow communication";
 	if (watch->timed)
 		return "measured step times";
-	return compute_changed(watch) ? "compute times have changed" : NULL;
+	if (watch->samples < watch->settles_at)
+		return NULL;
+	return watch->holds_shares || compute_changed(watch, CHANGED, 0)
+		       ? "compute times have changed"
+		       : NULL;
 }
 
 static bool is_same_method(const struct choice *a, const struct choice *b)
@@ -400,6 +420,7 @@ static bool repays(const struct choice_watch *watch, const struct choice *next, 
 	struct choice now = watch->current;
 	double cost_s = now.level > CHOICE_QUANTISED ? next->exact_s - next->compute_s : 0;
 	double wait_s = choice_memory_wait(watch->memory), now_s, gain_s;
+	double worth = isnan(now.compute_s) || is_same_method(next, &now) ? WORTH : LATER_WORTH;
 
 	if (now.world == 0 || watch->must_switch)
 		return true;
@@ -409,35 +430,52 @@ static bool repays(const struct choice_watch *watch, const struct choice *next, 
 	gain_s = now_s - choice_weighed(next, &watch->env);
 	if (choice_is_needless(&now, next))
 		gain_s = fmax(gain_s, (now.factor - next->factor) * now.step_s);
-	return (gain_s > WORTH * now_s || choice_is_needless(&now, next)) &&
-	       gain_s * steps_left(watch, step) > (next->keeps ? 2 * cost_s + RESTART_S : cost_s);
+	return (gain_s > worth * now_s || choice_is_needless(&now, next)) &&
+	       gain_s * steps_left(watch, step) > cost_s;
 }
 
-/* Noise in the compute times suggests new shares all the time. `next` gets the current ones back,
- * unless its own shorten the whole step, and would have been faster in every recent sample. */
-static void hold_shares(struct choice_watch *watch, struct choice *next)
+/* Noise in the compute times suggests new shares all the time. They must shorten the whole step,
+ * and have been faster in every recent sample. */
+static bool shares_repay(struct choice_watch *watch, const struct choice *next)
 {
 	const struct choice *current = &watch->current;
-	size_t world = (size_t)next->world, bytes = world * sizeof(*next->shares);
+	size_t world = (size_t)next->world;
 	double gain_s = calm_compute(watch) - next->compute_s;
 	bool worth = gain_s > SHARES_WORTH * next->step_s;
 	bool certain = watch->samples == 1 || watch->samples >= watch->settles_at;
 
 	for (size_t i = 0; i < HISTORY && i < watch->samples; i++)
-		certain &= slowest(watch, next, watch->history + i * world) <
-			   slowest(watch, current, watch->history + i * world);
-	if (!is_same_method(next, current) || (worth && certain))
-		return;
-	if (worth) /* compute_changed asks again later */
-		memset(watch->searched_s, 0, world * sizeof(double));
-	if (worth && watch->samples >= watch->settles_at)
+		certain &= choice_slowest(&watch->env, next->shares, watch->history + i * world) <
+			   choice_slowest(&watch->env, current->shares, watch->history + i * world);
+	watch->holds_shares = worth && !certain;
+	if (watch->holds_shares && watch->samples >= watch->settles_at)
 		watch->settles_at = watch->samples + HISTORY;
-	free(next->shares);
-	free(next->summary);
-	next->shares = current->shares ? memcpy(xmalloc(bytes), current->shares, bytes) : NULL;
-	next->summary = xstrdup(current->summary);
-	next->compute_s += gain_s;
-	next->step_s += gain_s;
+	return worth && certain;
+}
+
+/* A setting may take half of the host's free memory, because activations come and go. */
+static bool fits(struct choice_watch *watch, const struct choice *choice)
+{
+	enum choice_kind kind = choice_kind(choice);
+	enum choice_kind now =
+		watch->current.world ? choice_kind(&watch->current) : CHOICE_GRADIENTS;
+	double count = watch->env.bytes / sizeof(float) / fmax(watch->env.slices, 1);
+	double host = fmax((HOST_BYTES[now] + watch->ranks.host_spare) / 2, HOST_BYTES[now]);
+	double gpu = GPU_BYTES[now] + watch->ranks.gpu_spare;
+	bool on_host = HOST_BYTES[kind] > host;
+
+	if (!on_host && GPU_BYTES[kind] <= gpu)
+		return true;
+	if (!watch->warned && watch->samples > 0)
+		watch->warning = xasprintf(
+			"--auto cannot use '%s', which needs %s more %s memory per rank, "
+			"because a rank can spare only %s; the run will be slower",
+			choice->summary,
+			units_show_bytes(count * (on_host ? HOST_BYTES : GPU_BYTES)[kind]).text,
+			on_host ? "host" : "GPU",
+			units_show_bytes(count * (on_host ? host : gpu)).text);
+	watch->warned = watch->samples > 0;
+	return false;
 }
 
 static void search(struct choice_watch *watch, uint64_t step, struct choice *out)
@@ -449,26 +487,29 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 	if (choice_memory_doubts(watch->memory))
 		watch->env.slowdown = 1;
 	env = watch->env;
-	if (watch->samples > 0)
-		env.compute_s = watch->compute_s;
+	env.compute_s = choice_watch_compute(watch);
+	env.steps_left = fmax(steps_left(watch, step), 1);
+	env.revises = (watch->samples > 1 || watch->changes > 0) && !watch->links_changed;
+	env.is_last = watch->changes + 1 >= MOST_CHANGES && !watch->must_switch;
 	if (isfinite(watch->current.compute_s) && watch->current.world && !watch->must_switch)
 		env.current = &watch->current;
 	choice_search(&found, &env);
+	while (!fits(watch, &found.entries[0])) {
+		env.excludes[choice_kind(&found.entries[0])] = true;
+		choices_release(&found);
+		choice_search(&found, &env);
+	}
 	choice_copy(out, &found.entries[0]);
+	if (watch->current.world == 0 && watch->planned.world == env.world &&
+	    choice_is_allowed(&watch->planned, &env) && fits(watch, &watch->planned)) {
+		choice_release(out);
+		choice_copy(out, &watch->planned);
+		watch->changes = step > 0 ? MOST_CHANGES - 1 : 0;
+	}
 	out->step = step;
 	memcpy(watch->searched_s, watch->compute_s, (size_t)env.world * sizeof(double));
-	hold_shares(watch, out);
-	watch->measured = watch->links_changed = watch->timed = false;
+	watch->measured = watch->links_changed = watch->timed = watch->holds_shares = false;
 	watch->searched_factor = watch->current.factor;
-}
-
-static void take(struct choice_watch *watch, const struct choice *choice)
-{
-	choice_release(&watch->current);
-	choice_copy(&watch->current, choice);
-	choice_memory_enter(watch->memory, choice, watch->env.slowdown);
-	watch->searched_factor = choice->factor;
-	watch->must_switch = false;
 }
 
 /* Updates what is expected of the current choice, by a new prediction if `best` has one. Long waits
@@ -505,11 +546,13 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 
 	if (must_measure(watch, step))
 		return CHOICE_MEASURE;
+	allow_changes(watch);
 	reason = reason_to_search(watch, step);
 	if (!reason)
 		return CHOICE_KEEP;
 	search(watch, step, out);
-	if (is_same(out, &watch->current) || !repays(watch, out, step)) {
+	if ((is_same_method(out, &watch->current) && !shares_repay(watch, out)) ||
+	    !repays(watch, out, step)) {
 		keep(watch, out);
 		choice_release(out);
 		return CHOICE_KEEP;
@@ -518,7 +561,8 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 		explain(out, reason, &watch->current);
 	if (links_changed)
 		watch->measure_every_s = MEASURE_EVERY_S;
-	watch->settles_at = watch->samples + ((size_t)2 << numbers_min(watch->switches++, 10));
+	watch->changes += watch->current.world > 0;
+	watch->settles_at = watch->samples + ((size_t)2 << watch->changes);
 	if (out->keeps) {
 		watch->env.fewest = 0; /* in case the run continues on all hosts */
 		return CHOICE_SWITCH;

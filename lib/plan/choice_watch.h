@@ -15,9 +15,17 @@ struct choice_report {
 	double loss, samples; /* `samples` is 0 if the loss is unknown */
 };
 
+/* The abilities of the ranks. */
+struct choice_ranks {
+	double host_spare, gpu_spare; /* least free memory of a rank, in bytes per parameter */
+	int gpus;		      /* see struct choice_env */
+	int needs_equal;	      /* nonzero rules out weights that differ, for good */
+};
+
 enum choice_action { CHOICE_KEEP, CHOICE_MEASURE, CHOICE_SWITCH };
 
-/* Copies `env`, and borrows its links and host_of. `current` is in force; NULL: nothing is. */
+/* Copies `env`, and borrows its links and host_of. `current` is in force; NULL: nothing is. If it
+ * has `keeps`, the workers have restarted for it, and it is the first choice. */
 struct choice_watch *choice_watch_new(const struct choice_env *env, const struct choice *current);
 void choice_watch_free(struct choice_watch *watch); /* may be NULL */
 
@@ -29,9 +37,11 @@ void choice_watch_measured(struct choice_watch *watch);
  * ignored if it is not finite, for exact sums, and between a CHOICE_SWITCH and the next
  * choice_watch_add, when it can only be that of the former setting. */
 void choice_watch_factor(struct choice_watch *watch, double factor);
-/* Rules out the levels at which the ranks' weights differ. */
-void choice_watch_keep_equal(struct choice_watch *watch);
-void choice_watch_gpus(struct choice_watch *watch, int gpus); /* see struct choice_env */
+void choice_watch_ranks(struct choice_watch *watch, const struct choice_ranks *ranks);
+/* Call after every step, with the time spent on averaging the weights to evaluate or save them. */
+void choice_watch_pause(struct choice_watch *watch, double seconds);
+/* Returns a warning, once, if the best choice has not fit in memory; else NULL. Caller frees. */
+char *choice_watch_warning(struct choice_watch *watch);
 /* For CHOICE_SWITCH, sets *out, which the caller releases. It then counts as being in force,
  * unless it leaves hosts out. */
 enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,

@@ -188,14 +188,15 @@ struct backend {
 	const size_t
 		*own_tests; /* test samples that only this rank evaluates; NULL: a slice of all */
 	double paused_s;    /* of the last step, in which a script waited to evaluate or save */
-	bool plain_sgd;	    /* a script's optimizer is SGD, with or without momentum */
-	bool hides_state;   /* a script cannot average its optimizer state over the ranks */
-	bool needs_equal;   /* a script uses its weights in every step, as for a moving average */
-	bool compares;	/* set by join: only faulty hardware can make the ranks' weights differ */
-	bool drifts;	/* set by join: ranks that share weights may update them differently */
-	bool in_passes; /* a step consists of passes that alternate with those of other ranks */
-	bool tolerates; /* input: allow non-finite losses, for fault injection */
-	bool continues; /* input to update: the next step follows immediately */
+	double gpu_spare_bytes; /* beyond the peak so far, on the GPU of a script */
+	bool plain_sgd;		/* a script's optimizer is SGD, with or without momentum */
+	bool hides_state;	/* a script cannot average its optimizer state over the ranks */
+	bool needs_equal; /* a script uses its weights in every step, as for a moving average */
+	bool compares;	  /* set by join: only faulty hardware can make the ranks' weights differ */
+	bool drifts;	  /* set by join: ranks that share weights may update them differently */
+	bool in_passes;	  /* a step consists of passes that alternate with those of other ranks */
+	bool tolerates;	  /* input: allow non-finite losses, for fault injection */
+	bool continues;	  /* input to update: the next step follows immediately */
 	bool shares_state; /* input to load: a script averages its optimizer state over the ranks */
 	bool finished; /* set by gradients: training ended early; the remaining steps are empty */
 	/* Set before `ready` is called: the factor by which a loss scaler has multiplied the

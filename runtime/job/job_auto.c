@@ -47,9 +47,8 @@ void job_choice_model(const struct job *job, const struct model *model, struct c
 {
 	job_choice_inputs(job, (double)model_count(model) * sizeof(float), env);
 	env->sums = model_sums(model);
-	if (env->sums && job->params.batch < JOB_FEW_SAMPLES * (size_t)env->world &&
-	    env->most > CHOICE_QUANTISED)
-		env->most = CHOICE_QUANTISED;
+	env->excludes[CHOICE_WEIGHTS] =
+		env->sums && job->params.batch < JOB_FEW_SAMPLES * (size_t)env->world;
 }
 
 void job_choice_steps(const struct job *job, size_t steps, size_t epoch_steps,

@@ -269,6 +269,7 @@ void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct
 	*out = (struct backend_step){ .score = { .loss_sum = known ? loss : 0, .count = known },
 				      .lr = message->ddp_updated.lr };
 	ddp->backend.needs_equal = message->ddp_updated.needs_equal;
+	ddp->backend.gpu_spare_bytes = 0x1p20 * message->ddp_updated.gpu_spare_mib;
 	ddp->lr = message->ddp_updated.lr;
 	ddp->steps++;
 }

@@ -145,7 +145,7 @@ struct link_message {
 			double loss_scale;
 		} ddp_ready;
 		struct {
-			uint64_t needs_equal; /* see struct backend */
+			uint32_t needs_equal, gpu_spare_mib; /* see struct backend */
 			uint64_t duration_us; /* the script does not wait for the rank's clock */
 			double mean_loss;     /* NaN: unknown */
 			double lr;

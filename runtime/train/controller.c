@@ -9,12 +9,14 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/plan/choice_watch.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/quality/estimate.h"
 #include "lib/system/clock.h"
+#include "lib/system/limit.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/coll/coll_links.h"
@@ -32,6 +34,7 @@ enum { SKETCHES = 16 }; /* most in one message */
 enum { SETTLED = 32 };	/* sketches before the step factor counts */
 
 static const double RESTART_S = 5; /* longest wait for the orchestrator to end the attempt */
+static const double SPARE_S = 1;   /* between readings of the free memory */
 static const double SLOW_BYTES_PER_S = 60e6; /* on faster links, a script's encoding does not pay */
 
 /* A rank's report and sketches for one interval. */
@@ -39,7 +42,7 @@ struct interval {
 	struct choice_report report;
 	struct sketch sketches[SKETCHES]; /* the most recent, in a ring */
 	uint64_t sketched;
-	uint32_t needs_equal, offloads; /* see struct backend; the latter only on a GPU */
+	struct choice_ranks rank;
 };
 
 struct verdict {
@@ -60,6 +63,7 @@ struct controller {
 	struct verdict verdict;	       /* the last that was received */
 	struct choice next;	       /* for CHOICE_SWITCH; it takes effect at next.step */
 	size_t replayed;	       /* decisions of the plan that are past */
+	double spare_at;	       /* clock_now of the next reading */
 
 	struct verdict sent_verdict; /* these two are the buffers of `sends` */
 	struct interval sent;
@@ -72,6 +76,8 @@ const struct choice *controller_inherited(const struct rank_plan *plan, size_t s
 
 	if (!choice || !choice->settings[0]) /* see controller_end */
 		return NULL;
+	if (plan->replays && step > 0 && plan->choices.entries[0].step == step)
+		return NULL; /* it follows a restart, so the checkpoint lacks its state */
 	return choice->world == plan->world && !choice->keeps ? choice : NULL;
 }
 
@@ -118,14 +124,33 @@ static int receive(struct controller *controller, int member, void *bytes, size_
 	return net_wait(net, &request, err);
 }
 
-static int send_report(struct controller *controller, struct error *err)
+/* Only a GPU that encodes a script's messages needs memory for that. */
+static void read_abilities(struct controller *controller, struct choice_ranks *rank)
 {
 	const struct backend *backend = controller->env.loop->backend;
+	double count = (double)model_count(backend->model);
+
+	*rank = controller->sent.rank;
+	rank->needs_equal = backend->needs_equal;
+	rank->gpus = backend->offloads && backend->report.device[0];
+	rank->gpu_spare = rank->gpus ? backend->gpu_spare_bytes / count : INFINITY;
+	if (clock_now() >= controller->spare_at) {
+		struct limit_memory limit = limit_memory();
+		uint64_t share = limit.available_bytes / controller->env.ranks_here;
+
+		rank->host_spare =
+			(double)numbers_min(share, limit.process_available_bytes) / count;
+		controller->spare_at = controller->reviewed ? clock_now() + SPARE_S : 0;
+	}
+}
+
+static int send_report(struct controller *controller, struct error *err)
+{
 	struct net *net = controller->env.net;
 
 	if (!controller->watch && coll_lane_wait(net, &controller->sends, 1, err) < 0)
 		return -1;
-	controller->now.offloads = backend->offloads && backend->report.device[0];
+	read_abilities(controller, &controller->now.rank);
 	controller->sent = controller->now;
 	controller->now = (struct interval){ 0 };
 	controller->reports_due = true;
@@ -141,16 +166,18 @@ static void add_intervals(struct controller *controller, const struct interval *
 	size_t ranks = (size_t)controller->env.loop->world.count;
 	SCOPED_FREE struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
 	uint64_t end = intervals->sketched;
-	int gpus = 0;
+	struct choice_ranks all = { INFINITY, INFINITY };
 
 	for (size_t rank = 0; rank < ranks; rank++) {
 		reports[rank] = intervals[rank].report;
-		gpus += (int)intervals[rank].offloads;
+		all.gpus += intervals[rank].rank.gpus;
 	}
-	choice_watch_gpus(controller->watch, gpus);
-	for (int member = 0; member < controller->group.count; member++)
-		if (intervals[member].needs_equal)
-			choice_watch_keep_equal(controller->watch);
+	for (int member = 0; member < controller->group.count; member++) {
+		all.host_spare = fmin(all.host_spare, intervals[member].rank.host_spare);
+		all.gpu_spare = fmin(all.gpu_spare, intervals[member].rank.gpu_spare);
+		all.needs_equal |= intervals[member].rank.needs_equal;
+	}
+	choice_watch_ranks(controller->watch, &all);
 	choice_watch_add(controller->watch, reports);
 	for (uint64_t i = end > SKETCHES ? end - SKETCHES : 0; i < end; i++)
 		estimate_add(&controller->estimate,
@@ -183,6 +210,7 @@ static int send_verdict(struct controller *controller, size_t step, struct error
 {
 	struct net *net = controller->env.net;
 	struct verdict *verdict = &controller->sent_verdict;
+	SCOPED_FREE char *warning = NULL;
 
 	controller->verdict_due = true;
 	if (!controller->watch)
@@ -191,6 +219,9 @@ static int send_verdict(struct controller *controller, size_t step, struct error
 		return -1;
 	verdict->action = choice_watch_judge(controller->watch, step, &controller->next);
 	verdict->interval = choice_watch_interval(controller->watch);
+	warning = choice_watch_warning(controller->watch);
+	if (warning)
+		outbox_send_text(controller->env.loop->metrics.outbox, CONTROL_WARNING, 0, warning);
 	for (int rank = 1; rank < controller->group.count; rank++)
 		net_post_send(net, controller->group.ranks[rank], tag_of(controller), verdict,
 			      sizeof(*verdict), coll_lane_next(&controller->sends));
@@ -425,11 +456,13 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 			 &inputs);
 	inputs.slices = (int)loop->backend->layout.slices;
 	inputs.fewest = env->plan->fewest;
-	if (loop->backend->hides_state && inputs.most > CHOICE_QUANTISED) /* it could not return */
-		inputs.most = CHOICE_QUANTISED;
+	inputs.restart_s = clock_now() - env->began;
+	inputs.excludes[CHOICE_WEIGHTS] |= loop->backend->hides_state; /* it could not return */
 	if (last && last->most < inputs.most)
 		inputs.most = last->most;
-	return choice_watch_new(&inputs, controller_inherited(env->plan, loop->first_step));
+	return choice_watch_new(
+		&inputs,
+		last && last->keeps ? last : controller_inherited(env->plan, loop->first_step));
 }
 
 /* Makes the first decision unless there is one. */
@@ -487,8 +520,10 @@ static int controller_step(void *arg, size_t completed, struct error *err)
 	if (controller->env.plan->replays)
 		return replay(controller, completed, err);
 	add_step(&controller->now.report, &loop->metrics.last, loop->backend->paused_s);
+	if (controller->watch)
+		choice_watch_pause(controller->watch, loop->backend->paused_s + loop->averaged_s);
+	loop->averaged_s = 0;
 	add_sketch(&controller->now, &loop->metrics.last.sketch);
-	controller->now.needs_equal = loop->backend->needs_equal;
 	return completed == controller->review_at ? review(controller, completed, err) : 0;
 }
 

@@ -52,6 +52,7 @@ struct loop {
 	size_t saved_step;		     /* step of the latest checkpoint */
 	size_t met_step;		     /* step of the latest backend_ops.meet */
 	size_t finished;		     /* steps when a rank finished early; 0: none has */
+	double averaged_s;		     /* for the last evaluation; a hook may reset it */
 	bool evaluates_first;		     /* before the first step */
 	enum eval_ranks eval_ranks;
 	struct early_stop early;

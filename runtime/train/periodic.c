@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/slice.h"
 #include "lib/protocol/class_scores.h"
+#include "lib/system/clock.h"
 #include "runtime/data/core/pooled.h"
 #include "runtime/device/cpu.h"
 #include "runtime/job/backend.h"
@@ -34,6 +35,7 @@ static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct
 	struct backend_test slice = { .classes = &classes },
 			    own = { .count = backend->report.test_samples };
 	const float *mean = backend->weight;
+	double began = clock_now();
 	int status;
 
 	if (backend->report.test_samples == 0)
@@ -41,6 +43,7 @@ static int evaluate_slice(struct loop *loop, size_t completed, bool last, struct
 	if ((backend->ops->fetch && backend->ops->fetch(backend, err) < 0) ||
 	    (completed > 0 && sync_mean(loop->sync, backend->weight, &mean, err) < 0))
 		return -1;
+	loop->averaged_s = clock_now() - began;
 	slice.first = slice_start(own.count, loop->world.count, loop->world.index, &slice.count);
 	if (backend->pooled) {
 		own.count = backend->pooled->test_here;

@@ -38,6 +38,7 @@ struct rank_env {
 	struct announcement *announcement; /* see announce.h */
 	void *hub;			   /* may be NULL */
 	struct fork_server *forks;	   /* NULL unless the process has a single rank */
+	double began;			   /* clock_now when the plan arrived */
 	/* Blocks until the orchestrator sends START. */
 	void (*wait_start)(void *arg);
 	void *arg;

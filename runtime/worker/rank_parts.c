@@ -229,6 +229,8 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 		.job = env->job,
 		.plan = env->rank_plan,
 		.links = &parts->links,
+		.ranks_here = rank_count_local(rank, env->plan->world),
+		.began = env->began,
 		.rebuild = rebuild,
 		.arg = parts });
 	return 0;

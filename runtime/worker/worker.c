@@ -271,6 +271,7 @@ static void *run_plan(void *arg)
 				.outbox = worker->outbox,
 				.announcement = &worker->announcement,
 				.forks = worker->plan.ranks == 1 ? &worker->forks : NULL,
+				.began = clock_now(),
 				.wait_start = wait_start,
 				.arg = worker };
 	struct net_peer *peers = NULL;

@@ -98,47 +98,29 @@ static bool had_shares(const struct decisions *decisions)
 	return false;
 }
 
-/* True if only details differ, such as the groups, the collective, shares that have been
- * unequal before, or a part of the summary that does not fit in `width` characters. A higher
- * cost in quality is never a repetition. */
-static bool repeats(const struct decisions *decisions, size_t width)
+/* True if only details differ, such as the groups, the collective, or shares that have been
+ * unequal before. A higher cost in quality is never a repetition. */
+static bool repeats(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions), *before = decision - 1;
 	bool same = strcmp(decision->choice.settings, before->choice.settings) == 0;
-	struct choice earlier = decision->choice;
-	SCOPED_BUF struct buf now = { 0 }, then = { 0 };
 
-	earlier.summary = before->choice.summary;
-	choice_brief(&earlier, width, &then);
-	choice_brief(&decision->choice, width, &now);
 	return !decision_restarts(decision) && !decision_restarts(before) &&
 	       decision->choice.factor < CHOICE_FREE * before->choice.factor &&
 	       decision_is_for(before, decision->hosts, (size_t)decision->choice.world) &&
-	       ((same && had_shares(decisions)) || strcmp(buf_text(&now), buf_text(&then)) == 0);
-}
-
-/* Omits the method from "N hosts, METHOD", and its cost, because those hosts choose again. */
-static void add_brief(struct choice choice, size_t width, struct buf *out)
-{
-	SCOPED_FREE char *hosts = xstrndup(choice.summary, strcspn(choice.summary, ","));
-
-	if (choice.keeps) {
-		choice.summary = hosts;
-		choice.factor = 1;
-	}
-	choice_brief(&choice, width, out);
+	       ((same && had_shares(decisions)) ||
+		strcmp(decision->choice.summary, before->choice.summary) == 0);
 }
 
 void decisions_log(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions);
 	SCOPED_BUF struct buf text = { 0 };
-	size_t width, drops = 0;
+	size_t drops = 0;
 
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
-	width = LINE - text.length;
-	add_brief(decision->choice, width, &text);
-	if (decisions->count > 1 && repeats(decisions, width))
+	choice_brief(&decision->choice, LINE - text.length, &text);
+	if (decisions->count > 1 && repeats(decisions))
 		log_debug("%s", buf_text(&text));
 	else
 		log_info("%s", buf_text(&text));
@@ -169,8 +151,7 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 		json_add_bool(json, "returns", true);
 	describe(decision, &text);
 	json_add_text(json, "text", buf_text(&text));
-	if (!choice.keeps || decision->predicted) /* in a run, the remaining ranks choose again */
-		choice_flags(&decision->choice, &flags);
+	choice_flags(&decision->choice, &flags);
 	if (subset || choice.keeps) {
 		buf_addf(&flags, "%s--set 'plan.hosts=", flags.length ? " " : "");
 		add_kept(decision, &flags);

@@ -11,7 +11,6 @@ struct decision {
 	bool returns;	/* hosts that were left out train again; only choice.most applies */
 	bool restarted; /* the workers were restarted for it, after `restart_step` steps */
 	uint64_t restart_step;
-	bool predicted; /* by `dstrain plan`, so no decision for the remaining hosts follows */
 };
 
 /* In ascending order of steps. Zeroed is valid. */

@@ -15,13 +15,15 @@ struct train_auto {
 	struct links given;	 /* by the user, for the names of the racks */
 	struct opt_texts hosts;	 /* of the ranks of the last attempt */
 	double cached_s;	 /* age of the links, if positive: they come from the cache */
-	bool measures;		 /* a host has joined, so only rates from this run's ranks count */
-	bool replans;		 /* flags of `resume` ask for a new decision */
-	bool plain;		 /* the attempt has one host, and runs bsp without compression */
-	bool shrinks;		 /* the attempt is stopping in order to continue on fewer hosts */
-	bool shrunk;		 /* the attempt is the first one on those hosts */
-	bool stays;		 /* that has failed: no host is left out again */
-	bool returned;		 /* the attempt is the first one with hosts that were left out */
+	double launched;	 /* clock_now at the start of the attempt */
+	double restart_s; /* from then to the first step, in the attempt that left hosts out */
+	bool measures;	  /* a host has joined, so only rates from this run's ranks count */
+	bool replans;	  /* flags of `resume` ask for a new decision */
+	bool plain;	  /* the attempt has one host, and runs bsp without compression */
+	bool shrinks;	  /* the attempt is stopping in order to continue on fewer hosts */
+	bool shrunk;	  /* the attempt is the first one on those hosts */
+	bool stays;	  /* that has failed: no host is left out again */
+	bool returned;	  /* the attempt is the first one with hosts that were left out */
 	size_t failed_returns;
 	bool pinned; /* a flag of `resume` names the hosts, so no others return */
 };

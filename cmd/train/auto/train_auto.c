@@ -127,7 +127,7 @@ static int write_plan(const struct train *train, struct error *err)
 	return run_file_write_json(train->rundir.path, RUNDIR_PLAN, json, err);
 }
 
-/* True if the ranks can continue with this decision. */
+/* True if the ranks can continue with this decision, or with the hosts that it keeps. */
 static bool still_applies(const struct train *train, const struct decision *decision,
 			  char *const *hosts)
 {
@@ -138,9 +138,12 @@ static bool still_applies(const struct train *train, const struct decision *deci
 	job_choice_inputs(&train->load->job, 0, &env);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		batch += choice->shares[rank];
-	return !train_auto_of(train)->replans && !decision_restarts(decision) &&
-	       decision_is_for(decision, hosts, hosts_slots(&train->hosts)) &&
-	       choice->level <= env.most && (!choice->shares || batch == env.batch);
+	if (decision_restarts(decision)
+		    ? !choice->keeps || !train_auto_of(train)->shrunk
+		    : !decision_is_for(decision, hosts, hosts_slots(&train->hosts)))
+		return false;
+	return !train_auto_of(train)->replans && choice->level <= env.most &&
+	       (!choice->shares || batch == env.batch);
 }
 
 /* A command counts its steps from 0 at every start. A decision for one rank makes the ranks decide
@@ -560,9 +563,10 @@ static int take_decision(void *arg, const struct json *message, struct error *er
 
 static void auto_launch(struct train *train, struct attempt *attempt)
 {
-	const struct train_auto *state = train_auto_of(train);
+	struct train_auto *state = train_auto_of(train);
 	struct supervise *supervise = &attempt->launched.supervise;
 
+	state->launched = clock_now();
 	supervise->decided = state->plain ? NULL : take_decision;
 	supervise->decided_arg = attempt;
 	supervise->until = state->until;
@@ -574,23 +578,23 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	struct decisions *decisions = &train_auto_of(train)->decisions;
 	bool rewinds = job_kind(&train->load->job)->has_checkpoints;
 	uint64_t step = rewinds ? train->saved_step : command_steps_before(train);
-	enum choice_level level = CHOICE_EXACT;
+	const struct choice *last = NULL;
 	struct decision *added;
 	struct choice choice;
 	struct error err;
 
 	for (size_t i = 0; i < decisions->count; i++)
 		if (!decisions->entries[i].choice.keeps)
-			level = decisions->entries[i].choice.level;
-	if (level == CHOICE_EXACT || train_auto_of(train)->plain ||
+			last = &decisions->entries[i].choice;
+	if (!last || last->level == CHOICE_EXACT || train_auto_of(train)->plain ||
 	    train_auto_of(train)->replay.count)
 		return false;
+	choice = decision_exact(step, hosts_slots(&train->hosts), choice_safer_level(last));
 	log_warn("training diverged at level '%s' of --auto; %s with at most level '%s'%s%s",
-		 choice_levels[level], rewinds ? "continuing" : "the next start continues",
-		 choice_levels[level - 1], rewinds ? ": " : "", rewinds ? attempt->err.text : "");
-	choice = decision_exact(step, hosts_slots(&train->hosts), level - 1);
-	choice.summary = xasprintf("at most level '%s'", choice_levels[level - 1]);
-	choice.why = xasprintf("level '%s' diverged after step %llu", choice_levels[level],
+		 choice_levels[last->level], rewinds ? "continuing" : "the next start continues",
+		 choice_levels[choice.most], rewinds ? ": " : "", rewinds ? attempt->err.text : "");
+	choice.summary = xasprintf("at most level '%s'", choice_levels[choice.most]);
+	choice.why = xasprintf("level '%s' diverged after step %llu", choice_levels[last->level],
 			       (unsigned long long)train->totals.step);
 	decisions_trim(decisions, step);
 	train_auto_of(train)->written =
@@ -659,8 +663,10 @@ static const char *auto_conclude(struct train *train, struct attempt *attempt)
 		state->shrunk = false;
 		return fall_back(train, attempt) ? "training diverged" : NULL;
 	}
-	if (shrinks)
+	if (shrinks) {
+		state->restart_s = clock_now() - state->launched - attempt_totals(attempt).here_s;
 		train_subset_apply(&train->subset);
+	}
 	if (attempt->end == SUPERVISE_STOPPED)
 		return after_stop(train, shrinks);
 	if (returned && (!train->elastic || attempt->end == SUPERVISE_FAILED) &&

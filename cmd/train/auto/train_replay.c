@@ -209,20 +209,6 @@ int train_replay_check(const struct train *train, struct error *err)
 	return alike ? 0 : -1;
 }
 
-/* The ranks report no decision that they start with after a restart. */
-static void add_initial(struct train *train, const struct decision *next, uint64_t step)
-{
-	struct train_auto *state = train_auto_of(train);
-	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
-	size_t world = hosts_slots(&train->hosts);
-
-	if (step > 0 && next <= decisions_last(&state->replay) && next->choice.step == step &&
-	    !decision_restarts(next) && (size_t)next->choice.world == world) {
-		decisions_add(&state->decisions, &next->choice, hosts.values);
-		decisions_log(&state->decisions);
-	}
-}
-
 static void repeat_restart(struct train *train, const struct decision *due, uint64_t step)
 {
 	struct decisions *decisions = &train_auto_of(train)->decisions;
@@ -254,7 +240,6 @@ void train_replay_advance(struct train *train, uint64_t step)
 		if (!due->returns || !train_return_begin(train, step))
 			repeat_restart(train, due, step);
 		decisions_log(&state->decisions);
-		add_initial(train, due + 1, step);
 	}
 }
 

@@ -69,6 +69,7 @@ uint64_t train_return_step(const struct train *train, uint64_t step)
 	return choice_return_step(&(struct choice_absence){
 		.step_s = left.last->choice.step_s,
 		.exact_s = left.first->choice.exact_s,
+		.restart_s = state->restart_s,
 		.missing = 1 - (double)kept / left.first->choice.world,
 		.tries = left.returns + state->failed_returns,
 		.step = step,

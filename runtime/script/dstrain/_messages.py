@@ -223,8 +223,9 @@ class DdpReady(Message, number=Ready.number, body="Q8xd"):
 
 
 @dataclass
-class DdpUpdated(Message, number=Updated.number, body="QQddd"):
+class DdpUpdated(Message, number=Updated.number, body="IIQddd"):
     needs_equal: bool
+    gpu_spare_mib: int
     duration_us: int
     mean_loss: float
     lr: float

@@ -44,13 +44,33 @@ on() { # NETWORK [FLAGS]
 }
 
 @test "ranks that ask for fewer hosts restart as one run, which a replay repeats" {
-	on far --auto --set plan.max_level=quantised --set plan.links=probe --json >result
-	assert_equal "$(json 'it["world"], it["step"], it["start_step"]' <result)" '(1, 30, 0)'
+	on far --auto --set plan.max_level=quantised --set plan.links=probe --set train.steps=1000 --json >result
+	assert_equal "$(json 'it["world"], it["step"], it["start_step"]' <result)" '(1, 1000, 0)'
 	assert_equal "$(json 'it["decisions"][-1]["restart_step"] > 0' <result)" True
-	assert_equal "$(grep -c '"kind":"step"' run/metrics.jsonl)" 30
+	assert_equal "$(grep -c '"kind":"step"' run/metrics.jsonl)" 1000
 	./dstrain run run/recipe.yaml --run-dir again --set plan.replay=run --set "transport.emulate=$BATS_FILE_TMPDIR/fast.yaml"
 	assert_equal "$(digests again)" "$(digests run)"
 	assert_equal "$(decisions again/plan.json)" "$(decisions run/plan.json)"
+}
+
+@test "the remaining hosts start with the setting for which they were kept, as a replay does" {
+	printf 'hosts: 3\nnic: 100mbit\noverrides: {h3: {delay: 200ms}}\n' >one.yaml
+	set -- --auto --set train.steps=200 --set plan.max_level=quantised
+	train --emulate one.yaml "$@" --set fault.compute=10ms
+	jq -e '.decisions | (map(.keeps) | index([[0, 1]])) as $i | .[$i:$i + 2] | map([.settings, .step_s]) |
+		.[0] == .[1]' run/plan.json
+	on fast "$@" --run-dir again --set plan.replay=run
+	assert_equal "$(digests again)" "$(digests run)"
+}
+
+@test "settings that the search no longer offers still replay" {
+	local sums=sync=bsp,compress.block=256,compress.collective=gather
+
+	decide "0 123 quantised $sums,compress=qsgd,compress.bits=8" "5 123 quantised $sums,compress=qsgd,compress.bits=3" \
+		"10 123 quantised $sums,compress=qsgd,compress.bits=2" "15 123 quantised $sums,compress=fedtoe,compress.rank_bits=WIDTHS"
+	sed -i 's/WIDTHS/[2,4,3]/' replay.json
+	on fast --auto --set plan.replay=replay.json
+	assert_equal "$(jq '.decisions[].settings' run/plan.json)" "$(jq '.decisions[].settings' replay.json)"
 }
 
 @test "checkpoints have the decisions up to their step, and a resumed replay ends with the same weights" {

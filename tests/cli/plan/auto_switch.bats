@@ -5,6 +5,7 @@
 
 load ../../support/dstrain
 load ../../support/auto
+load ../../support/cgroup
 load ../../support/lean
 
 QSGD=compress=qsgd,compress.block=256
@@ -87,6 +88,18 @@ every_level() { # [SHARES]
 	assert_success
 	assert_line --regexp 'auto: step 0: bsp \('
 	assert_line --regexp 'auto: step [0-9]+: bsp, [48] bits'
+}
+
+@test "a setting that exceeds the memory of a cgroup is excluded, with a warning" {
+	printf 'hosts: 3\nnic: 200mbit\ndelay: 150ms\n' >distant.yaml
+	limit_memory 280M
+	(echo $BASHPID >"${group:?}/cgroup.procs" && begin 5 --emulate distant.yaml --auto --set plan.drop_hosts=no \
+		--set 'model.hidden=[1500, 1500]' --set train.steps=100000 --set train.batch=6 --set checkpoint.every=0)
+	./dstrain stop run
+	wait_for 60 rmdir "$group"
+	run cat said
+	assert_line --regexp "warning: .*--auto cannot use '.*', which needs 3[0-9.]+ MiB more host memory per rank"
+	jq -e 'all(.decisions[]; .level == "exact" or .level == "quantised")' run/plan.json
 }
 
 @test "an attached script switches through every level, and resumes exactly" {

@@ -23,6 +23,7 @@ class Meter:
         self.lr = math.nan
         self.all_waited_s = 0.0
         self._waited_s = 0.0
+        self._gpu_spare_mib = 0
         self._computed = 0.0  # when the backward pass began to wait
         self._loss: Tensor | None = None
         self._late: tuple[Tensor, torch.cuda.Event] | None = None  # a loss on its way from the GPU
@@ -54,6 +55,12 @@ class Meter:
         if lr is not None and not getattr(lr, "is_cuda", False):  # reading it would wait
             self.lr = float(lr)
 
+    def read_memory(self, device: torch.device) -> None:
+        """Leaves a tenth of the peak for fragmentation."""
+        usable = torch.cuda.mem_get_info(device)[0] + torch.cuda.memory_reserved(device)
+        self._gpu_spare_mib = max(usable - int(1.1 * torch.cuda.max_memory_allocated(device)),
+                                  0) >> 20
+
     def _take_loss(self) -> float:
         """A GPU's loss is reported one step late, so that the script never waits for it."""
         loss, self._loss = self._loss, None
@@ -73,7 +80,8 @@ class Meter:
 
     def take(self) -> DdpUpdated:
         now = time.monotonic()
-        updated = DdpUpdated(needs_equal=False, duration_us=int(1e6 * (now - self.start)),
+        updated = DdpUpdated(needs_equal=False, gpu_spare_mib=self._gpu_spare_mib,
+                             duration_us=int(1e6 * (now - self.start)),
                              mean_loss=self._take_loss(), lr=self.lr, waited_s=self._waited_s)
         self.start = now
         self.all_waited_s += self._waited_s

@@ -403,6 +403,9 @@ class Training:
 
     def _end_step(self, last: bool = False) -> None:
         assert self.link
+        tensors = self.exchange.tensors if self.exchange else None
+        if tensors and tensors.on_gpu and self.steps.count % 64 == 1:  # the optimizer has state
+            self.meter.read_memory(tensors.device)
         updated = self.meter.take()
         if not last:
             self._follow_batches()

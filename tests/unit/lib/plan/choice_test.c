@@ -448,6 +448,7 @@ static struct choice first_decision(double step_s)
 	run.site.env.compute_s = NULL;
 	run.site.env.measured = true;
 	run.site.env.fewest = 1;
+	run.site.env.averages = 1e-4;
 	run.watch = choice_watch_new(&run.site.env, NULL);
 	judge(&run);
 	for (int rank = 0; rank < 4; rank++)
@@ -623,7 +624,7 @@ static void a_script_that_needs_equal_weights_leaves_the_relaxed_levels(void **s
 	(void)state;
 	run_begin(&run, 0.5 * MBIT);
 	assert_true(run.current.level > CHOICE_QUANTISED);
-	choice_watch_keep_equal(run.watch);
+	choice_watch_ranks(run.watch, &(struct choice_ranks){ .needs_equal = true });
 	train(&run, 2);
 	assert_non_null(strstr(run.current.why, "uses its weights in every step"));
 	train(&run, 100);

@@ -39,10 +39,10 @@ static void a_repeated_method_is_logged_only_if_it_costs_more_quality(void **sta
 
 static void count_hosts_line(const char *text)
 {
-	lines += strstr(text, "auto: step 3: 2 hosts (") && !strstr(text, "more steps");
+	lines += strstr(text, "auto: step 3: 2 hosts, local_sgd") && strstr(text, "more steps");
 }
 
-static void leaving_out_hosts_promises_no_method(void **state)
+static void leaving_out_hosts_names_their_method(void **state)
 {
 	char a[] = "a", b[] = "b", c[] = "c", summary[] = "2 hosts, local_sgd, period 4";
 	struct choice choice = decision_exact(3, 3, CHOICE_SPARSE);
@@ -93,7 +93,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_repeated_method_is_logged_only_if_it_costs_more_quality),
-		cmocka_unit_test(leaving_out_hosts_promises_no_method),
+		cmocka_unit_test(leaving_out_hosts_names_their_method),
 		cmocka_unit_test(unequal_shares_are_logged_once_whatever_the_length_of_the_summary),
 	};
 
