@@ -116,15 +116,18 @@ uint64_t checkpoint_least_bytes(const struct checkpoint_parts *parts, unsigned r
 	return count * sizeof(float);
 }
 
-void checkpoint_save_model(const struct backend *backend, const float *weight, size_t step,
-			   struct checkpoint_sender *sender)
+void checkpoint_save_model(const struct backend *backend, const char *type, const void *weight,
+			   size_t step, struct checkpoint_sender *sender)
 {
-	struct checkpoint_arrays arrays = { 0 };
-
 	checkpoint_sender_begin(sender, step);
 	if (sender->rank == 0) {
-		checkpoint_arrays_add(&arrays, "", backend_undivided(backend), weight);
-		add_arrays(sender, CHECKPOINT_MODEL, backend->report.schema, &arrays);
+		struct checkpoint_file file = { .name = xstrdup(CHECKPOINT_MODEL) };
+
+		checkpoint_arrays_add(&file.arrays, "", backend_undivided(backend), weight);
+		file.size = safetensors_header_as(&file.head, file.arrays.entries,
+						  file.arrays.count, type);
+		file.size += file.head.length; /* with a shorter type, it ends within the floats */
+		checkpoint_sender_add(sender, &file);
 	}
 	checkpoint_sender_send(sender, false);
 	checkpoint_sender_end(sender);

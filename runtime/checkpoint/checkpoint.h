@@ -30,8 +30,8 @@ int checkpoint_save(const struct checkpoint_parts *parts, size_t step, bool cont
 uint64_t checkpoint_least_bytes(const struct checkpoint_parts *parts, unsigned rank);
 
 /* Saves only model.safetensors, with rank 0's `weight`. Every rank calls it at the same step. */
-void checkpoint_save_model(const struct backend *backend, const float *weight, size_t step,
-			   struct checkpoint_sender *sender);
+void checkpoint_save_model(const struct backend *backend, const char *type, const void *weight,
+			   size_t step, struct checkpoint_sender *sender);
 
 /*
  * Restores a checkpoint, copying each array to its destination as it arrives. Rank 0 receives

@@ -84,7 +84,9 @@ static void send_file(struct checkpoint_sender *sender, const struct checkpoint_
 		if (file->arrays.selection.count)
 			send_item(sender, chunk, &file->arrays.selection.items[i], entry->x);
 		else
-			send_bytes(sender, &chunk, entry->x, entry->count * sizeof(float));
+			send_bytes(sender, &chunk, entry->x,
+				   numbers_min(entry->count * sizeof(float),
+					       chunk.size - chunk.offset));
 	}
 	send_spool(sender, &chunk, &file->spool);
 }

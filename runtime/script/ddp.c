@@ -122,6 +122,7 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 	ddp->sharded = json_get_bool(json, "sharded", false);
 	backend->offloads = json_get_bool(json, "offloads", false) &&
 			    job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
+	ddp->type = xstrdup(json_get_text_or(json, "type", "F32"));
 	backend->steps = job->params.steps;
 	return 0;
 }
@@ -306,6 +307,7 @@ static void ddp_free(struct backend *backend)
 
 	link_close(&ddp->link);
 	free(ddp->obstacle);
+	free(ddp->type);
 	model_free(backend->model);
 }
 

@@ -33,8 +33,10 @@ struct ddp_status {
 	_Atomic uint64_t final_steps; /* from the script: `mean` is the average after so many */
 	_Atomic uint64_t stop;	      /* to the script: enum ddp_stop */
 	_Atomic uint64_t defers_stop; /* from the script; see dstrain/_ddp/stop.py */
-	uint64_t unused[5];
-	float mean[]; /* only if the ranks' weights may differ */
+	uint64_t has_mean;  /* from the script: `mean` is filled in, and should be saved */
+	uint64_t nonfinite; /* from the script: 1 + index of such a tensor, or 0 */
+	uint64_t unused[3];
+	float mean[]; /* on rank 0, if the ranks' weights may differ; the elements have ddp.type */
 };
 
 struct ddp {
@@ -65,6 +67,7 @@ struct ddp {
 	bool falls_back;    /* link.text has the reason */
 	size_t step;	    /* the current step, as the strategy counts */
 	char *obstacle;	    /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
+	char *type;	    /* of the saved tensors, as safetensors names it; owned */
 	double lr;
 	int slices;   /* that the script offers; see runtime/worker/rank_slices.h. 0: it has no NCCL
 		       */

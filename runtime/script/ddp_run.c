@@ -8,7 +8,6 @@
 
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
-#include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
@@ -239,19 +238,19 @@ int ddp_save_mean(struct ddp *ddp, struct loop *loop, struct error *err)
 {
 	const struct ddp_status *status = ddp->status;
 	size_t steps = status ? (size_t)status->final_steps : 0;
-	const float *mean = status ? status->mean : NULL;
-	struct model *whole = ddp->backend.layout.whole,
-		     *model = whole ? whole : ddp->backend.model;
+	const struct model *model = backend_undivided(&ddp->backend);
 
 	if (steps == 0 || !has_mean(ddp))
 		return 0;
-	if (!isfinite(cpu_sum_squares(mean, model_count(model))))
+	if (status->nonfinite)
 		return error_as(err, ERROR_DIVERGED,
 				"the final weights are NaN or infinite (first seen in '%s'); "
 				"try a lower learning rate or gradient clipping",
-				model_nonfinite(model, mean, NULL));
+				model_tensors(model, &(size_t){ 0 })[status->nonfinite - 1].name);
 	/* An empty evaluation reports the traffic since the last step. */
 	metrics_eval(&loop->metrics, steps, &(struct backend_test){ 0 }, NULL, &(struct best){ 0 });
-	checkpoint_save_model(&ddp->backend, mean, steps, &loop->sender);
+	if (status->has_mean ||
+	    loop->sender.rank > 0) /* or the orchestrator drops the checkpoint */
+		checkpoint_save_model(&ddp->backend, ddp->type, status->mean, steps, &loop->sender);
 	return 0;
 }

@@ -32,6 +32,13 @@ replay() { # ARGUMENT...
 	decide "0 $EXACT" "2 12 quantised sync=bsp,$BITS"
 	replay float32 3
 	assert_true "$(printed run training) < 7"
+	assert_true "$(printed run evaluating) < 7"
+}
+
+@test "a model that the script saves comes home once" {
+	decide "0 $EXACT" "1 12 stream sync=diloco,sync.period=8,sync.fragments=8,sync.delay=1,$BITS"
+	replay float32 11 own.pt
+	assert_equal "$(find run -name model.safetensors -o -name 'step-*')" ""
 }
 
 @test "fragments whose memory is freed keep the mean of the ranks, also if the script encodes them" {
@@ -39,6 +46,13 @@ replay() { # ARGUMENT...
 	for offload in 0 1; do
 		rm -rf run
 		DSTRAIN_OFFLOAD=$offload replay float32 6
-		assert_true "$(printed run error) < 0.001"
+		assert_true "$(printed run error) < 0.001 && $(printed run evaluating) < 8"
 	done
+}
+
+@test "bfloat16 comes home as bfloat16" {
+	decide "0 $EXACT"
+	replay bfloat16 3
+	assert_true "$(wc -c <run/checkpoints/step-3/model.safetensors) < 2.1 * 2 ^ 23"
+	grep -qa BF16 run/checkpoints/step-3/model.safetensors
 }

@@ -9,6 +9,7 @@ same step get the same average.
 from __future__ import annotations
 
 import contextlib
+import itertools
 import math
 import threading
 import time
@@ -21,13 +22,16 @@ from .._group import process_group
 from .._group.work import pool
 from .broadcast import fingerprint
 from .exchange import Exchange
+from .memory import spooled
+from .replica import Tensors
 from .status import STOP_URGENT, Mode
 from .stop import has_handler
 from .sums import Sums
 
 END = 1 << 62  # a step that follows all others
 SMALL = 4096  # elements of a tensor that is always averaged exactly
-BATCH = 1 << 23  # elements that are averaged at a time, unless one tensor has more
+# Elements are averaged in BATCHES, within these sizes. A batch needs about five temporary copies.
+BATCHES, SHORTEST, LONGEST = 64, 1 << 20, 1 << 23
 # A quantised pass errs by about 1.5 % of the distance that it covers. Another follows if that is
 # more than a tenth of a rank's remaining distance from the average.
 FARTHEST, PASSES = 6, 3
@@ -37,11 +41,23 @@ LAST_STEPS = 2  # that a script typically takes after its signal handler has set
 STOP_S = 2.0  # longest wait once the grace period of a stop is running out
 
 
-class Averages:
-    """Computes averages in exchange.means. `read` copies this rank's weights into tensors like
-    those, and returns False if they should not count."""
+def is_finite(tensor: Tensor) -> bool:
+    """Needs no temporary of the tensor's size, unlike isfinite."""
+    return not tensor.numel() or math.isfinite(float(tensor.max()) - float(tensor.min()))
 
-    def __init__(self, exchange: Exchange, read: Callable[[list[Tensor]], bool]) -> None:
+
+class Averages:
+    """Computes averages in `means`: of all tensors, or only of the running statistics while the
+    ranks apply the same updates. `read` copies this rank's weights into tensors like those, and
+    returns False if they should not count."""
+
+    def __init__(self, exchange: Exchange, tensors: Tensors,
+                 read: Callable[[list[Tensor]], bool]) -> None:
+        self.shapes = tensors.shapes()
+        self._statistics = len(tensors.statistics)
+        self.means: list[Tensor] = []
+        self._equal = True  # the ranks apply the same updates
+        self._origin: tuple[int, list[Tensor]] = -1, []  # the last step of that, and its weights
         self._exchange = exchange
         self._mode = exchange.mode
         self._read = read
@@ -81,7 +97,18 @@ class Averages:
             self._running = True
             pool.start(self._serve)
 
+    def note_setting(self) -> None:
+        """Keeps the last common weights, from which the next quantised average starts."""
+        equal = self._exchange.sums()
+        if (self._equal and not equal and self._mode & Mode.COMPRESSES
+                and not self._mode & Mode.ASYNCHRONOUS and not self._exchange.detached):
+            copies = spooled(self.shapes)
+            if self._read(copies):
+                self._origin = self.steps, copies
+        self._equal = equal and not self._exchange.detached
+
     def end_step(self) -> None:
+        self.note_setting()
         with self._changed:
             self.steps += 1
             self._stepped = time.monotonic()
@@ -188,11 +215,19 @@ class Averages:
         if wanted != END:
             for peer in self._peers():
                 self._mail.post(peer, "average", self._rounds, wanted)
-        wants, steps, used = self._gather(wanted, self.steps, self.used)
+        since, origin = self._origin
+        wants, steps, used, equal, origins = self._gather(wanted, self.steps, self.used,
+                                                          self._equal, since)
         if steps != self.averaged:
             with self._changed:
                 self.averaged = []
-            self._average()
+            shapes = self.shapes[: self._statistics] if all(equal) else self.shapes
+            if origin and set(origins) == {since}:
+                self.means = origin
+                self._origin = -1, []
+            if len(self.means) != len(shapes):
+                self.means = spooled(shapes)
+            self._average(spooled(shapes))
         with self._changed:
             self._asked.pop(self._rounds, None)
             self._rounds += 1
@@ -201,43 +236,57 @@ class Averages:
             self._step = min(wants) if min(wants) in (END, steps[self._index]) else None
             self._changed.notify_all()
 
-    def _average(self) -> None:
-        own = [mean.new_empty(mean.shape) for mean in self._exchange.means]
+    def _alike(self, own: list[Tensor]) -> set[int]:
+        """Returns the tensors that all ranks have alike. The first elements rule out most."""
+        alike = list(range(len(own)))
+        for end in SMALL, None:
+            if alike:
+                columns = self._gather(*(fingerprint(own[i].view(-1)[:end], 0)[0] for i in alike))
+                alike = [i for i, column in zip(alike, columns) if len(set(column)) == 1]
+        return set(alike)
+
+    def _average(self, own: list[Tensor]) -> None:
         idle_us = int(1e6 * (time.monotonic() - self._stepped))
-        counts = self._read(own)
-        all_idle_us, all_count, *columns = self._gather(
-            idle_us, counts, *(fingerprint(tensor, 0)[0] for tensor in own))
+        all_idle_us, all_count = self._gather(idle_us, self._read(own))
         members = [i for i, counted in enumerate(all_count) if counted or not any(all_count)]
         if self._mode & Mode.SERVED:  # the last rank to fetch the weights has all updates
             members = [min(members, key=all_idle_us.__getitem__)]
-        self.differing = [i for i, column in enumerate(columns) if len(set(column)) > 1]
+        alike = self._alike(own)
+        self.differing = [i for i in range(len(own)) if i not in alike]
+        size = min(max(sum(map(torch.numel, own)) // BATCHES, SHORTEST), LONGEST)
         batches: dict[tuple[bool, int], list[tuple[Tensor, Tensor]]] = {}
         start = 0
-        for mean, tensor, column in zip(self._exchange.means, own, columns):
-            if len(set(column)) == 1:
+        for i, (mean, tensor) in enumerate(zip(self.means, own)):
+            if i in alike:
                 mean.copy_(tensor)
                 continue
             quantises = bool(self._mode & Mode.COMPRESSES) and mean.numel() > SMALL
-            batches.setdefault((quantises, start // BATCH), []).append((mean, tensor))
-            if not quantises or not mean.isfinite().all():
+            if not quantises or not is_finite(mean):
                 mean.zero_()
-            start += mean.numel()
-        for (quantises, _), pairs in batches.items():
-            for _attempt in range(PASSES):
-                again = self._approach(pairs, members, self._sums[quantises])
-                if not quantises or not any(self._gather(again)[0]):
-                    break
+            for pair in zip(mean.view(-1).split(size // 4), tensor.view(-1).split(size // 4)):
+                is_small = mean.numel() <= SMALL
+                batches.setdefault((quantises, 0 if is_small else start // size), []).append(pair)
+                start += len(pair[0])
+        for _attempt in range(PASSES):
+            again = [self._approach(pairs, members, self._sums[quantises])
+                     for (quantises, _), pairs in batches.items()]
+            if not any(quantises for quantises, _ in batches):
+                break
+            batches = dict(itertools.compress(batches.items(), map(any, self._gather(*again))))
 
     def _approach(self, pairs: list[tuple[Tensor, Tensor]], members: list[int], sums: Sums) -> bool:
-        """Moves tensors that all ranks share, such as the previous average, by the mean of their
+        """Moves vectors that all ranks share, such as the previous average, by the mean of their
         differences from the weights of `members`. Returns True if another pass is needed."""
-        def differences() -> Tensor:
-            flat = torch.cat([(tensor - mean).view(-1) for mean, tensor in pairs])
-            return flat if self._index in members else flat.zero_()
+        counts = [len(mean) for mean, _ in pairs]
+        total = pairs[0][0].new_empty(sum(counts))
 
-        total = differences()
-        distance = float(total.norm())
+        def subtract() -> float:
+            for (mean, tensor), part in zip(pairs, total.split(counts)):
+                torch.sub(tensor, mean, out=part)
+            return float((total if self._index in members else total.zero_()).norm())
+
+        distance = subtract()
         sums.start(self._group, total).wait()
-        for (mean, _), part in zip(pairs, total.split([mean.numel() for mean, _ in pairs])):
-            mean += part.view(mean.shape) / len(members)
-        return sums.quantises and distance > FARTHEST * float(differences().norm())
+        for (mean, _), part in zip(pairs, total.div_(len(members)).split(counts)):
+            mean += part
+        return sums.quantises and distance > FARTHEST * subtract()

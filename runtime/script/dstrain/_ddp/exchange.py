@@ -42,18 +42,13 @@ from .._torch import loss_scale
 from .._torch.tensors import pin, real
 from .codes import ADD, ENCODE, Codes, add, sample, spans_of
 from .fence import Fence
+from .memory import LARGE, split
 from .replica import Replica, Tensors
 from .slices import Indexed, Slices
 from .status import Mode, Status
 from .steps import Steps
 
-LARGE = 1 << 22  # elements
 REPLIES: dict[int, type[Message]] = {**TYPES, DdpStep.number: DdpStep}
-
-
-def split(floats: Tensor, shapes: Sequence[torch.Size]) -> list[Tensor]:
-    counts = [shape.numel() for shape in shapes]
-    return [part.view(shape) for part, shape in zip(floats[: sum(counts)].split(counts), shapes)]
 
 
 class Bucket(NamedTuple):
@@ -110,9 +105,7 @@ class Exchange:
         self._blocks = blocks
         self._pinned: dict[int, Tensor] = {}  # a block is unpinned with its entry
         self.status = Status.of(memory, layout)
-        shapes = [] if self.mode & Mode.REPLICATED else tensors.shapes()
-        self.means = ([floats.new_zeros(shape) for shape in shapes] if self.ranks
-                      else split(floats[blocks.numel() + ctypes.sizeof(Status) // 4 :], shapes))
+        self.final = floats[blocks.numel() + ctypes.sizeof(Status) // 4 :].view(tensors.dtype)
         # runtime/train/sketcher.c reads evenly spaced parameters, which end with the last.
         spacing = self._spacing = layout.sample_spacing
         start = sum(shape.numel() for shape in own[: self._first])

@@ -24,6 +24,7 @@ from .._torch.weights import clean
 from .slices import Indexed, Slices
 
 JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
+HALVES = {torch.bfloat16: "BF16", torch.float16: "F16"}  # with their names in safetensors
 
 
 class Replica(abc.ABC):
@@ -143,6 +144,8 @@ class Tensors:
                                and name not in replica.ignored]
         elif replica.group:
             self.ranks = replica.group.ranks
+        dtype, *others = {tensor.dtype for _, tensor in self.named()}
+        self.dtype = dtype if dtype in HALVES and not others else torch.float32  # of the model file
 
     def other_buffers(self) -> set[str]:
         """Returns the names of the saved floating-point buffers that are not exchanged."""
@@ -182,7 +185,7 @@ class Tensors:
         elif slices:
             shapes = [part.shape for _, part in slices.own(self.data())]
             whole.update(slice=self._outline(zip(slices.rows, shapes)), slices=slices.count)
-        return whole
+        return {**whole, "type": HALVES.get(self.dtype, "F32")}
 
     def owned_by(self, optimizer: Optimizer) -> set[int]:
         return self.ids & {id(p) for group in optimizer.param_groups for p in group["params"]}

@@ -31,7 +31,8 @@ class Status(ctypes.Structure):
     """struct ddp_status in runtime/script/ddp.h."""
 
     _fields_ = (("final_steps", ctypes.c_uint64), ("stop", ctypes.c_uint64),
-                ("defers_stop", ctypes.c_uint64), ("unused", ctypes.c_uint64 * 5))
+                ("defers_stop", ctypes.c_uint64), ("has_mean", ctypes.c_uint64),
+                ("nonfinite", ctypes.c_uint64), ("unused", ctypes.c_uint64 * 3))
 
     @classmethod
     def of(cls, memory: mmap.mmap, layout: DdpMemory) -> Status:

@@ -85,12 +85,12 @@ class Sums:
         def exchange(parts: list[list[Tensor]]) -> list[Tensor]:
             received = [[torch.empty_like(tensor) for tensor in parts[0]] for _ in parts]
             collective.exchange(received, parts)
-            return [codes * scales for codes, scales in received]
+            return [codes.float().mul_(scales) for codes, scales in received]
 
         padded = torch.nn.functional.pad(buffer.float(), (0, -len(buffer) % (count * BLOCK)))
         blocks = padded.view(count, -1, BLOCK)
         if count == 2:
-            total = torch.add(*exchange([self._encode(blocks, index)] * 2))
+            total = Tensor.add_(*exchange([self._encode(blocks, index)] * 2))
         else:
             own = torch.stack(exchange([self._encode(part, index) for part in blocks])).sum(0)
             total = torch.stack(exchange([self._encode(own, index)] * count))
@@ -100,7 +100,7 @@ class Sums:
         """Rounds at random, without bias. An overflow reaches all ranks through the scale."""
         if blocks.device not in self._generators:
             self._generators[blocks.device] = torch.Generator(blocks.device).manual_seed(seed)
-        scales = blocks.abs().amax(-1, keepdim=True) / LEVELS
+        scales = torch.maximum(blocks.amax(-1), -blocks.amin(-1))[..., None] / LEVELS
         codes = torch.empty_like(blocks).uniform_(generator=self._generators[blocks.device])
         codes.addcdiv_(blocks, scales).floor_().nan_to_num_().clamp_(-LEVELS, LEVELS)
         return [codes.to(torch.int8), scales]

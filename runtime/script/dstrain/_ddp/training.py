@@ -318,6 +318,8 @@ class Training:
         self.link.send(Initial())
         if self.exchange:
             self.exchange.begin_step()
+        if self.view:
+            self.view.averages.note_setting()
         if not self.mode & Mode.REPLICATED:
             process_group.watch_waits()
 

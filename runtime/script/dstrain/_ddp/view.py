@@ -18,11 +18,12 @@ from torch.nn import Module
 
 from .._connection import WEIGHT, Warnings
 from .._group.usage import usage
-from .._patch import intercept, untraced
+from .._patch import intercept, untraced, when_imported
 from .._torch.tensors import digests, real
-from .average import Averages
-from .exchange import Exchange, split
+from .average import Averages, is_finite
+from .exchange import Exchange
 from .fsdp import reshard
+from .memory import LARGE, split, spool
 from .replica import Tensors
 from .status import Mode
 
@@ -73,11 +74,12 @@ class View:
         self._warn = Warnings()
         self._frozen: dict[int, Tensor] | None = None  # copies of a model that may have been freed
         self._closed = False
+        self._listed = self._saved = -1  # updates before the last state_dict(), and saving one
         self.updates = 0  # of the optimizers
         self.needs_equal = False  # the script relies on equal weights between evaluations too
         self.waited_s = 0.0  # for averages since the last step
         self.line = ""  # of the script, that asked for the last average
-        self._averages = Averages(exchange, self._read)
+        self.averages = Averages(exchange, tensors, self._read)
         self._install(tensors)
 
     def _install(self, tensors: Tensors) -> None:
@@ -86,6 +88,13 @@ class View:
         def saved(_: object) -> None:
             if self.updates in self._runs.get("copies", ()):
                 self.show()
+            self._saved = self._listed
+
+        def listed(layer: Module) -> None:
+            if layer in self._modules:
+                self._use("copies")
+            if layer is self._root():
+                self._listed = self.updates
 
         def copied(weight: Tensor) -> None:
             if id(weight) in ids:
@@ -93,10 +102,11 @@ class View:
 
         precede(Module, "__call__", self.before_inference, infers=True)
         precede(Module, "named_parameters", self._before_reading, infers=True)
-        precede(Module, "state_dict", lambda m: self._use("copies") if m in self._modules else None)
+        precede(Module, "state_dict", listed)
         precede(torch.nn.Parameter, "__reduce_ex__", copied)
         precede(torch.nn.Parameter, "__deepcopy__", copied)
         precede(torch, "save", saved)
+        when_imported("safetensors.torch", lambda module: precede(module, "save_file", saved))
         precede(Module, "load_state_dict", self._show_within)
         precede(Module, "eval", self._before_eval)
         precede(torch.optim.swa_utils.AveragedModel, "update_parameters",
@@ -159,7 +169,7 @@ class View:
         """Yields the index and the data of each tensor that the script still has."""
         buffers = [getattr(layer(), name, None) for layer, name in self._statistics]
         for i, tensor in enumerate([*buffers, *(weight() for weight in self._weights)][:count]):
-            if tensor is not None and real(tensor.data).shape == self._exchange.means[i].shape:
+            if tensor is not None and real(tensor.data).shape == self.averages.shapes[i]:
                 yield i, real(tensor.data)
 
     def _take_sample(self) -> Tensor | None:
@@ -203,7 +213,7 @@ class View:
 
     def show(self, anywhere: bool = False) -> None:
         """Does nothing outside the thread that trains, unless `anywhere` is set."""
-        if (self._own is not None or self._closed or not self._averages.steps
+        if (self._own is not None or self._closed or not self.averages.steps
                 or not (anywhere or self._trainer == (os.getpid(), threading.get_ident()))):
             return
         if self._is_replaced():
@@ -214,22 +224,22 @@ class View:
             return
         began = time.monotonic()
         self._settle()
-        with self._averages.current() as known:
+        with self.averages.current() as known:
             # In a stop, this rank may have trained on since it took part in the average.
-            differing = set(self._averages.differing)
+            differing = set(self.averages.differing)
             stops = self._exchange.status.is_stopping()
-            tensors = [(i, tensor) for i, tensor in self._tensors()
+            tensors = [(i, tensor) for i, tensor in self._tensors(len(self.averages.means))
                        if known and (stops or i in differing)]
-            self._own = {i: tensor.to("cpu", copy=True) for i, tensor in tensors}
+            self._own = spool(tensors)
             with self._exchange.fence.writing():
                 for i, tensor in tensors:
-                    tensor.copy_(self._exchange.means[i])
+                    tensor.copy_(self.averages.means[i])
         self._changed()
         self._shown = digests((str(i), tensor) for i, tensor in tensors)["tensors"]
         self.waited_s += time.monotonic() - began
         self.line = usage.caller()
         if not known:
-            why = self._averages.problem or "the run is stopping, and that takes too long"
+            why = self.averages.problem or "the run is stopping, and that takes too long"
             self._warn("failed", f"the script gets this rank's own weights at {self.line}, because "
                        f"the ranks could not average them: {why}")
 
@@ -266,39 +276,57 @@ class View:
         with self._exchange.fence.writing():
             self._sample = self._take_sample()
             self._settle()
-        self._averages.end_step()
+        self.averages.end_step()
 
     def freeze(self) -> None:
         """Keeps this rank's weights for later averages, because the script may free them."""
-        self._frozen = {i: tensor.to("cpu", copy=True) for i, tensor in self._tensors()}
+        self._frozen = spool(self._tensors())
 
     def _read(self, copies: list[Tensor]) -> bool:
         """Runs on another thread. On a CPU, it may see parts of two steps."""
+
+        def fill(tensors: dict[int, Tensor]) -> bool:
+            for i in tensors.keys() & range(len(copies)):
+                copies[i].copy_(tensors[i])
+            return len(tensors) == len(self.averages.shapes)
+
         kept = self._frozen
         if self._exchange.mode & Mode.ASYNCHRONOUS:  # the worker keeps averaging its copy
             kept = dict(enumerate(self._exchange.views[WEIGHT]))
         if kept is not None:
-            for i, tensor in kept.items():
-                copies[i].copy_(tensor)
-            return len(kept) == len(copies)
+            return fill(kept)
         with self._exchange.fence.reading():
             tensors = dict(self._tensors())
             if self._settled is not None:
                 shapes = [copy.shape for copy in copies[: len(self._statistics)]]
                 tensors.update(enumerate(split(self._settled, shapes)))
             tensors.update(self._own or {})  # an earlier average must not count again
-            for i, tensor in tensors.items():
-                copies[i].copy_(tensor)
-            return len(tensors) == len(copies) and not self._is_replaced()
+            return fill(tensors) and not self._is_replaced()
+
+    def _hand_over(self) -> None:
+        """Gives the final average to the worker, unless it is large and the script has saved it."""
+        status, shapes = self._exchange.status, self.averages.shapes
+        tensors = dict(self._frozen or self._tensors())
+        tensors.update(enumerate(self.averages.means))
+        status.nonfinite = next((i + 1 for i in sorted(tensors) if not is_finite(tensors[i])), 0)
+        is_large = sum(shape.numel() for shape in shapes) >= LARGE
+        is_saved = is_large and self._saved == self.updates and not status.is_stopping()
+        if os.environ["RANK"] == "0" and len(tensors) == len(shapes) and not is_saved:
+            for weight in self._exchange.weights():
+                weight.grad = None  # frees as much memory as the copy takes
+            for i, part in enumerate(split(self._exchange.final, shapes)):
+                part.copy_(tensors[i])
+            status.has_mean = True
+        status.final_steps = max(self.averages.averaged)
 
     def leave(self) -> None:
-        """Gives the final average to the worker."""
-        averages = self._averages
+        averages = self.averages
         self._settle()
         if not averages.leave():
             return
         if not self._exchange.ranks:  # a shard is no model
-            self._exchange.status.final_steps = max(averages.averaged)
+            with self._exchange.fence.reading():
+                self._hand_over()
         differ = max(averages.differing, default=-1) >= len(self._statistics)
         is_first = os.environ["RANK"] == "0"  # the others may leave before it saves
         if is_first and differ and not averages.used and not self._exchange.status.is_stopping():
@@ -309,4 +337,4 @@ class View:
     def close(self) -> None:
         """For ranks whose weights stay equal from now on."""
         self._closed = True
-        self._averages.close()
+        self.averages.close()

@@ -93,9 +93,9 @@ def _digest(tensor: Tensor) -> list[float]:
     total = torch.zeros(1 + SUMS, dtype=torch.float64, device="cpu")
     for chunk in tensor.reshape(-1).split(CHUNK):
         values = torch.nn.functional.pad(chunk.float(), (0, -len(chunk) % SUMS))
-        values = values.nan_to_num(0.0, 0.0, 0.0).clamp_(-1e15, 1e15)  # keeps the squares finite
-        total += torch.cat([values.square().sum()[None], values.view(-1, SUMS).sum(0)]).cpu()
-    squares, *sums = total.tolist()
+        values.nan_to_num_(0.0, 0.0, 0.0).clamp_(-1e15, 1e15)  # keeps the squares finite
+        total += torch.cat([values.view(-1, SUMS).sum(0), values.square_().sum()[None]]).cpu()
+    *sums, squares = total.tolist()
     epsilon = torch.finfo(tensor.dtype).eps if tensor.is_floating_point() else 0.0
     return [epsilon, math.sqrt(squares), *sums]
 
