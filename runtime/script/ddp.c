@@ -170,15 +170,18 @@ static int ddp_fetch(struct backend *backend, struct error *err)
 	return ddp_receive(ddp, MESSAGE_FETCHED, &message, err);
 }
 
+/* A script that does not encode still passes its weights in ranges, if the strategy allows it. */
 static int ddp_load(struct backend *backend, size_t step, double *part, struct error *err)
 {
 	struct ddp *ddp = ddp_of(backend);
 	struct link_message message = { .type = MESSAGE_STEP, .ddp_step = { .index = ddp->steps } };
 	struct offload_device device = { (unsigned char *)link_block(&ddp->link, SCRIPT_OTHER),
-					 ddp->link.block * sizeof(float), request_range, ddp };
+					 backend->offloads ? ddp->link.block * sizeof(float) : 0,
+					 request_range, ddp };
 	bool differs = !sync_is_replicated(ddp->sync),
 	     whole = sync_needs(ddp->sync, step).count > 0;
-	const struct offload *offload = sync_offload(ddp->sync, backend->offloads ? &device : NULL);
+	const struct offload *offload =
+		sync_offload(ddp->sync, backend->offloads || (differs && !whole) ? &device : NULL);
 	bool keeps = !sync_uses_gradients(ddp->sync);
 	bool stays = offload && offload->device.request;
 	bool frees = !whole && (!differs || (stays && !ddp->holds)); /* a first step reads them */

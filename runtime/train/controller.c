@@ -299,7 +299,8 @@ static int average_optimizer(struct loop *loop, struct error *err)
 	return 0;
 }
 
-/* An unchanged script provides its weights only if they differ, or are about to. */
+/* An unchanged script provides its weights only if they differ, or are about to. It has no
+ * checkpoint that could need the old strategy's state. */
 static int average_weights(const struct controller_env *env, const struct choice *choice,
 			   struct error *err)
 {
@@ -317,7 +318,7 @@ static int average_weights(const struct controller_env *env, const struct choice
 			return -1;
 		if (sync_is_replicated(sync) && job_strategy(&next)->replicated)
 			return 0;
-		if (backend_fetch(backend, err) < 0)
+		if (sync_retire(sync, err) < 0 || backend_fetch(backend, err) < 0)
 			return -1;
 	}
 	if (backend_lend(backend, &all, err) < 0 ||

@@ -1,7 +1,11 @@
 /* Allocates, lists, counts and frees the arrays that a strategy declares. */
+#define _DEFAULT_SOURCE /* madvise */
 #include "runtime/sync/core/arrays.h"
 
+#include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
 
 #include "lib/base/memory.h"
 
@@ -9,6 +13,20 @@ bool sync_is_lossy(const void *params, const struct sync_sizes *sizes)
 {
 	(void)params;
 	return sizes->lossy;
+}
+
+/* Zeroes the edges too, so that checkpoints do not depend on addresses. */
+float *sync_discard(float *x, size_t count)
+{
+	enum { PAGE = 16 << 10, FEWEST = 1 << 20 }; /* floats; the page is the largest in use */
+	size_t head = -(uintptr_t)x / sizeof(*x) % PAGE, tail = (count - head) % PAGE;
+
+	if (count >= FEWEST) {
+		memset(x, 0, head * sizeof(*x));
+		madvise(x + head, (count - head - tail) * sizeof(*x), MADV_DONTNEED);
+		memset(x + count - tail, 0, tail * sizeof(*x));
+	}
+	return x;
 }
 
 /* Appends the needed rows of the table of a struct at `offset` in the state. */
@@ -48,11 +66,12 @@ struct sync_arrays sync_arrays_new(void *state, const struct sync_array *table, 
 
 	select_rows(&arrays, table, 0, params, sizes);
 	for (size_t i = 0; i < arrays.row_count; i++) {
-		size_t bytes = arrays.rows[i].copies * arrays.count * sizeof(float);
+		size_t count = arrays.rows[i].copies * arrays.count;
 		void *member = arrays.state + arrays.rows[i].offset;
 
 		if (arrays.rows[i].copies)
-			*(float **)member = sync_arrays_own(&arrays, xaligned(bytes));
+			*(float **)member = sync_arrays_own(
+				&arrays, sync_discard(xaligned(count * sizeof(float)), count));
 	}
 	return arrays;
 }

@@ -45,6 +45,8 @@ struct sync_array {
 #define SYNC_LIST(type, member, function) .offset = offsetof(type, member), .list = (function)
 
 bool sync_is_lossy(const void *params, const struct sync_sizes *sizes); /* for is_needed */
+/* Zeroes the range if it is large, so that it takes no memory until written. Returns x. */
+float *sync_discard(float *x, size_t count);
 
 /* The arrays of one running strategy. A zeroed struct is valid. */
 struct sync_arrays {

@@ -177,7 +177,7 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	sync->world = env->world;
 	sync->count = env->count;
 	if (!sync->strategy->replicated && env->world->count > 1)
-		sync->mean = xaligned(env->count * sizeof(*sync->mean));
+		sync->mean = sync_discard(xaligned(env->count * sizeof(float)), env->count);
 	sync->bucket = params->bucket_bytes / sizeof(float);
 	sync->bounds = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->bounds));
 	sync->firsts = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->firsts));
@@ -252,6 +252,15 @@ int sync_replace(struct sync *sync, const struct part *strategy, const struct sy
 void sync_expect_replace(struct sync *sync, size_t completed)
 {
 	sync->replace_at = completed;
+}
+
+int sync_retire(struct sync *sync, struct error *err)
+{
+	if (sync_drain(sync, err) < 0)
+		return -1;
+	if (sync->strategy->borrows) /* others may still serve messages, or publish an array */
+		sync_arrays_release(&sync->arrays);
+	return 0;
 }
 
 bool sync_is_replicated(const struct sync *sync)

@@ -19,6 +19,8 @@ int sync_replace(struct sync *sync, const struct part *strategy, const struct sy
 		 const struct sync_env *env, struct error *err);
 /* Makes sync_reads_weights true for the step that brings the number of steps to `completed`. */
 void sync_expect_replace(struct sync *sync, size_t completed);
+/* Frees the strategy's state early. Only sync_mean, sync_drain and sync_replace may follow. */
+int sync_retire(struct sync *sync, struct error *err);
 bool sync_is_replicated(const struct sync *sync);
 bool sync_pools(const struct sync *sync);	   /* see sync_strategy.pools */
 bool sync_uses_gradients(const struct sync *sync); /* the strategy has gradients() */

@@ -40,7 +40,7 @@ struct stream {
 
 	/* [count + 1] 1: the fragment awaits its merge; the last one: `model` is valid */
 	float *flags;
-	/* Each of these has env.count floats. */
+	/* Each has env.count floats. Ranges that are not in use take no memory. */
 	float *model;	 /* result of the outer optimizer, bit-identical on all ranks */
 	float *sent;	 /* the weights when they were sent, and then see damp_merge */
 	float *mean;	 /* mean difference of `sent` from the previous model */
@@ -124,6 +124,8 @@ static int average_fragment(void *arg, size_t job, struct error *err)
 		return -1;
 	damp_merge(stream, fragment);
 	step_model(stream, fragment);
+	if (!stream->env.velocity)
+		sync_discard(stream->mean + fragment->offset, fragment->count);
 	return 0;
 }
 
@@ -185,7 +187,19 @@ static void follow_mean(const struct stream *stream, const struct fragment *frag
 		stream->env.velocity[i] = rates > 0 ? -stream->mean[i] / rates : 0;
 }
 
-/* Has the GPU add the change to its weights. The merge is the last use of `sent`. */
+static void merge_on_host(const struct stream *stream, const struct fragment *fragment, size_t step,
+			  float *weight)
+{
+	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
+		weight[i] = stream->model[i] + (weight[i] - stream->sent[i]);
+	if (stream->error && stream->rule.keeps_error)
+		cpu_add(weight + fragment->offset, stream->error + fragment->offset,
+			fragment->count);
+	if (stream->env.velocity)
+		follow_mean(stream, fragment, step - stream->delay);
+}
+
+/* Has the script add the change to its weights. The merge is the last use of `sent`. */
 static int merge_on_device(struct stream *stream, const struct fragment *fragment,
 			   struct error *err)
 {
@@ -209,15 +223,13 @@ static int merge_fragment(struct stream *stream, size_t which, size_t step, floa
 		return -1;
 	stream->flags[which] = 0;
 	stream->merged = true;
-	if (offload_has_weights(stream->env.exchange))
-		return merge_on_device(stream, fragment, err);
-	for (size_t i = fragment->offset; i < fragment->offset + fragment->count; i++)
-		weight[i] = stream->model[i] + (weight[i] - stream->sent[i]);
-	if (stream->error && stream->rule.keeps_error)
-		cpu_add(weight + fragment->offset, stream->error + fragment->offset,
-			fragment->count);
-	if (stream->env.velocity)
-		follow_mean(stream, fragment, step - stream->delay);
+	if (!offload_has_weights(stream->env.exchange))
+		merge_on_host(stream, fragment, step, weight);
+	else if (merge_on_device(stream, fragment, err) < 0)
+		return -1;
+	sync_discard(stream->sent + fragment->offset, fragment->count);
+	if (stream->error && stream->rule.feedback == 0)
+		sync_discard(stream->error + fragment->offset, fragment->count);
 	return 0;
 }
 
@@ -429,8 +441,9 @@ int streaming_init(void *state, const struct streaming_params *params,
 	if (stream->islands.own.count == 1 && stream->warmup == 0)
 		sync_skip_gradients(env);
 	/* An island's ranks must merge alike. An error that decays cannot stay in the weights. */
-	if (!sums_gradients(params))
-		sync_allow_offload(env, rule->keeps_error || rule->feedback == 1);
+	if (stream->warmup == 0)
+		sync_allow_offload(env, !sums_gradients(params) &&
+						(rule->keeps_error || rule->feedback == 1));
 	stream->background = background_new(average_fragment, stream, err);
 	if (!stream->background)
 		return -1;

@@ -35,9 +35,10 @@ replay() { # ARGUMENT...
 	assert_true "$(printed run evaluating) < 7"
 }
 
-@test "a model that the script saves comes home once" {
+@test "streaming DiLoCo needs 16 bytes, and a model that the script saves comes home once" {
 	decide "0 $EXACT" "1 12 stream sync=diloco,sync.period=8,sync.fragments=8,sync.delay=1,$BITS"
 	replay float32 11 own.pt
+	assert_true "$(printed run training) <= 16 && $(printed run evaluating) <= 16"
 	assert_equal "$(find run -name model.safetensors -o -name 'step-*')" ""
 }
 
