@@ -122,6 +122,8 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 	ddp->sharded = json_get_bool(json, "sharded", false);
 	backend->offloads = json_get_bool(json, "offloads", false) &&
 			    job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
+	ddp->halves = json_get_bool(json, "halves", false) && job_adapts(job) &&
+		      job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
 	ddp->type = xstrdup(json_get_text_or(json, "type", "F32"));
 	backend->steps = job->params.steps;
 	return 0;
@@ -182,6 +184,7 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	     whole = sync_needs(ddp->sync, step).count > 0;
 	const struct offload *offload =
 		sync_offload(ddp->sync, backend->offloads || (differs && !whole) ? &device : NULL);
+	bool sums = ddp->halves && sync_delegate_sums(ddp->sync);
 	bool keeps = !sync_uses_gradients(ddp->sync);
 	bool stays = offload && offload->device.request;
 	bool frees = !whole && (!differs || (stays && !ddp->holds)); /* a first step reads them */
@@ -189,7 +192,7 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	message.ddp_step.flags = link_step_flags(ddp->changed, &backend->shares_state) |
 				 (keeps ? STEP_KEEPS_GRADIENT : 0) |
 				 (stays ? STEP_KEEPS_WEIGHTS : 0) | (differs ? STEP_DIFFERS : 0) |
-				 (frees ? STEP_FREES_WEIGHTS : 0);
+				 (frees ? STEP_FREES_WEIGHTS : 0) | (sums ? STEP_SUMS_ITSELF : 0);
 	ddp->step = step;
 	ddp->changed = differs ? sync_reads_weights(ddp->sync, step) : whole;
 	ddp->holds = ddp->changed && !stays;
@@ -240,7 +243,6 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 	const struct tensor *tensors = model_tensors(backend->model, &left);
 	struct link_message message;
 
-	(void)out; /* the loss comes with the update */
 	if (async && async->needs_partners && idle(ddp, err) < 0)
 		return -1;
 	do {
@@ -254,6 +256,7 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 			if (tensors[left - 1].count)
 				ready(arg, tensors[left - 1].offset, tensors[left - 1].count);
 	} while (left > 0);
+	out->waited_s = (double)message.ddp_ready.waited_us * 1e-6;
 	return 0;
 }
 
@@ -270,11 +273,10 @@ void ddp_take_update(struct ddp *ddp, const struct link_message *message, struct
 	double loss = message->ddp_updated.mean_loss;
 	bool known = isfinite(loss);
 
-	*out = (struct backend_step){ .score = { .loss_sum = known ? loss : 0, .count = known },
-				      .lr = message->ddp_updated.lr };
+	out->score = (struct score){ .loss_sum = known ? loss : 0, .count = known };
 	ddp->backend.needs_equal = message->ddp_updated.needs_equal;
 	ddp->backend.gpu_spare_bytes = 0x1p20 * message->ddp_updated.gpu_spare_mib;
-	ddp->lr = message->ddp_updated.lr;
+	ddp->lr = out->lr = message->ddp_updated.lr;
 	ddp->steps++;
 }
 

@@ -57,6 +57,7 @@ enum step_flags {
 	STEP_KEEPS_WEIGHTS = 8,	 /* it sends statistics and samples; see MESSAGE_RANGE */
 	STEP_DIFFERS = 16,	 /* the ranks apply different updates */
 	STEP_FREES_WEIGHTS = 32, /* the rank no longer needs the values in SCRIPT_WEIGHT */
+	STEP_SUMS_ITSELF = 64	 /* the script's process group sums the gradient */
 };
 
 /* The body is the member that is named after the type. */
@@ -140,8 +141,8 @@ struct link_message {
 
 		/* From and to an unchanged script. */
 		struct {
-			uint64_t tensor; /* gradients are final from this index on */
-			uint64_t unused;
+			uint64_t tensor;    /* gradients are final from this index on */
+			uint64_t waited_us; /* for the sums of STEP_SUMS_ITSELF */
 			double loss_scale;
 		} ddp_ready;
 		struct {

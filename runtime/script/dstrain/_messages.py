@@ -7,7 +7,7 @@ from typing import Any, ClassVar, TypeVar
 
 HEAD = struct.Struct("<I4xQ40s")  # type, length of the text, body
 CHANGED, SHARES_STATE, KEEPS_GRADIENT, KEEPS_WEIGHTS, DIFFERS = 1, 2, 4, 8, 16  # enum step_flags
-FREES_WEIGHTS = 32
+FREES_WEIGHTS, SUMS_ITSELF = 32, 64
 
 M = TypeVar("M", bound="Message")
 TYPES: dict[int, type["Message"]] = {}  # the first class with each number
@@ -217,8 +217,9 @@ class Meet(Message, number=133, body="Q"):
 
 
 @dataclass
-class DdpReady(Message, number=Ready.number, body="Q8xd"):
+class DdpReady(Message, number=Ready.number, body="QQd"):
     tensor: int = 0
+    waited_us: int = 0
     loss_scale: float = 0.0
 
 

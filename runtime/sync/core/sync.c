@@ -14,6 +14,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/plan/plan.h"
 #include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
@@ -431,6 +432,15 @@ int sync_borrow(const struct sync_env *env, const struct sync_range *range, stru
 void sync_skip_gradients(const struct sync_env *env)
 {
 	env->sync->specialised.gradients = NULL;
+}
+
+bool sync_delegate_sums(struct sync *sync)
+{
+	if (!sync->strategy->only_sums || !exchange_is_plain(sync->env.exchange) ||
+	    (sync->env.plan && sync->env.plan->kind == PLAN_HIERARCHICAL))
+		return false;
+	sync_skip_gradients(&sync->env);
+	return true;
 }
 
 bool sync_leaves_gradient(const struct sync *sync)

@@ -21,6 +21,8 @@ int sync_replace(struct sync *sync, const struct part *strategy, const struct sy
 void sync_expect_replace(struct sync *sync, size_t completed);
 /* Frees the strategy's state early. Only sync_mean, sync_drain and sync_replace may follow. */
 int sync_retire(struct sync *sync, struct error *err);
+/* If the strategy is an exact sum without a hierarchy, leaves it to the caller and returns true. */
+bool sync_delegate_sums(struct sync *sync);
 bool sync_is_replicated(const struct sync *sync);
 bool sync_pools(const struct sync *sync);	   /* see sync_strategy.pools */
 bool sync_uses_gradients(const struct sync *sync); /* the strategy has gradients() */

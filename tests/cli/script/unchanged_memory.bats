@@ -51,9 +51,10 @@ replay() { # ARGUMENT...
 	done
 }
 
-@test "bfloat16 comes home as bfloat16" {
+@test "bfloat16 travels and comes home as bfloat16" {
 	decide "0 $EXACT"
 	replay bfloat16 3
+	assert_true "$(payload run) < 2.1 * 2 * 3 * 2 ^ 23 && $(printed run error) < 0.3"
 	assert_true "$(wc -c <run/checkpoints/step-3/model.safetensors) < 2.1 * 2 ^ 23"
 	grep -qa BF16 run/checkpoints/step-3/model.safetensors
 }

@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import mmap
 import socket
+import time
 import weakref
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, cast
@@ -25,6 +26,7 @@ from .._messages import (
     KEEPS_GRADIENT,
     KEEPS_WEIGHTS,
     SHARES_STATE,
+    SUMS_ITSELF,
     TYPES,
     DdpDetached,
     DdpFallBack,
@@ -65,6 +67,7 @@ class BackwardPass:
         self.final = tensors  # gradients from this index on have been copied
         self.copying: list[tuple[torch.cuda.Event | None, int]] = []  # with the index completed
         self.sampled = 0
+        self.sums: list[Future[Tensor]] = []  # that bypass the worker
 
 
 class Exchange:
@@ -151,6 +154,10 @@ class Exchange:
         """Returns whether all ranks apply the same update in this step."""
         return not self._step.flags & DIFFERS
 
+    def is_bypassed(self) -> bool:
+        """Returns whether the process group must sum this step's gradients, in their own type."""
+        return bool(self._step.flags & SUMS_ITSELF)
+
     def _receive(self) -> Message | None:
         """In a stop, a local step ends even without its exchange, so that the script can save."""
         self._awaits_weights = bool(self._step.flags & KEEPS_GRADIENT) and not self.sums()
@@ -199,8 +206,16 @@ class Exchange:
                 elif self.mode & Mode.EXCHANGES and not self._stream and not buffer.is_sparse:
                     self._sample(buffer)
             if bucket.is_last():
-                self._finish_pass()
+                self.finish_pass()
         return future
+
+    def follow(self, future: Future[Tensor], last: bool) -> None:
+        """Replaces `reduce` if the worker is bypassed."""
+        self._pass.sums.append(future)
+        if last:
+            began = time.monotonic()
+            torch.futures.wait_all(self._pass.sums)
+            self.finish_pass(time.monotonic() - began)
 
     def reduce_shards(self, gradients: list[Tensor]) -> None:
         """Exchanges all gradients where they are, because sharded models are short of memory."""
@@ -214,7 +229,7 @@ class Exchange:
                     self._send(parts, group is groups[-1])
                 elif self.mode & Mode.EXCHANGES and not self._stream:
                     self._sample(pack(group))
-        self._finish_pass()
+        self.finish_pass()
 
     def _sample(self, buffer: Tensor) -> None:
         """Fills the gradient's samples, in an order that all ranks share. GPUs give none, because
@@ -267,14 +282,14 @@ class Exchange:
             del self._pass.copying[0]
             self._link.send(DdpReady(tensor=index, loss_scale=loss_scale.current_scale()))
 
-    def _finish_pass(self) -> None:
+    def finish_pass(self, waited_s: float = 0.0) -> None:
         scale = 1.0
         if self._stream:
             torch.cuda.current_stream(self._device).wait_stream(self._stream)
         if self.mode & Mode.EXCHANGES and self._step.flags & KEEPS_GRADIENT:
             if self._stream:
                 self._samples[GRADIENT].zero_()  # an earlier strategy may have left its gradient
-            self._link.send(DdpReady())
+            self._link.send(DdpReady(waited_us=int(1e6 * waited_s)))
         elif self.mode & Mode.EXCHANGES:
             scale = getattr(self._receive(), "scale", scale)
         for gradients, done in self._pass.buckets:

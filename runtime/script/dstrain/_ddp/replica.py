@@ -17,6 +17,7 @@ from torch.nn.parallel import DistributedDataParallel
 from torch.optim import Optimizer
 
 from .._group.backend import Group
+from .._group.usage import CONTINUES
 from .._patch import untraced
 from .._torch import private
 from .._torch.tensors import Digests, digests, real
@@ -185,7 +186,9 @@ class Tensors:
         elif slices:
             shapes = [part.shape for _, part in slices.own(self.data())]
             whole.update(slice=self._outline(zip(slices.rows, shapes)), slices=slices.count)
-        return {**whole, "type": HALVES.get(self.dtype, "F32")}
+        # After a loss, ranks would leave the process group's sums in different steps.
+        halves = not CONTINUES and any(weight.dtype in HALVES for _, weight in self.weights)
+        return {**whole, "halves": halves, "type": HALVES.get(self.dtype, "F32")}
 
     def owned_by(self, optimizer: Optimizer) -> set[int]:
         return self.ids & {id(p) for group in optimizer.param_groups for p in group["params"]}

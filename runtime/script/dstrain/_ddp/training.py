@@ -66,7 +66,7 @@ class Training:
         self.mode = Mode(0)
         self.exchange: Exchange | None = None
         self.view: View | None = None  # with an exchange that lets the ranks' weights differ
-        self.sums: Sums | None = None  # replaces both if --auto cannot follow the script
+        self.sums = Sums(False)  # bypasses the exchange, as when --auto cannot follow the script
         self.ddp: weakref.WeakKeyDictionary[Module, DdpReplica] = weakref.WeakKeyDictionary()
         self.fsdp = Fsdp(self._forward_sharded)
         self.trained: weakref.WeakSet[Replica] = weakref.WeakSet()
@@ -216,8 +216,7 @@ class Training:
             return
         if not self.exchange:
             self.link.send(Attach(json.dumps(self._count()).encode()))
-        if self.exchange or (self.sums and self.sums.quantises
-                             and "any" not in replica.obstacles([])):
+        if self.exchange or (self.sums.quantises and "any" not in replica.obstacles([])):
             self._take_over(replica, tensors)
 
     def _count(self) -> dict[str, int]:
@@ -244,10 +243,12 @@ class Training:
 
     def _reduce(self, group: Group, bucket: GradBucket) -> Future[Tensor]:
         self._before_reduce(group)
-        if self.exchange:
+        if self.exchange and not self.exchange.is_bypassed():
             return self.exchange.reduce(bucket)
-        assert self.sums
-        return self.sums.reduce(group, bucket.buffer())
+        future = self.sums.reduce(group, bucket.buffer())
+        if self.exchange:
+            self.exchange.follow(future, bucket.is_last())
+        return future
 
     def _reduce_shards(self) -> None:
         for replica in self.fsdp.models.values():
@@ -255,11 +256,14 @@ class Training:
                 continue
             replica.is_due = False
             self._before_reduce(replica.group)
-            if self.exchange:
+            if self.exchange and not self.exchange.is_bypassed():
                 self.exchange.reduce_shards(replica.gradients())
-            elif self.sums:
-                for batch in batches(reversed(replica.gradients())):
-                    unpack(self.sums.reduce(replica.group, pack(batch)).wait(), batch)
+                continue
+            began = time.monotonic()
+            for batch in batches(reversed(replica.gradients())):
+                unpack(self.sums.reduce(replica.group, pack(batch)).wait(), batch)
+            if self.exchange:
+                self.exchange.finish_pass(time.monotonic() - began)
 
     def _fall_back(self, reason: str) -> None:
         """Makes the ranks equal and keeps them so, as DDP does. All call it at the same point."""
