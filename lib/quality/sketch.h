@@ -12,7 +12,7 @@ enum { SKETCH_SIZE = 4 }; /* projections of each vector */
 
 enum sketch_vector {
 	SKETCH_GRADIENT, /* the optimizer's input, divided by its running RMS */
-	SKETCH_BIAS,	 /* running mean of that */
+	SKETCH_BIAS,	 /* running mean of that; with equal weights, the low-rank residual */
 	SKETCH_WANTED,	 /* running mean of the rank's updates, or of its exact gradients */
 	SKETCH_APPLIED,	 /* likewise, after averaging or compression */
 	SKETCH_WEIGHT,

@@ -198,6 +198,7 @@ static bool is_positional(const struct checkpoint_parts *parts, const struct saf
 {
 	return parts->backend->layout.whole &&
 	       (strcmp(array->name, "compress") == 0 || strcmp(array->name, "factors") == 0 ||
+		strcmp(array->name, "scaled_factors") == 0 ||
 		(strcmp(array->name, "sync.pending") == 0 && array->count > 2));
 }
 

@@ -39,6 +39,10 @@ struct stored;
 	X(void, add_many, (float *y, const float *const *x, size_t n, size_t count)) /* as cpu_sum */ \
 	X(void, scale, (float *y, float factor, size_t count)) \
 	X(void, axpy, (float *y, float factor, const float *x, size_t count)) \
+	X(float, sum_magnitudes, (const float *x, size_t count)) \
+	/* columns of low_rank_orthonormalise and low_rank_shorten */ \
+	X(void, orthogonalise, (float *x, const float *unit, size_t count)) \
+	X(void, shorten, (float *x, const float *squares, size_t count)) \
 	X(void, sum, (float *y, const float *x, const float *z, size_t count, bool relu)) /* y may alias x */
 
 #define FUNCTION_KERNELS(X) /* y may alias x; dx may alias either input */ \

@@ -4,31 +4,18 @@
 #include <math.h>
 #include <string.h>
 
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/device/cpu.h"
+#include "runtime/device/kernels.h"
 
 /* Lengths below `shortest` count as 0; `rounding` is the relative length of a column's remainder
  * that rounding errors alone may cause. */
 static const double shortest = 1e-36, rounding = 1e-5;
 
-static double dot(const float *x, const float *y, size_t count)
-{
-	double sum = 0;
-
-	for (size_t i = 0; i < count; i++)
-		sum += (double)x[i] * (double)y[i];
-	return sum;
-}
-
 static double low_rank_length_of(const float *x, size_t count)
 {
 	return sqrt(cpu_sum_squares(x, count));
-}
-
-/* x -= factor * y, without fused multiplication. */
-static void take_out(float *restrict x, float factor, const float *restrict y, size_t count)
-{
-	for (size_t i = 0; i < count; i++)
-		x[i] -= factor * y[i];
 }
 
 bool low_rank_normalise(float *column, size_t length)
@@ -41,24 +28,22 @@ bool low_rank_normalise(float *column, size_t length)
 	return true;
 }
 
-/* Two passes are enough; after one, columns close to the span of the previous ones are not
- * orthogonal. */
+/* After one pass, a column close to the span of the previous ones is not orthogonal to them. Two
+ * are enough. */
 static void orthonormalise_column(float *columns, size_t k, size_t length)
 {
 	float *column = columns + k * length;
-	double left_of_it;
+	double left_of_it = 0;
 
 	if (!low_rank_normalise(column, length)) {
 		memset(column, 0, length * sizeof(*column));
 		return;
 	}
-	for (int round = 0; round < 2; round++)
-		for (size_t before = 0; before < k; before++) {
-			const float *other = columns + before * length;
-
-			take_out(column, (float)dot(column, other, length), other, length);
-		}
-	left_of_it = low_rank_length_of(column, length);
+	for (int pass = 0; pass < 2 && left_of_it < 0.5; pass++) {
+		for (size_t before = 0; before < k; before++)
+			kernels()->orthogonalise(column, columns + before * length, length);
+		left_of_it = low_rank_length_of(column, length);
+	}
 	cpu_scale(column, left_of_it > rounding ? (float)(1 / left_of_it) : 0, length);
 }
 
@@ -66,6 +51,31 @@ void low_rank_orthonormalise(float *columns, size_t rank, size_t length)
 {
 	for (size_t k = 0; k < rank; k++)
 		orthonormalise_column(columns, k, length);
+}
+
+void low_rank_scale(float *restrict x, const float *scale, int power, size_t rank, size_t length)
+{
+	for (size_t k = 0; k < rank; k++, x += length)
+		for (size_t i = 0; i < length; i++)
+			x[i] = power < 0 ? x[i] / scale[i]
+					 : x[i] * scale[i] * (power > 1 ? scale[i] : 1);
+}
+
+void low_rank_add_squares(float *restrict sums, const float *x, float weight, size_t rank,
+			  size_t length)
+{
+	for (size_t k = 0; k < rank; k++, x += length)
+		for (size_t i = 0; i < length; i++)
+			sums[i] += weight * x[i] * x[i];
+}
+
+void low_rank_shorten(float *x, size_t rank, size_t length)
+{
+	SCOPED_FREE float *squares = xcalloc(length, sizeof(*squares));
+
+	low_rank_add_squares(squares, x, 1, rank, length);
+	for (size_t k = 0; k < rank; k++)
+		kernels()->shorten(x + k * length, squares, length);
 }
 
 static void expand_row(float *restrict x, const float *restrict right, float factor, size_t count)

@@ -8,13 +8,24 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Orthonormalises the columns with two passes of modified Gram-Schmidt. A column that is
+/* Orthonormalises the columns by modified Gram-Schmidt. A column that is
  * numerically in the span of the previous columns becomes 0. */
 void low_rank_orthonormalise(float *columns, size_t rank, size_t length);
 
 /* Normalises a column to unit length. Returns false and leaves it unchanged if its norm is too
  * small or not finite. */
 bool low_rank_normalise(float *column, size_t length);
+
+/* Multiplies row i of a factor by scale[i] to the power -1, 1 or 2. */
+void low_rank_scale(float *x, const float *scale, int power, size_t rank, size_t length);
+/* Adds `weight` times the squared norm of each row to sums[length]. */
+void low_rank_add_squares(float *sums, const float *x, float weight, size_t rank, size_t length);
+/*
+ * Rounds each row to multiples of a power of two, about 2^-11 times its norm, with at most eight
+ * significant bits. All partial sums in a product of two such factors fit in a float32, so it is
+ * exact: in any order, with or without fused multiplication, and from TF32 or bfloat16 operands.
+ */
+void low_rank_shorten(float *x, size_t rank, size_t length);
 
 /* x[rows][columns] = sum over k of left[k][i] right[k][j]. */
 void low_rank_expand(float *x, const float *left, const float *right, size_t rank, size_t rows,

@@ -15,6 +15,7 @@
 #include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/levels.h"
 #include "runtime/compress/core/moments.h"
+#include "runtime/compress/core/rounding.h"
 #include "runtime/compress/core/rules.h"
 #include "runtime/compress/core/sums.h"
 #include "runtime/compress/core/votes.h"
@@ -64,8 +65,11 @@ static void make_schemes(struct coder *coder)
 	coder->schemes[EXACT] = scheme_open(&coder->exact, steps);
 	for (size_t i = FIRST_RULE; i < coder->scheme_count; i++)
 		coder->schemes[i] = scheme_open(&rules->items[i - FIRST_RULE].scheme, steps);
-	for (size_t i = 0; i < coder->scheme_count; i++)
+	for (size_t i = 0; i < coder->scheme_count; i++) {
+		if (coder->env.of_factors && coder->schemes[i].compressor->width)
+			coder->schemes[i].compressor = &compress_rounding;
 		coder->state_count += scheme_states(&coder->schemes[i]);
+	}
 	if (coder->state_count)
 		coder->states = xcalloc(coder->state_count, sizeof(*coder->states));
 	for (size_t i = 0; i < coder->scheme_count; i++) {

@@ -38,6 +38,7 @@ struct coder_env {
 	size_t count;			/* floats in the block */
 	size_t steps;			/* total training steps; 0: unknown */
 	bool updates;			/* see struct compress_input */
+	bool of_factors;		/* the block holds factors, which low-rank schemes round */
 	bool ties_up;			/* tied votes count as +1, as in version 1 recipes */
 	const struct coder_span *spans; /* borrowed: contiguous and ordered, covering the block;
 					   NULL: a single span */

@@ -13,6 +13,7 @@
 #include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/overflow.h"
 #include "runtime/exchange/residual.h"
+#include "runtime/exchange/scaled_factors.h"
 #include "runtime/transport/transport.h"
 
 bool exchange_is_lossy(const struct exchange *exchange)
@@ -55,6 +56,7 @@ struct exchange *exchange_new(const struct exchange_env *env)
 	exchange->has_momentum =
 		feedback == FEEDBACK_MOMENTUM || feedback == FEEDBACK_MOMENTUM_CORRECTED;
 	exchange->acts_alone = exchange->has_momentum || has_votes(exchange);
+	exchange->scaled = scaled_factors_new(exchange);
 	exchange->factors = exchange_factors_new(exchange);
 	exchange->numbers = xcalloc(4 * (size_t)net_world(env->net), sizeof(size_t));
 	exchange->pipeline = pipeline_new(exchange, net_world(env->net));
@@ -70,6 +72,7 @@ void exchange_free(struct exchange *exchange)
 	pipeline_free(exchange->pipeline);
 	coll_round_free(exchange->agreement);
 	exchange_factors_free(exchange->factors);
+	scaled_factors_free(exchange->scaled);
 	residual_free(exchange->residual);
 	coder_free(exchange->coder);
 	free(exchange->difference);

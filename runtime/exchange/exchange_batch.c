@@ -12,6 +12,7 @@
 
 #include "lib/base/memory.h"
 #include "runtime/exchange/residual.h"
+#include "runtime/exchange/scaled_factors.h"
 
 /* The ranks that hold a piece, one in each part. */
 struct holders {
@@ -141,9 +142,12 @@ static int batch_sum(struct batch *batch, const struct exchange_batch *given, st
 
 		coder_count_votes(exchange->coder, sum->offset, sum->x, sum->count);
 	}
-	if (!batch->hierarchical)
-		return 0;
-	return coll_across_end(env->net, group, batch->runs, batch->run_count, err);
+	if (batch->hierarchical &&
+	    coll_across_end(env->net, group, batch->runs, batch->run_count, err) < 0)
+		return -1;
+	return exchange->scaled
+		       ? scaled_factors_sum(exchange, given->lossy, given->lossy_count, err)
+		       : 0;
 }
 
 int exchange_batch(struct exchange *exchange, const struct exchange_batch *given, struct error *err)

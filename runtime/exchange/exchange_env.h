@@ -38,6 +38,7 @@ struct exchange_env {
 	bool differences;	       /* the strategy sends deltas, which need no feedback */
 	enum coll_algorithm algorithm; /* allreduce for uncompressed payloads */
 	size_t count;		       /* floats in the block */
+	size_t threads;		       /* for low-rank products; 0: one */
 	struct coder_env coder;	       /* rank and count are set by exchange_new */
 };
 

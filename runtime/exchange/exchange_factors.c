@@ -16,6 +16,7 @@
 #include "runtime/device/low_rank.h"
 #include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/residual.h"
+#include "runtime/exchange/scaled_factors.h"
 
 /* One piece of a vector being summed. */
 struct term {
@@ -47,7 +48,7 @@ static bool is_opaque(const struct coder_piece *piece)
 }
 
 /* Only whole matrices have factors: pieces of one are summed without. */
-static size_t exchange_factors_rank_of(const struct coder_piece *piece)
+size_t exchange_factors_rank(const struct coder_piece *piece)
 {
 	const struct coder_span *span = piece->span;
 
@@ -74,7 +75,9 @@ static void draw_starts(struct factors *factors, const struct exchange *exchange
 
 	factors->start = xaligned(factors->start_count * sizeof(*factors->start));
 	while (coder_next(exchange->coder, 0, exchange->env.count, &span, &piece)) {
-		size_t rank = exchange_factors_rank_of(&piece);
+		size_t rank = scaled_factors_has(exchange->scaled, &piece)
+				      ? 0
+				      : exchange_factors_rank(&piece);
 		size_t columns = rank ? piece.count / piece.span->rows : 0;
 		float *start = factors->start + factors->start_of[span - 1];
 
@@ -94,7 +97,9 @@ struct factors *exchange_factors_new(const struct exchange *exchange)
 	factors->seed = exchange->env.coder.seed;
 	factors->start_of = xcalloc(count, sizeof(*factors->start_of));
 	while (coder_next(exchange->coder, 0, exchange->env.count, &span, &piece)) {
-		size_t rank = exchange_factors_rank_of(&piece);
+		size_t rank = scaled_factors_has(exchange->scaled, &piece)
+				      ? 0
+				      : exchange_factors_rank(&piece);
 
 		some = some || piece.compressor->payload == PAYLOAD_FACTORS;
 		factors->start_of[span - 1] = factors->start_count;
@@ -197,10 +202,10 @@ static void collect(struct factors *factors, const struct exchange *exchange,
 	while (coder_next(exchange->coder, vector->offset, vector->count, &span, &piece)) {
 		struct term term = { .piece = piece,
 				     .vector = index,
-				     .rank = exchange_factors_rank_of(&piece),
+				     .rank = exchange_factors_rank(&piece),
 				     .x = vector->x + (piece.offset - vector->offset) };
 
-		if (is_opaque(&piece))
+		if (is_opaque(&piece) || scaled_factors_has(exchange->scaled, &piece))
 			continue;
 		if (term.rank) {
 			term.rows = piece.span->rows;

@@ -15,6 +15,7 @@ struct error;
 struct factors;
 struct overflow;
 struct residual;
+struct scaled_factors;
 struct totals;
 
 /*
@@ -27,10 +28,11 @@ struct exchange {
 	struct exchange_env env;
 	struct coder *coder;
 	struct residual *residual;
-	struct factors *factors; /* NULL: no scheme has factors */
-	float *difference;	 /* [env.count] exchange_average's difference */
-	float *sent;		 /* a segment, decoded for one peer; NULL until needed */
-	unsigned char *message;	 /* grows to the longest message so far */
+	struct factors *factors;       /* NULL: no scheme has factors */
+	struct scaled_factors *scaled; /* NULL: none rounds them */
+	float *difference;	       /* [env.count] exchange_average's difference */
+	float *sent;		       /* a segment, decoded for one peer; NULL until needed */
+	unsigned char *message;	       /* grows to the longest message so far */
 	size_t capacity;
 	size_t *numbers;	    /* [4 * world]: bounds, or starts and lengths */
 	bool has_momentum;	    /* momentum also applies to uncompressed tensors */
@@ -128,6 +130,7 @@ int exchange_agree(struct exchange *exchange, const struct transfer *transfers, 
 bool exchange_next_opaque(const struct exchange *exchange, const struct vector *vector,
 			  size_t *span, struct vector *run);
 
+size_t exchange_factors_rank(const struct coder_piece *piece); /* 0: it has no factors */
 /* Returns NULL if no scheme has factors. Requires exchange->coder. */
 struct factors *exchange_factors_new(const struct exchange *exchange);
 size_t exchange_factors_state(struct factors *factors, struct state_array *arrays);

@@ -3,6 +3,7 @@
 
 #include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/residual.h"
+#include "runtime/exchange/scaled_factors.h"
 
 size_t exchange_state(struct exchange *exchange, struct state_array *arrays)
 {
@@ -11,5 +12,6 @@ size_t exchange_state(struct exchange *exchange, struct state_array *arrays)
 
 	if (scheme)
 		arrays[count++] = (struct state_array){ "compress", scheme, learnt };
+	count += scaled_factors_state(exchange->scaled, arrays + count);
 	return count + exchange_factors_state(exchange->factors, arrays + count);
 }

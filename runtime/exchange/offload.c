@@ -8,6 +8,8 @@
 #include "runtime/compress/core/rules.h"
 #include "runtime/compress/core/sums.h"
 #include "runtime/exchange/exchange_internal.h"
+#include "runtime/exchange/residual.h"
+#include "runtime/exchange/scaled_factors.h"
 
 /* Fewer than 4 bits cost steps, which runtime/train/sketcher.c measures from the floats. */
 static bool sends_levels(const struct exchange_env *env)
@@ -27,6 +29,26 @@ static bool only_sums_levels(const struct exchange_env *env)
 		env->params.collective == EXCHANGE_OWNERS);
 }
 
+/* The result is the same on all members, whose order of sums depends on it. */
+static const struct offload *offload_factors(struct exchange *exchange,
+					     const struct offload_device *device)
+{
+	const struct exchange_env *env = &exchange->env;
+	struct offload *offload = &exchange->offload;
+
+	offload->factor = 1;
+	if (offload->layout.rank)
+		return offload;
+	if (!env->coder.rules->count &&
+	    exchange_feedback(&env->params, env->coder.compressor) == FEEDBACK_CLASSIC)
+		offload->layout.rank = scaled_factors_offload(exchange->scaled, device);
+	if (!offload->layout.rank)
+		return NULL;
+	residual_free(exchange->residual);
+	exchange->residual = residual_new(FEEDBACK_NONE, &(struct optim_momentum){ 0 }, env->count);
+	return offload;
+}
+
 const struct offload *offload_gradients(struct exchange *exchange, const struct group *group,
 					const struct offload_device *device)
 {
@@ -36,6 +58,8 @@ const struct offload *offload_gradients(struct exchange *exchange, const struct 
 	size_t terms = gathers ? (size_t)group->count : 1, padded = coder_padded(exchange->coder);
 	struct levels term = { .block = SUMS_BLOCK };
 
+	if (exchange->scaled && group->count > 1 && device)
+		return offload_factors(exchange, device);
 	exchange->on_grid = group->count > 1 && only_sums_levels(&exchange->env);
 	if (!exchange->on_grid || !device)
 		return NULL;

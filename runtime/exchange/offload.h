@@ -23,7 +23,8 @@ struct exchange;
 struct group;
 
 /* All members call this before each sum; `device` may be NULL. Returns NULL if this rank must pass
- * floats, because it has too little memory, or because the exchange does more than sum levels. */
+ * floats, because it has too little memory, or because the exchange does more than sum levels or
+ * scaled factors. */
 const struct offload *offload_gradients(struct exchange *exchange, const struct group *group,
 					const struct offload_device *device);
 /* Likewise before each step of a strategy that averages weights, which must be equal to their

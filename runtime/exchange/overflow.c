@@ -16,6 +16,7 @@
 #include "runtime/exchange/buckets.h"
 #include "runtime/exchange/exchange_internal.h"
 #include "runtime/exchange/exchange_state.h"
+#include "runtime/exchange/scaled_factors.h"
 #include "runtime/transport/transport.h"
 
 enum { FLAGS = 1 << 13 }; /* group id, so that flags do not mix with the gradients */
@@ -74,6 +75,10 @@ int overflow_unscale(struct exchange *exchange, double scale, const struct bucke
 	}
 	overflow = exchange->overflow;
 	overflow->scale = (float)scale;
+	if (exchange->offload.layout.rank) { /* the script has divided it */
+		overflow->found |= scaled_factors_drop_overflow(exchange->scaled, start, end);
+		return 0;
+	}
 	if (multiply(exchange, batch->block, start, end, 1 / overflow->scale))
 		return 0;
 	overflow->found = true;
@@ -163,14 +168,15 @@ int overflow_rescale(struct exchange *exchange, double scale, const struct bucke
 		return -1;
 	}
 	/* The sum itself may overflow, on all ranks alike. */
-	if (exchange->offload.terms) {
+	if (exchange->offload.terms || exchange->offload.layout.rank) {
 		exchange->offload.factor = overflow->found ? NAN : overflow->scale;
 	} else if (overflow->found ||
 		   !multiply(exchange, batch->block, 0, exchange->env.count, overflow->scale)) {
 		multiply(exchange, batch->block, 0, exchange->env.count, NAN);
-		if (overflow->saved)
-			restore_state(exchange, overflow);
+		overflow->found = true;
 	}
+	if (overflow->found && overflow->saved)
+		restore_state(exchange, overflow);
 	overflow->scale = 0;
 	overflow->found = false;
 	overflow->saved = 0;

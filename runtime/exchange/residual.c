@@ -28,7 +28,7 @@ struct residual *residual_new(enum feedback kind, const struct optim_momentum *m
 	residual->momentum = *momentum;
 	residual->count = count;
 	if (kind == FEEDBACK_CLASSIC || kind == FEEDBACK_MOMENTUM_CORRECTED)
-		residual->values = xaligned(bytes);
+		residual->values = xcalloc(count, sizeof(float)); /* a script may keep its own */
 	if (kind == FEEDBACK_MOMENTUM || kind == FEEDBACK_MOMENTUM_CORRECTED)
 		residual->velocity = xaligned(bytes);
 	if (kind == FEEDBACK_MOMENTUM_CORRECTED)

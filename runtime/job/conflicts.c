@@ -183,6 +183,12 @@ static bool is_low_rank(const struct job *job, const struct part *scheme)
 	return PART_AS(scheme, struct compressor)->payload == PAYLOAD_FACTORS;
 }
 
+static bool rounds_factors(const struct job *job, const struct part *scheme)
+{
+	return is_low_rank(job, scheme) &&
+	       PART_AS(scheme, struct compressor)->width(scheme->params);
+}
+
 static bool is_private(const struct job *job, const struct part *scheme)
 {
 	(void)job;
@@ -299,6 +305,9 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 				  .is_scheme = is_lossy, .owns_message = true },
 	[FEATURE_LOW_RANK] = { "compress.scheme", "low-rank compression", "choose another scheme",
 			       .is_scheme = is_low_rank, .owns_message = true },
+	[FEATURE_ROUNDED_FACTORS] = { "compress.bits", "rounding of low-rank factors",
+				      "use bsp, or set compress.bits=32",
+				      .is_scheme = rounds_factors, .owns_message = true },
 	[FEATURE_PRIVATE_SCHEME] = { "compress.scheme", "differential privacy",
 				     "choose another scheme", .is_scheme = is_private },
 	[FEATURE_OPEN_SCHEDULE] = { "compress.scheme",
@@ -481,6 +490,11 @@ static bool sends_to_single_ranks(const struct job *job)
 	return payload == SYNC_PAYLOAD_UPDATES || payload == SYNC_PAYLOAD_NEIGHBOUR_DELTAS;
 }
 
+static bool sends_deltas(const struct job *job)
+{
+	return sync_sends_deltas(job_strategy(job));
+}
+
 static bool noises_updates(const struct job *job)
 {
 	return job_strategy(job)->published;
@@ -541,6 +555,7 @@ static const struct limit limits[] = {
 	{ sends_raw_gradients, FEATURE(CONTINUE),
 	  "because the remaining ranks would use a plain average" },
 	{ sends_to_single_ranks, FEATURE(LOW_RANK), "which requires an allreduce" },
+	{ sends_deltas, FEATURE(ROUNDED_FACTORS), "which requires a sum of gradients" },
 };
 
 /* Sets *index to the first of the job's schemes that has the feature, if there is one. */

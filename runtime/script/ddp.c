@@ -102,6 +102,11 @@ static int check_obstacles(struct ddp *ddp, const struct json *json, struct erro
 			 strategy->entry.name, job_scheme(ddp->job), text);
 }
 
+static bool corrupts_gradients(const struct job *job)
+{
+	return job->fault.kind != FAULT_NONE || fault_is_noisy(&job->fault);
+}
+
 int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct error *err)
 {
 	struct backend *backend = &ddp->backend;
@@ -120,10 +125,9 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 	}
 	ddp->slices = (int)json_get_count(json, "slices", 0);
 	ddp->sharded = json_get_bool(json, "sharded", false);
-	backend->offloads = json_get_bool(json, "offloads", false) &&
-			    job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
-	ddp->halves = json_get_bool(json, "halves", false) && job_adapts(job) &&
-		      job->fault.kind == FAULT_NONE && !fault_is_noisy(&job->fault);
+	backend->offloads = json_get_bool(json, "offloads", false) && !corrupts_gradients(job);
+	ddp->halves =
+		json_get_bool(json, "halves", false) && job_adapts(job) && !corrupts_gradients(job);
 	ddp->type = xstrdup(json_get_text_or(json, "type", "F32"));
 	backend->steps = job->params.steps;
 	return 0;
@@ -143,7 +147,9 @@ int ddp_take_slice(struct ddp *ddp, int index, double share, struct error *err)
 	return json ? outline_model(&backend->model, json_get(json, "slice"), err) : -1;
 }
 
-/* The script serves requests while it waits for its next step, when its gradient is unused. */
+/* The script serves requests while it waits for its next step, when its gradient is unused. The
+ * communication thread requests factors after the last MESSAGE_READY, while the training thread
+ * waits for it. */
 static int request_range(void *arg, const struct offload_request *request, struct error *err)
 {
 	struct ddp *ddp = arg;
@@ -177,13 +183,13 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 {
 	struct ddp *ddp = ddp_of(backend);
 	struct link_message message = { .type = MESSAGE_STEP, .ddp_step = { .index = ddp->steps } };
+	size_t bytes = corrupts_gradients(ddp->job) ? 0 : ddp->link.block * sizeof(float);
 	struct offload_device device = { (unsigned char *)link_block(&ddp->link, SCRIPT_OTHER),
-					 backend->offloads ? ddp->link.block * sizeof(float) : 0,
-					 request_range, ddp };
+					 backend->offloads ? bytes : 0, bytes, request_range, ddp };
 	bool differs = !sync_is_replicated(ddp->sync),
 	     whole = sync_needs(ddp->sync, step).count > 0;
 	const struct offload *offload =
-		sync_offload(ddp->sync, backend->offloads || (differs && !whole) ? &device : NULL);
+		sync_offload(ddp->sync, backend->offloads || !whole ? &device : NULL);
 	bool sums = ddp->halves && sync_delegate_sums(ddp->sync);
 	bool keeps = !sync_uses_gradients(ddp->sync);
 	bool stays = offload && offload->device.request;
@@ -200,7 +206,9 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	message.ddp_step.fraction = *part =
 		keeps || job_strategy(ddp->job)->own_samples ? 1 : ddp->share;
 	backend->offload = offload;
-	message.length = offload && offload->layout.width ? sizeof(offload->layout) : 0;
+	message.length = offload && (offload->layout.width || offload->layout.rank)
+				 ? sizeof(offload->layout)
+				 : 0;
 	link_send(&ddp->link, &message, offload, err); /* the next receive reports a failure */
 	return 0;
 }

@@ -12,6 +12,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "runtime/compress/core/compress.h"
+#include "runtime/exchange/offload_types.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
 #include "runtime/optim/optim.h"
@@ -26,12 +27,14 @@ struct sketcher {
 	const struct sync *sync;
 	bool replicated, adaptive, asynchronous;
 	bool compressed, started;
+	bool delays; /* low-rank compression leaves most of a gradient to later steps */
 	int ranks;
 	size_t count;
 	size_t at[MOST]; /* offsets, descending */
 	size_t computed; /* samples of this step's own gradient so far */
 	float own[MOST]; /* its values */
 	float x[SKETCH_VECTORS][MOST];
+	float unsent[MOST]; /* the residual of that compression */
 	float square[MOST]; /* running mean of the squared gradient */
 	size_t gradients;   /* in that mean */
 	float last[MOST];   /* the weights, `age` steps ago */
@@ -103,6 +106,9 @@ struct sketcher *sketcher_new(const struct job *job, const struct backend *backe
 	sketcher->adaptive =
 		!backend->plain_sgd && !(job->data.entry && optimizer && optimizer->momentum);
 	sketcher->compressed = job_compresses(job);
+	sketcher->delays =
+		PART_AS(&job->compressor, struct compressor)->payload == PAYLOAD_FACTORS &&
+		exchange_feedback(&job->exchange_params, &job->compressor) == FEEDBACK_CLASSIC;
 	choose_samples(sketcher, backend->model);
 	return sketcher;
 }
@@ -166,9 +172,8 @@ static bool add_squares(struct sketcher *sketcher)
 {
 	float share = fmaxf(1 - SQUARE_DECAY, 1 / (float)(sketcher->gradients + 1)), sum = 0;
 
-	if ((sketcher->backend->offload && sketcher->replicated) ||
-	    (is_on_gpu(sketcher) && sketcher->backend->ops->lend &&
-	     sync_leaves_gradient(sketcher->sync)))
+	if (is_on_gpu(sketcher) && sketcher->backend->ops->lend &&
+	    sync_leaves_gradient(sketcher->sync))
 		return false;
 	for (size_t i = 0; i < sketcher->count; i++)
 		sum += fabsf(sketcher->x[SKETCH_GRADIENT][i] = gradient_at(sketcher, i));
@@ -185,11 +190,11 @@ static bool add_squares(struct sketcher *sketcher)
 
 /* Error feedback cancels compression errors over time, but they still enlarge the second moments of
  * an adaptive optimizer. */
-void sketcher_exchanged(struct sketcher *sketcher)
+static void add_gradients(struct sketcher *sketcher)
 {
 	float decay;
 
-	if (!sketcher || !add_squares(sketcher))
+	if (!add_squares(sketcher))
 		return;
 	decay = sketcher->adaptive ? 0 : MEAN_DECAY;
 	for (size_t i = 0; i < sketcher->count; i++) {
@@ -197,8 +202,12 @@ void sketcher_exchanged(struct sketcher *sketcher)
 
 		if (sketcher->square[i] > 0 && (sketcher->adaptive || !sketcher->replicated))
 			scale = 1 / sqrtf(sketcher->square[i]);
+		follow(&sketcher->unsent[i], sketcher->own[i] * (float)sketcher->ranks - *g,
+		       SQUARE_DECAY);
 		*g *= scale;
 		if (sketcher->replicated) {
+			sketcher->x[SKETCH_BIAS][i] =
+				sketcher->unsent[i] * scale / (1 - SQUARE_DECAY);
 			follow(&sketcher->x[SKETCH_APPLIED][i], *g, decay);
 			follow(&sketcher->x[SKETCH_WANTED][i],
 			       sketcher->own[i] * scale * (float)sketcher->ranks, decay);
@@ -208,6 +217,14 @@ void sketcher_exchanged(struct sketcher *sketcher)
 	}
 	sketcher->has = sketcher->replicated ? 1 << SKETCH_WANTED | 1 << SKETCH_APPLIED
 					     : 1 << SKETCH_GRADIENT | 1 << SKETCH_BIAS;
+	if (sketcher->delays)
+		sketcher->has |= 1 << SKETCH_BIAS;
+}
+
+void sketcher_exchanged(struct sketcher *sketcher)
+{
+	if (sketcher && !(sketcher->backend->offload && sketcher->replicated))
+		add_gradients(sketcher);
 }
 
 /* Adds the mean update per step since `last`. */
@@ -233,8 +250,14 @@ static void add_weights(struct sketcher *sketcher, float now)
 	sketcher->has |= 1 << SKETCH_WEIGHT;
 }
 
+/* A script that decodes factors has now left its samples, with its own in place of the weights. */
 void sketcher_updated(struct sketcher *sketcher)
 {
+	if (sketcher && sketcher->backend->offload && sketcher->backend->offload->layout.rank) {
+		for (size_t i = 0; i < sketcher->count; i++)
+			sketcher->own[i] = sketcher->backend->weight[sketcher->at[i]];
+		add_gradients(sketcher);
+	}
 	if (!sketcher || !sketcher->reads)
 		return;
 	add_update(sketcher, SKETCH_WANTED);

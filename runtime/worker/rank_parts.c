@@ -9,6 +9,7 @@
 #include "lib/protocol/rank_plan.h"
 #include "runtime/coll/coll_measure.h"
 #include "runtime/compress/core/compress.h"
+#include "runtime/device/thread_pool.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job_head.h"
@@ -95,6 +96,8 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 	env.coder.network =
 		job_network(job, rank->env->rank_plan, net_world(parts->net), env.count);
 	env.coder.schedule = (struct compress_schedule){ loop_rate, &parts->loop };
+	env.threads = thread_pool_size(job->params.threads,
+				       rank_count_local(rank, (uint32_t)net_world(parts->all)));
 	env.coder.spans = parts->spans;
 	env.coder.span_count = parts->span_count;
 	return exchange_new(&env);

@@ -178,6 +178,8 @@ struct compressor {
 	/* Replaces the four callbacks above for PAYLOAD_FACTORS. Returns the rank of a matrix's
 	 * factors, which is less than both dimensions, or 0 to send the matrix uncompressed. */
 	size_t (*rank)(const void *params, size_t rows, size_t columns);
+	/* Returns the bits per value of a factor, or 0 for float32. */
+	size_t (*width)(const void *params);
 
 	enum vote (*vote)(const void *params); /* optional; the default is VOTE_NO */
 	/* For VOTE_SIZED. Returns this rank's contribution to compress_input.size. */

@@ -18,6 +18,7 @@ GRID = 512  # CODER_GRID
 CHUNK = 1 << 22  # elements that are coded at a time, which limits temporary memory
 NORM = 4  # bytes
 FETCH, ENCODE, ADD = range(3)  # enum offload_action
+LAYOUT = struct.Struct("<6Q")  # offload.layout
 
 Packed = list[tuple[int, Tensor, Tensor]]  # indices, tensors, and their parts of a vector
 
@@ -104,7 +105,7 @@ class Codes:
 
     def __init__(self, memory: Tensor, step: DdpStep, views: list[Tensor],
                  device: torch.device) -> None:
-        width, block, term_width, term_block, terms = struct.unpack("<5Q", step.text)
+        width, block, term_width, term_block, terms, _ = LAYOUT.unpack(step.text)
         seed = step.index << 16 | int(os.environ["RANK"])  # the ranks' errors must be independent
         self._generator = torch.Generator(device).manual_seed(seed)
         self._device = device

@@ -42,7 +42,8 @@ from .._messages import (
 )
 from .._torch import loss_scale
 from .._torch.tensors import pin, real
-from .codes import ADD, ENCODE, Codes, add, sample, spans_of
+from .codes import ADD, ENCODE, LAYOUT, Codes, add, sample, spans_of
+from .factors import Factors
 from .fence import Fence
 from .memory import LARGE, split
 from .replica import Replica, Tensors
@@ -83,12 +84,14 @@ class Exchange:
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         statistics = len(tensors.statistics)
         self._first = len(slices.own(tensors.data()[:statistics]))  # the slice's first parameter
+        # The worker learns of this parameter only at the end of a pass.
+        self._last = next((i for i, w in slices.own(tensors.data()[statistics:]) if w.numel()), 0)
         self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, statistics)}
         self._device = tensors.device
         self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
         self.fence = Fence(tensors.device)
         self._map(*shared, tensors)
-        self._codes: Codes | None = None  # set while the device quantises gradients or weights
+        self._codes: Codes | Factors | None = None  # set while the device encodes
         self._step = DdpStep()  # the worker's latest
         self._awaits_weights = False
         self.detached: DdpDetached | None = None  # since a rank was lost; all steps are local
@@ -269,7 +272,7 @@ class Exchange:
             for view in views[: self._first]:
                 view.zero_()
         current.copying.append((self._stream.record_event() if self._stream else None,
-                                0 if last else max(current.final, 1)))
+                                0 if last else max(current.final, self._last + 1)))
         self._send_ready(last)
 
     def _send_ready(self, wait: bool) -> None:
@@ -291,13 +294,32 @@ class Exchange:
                 self._samples[GRADIENT].zero_()  # an earlier strategy may have left its gradient
             self._link.send(DdpReady(waited_us=int(1e6 * waited_s)))
         elif self.mode & Mode.EXCHANGES:
-            scale = getattr(self._receive(), "scale", scale)
+            scale = self._await_sum()
         for gradients, done in self._pass.buckets:
             if gradients and not self.detached:
                 self._take_gradients(gradients, scale)
             done()
+        if isinstance(self._codes, Factors):
+            self._sample_gradients(GRADIENT)
         self._pass = BackwardPass(len(self._slices.rows))
         self.steps.open()
+
+    def _await_sum(self) -> float:
+        """Returns the factor for the decoded sum."""
+        message = self._receive()
+        if isinstance(self._codes, Factors):
+            self._codes.project()
+            self._synchronize()
+            self._link.send(Fetched())
+            self._sample_gradients(WEIGHT).mul_(self._codes.weight)
+            message = self._receive()
+        return getattr(message, "scale", 1.0)
+
+    def _sample_gradients(self, block: int) -> Tensor:
+        """With factors, the sketcher finds this rank's own gradient in place of the weights."""
+        parts = [part for gradients, _ in self._pass.buckets for part in self._slices.own(gradients)]
+        sample(sorted(parts, key=lambda part: part[0]), self._spacing, self._samples[block])
+        return self._samples[block]
 
     def _take_gradients(self, gradients: Indexed, scale: float) -> None:
         parts = self._slices.own(gradients)
@@ -330,7 +352,7 @@ class Exchange:
         spans = spans_of(request, self.views[WEIGHT])
         parts = [item for item in self._slices.own(self.tensors.data()) if item[0] in spans]
         if request.action == ENCODE:
-            assert self._codes
+            assert isinstance(self._codes, Codes)
             self._codes.send(parts, request.factor, spans)
         elif request.action != ADD:
             for i, part in parts:
@@ -345,11 +367,15 @@ class Exchange:
 
     def _offload(self) -> None:
         self._codes = None  # unpins its memory
-        self._keep(OTHER, False)
-        if self._step.text:
-            self._codes = Codes(self._blocks[OTHER], self._step, self.views[GRADIENT], self._device)
-            if self._stream:
-                pin(self._codes.memory, self._device, self._codes)
+        memory = self._blocks[OTHER]
+        if self._step.text and (rank := LAYOUT.unpack(self._step.text)[-1]):
+            self._codes = Factors(memory, rank, self.views[GRADIENT], self._device)
+        else:
+            self._keep(OTHER, False)
+            if self._step.text:
+                self._codes = Codes(memory, self._step, self.views[GRADIENT], self._device)
+        if self._codes and self._stream:
+            pin(self._codes.memory, self._device, self._codes)
 
     def begin_step(self, alone: bool = False) -> None:
         """With `alone`, leaves the weights as they are, and the host's other ranks too."""
