@@ -29,6 +29,9 @@ from runs import DSTRAIN, Record, follow, in_parallel, sets
 COMPUTE_MS = 50  # per step, with equal shares on all hosts
 MARGIN = 1.2  # for headers and codecs, in the estimated duration of an average
 QSGD = "compress=qsgd"
+FACTOR_BITS = 3.2  # per value, with compress.bits=3
+WHOLE = 1024  # a rank at which powersgd rounds every tensor whole, in one sum
+FACTOR_RANKS = (4, 8, 16, WHOLE)
 LIMIT_S = 300
 STAGGER_S = 0.5  # between starts, because loading the data keeps a CPU busy
 WARMUP = 16  # steps that may be slower, because the first exchange is not compressed
@@ -39,13 +42,14 @@ WINDOW = 64  # steps over which a hand choice's speed is judged; a multiple of e
 class Model:
     name: str
     parameters: int
+    sides: int  # the rows and columns of all matrices
     targets: dict[int, float]  # by ranks; relaxed strategies end at a higher loss with more ranks
     fewest_steps: dict[int, int]  # no strategy reaches the target sooner
 
 
 MODELS = {
-    "mlp": Model("MLP", 109_386, {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
-    "gpt": Model("transformer", 61_296, {4: 2.22, 8: 2.30}, {4: 380, 8: 260}),
+    "mlp": Model("MLP", 109_386, 1178, {4: 0.35, 8: 0.36}, {4: 340, 8: 290}),
+    "gpt": Model("transformer", 61_296, 1729, {4: 2.22, 8: 2.30}, {4: 380, 8: 260}),
 }
 
 
@@ -94,6 +98,30 @@ class Case:
         timing = [f"sync.period={period}", f"sync.fragments={fragments}", f"sync.delay={delay}"]
         return period, ["sync=local_sgd", *timing, *keys, QSGD, f"compress.collective={collective}"]
 
+    def low_rank(self) -> dict[str, list[str]]:
+        """Returns powersgd with 3 bits at the two ranks with the shortest estimated time."""
+        network = self.network
+        pairs = network.sharing * (self.ranks - network.sharing)  # that use the slowest link
+
+        def cost(rank: int, collective: str) -> float:
+            values = min(rank * self.model.sides, self.model.parameters)
+            transfer = pairs * FACTOR_BITS * values / (1000 * network.rate)
+            latency = network.round_trip / 2 if rank == WHOLE else network.round_trip
+            if collective == "owners":
+                transfer *= 2 / self.ranks
+                latency *= 2
+            return (1 + 2.5 / rank**1.25) * (COMPUTE_MS + MARGIN * transfer + latency)
+
+        best = {rank: min("gather", "owners", key=partial(cost, rank)) for rank in FACTOR_RANKS}
+        choices = {}
+        for rank in sorted(best, key=lambda rank: cost(rank, best[rank]))[:2]:
+            name = f"bsp, 3-bit powersgd, rank {rank}"
+            keys = ["sync=bsp", "compress=powersgd", "compress.bits=3", f"compress.rank={rank}"]
+            choices[name] = [*keys, f"compress.collective={best[rank]}"]
+            if self.situation == "racks":
+                choices[f"{name}, hierarchical"] = [*keys, "sync.allreduce=hierarchical"]
+        return choices
+
     def strategies(self) -> dict[str, list[str]]:
         """Returns the settings of the choices that use all hosts, and can win in this situation."""
         network, situation = self.network, self.situation
@@ -107,6 +135,7 @@ class Case:
             }
         if situation == "office":
             return {"diloco, period 32, qsgd": ["sync=diloco", "sync.period=32", QSGD]}
+        choices = {**self.low_rank(), **choices}
         if network.islands:
             period, keys = self.streaming(network.islands, 1, "sync.islands=planned")
             choices[f"streaming local_sgd, islands, period {period}, qsgd"] = keys

@@ -51,6 +51,15 @@ class Testbed:
         namespace = cluster.NETNS / cluster.Cluster(self.name).load().netns(host)
         return list(processes.inside({processes.netns_id(namespace)}))
 
+    def memory_bytes(self, host: str) -> int:
+        """Returns the anonymous and shared memory of a host's processes, without mapped files."""
+        lines = []
+        for pid in self._processes(host):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                lines += pathlib.Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+        kinds = ("Pss_Anon:", "Pss_Shmem:")
+        return 1024 * sum(int(line.split()[1]) for line in lines if line.startswith(kinds))
+
     def crash(self, host: str) -> None:
         for pid in self._processes(host):
             with contextlib.suppress(ProcessLookupError):  # it ended with another one

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import dataclasses
 import json
-import math
 import pathlib
 import shlex
 import shutil
@@ -20,14 +18,13 @@ from collections.abc import Iterator
 from typing import Any
 
 import testbed
+import yaml
 from runs import DSTRAIN
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOPOLOGIES = HERE.parent / "lab" / "topologies"
 ENVIRONMENT = ["env", "-u", "PYTHONDONTWRITEBYTECODE", "OMP_NUM_THREADS=1"]
 LIMIT_S = 3600
-BATCH = 4  # of each host; a host that trains alone takes the batches of all
-EXTRA_STEPS = 2  # a row may take this many times the baseline's steps
 
 
 @dataclasses.dataclass
@@ -37,13 +34,8 @@ class Run:
     output: str = ""  # of the launcher
 
 
-def execute(
-    commands: list[list[str]], directory: pathlib.Path, log: str, cut_s: float = math.inf
-) -> Run:
-    """Runs the commands in parallel, and reads rank 0's results from the file `log`.
-
-    After `cut_s` seconds, ends them and returns the results so far.
-    """
+def execute(commands: list[list[str]], directory: pathlib.Path, log: str) -> Run:
+    """Runs the commands in parallel, and reads rank 0's results from the file `log`."""
     start = time.time()
     with open(directory.parent / "output", "wb") as output:
         processes = [
@@ -54,7 +46,7 @@ def execute(
         ]
     try:
         while None in (statuses := [process.poll() for process in processes]):
-            if any(statuses) or time.time() > start + min(cut_s, LIMIT_S):
+            if any(statuses) or time.time() > start + LIMIT_S:
                 break
             time.sleep(0.05)
         seconds = time.time() - start
@@ -63,7 +55,7 @@ def execute(
             process.terminate()
             process.wait()
     text = (directory.parent / "output").read_text("utf-8", "replace")
-    if set(statuses) != {0} and seconds < cut_s:
+    if set(statuses) != {0}:
         sys.exit(f"{text}unchanged: '{shlex.join(commands[0])}' failed")
     lines = (directory.parent / log).read_text("utf-8", "replace").splitlines()
     results = [json.loads(line.partition("result ")[2]) for line in lines if 'result {"' in line]
@@ -90,7 +82,6 @@ def torchrun(
     python: str,
     script: str,
     words: list[str],
-    cut_s: float = math.inf,
     slots: int = 1,
     alone: bool = False,
 ) -> Run:
@@ -100,7 +91,7 @@ def torchrun(
         if not lab:
             flags = ["--nproc_per_node=2", f"--master_port={free_port()}"]
             command = [*ENVIRONMENT, "GLOO_SOCKET_IFNAME=lo", *launcher, *flags, "train.py", *words]
-            return execute([command], directory, "output", cut_s)
+            return execute([command], directory, "output")
         commands, master = [], next(iter(lab.addresses.values()))
         nodes = list(lab.addresses)[: 1 if alone else None]
         for rank, host in enumerate(nodes):
@@ -110,7 +101,7 @@ def torchrun(
             flags += [f"--nproc_per_node={slots}", f"--master_addr={master}", "train.py", *words]
             command = shlex.join([*ENVIRONMENT, "GLOO_SOCKET_IFNAME=eth0", *launcher, *flags])
             commands.append([*lab.on_client, "ssh", "-F", lab.ssh_config, host, command])
-        return execute(commands, directory, "output", cut_s)
+        return execute(commands, directory, "output")
 
 
 def dstrain(
@@ -141,11 +132,13 @@ def warm_up(python: str, code: str) -> None:
 
 
 @contextlib.contextmanager
-def hosts(topology: str, python: str) -> Iterator[testbed.Testbed | None]:
+def hosts(topology: str, python: str, **changes: object) -> Iterator[testbed.Testbed | None]:
+    """`changes` replace keys of the topology's file."""
     if topology == "local":
         yield None
         return
-    with testbed.up(TOPOLOGIES / f"{topology}.yaml") as lab:
+    keys = yaml.safe_load((TOPOLOGIES / f"{topology}.yaml").read_text())
+    with testbed.up(yaml.safe_dump({**keys, **changes}, sort_keys=False)) as lab:
         if subprocess.run([*lab.on_host("h1"), "test", "-x", python]).returncode:
             sys.exit(f"unchanged: lab hosts cannot see '{python}'; move it out of /tmp and /root")
         yield lab
@@ -158,28 +151,3 @@ def bytes_sent(lab: testbed.Testbed) -> float:
         for host in lab.addresses
     ]
     return statistics.mean(int(table.partition("eth0:")[2].split()[8]) for table in tables)
-
-
-def train(
-    args: argparse.Namespace, words: list[str], settings: str = "", **options: Any
-) -> tuple[Run, float]:
-    """Runs the Trainer script on new hosts, so that dstrain has nothing cached on them."""
-    script, words = "unchanged_trainer.py", [f"--width={args.width}", *words]
-    with hosts(args.topology, args.torch) as lab:
-        merged = len(lab.addresses) if lab and options.get("alone") else 1
-        words += [f"--batch={merged * BATCH}"]
-        if settings:
-            run = dstrain(lab, args.torch, script, words, settings.split(), **options)
-        else:
-            run = torchrun(lab, args.torch, script, words, **options)
-        return run, bytes_sent(lab) if lab else math.nan
-
-
-def target_of(baseline: Run) -> float:
-    """Returns the baseline's best validation loss, rounded up."""
-    return math.ceil(100 * min(point["loss"] for point in baseline.results[1:])) / 100
-
-
-def final_evaluation(run: Run, target: float) -> dict[str, Any]:
-    """Returns the first evaluation that reaches the target, or else the last one."""
-    return next((point for point in run.results[1:] if point["loss"] <= target), run.results[-1])
