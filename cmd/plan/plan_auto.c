@@ -17,7 +17,6 @@
 #include "lib/base/units.h"
 #include "lib/links/links.h"
 #include "lib/plan/plan.h"
-#include "lib/plan/speedup.h"
 #include "runtime/job/job_pattern.h"
 
 enum { TERM_WIDTH = 16 };
@@ -26,9 +25,7 @@ static const double PLANNED_GAIN = 1.5; /* of a planned allreduce, required for 
 
 static double relative_time(const struct choices *choices, const struct choice *choice)
 {
-	const struct choice *best = &choices->entries[0];
-
-	return choice_seconds(choice) / choice_seconds(best);
+	return choice_seconds(choice) / choice_seconds(&choices->entries[0]);
 }
 
 /* Steps after which the loss is expected to equal that of bsp; 0: unknown. */
@@ -77,7 +74,7 @@ static void fill_table(struct table *table, const struct query *query)
 						 NULL });
 	for (size_t i = 0; i < choices->count; i++) {
 		const struct choice *choice = &choices->entries[i];
-		bool baseline = choice == speedup_baseline(choices);
+		bool baseline = choice == choices_baseline(choices);
 
 		if (i >= QUERY_ROWS && !baseline && !query->all)
 			continue;
@@ -165,7 +162,7 @@ static void print_choice(const struct query *query)
 			"all hosts",
 			gain < 10, gain);
 	print_planned_bsp(query, choice->exact_s);
-	print_reason(query, speedup_baseline(choices));
+	print_reason(query, choices_baseline(choices));
 	print_quality(query, choice);
 	for (int rank = 0; choice->shares && rank < choice->world; rank++)
 		printf("%s %zu%s", rank ? "" : "samples per rank:", choice->shares[rank],

@@ -11,7 +11,6 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/plan/plan.h"
-#include "lib/plan/speedup.h"
 #include "runtime/job/job_pattern.h"
 
 #define WORTH_NOTE 1.5 /* minimum gain of `--auto` for a note */
@@ -105,7 +104,7 @@ static char *find_speedup(const struct query *query)
 
 	if (survey->choices.count == 0 || query->network.links.hosts == 1)
 		return NULL;
-	return speedup_advice(&survey->choices.entries[0], plan_seconds(&survey->list.plans[0]),
+	return choice_speedup(&survey->choices.entries[0], plan_seconds(&survey->list.plans[0]),
 			      WORTH_NOTE, INFINITY);
 }
 

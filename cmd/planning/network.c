@@ -111,25 +111,20 @@ static int find_hosts(struct rank_plan *out, const struct network_env *env, stru
 	return 0;
 }
 
-/* `known`: links from another file; NULL: those of the emulated network itself. */
-static int select_emulated(struct rank_plan *out, const struct network_env *env,
-			   const struct links *known, struct error *err)
+/* Without `known`, an emulated network has its own links. */
+int network_select(struct rank_plan *out, const struct network_env *env, const struct links *known,
+		   struct error *err)
 {
 	SCOPED(links_release) struct links emulated = { 0 };
 
+	if (!env->job->params.emulate) {
+		out->host_of = rank_plan_host_of(env->hosts);
+		return network_flags_select(&out->links, known, env->hosts, err);
+	}
 	if (network_emulated(&emulated, &out->host_of, env, err) < 0)
 		return -1;
 	return links_select(&out->links, known ? known : &emulated,
 			    (const char *const *)emulated.names, emulated.hosts, err);
-}
-
-int network_select(struct rank_plan *out, const struct network_env *env, const struct links *known,
-		   struct error *err)
-{
-	if (env->job->params.emulate)
-		return select_emulated(out, env, known, err);
-	out->host_of = rank_plan_host_of(env->hosts);
-	return network_flags_select(&out->links, known, env->hosts, err);
 }
 
 int network_read(struct rank_plan *out, const struct network_env *env, struct error *err)
@@ -138,7 +133,7 @@ int network_read(struct rank_plan *out, const struct network_env *env, struct er
 	SCOPED(links_release) struct links all = { 0 };
 
 	if (!network_is_file(path))
-		return select_emulated(out, env, NULL, err);
+		return network_select(out, env, NULL, err);
 	if (network_given(&all, env, err) < 0)
 		return -1;
 	return network_select(out, env, &all, err) < 0 ? error_prefix(err, "%s", path) : 0;

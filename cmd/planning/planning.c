@@ -160,16 +160,13 @@ static int give_up(struct planning *out, struct job_load *load, const char *why)
 /* No candidate fits the recipe, which is an error if the recipe asks for a planned order. */
 static int find_none(struct planning *out, const struct job *job)
 {
-	const char *strategy = job->sync.entry->name;
-	const char *sums = coll_algorithm_names[job->sync_params.allreduce];
+	SCOPED_FREE char *problem = xasprintf(
+		"cannot optimise the rank order for sync.strategy '%s' with sync.allreduce '%s'",
+		job->sync.entry->name, coll_algorithm_names[job->sync_params.allreduce]);
 
 	if (job->sync_params.order == SYNC_ORDER_PLANNED)
-		return output_misuse("cannot optimise the rank order for sync.strategy '%s' with "
-				     "sync.allreduce '%s'; set sync.order=given",
-				     strategy, sums);
-	set_why(out, xasprintf("cannot optimise the rank order for sync.strategy '%s' with "
-			       "sync.allreduce '%s'; keeping the given rank order",
-			       strategy, sums));
+		return output_misuse("%s; set sync.order=given", problem);
+	set_why(out, xasprintf("%s; keeping the given rank order", problem));
 	planning_record_none(out);
 	return EXIT_DONE;
 }

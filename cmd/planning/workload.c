@@ -53,6 +53,7 @@ static void describe(struct workload *workload, const struct job *job, struct mo
 	read_plan_inputs(job, model, &workload->plan);
 	calibrate_buckets(&workload->plan, job, model);
 	job_choice_model(job, model, &workload->choice);
+	job_choice_factors(model, &workload->choice);
 	job_choice_steps(job, load->steps, load->epoch_steps, &workload->choice);
 }
 

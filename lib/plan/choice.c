@@ -17,7 +17,10 @@ enum { MOST_RANKS = 65535 };
 
 const char *const choice_levels[] = { "exact", "quantised", "overlap", "stream", "sparse", NULL };
 
-static const struct field prediction_fields[] = {
+static const struct field fields[] = {
+	JSON_FIELD(choice, summary, "summary"),
+	JSON_FIELD(choice, why, "why"),
+	JSON_FIELD(choice, settings, "settings"),
 	JSON_FIELD(choice, step_s, "step_s", .fallback = NAN),
 	JSON_FIELD(choice, compute_s, "compute_s", .fallback = NAN),
 	JSON_FIELD(choice, comm_s, "comm_s", .fallback = NAN),
@@ -58,12 +61,9 @@ struct json *choice_json(const struct choice *choice)
 	}
 	json_add_count(json, "step", choice->step);
 	json_add_count(json, "ranks", (uint64_t)choice->world);
-	json_add_text(json, "summary", choice->summary);
-	json_add_text(json, "why", choice->why);
 	json_add_text(json, "level", choice_levels[choice->level]);
 	json_add_text(json, "max_level", choice_levels[choice->most]);
-	json_add_text(json, "settings", choice->settings);
-	fields_add_json(json, prediction_fields, choice);
+	fields_add_json(json, fields, choice);
 	if (choice->prior_factor >= 1 && choice->prior_factor != choice->factor)
 		json_add_real(json, "prior_factor", choice->prior_factor);
 	json_add(json, "shares", shares);
@@ -82,16 +82,6 @@ static int read_level(enum choice_level *out, const struct json *json, const cha
 		if (strcmp(name, choice_levels[*out]) == 0)
 			return 0;
 	return error_set(err, "'%s' is missing or unknown", key);
-}
-
-static int read_text(char **out, const struct json *json, const char *key, struct error *err)
-{
-	const char *text = json_get_text(json, key);
-
-	if (!text)
-		return error_set(err, "'%s' is missing", key);
-	*out = xstrdup(text);
-	return 0;
 }
 
 static int read_ranks(struct choice *out, const struct json *json, struct error *err)
@@ -125,14 +115,17 @@ static int read_ranks(struct choice *out, const struct json *json, struct error 
 int choice_from_json(struct choice *out, const struct json *json, struct error *err)
 {
 	*out = (struct choice){ .step = json_get_count(json, "step", 0) };
-	fields_get_json(out, prediction_fields, json);
+	fields_get_json(out, fields, json);
 	out->prior_factor = json_get_real(json, "prior_factor", out->factor);
 	out->wait_s = isnan(out->step_s) ? out->comm_s : out->step_s - out->compute_s;
-	if (read_ranks(out, json, err) == 0 && read_level(&out->level, json, "level", err) == 0 &&
-	    read_level(&out->most, json, "max_level", err) == 0 &&
-	    read_text(&out->settings, json, "settings", err) == 0 &&
-	    read_text(&out->summary, json, "summary", err) == 0 &&
-	    read_text(&out->why, json, "why", err) == 0)
+	if (!out->settings || !out->summary || !out->why)
+		error_set(err, "'%s' is missing",
+			  !out->settings  ? "settings"
+			  : !out->summary ? "summary"
+					  : "why");
+	else if (read_ranks(out, json, err) == 0 &&
+		 read_level(&out->level, json, "level", err) == 0 &&
+		 read_level(&out->most, json, "max_level", err) == 0)
 		return 0;
 	choice_release(out);
 	return error_prefix(err, "invalid decision");
@@ -243,9 +236,7 @@ void choice_copy_kept(struct choice *to, const struct choice *from)
 
 void choice_release(struct choice *choice)
 {
-	free(choice->settings);
-	free(choice->summary);
-	free(choice->why);
+	fields_release(choice, fields);
 	free(choice->shares);
 	free(choice->keeps);
 	plan_release(&choice->plan);
@@ -302,4 +293,27 @@ void choices_release(struct choices *choices)
 		choice_release(&choices->entries[i]);
 	free(choices->entries);
 	*choices = (struct choices){ 0 };
+}
+
+const struct choice *choices_baseline(const struct choices *choices)
+{
+	for (size_t i = 1; i < choices->count; i++)
+		if (choices->entries[i].level == CHOICE_EXACT && !choices->entries[i].keeps)
+			return &choices->entries[i];
+	return &choices->entries[0];
+}
+
+char *choice_speedup(const struct choice *best, double step_s, double least, double most)
+{
+	double auto_s = best->step_s * best->factor;
+	bool single = best->single_s <= auto_s;
+	double gain = step_s / (single ? best->single_s : auto_s), unit;
+
+	if (!isfinite(gain) || gain < least)
+		return NULL;
+	gain = fmin(gain, most);
+	unit = pow(10, floor(log10(gain)) - 1); /* two significant digits */
+	gain = fmin(round(gain / unit), floor(most / unit)) * unit;
+	return xasprintf("%s would be about %.*f times faster",
+			 single ? "one host alone" : "--auto", gain < 10, gain);
 }

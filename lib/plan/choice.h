@@ -86,5 +86,12 @@ int choices_from_json(struct choices *out, const struct json *json, struct error
 /* Returns the last decision that has taken effect after `step` steps, or NULL. */
 const struct choice *choices_at(const struct choices *choices, uint64_t step);
 void choices_release(struct choices *choices);
+/* Returns the result of choice_search that exchanges uncompressed gradients among all ranks. */
+const struct choice *choices_baseline(const struct choices *choices);
+/* Returns "--auto would be about 4.2 times faster", or the same for one host if that is at least as
+ * fast as `best`. The time to the same loss is compared with steps of `step_s` that cost no
+ * quality. The gain is limited to `most`. Returns NULL if it is unknown or less than `least`.
+ * Caller frees. */
+char *choice_speedup(const struct choice *best, double step_s, double least, double most);
 
 #endif

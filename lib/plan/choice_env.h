@@ -8,6 +8,8 @@ struct choice_memory;
 
 #define CHOICE_NO_GAIN 0.98 /* a step this long relative to another is no faster */
 
+enum { CHOICE_RANKS = 8 }; /* of factors: 4, 8, ... */
+
 /* All pointers are borrowed. */
 struct choice_env {
 	const struct links *links; /* unknown rates are assumed to be the lowest known one */
@@ -17,8 +19,12 @@ struct choice_env {
 		*compute_s;  /* [world] compute time of a step with an equal share; NULL: unknown */
 	double bytes;	     /* size of the parameters */
 	double bucket_bytes; /* minimum size of a bucket of gradients */
-	size_t batch;	     /* samples per step; 0: the shares must stay as they are */
-	size_t steps;	     /* length of the run; 0: unknown */
+	struct cost_factors factors[CHOICE_RANKS]; /* zeroed: the model's shapes are unknown */
+	double flops_per_s; /* of matrix products on the slowest rank's CPUs; 0: unknown */
+	bool is_command;    /* an unchanged script */
+	bool halves;	    /* its exact sums have 16 bits */
+	size_t batch;	    /* samples per step; 0: the shares must stay as they are */
+	size_t steps;	    /* length of the run; 0: unknown */
 	size_t sums; /* small allreduces per step for batch normalisation, if gradients are summed
 		      */
 	double averages;   /* evaluations and checkpoints per step */

@@ -13,11 +13,9 @@
 #include "lib/links/racks.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_quality.h"
-#include "lib/plan/plan_bits.h"
 #include "lib/plan/plan_draft.h"
 
 enum {
-	UNEVEN_RANKS = 64,    /* most ranks for which widths by link are computed */
 	BLOCK = 256,	      /* elements that share a scale */
 	SUM_BYTES = 512,      /* statistics of a layer */
 	CONSENSUS_PERIOD = 8, /* see struct plan_env */
@@ -35,6 +33,15 @@ static const double CLOSE = 1.15, COSTLY = 1.2, CLEARLY = 1.25, FAST = 2;
 static const double UNEQUAL = 1.1; /* least multiplier of the time if the weights differ */
 
 enum { PRICING_BITS = 4 }; /* per element; more hardly improve the quality */
+/* Factors have 3 bits per value, with their scales. */
+static const struct cost_codec FACTORS = { .ratio = 3.2 / 32,
+					   .encode_s = 2.5e-9,
+					   .decode_s = 0.5e-9 };
+static const double FLOPS_PER_S = 45e9;	 /* of one core, until it is measured */
+static const double FACTORS_GAIN = 1.05; /* required to prefer them to whole gradients */
+static const double LONG_S = 0.25;	 /* longer sums use them before the steps are timed */
+static const double MOST_VALUES = 0.15, FREE_VALUES = 4e6; /* per parameter, and in addition */
+static const double LARGE_BYTES = 40e6; /* such weights are averaged in quarters, to save memory */
 #define PRICING_SHARE 0.03 /* of the elements that a sparse update has */
 
 /* The ranks, their network, and the best choices so far. */
@@ -102,27 +109,20 @@ double choice_time(const struct choice *choice, const struct choice_env *env)
 	return choice_weighed(choice, env) / (stays ? SWITCH_GAIN : 1);
 }
 
-/* Returns the cost model of messages with `bits` per element. */
-static struct cost_env pricing_quantised(const struct pricing *pricing, int bits)
+/* Returns the cost model of messages with PRICING_BITS per element. */
+static struct cost_env pricing_quantised(const struct pricing *pricing)
 {
 	struct cost_env env = pricing->draft.cost;
 
-	env.codec = (struct cost_codec){ .ratio = bits / 32.0 + 1.0 / BLOCK,
-					 .sum_ratio = fmin(bits + 1, 8) / 32 + 1.0 / BLOCK,
+	env.codec = (struct cost_codec){ .ratio = PRICING_BITS / 32.0 + 1.0 / BLOCK,
+					 .sum_ratio = (PRICING_BITS + 1) / 32.0 + 1.0 / BLOCK,
 					 .encode_s = ENCODE_S,
 					 .decode_s = DECODE_S };
 	return env;
 }
 
-static void add_widths(struct buf *out, const int *bits, int world)
-{
-	for (int rank = 0; rank < world; rank++)
-		buf_addf(out, "%s%d", rank ? "," : "[", bits[rank]);
-	buf_addf(out, "]");
-}
-
 static void add_scheme(struct buf *settings, struct buf *summary,
-		       const struct choice_method *method, int world)
+		       const struct choice_method *method)
 {
 	if (method->level == CHOICE_EXACT) {
 		buf_addf(settings, " compress=none");
@@ -132,10 +132,13 @@ static void add_scheme(struct buf *settings, struct buf *summary,
 			 "compress.bits=2",
 			 PRICING_SHARE);
 		buf_addf(summary, ", largest %g %% of the changes", 100 * PRICING_SHARE);
-	} else if (method->rank_bits) {
-		buf_addf(settings, " compress=fedtoe compress.block=%d compress.rank_bits=", BLOCK);
-		add_widths(settings, method->rank_bits, world);
-		buf_addf(summary, ", %d to %d bits by link", method->bits, PRICING_BITS);
+	} else if (method->factors) {
+		buf_addf(settings, " compress=powersgd compress.bits=3 compress.rank=%zu",
+			 method->factors->rank);
+		if (method->factors->right > 0)
+			buf_addf(summary, ", rank-%zu factors", method->factors->rank);
+		else
+			buf_addf(summary, ", 3 bits");
 	} else {
 		buf_addf(settings, " compress=qsgd compress.bits=%d compress.block=%d",
 			 method->bits, BLOCK);
@@ -143,23 +146,17 @@ static void add_scheme(struct buf *settings, struct buf *summary,
 	}
 }
 
-static struct plan plan_of_islands(const struct partition *islands, int world)
+/* Returns the islands, or else the order of all ranks. */
+static struct plan plan_of(const struct partition *groups, bool islands, int world)
 {
-	struct plan plan = { .kind = PLAN_HIERARCHICAL,
-			     .name = xasprintf("%d islands", islands->groups),
+	struct plan plan = { .kind = islands ? PLAN_HIERARCHICAL : PLAN_RING,
+			     .name = islands ? xasprintf("%d islands", groups->groups)
+					     : xstrdup("ring, rack-major"),
 			     .bottleneck = xstrdup(""),
 			     .schedule = schedule_new(world, 1) };
 
-	partition_copy(&plan.schedule.phase[0], islands);
+	partition_copy(&plan.schedule.phase[0], groups);
 	return plan;
-}
-
-static struct plan plan_of_order(const struct pricing *pricing)
-{
-	return (struct plan){ .kind = PLAN_RING,
-			      .name = xstrdup("ring, rack-major"),
-			      .bottleneck = xstrdup(""),
-			      .schedule = schedule_flat(pricing->env->world, pricing->all.ranks) };
 }
 
 /* Returns pricing_local for weights that stay on GPUs. Each average uploads the change, and either
@@ -172,8 +169,8 @@ static double pricing_offloaded(const struct pricing *pricing, const struct offe
 
 	if (!offer->method.bits)
 		return host_s + env->bytes * byte_s;
-	byte_s += MOVE_S + GPU_CODING_S +
-		  pricing_quantised(pricing, offer->method.bits).codec.ratio * (COPY_S + MOVE_S);
+	byte_s +=
+		MOVE_S + GPU_CODING_S + pricing_quantised(pricing).codec.ratio * (COPY_S + MOVE_S);
 	return fmax(fmax(host_s - own * env->bytes * ENCODE_S, 0) + env->bytes * byte_s,
 		    env->gpus < env->world ? host_s : 0);
 }
@@ -183,18 +180,24 @@ static double pricing_local(const struct pricing *pricing, const struct offer *o
 {
 	const struct choice_env *env = pricing->env;
 	const struct choice_method *method = &offer->method;
-	struct cost_codec codec = pricing_quantised(pricing, method->bits).codec;
+	struct cost_codec codec = pricing_quantised(pricing).codec;
 	bool gathers = offer->way == COST_GATHER;
 	double terms = gathers ? env->world : 1;
 	double copied = codec.ratio + (gathers ? terms * codec.ratio : codec.sum_ratio);
 	double gpu_s = (1 + terms) * GPU_CODING_S + copied * (COPY_S + MOVE_S) +
 		       (gathers ? 0 : ENCODE_S / env->world + DECODE_S);
 
+	if (method->factors)
+		return offer->cost.codec_s + env->bytes / sizeof(float) *
+						     cost_factors_seconds(method->factors,
+									  env->flops_per_s > 0
+										  ? env->flops_per_s
+										  : FLOPS_PER_S,
+									  env->gpus >= env->world);
 	if (env->gpus && method->level > CHOICE_QUANTISED && !offer->islands)
 		return pricing_offloaded(pricing, offer);
 	/* GPUs encode some sums too (runtime/exchange/offload.h); other ranks take longer. */
-	if (env->gpus && method->level == CHOICE_QUANTISED && method->bits >= PRICING_BITS &&
-	    !offer->islands && copied < 1)
+	if (env->gpus && method->level == CHOICE_QUANTISED && !offer->islands && copied < 1)
 		return fmax(env->bytes * gpu_s, env->gpus < env->world ? offer->cost.codec_s : 0);
 	return offer->cost.codec_s +
 	       (env->gpus ? (double)offer->copies * 2 * env->bytes * COPY_S : 0);
@@ -208,6 +211,8 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 	double local_s = pricing_local(pricing, offer) / fmax(env->slices, 1);
 	SCOPED_FREE char *limit = NULL;
 	struct choice *best = &pricing->best[offer->method.level];
+	double gain = offer->method.factors && choice_kind(best) == CHOICE_GRADIENTS ? FACTORS_GAIN
+										     : PLAN_TIE;
 	struct choice choice = {
 		.world = env->world,
 		.level = offer->method.level,
@@ -224,7 +229,7 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 		choice.pause_s =
 			env->averages *
 			(env->average_s > 0 ? env->average_s : pricing->best[CHOICE_EXACT].comm_s);
-	add_scheme(&offer->settings, &offer->summary, &offer->method, env->world);
+	add_scheme(&offer->settings, &offer->summary, &offer->method);
 	if (offer->way != COST_CHOSEN)
 		buf_addf(&offer->settings, " compress.collective=%s",
 			 offer->way == COST_GATHER ? "gather" : "owners");
@@ -234,7 +239,7 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 	choice.prior_factor = choice.factor;
 	choice_memory_correct(&choice, env);
 	if (!choice_is_allowed(&choice, env) ||
-	    (best->world && choice_time(&choice, env) * PLAN_TIE >= choice_time(best, env))) {
+	    (best->world && choice_time(&choice, env) * gain >= choice_time(best, env))) {
 		choice_release(&choice);
 		return;
 	}
@@ -246,9 +251,9 @@ static void pricing_consider(struct pricing *pricing, struct offer *offer)
 	if (offer->plan)
 		plan_copy(&choice.plan, offer->plan);
 	else if (offer->islands)
-		choice.plan = plan_of_islands(pricing->islands, env->world);
+		choice.plan = plan_of(pricing->islands, true, env->world);
 	else if (pricing->reorders)
-		choice.plan = plan_of_order(pricing);
+		choice.plan = plan_of(&pricing->all, false, env->world);
 	if (pricing->reorders)
 		choice.plan.network = pricing->draft.cost.measured;
 	choice_release(best);
@@ -265,24 +270,47 @@ static double pricing_exposed(const struct pricing *pricing, double comm_s)
 		    comm_s / fmax(env->bytes / env->bucket_bytes, 1));
 }
 
+/* The two sums of factors are priced as equal halves. */
+static struct cost pricing_sums(const struct pricing *pricing, const struct offer *offer)
+{
+	const struct cost_factors *factors = offer->method.factors;
+	struct cost_env env = pricing_quantised(pricing);
+	double sums = factors && factors->right > 0 ? 2 : 1;
+	struct cost cost;
+
+	if (!offer->method.bits) {
+		env.bytes /= pricing->env->halves && !offer->islands ? 2 : 1;
+		return offer->islands ? cost_hierarchical(&env, pricing->islands)
+				      : cost_auto(&env, &pricing->all);
+	}
+	if (factors) {
+		env.codec = FACTORS;
+		env.bytes *= (factors->left + factors->right) / factors->count / sums;
+	}
+	cost = offer->islands ? cost_across(&env, pricing->islands)
+			      : cost_opaque(&env, &pricing->all, offer->way);
+	cost.seconds *= sums;
+	cost.latency_s *= sums;
+	cost.codec_s *= sums;
+	return cost;
+}
+
+/* A script sums its right factors after the backward pass. */
 static void offer_bsp(struct pricing *pricing, struct choice_method method, enum cost_method way,
 		      bool islands)
 {
-	struct cost_env env =
-		method.bits ? pricing_quantised(pricing, method.bits) : pricing->draft.cost;
 	struct offer offer = { .method = method, .way = way, .copies = 1, .islands = islands };
+	double comm_s, late_s;
 
 	offer.method.level = method.bits ? CHOICE_QUANTISED : CHOICE_EXACT;
 	offer.method.period = 1;
-	if (islands)
-		offer.cost =
-			(method.bits ? cost_across : cost_hierarchical)(&env, pricing->islands);
-	else if (method.bits)
-		offer.cost = cost_opaque(&env, &pricing->all, way);
-	else
-		offer.cost = cost_auto(&env, &pricing->all);
-	offer.exposed_s = pricing_exposed(pricing, pricing->env->slowdown * offer.cost.seconds);
-	offer.exposed_s += pricing->sums_s;
+	offer.cost = pricing_sums(pricing, &offer);
+	comm_s = pricing->env->slowdown * offer.cost.seconds;
+	late_s = pricing->env->is_command && method.factors && method.factors->right > 0
+			 ? comm_s / 2
+			 : 0;
+	offer.exposed_s = pricing->sums_s + fmax(pricing_exposed(pricing, comm_s - late_s) + late_s,
+						 offer.cost.latency_s);
 	buf_addf(&offer.settings, "sync=bsp%s", islands ? " sync.allreduce=hierarchical" : "");
 	buf_addf(&offer.summary, "bsp");
 	if (islands)
@@ -291,41 +319,36 @@ static void offer_bsp(struct pricing *pricing, struct choice_method method, enum
 	pricing_consider(pricing, &offer);
 }
 
-/* Senders whose links have room for it keep the full precision. */
-static void offer_width(struct pricing *pricing, int bits)
+static void offer_rounded(struct pricing *pricing, const struct cost_factors *factors)
 {
-	const struct choice_env *env = pricing->env;
-	SCOPED_FREE int *rank_bits = xcalloc((size_t)env->world, sizeof(*rank_bits));
-	struct choice_method method = { .bits = bits };
+	struct choice_method method = { .bits = PRICING_BITS, .factors = factors };
 
 	if (pricing->islands)
 		offer_bsp(pricing, method, COST_CHOSEN, true);
 	offer_bsp(pricing, method, COST_OWNERS, false);
-	if (bits < PRICING_BITS && env->world <= UNEVEN_RANKS)
-		plan_bits(&pricing->draft.links, env->host_of, env->world, bits, PRICING_BITS,
-			  rank_bits);
-	for (int rank = 0; rank < env->world; rank++)
-		if (rank_bits[rank] > bits)
-			method.rank_bits = rank_bits;
 	offer_bsp(pricing, method, COST_GATHER, false);
-	if (method.rank_bits)
-		offer_bsp(pricing, method, COST_OWNERS, false);
 }
 
-/* Fewer than PRICING_BITS cost steps, so they count as a relaxation. */
+/* The rank with the most progress per cost wins, as in CAT. Large factors need too much memory. */
 static void offer_gradients(struct pricing *pricing)
 {
-	int fewest_bits =
-		pricing->timed && pricing->env->most > CHOICE_QUANTISED ? 2 : PRICING_BITS;
+	const struct choice_env *env = pricing->env;
 
 	offer_bsp(pricing, (struct choice_method){ 0 }, COST_CHOSEN, false);
 	if (pricing->islands)
 		offer_bsp(pricing, (struct choice_method){ 0 }, COST_CHOSEN, true);
-	if (pricing->env->most < CHOICE_QUANTISED || pricing->env->world == 1)
+	if (env->most < CHOICE_QUANTISED || env->world == 1)
 		return;
-	offer_width(pricing, 8);
-	for (int bits = PRICING_BITS; bits >= fewest_bits; bits--)
-		offer_width(pricing, bits);
+	offer_rounded(pricing, NULL);
+	if (!pricing->timed && pricing->best[CHOICE_QUANTISED].comm_s < LONG_S)
+		return;
+	for (const struct cost_factors *at = env->factors; at < env->factors + CHOICE_RANKS; at++) {
+		if (at->count == 0 || at->left + at->right > MOST_VALUES * at->count + FREE_VALUES)
+			break;
+		if (pricing->timed ||
+		    choice_factor(&(struct choice_method){ .factors = at }, env) < CLOSE)
+			offer_rounded(pricing, at);
+	}
 }
 
 /* The planner finds the groups. */
@@ -335,7 +358,7 @@ static void offer_overlap(struct pricing *pricing)
 	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	double slowdown = pricing->env->slowdown;
 
-	draft.cost = pricing_quantised(pricing, PRICING_BITS);
+	draft.cost = pricing_quantised(pricing);
 	draft.compute_s /= slowdown;
 	draft.out = &list;
 	plan_add_ds_sync(&draft, true);
@@ -381,7 +404,7 @@ struct stream {
 
 static void price_stream(struct stream *stream, const struct pricing *pricing)
 {
-	struct cost_env env = pricing_quantised(pricing, PRICING_BITS);
+	struct cost_env env = pricing_quantised(pricing);
 	SCOPED(partition_release) struct partition leaders = { 0 };
 
 	if (stream->level == CHOICE_SPARSE)
@@ -454,7 +477,8 @@ static void offer_periods(struct pricing *pricing, struct stream stream)
 	size_t steps = pricing->env->steps, shortest = stream.level == CHOICE_SPARSE ? 4 : 1;
 	size_t longest = numbers_min(steps ? steps / FEWEST_ROUNDS : SIZE_MAX, LONGEST_PERIOD);
 
-	for (stream.fragments = 1; stream.fragments <= MOST_FRAGMENTS; stream.fragments *= 2) {
+	stream.fragments = pricing->env->bytes < LARGE_BYTES ? 1 : 4;
+	for (; stream.fragments <= MOST_FRAGMENTS; stream.fragments *= 2) {
 		price_stream(&stream, pricing);
 		for (size_t turn = 1; turn * stream.fragments <= longest; turn += (turn + 2) / 3)
 			if (turn * stream.fragments >= shortest &&
@@ -463,28 +487,19 @@ static void offer_periods(struct pricing *pricing, struct stream stream)
 	}
 }
 
-/* Offers CHOICE_STREAM, and above if allowed. */
-static void pricing_streams(struct pricing *pricing)
-{
-	for (int islands = 0; islands < (pricing->islands ? 2 : 1); islands++) {
-		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_GATHER, islands });
-		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_OWNERS, islands });
-		if (pricing->env->most >= CHOICE_SPARSE)
-			offer_periods(pricing,
-				      (struct stream){ CHOICE_SPARSE, COST_GATHER, islands });
-	}
-}
-
 static void offer_weights(struct pricing *pricing)
 {
 	const struct choice_env *env = pricing->env;
 
-	if (!pricing->timed || env->world == 1)
+	if (!pricing->timed || env->world == 1 || env->most < CHOICE_OVERLAP)
 		return;
-	if (env->most >= CHOICE_OVERLAP && env->world > 2)
+	if (env->world > 2 && env->bytes < LARGE_BYTES)
 		offer_overlap(pricing);
-	if (env->most >= CHOICE_STREAM)
-		pricing_streams(pricing);
+	for (int islands = 0; islands < (pricing->islands ? 2 : 1); islands++) {
+		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_GATHER, islands });
+		offer_periods(pricing, (struct stream){ CHOICE_STREAM, COST_OWNERS, islands });
+		offer_periods(pricing, (struct stream){ CHOICE_SPARSE, COST_GATHER, islands });
+	}
 }
 
 /* Uses the rack order if the given one splits a rack. A searched order would change with the noise

@@ -15,10 +15,14 @@ static const struct drift SGD = { 0.03, 0.03, 0.045, 0.11, 0.15 };
 /* Each replica normalises its updates by its own, noisier gradients, which shortens them. */
 static const struct drift ADAM = { 0.36, 0.28, 0.03, 0.12, 0.1 };
 
-/* The rounding error falls with the number of levels. */
-static double quantisation(int bits)
+static const double ROUNDING = 0.011; /* extra steps with 4 bits */
+
+/* The loss vanishes as the factors approach the size of the gradient. */
+static double truncation(const struct cost_factors *factors)
 {
-	return bits == 0 ? 0 : 0.2 / pow(exp2(bits - 1) - 1, 1.5);
+	double omitted = 1 - (factors->left + factors->right) / factors->count;
+
+	return 2.5 / pow((double)factors->rank, 1.25) * fmin(2 * omitted, 1);
 }
 
 static double drift_of(const struct choice_method *method, const struct drift *drift)
@@ -38,11 +42,10 @@ static double crowd(double replicas)
 
 double choice_factor(const struct choice_method *method, const struct choice_env *env)
 {
-	double factor = 1;
+	double factor = method->bits ? 1 + ROUNDING : 1;
 
-	for (int rank = 0; rank < env->world; rank++)
-		factor += quantisation(method->rank_bits ? method->rank_bits[rank] : method->bits) /
-			  env->world;
+	if (method->factors)
+		factor += truncation(method->factors);
 	if (method->level > CHOICE_QUANTISED)
 		factor += crowd(method->replicas) * drift_of(method, env->adam ? &ADAM : &SGD);
 	return factor;

@@ -7,10 +7,10 @@
 /* A way to synchronise. */
 struct choice_method {
 	enum choice_level level;
-	int bits;	      /* per element; 0: not quantised */
-	const int *rank_bits; /* [world] of each sender, at least `bits`; NULL: equal */
-	size_t period, delay; /* steps between averages, and until one takes effect */
-	int replicas;	      /* models that drift apart between averages: ranks, or islands */
+	int bits;			    /* per element; 0: not quantised */
+	const struct cost_factors *factors; /* NULL: whole tensors are sent */
+	size_t period, delay;		    /* steps between averages, and until one takes effect */
+	int replicas; /* models that drift apart between averages: ranks, or islands */
 };
 
 /* Returns the steps that a method needs for a given loss, relative to bsp. */

@@ -341,6 +341,7 @@ char *choice_watch_warning(struct choice_watch *watch)
 void choice_watch_ranks(struct choice_watch *watch, const struct choice_ranks *ranks)
 {
 	watch->ranks = *ranks;
+	watch->env.flops_per_s = ranks->flops_per_s;
 	watch->env.gpus = ranks->gpus;
 	watch->env.excludes[CHOICE_WEIGHTS] |= ranks->needs_equal;
 	watch->must_switch |= ranks->needs_equal && watch->current.level > CHOICE_QUANTISED;
@@ -425,6 +426,8 @@ static bool repays(const struct choice_watch *watch, const struct choice *next, 
 	if (now.world == 0 || watch->must_switch)
 		return true;
 	now.step_s = isnan(wait_s) ? watch->step_s : calm_compute(watch) + wait_s;
+	if (choice_kind(&now) == CHOICE_FACTORS) /* its residual is lost */
+		cost_s = 2 * now.step_s;
 	now.exact_s = next->exact_s;
 	now_s = choice_weighed(&now, &watch->env);
 	gain_s = now_s - choice_weighed(next, &watch->env);
@@ -453,14 +456,16 @@ static bool shares_repay(struct choice_watch *watch, const struct choice *next)
 	return worth && certain;
 }
 
-/* A setting may take half of the host's free memory, because activations come and go. */
+/* A setting may take half of the host's free memory, because activations come and go. Before
+ * the first step, they and the optimizer's state do not exist, so it may take a tenth. */
 static bool fits(struct choice_watch *watch, const struct choice *choice)
 {
 	enum choice_kind kind = choice_kind(choice);
 	enum choice_kind now =
 		watch->current.world ? choice_kind(&watch->current) : CHOICE_GRADIENTS;
 	double count = watch->env.bytes / sizeof(float) / fmax(watch->env.slices, 1);
-	double host = fmax((HOST_BYTES[now] + watch->ranks.host_spare) / 2, HOST_BYTES[now]);
+	double host = fmax((HOST_BYTES[now] + watch->ranks.host_spare) / (watch->samples ? 2 : 10),
+			   HOST_BYTES[now]);
 	double gpu = GPU_BYTES[now] + watch->ranks.gpu_spare;
 	bool on_host = HOST_BYTES[kind] > host;
 

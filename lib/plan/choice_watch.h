@@ -18,8 +18,9 @@ struct choice_report {
 /* The abilities of the ranks. */
 struct choice_ranks {
 	double host_spare, gpu_spare; /* least free memory of a rank, in bytes per parameter */
-	int gpus;		      /* see struct choice_env */
-	int needs_equal;	      /* nonzero rules out weights that differ, for good */
+	double flops_per_s;	      /* like the next, see struct choice_env */
+	int gpus;
+	int needs_equal; /* nonzero rules out weights that differ, for good */
 };
 
 enum choice_action { CHOICE_KEEP, CHOICE_MEASURE, CHOICE_SWITCH };

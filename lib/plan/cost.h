@@ -34,4 +34,9 @@ enum coll_algorithm cost_choose(const struct cost_measured *measured, int n, dou
 /* Number of successive exchanges in which a step sends its `buckets` of gradients. */
 int cost_batches(const struct cost_env *env, bool compressed, int buckets, double bucket_bytes);
 
+/* Adds a tensor of `count` elements; `rows` is 0 unless it is a matrix. */
+void cost_factors_add(struct cost_factors *factors, size_t rank, size_t rows, size_t count);
+/* Returns the time per parameter for which a rank computes, without the coding of messages. */
+double cost_factors_seconds(const struct cost_factors *factors, double flops_per_s, bool on_gpu);
+
 #endif

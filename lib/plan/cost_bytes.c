@@ -221,6 +221,31 @@ static struct cost cost_bytes_run(struct cost_total *total, const struct cost_en
 			      .codec_s = gather_codec_s(&env->codec, n, env->bytes) };
 }
 
+void cost_factors_add(struct cost_factors *factors, size_t rank, size_t rows, size_t count)
+{
+	size_t values = rows ? rank * (rows + count / rows) : 0;
+
+	factors->count += (double)count;
+	if (values == 0 || values >= count) {
+		factors->left += (double)count;
+		return;
+	}
+	factors->left += (double)(rank * rows);
+	factors->right += (double)(values - rank * rows);
+	factors->product_flops += 8 * (double)(rank * count);
+	factors->basis_flops += 2 * (double)(rank * values);
+}
+
+/* The host orthonormalises, at a quarter of the speed of products. A GPU's speed is assumed. */
+double cost_factors_seconds(const struct cost_factors *factors, double flops_per_s, bool on_gpu)
+{
+	static const double PASSES_S = 2.5e-9, GPU_PASSES_S = 0.1e-9, GPU_FLOPS_PER_S = 10e12;
+	double seconds = factors->product_flops / (on_gpu ? GPU_FLOPS_PER_S : flops_per_s) +
+			 4 * factors->basis_flops / flops_per_s;
+
+	return seconds / factors->count + (on_gpu ? GPU_PASSES_S : PASSES_S);
+}
+
 typedef struct cost cost_allreduce(const struct cost_env *env, const struct partition *partition);
 
 /* Low-rank factors are added in transit, by two allreduces of float32. */
@@ -265,19 +290,6 @@ struct cost cost_differences(const struct cost_env *env, const struct partition 
 	return cost_opaque(&looking_back, partition, COST_GATHER);
 }
 
-/* Maximum number of slices of one rank. */
-static int slices_of_one(const struct partition *partition, int slices)
-{
-	int most = 1;
-
-	for (int g = 0; g < partition->groups; g++) {
-		int some = (slices + partition->sizes[g] - 1) / partition->sizes[g];
-
-		most = some > most ? some : most;
-	}
-	return most;
-}
-
 static struct cost cost_messages_across(const struct cost_env *env,
 					const struct partition *partition)
 {
@@ -296,7 +308,9 @@ static struct cost cost_messages_across(const struct cost_env *env,
 	cost_run_stage(&total);
 	partition_release(&rings);
 	cost = cost_total_end(&total, 2 * (size - 1) * of_slice.bytes + own.bytes_sent);
-	cost.codec_s = own.codec_s * slices_of_one(partition, size);
+	for (int g = 0; g < partition->groups; g++) /* ranks of small groups have several slices */
+		cost.codec_s =
+			fmax(cost.codec_s, own.codec_s * ceil((double)size / partition->sizes[g]));
 	return cost;
 }
 

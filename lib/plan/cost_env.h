@@ -33,6 +33,13 @@ struct cost_codec {
 	double bucket_bytes; /* float32 bytes per exchange; 0: the whole vector */
 };
 
+/* Totals over tensors that travel as low-rank factors, or whole with the left factors. */
+struct cost_factors {
+	size_t rank;
+	double count, left, right;	   /* parameters, and values of the two sums */
+	double product_flops, basis_flops; /* with the gradient, and to orthonormalise */
+};
+
 /* Latency above which ranks take the network parameters from the plan, because their own short
  * measurement is noisy on such links. On faster links their measurement also reflects their CPUs,
  * but covers only a ring. */

@@ -27,9 +27,7 @@ struct cost_total cost_total_new(const struct cost_env *env, int groups, int hop
 			   .finish = xcalloc(most, sizeof(double)) },
 		.seconds = xcalloc(count, sizeof(double)),
 		.latency = xcalloc(count, sizeof(double)),
-		.stage_seconds = xcalloc(count, sizeof(double)),
-		.stage_latency = xcalloc(count, sizeof(double)),
-		.stage_least = xcalloc(count, sizeof(double)),
+		.in_stage = xcalloc(count, sizeof(struct cost_group)),
 		.cost = { .limit = FLOW_BY_MOST },
 	};
 }
@@ -46,16 +44,6 @@ static double rate_of(const struct cost_env *env, struct flow_hop hop)
 			  : links_rate(env->links, hop.from, hop.to);
 }
 
-static double hop_latency(const struct cost_env *env, struct flow_hop hop)
-{
-	return cost_latency(env, hop.from, hop.to);
-}
-
-static struct flow_hop hop_between(const struct cost_env *env, int from, int to)
-{
-	return (struct flow_hop){ env->host_of[from], env->host_of[to] };
-}
-
 static struct flow *add_flow(struct cost_total *total, int group, double bytes)
 {
 	struct cost_stage *stage = &total->stage;
@@ -70,7 +58,8 @@ static struct flow *add_flow(struct cost_total *total, int group, double bytes)
 
 static void add_hop(struct cost_total *total, struct flow *flow, int from, int to)
 {
-	total->stage.hops[total->stage.hop_count++] = hop_between(total->env, from, to);
+	total->stage.hops[total->stage.hop_count++] =
+		(struct flow_hop){ total->env->host_of[from], total->env->host_of[to] };
 	flow->count++;
 }
 
@@ -117,7 +106,7 @@ void cost_run_stage(struct cost_total *total)
 
 	longest = flow_finish(total->env->net, stage->flows, stage->count, stage->finish);
 	for (size_t f = 0; f < stage->count; f++) {
-		double *of_group = &total->stage_seconds[stage->group[f]];
+		double *of_group = &total->in_stage[stage->group[f]].seconds;
 
 		*of_group = fmax(*of_group, stage->finish[f]);
 		if (stage->finish[f] > stage->finish[slowest])
@@ -127,10 +116,10 @@ void cost_run_stage(struct cost_total *total)
 		find_limit(total, slowest);
 	total->longest_s = fmax(total->longest_s, longest);
 	for (int g = 0; g < total->groups; g++) {
-		total->seconds[g] += total->stage_seconds[g];
-		total->latency[g] += fmax(total->stage_latency[g],
-					  total->stage_least[g] - total->stage_seconds[g]);
-		total->stage_seconds[g] = total->stage_latency[g] = total->stage_least[g] = 0;
+		total->seconds[g] += total->in_stage[g].seconds;
+		total->latency[g] += fmax(total->in_stage[g].latency,
+					  total->in_stage[g].least - total->in_stage[g].seconds);
+		total->in_stage[g] = (struct cost_group){ 0 };
 	}
 	stage->count = stage->hop_count = 0;
 }
@@ -155,16 +144,14 @@ struct cost cost_total_end(struct cost_total *total, double bytes_sent)
 	free(total->stage.finish);
 	free(total->seconds);
 	free(total->latency);
-	free(total->stage_seconds);
-	free(total->stage_latency);
-	free(total->stage_least);
+	free(total->in_stage);
 	return cost;
 }
 
 /* Sets a lower bound for the latency of the group's stage. */
 static void cost_wait_for(struct cost_total *total, int group, double latency)
 {
-	total->stage_latency[group] = fmax(total->stage_latency[group], latency);
+	total->in_stage[group].latency = fmax(total->in_stage[group].latency, latency);
 }
 
 /*
@@ -187,13 +174,13 @@ static void add_ring_latency(struct cost_total *total, int group, const struct f
 		struct flow_hop hop = flow->hops[i];
 		double own_s = fmax(1 / rate_of(env, hop), 0);
 
-		delay_s += hop_latency(env, hop) / size;
+		delay_s += cost_latency(env, hop.from, hop.to) / size;
 		byte_s += own_s / size;
 		slowest_s = fmax(slowest_s, own_s);
 	}
 	cost_wait_for(total, group, delay_s + (rounds - 1) * COST_ROUND_S);
-	total->stage_least[group] =
-		fmax(total->stage_least[group],
+	total->in_stage[group].least =
+		fmax(total->in_stage[group].least,
 		     rounds * (delay_s + segment * byte_s) + (slice - segment) * slowest_s);
 }
 
@@ -247,20 +234,17 @@ void cost_add_message(struct cost_total *total, int group, int from, int to, dou
 	struct flow *flow = add_flow(total, group, bytes);
 
 	add_hop(total, flow, from, to);
-	cost_wait_for(total, group, hop_latency(total->env, *flow->hops));
+	cost_wait_for(total, group, cost_latency(total->env, flow->hops->from, flow->hops->to));
 }
 
 struct partition cost_across_groups(const struct partition *partition)
 {
 	int slices = cost_largest_group(partition), groups = partition->groups;
-	struct partition rings = { .ranks = xcalloc((size_t)slices * groups, sizeof(int)),
-				   .sizes = xcalloc((size_t)slices, sizeof(int)),
-				   .groups = slices };
+	struct partition rings = partition_cut(slices * groups, NULL, slices);
 
 	for (int j = 0; j < slices; j++) {
 		const int *ranks = partition->ranks;
 
-		rings.sizes[j] = groups;
 		PARTITION_GROUPS (partition, g, ranks)
 			rings.ranks[j * groups + g] = ranks[j % partition->sizes[g]];
 	}

@@ -27,10 +27,11 @@ struct cost_total {
 	const struct cost_env *env;
 	int groups;
 	struct cost_stage stage;
-	double *seconds, *latency;	       /* [groups] */
-	double *stage_seconds, *stage_latency; /* [groups] of this stage */
-	double *stage_least;		       /* [groups] lower bound of its whole duration */
-	double longest_s;		       /* longest stage so far */
+	double *seconds, *latency; /* [groups] */
+	struct cost_group {
+		double seconds, latency, least; /* `least` bounds their sum from below */
+	} * in_stage;				/* [groups] */
+	double longest_s;			/* longest stage so far */
 	struct cost cost;
 };
 

@@ -43,11 +43,6 @@ struct partition partition_flat(int world, const int *order)
 	return groups_cut(world, order, world);
 }
 
-struct partition partition_alone(int world)
-{
-	return groups_cut(world, NULL, 1);
-}
-
 static int partition_world(const struct partition *partition)
 {
 	int world = 0;
@@ -92,7 +87,7 @@ int partition_group(const struct partition *partition, int rank, const int **ran
 
 struct partition partition_leaders(const struct partition *islands, int world)
 {
-	struct partition leaders = partition_alone(world);
+	struct partition leaders = partition_blocks(world, 1);
 	const int *at = islands->ranks;
 	int others = islands->groups;
 

@@ -35,7 +35,6 @@ struct partition partition_flat(int world, const int *order);
 /* Cuts an order into groups whose sizes differ by at most one, the larger ones first. */
 struct partition partition_cut(int world, const int *order, int groups);
 struct partition partition_blocks(int world, int size); /* groups of consecutive ranks */
-struct partition partition_alone(int world);		/* one group per rank */
 /* The first rank of each island, as one group; the other ranks are alone. */
 struct partition partition_leaders(const struct partition *islands, int world);
 /* Groups of `size` from a random permutation of (seed, step); sizes differ by at most one. */

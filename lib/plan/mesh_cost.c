@@ -94,12 +94,12 @@ static void time_cell(struct mesh_trial *trial, size_t cell)
 		hop_s = fmax(hop_s, on_s + send_seconds(trial, next, place, bytes) +
 					    2 * delay_seconds(trial, place, next));
 	}
-	trial->block_s[cell] =
+	trial->cells[cell].block_s =
 		block_s / (double)members +
 		SUMS_PER_BLOCK * ring_seconds(trial, first, 1, members, samples * env->sum_bytes);
-	trial->head_s[cell] = cell % trial->mesh.stages == 0 ? head_s : 0;
-	trial->message_s[cell] = message_s;
-	trial->hop_s[cell] = hop_s;
+	trial->cells[cell].head_s = cell % trial->mesh.stages == 0 ? head_s : 0;
+	trial->cells[cell].message_s = message_s;
+	trial->cells[cell].hop_s = hop_s;
 }
 
 /* Replaces the estimates of time_cell: all ranks send to both neighbours at the same time. */
@@ -119,9 +119,9 @@ static void share_links(struct mesh_trial *trial)
 	}
 	flow_finish(trial->cost->net, flows, count, finish);
 	for (size_t cell = 0; cell < cells_of(trial) && trial->mesh.stages > 2; cell++)
-		trial->message_s[cell] = 0; /* two stages share one pair of hosts */
+		trial->cells[cell].message_s = 0; /* two stages share one pair of hosts */
 	for (size_t i = 0; i < count; i++) {
-		double *message_s = &trial->message_s[i / 2 / trial->mesh.members];
+		double *message_s = &trial->cells[i / 2 / trial->mesh.members].message_s;
 
 		*message_s = fmax(*message_s, finish[i]);
 	}
@@ -191,8 +191,9 @@ static void time_next_block(struct mesh_trial *trial, size_t stage)
 
 	trial->next_s[stage] = 0;
 	for (size_t cell = stage; cell < cells_of(trial); cell += trial->mesh.stages)
-		trial->next_s[stage] = fmax(trial->next_s[stage],
-					    trial->head_s[cell] + blocks * trial->block_s[cell]);
+		trial->next_s[stage] =
+			fmax(trial->next_s[stage],
+			     trial->cells[cell].head_s + blocks * trial->cells[cell].block_s);
 }
 
 /* Returns the stage that would be the fastest with one more block, among those that have the memory
@@ -256,8 +257,8 @@ static void cut(struct mesh_trial *trial, bool saves_memory)
 
 static double cell_seconds(const struct mesh_trial *trial, size_t cell)
 {
-	return trial->head_s[cell] +
-	       (double)trial->mesh.blocks[cell % trial->mesh.stages] * trial->block_s[cell];
+	return trial->cells[cell].head_s +
+	       (double)trial->mesh.blocks[cell % trial->mesh.stages] * trial->cells[cell].block_s;
 }
 
 /*
@@ -275,10 +276,10 @@ static double replica_seconds(const struct mesh_trial *trial, size_t replica)
 	for (size_t i = 1; i <= stages; i++) {
 		size_t cell = first + i % stages;
 
-		before_s += trial->hop_s[first + i - 1];
+		before_s += trial->cells[first + i - 1].hop_s;
 		longest_s = fmax(longest_s, before_s + (double)count * cell_seconds(trial, cell));
 		before_s += cell_seconds(trial, cell);
-		message_s = fmax(message_s, trial->message_s[cell]);
+		message_s = fmax(message_s, trial->cells[cell].message_s);
 	}
 	longest_s = fmax(longest_s, before_s + (double)(count - 1) * message_s);
 	return fmax(longest_s, (double)rounds * before_s);
@@ -289,16 +290,12 @@ static double shared_exchange_seconds(const struct mesh_trial *trial)
 {
 	const struct mesh *mesh = &trial->mesh;
 	size_t count = mesh_count(mesh), ring = mesh->stages * mesh->members;
-	struct partition lines = { .ranks = xcalloc(count, sizeof(int)),
-				   .sizes = xcalloc(ring, sizeof(int)),
-				   .groups = (int)ring };
+	struct partition lines = partition_cut((int)count, NULL, (int)ring);
 	struct cost_env env = *trial->cost;
 	struct cost cost;
 
 	for (size_t place = 0; place < count; place++)
 		lines.ranks[place % ring * mesh->replicas + place / ring] = trial->order[place];
-	for (size_t line = 0; line < ring; line++)
-		lines.sizes[line] = (int)mesh->replicas;
 	env.bytes = mesh->ranks[mesh->slowest].bytes.exchanged;
 	env.brief = true;
 	cost = env.codec.ratio > 0 ? cost_opaque(&env, &lines, env.codec.way)
@@ -341,7 +338,7 @@ static void predict(struct mesh_trial *trial, bool shares_links)
 		*rank = (struct mesh_rank){ .rank = trial->order[place],
 					    .bytes = stage_bytes(trial, stage, mesh->blocks[stage]),
 					    .compute_s = count * cell_seconds(trial, cell),
-					    .transfer_s = count * trial->message_s[cell] };
+					    .transfer_s = count * trial->cells[cell].message_s };
 		busiest_s = fmax(busiest_s, fmax(rank->compute_s, rank->transfer_s));
 	}
 	for (size_t replica = 0; replica < mesh->replicas; replica++)
@@ -381,10 +378,7 @@ void mesh_trial_init(struct mesh_trial *trial, const struct mesh_env *env,
 				      .mesh = { .members = env->members,
 						.blocks = xcalloc(world, sizeof(size_t)),
 						.ranks = xcalloc(world, sizeof(struct mesh_rank)) },
-				      .block_s = xcalloc(world, sizeof(double)),
-				      .head_s = xcalloc(world, sizeof(double)),
-				      .message_s = xcalloc(world, sizeof(double)),
-				      .hop_s = xcalloc(world, sizeof(double)),
+				      .cells = xcalloc(world, sizeof(struct mesh_cell)),
 				      .next_s = xcalloc(world, sizeof(double)),
 				      .room = xcalloc(env->links->hosts, sizeof(double)) };
 }
@@ -393,10 +387,7 @@ void mesh_trial_release(struct mesh_trial *trial)
 {
 	free(trial->mesh.blocks);
 	free(trial->mesh.ranks);
-	free(trial->block_s);
-	free(trial->head_s);
-	free(trial->message_s);
-	free(trial->hop_s);
+	free(trial->cells);
 	free(trial->next_s);
 	free(trial->room);
 }

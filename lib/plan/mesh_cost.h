@@ -13,7 +13,9 @@ struct mesh_trial {
 	struct mesh mesh; /* the result; its arrays have room for any shape */
 
 	/* Seconds per micro-batch of each stage of each replica, [world]. */
-	double *block_s, *head_s, *message_s, *hop_s;
+	struct mesh_cell {
+		double block_s, head_s, message_s, hop_s;
+	} * cells;
 	double *next_s; /* [stages] time with one more block */
 	double *room;	/* [hosts] unused memory */
 };

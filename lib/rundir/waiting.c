@@ -9,7 +9,6 @@
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
-#include "lib/plan/speedup.h"
 #include "lib/protocol/control.h"
 
 #define FIRST_S	   5.0 /* minimum length of the first interval */
@@ -179,12 +178,12 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 	/* Known links limit the gain: any further waiting has another cause, such as busy CPUs. */
 	if (env->links)
 		step_s = fmin(step_s, waiting->slowest_s / waiting->steps +
-					      speedup_baseline(&choices)->comm_s);
+					      choices_baseline(&choices)->comm_s);
 	if (!slow_links)
 		choices.entries[0].single_s = NAN;
 	/* Nothing saves more time than the ranks have waited. */
 	if (slow_links || choices.entries[0].shares)
-		gain = speedup_advice(&choices.entries[0], step_s, LEAST_GAIN,
+		gain = choice_speedup(&choices.entries[0], step_s, LEAST_GAIN,
 				      100 / (100 - percent));
 	if (gain && slow_links)
 		return xasprintf("ranks spend %s%.0f %% of their time waiting for the network; %s",

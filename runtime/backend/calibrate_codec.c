@@ -8,14 +8,12 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/numbers.h"
 #include "lib/plan/cost.h"
 #include "lib/system/clock.h"
-#include "runtime/device/cpu.h"
-#include "runtime/device/low_rank.h"
 #include "runtime/device/rng.h"
 #include "runtime/exchange/coder.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_auto.h"
 #include "runtime/job/job_model.h"
 #include "runtime/model/model.h"
 
@@ -129,58 +127,33 @@ static bool has_payload(const struct coder *coder, size_t count, enum payload pa
 	return false;
 }
 
-/* Seconds per element of the products that a step computes for a matrix. */
-static double factors_seconds(size_t rank, size_t rows, size_t columns, uint64_t seed)
-{
-	size_t count = rows * columns;
-	SCOPED_FREE float *x = xaligned((2 * count + rank * (rows + columns)) * sizeof(float));
-	float *due = x + count, *left = due + count, *right = left + rank * rows;
-	double least = INFINITY;
-
-	calibrate_codec_fill(x, 2 * count + rank * (rows + columns), seed);
-	for (size_t round = 0; round < ROUNDS; round++) {
-		double begun = clock_now();
-
-		cpu_add(due, x, count);
-		low_rank_left(left, right, due, rank, rows, columns);
-		low_rank_orthonormalise(left, rank, rows);
-		low_rank_right(right, left, due, rank, rows, columns);
-		low_rank_subtract(due, left, right, rank, rows, columns);
-		low_rank_expand(x, left, right, rank, rows, columns);
-		least = fmin(least, clock_now() - begun);
-	}
-	return least / (double)count;
-}
-
-/* Tensors without factors are summed together with the left factors. The speed is measured on the
- * largest matrix. */
 static void calibrate_factors(struct cost_codec *out, const struct coder *coder, size_t whole,
-			      uint64_t seed)
+			      double flops_per_s)
 {
-	size_t span = 0, largest = 0, its_rank = 0, its_columns = 0;
+	static const double SCALE_BITS = 0.2, ROUNDING_S = 12e-9; /* per value */
+	struct cost_factors factors = { 0 };
 	struct coder_piece piece;
+	size_t span = 0;
+	double seconds = 0;
 
 	out->way = COST_FACTORS;
 	while (coder_next(coder, 0, whole, &span, &piece)) {
-		size_t rows = piece.span->rows, columns = rows ? piece.count / rows : 0;
-		size_t rank = rows && piece.compressor->payload == PAYLOAD_FACTORS
-				      ? piece.compressor->rank(piece.params, rows, columns)
-				      : 0;
+		const struct compressor *scheme = piece.compressor;
+		size_t rows = scheme->rank ? piece.span->rows : 0;
+		double bits = scheme->width ? (double)scheme->width(piece.params) : 0;
+		double ratio = (bits > 0 ? (bits + SCALE_BITS) / 32 : 1) / (double)whole;
 
-		out->ratio += (double)(rank ? rank * rows : piece.count) / (double)whole;
-		out->sum_ratio += (double)(rank * columns) / (double)whole;
-		if (rank == 0 || piece.count <= largest)
-			continue;
-		largest = piece.count;
-		its_rank = rank;
-		its_columns = columns;
+		factors.left = factors.right = 0;
+		cost_factors_add(&factors,
+				 rows ? scheme->rank(piece.params, rows, piece.count / rows) : 0,
+				 rows, piece.count);
+		out->ratio += factors.left * ratio;
+		out->sum_ratio += factors.right * ratio;
+		if (bits > 0)
+			seconds += (factors.left + factors.right) / (double)whole * ROUNDING_S;
 	}
-	if (largest > 0) {
-		size_t rows = numbers_min(largest, COUNT_MOST) / its_columns + its_rank;
-
-		out->encode_s = out->decode_s =
-			factors_seconds(its_rank, rows, its_columns, seed) / (2 * sizeof(float));
-	}
+	seconds += cost_factors_seconds(&factors, flops_per_s, false);
+	out->encode_s = out->decode_s = seconds / (2 * sizeof(float));
 }
 
 void calibrate_codec(struct cost_codec *out, const struct job *job, const struct model *model,
@@ -203,7 +176,7 @@ void calibrate_codec(struct cost_codec *out, const struct job *job, const struct
 	factors = has_payload(trial.coder, whole, PAYLOAD_FACTORS);
 	opaque = has_payload(trial.coder, whole, PAYLOAD_OPAQUE);
 	if (factors && !opaque)
-		calibrate_factors(out, trial.coder, whole, job->params.seed);
+		calibrate_factors(out, trial.coder, whole, job_flops_per_s(job, ranks_here));
 	if (opaque && !factors) {
 		trial.x = xaligned(trial.count * sizeof(float));
 		trial.y = xaligned(trial.count * sizeof(float));

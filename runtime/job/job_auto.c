@@ -1,6 +1,7 @@
 /* Jobs whose ranks choose their strategy as they train. */
 #include "runtime/job/job_auto.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +10,11 @@
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "lib/plan/choice_search.h"
+#include "lib/plan/cost.h"
+#include "lib/system/clock.h"
 #include "runtime/compress/core/compress.h"
+#include "runtime/device/cpu.h"
+#include "runtime/device/thread_pool.h"
 #include "runtime/job/job.h"
 #include "runtime/sync/auto.h"
 #include "runtime/sync/registry.h"
@@ -36,6 +41,7 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 	env->bucket_bytes = (double)job->sync_params.bucket_bytes;
 	env->batch = job_changes_shares(job) ? job->params.batch : 0;
 	env->fewest = job->plan.drop_hosts && common && job_kind(job)->has_checkpoints;
+	env->is_command = !job_kind(job)->has_checkpoints;
 	env->adam = !optimizer || !optimizer->momentum;
 	env->most = (enum choice_level)job->plan.max_level;
 	if (!common && env->most > CHOICE_QUANTISED)
@@ -49,6 +55,38 @@ void job_choice_model(const struct job *job, const struct model *model, struct c
 	env->sums = model_sums(model);
 	env->excludes[CHOICE_WEIGHTS] =
 		env->sums && job->params.batch < JOB_FEW_SAMPLES * (size_t)env->world;
+}
+
+void job_choice_factors(const struct model *model, struct choice_env *env)
+{
+	size_t count;
+	const struct tensor *tensors = model_tensors(model, &count);
+
+	for (int i = 0; i < CHOICE_RANKS; i++) {
+		env->factors[i] = (struct cost_factors){ .rank = (size_t)4 << i };
+		for (const struct tensor *at = tensors; at < tensors + count; at++)
+			cost_factors_add(&env->factors[i], env->factors[i].rank,
+					 at->shape.rank > 1 ? at->shape.dim[0] : 0, at->count);
+	}
+}
+
+double job_flops_per_s(const struct job *job, size_t ranks_here)
+{
+	enum { RANK = 32, SIDE = 256, ROUNDS = 5 };
+	SCOPED_FREE float *x = xaligned((SIDE + RANK) * SIDE * sizeof(float));
+	struct cpu_gemm gemm = {
+		.m = RANK, .n = SIDE, .k = SIDE, .a = x, .b = x, .c = x + SIDE * SIDE
+	};
+	double least_s = INFINITY;
+
+	for (int round = 0; round < ROUNDS; round++) {
+		double began = clock_now();
+
+		cpu_gemm(&gemm);
+		least_s = fmin(least_s, clock_now() - began);
+	}
+	return 2 * RANK * SIDE * SIDE / least_s *
+	       (double)thread_pool_size(job->params.threads, ranks_here);
 }
 
 void job_choice_steps(const struct job *job, size_t steps, size_t epoch_steps,

@@ -21,7 +21,11 @@ bool job_chooses_scheme(const struct job *job);
 void job_choice_inputs(const struct job *job, double bytes, struct choice_env *env);
 /* Like job_choice_inputs, for a known model. Needs env->world. */
 void job_choice_model(const struct job *job, const struct model *model, struct choice_env *env);
-/* Likewise, for the length of the run and of an epoch; 0: unknown. */
+/* Likewise, for the tensors that one rank exchanges. */
+void job_choice_factors(const struct model *model, struct choice_env *env);
+/* Briefly times matrix products, and returns the speed of a rank's threads. */
+double job_flops_per_s(const struct job *job, size_t ranks_here);
+/* Fills in the length of the run and of an epoch; 0: unknown. */
 void job_choice_steps(const struct job *job, size_t steps, size_t epoch_steps,
 		      struct choice_env *env);
 

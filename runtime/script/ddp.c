@@ -126,7 +126,7 @@ int ddp_prepare(struct ddp *ddp, const struct job *job, unsigned world, struct e
 	ddp->slices = (int)json_get_count(json, "slices", 0);
 	ddp->sharded = json_get_bool(json, "sharded", false);
 	backend->offloads = json_get_bool(json, "offloads", false) && !corrupts_gradients(job);
-	ddp->halves =
+	backend->halves =
 		json_get_bool(json, "halves", false) && job_adapts(job) && !corrupts_gradients(job);
 	ddp->type = xstrdup(json_get_text_or(json, "type", "F32"));
 	backend->steps = job->params.steps;
@@ -190,7 +190,7 @@ static int ddp_load(struct backend *backend, size_t step, double *part, struct e
 	     whole = sync_needs(ddp->sync, step).count > 0;
 	const struct offload *offload =
 		sync_offload(ddp->sync, backend->offloads || !whole ? &device : NULL);
-	bool sums = ddp->halves && sync_delegate_sums(ddp->sync);
+	bool sums = backend->halves && sync_delegate_sums(ddp->sync);
 	bool keeps = !sync_uses_gradients(ddp->sync);
 	bool stays = offload && offload->device.request;
 	bool frees = !whole && (!differs || (stays && !ddp->holds)); /* a first step reads them */

@@ -61,7 +61,6 @@ struct ddp {
 	bool sharded;  /* by FSDP, into `slices` shards; the script keeps their average itself */
 	bool changed;  /* the strategy may have changed the weights */
 	bool holds;    /* backend.weight has all current weights */
-	bool halves;   /* the script offers to sum its 16-bit gradients */
 	bool idled;    /* it averaged the weights while the script was waiting in a collective */
 	bool stepping; /* the script has started a step that it has not finished */
 	bool may_fall_back; /* the strategy may end before the script does */

@@ -166,7 +166,7 @@ static void add_intervals(struct controller *controller, const struct interval *
 	size_t ranks = (size_t)controller->env.loop->world.count;
 	SCOPED_FREE struct choice_report *reports = xcalloc(ranks, sizeof(*reports));
 	uint64_t end = intervals->sketched;
-	struct choice_ranks all = { INFINITY, INFINITY };
+	struct choice_ranks all = { INFINITY, INFINITY, INFINITY };
 
 	for (size_t rank = 0; rank < ranks; rank++) {
 		reports[rank] = intervals[rank].report;
@@ -175,6 +175,7 @@ static void add_intervals(struct controller *controller, const struct interval *
 	for (int member = 0; member < controller->group.count; member++) {
 		all.host_spare = fmin(all.host_spare, intervals[member].rank.host_spare);
 		all.gpu_spare = fmin(all.gpu_spare, intervals[member].rank.gpu_spare);
+		all.flops_per_s = fmin(all.flops_per_s, intervals[member].rank.flops_per_s);
 		all.needs_equal |= intervals[member].rank.needs_equal;
 	}
 	choice_watch_ranks(controller->watch, &all);
@@ -451,6 +452,8 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 				     .world = env->plan->world };
 
 	job_choice_model(env->job, backend_undivided(loop->backend), &inputs);
+	job_choice_factors(loop->backend->model, &inputs);
+	inputs.halves = loop->backend->halves;
 	inputs.adam &= !loop->backend->plain_sgd;
 	job_choice_steps(env->job, loop->steps,
 			 loop->backend->report.test_samples ? loop->backend->steps_per_epoch : 0,
@@ -573,6 +576,7 @@ struct controller *controller_new(const struct controller_env *env)
 
 	controller->env = *env;
 	controller->group = env->group;
+	controller->sent.rank.flops_per_s = job_flops_per_s(env->job, env->ranks_here);
 	controller->group.id = CONTROLLER;
 	controller->sends = coll_lane_new((size_t)controller->group.count);
 	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller_end,

@@ -262,18 +262,18 @@ compressed() { # RATE [FLAGS]
 }
 
 @test "an elastic run with --auto relaxes on the slow link, and decides again after a resize" {
-	relaxed() { # COUNT: decisions whose weights differ, and a step after them
-		[ "$(grep -cE '"kind":"decision".*"level":"(overlap|stream|sparse)"' run/metrics.jsonl)" -ge "$1" ] &&
+	relaxed() { # RANKS: have a decision that costs steps, and a step after it
+		grep '"kind":"decision"' run/metrics.jsonl | grep "\"ranks\":$1," | grep -E '"level":"(overlap|stream|sparse)"|=powersgd' &&
 			tail -n 1 run/metrics.jsonl | grep -q '"kind":"step"'
 	}
 	export XDG_CACHE_HOME=$BATS_TEST_TMPDIR/cache
 	{ grep -v '^  h' hosts.yaml; grep '^  h[12]:' hosts.yaml | sed 's/{/{slots: 2, /'; } >two.yaml
 	mv two.yaml hosts.yaml
 	begin run 3 --auto --ranks 3..4 --set model.hidden=20000 --set checkpoint.every=0 --set fault.compute=0s
-	until_true relaxed 1
+	until_true relaxed '[34]'
 	user resize run --ranks 3
 	until_true grep -q '"kind":"decision","step":[0-9]*,"ranks":3' run/metrics.jsonl
-	until_true relaxed 2
+	until_true relaxed 3
 	user stop run
 	wait "$pid" || true
 	cat run.out

@@ -305,12 +305,10 @@ static void fill_plan(struct train *train, uint64_t step)
 	note_restart(train, step, hosts.values);
 	state->until =
 		state->replay.count ? train_replay_pass(train) : train_return_step(train, step);
-	if (!state->replay.count) {
-		if (state->plain)
-			note_plain(train, step, hosts.values);
-		else
-			pass_decisions(train, hosts.values);
-	}
+	if (!state->replay.count && state->plain)
+		note_plain(train, step, hosts.values);
+	else if (!state->replay.count)
+		pass_decisions(train, hosts.values);
 	if (train->hooks.launch) /* a coordinator cannot restart on other hosts */
 		state->until = rank_plan->fewest = 0;
 	state->replans = false;

@@ -28,7 +28,7 @@ static struct partition find_islands(enum islands_kind kind, const struct sync_e
 	struct partition partition;
 
 	if (kind == ISLANDS_NONE)
-		return partition_alone(env->world->count);
+		return partition_blocks(env->world->count, 1);
 	if (planned) {
 		partition_copy(&partition, planned);
 		return partition;

@@ -34,7 +34,8 @@ every_level() { # [SHARES]
 		"14 123 stream $STREAM {${1:-}}" \
 		"25 123 sparse sync=sparseloco,sync.period=4,sync.delay=1,compress=topk,compress.share=0.3" \
 		"33 123 stream $STREAM,sync.islands=planned {$ISLANDS}" \
-		"47 123 quantised sync=bsp,sync.allreduce=hierarchical,$QSGD {$ISLANDS}" \
+		"45 123 quantised sync=bsp,sync.allreduce=hierarchical,$QSGD {$ISLANDS}" \
+		'48 123 quantised sync=bsp,compress=powersgd,compress.bits=3,compress.rank=4' \
 		'52 123 exact sync=bsp,compress=none'
 }
 
@@ -87,7 +88,7 @@ every_level() { # [SHARES]
 		--set 'model.hidden=[512]' --set train.steps=24 --set checkpoint.every=0
 	assert_success
 	assert_line --regexp 'auto: step 0: bsp \('
-	assert_line --regexp 'auto: step [0-9]+: bsp, [48] bits'
+	assert_line --regexp 'auto: step [0-9]+: bsp, 4 bits'
 }
 
 @test "a setting that exceeds the memory of a cgroup is excluded, with a warning" {

@@ -306,15 +306,15 @@ compressing() { # LINKS [FLAGS]
 	set -- r.yaml --links slow.yaml --bytes 1MiB
 	run -0 plan "$@" --compute 300ms --auto
 	assert_line --regexp '^step ms +step factor +time to loss +choice$'
-	assert_regex "$(grep -A1 '^step ms' <<<"$output")" ' 1\.00  overlapped '
-	assert_line --regexp '^sync +overlapped .* chosen by --auto$'
+	assert_regex "$(grep -A1 '^step ms' <<<"$output")" ' 1\.00  bsp, rank-16 factors'
+	assert_line --regexp '^sync +bsp, rank-16 factors, chosen by --auto$'
 	assert_line --regexp '^ +1200\.0 +1\.00 .* h1 alone$'
 	assert_line --regexp '^reason: .* takes 1\.[0-9]+ s per step, compared with 300 ms of compute$'
 	assert_line --regexp '^baseline bottleneck: '
 	assert_line --regexp '^quality: expect about .* train for 1[0-9]{3} steps instead of 1000$'
 	read -ra flags <<<"$(sed -n 's/^to repeat this choice: //p' <<<"$output")"
 	run -0 "$DSTRAIN" check r.yaml "${flags[@]}" --print
-	assert_line "  variant: overlap"
+	assert_line "  scheme: powersgd"
 	printf 'hosts: 4\nnic: 100mbit\noverrides: {h4: {nic: 100kbit}}\n' >one.yaml
 	run -0 plan r.yaml --links one.yaml --bytes 1MiB --compute 300ms --auto
 	assert_line --regexp "^to repeat this choice:  --set sync=.* --set 'plan.hosts=\[h1, h2, h3\]'$"

@@ -7,6 +7,7 @@
 
 #include "lib/base/draw.h"
 #include "lib/plan/choice_watch.h"
+#include "tests/support/factors.h"
 #include "tests/support/rack_links.h"
 
 enum { MOST = 8, INTERVAL = 8, STEPS = 2400, SEEDS = 150 };
@@ -151,6 +152,7 @@ static void begin(struct run *run, double rtt_s)
 	run->env.averages = 1.0 / STEPS;
 	run->env.most = CHOICE_SPARSE;
 	run->env.measured = true;
+	set_factors(&run->env, 256);
 	run->watch = choice_watch_new(&run->env, NULL);
 }
 
@@ -226,8 +228,8 @@ static void a_settled_run_reacts_to_new_conditions(void **state)
 			run.factor = 1000;
 		} else {
 			for (size_t i = 0; i < run.truth.segment_count; i++)
-				run.truth.segments[i].bytes_per_s /= 1e5;
-			run.extra_s = 1e4 * run.current.comm_s;
+				run.truth.segments[i].bytes_per_s = run.env.bytes / 1e5;
+			run.extra_s = 2e5;
 		}
 		train(&run, STEPS / 2 + 20 * INTERVAL);
 		if (run.changes == before && run.env.world > 1)
@@ -293,6 +295,9 @@ static void a_setting_that_does_not_fit_is_excluded_with_one_warning(void **stat
 	(void)state;
 	check_memory((struct choice_ranks){ 32, 0 }, 0.1 * MBIT, CHOICE_WEIGHTS, NULL);
 	check_memory((struct choice_ranks){ 11, 4 }, 0.1 * MBIT, CHOICE_GRADIENTS, "host memory");
+	check_memory((struct choice_ranks){ 31, 4 }, 0.1 * MBIT, CHOICE_FACTORS, "host memory");
+	check_memory((struct choice_ranks){ 12, 4 }, 10 * MBIT, CHOICE_FACTORS, NULL);
+	check_memory((struct choice_ranks){ 12, 3 }, 10 * MBIT, CHOICE_GRADIENTS, "GPU memory");
 	check_memory((struct choice_ranks){ 0, 0 }, 1000 * MBIT, CHOICE_GRADIENTS, NULL);
 }
 

@@ -279,7 +279,7 @@ static void ranks_that_train_alone_drift_apart_with_every_step(void **state)
 
 	(void)state;
 	for (int p = 0; p < 8; p++)
-		rare.phase[p] = partition_alone(4);
+		rare.phase[p] = partition_blocks(4, 1);
 	rare.phase[8] = partition_flat(4, NULL);
 	assert_near(schedule_distance(&flat), 0, 1e-9);
 	assert_near(schedule_distance(&rare), sqrt(4.0 * 3 / 4),

@@ -8,7 +8,6 @@
 
 #include "lib/links/links.h"
 #include "lib/plan/choice_search.h"
-#include "lib/plan/speedup.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/waiting.h"
 
@@ -152,12 +151,12 @@ static void known_links_limit_the_gain_from_the_network_only(void **state)
 static void the_gain_counts_the_extra_steps(void **state)
 {
 	const struct choice best = { .step_s = 0.1, .factor = 1.25, .single_s = NAN };
-	char *advice = speedup_advice(&best, 0.525, 1.3, INFINITY);
+	char *advice = choice_speedup(&best, 0.525, 1.3, INFINITY);
 
 	(void)state;
 	assert_string_equal(advice, "--auto would be about 4.2 times faster");
-	assert_null(speedup_advice(&best, 0.16, 1.3, INFINITY));
-	assert_null(speedup_advice(&best, NAN, 1.3, INFINITY));
+	assert_null(choice_speedup(&best, 0.16, 1.3, INFINITY));
+	assert_null(choice_speedup(&best, NAN, 1.3, INFINITY));
 	free(advice);
 }
 
