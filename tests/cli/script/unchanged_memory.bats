@@ -35,6 +35,14 @@ replay() { # ARGUMENT...
 	assert_true "$(printed run evaluating) < 7"
 }
 
+@test "rounded low-rank factors need 6 bytes, also after a change of their rank" {
+	local factors=sync=bsp,compress=powersgd,compress.bits=3,compress.rank
+
+	decide "0 12 quantised $factors=16" "2 12 quantised $factors=32"
+	replay float32 4
+	assert_true "$(printed run training) <= 6 && $(printed run evaluating) <= 6"
+}
+
 @test "streaming DiLoCo needs 16 bytes, and a model that the script saves comes home once" {
 	decide "0 $EXACT" "1 12 stream sync=diloco,sync.period=8,sync.fragments=8,sync.delay=1,$BITS"
 	replay float32 11 own.pt

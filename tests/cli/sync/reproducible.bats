@@ -33,6 +33,10 @@ same_on_all_networks() { # FLAGS
 	same_on_all_networks --set compress=qsgd
 }
 
+@test "rounded factors give the same checkpoint on any network, also across a resume" {
+	same_on_all_networks --set compress=powersgd --set compress.bits=3 --set sync.bucket=256KiB
+}
+
 @test "PowerSGD gives the same checkpoint on any network, also across a resume" {
 	same_on_all_networks --set compress=powersgd --set sync.bucket=256KiB
 }

@@ -40,6 +40,12 @@ assert_ranks_agree() { # DIR KEY RANKS
 	assert_true "$(copied eight 3 1 99) < 0.26 && $(copied eight 4 1 99) < 0.27"
 }
 
+@test "low-rank factors are computed on the device, and ranks with and without one decode the same bits" {
+	CPU_RANKS=1 on_gpus run 2 "--set compress=powersgd --set compress.bits=3 --set compress.rank=12 --set sync.bucket=16KiB" given_matrices.py
+	assert_ranks_agree run sums 2
+	assert_true "$(copied run 3 1 99) < 0.17"
+}
+
 @test "averages of weights between ranks with and without a device converge to the exact mean" {
 	local bits=compress=qsgd,compress.block=256,compress.bits=4
 	local stream=sync=local_sgd,sync.period=3,sync.fragments=3,sync.delay=1,$bits
