@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <math.h>
+#include <pthread.h>
 #include <string.h>
 #include <zstd.h>
 
@@ -14,6 +15,47 @@
 #include "runtime/compress/core/codes.h"
 
 enum { BLOCK = 256, STEP_BYTES = 2, ZERO = 128, MOST = 126 };
+
+/* Each thread keeps its contexts, which take longer to create than to code a small payload. */
+struct zstd_contexts {
+	ZSTD_CCtx *encoder;
+	ZSTD_DCtx *decoder;
+};
+
+static pthread_key_t contexts_key;
+
+static void free_contexts(void *arg)
+{
+	struct zstd_contexts *own = arg;
+
+	ZSTD_freeCCtx(own->encoder);
+	ZSTD_freeDCtx(own->decoder);
+	free(own);
+}
+
+static void create_key(void)
+{
+	pthread_key_create(&contexts_key, free_contexts);
+}
+
+/* Short matches occur by chance, and cost more than their Huffman codes. */
+static const struct zstd_contexts *contexts(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	struct zstd_contexts *own;
+
+	pthread_once(&once, create_key);
+	if ((own = pthread_getspecific(contexts_key)))
+		return own;
+	own = xmalloc(sizeof(*own));
+	*own = (struct zstd_contexts){ ZSTD_createCCtx(), ZSTD_createDCtx() };
+	assert(own->encoder && own->decoder);
+	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_compressionLevel, 1);
+	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_minMatch, 7);
+	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_hashLog, 6);
+	pthread_setspecific(contexts_key, own);
+	return own;
+}
 
 static size_t steps_length(size_t count)
 {
@@ -45,27 +87,11 @@ static void put_step(unsigned char *out, const float *x, size_t count, size_t bi
 	memcpy(out, bytes + STEP_BYTES, STEP_BYTES);
 }
 
-/* Short matches occur by chance, and cost more than their Huffman codes. */
-static size_t pack_codes(unsigned char *out, const unsigned char *codes, size_t count)
-{
-	ZSTD_CCtx *zstd = ZSTD_createCCtx();
-	size_t length;
-
-	assert(zstd);
-	ZSTD_CCtx_setParameter(zstd, ZSTD_c_compressionLevel, 1);
-	ZSTD_CCtx_setParameter(zstd, ZSTD_c_minMatch, 7);
-	ZSTD_CCtx_setParameter(zstd, ZSTD_c_hashLog, 6);
-	length = ZSTD_compress2(zstd, out, ZSTD_compressBound(count), codes, count);
-	assert(!ZSTD_isError(length)); /* only a lack of memory can fail */
-	ZSTD_freeCCtx(zstd);
-	return length;
-}
-
 static size_t rounding_encode(const void *params, const struct compress_input *input,
 			      unsigned char *out)
 {
 	SCOPED_FREE unsigned char *codes = xmalloc(input->count);
-	size_t head = steps_length(input->count);
+	size_t head = steps_length(input->count), length;
 
 	for (size_t at = 0; at < input->count; at += BLOCK) {
 		size_t some = numbers_min(input->count - at, BLOCK);
@@ -75,7 +101,10 @@ static size_t rounding_encode(const void *params, const struct compress_input *i
 		step = step_at(out, at);
 		kernels()->range_pack(codes + at, input->x + at, some, -ZERO * step, 1 / step);
 	}
-	return head + pack_codes(out + head, codes, input->count);
+	length = ZSTD_compress2(contexts()->encoder, out + head, ZSTD_compressBound(input->count),
+				codes, input->count);
+	assert(!ZSTD_isError(length)); /* only a lack of memory can fail */
+	return head + length;
 }
 
 static int rounding_decode_add(const void *params, const unsigned char *bytes, size_t length,
@@ -85,7 +114,8 @@ static int rounding_decode_add(const void *params, const unsigned char *bytes, s
 	size_t head = steps_length(count);
 
 	(void)params;
-	if (length < head || ZSTD_decompress(codes, count, bytes + head, length - head) != count)
+	if (length < head || ZSTD_decompressDCtx(contexts()->decoder, codes, count, bytes + head,
+						 length - head) != count)
 		return error_set(err, "invalid compressed payload: bad codes");
 	for (size_t at = 0; at < count; at += BLOCK) {
 		float step = step_at(bytes, at);

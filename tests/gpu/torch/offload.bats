@@ -41,7 +41,7 @@ assert_ranks_agree() { # DIR KEY RANKS
 }
 
 @test "low-rank factors are computed on the device, and ranks with and without one decode the same bits" {
-	CPU_RANKS=1 on_gpus run 2 "--set compress=powersgd --set compress.bits=3 --set compress.rank=12 --set sync.bucket=16KiB" given_matrices.py
+	CPU_RANKS=1 on_gpus run 2 "--set compress=powersgd --set compress.bits=6 --set compress.rank=12 --set sync.bucket=16KiB" given_matrices.py
 	assert_ranks_agree run sums 2
 	assert_true "$(copied run 3 1 99) < 0.17"
 }

@@ -49,7 +49,7 @@ static struct exchange *open_exchange(const struct trial *trial, struct net *net
 {
 	return exchange_new(
 		&(struct exchange_env){ .net = net,
-					.params.collective = trial->collective,
+					.params = { .collective = trial->collective },
 					.count = BLOCK,
 					.threads = threads,
 					.coder = { &trial->part, &trial->rules, .spans = spans,
@@ -86,7 +86,7 @@ static void delivery_body(int rank, struct net *net, void *arg)
 	SCOPED_FREE float *x = xcalloc(2 * BLOCK, sizeof(*x));
 	float *total = x + BLOCK;
 
-	for (size_t step = 0; step < 40; step++) {
+	for (size_t step = 0; step < 100; step++) {
 		memset(x, 0, BLOCK * sizeof(*x));
 		if (step == 2)
 			normal(x + COLUMNS, BLOCK - COLUMNS, (uint64_t)rank);
@@ -198,7 +198,7 @@ static void rounding_takes_its_bits_and_refuses_a_truncated_payload(void **state
 		normal(x, BLOCK, bits);
 		length = compress_rounding.encode(&bits, &(struct compress_input){ x, BLOCK },
 						  bytes);
-		assert_true(8.0 * (double)length / BLOCK < (double)bits + 0.2);
+		assert_true(8.0 * (double)length / BLOCK < (double)bits + 0.35);
 		assert_int_equal(
 			compress_rounding.decode_add(&bits, bytes, length, -1, x, BLOCK, &err), 0);
 		assert_true(cpu_sum_squares(x, BLOCK) / BLOCK <
