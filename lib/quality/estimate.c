@@ -5,6 +5,7 @@
  *	skew		persistent variance of the gradients over the ranks / mean |own gradient|^2
  *	lag		spread of the weights / |mean update|
  *	cosine		between a gradient and its compressed form
+ *	backlog		|low-rank residual| / |gradient|, which replaces the cosine if it costs more
  *
  * The constants are fitted to runs on other models and seeds than those of tests/bench/quality.
  */
@@ -22,6 +23,7 @@ static const double PER_LAG = 0.015, PER_SQUARED_LAG = 0.001, PER_SKEWED_LAG = 0
 static const double PER_STALE_DOUBLING = 0.15;
 static const double COMPRESSED_LAG = 15; /* most; the unsent part of updates does little harm */
 static const double FULL_GAIN = 0.8;	 /* smaller gains are more than noise */
+static const double ADAPTIVE_BACKLOG = 0.21, PLAIN_BACKLOG = 0.004; /* for its square */
 static const double LARGEST = 20;
 
 struct moments {
@@ -101,8 +103,11 @@ static double compression_term(const struct estimate *e)
 	double cosine2 =
 		ratio(pow(e->product, 2), e->square[SKETCH_WANTED] * e->square[SKETCH_APPLIED], 1);
 	double term = pow(cosine2, COSINE_POWER);
+	double backlog2 = ratio(e->square[SKETCH_BIAS], e->square[SKETCH_WANTED], 0);
 
-	return e->flags & SKETCH_ADAPTIVE ? term : term * fmax(FULL_GAIN / gain_of(e), 1);
+	if (e->flags & SKETCH_ADAPTIVE)
+		return fmax(term, 1 + ADAPTIVE_BACKLOG * backlog2);
+	return fmax(term * fmax(FULL_GAIN / gain_of(e), 1), 1 + PLAIN_BACKLOG * backlog2);
 }
 
 /* If the gradients stay on a GPU, the updates take their place. An outer optimizer that lengthens

@@ -21,6 +21,8 @@
 enum { FEWEST = 64, MOST = 1024, SPACING = 256 }; /* of the samples */
 
 static const float MEAN_DECAY = 0.9f, BIAS_DECAY = 0.95f, SQUARE_DECAY = 0.98f; /* per step */
+/* Limits the scaled samples, because low-rank factors may have left out a row so far. */
+static const float OUTLIER = 5;
 
 struct sketcher {
 	const struct backend *backend;
@@ -34,7 +36,6 @@ struct sketcher {
 	size_t computed; /* samples of this step's own gradient so far */
 	float own[MOST]; /* its values */
 	float x[SKETCH_VECTORS][MOST];
-	float unsent[MOST]; /* the residual of that compression */
 	float square[MOST]; /* running mean of the squared gradient */
 	size_t gradients;   /* in that mean */
 	float last[MOST];   /* the weights, `age` steps ago */
@@ -140,7 +141,7 @@ void sketcher_begin(struct sketcher *sketcher, size_t step)
 	sketcher->reads = !sketcher->replicated && sync_reads_weights(sketcher->sync, step);
 	if (is_on_gpu(sketcher) && sketcher->backend->ops->lend)
 		sketcher->reads &= sync_needs(sketcher->sync, step).count > 0;
-	if (sketcher->asynchronous || !sketcher->started)
+	if (!sketcher->replicated && (sketcher->asynchronous || !sketcher->started))
 		keep_weights(sketcher);
 }
 
@@ -158,7 +159,7 @@ static void follow(float *mean, float x, float decay)
 
 void sketcher_computed(struct sketcher *sketcher, size_t offset, size_t count)
 {
-	if (!sketcher || !sketcher->replicated)
+	if (!sketcher || !sketcher->replicated || sketcher->backend->offload)
 		return;
 	for (; sketcher->computed < sketcher->count && sketcher->at[sketcher->computed] >= offset;
 	     sketcher->computed++)
@@ -192,7 +193,7 @@ static bool add_squares(struct sketcher *sketcher)
  * an adaptive optimizer. */
 static void add_gradients(struct sketcher *sketcher)
 {
-	float decay;
+	float decay, most = OUTLIER * sqrtf((float)sketcher->ranks);
 
 	if (!add_squares(sketcher))
 		return;
@@ -202,15 +203,16 @@ static void add_gradients(struct sketcher *sketcher)
 
 		if (sketcher->square[i] > 0 && (sketcher->adaptive || !sketcher->replicated))
 			scale = 1 / sqrtf(sketcher->square[i]);
-		follow(&sketcher->unsent[i], sketcher->own[i] * (float)sketcher->ranks - *g,
-		       SQUARE_DECAY);
 		*g *= scale;
 		if (sketcher->replicated) {
+			float own = sketcher->own[i] * scale * (float)sketcher->ranks;
+
+			if (sketcher->delays && sketcher->adaptive)
+				own = fminf(fmaxf(own, -most), most);
 			sketcher->x[SKETCH_BIAS][i] =
-				sketcher->unsent[i] * scale / (1 - SQUARE_DECAY);
+				SQUARE_DECAY * sketcher->x[SKETCH_BIAS][i] + own - *g;
 			follow(&sketcher->x[SKETCH_APPLIED][i], *g, decay);
-			follow(&sketcher->x[SKETCH_WANTED][i],
-			       sketcher->own[i] * scale * (float)sketcher->ranks, decay);
+			follow(&sketcher->x[SKETCH_WANTED][i], own, decay);
 		} else {
 			follow(&sketcher->x[SKETCH_BIAS][i], *g, BIAS_DECAY);
 		}
@@ -250,12 +252,15 @@ static void add_weights(struct sketcher *sketcher, float now)
 	sketcher->has |= 1 << SKETCH_WEIGHT;
 }
 
-/* A script that decodes factors has now left its samples, with its own in place of the weights. */
+/* A script that decodes factors has now left its samples at the start of the gradient, and those of
+ * its own gradient at the start of the weights. */
 void sketcher_updated(struct sketcher *sketcher)
 {
 	if (sketcher && sketcher->backend->offload && sketcher->backend->offload->layout.rank) {
-		for (size_t i = 0; i < sketcher->count; i++)
-			sketcher->own[i] = sketcher->backend->weight[sketcher->at[i]];
+		for (size_t i = 0; i < sketcher->count; i++) {
+			sketcher->at[i] = i;
+			sketcher->own[i] = sketcher->backend->weight[i];
+		}
 		add_gradients(sketcher);
 	}
 	if (!sketcher || !sketcher->reads)

@@ -317,9 +317,10 @@ class Exchange:
 
     def _sample_gradients(self, block: int) -> Tensor:
         """With factors, the sketcher finds this rank's own gradient in place of the weights."""
-        parts = [part for gradients, _ in self._pass.buckets for part in self._slices.own(gradients)]
-        sample(sorted(parts, key=lambda part: part[0]), self._spacing, self._samples[block])
-        return self._samples[block]
+        parts = self._slices.own([item for items, _ in self._pass.buckets for item in items])
+        samples = self._blocks[block][: len(self._samples[block])]
+        sample(sorted(parts, key=lambda part: part[0]), self._spacing, samples)
+        return samples
 
     def _take_gradients(self, gradients: Indexed, scale: float) -> None:
         parts = self._slices.own(gradients)
