@@ -1,8 +1,11 @@
-/* Reads plain, gzip (zlib) and zstd (libzstd) files through one interface. */
+/* Reads plain, gzip (zlib) and zstd (libzstd) files through one interface, and wraps libzstd's
+ * entropy coder. */
 #include "lib/stream/decompress.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -284,4 +287,64 @@ void decompress_close(struct decompress *file)
 	free(file->packed);
 	free(file->path);
 	free(file);
+}
+
+/* Each thread keeps its contexts, which take longer to create than to code a small payload. */
+struct zstd_contexts {
+	ZSTD_CCtx *encoder;
+	ZSTD_DCtx *decoder;
+};
+
+static pthread_key_t contexts_key;
+
+static void free_contexts(void *arg)
+{
+	struct zstd_contexts *own = arg;
+
+	ZSTD_freeCCtx(own->encoder);
+	ZSTD_freeDCtx(own->decoder);
+	free(own);
+}
+
+static void create_key(void)
+{
+	pthread_key_create(&contexts_key, free_contexts);
+}
+
+/* Short matches occur by chance, and cost more than their Huffman codes. */
+static const struct zstd_contexts *contexts(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	struct zstd_contexts *own;
+
+	pthread_once(&once, create_key);
+	if ((own = pthread_getspecific(contexts_key)))
+		return own;
+	own = xmalloc(sizeof(*own));
+	*own = (struct zstd_contexts){ ZSTD_createCCtx(), ZSTD_createDCtx() };
+	assert(own->encoder && own->decoder);
+	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_compressionLevel, 1);
+	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_minMatch, 7);
+	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_hashLog, 6);
+	pthread_setspecific(contexts_key, own);
+	return own;
+}
+
+size_t entropy_bound(size_t count)
+{
+	return ZSTD_compressBound(count);
+}
+
+size_t entropy_encode(void *out, const void *bytes, size_t count)
+{
+	size_t length =
+		ZSTD_compress2(contexts()->encoder, out, entropy_bound(count), bytes, count);
+
+	assert(!ZSTD_isError(length)); /* only a lack of memory can fail */
+	return length;
+}
+
+bool entropy_decode(void *bytes, size_t count, const void *frame, size_t length)
+{
+	return ZSTD_decompressDCtx(contexts()->decoder, bytes, count, frame, length) == count;
 }

@@ -27,4 +27,10 @@ bool decompress_seek(struct decompress *file, uint64_t offset); /* false for com
 uint64_t decompress_stated_size(const struct decompress *file);
 void decompress_close(struct decompress *file); /* may be NULL */
 
+/* Codes bytes without repetitions as a zstd frame of at most entropy_bound bytes. Thread-safe. */
+size_t entropy_bound(size_t count);
+size_t entropy_encode(void *out, const void *bytes, size_t count);
+/* Returns false unless the untrusted frame holds `count` bytes. */
+bool entropy_decode(void *bytes, size_t count, const void *frame, size_t length);
+
 #endif

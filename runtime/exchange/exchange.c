@@ -41,6 +41,7 @@ struct exchange *exchange_new(const struct exchange_env *env)
 {
 	struct exchange *exchange = xcalloc(1, sizeof(*exchange));
 	struct coder_env coder = env->coder;
+	struct exchange_env inner;
 	enum feedback feedback = env->differences
 					 ? FEEDBACK_NONE
 					 : exchange_feedback(&env->params, env->coder.compressor);
@@ -56,7 +57,8 @@ struct exchange *exchange_new(const struct exchange_env *env)
 	exchange->has_momentum =
 		feedback == FEEDBACK_MOMENTUM || feedback == FEEDBACK_MOMENTUM_CORRECTED;
 	exchange->acts_alone = exchange->has_momentum || has_votes(exchange);
-	exchange->scaled = scaled_factors_new(exchange);
+	exchange->scaled = scaled_factors_new(exchange, &inner);
+	exchange->inner = exchange->scaled ? exchange_new(&inner) : NULL;
 	exchange->factors = exchange_factors_new(exchange);
 	exchange->numbers = xcalloc(4 * (size_t)net_world(env->net), sizeof(size_t));
 	exchange->pipeline = pipeline_new(exchange, net_world(env->net));
@@ -72,6 +74,7 @@ void exchange_free(struct exchange *exchange)
 	pipeline_free(exchange->pipeline);
 	coll_round_free(exchange->agreement);
 	exchange_factors_free(exchange->factors);
+	exchange_free(exchange->inner);
 	scaled_factors_free(exchange->scaled);
 	residual_free(exchange->residual);
 	coder_free(exchange->coder);
@@ -246,10 +249,10 @@ int exchange_sum_exactly(struct exchange *exchange, const struct group *group,
 
 double exchange_float_s(const struct exchange *exchange, const struct coll_cost *cost)
 {
-	size_t count = exchange->env.count;
+	size_t count = exchange->env.count, bytes = coder_bound(exchange->coder, 0, count) +
+						    scaled_factors_bytes(exchange->scaled);
 
 	if (!exchange_is_lossy(exchange))
 		return sizeof(float) * cost->beta_s;
-	return COST_CODING_S +
-	       (double)coder_bound(exchange->coder, 0, count) / (double)count * cost->beta_s;
+	return COST_CODING_S + (double)bytes / (double)count * cost->beta_s;
 }

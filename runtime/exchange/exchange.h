@@ -10,7 +10,8 @@
  * results are bit-identical. A hierarchical sum exchanges floats within each subgroup and
  * compresses only between subgroups.
  *
- * Low-rank factors of matrices are summed by allreduces (runtime/exchange/exchange_factors.c).
+ * Low-rank factors of matrices are summed by allreduces (runtime/exchange/exchange_factors.c), or
+ * rounded and summed like other messages (runtime/exchange/scaled_factors.h).
  *
  * Error feedback (runtime/exchange/residual.h) adds the compression error of earlier steps to
  * every vector that a rank encodes: its own vector, and the sum of any slice that it owns. One

@@ -30,6 +30,7 @@ struct exchange {
 	struct residual *residual;
 	struct factors *factors;       /* NULL: no scheme has factors */
 	struct scaled_factors *scaled; /* NULL: none rounds them */
+	struct exchange *inner;	       /* sums the rounded factors */
 	float *difference;	       /* [env.count] exchange_average's difference */
 	float *sent;		       /* a segment, decoded for one peer; NULL until needed */
 	unsigned char *message;	       /* grows to the longest message so far */

@@ -11,7 +11,6 @@
 #include "runtime/device/low_rank.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/device/vector.h"
-#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/residual.h"
 
 /* Of the squares of rows and columns: their decay per step, and their floor relative to the mean.
@@ -37,7 +36,7 @@ struct scaled_factors {
 	struct matrix *matrices; /* [count] */
 	size_t count, lefts, rights;
 	struct coder_span *spans; /* [SIDES * count] of the inner block */
-	struct exchange *inner;
+	const struct exchange *outer;
 	struct thread_pool *pool;
 	float *block; /* [lefts + 2 * rights] the inner block, then minus this rank's part of each Q
 		       */
@@ -62,6 +61,11 @@ static float *start_of(const struct scaled_factors *factors, const struct matrix
 	return factors->starts + (matrix->side[RIGHT].offset - factors->lefts);
 }
 
+static float *error_of(const struct scaled_factors *factors, const struct side *side)
+{
+	return residual_values(factors->outer->inner->residual) + side->offset;
+}
+
 static bool is_rounded(const struct coder_piece *piece)
 {
 	return piece->compressor->width && piece->compressor->width(piece->params);
@@ -78,7 +82,7 @@ bool scaled_factors_has(const struct scaled_factors *factors, const struct coder
 static void renew_start(const struct scaled_factors *factors, const struct matrix *matrix)
 {
 	const struct side *right = &matrix->side[RIGHT];
-	struct rng rng = rng_make(factors->inner->env.coder.seed, RNG_FACTORS, matrix->span->offset,
+	struct rng rng = rng_make(factors->outer->env.coder.seed, RNG_FACTORS, matrix->span->offset,
 				  factors->step);
 	float *start = start_of(factors, matrix);
 
@@ -130,7 +134,7 @@ static void add_matrix(struct scaled_factors *factors, const struct coder_piece 
 }
 
 /* The factors keep the names of their tensors, which rules and errors use. */
-static void open_inner(struct scaled_factors *factors, struct exchange_env env)
+static struct exchange_env inner_env(struct scaled_factors *factors, struct exchange_env env)
 {
 	env.coder.span_count = SIDES * factors->count;
 	env.coder.spans = factors->spans = xcalloc(env.coder.span_count, sizeof(*factors->spans));
@@ -146,10 +150,11 @@ static void open_inner(struct scaled_factors *factors, struct exchange_env env)
 	env.count = factors->lefts + factors->rights;
 	env.params.feedback = 1 + FEEDBACK_CLASSIC;
 	env.coder.of_factors = true;
-	factors->inner = exchange_new(&env);
+	return env;
 }
 
-struct scaled_factors *scaled_factors_new(const struct exchange *exchange)
+struct scaled_factors *scaled_factors_new(const struct exchange *exchange,
+					  struct exchange_env *inner)
 {
 	struct scaled_factors *factors = xcalloc(1, sizeof(*factors));
 	struct coder_piece piece;
@@ -164,7 +169,8 @@ struct scaled_factors *scaled_factors_new(const struct exchange *exchange)
 		scaled_factors_free(factors);
 		return NULL;
 	}
-	open_inner(factors, exchange->env);
+	*inner = inner_env(factors, exchange->env);
+	factors->outer = exchange;
 	factors->pool = thread_pool_new(exchange->env.threads ? exchange->env.threads : 1);
 	factors->batch = xcalloc(factors->count, sizeof(struct matrix *));
 	factors->block = xcalloc(factors->lefts + 2 * factors->rights, sizeof(float));
@@ -181,12 +187,16 @@ void scaled_factors_free(struct scaled_factors *factors)
 	if (!factors->script.memory)
 		free(factors->block);
 	thread_pool_free(factors->pool);
-	exchange_free(factors->inner);
 	free(factors->state);
 	free(factors->batch);
 	free(factors->spans);
 	free(factors->matrices);
 	free(factors);
+}
+
+size_t scaled_factors_bytes(const struct scaled_factors *factors)
+{
+	return factors ? factors->lefts * 3 / 8 : 0;
 }
 
 size_t scaled_factors_state(struct scaled_factors *factors, struct state_array *arrays)
@@ -247,8 +257,7 @@ static void finish_left(void *arg, size_t index, size_t member)
 	float *p = factor_of(factors, m, LEFT);
 
 	(void)member;
-	memset(exchange_residual(factors->inner) + left->offset, 0,
-	       m->rank * left->length * sizeof(float));
+	memset(error_of(factors, left), 0, m->rank * left->length * sizeof(float));
 	low_rank_orthonormalise(p, m->rank, left->length);
 	low_rank_scale(p, left->scale, -1, m->rank, left->length);
 }
@@ -260,8 +269,7 @@ static void finish_right(void *arg, size_t index, size_t member)
 	const struct matrix *m = factors->batch[index];
 	const struct side *left = &m->side[LEFT], *right = &m->side[RIGHT];
 	float *p = factor_of(factors, m, LEFT), *q = factor_of(factors, m, RIGHT);
-	float *own = q + factors->rights,
-	      *error = exchange_residual(factors->inner) + right->offset;
+	float *own = q + factors->rights, *error = error_of(factors, right);
 
 	(void)member;
 	cpu_scale(own, -1, right->count);
@@ -311,7 +319,7 @@ static void expand(struct exchange *exchange, const struct matrix *m)
 {
 	const struct scaled_factors *factors = exchange->scaled;
 	float *p = factor_of(factors, m, LEFT), *q = factor_of(factors, m, RIGHT);
-	float *error = exchange_residual(factors->inner) + m->side[LEFT].offset;
+	float *error = error_of(factors, &m->side[LEFT]);
 
 	if (m->rank) {
 		struct cpu_gemm product = { .ta = true,
@@ -371,7 +379,7 @@ static int sum_side(struct exchange *exchange, const struct vector *vectors, siz
 	struct scaled_factors *factors = exchange->scaled;
 	SCOPED_FREE struct vector *inner = xcalloc(count, sizeof(*inner));
 	struct exchange_batch batch = { .lossy = inner };
-	struct coder_report before = exchange_report(factors->inner), after;
+	struct coder_report before = coder_report(exchange->inner->coder), after;
 	size_t values = 0;
 
 	factors->batch_count = 0;
@@ -382,9 +390,9 @@ static int sum_side(struct exchange *exchange, const struct vector *vectors, siz
 			inner[batch.lossy_count++] = vector;
 		values += vector.count;
 	}
-	if (values && exchange_batch(factors->inner, &batch, err) < 0)
+	if (values && exchange_batch(exchange->inner, &batch, err) < 0)
 		return -1;
-	after = exchange_report(factors->inner);
+	after = coder_report(exchange->inner->coder);
 	if (after.coordinates > before.coordinates)
 		coder_count(exchange->coder,
 			    values * (after.bytes - before.bytes) /
@@ -401,7 +409,7 @@ static int check_state(struct scaled_factors *factors, const struct group *group
 	bool equal = true;
 
 	if (!factors->is_checked && !factors->script.memory &&
-	    coll_equal(factors->inner->env.net, group, factors->state,
+	    coll_equal(factors->outer->env.net, group, factors->state,
 		       factors->state_count * sizeof(float), &equal, err) < 0)
 		return -1;
 	factors->is_checked = true;
@@ -419,7 +427,7 @@ int scaled_factors_sum(struct exchange *exchange, const struct vector *vectors, 
 	struct vector all = vectors[count - 1];
 
 	factors->step = vectors->step;
-	coder_begin(factors->inner->coder, vectors->step, 1, 0, NULL, 0);
+	coder_begin(exchange->inner->coder, vectors->step, 1, 0, NULL, 0);
 	if (check_state(factors, vectors->group, err) < 0 ||
 	    sum_side(exchange, vectors, count, LEFT, err) < 0)
 		return -1;

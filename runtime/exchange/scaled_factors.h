@@ -16,10 +16,13 @@
 
 #include "runtime/exchange/exchange_internal.h"
 
-/* Returns NULL if no scheme rounds its factors. Requires exchange->coder. */
-struct scaled_factors *scaled_factors_new(const struct exchange *exchange);
-/* These three accept NULL. The first returns true if this module sums the piece. */
+/* Returns NULL if no scheme rounds its factors. Otherwise the caller creates exchange->inner from
+ * `inner`. Requires exchange->coder. */
+struct scaled_factors *scaled_factors_new(const struct exchange *exchange,
+					  struct exchange_env *inner);
+/* These four accept NULL. The first returns true if this module sums the piece. */
 bool scaled_factors_has(const struct scaled_factors *factors, const struct coder_piece *piece);
+size_t scaled_factors_bytes(const struct scaled_factors *factors); /* of all P, at 3 bits */
 size_t scaled_factors_state(struct scaled_factors *factors, struct state_array *arrays);
 void scaled_factors_free(struct scaled_factors *factors);
 

@@ -1,61 +1,18 @@
 /* Rounding to the nearest multiple of a step, followed by entropy coding. */
 #include "runtime/compress/core/rounding.h"
 
-#include <assert.h>
 #include <math.h>
-#include <pthread.h>
 #include <string.h>
-#include <zstd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/base/slice.h"
+#include "lib/stream/decompress.h"
 #include "runtime/compress/core/codes.h"
 
 enum { BLOCK = 256, STEP_BYTES = 2, ZERO = 128, MOST = 126 };
-
-/* Each thread keeps its contexts, which take longer to create than to code a small payload. */
-struct zstd_contexts {
-	ZSTD_CCtx *encoder;
-	ZSTD_DCtx *decoder;
-};
-
-static pthread_key_t contexts_key;
-
-static void free_contexts(void *arg)
-{
-	struct zstd_contexts *own = arg;
-
-	ZSTD_freeCCtx(own->encoder);
-	ZSTD_freeDCtx(own->decoder);
-	free(own);
-}
-
-static void create_key(void)
-{
-	pthread_key_create(&contexts_key, free_contexts);
-}
-
-/* Short matches occur by chance, and cost more than their Huffman codes. */
-static const struct zstd_contexts *contexts(void)
-{
-	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	struct zstd_contexts *own;
-
-	pthread_once(&once, create_key);
-	if ((own = pthread_getspecific(contexts_key)))
-		return own;
-	own = xmalloc(sizeof(*own));
-	*own = (struct zstd_contexts){ ZSTD_createCCtx(), ZSTD_createDCtx() };
-	assert(own->encoder && own->decoder);
-	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_compressionLevel, 1);
-	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_minMatch, 7);
-	ZSTD_CCtx_setParameter(own->encoder, ZSTD_c_hashLog, 6);
-	pthread_setspecific(contexts_key, own);
-	return own;
-}
 
 static size_t steps_length(size_t count)
 {
@@ -65,7 +22,7 @@ static size_t steps_length(size_t count)
 static size_t rounding_bound(const void *params, size_t count)
 {
 	(void)params;
-	return steps_length(count) + ZSTD_compressBound(count);
+	return steps_length(count) + entropy_bound(count);
 }
 
 static float step_at(const unsigned char *steps, size_t element)
@@ -91,7 +48,7 @@ static size_t rounding_encode(const void *params, const struct compress_input *i
 			      unsigned char *out)
 {
 	SCOPED_FREE unsigned char *codes = xmalloc(input->count);
-	size_t head = steps_length(input->count), length;
+	size_t head = steps_length(input->count);
 
 	for (size_t at = 0; at < input->count; at += BLOCK) {
 		size_t some = numbers_min(input->count - at, BLOCK);
@@ -101,10 +58,7 @@ static size_t rounding_encode(const void *params, const struct compress_input *i
 		step = step_at(out, at);
 		kernels()->range_pack(codes + at, input->x + at, some, -ZERO * step, 1 / step);
 	}
-	length = ZSTD_compress2(contexts()->encoder, out + head, ZSTD_compressBound(input->count),
-				codes, input->count);
-	assert(!ZSTD_isError(length)); /* only a lack of memory can fail */
-	return head + length;
+	return head + entropy_encode(out + head, codes, input->count);
 }
 
 static int rounding_decode_add(const void *params, const unsigned char *bytes, size_t length,
@@ -114,8 +68,7 @@ static int rounding_decode_add(const void *params, const unsigned char *bytes, s
 	size_t head = steps_length(count);
 
 	(void)params;
-	if (length < head || ZSTD_decompressDCtx(contexts()->decoder, codes, count, bytes + head,
-						 length - head) != count)
+	if (length < head || !entropy_decode(codes, count, bytes + head, length - head))
 		return error_set(err, "invalid compressed payload: bad codes");
 	for (size_t at = 0; at < count; at += BLOCK) {
 		float step = step_at(bytes, at);
