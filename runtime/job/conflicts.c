@@ -185,8 +185,8 @@ static bool is_low_rank(const struct job *job, const struct part *scheme)
 
 static bool rounds_factors(const struct job *job, const struct part *scheme)
 {
-	return is_low_rank(job, scheme) &&
-	       PART_AS(scheme, struct compressor)->width(scheme->params);
+	(void)job;
+	return job_scheme_rounds_factors(scheme);
 }
 
 static bool is_private(const struct job *job, const struct part *scheme)

@@ -124,6 +124,13 @@ bool job_scheme_is_lossy(const struct part *scheme)
 	return PART_AS(scheme, struct compressor)->payload != PAYLOAD_SUMS;
 }
 
+bool job_scheme_rounds_factors(const struct part *scheme)
+{
+	const struct compressor *compressor = PART_AS(scheme, struct compressor);
+
+	return compressor->width && compressor->width(scheme->params);
+}
+
 bool job_compresses(const struct job *job)
 {
 	for (size_t i = 0; job_scheme_at(job, i); i++)
@@ -149,6 +156,8 @@ const struct plan *job_choose_plan(const struct job *job, const struct plan_list
 {
 	struct sync_wish wish = { &job->sync, &job->sync_params, job_compresses(job) };
 
+	for (size_t i = 0; job_scheme_at(job, i); i++)
+		wish.needs_sums |= job_scheme_rounds_factors(job_scheme_at(job, i));
 	return sync_choose(list, &wish);
 }
 

@@ -217,6 +217,7 @@ const struct part *job_scheme_at(const struct job *job, size_t i);
 const char *job_scheme_key(const struct job *job, size_t i, const struct settings *resolved,
 			   struct location *place);
 bool job_scheme_is_lossy(const struct part *scheme);
+bool job_scheme_rounds_factors(const struct part *scheme);
 /* Returns true if any tensor is compressed. */
 bool job_compresses(const struct job *job);
 /* Returns true if the ranks only add up their gradients, without compression or corruption. */

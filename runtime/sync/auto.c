@@ -70,7 +70,7 @@ static bool follows(const struct sync_wish *wish, const struct plan *plan)
 	if (!needed || (plan->on_request && params->order == SYNC_ORDER_PLANNED))
 		return false;
 	if (chooses(wish))
-		return true;
+		return needed->only_sums || !(wish->needs_sums && plan->compressed);
 	/* Strategies and plans that need each other match only as a pair. */
 	if (named->planning.wants_plan || needed->planning.wants_plan)
 		return strcmp(named->entry.name, needed->entry.name) == 0;

@@ -20,6 +20,7 @@ struct sync_wish {
 	const struct part *strategy;
 	const struct sync_params *params;
 	bool compressed; /* messages are compressed, not float32 */
+	bool needs_sums; /* the scheme compresses only sums of gradients */
 };
 
 /* Returns the first plan in the list that the recipe can use, or NULL. Prefers plans that match

@@ -196,3 +196,24 @@ unequal() { # FLAGS
 	run -0 ./dstrain run table.yaml --hosts local:2 --auto --set compress=topk
 	assert_output --partial "the run will not adapt"
 }
+
+@test "rounded factors match exact sums under one bit, between racks and after a change of ranks" {
+	cat >recipe.yaml <<-END
+		data: {format: synthetic, samples: 8192, test_samples: 2048, features: 128, classes: 10, noise: 4}
+		model: {preset: mlp, hidden: [256, 128]}
+		train: {steps: 60, batch: 120, threads: 1, clip: 1, optimizer: {name: adamw, lr: 0.002}}
+		compress: {scheme: powersgd, bits: 3, rank: 16}
+	END
+	printf 'nic: 10gbit\nuplink: 500mbit\nracks: {a: [h1, h2, h3], b: [h4, h5]}\n' >racks.yaml
+	train --quiet --run-dir exact --hosts local:1
+	run -0 train --emulate racks.yaml --set sync.allreduce=hierarchical --set train.steps=30
+	assert_output --regexp ' 0\.[0-9]+ bits per compressed value'
+	./dstrain resume run --quiet --hosts local:3 --set plan.links=probe --set train.steps=60
+	assert_true "$(json 'it["accuracy"]' <run/result.json) > $(json 'it["accuracy"]' <exact/result.json) - 0.02"
+	sed -i s/500mbit/2mbit/ racks.yaml
+	train --quiet --run-dir planned --emulate racks.yaml --sync auto --set train.steps=2
+	run -2 ./dstrain check recipe.yaml --hosts local:2 --sync diloco
+	assert_output --partial "requires a sum of gradients"
+	run -2 ./dstrain check recipe.yaml --hosts local:2 --set compress.bits=16
+	assert_output --partial "bits must be 2 to 8, or 32, not 16"
+}

@@ -37,6 +37,11 @@ agree() { # DIR
 	assert_true "($(printed compressed loss) - $(printed plain loss)) ^ 2 < 0.01 ^ 2"
 }
 
+@test "replicas stay equal with low-rank factors of their shards" {
+	sharded run "--set compress=powersgd --set compress.bits=3 --set compress.rank=4" 2
+	agree run
+}
+
 @test "evaluations and distributed checkpoints have the average of the replicas" {
 	run -0 sharded run "--set sync=diloco --set sync.period=7" 2 evaluates
 	refute_output --partial "dstrain: warning"

@@ -39,6 +39,21 @@ static void add_steps(struct estimate *estimate, int steps, uint8_t flags, float
 	}
 }
 
+static void a_residual_of_several_gradients_slows_an_adaptive_optimizer(void **state)
+{
+	struct sketch sketch = { .has = 1 << SKETCH_WANTED | 1 << SKETCH_APPLIED | 1 << SKETCH_BIAS,
+				 .flags = ADAM | SKETCH_REPLICATED,
+				 .x = { [SKETCH_WANTED] = { 1 },
+					[SKETCH_APPLIED] = { 1 },
+					[SKETCH_BIAS] = { 0, 2.6f } } };
+	struct estimate estimate = { 0 };
+
+	(void)state;
+	for (int step = 0; step < 20; step++)
+		estimate_add(&estimate, &(struct estimate_step){ &sketch, sizeof(sketch), 1, NAN });
+	assert_true(fabs(estimate_factor(&estimate, NULL) - 2.5) < 0.2);
+}
+
 static void noisy_gradients_slow_only_an_adaptive_optimizer(void **state)
 {
 	struct estimate agreeing = { 0 }, noisy = { 0 }, plain = { 0 };
@@ -110,6 +125,7 @@ static void only_a_lasting_rise_counts(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_residual_of_several_gradients_slows_an_adaptive_optimizer),
 		cmocka_unit_test(noisy_gradients_slow_only_an_adaptive_optimizer),
 		cmocka_unit_test(a_new_strategy_starts_without_an_estimate),
 		cmocka_unit_test(a_sketch_sends_only_the_vectors_that_are_set),

@@ -55,6 +55,7 @@ static const char *const examples[FEATURE_COUNT] = {
 	[FEATURE_ALLREDUCE] = "sync.allreduce=ring",
 	[FEATURE_COMPRESSION] = "compress.scheme=qsgd",
 	[FEATURE_LOW_RANK] = "compress.scheme=powersgd",
+	[FEATURE_ROUNDED_FACTORS] = "compress.scheme=powersgd compress.bits=3",
 	[FEATURE_PRIVATE_SCHEME] = "compress.scheme=dp_sign",
 	[FEATURE_OPEN_SCHEDULE] = "compress.scheme=dq_sgd",
 	[FEATURE_RATE_WEIGHTING] = "compress.scheme=dq_sgd compress.weighting=lr",
