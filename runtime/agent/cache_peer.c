@@ -354,14 +354,14 @@ void cache_peers_end(struct cache_peers *peers)
 static struct cache_link *await_parent(struct cache_peers *peers, const struct json *parent,
 				       struct error *err)
 {
-	struct timespec deadline = clock_timespec(clock_now() + connect_s);
+	double deadline = clock_now() + connect_s;
 	struct cache_link *link = NULL;
 
 	pthread_mutex_lock(&peers->lock);
 	error_set(&peers->dial_error, "no connection within %g seconds", connect_s);
 	dial(peers, parent, false);
 	while (peers->parent_round < peers->begun &&
-	       pthread_cond_timedwait(&peers->changed, &peers->lock, &deadline) == 0)
+	       thread_wait(&peers->changed, &peers->lock, deadline))
 		;
 	if (peers->parent_round == peers->begun)
 		link = TAKE(peers->parent);

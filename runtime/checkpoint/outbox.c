@@ -13,7 +13,6 @@
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
-#include "lib/system/limit.h"
 #include "lib/system/thread.h"
 
 struct outbox {
@@ -62,20 +61,14 @@ static void *write_out(void *arg)
 struct outbox *outbox_new(int fd, struct error *err)
 {
 	struct outbox *outbox = xcalloc(1, sizeof(*outbox));
-	pthread_t writer;
-	int problem;
 
 	outbox->fd = fd;
 	pthread_mutex_init(&outbox->lock, NULL);
 	clock_cond_init(&outbox->changed);
-	problem = pthread_create(&writer, NULL, write_out, outbox);
-	if (problem) {
-		error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE, strerror(problem));
-		free(outbox);
-		return NULL;
-	}
-	pthread_detach(writer);
-	return outbox;
+	if (thread_start_detached(write_out, outbox, err) == 0)
+		return outbox;
+	free(outbox);
+	return NULL;
 }
 
 void outbox_send(struct outbox *outbox, struct buf *frames)

@@ -5,14 +5,13 @@
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
-#include "lib/system/limit.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/transport.h"
 
 #define FINISH_TAG  (NET_TAG_SCRIPT | 255) /* no collective has this kind */
@@ -112,19 +111,16 @@ static void *receive_reports(void *arg)
 int finish_new(struct finish **out, struct net *net, struct error *err)
 {
 	struct finish *finish = xcalloc(1, sizeof(*finish));
-	int problem;
 
 	finish->net = net;
 	finish->least = SIZE_MAX;
 	finish->all = (struct finish_report){ .trained = true, .weights = true };
 	finish->weights = xcalloc((size_t)net_world(net), sizeof(*finish->weights));
 	pthread_mutex_init(&finish->lock, NULL);
-	problem = pthread_create(&finish->thread, NULL, receive_reports, finish);
-	if (problem != 0) {
+	if (thread_start(&finish->thread, receive_reports, finish, err) < 0) {
 		free(finish->weights);
 		free(finish);
-		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
-				 strerror(problem));
+		return -1;
 	}
 	*out = finish;
 	return 0;

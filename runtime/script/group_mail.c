@@ -12,6 +12,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 #include "runtime/script/group_store.h"
 #include "runtime/transport/transport.h"
 
@@ -73,14 +74,12 @@ static int mail_await(struct group_mail *mail, struct buf *from, int peer, struc
 
 	pthread_mutex_lock(&mail->lock);
 	while (from->length == 0 && status == 0) {
-		struct timespec until = clock_timespec(clock_now() + CHECK_S);
-
 		if (mail->closed)
 			status = error_set(err, "the process group has been closed");
 		else if (peer < 0 && !net_is_tolerant(mail->net))
 			pthread_cond_wait(&mail->change, &mail->lock);
 		else if (peer < 0 || (status = net_check(mail->net, peer, err)) == 0)
-			pthread_cond_timedwait(&mail->change, &mail->lock, &until);
+			thread_wait(&mail->change, &mail->lock, clock_now() + CHECK_S);
 		if (peer < 0)
 			announce_drops(mail);
 	}

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
@@ -19,6 +20,7 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/thread.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/worker/process_tree.h"
 #include "runtime/worker/python_stack.h"
@@ -83,14 +85,10 @@ static void *inspector_main(void *arg)
 void inspector_start(struct inspector *inspector, struct rank *ranks, size_t count,
 		     struct outbox *outbox)
 {
-	pthread_t thread;
-
 	inspector->ranks = ranks;
 	inspector->count = count;
 	inspector->outbox = outbox;
-	if (pthread_create(&thread, NULL, inspector_main, inspector) == 0)
-		pthread_detach(thread);
-	else
+	if (thread_start_detached(inspector_main, inspector, IGNORE_ERROR) < 0)
 		log_warn("cannot start a thread; the script's memory and stack are unavailable");
 }
 

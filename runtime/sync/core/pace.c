@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 #include "runtime/transport/transport.h"
 
 enum { REPORTS = 200 }; /* progress reports in a run */
@@ -308,13 +309,12 @@ int pace_wait(struct pace *pace, uint64_t wakes, struct error *err)
 {
 	pthread_mutex_lock(&pace->lock);
 	while (pace->wakes == wakes && !pace->called) {
-		struct timespec until = clock_timespec(fmin(clock_now() + POLL_S, pace->alarm));
-
 		if (clock_now() >= pace->alarm) {
 			pace->alarm = INFINITY;
 			break;
 		}
-		if (pthread_cond_timedwait(&pace->changed, &pace->lock, &until) == 0)
+		if (thread_wait(&pace->changed, &pace->lock,
+				fmin(clock_now() + POLL_S, pace->alarm)))
 			continue;
 		if (net_check_all(pace->net, err) < 0) {
 			pthread_mutex_unlock(&pace->lock);

@@ -2,6 +2,7 @@
 #include <assert.h>
 
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 #include "runtime/sync/core/pace.h"
 #include "runtime/sync/core/sync.h"
 #include "runtime/sync/core/sync_internal.h"
@@ -97,15 +98,13 @@ int sync_wait(struct sync *sync, bool (*holds)(const void *arg), const void *arg
 	bool idle = false;
 
 	while (sync_check(sync, err) == 0) {
-		struct timespec until = clock_timespec(clock_now() + POLL_S);
-
 		if (holds(arg))
 			return 1;
 		if (idle && net_check_all(sync->net, err) < 0)
 			return -1;
 		if (idle && clock_now() > deadline)
 			return 0;
-		idle = pthread_cond_timedwait(&sync->woken, &sync->state_lock, &until) != 0;
+		idle = !thread_wait(&sync->woken, &sync->state_lock, clock_now() + POLL_S);
 	}
 	return -1;
 }

@@ -13,6 +13,7 @@
 #include "lib/base/wire.h"
 #include "lib/plan/groups.h"
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 #include "runtime/coll/coll.h"
 #include "runtime/transport/transport.h"
 
@@ -272,9 +273,7 @@ static int wait_for_verdict(struct ds_agree *agree, struct error *err)
 	double deadline = clock_now() + net_timeout(agree->net);
 
 	while (agree->stage == PROPOSED) {
-		struct timespec until = clock_timespec(clock_now() + LOOK_S);
-
-		pthread_cond_timedwait(&agree->changed, &agree->lock, &until);
+		thread_wait(&agree->changed, &agree->lock, clock_now() + LOOK_S);
 		if (agree->stage != PROPOSED)
 			break;
 		if (net_check_all(agree->net, err) < 0)
