@@ -98,14 +98,12 @@ static char *name_run(const char *path)
 /* True if the name of a recipe file can serve as that of its runs. */
 static bool is_distinctive(const char *recipe)
 {
-	static const char *const generic[] = {
-		"recipe", "config", "dstrain", "train", "run", "job"
-	};
+	static const char *const generic[] = { "recipe", "config", "dstrain", "train",
+					       "run",	 "job",	   NULL };
 	SCOPED_FREE char *name = name_run(recipe);
 
-	for (size_t i = 0; i < ARRAY_SIZE(generic); i++)
-		if (strcmp(name, generic[i]) == 0)
-			return false;
+	if (path_matches(name, generic, 0))
+		return false;
 	return path_has_suffix(recipe, ".yaml") || path_has_suffix(recipe, ".yml");
 }
 

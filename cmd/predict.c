@@ -20,6 +20,7 @@
 #include "lib/base/path.h"
 #include "lib/system/divert.h"
 #include "lib/system/file.h"
+#include "lib/system/folder.h"
 #include "lib/system/log.h"
 #include "runtime/data/text/arrow_file.h"
 
@@ -125,12 +126,8 @@ static int predict_paths(const struct trained *trained, const struct job *job,
 
 static int check_output(const char *path, const struct opt_texts *inputs, struct error *err)
 {
-	struct stat target, input;
-	bool exists = stat(path, &target) == 0;
-
-	for (size_t i = 0; exists && i < inputs->count; i++)
-		if (stat(inputs->values[i], &input) == 0 && input.st_dev == target.st_dev &&
-		    input.st_ino == target.st_ino)
+	for (size_t i = 0; i < inputs->count; i++)
+		if (folder_same_file(inputs->values[i], path))
 			return error_set(err, "-o: '%s' is an input; choose another file", path);
 	return 0;
 }

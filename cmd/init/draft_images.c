@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/config/recipe.h"
+#include "lib/config/words.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/image/image_folder.h"
@@ -119,11 +120,6 @@ static char *find_root(struct split_folders *splits, const char *given)
 	return root;
 }
 
-static int compare_class_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 /* A folder of competition entries, for example, has no classes. */
 static bool has_known_classes(struct draft *draft, const char *path,
 			      const struct image_folder *train)
@@ -136,7 +132,7 @@ static bool has_known_classes(struct draft *draft, const char *path,
 		status = error_set(&err, "it has no class subfolders");
 	for (size_t i = 0; status == 0 && i < test.class_count; i++)
 		if (!bsearch(&test.classes[i], train->classes, train->class_count,
-			     sizeof(*train->classes), compare_class_names))
+			     sizeof(*train->classes), words_compare))
 			status = error_set(&err, "the training folder lacks its class '%s'",
 					   test.classes[i]);
 	if (status < 0)

@@ -9,10 +9,10 @@
 
 #include "cmd/recipe/split_names.h"
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 #include "lib/system/log.h"
@@ -223,17 +223,6 @@ void shard_files_warn_partitions(char *const *paths, size_t count)
 			 (int)strcspn(start, "="), start, paths[0]);
 }
 
-static bool is_class(const struct json *classes, const char *name)
-{
-	for (size_t i = 0; i < json_size(classes); i++) {
-		const char *class = json_text(json_at(classes, i));
-
-		if (class && strcmp(class, name) == 0)
-			return true;
-	}
-	return false;
-}
-
 size_t shard_files_subfolders(const char *path)
 {
 	SCOPED(folder_release) struct folder inner = folder_subfolders(path);
@@ -250,7 +239,7 @@ char *shard_files_unwrap(const char *path, const struct json *classes)
 		SCOPED(folder_release) struct folder inner = folder_subfolders(found);
 
 		wraps = inner.count == 1 && shard_files_subfolders(inner.paths[0]) > 0 &&
-			!is_class(classes, path_base(inner.paths[0]));
+			!words_json_contain(classes, path_base(inner.paths[0]));
 		if (wraps) {
 			free(found);
 			found = xstrdup(inner.paths[0]);

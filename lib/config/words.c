@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 
 void words_take(struct opt_texts *words, char *owned)
@@ -35,4 +36,25 @@ bool words_equal(char *const *a, size_t a_count, char *const *b, size_t b_count)
 		if (strcmp(a[i], b[i]) != 0)
 			return false;
 	return a_count == b_count;
+}
+
+int words_compare(const void *a, const void *b)
+{
+	return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+bool words_are_only(const struct opt_texts *words, const char *word)
+{
+	return words->count == 1 && strcmp(words->values[0], word) == 0;
+}
+
+bool words_json_contain(const struct json *list, const char *word)
+{
+	for (size_t i = 0; i < json_size(list); i++) {
+		const char *text = json_text(json_at(list, i));
+
+		if (text && strcmp(text, word) == 0)
+			return true;
+	}
+	return false;
 }

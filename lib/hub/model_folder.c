@@ -9,6 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
+#include "lib/config/words.h"
 #include "lib/system/file.h"
 
 enum { JSON_BYTES = 64 << 20 };
@@ -54,11 +55,6 @@ static bool is_shard_name(const char *name)
 	       strcmp(extension, ".safetensors") == 0;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 static int list_shards(struct opt_texts *names, const struct json *map, struct error *err)
 {
 	for (const char *key = NULL; (key = json_next_key(map, key));) {
@@ -74,7 +70,7 @@ static int list_shards(struct opt_texts *names, const struct json *map, struct e
 	}
 	if (names->count == 0)
 		return error_set(err, "'weight_map' is missing or empty");
-	qsort(names->values, names->count, sizeof(*names->values), compare_names);
+	qsort(names->values, names->count, sizeof(*names->values), words_compare);
 	return 0;
 }
 

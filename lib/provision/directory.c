@@ -13,6 +13,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/protocol/file_rules.h"
 #include "lib/system/child.h"
 #include "lib/system/file.h"
@@ -44,15 +45,10 @@ void directory_add(struct directory *out, char *owned)
 	ARRAY_APPEND(out->names, out->count, owned);
 }
 
-static int compare_names(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 bool directory_has(const struct directory *directory, const char *name)
 {
 	return directory->count &&
-	       bsearch(&name, directory->names, directory->count, sizeof(name), compare_names);
+	       bsearch(&name, directory->names, directory->count, sizeof(name), words_compare);
 }
 
 static int compare_start(const void *start, const void *name)
@@ -216,7 +212,7 @@ static void sort_names(struct directory *directory)
 	size_t kept = 0;
 
 	if (directory->count)
-		qsort(directory->names, directory->count, sizeof(*directory->names), compare_names);
+		qsort(directory->names, directory->count, sizeof(*directory->names), words_compare);
 	for (size_t i = 0; i < directory->count; i++) {
 		if (kept && strcmp(directory->names[kept - 1], directory->names[i]) == 0)
 			free(directory->names[i]);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -43,12 +44,11 @@ static void decode(struct buf *out, const char *text)
 /* Consumes a length-prefixed string; NULL if there is none. */
 static const char *next_part(const char **at, const char *end, size_t *length)
 {
-	const unsigned char *from = (const unsigned char *)*at;
 	const char *part = *at + 4;
 
 	if (end - *at < 4)
 		return NULL;
-	*length = (size_t)from[0] << 24 | (size_t)from[1] << 16 | (size_t)from[2] << 8 | from[3];
+	*length = bytes_integer((const uint8_t *)*at, 4, true);
 	if (*length > (size_t)(end - part))
 		return NULL;
 	*at = part + *length;

@@ -10,6 +10,7 @@
 
 #include <libssh2.h>
 
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
@@ -294,7 +295,7 @@ static int read_shown(struct ssh *ssh, struct shown_key *shown, struct error *er
 
 	if (!blob || length < 4 || !hash)
 		return error_set(err, "the server sent no host key");
-	type = (size_t)blob[0] << 24 | (size_t)blob[1] << 16 | (size_t)blob[2] << 8 | blob[3];
+	type = bytes_integer(blob, 4, true);
 	if (type > length - 4)
 		return error_set(err, "the server sent a malformed host key");
 	digest = ssh_base64(hash, 32);

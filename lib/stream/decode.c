@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -46,13 +47,9 @@ static const uint16_t western_signs[] = {
 /* UINT32_MAX: the text ends before. */
 static uint32_t read_unit(const struct encoding *encoding, const unsigned char *at, size_t left)
 {
-	uint32_t value = 0;
-
 	if (left < encoding->unit)
 		return UINT32_MAX;
-	for (size_t i = 0; i < encoding->unit; i++)
-		value = value << 8 | at[encoding->big ? i : encoding->unit - 1 - i];
-	return value;
+	return (uint32_t)bytes_integer(at, encoding->unit, encoding->big);
 }
 
 /* Length in bytes of the character at `at`; 0: it is invalid. */

@@ -83,12 +83,17 @@ bool folder_is(const char *path)
 	return stat(path, &about) == 0 && S_ISDIR(about.st_mode);
 }
 
+bool folder_same_file(const char *a, const char *b)
+{
+	struct stat one, two;
+
+	return stat(a, &one) == 0 && stat(b, &two) == 0 && one.st_dev == two.st_dev &&
+	       one.st_ino == two.st_ino;
+}
+
 bool folder_is_current(const char *path)
 {
-	struct stat about, here;
-
-	return stat(path, &about) == 0 && stat(".", &here) == 0 && about.st_dev == here.st_dev &&
-	       about.st_ino == here.st_ino;
+	return folder_same_file(path, ".");
 }
 
 int folder_list(struct folder *out, const char *root, struct error *err)

@@ -14,8 +14,9 @@ struct folder {
 	size_t root_length; /* of "ROOT/" in each path */
 };
 
-bool folder_is(const char *path);	  /* follows symbolic links */
-bool folder_is_current(const char *path); /* true for the working directory */
+bool folder_is(const char *path);		     /* follows symbolic links */
+bool folder_is_current(const char *path);	     /* true for the working directory */
+bool folder_same_file(const char *a, const char *b); /* true if both name one file or folder */
 /* Lists regular files recursively, following symbolic links. Skips files and folders whose names
  * start with a dot, and __MACOSX. Fails on a broken or circular link. */
 int folder_list(struct folder *out, const char *root, struct error *err);

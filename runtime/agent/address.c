@@ -16,6 +16,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/system/file.h"
 #include "lib/system/sock.h"
 
 struct network {
@@ -102,8 +103,7 @@ static char *address_towards(const char *address)
 	    getsockname(fd, (struct sockaddr *)&here, &length) == 0)
 		inet_ntop(here.ss_family, raw_address((struct sockaddr *)&here), text,
 			  sizeof(text));
-	if (fd >= 0)
-		close(fd);
+	file_close(&fd);
 	freeaddrinfo(to);
 	return xstrdup(text);
 }

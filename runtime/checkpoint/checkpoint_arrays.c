@@ -17,12 +17,9 @@
 static struct safetensor *arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
 				     const char *name)
 {
-	struct safetensor *entry;
-
-	arrays->entries = xrealloc(arrays->entries, arrays->count + 1, sizeof(*arrays->entries));
-	entry = &arrays->entries[arrays->count++];
-	*entry = (struct safetensor){ .name = xasprintf("%s%s", prefix, name) };
-	return entry;
+	ARRAY_APPEND(arrays->entries, arrays->count,
+		     (struct safetensor){ .name = xasprintf("%s%s", prefix, name) });
+	return &arrays->entries[arrays->count - 1];
 }
 
 void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,

@@ -233,11 +233,9 @@ void coll_round_flush(struct coll_round *round)
 
 void coll_round_abandon(struct coll_round *round)
 {
-	struct error ignored;
-
 	for (int i = 0; round->group && i < round->group->count; i++) {
-		coll_round_receive(round, i, &ignored);
-		coll_round_finish(round, i, &ignored);
+		coll_round_receive(round, i, IGNORE_ERROR);
+		coll_round_finish(round, i, IGNORE_ERROR);
 	}
 	round->group = NULL;
 }

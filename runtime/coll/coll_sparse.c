@@ -220,12 +220,10 @@ static int receive_rest(struct traffic *traffic, struct trade *trade, struct err
 static int coll_sparse_give_up(struct traffic *traffic, struct trade *trades, int count,
 			       struct error *err)
 {
-	struct error ignored;
-
 	net_revoke(traffic->call.net, err->text);
 	for (int i = 0; i < count; i++)
 		for (int which = 0; which < REQUESTS; which++)
-			coll_sparse_finish(traffic, &trades[i], which, &ignored);
+			coll_sparse_finish(traffic, &trades[i], which, IGNORE_ERROR);
 	return -1;
 }
 

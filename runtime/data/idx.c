@@ -3,6 +3,7 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -47,11 +48,6 @@ struct idx {
 	const uint8_t *elements;
 };
 
-static size_t big_endian(const uint8_t *bytes)
-{
-	return (size_t)bytes[0] << 24 | (size_t)bytes[1] << 16 | (size_t)bytes[2] << 8 | bytes[3];
-}
-
 /* `rank` 0: any. */
 static int idx_read_header(struct idx *idx, const char *path, size_t rank, struct error *err)
 {
@@ -71,7 +67,7 @@ static int idx_read_header(struct idx *idx, const char *path, size_t rank, struc
 	if (length < 4 + 4 * idx->rank)
 		return error_file(err, path, "is truncated: its header is incomplete");
 	for (size_t i = 0; i < idx->rank; i++) {
-		idx->dim[i] = big_endian(header + 4 + 4 * i);
+		idx->dim[i] = bytes_integer(header + 4 + 4 * i, 4, true);
 		if (idx->dim[i] == 0)
 			return error_file(err, path, "is empty: dimension %zu is 0", i);
 		if (idx->dim[i] > SIZE_MAX / 2 / bytes)

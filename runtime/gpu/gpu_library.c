@@ -95,9 +95,8 @@ static char *python_prefix(void)
 struct gpu_libraries gpu_libraries_find(enum gpu_library library)
 {
 	struct gpu_libraries found = { 0 };
-	struct error ignored;
 	SCOPED_FREE char *python = python_prefix();
-	SCOPED_FREE char *built = cache_path("environments", "", &ignored);
+	SCOPED_FREE char *built = cache_path("environments", "", IGNORE_ERROR);
 	const char *user = getenv("PYTHONUSERBASE");
 
 	for (size_t k = 0; sonames[library][k]; k++)

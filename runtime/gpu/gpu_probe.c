@@ -25,10 +25,9 @@
 static double probe_timeout(void)
 {
 	const char *given = getenv(TIMEOUT_VARIABLE);
-	struct error ignored;
 	double seconds;
 
-	return given && units_seconds(&seconds, given, &ignored) == 0 ? seconds : TIMEOUT_S;
+	return given && units_seconds(&seconds, given, IGNORE_ERROR) == 0 ? seconds : TIMEOUT_S;
 }
 
 bool gpu_probe_is_off(void)

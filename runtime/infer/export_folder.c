@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/hub/model_folder.h"
 #include "lib/system/file.h"
+#include "lib/system/folder.h"
 #include "lib/system/log.h"
 #include "runtime/infer/export_tokenizer.h"
 #include "runtime/infer/origin.h"
@@ -172,14 +173,6 @@ static int write_adapters(struct export *export, struct error *err)
 	return save_json(export, ADAPTER_CONFIG, config, err);
 }
 
-static bool is_same_folder(const char *a, const char *b)
-{
-	struct stat one, two;
-
-	return stat(a, &one) == 0 && stat(b, &two) == 0 && one.st_dev == two.st_dev &&
-	       one.st_ino == two.st_ino;
-}
-
 static int check_request(const struct export_folder *folder, const struct job *job, bool has_lora,
 			 struct error *err)
 {
@@ -192,7 +185,7 @@ static int check_request(const struct export_folder *folder, const struct job *j
 	if (job->private_file)
 		return error_set(err, "a model with private layers (sync.only) cannot be exported "
 				      "as a folder");
-	if (is_same_folder(folder->path, job->model_params.pretrained_folder))
+	if (folder_same_file(folder->path, job->model_params.pretrained_folder))
 		return error_set(err, "'%s' is the run's pretrained model; pass a new folder to -o",
 				 folder->path);
 	return 0;

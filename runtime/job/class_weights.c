@@ -12,6 +12,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
+#include "lib/config/words.h"
 #include "lib/protocol/class_scores.h"
 #include "runtime/coll/coll.h"
 #include "runtime/data/core/data.h"
@@ -68,14 +69,9 @@ static int parse_weight(const char *text, size_t *name, double *weight, struct e
 	return 0;
 }
 
-static bool is_word(const struct opt_texts *texts, const char *word)
-{
-	return texts->count == 1 && strcmp(texts->values[0], word) == 0;
-}
-
 bool class_weights_none(const struct opt_texts *texts)
 {
-	return texts->count == 0 || is_word(texts, "none") || is_word(texts, "");
+	return texts->count == 0 || words_are_only(texts, "none") || words_are_only(texts, "");
 }
 
 void class_weights_check(const struct opt_texts *texts, const struct settings *resolved,
@@ -86,7 +82,7 @@ void class_weights_check(const struct opt_texts *texts, const struct settings *r
 	double weight;
 	size_t name;
 
-	if (class_weights_none(texts) || is_word(texts, "balanced"))
+	if (class_weights_none(texts) || words_are_only(texts, "balanced"))
 		return;
 	for (size_t i = 0; i < texts->count; i++)
 		if (parse_weight(texts->values[i], &name, &weight, &err) < 0)
@@ -216,7 +212,7 @@ int class_weights_new(struct class_weights **out, const struct job *job,
 	weights->weights = xcalloc(train->classes, sizeof(*weights->weights));
 	for (size_t i = 0; i < train->classes; i++)
 		weights->weights[i] = 1;
-	if (is_word(texts, "balanced"))
+	if (words_are_only(texts, "balanced"))
 		balance(weights);
 	else if (names)
 		status = take_given(weights, texts, err);

@@ -3,9 +3,9 @@
 #include "runtime/job/job_memory.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/json.h"
+#include "lib/config/words.h"
 #include "lib/system/library.h"
 #include "lib/system/stop.h"
 #include "runtime/gpu/device.h"
@@ -37,10 +37,8 @@ static void warn_user(const struct job_device *rank, struct error *message)
 
 static void add_type(struct json *types, const char *type)
 {
-	for (size_t i = 0; i < json_size(types); i++)
-		if (strcmp(json_text(json_at(types, i)), type) == 0)
-			return;
-	json_add_text(types, NULL, type);
+	if (!words_json_contain(types, type))
+		json_add_text(types, NULL, type);
 }
 
 /* See cmd/internal/selftest.c. */

@@ -4,17 +4,13 @@
 #include "lib/base/error.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
+#include "lib/config/words.h"
 #include "runtime/job/job.h"
-
-static bool is_only(const struct opt_texts *texts, const char *word)
-{
-	return texts->count == 1 && opt_texts_contain(texts, word);
-}
 
 /* Fails unless all texts are different token IDs. */
 static int read_tokens(struct model_lora *lora, const struct opt_texts *texts, struct error *err)
 {
-	if (is_only(texts, "auto") || is_only(texts, "none"))
+	if (words_are_only(texts, "auto") || words_are_only(texts, "none"))
 		return 0;
 	if (texts->count > LORA_MOST_TOKENS)
 		return error_set(err, "has more than %d tokens", LORA_MOST_TOKENS);
@@ -56,7 +52,7 @@ bool job_lora_has_token(const struct model_lora *lora, size_t token)
 
 bool job_lora_chooses_tokens(const struct job *job)
 {
-	return is_only(&job->model_params.lora_tokens, "auto");
+	return words_are_only(&job->model_params.lora_tokens, "auto");
 }
 
 void job_lora_check(const struct job *job, const struct settings *given,

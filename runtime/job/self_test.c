@@ -13,10 +13,10 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/safetensors.h"
+#include "lib/config/words.h"
 #include "runtime/device/kernels.h"
 #include "runtime/device/rng.h"
 #include "runtime/gpu/gpu.h"
@@ -365,20 +365,12 @@ static int test_optimizer(struct gpu *gpu, const char *name, double tolerance, s
 	return status;
 }
 
-static bool is_wanted(const struct json *types, const char *type)
-{
-	for (size_t i = 0; types && i < json_size(types); i++)
-		if (strcmp(json_text(json_at(types, i)), type) == 0)
-			return true;
-	return !types;
-}
-
 int self_test(struct gpu *gpu, const struct json *types, const char *optimizer, struct error *err)
 {
 	double tolerance = tolerances[gpu_precision(gpu)];
 
 	for (size_t i = 0; i < ARRAY_SIZE(test_models); i++)
-		if (is_wanted(types, test_models[i].type) &&
+		if ((!types || words_json_contain(types, test_models[i].type)) &&
 		    test_passes(gpu, &test_models[i], tolerance, err) < 0)
 			return -1;
 	for (const struct entry *const *entry = optimizers.entries; *entry; entry++)

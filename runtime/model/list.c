@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "runtime/model/layer.h"
@@ -94,15 +95,9 @@ void layer_list_expand(struct settings *given, const char *prefix)
 /* Marks all keys below an invalid one as read, to avoid further errors. */
 static void ignore(struct settings *given, const char *key)
 {
-	size_t length = strlen(key);
-
-	for (size_t i = 0; i < given->count; i++) {
-		const char *other = given->entries[i].key;
-
-		if (strncmp(other, key, length) == 0 &&
-		    (other[length] == '\0' || other[length] == '.'))
+	for (size_t i = 0; i < given->count; i++)
+		if (dotted_starts_with(given->entries[i].key, key))
 			given->entries[i].used = true;
-	}
 }
 
 /* Place of an item's key, or of the bare word. */

@@ -17,6 +17,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
@@ -67,15 +68,13 @@ static int request_start(struct fork_server *server, const struct process_joinin
 {
 	int output = program->quiet ? open("/dev/null", O_WRONLY | O_CLOEXEC) : STDERR_FILENO;
 	const int passed[] = { program->passed, output, go };
-	struct buf request = { 0 };
-	struct error ignored;
+	SCOPED_BUF struct buf request = { 0 };
 	int pid = 0;
 
 	add_request(&request, program);
 	if (fd_socket_pass(server->socket, request.data, request.length, passed, ARRAY_SIZE(passed),
-			   &ignored) == 0)
+			   IGNORE_ERROR) == 0)
 		pid = take_pid(server);
-	buf_release(&request);
 	if (program->quiet)
 		file_close(&output);
 	return pid;

@@ -254,11 +254,9 @@ static bool channel_answer(struct group_channel *channel)
 /* An empty notice tells the other scripts that this one has exited. */
 static void announce_exit(struct group_service *service)
 {
-	struct error ignored;
-
 	for (int peer = 0; peer < net_world(service->net); peer++)
 		if (peer != net_rank(service->net))
-			group_mail_post(service->mail, peer, &(struct buf){ 0 }, &ignored);
+			group_mail_post(service->mail, peer, &(struct buf){ 0 }, IGNORE_ERROR);
 }
 
 static void *channel_serve(void *arg)
@@ -376,7 +374,6 @@ bool group_service_is_busy(struct group_service *service)
 
 void group_service_end(struct group_service *service)
 {
-	struct error ignored;
 	bool busy = false;
 
 	if (!service)
@@ -389,7 +386,7 @@ void group_service_end(struct group_service *service)
 			shutdown(channel->socket, SHUT_RDWR);
 	}
 	pthread_mutex_unlock(&service->lock);
-	if (busy && net_check_all(service->net, &ignored) == 0)
+	if (busy && net_check_all(service->net, IGNORE_ERROR) == 0)
 		clock_sleep(FLIGHT_S);
 	if (busy)
 		net_abort(service->net, "the script ended during a collective");

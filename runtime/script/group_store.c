@@ -71,10 +71,9 @@ static bool parse_number(long long *out, const struct buf *number)
 {
 	const char *text = number->length ? number->data : "0";
 	bool negative = *text == '-';
-	struct error ignored;
 	uint64_t size;
 
-	return units_count(&size, text + negative, &ignored) == 0 &&
+	return units_count(&size, text + negative, IGNORE_ERROR) == 0 &&
 	       !__builtin_mul_overflow(size, negative ? -1 : 1, out);
 }
 

@@ -41,10 +41,9 @@ static int write_module(const char *dir, const char *name, const char *text, uns
 	SCOPED_FREE char *path = path_join(dir, name);
 	SCOPED_FREE char *own = xasprintf("%s.%d-%u", path, (int)getpid(), rank);
 	SCOPED_FREE char *parent = path_parent(path);
-	struct error ignored;
 	uint64_t bytes;
 
-	if (file_size(&bytes, path, &ignored) == 0 && bytes == strlen(text))
+	if (file_size(&bytes, path, IGNORE_ERROR) == 0 && bytes == strlen(text))
 		return 0;
 	if (dir_make(parent, err) < 0 || file_write(own, text, strlen(text), err) < 0)
 		return -1;

@@ -25,8 +25,7 @@ enum { VARIABLES = 9 + MODULES_VARIABLES };
 static char *pick_gpu(size_t index, size_t ranks_here)
 {
 	const char *given = getenv("CUDA_VISIBLE_DEVICES");
-	struct error ignored;
-	size_t count = 1, gpus = gpu_probe_list(&ignored)->count;
+	size_t count = 1, gpus = gpu_probe_list(IGNORE_ERROR)->count;
 	bool shared;
 
 	if (gpus >= ranks_here)

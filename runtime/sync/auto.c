@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/plan/plan.h"
 #include "runtime/sync/core/strategy.h"
@@ -100,14 +101,6 @@ const struct plan *sync_choose(const struct plan_list *list, const struct sync_w
 	return found;
 }
 
-static bool has_option(const struct entry *entry, const char *key)
-{
-	for (const struct opt *row = entry->options; row && row->key; row++)
-		if (strcmp(row->key, key) == 0)
-			return true;
-	return false;
-}
-
 /* The options in the recipe are those of a strategy that the plan chooses. */
 static void drop_unknown(struct settings *recipe, const struct entry *chosen)
 {
@@ -117,7 +110,7 @@ static void drop_unknown(struct settings *recipe, const struct entry *chosen)
 	for (const struct opt *row = before->options; row && row->key; row++) {
 		char *key = xasprintf("sync.%s", row->key);
 
-		if (!has_option(chosen, row->key))
+		if (!recipe_option(chosen->options, row->key))
 			settings_remove(recipe, key);
 		free(key);
 	}

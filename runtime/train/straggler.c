@@ -13,11 +13,10 @@ static const double CHECK_INTERVAL_S = 0.1;
 
 void straggler_delay(struct loop *loop, size_t step, double start, double fraction)
 {
-	struct error ignored;
 	double now = clock_now();
 	double until = start + fraction * fault_lasts(&loop->fault, step, (now - start) / fraction);
 
-	while (now < until && net_check_all(loop->all, &ignored) == 0) {
+	while (now < until && net_check_all(loop->all, IGNORE_ERROR) == 0) {
 		if (!gate_sleep(loop->gate, fmin(until, now + CHECK_INTERVAL_S)))
 			return;
 		now = clock_now();

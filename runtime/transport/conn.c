@@ -489,11 +489,9 @@ static bool conn_is_over(const struct conn *conn)
 
 bool conn_suspend(struct conn *conn)
 {
-	struct error ignored;
-
 	if (!conn->resumable)
 		return false;
-	while (!conn->exhausted && conn_read(conn, &ignored) > 0)
+	while (!conn->exhausted && conn_read(conn, IGNORE_ERROR) > 0)
 		;
 	if (conn->final || conn_is_over(conn))
 		return false;

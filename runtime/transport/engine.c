@@ -114,13 +114,11 @@ static void lose(struct engine *engine, int rank, const struct error *why)
  * one has ended. */
 static void drain(struct engine *engine, int rank, int ended)
 {
-	struct error ignored;
-
 	for (int number = 0; number < engine->streams[rank]; number++) {
 		struct conn *conn = engine->peers[rank].conns[number];
 
 		while (conn && number != ended && conn_poll(conn).fd >= 0 &&
-		       conn_read(conn, &ignored) > 0)
+		       conn_read(conn, IGNORE_ERROR) > 0)
 			;
 	}
 }

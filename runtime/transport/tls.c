@@ -429,14 +429,13 @@ long tls_write_parts(struct tls *tls, const struct iovec *parts, int count, stru
 
 void tls_end(struct tls *tls)
 {
-	struct error ignored;
 	int on = 1;
 
 	/* The alert leaves with the end of the connection, in one packet. */
 	setsockopt(tls->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof(on));
 	before_call(tls);
 	SSL_shutdown(tls->ssl);
-	tls_flush(tls, &ignored);
+	tls_flush(tls, IGNORE_ERROR);
 }
 
 bool tls_is_in_kernel(const struct tls *tls)

@@ -1,20 +1,20 @@
 /* Workers that have lost contact with their orchestrator. */
-#define _GNU_SOURCE /* struct ucred */
 #include "runtime/worker/orphan.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/divert.h"
 #include "lib/system/file.h"
+#include "lib/system/local.h"
 #include "runtime/transport/fd_socket.h"
 
 #define HAND_S 5.0 /* for a process to hand over its streams, or to take them */
@@ -94,15 +94,10 @@ static int give_streams(int to, struct error *err)
 {
 	static const int streams[STREAMS] = { STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO };
 	struct pollfd answer = { .fd = to, .events = POLLIN };
-	struct ucred peer = { 0 };
-	socklen_t length = sizeof(peer);
-	char word = 0, *path;
-	int process;
+	SCOPED_FREE char *path = xasprintf("/proc/%d", local_peer_pid(to));
+	int process = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	char word = 0;
 
-	getsockopt(to, SOL_SOCKET, SO_PEERCRED, &peer, &length);
-	path = xasprintf("/proc/%d", (int)peer.pid);
-	process = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	free(path);
 	if (process >= 0 && fd_socket_pass(to, &word, sizeof(word), streams, STREAMS, err) == 0 &&
 	    poll(&answer, 1, (int)(1000 * HAND_S)) > 0 && recv(to, &word, sizeof(word), 0) == 1)
 		return process;

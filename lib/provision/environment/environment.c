@@ -3,11 +3,11 @@
 
 #include <fnmatch.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/environment/environment_call.h"
 #include "lib/rundir/layout.h"
@@ -96,10 +96,7 @@ static bool is_included(const struct environment *environment, const char *name)
 	const struct json *files = json_get(environment->record, "files");
 	SCOPED_FREE char *path = path_join(environment->directory, name);
 
-	for (size_t i = 0; i < json_size(files); i++)
-		if (strcmp(json_text(json_at(files, i)), path) == 0)
-			return fnmatch("*.whl", name, 0) != 0;
-	return false;
+	return words_json_contain(files, path) && fnmatch("*.whl", name, 0) != 0;
 }
 
 enum credentials environment_credentials(const struct environment *environment, const char *name)

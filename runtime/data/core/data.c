@@ -113,9 +113,8 @@ void dataset_release(struct dataset *dataset)
 	}
 	for (size_t i = 0; i < dataset->file_count; i++)
 		mapped_release(&dataset->files[i]);
-	for (size_t i = 0; dataset->words && i < dataset->vocabulary; i++)
-		free(dataset->words[i]);
-	free(dataset->words);
+	if (dataset->words)
+		texts_free(dataset->words, dataset->vocabulary);
 	tokenizer_free(dataset->tokenizer);
 	free(dataset->files);
 	free(dataset->pieces);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -237,15 +238,6 @@ bool npy_file_has_text(const struct npy_file *file)
 	return file->kind == 'U' || file->kind == 'S';
 }
 
-static uint64_t read_bits(const uint8_t *at, size_t width, bool big_endian)
-{
-	uint64_t bits = 0;
-
-	for (size_t i = 0; i < width; i++)
-		bits = bits << 8 | at[big_endian ? i : width - 1 - i];
-	return bits;
-}
-
 /* IEEE 754 binary16 has a sign, 5 bits of exponent with a bias of 15, and 10 bits of fraction. */
 static double half_value(uint64_t bits)
 {
@@ -260,7 +252,7 @@ static double half_value(uint64_t bits)
 double npy_file_element(const struct npy_file *file, size_t i)
 {
 	size_t width = file->width;
-	uint64_t bits = read_bits(file->elements + i * width, width, file->big_endian);
+	uint64_t bits = bytes_integer(file->elements + i * width, width, file->big_endian);
 	double real;
 	float single;
 
@@ -284,12 +276,12 @@ bool npy_file_text(const struct npy_file *file, size_t i, struct buf *out)
 	const uint8_t *at = file->elements + i * file->width;
 	size_t unit = file->kind == 'U' ? 4 : 1, length = file->width;
 
-	while (length && !read_bits(at + length - unit, unit, false)) /* padding */
+	while (length && !bytes_integer(at + length - unit, unit, false)) /* padding */
 		length -= unit;
 	out->length = 0;
 	buf_add(out, "", 0);
 	for (size_t k = 0, step; k < length; k += step) {
-		uint32_t code = (uint32_t)read_bits(at + k, unit, file->big_endian);
+		uint32_t code = (uint32_t)bytes_integer(at + k, unit, file->big_endian);
 		unsigned char bytes[4];
 
 		step = unit == 1 ? utf8_next(at + k, length - k, &code) : unit;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
@@ -50,9 +51,7 @@ static bool read_at(int fd, uint64_t at, void *out, size_t length)
 /* Returns the little-endian integer of 2 or 4 bytes at an offset. */
 static uint32_t field_at(const uint8_t *header, size_t at, size_t width)
 {
-	struct wire wire = wire_reader(header + at, width);
-
-	return width == 2 ? wire_get_u16(&wire) : wire_get_u32(&wire);
+	return (uint32_t)bytes_integer(header + at, width, false);
 }
 
 /* Reads the sizes and the offset from the central header at `at`. Those that are all ones there

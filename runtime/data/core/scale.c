@@ -3,12 +3,12 @@
 
 #include <math.h>
 #include <stdbool.h>
-#include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/config/recipe.h"
 #include "runtime/data/core/data.h"
 
 #define FACTOR 1000.0 /* ratio between columns that is worth a note */
@@ -71,9 +71,10 @@ static void find_sizes(const struct dataset *data, double *least, double *most)
 /* The option `standardise`, if the format has it. */
 static const bool *standardise(const struct part *format)
 {
-	for (const struct opt *row = format->entry->options; row && row->key; row++)
-		if (strcmp(row->key, "standardise") == 0 && row->type == OPT_BOOL)
-			return (const bool *)((const char *)format->params + row->offset);
+	const struct opt *row = recipe_option(format->entry->options, "standardise");
+
+	if (row && row->type == OPT_BOOL)
+		return (const bool *)((const char *)format->params + row->offset);
 	return NULL;
 }
 

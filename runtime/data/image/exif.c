@@ -6,20 +6,13 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "lib/base/bytes.h"
+
 enum { HEADER = 8, ENTRY = 12, TAG_ORIENTATION = 274, TYPE_SHORT = 3, TYPE_LONG = 4 };
 
-static uint32_t integer_at(const uint8_t *at, size_t width, bool big_endian)
+static unsigned valid_or_upright(uint64_t value)
 {
-	uint32_t value = 0;
-
-	for (size_t i = 0; i < width; i++)
-		value = value << 8 | at[big_endian ? i : width - 1 - i];
-	return value;
-}
-
-static unsigned valid_or_upright(uint32_t value)
-{
-	return value >= 1 && value <= 8 ? value : EXIF_UPRIGHT;
+	return value >= 1 && value <= 8 ? (unsigned)value : EXIF_UPRIGHT;
 }
 
 unsigned exif_orientation(const uint8_t *tiff, size_t length, unsigned fallback)
@@ -29,15 +22,15 @@ unsigned exif_orientation(const uint8_t *tiff, size_t length, unsigned fallback)
 
 	if (length < HEADER || (!big && memcmp(tiff, "II*\0", 4) != 0))
 		return fallback;
-	at = integer_at(tiff + 4, 4, big);
+	at = bytes_integer(tiff + 4, 4, big);
 	if (at > length - 2)
 		return fallback;
-	count = integer_at(tiff + at, 2, big);
+	count = bytes_integer(tiff + at, 2, big);
 	for (at += 2; count > 0 && length - at >= ENTRY; count--, at += ENTRY) {
-		uint32_t type = integer_at(tiff + at + 2, 2, big);
-		uint32_t value = integer_at(tiff + at + 8, type == TYPE_LONG ? 4 : 2, big);
+		uint64_t type = bytes_integer(tiff + at + 2, 2, big);
+		uint64_t value = bytes_integer(tiff + at + 8, type == TYPE_LONG ? 4 : 2, big);
 
-		if (integer_at(tiff + at, 2, big) == TAG_ORIENTATION)
+		if (bytes_integer(tiff + at, 2, big) == TAG_ORIENTATION)
 			return type == TYPE_SHORT || type == TYPE_LONG ? valid_or_upright(value)
 								       : EXIF_UPRIGHT;
 	}

@@ -391,8 +391,6 @@ static bool is_missing_number(const char *text, const struct numeral_rules *rule
 int numeral_set_na(struct numeral_rules *rules, char *const *values, size_t count,
 		   struct error *err)
 {
-	struct error ignored;
-
 	if (count > NUMERAL_MAX_NA)
 		return error_set(err, "data.na_values has %zu entries; the limit is %d", count,
 				 NUMERAL_MAX_NA);
@@ -400,7 +398,7 @@ int numeral_set_na(struct numeral_rules *rules, char *const *values, size_t coun
 	rules->na_count = count;
 	for (size_t i = 0; i < count; i++)
 		if (isalpha((unsigned char)values[i][0]) ||
-		    numeral_read(&rules->na_numbers[i], values[i], DECIMAL_POINT, &ignored) < 0)
+		    numeral_read(&rules->na_numbers[i], values[i], DECIMAL_POINT, IGNORE_ERROR) < 0)
 			rules->na_numbers[i] = NAN;
 	return 0;
 }

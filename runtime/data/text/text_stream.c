@@ -123,7 +123,6 @@ int text_stream_piece(struct text_stream *stream, size_t offset, size_t length, 
 		      struct error *err)
 {
 	struct buf *raw = &stream->raw;
-	struct error ignored;
 	const char *first;
 	int got;
 
@@ -138,7 +137,7 @@ int text_stream_piece(struct text_stream *stream, size_t offset, size_t length, 
 		return 0;
 	buf_consume(raw, (size_t)(first + 1 - raw->data));
 	take_part(stream, got ? decode_whole_lines(&stream->decoder, raw) : raw->length, text,
-		  &ignored);
+		  IGNORE_ERROR);
 	return 0;
 }
 

@@ -272,13 +272,12 @@ static bool has_only_markers(const struct profile *profile, const struct column_
 void profile_add_na(struct profile *profile, char *cell)
 {
 	size_t count = profile->rules.na_count;
-	struct error ignored;
 
 	if (count == NUMERAL_MAX_NA || numeral_is_na(cell, &profile->rules) ||
 	    !setting_is_text(cell))
 		return;
 	profile->na[count] = cell;
-	numeral_set_na(&profile->rules, profile->na, count + 1, &ignored);
+	numeral_set_na(&profile->rules, profile->na, count + 1, IGNORE_ERROR);
 }
 
 void profile_count_values(struct profile *profile)
