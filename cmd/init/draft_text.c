@@ -51,7 +51,7 @@ static void count_line(struct text_counts *counts, const char *at, const char *e
 bool draft_is_text(const struct head *head)
 {
 	struct text_counts counts = { 0 };
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 };
 
 	if (head->signature->kind != FILE_TEXT || head->signature->remedy)
 		return false;
@@ -61,7 +61,6 @@ bool draft_is_text(const struct head *head)
 		end = at + strcspn(at, "\n");
 		count_line(&counts, at, end);
 	}
-	buf_release(&text);
 	if (2 * counts.letters <= counts.visible || 8 * counts.digits > counts.visible ||
 	    (counts.lines >= 10 && 10 * counts.numbered >= 9 * counts.lines))
 		return false;

@@ -20,18 +20,17 @@ enum { PHASES_SHOWN = 8, RANKS_SHOWN = 256 };
 /* Adds a phase with all the steps that repeat it, unless an earlier step has added it. */
 static void add_phase(struct json *phases, const struct schedule *schedule, int phase)
 {
-	struct json *steps = json_array_new(), *json;
+	SCOPED_JSON struct json *steps = json_array_new();
+	struct json *json;
 
 	for (int i = 0; i < schedule->phases; i++)
 		if (partition_equal(&schedule->phase[i], &schedule->phase[phase]))
 			json_add_count(steps, NULL, (uint64_t)i + 1);
-	if (json_count(json_at(steps, 0), 0) <= (uint64_t)phase) {
-		json_free(steps);
+	if (json_count(json_at(steps, 0), 0) <= (uint64_t)phase)
 		return;
-	}
 	json = json_add_object(phases, NULL);
 	json_add(json, "groups", partition_json(&schedule->phase[phase]));
-	json_add(json, "steps", steps);
+	json_add(json, "steps", TAKE(steps));
 }
 
 static struct json *cycle_json(const struct schedule *schedule, bool hierarchical, bool adapts)

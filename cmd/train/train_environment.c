@@ -124,7 +124,7 @@ int train_environment_enter(const struct job_load *load, const char *run_dir, st
 	char name[] = "local";
 	struct host host = { .name = name, .local = true };
 	const struct hosts hosts = { .entries = &host, .count = 1 };
-	struct provision_files files = { 0 };
+	SCOPED(provision_files_release) struct provision_files files = { 0 };
 	struct host_session session = { .host = &host };
 	int status = resolve(&files.environment, load, &hosts,
 			     (struct environment_query){ .run_dir = run_dir }, err);
@@ -141,7 +141,6 @@ int train_environment_enter(const struct job_load *load, const char *run_dir, st
 	for (size_t i = 0; i < json_size(variables); i++)
 		setenv(json_key_at(variables, i), json_text(json_at(variables, i)), 1);
 	json_free(session.environment);
-	provision_files_release(&files);
 	return status;
 }
 

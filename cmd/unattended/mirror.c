@@ -218,7 +218,7 @@ static void take_want(struct mirror *mirror, struct output_files *wanted, struct
 	struct output_file file = { .name = name };
 	uint64_t offset = wire_get_u64(wire);
 	char ours[DIGEST_HEX];
-	int fd;
+	SCOPED(file_close) int fd = -1;
 
 	file.size = wire_get_u64(wire);
 	file.modified_ns = wire_get_u64(wire);
@@ -226,7 +226,6 @@ static void take_want(struct mirror *mirror, struct output_files *wanted, struct
 		return;
 	fd = open_pinned(mirror, &file);
 	digest_tail(ours, fd, offset);
-	file_close(&fd);
 	output_files_add(wanted, &file);
 	wire_put_u64(offsets, strcmp(ours, theirs) ? 0 : offset);
 }

@@ -60,15 +60,13 @@ void manifest_remove(struct manifest *manifest, size_t i)
 
 static void add_decisions(struct json *to, const struct manifest *manifest)
 {
-	struct json *made = json_array_new();
+	SCOPED_JSON struct json *made = json_array_new();
 
 	for (size_t i = 0; i < json_size(manifest->decisions); i++)
 		if (json_get_count(json_at(manifest->decisions, i), "step", 0) <= manifest->step)
 			json_add(made, NULL, json_clone(json_at(manifest->decisions, i)));
 	if (json_size(made))
-		json_add(to, "decisions", made);
-	else
-		json_free(made);
+		json_add(to, "decisions", TAKE(made));
 }
 
 int manifest_write(const struct manifest *manifest, const char *dir, struct error *err)

@@ -123,7 +123,7 @@ static void ask_for_all(const struct hosts *hosts, const char *spec, const struc
 static int load_spec(struct hosts *out, const char *spec, enum host_client client,
 		     struct problems *problems, struct error *err)
 {
-	struct ssh_resolver resolver = { 0 };
+	SCOPED(ssh_resolver_release) struct ssh_resolver resolver = { 0 };
 	struct hosts hosts = { .resolver = &resolver,
 			       .ssh_config_file = getenv("DSTRAIN_SSH_CONFIG"),
 			       .client = client };
@@ -145,7 +145,6 @@ static int load_spec(struct hosts *out, const char *spec, enum host_client clien
 		*out = hosts;
 	else
 		hosts_release(&hosts);
-	ssh_resolver_release(&resolver);
 	return status;
 }
 

@@ -219,7 +219,7 @@ static void share(const struct ssh_lines *lines, struct ssh_lookup *lookup)
 {
 	const char *address = first_value(lines, lookup->given.name, "HostName");
 	const char *path = first_value(lines, lookup->given.name, "ControlPath");
-	char *old, *hash;
+	SCOPED_FREE char *old = NULL;
 
 	if (!address || lookup->given.address)
 		settings_remove(&lookup->settings, "address"); /* the name of that host */
@@ -228,12 +228,11 @@ static void share(const struct ssh_lines *lines, struct ssh_lookup *lookup)
 	if (!path || !strchr(path, '%'))
 		return;
 	old = xstrdup(path);
-	for (hash = old; (hash = strstr(hash, "%C")); hash++)
+	for (char *hash = old; (hash = strstr(hash, "%C")); hash++)
 		hash[1] = SSH_TOKEN_OLD_HASH;
 	if (!share_value(lookup, "control_path", path, lines->home) &&
 	    !share_value(lookup, "control_path", old, lines->home))
 		lookup->alone = true;
-	free(old);
 }
 
 static void ask(const struct ssh_resolver *resolver, struct ssh_lookup *lookup)
@@ -294,8 +293,8 @@ static int take(struct ssh_resolver *resolver, const struct ssh_lookup *lookup, 
 int ssh_resolver_find(struct ssh_resolver *resolver, const struct ssh_given *given,
 		      struct settings *out, struct error *err)
 {
-	struct ssh_lookup wanted = { 0 }, *found;
-	int status = 0;
+	SCOPED(lookup_release) struct ssh_lookup wanted = { 0 };
+	struct ssh_lookup *found;
 
 	if (!resolver->ssh && resolver->failure.text[0]) {
 		*err = resolver->failure;
@@ -306,22 +305,20 @@ int ssh_resolver_find(struct ssh_resolver *resolver, const struct ssh_given *giv
 		return 0;
 	}
 	wanted.key = make_key(resolver, given);
-	if (wanted.key[0]) {
-		found = resolver->count ? bsearch(&wanted, resolver->entries, resolver->count,
-						  sizeof(wanted), compare)
-					: NULL;
-		if (!found || (found->alone && strcmp(found->given.name, given->name) != 0)) {
-			found = NULL;
-			wanted.given = *given;
-			ask(resolver, &wanted);
-		}
-		status = take(resolver, found ? found : &wanted, given->name, out, err);
-		if (status == 0)
-			ssh_resolver_finish(out, given, resolver->lines.home,
-					    is_shared(wanted.key));
+	if (!wanted.key[0])
+		return 0;
+	found = resolver->count ? bsearch(&wanted, resolver->entries, resolver->count,
+					  sizeof(wanted), compare)
+				: NULL;
+	if (!found || (found->alone && strcmp(found->given.name, given->name) != 0)) {
+		found = NULL;
+		wanted.given = *given;
+		ask(resolver, &wanted);
 	}
-	lookup_release(&wanted);
-	return status;
+	if (take(resolver, found ? found : &wanted, given->name, out, err) < 0)
+		return -1;
+	ssh_resolver_finish(out, given, resolver->lines.home, is_shared(wanted.key));
+	return 0;
 }
 
 void ssh_resolver_release(struct ssh_resolver *resolver)

@@ -15,12 +15,11 @@
 static int read_tree(struct links *out, struct links_script *script, const struct buf *text,
 		     const char *path, bool classes, struct problems *problems, struct error *err)
 {
-	struct topology topology;
+	SCOPED(topology_release) struct topology topology = { 0 };
 
 	if (topology_read(&topology, text, path, classes, problems, err) < 0)
 		return -1;
 	topology_links(&topology, out, script);
-	topology_release(&topology);
 	return 0;
 }
 

@@ -42,7 +42,7 @@ static double *host_number(const struct links *links, size_t host, const struct 
 static void print_host_column(const struct links *links, const struct column *column,
 			      struct json *to)
 {
-	struct json *list = json_array_new();
+	SCOPED_JSON struct json *list = json_array_new();
 	size_t known = 0;
 
 	for (size_t i = 0; i < links->hosts; i++) {
@@ -50,9 +50,7 @@ static void print_host_column(const struct links *links, const struct column *co
 		known += !isnan(*host_number(links, i, column));
 	}
 	if (known)
-		json_add(to, column->key, list);
-	else
-		json_free(list);
+		json_add(to, column->key, TAKE(list));
 }
 
 static double *pair_number(struct link_pair *pair, size_t offset)

@@ -148,12 +148,9 @@ enum backlog_kind jsonl_kind(const struct json *row)
 
 static void *sink_open(const struct metrics_env *env, struct error *err)
 {
-	char *path = path_join(env->dir, METRICS_FILE);
+	SCOPED_FREE char *path = path_join(env->dir, METRICS_FILE);
 
-	if (jsonl_open(path, env->start_step, err) == 0)
-		return path;
-	free(path);
-	return NULL;
+	return jsonl_open(path, env->start_step, err) == 0 ? TAKE(path) : NULL;
 }
 
 static void sink_write(void *path, const struct json *row)

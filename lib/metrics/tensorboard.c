@@ -224,18 +224,16 @@ static void tensorboard_close(void *path, const struct json *result)
 
 static void *tensorboard_open(const struct metrics_env *env, struct error *err)
 {
-	char *path = next_path(env);
+	SCOPED_FREE char *path = next_path(env);
 
-	if (backlog_open(path, err) < 0) {
-		free(path);
+	if (backlog_open(path, err) < 0)
 		return NULL;
-	}
 	write_head(path, env->start_step);
 	if (env->recipe) {
 		write_recipe(path, env);
 		write_hyperparameters(path, env->recipe);
 	}
-	return path;
+	return TAKE(path);
 }
 
 /* Sets the figure `i` of the row; false if it is not shown. */

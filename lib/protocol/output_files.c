@@ -427,11 +427,10 @@ int output_move(const char *root, const char *from, const char *to, struct error
 void output_remove(const char *root, const char *name)
 {
 	const char *base = name;
-	int dir = open_parent(root, &base, false);
+	SCOPED(file_close) int dir = open_parent(root, &base, false);
 
 	if (dir >= 0 && unlinkat(dir, base, 0) == 0)
 		remove_parents(root, name);
-	file_close(&dir);
 }
 
 int output_set_time(const char *path, const struct output_file *file)

@@ -209,11 +209,10 @@ static int open_gpu(const char *uuid)
 /* The lock file of a GPU contains the ID of the last run in which it failed. */
 void slot_lock_reject_gpu(const char *uuid)
 {
-	int fd = held.plan ? open_gpu(uuid) : -1;
+	SCOPED(file_close) int fd = held.plan ? open_gpu(uuid) : -1;
 
 	if (fd >= 0 && pwrite(fd, &held.plan->run, sizeof(held.plan->run), 0) < 0)
 		log_debug("cannot record the failure of GPU %s: %s", uuid, strerror(errno));
-	file_close(&fd);
 }
 
 bool slot_lock_gpu_is_rejected(const char *uuid)

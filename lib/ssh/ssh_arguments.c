@@ -140,20 +140,18 @@ static int set_known_hosts(struct opt_texts *arguments, const struct host *host,
 
 static void set_route(struct opt_texts *arguments, const struct host *host)
 {
-	struct buf text = { 0 };
+	SCOPED_BUF struct buf address = { 0 }, command = { 0 };
 
-	add_escaped(&text, host->address, "%");
-	set(arguments, "HostName", buf_text(&text));
-	buf_release(&text);
+	add_escaped(&address, host->address, "%");
+	set(arguments, "HostName", buf_text(&address));
 	words_add(arguments, "-p%u", (unsigned)host->port);
 	words_add(arguments, "-l%s", host->user);
 	if (host->address_family != AF_UNSPEC)
 		set(arguments, "AddressFamily", host_family_word(host));
 	set_plain(arguments, "BindAddress", host->bind_address);
 	if (host->proxy_command) {
-		add_escaped(&text, host->proxy_command, "%");
-		set(arguments, "ProxyCommand", buf_text(&text));
-		buf_release(&text);
+		add_escaped(&command, host->proxy_command, "%");
+		set(arguments, "ProxyCommand", buf_text(&command));
 	} else {
 		set(arguments, "ProxyJump", ssh_jumps(host) ? host->proxy_jump : "none");
 	}

@@ -45,13 +45,12 @@ static void remove_directory(const char *path)
 
 static void remove_if_left(const char *path)
 {
-	int fd = open_directory(path);
+	SCOPED(file_close) int fd = open_directory(path);
 	struct stat about;
 
 	if (fd >= 0 && fstat(fd, &about) == 0 && about.st_uid == geteuid() &&
 	    (double)about.st_mtime + YOUNG_S < clock_wall() && flock(fd, LOCK_EX | LOCK_NB) == 0)
 		remove_directory(path);
-	file_close(&fd);
 }
 
 static void remove_left(void)

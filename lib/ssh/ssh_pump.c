@@ -6,7 +6,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -14,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_batch.h"
 #include "lib/ssh/ssh_channel.h"
@@ -420,7 +420,7 @@ static bool is_quotable(const char *command)
 int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, struct process *out,
 		 struct error *err)
 {
-	char *wrapped = xasprintf("exec /bin/sh -c '%s'", command);
+	SCOPED_FREE char *wrapped = xasprintf("exec /bin/sh -c '%s'", command);
 	bool refused = false;
 	int status;
 
@@ -437,7 +437,6 @@ int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, st
 		status = start_here(ssh, wrapped, until, out, &refused, err);
 	if (status < 0)
 		error_prefix(err, "%s", ssh->host->name);
-	free(wrapped);
 	if (status < 0 && refused)
 		return start_on_sibling(ssh, command, until, out, err);
 	return status;

@@ -29,11 +29,10 @@ struct packing {
  * keeps the lock without using up a descriptor. */
 static void hold(const char *path)
 {
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) == 0)
 		(void)mmap(NULL, 1, PROT_NONE, MAP_SHARED, fd, 0);
-	file_close(&fd);
 }
 
 /* A cached file that does not match its digest would train something else. */

@@ -108,7 +108,7 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 	const struct store_file *file = &peers->store->files[block.file];
 	SCOPED_FREE char *bytes = xmalloc(BLOCK_BYTES);
 	SCOPED_BUF struct buf out = { 0 };
-	int fd = -1;
+	SCOPED(file_close) int fd = -1;
 
 	for (block.payload = bytes; block.offset < file->bytes; block.offset += block.length) {
 		double began;
@@ -126,7 +126,6 @@ static int serve_file(struct cache_peers *peers, struct cache_link *link, uint64
 			break;
 		block_packer_waited(packer, clock_now() - began);
 	}
-	file_close(&fd);
 	return block.offset < file->bytes ? -1 : 0;
 }
 

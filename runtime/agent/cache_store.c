@@ -70,11 +70,9 @@ static bool try_lock(int fd)
  * releases, which have no leases. */
 static bool remove_unused(const char *path)
 {
-	int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-	bool gone = fd < 0 ? errno == ENOENT : try_lock(fd) && !unlink(path);
+	SCOPED(file_close) int fd = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
 
-	file_close(&fd);
-	return gone;
+	return fd < 0 ? errno == ENOENT : try_lock(fd) && !unlink(path);
 }
 
 /* Earlier releases gave partial files a suffix of 16 random digits. */
@@ -305,14 +303,13 @@ void cache_store_extend(const struct cache_store *store, struct store_file *file
 			const char *digest)
 {
 	SCOPED_FREE char *path = xasprintf("%s/data/%s", store->directory, digest);
-	int from = open(path, O_RDONLY | O_CLOEXEC);
+	SCOPED(file_close) int from = open(path, O_RDONLY | O_CLOEXEC);
 	off_t offset = (off_t)file->held;
 
 	drop_sum(file);
 	if (from >= 0 && file->partial >= 0 && lseek(file->partial, offset, SEEK_SET) == offset)
 		while (sendfile(file->partial, from, &offset, COPY_BYTES) > 0)
 			file->held = (uint64_t)offset;
-	file_close(&from);
 }
 
 static size_t count_origins(const struct cache_store *store, const char *digest)

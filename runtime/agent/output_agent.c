@@ -150,11 +150,9 @@ static int send_object(struct output_agent *agent, const struct output_file *fil
 		       struct error *err)
 {
 	SCOPED_FREE char *path = backup_store_object(agent->store, file->digest);
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	int status = output_send_bytes(&agent->stream, fd, file->modified_ns, file->size, err);
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 
-	file_close(&fd);
-	return status;
+	return output_send_bytes(&agent->stream, fd, file->modified_ns, file->size, err);
 }
 
 static int write_names(const char *directory, const char *name, const struct output_files *files,

@@ -108,6 +108,7 @@ static void set_time(int fd, const char *replaced, const struct sent_file *sent)
 
 static int fill(int fd, const struct sent_file *sent)
 {
+	SCOPED(file_close)
 	int from = sent->entry.bytes ? -1 : open(sent->cached, O_RDONLY | O_CLOEXEC);
 	ssize_t copied = from < 0 ? -1 : ioctl(fd, FICLONE, from) != 0;
 
@@ -115,22 +116,18 @@ static int fill(int fd, const struct sent_file *sent)
 		return file_write_all(fd, sent->entry.bytes, sent->entry.length);
 	while (copied > 0)
 		copied = sendfile(fd, from, NULL, COPIED_BYTES);
-	file_close(&from);
 	return (int)copied;
 }
 
 static int make_file(const char *temporary, const char *path, const struct sent_file *sent,
 		     struct error *err)
 {
-	int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	int status = 0;
+	SCOPED(file_close) int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 
 	if (fd < 0 || fill(fd, sent) < 0)
-		status = error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	else
-		set_time(fd, path, sent);
-	file_close(&fd);
-	return status;
+		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
+	set_time(fd, path, sent);
+	return 0;
 }
 
 /* The count of links decides between runs that borrow a file at the same moment. */

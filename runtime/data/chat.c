@@ -108,11 +108,10 @@ static char *stored_path(const struct chat_params *params, const char *directory
 static bool is_tokenised(const char *path)
 {
 	char head[CHAT_MAGIC_BYTES];
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	bool complete = fd >= 0 && read(fd, head, sizeof(head)) == sizeof(head);
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 
-	file_close(&fd);
-	return complete && memcmp(head, CHAT_MAGIC, sizeof(head)) == 0;
+	return fd >= 0 && read(fd, head, sizeof(head)) == sizeof(head) &&
+	       memcmp(head, CHAT_MAGIC, sizeof(head)) == 0;
 }
 
 /* Opens the tokens of `path`: the file itself on a remote host, else the run's copy, else a new
@@ -204,11 +203,11 @@ static void note_ends(const struct dataset *out, const struct chat_record *recor
 
 static struct json *schema_of(const struct dataset *train, const struct statistics *statistics)
 {
-	struct json *schema = sequence_schema(train), *ends = json_array_new();
+	struct json *schema = sequence_schema(train),
+		    *ends = json_add_array(schema, CHAT_END_TOKENS);
 
 	for (size_t i = 0; i < statistics->end_count; i++)
 		json_add_count(ends, NULL, statistics->ends[i]);
-	json_add(schema, CHAT_END_TOKENS, ends);
 	return schema;
 }
 

@@ -128,11 +128,10 @@ void *gpu_library_open(const char *file)
 
 void *gpu_library_first(enum gpu_library library)
 {
-	struct gpu_libraries found = gpu_libraries_find(library);
+	SCOPED(gpu_libraries_release) struct gpu_libraries found = gpu_libraries_find(library);
 	void *loaded = NULL;
 
 	for (size_t i = 0; i < found.count && !loaded; i++)
 		loaded = gpu_library_open(found.files[i]);
-	gpu_libraries_release(&found);
 	return loaded;
 }

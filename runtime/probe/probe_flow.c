@@ -4,6 +4,7 @@
 
 #include <math.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -74,16 +75,14 @@ struct receiver {
 static int wish(struct receiver *r, uint32_t count, uint32_t length, struct error *err)
 {
 	const struct probe_flow *flow = r->flow;
-	struct buf word = { 0 };
+	SCOPED_BUF struct buf word = { 0 };
 	size_t slot;
 
 	if (ring_slot(&r->wishes, flow->site->net, &slot, err) < 0)
 		return -1;
 	wire_put_u32(&word, count);
 	wire_put_u32(&word, length);
-	for (size_t i = 0; i < WORD; i++)
-		r->wishes.words[slot][i] = (unsigned char)word.data[i];
-	buf_release(&word);
+	memcpy(r->wishes.words[slot], word.data, WORD);
 	net_post_send(flow->site->net, flow->peer, probe_flow_tag_of(flow, TAG_WISH),
 		      r->wishes.words[slot], WORD, &r->wishes.requests[slot]);
 	return 0;

@@ -11,6 +11,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -168,17 +169,14 @@ static int link_map(struct link *link, int memory, struct error *err)
 
 int link_share(struct link *link, size_t count, struct link_message *message, struct error *err)
 {
-	int memory = memfd_create("dstrain", MFD_CLOEXEC), status;
+	SCOPED(file_close) int memory = memfd_create("dstrain", MFD_CLOEXEC);
 
 	link->block = slice_round_up(count, PAGE_FLOATS);
 	link->shared_bytes =
 		(SCRIPT_BLOCKS * link->block + (size_t)message->memory.order_words) * sizeof(float);
 	message->type = MESSAGE_MEMORY;
 	message->memory.block_floats = link->block;
-	status =
-		link_map(link, memory, err) < 0 ? -1 : link_send_memory(link, message, memory, err);
-	file_close(&memory);
-	return status;
+	return link_map(link, memory, err) < 0 ? -1 : link_send_memory(link, message, memory, err);
 }
 
 float *link_block(const struct link *link, enum script_block block)
@@ -191,13 +189,12 @@ static int link_open_first(struct link *link, const struct process_joining *prog
 			   struct fork_server *forks, struct error *err)
 {
 	struct link_message message = { .type = MESSAGE_FORKS };
-	int worker = fork_server_open(forks, err);
+	SCOPED(file_close) int worker = fork_server_open(forks, err);
 	int status = worker < 0 ? -1 : process_start_joining(&link->process, program, err);
 	struct error later; /* the next message fails for the same reason */
 
 	if (status == 0)
 		link_send_memory(link, &message, worker, &later);
-	file_close(&worker);
 	return status;
 }
 

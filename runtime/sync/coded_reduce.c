@@ -113,10 +113,8 @@ static struct sum *copy_sum(const struct state *state, const void *bytes)
 static int add_result(struct state *state, const void *bytes, struct error *err)
 {
 	state->results[state->known++ % state->params.backlog] = copy_sum(state, bytes);
-	for (size_t i = 0; i < state->node->children; i++) {
-		free(state->sums[i]);
-		state->sums[i] = NULL;
-	}
+	for (size_t i = 0; i < state->node->children; i++)
+		free(TAKE(state->sums[i]));
 	state->received = 0;
 	return send_down(state, bytes, err);
 }

@@ -7,8 +7,8 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file_watch.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/loader.h"
@@ -74,14 +74,13 @@ static bool builtin_add_up(void *arg, float *x, size_t count, bool derivatives)
 static void describe_gpu(struct builtin *builtin)
 {
 	const char *note = builtin->gpus.note;
-	char *gpu =
+	SCOPED_FREE char *gpu =
 		device_describe(builtin->own.gpu, job_precisions[builtin->job->params.precision],
 				builtin->ranks_here);
 
 	free(builtin->backend.report.device);
 	builtin->backend.report.device =
 		xasprintf("%s%s%s", gpu, note ? "; " : "", note ? note : "");
-	free(gpu);
 }
 
 /* Elementwise updates give the same bits on all GPUs. Matrix multiplications do so only with the
@@ -444,7 +443,7 @@ static const struct backend_ops builtin_ops = {
 static void note_initial_weights(const struct backend_env *env, struct buf *notes)
 {
 	const char *path = env->job->model_params.init_from, *difference;
-	struct json *schema = NULL;
+	SCOPED_JSON struct json *schema = NULL;
 
 	if (!path || env->rank != 0 || env->resumes ||
 	    predict_schema(&schema, path, IGNORE_ERROR) < 0)
@@ -454,7 +453,6 @@ static void note_initial_weights(const struct backend_env *env, struct buf *note
 		buf_addf(notes,
 			 "model.init_from: the weights were trained on data with different %s\n",
 			 difference);
-	json_free(schema);
 }
 
 static void describe_pooled(struct backend_report *report, const struct pooled *pooled)

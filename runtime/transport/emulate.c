@@ -16,6 +16,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
@@ -163,16 +164,14 @@ static size_t slots_of(const struct links_script *script, size_t host)
 int emulator_slots(size_t *ranks, const char *path, const char *rtt_path, struct problems *problems,
 		   struct error *err)
 {
-	struct links_script script;
-	struct links links;
+	SCOPED(links_script_release) struct links_script script = { 0 };
+	SCOPED(links_release) struct links links = { 0 };
 
 	if (links_load(&links, &script, path, rtt_path, problems, err) < 0)
 		return -1;
 	*ranks = 0;
 	for (size_t host = 0; host < links.hosts; host++)
 		*ranks += slots_of(&script, host);
-	links_release(&links);
-	links_script_release(&script);
 	return 0;
 }
 
@@ -201,19 +200,17 @@ static int load_network(struct links *links, struct links_script *script, int **
 			const char *path, const char *rtt_path, const struct opt_texts *only,
 			struct error *err)
 {
-	struct problems problems = { 0 };
+	SCOPED(problems_release) struct problems problems = { 0 };
 	int status = links_load(links, script, path, rtt_path, &problems, err);
 
 	if (problems.count)
 		error_set(err, "%s", buf_text(&problems.text));
-	problems_release(&problems);
 	if (status < 0)
 		return -1;
 	*host_of = xcalloc((size_t)world, sizeof(**host_of));
 	if (place_ranks(*host_of, world, links, script, only, err) == 0)
 		return 0;
-	free(*host_of);
-	*host_of = NULL;
+	free(TAKE(*host_of));
 	links_release(links);
 	links_script_release(script);
 	return -1;
@@ -222,21 +219,18 @@ static int load_network(struct links *links, struct links_script *script, int **
 int emulator_network(struct links *links, int **host_of, int world, const char *path,
 		     const char *rtt_path, const struct opt_texts *only, struct error *err)
 {
-	struct links_script script;
+	SCOPED(links_script_release) struct links_script script = { 0 };
 
-	if (load_network(links, &script, host_of, world, path, rtt_path, only, err) < 0)
-		return -1;
-	links_script_release(&script);
-	return 0;
+	return load_network(links, &script, host_of, world, path, rtt_path, only, err);
 }
 
 struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 			      const struct opt_texts *only, double past_s, struct error *err)
 {
 	struct emulator *emulator;
-	struct links_script script;
-	struct links links;
-	int *host_of;
+	SCOPED(links_script_release) struct links_script script = { 0 };
+	SCOPED(links_release) struct links links = { 0 };
+	SCOPED_FREE int *host_of = NULL;
 
 	if (load_network(&links, &script, &host_of, world, path, rtt_path, only, err) < 0)
 		return NULL;
@@ -252,9 +246,6 @@ struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 	}
 	emulator->paths =
 		paths_new(&links, &script, host_of, world, clock_now() - past_s, on_left, emulator);
-	links_release(&links);
-	links_script_release(&script);
-	free(host_of);
 	emulator->paces = thread_start(&emulator->pacer, pace, emulator, err) == 0;
 	if (emulator->paces)
 		return emulator;

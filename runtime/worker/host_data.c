@@ -124,7 +124,7 @@ static int ask(const struct control_plan *plan, uint8_t *reply, int *image, stru
 static int load_shared(const struct control_plan *plan, const struct part *format, uint64_t seed,
 		       struct dataset *train, struct dataset *test, struct error *err)
 {
-	int image, status;
+	SCOPED(file_close) int image = -1;
 	uint8_t reply;
 
 	if (!PART_AS(format, struct data_format)->parsed || plan->host_ranks <= plan->ranks)
@@ -133,11 +133,9 @@ static int load_shared(const struct control_plan *plan, const struct part *forma
 		return load_first(plan, format, seed, train, test, err);
 	if (ask(plan, &reply, &image, err) < 0)
 		return -1;
-	status = reply == ALONE ? dataset_load(format, seed, train, test, err)
-				: dataset_image_map((struct dataset *[]){ train, test }, image,
-						    NULL, NULL, err);
-	file_close(&image);
-	return status;
+	return reply == ALONE ? dataset_load(format, seed, train, test, err)
+			      : dataset_image_map((struct dataset *[]){ train, test }, image, NULL,
+						  NULL, err);
 }
 
 /* A file that was sent to this host has the path of its copy, and is skipped. */

@@ -79,14 +79,13 @@ static void await_dump(const struct offer *offer, double seconds, struct buf *st
 static void request(const struct offer *offer, struct buf *stack)
 {
 	SCOPED_FREE char *path = xasprintf("/proc/%d/fd/%d", offer->pid, offer->pipe);
-	int requests = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+	SCOPED(file_close) int requests = open(path, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
 
 	if (truncate(offer->dump, 0) == 0 && requests >= 0 && write(requests, "", 1) == 1) {
 		await_dump(offer, THREAD_S, stack);
 		if (stack->length == 0 && offer->signal == SIGURG && kill(offer->pid, SIGURG) == 0)
 			await_dump(offer, SIGNAL_S, stack);
 	}
-	file_close(&requests);
 }
 
 char *python_stack_take(unsigned rank)

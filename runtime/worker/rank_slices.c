@@ -5,6 +5,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_network.h"
@@ -69,16 +70,14 @@ static void narrow_plan(struct rank_plan *out, const struct rank_plan *plan,
 
 static double *shares_of(const struct partition *hosts, int world)
 {
-	double *share = xcalloc((size_t)hosts->groups, sizeof(*share));
+	SCOPED_FREE double *share = xcalloc((size_t)hosts->groups, sizeof(*share));
 	bool equal = true;
 
 	for (int host = 0; host < hosts->groups; host++) {
 		share[host] = hosts->sizes[host] / (double)world;
 		equal &= hosts->sizes[host] == hosts->sizes[0];
 	}
-	if (equal)
-		free(share);
-	return equal ? NULL : share;
+	return equal ? NULL : TAKE(share);
 }
 
 void rank_slices_init(struct rank_slices *slices, struct net *all, const struct partition *hosts,

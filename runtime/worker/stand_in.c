@@ -42,20 +42,19 @@ static int write_stand_in(struct stand_ins *stand_ins, const char *original,
 	const char *base = path_base(original);
 	uint32_t token;
 	SCOPED_FREE char *path = NULL;
-	int fd, status = 0;
+	SCOPED(file_close) int fd = -1;
 
 	if (random_bytes(&token, sizeof(token), err) < 0)
 		return -1;
 	path = xasprintf("%.*s.dstrain-%08" PRIx32 "-%s", (int)(base - original), original, token,
 			 base);
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0700);
-	if (fd < 0 || file_write_all(fd, content->data, content->length) < 0)
-		status = error_set(err, "cannot restore '%s' from the code snapshot to '%s': %s",
-				   base, path, strerror(errno));
 	if (fd >= 0)
 		ARRAY_APPEND(stand_ins->paths, stand_ins->count, xstrdup(path));
-	file_close(&fd);
-	return status;
+	if (fd < 0 || file_write_all(fd, content->data, content->length) < 0)
+		return error_set(err, "cannot restore '%s' from the code snapshot to '%s': %s",
+				 base, path, strerror(errno));
+	return 0;
 }
 
 static int replace_word(struct stand_ins *stand_ins, char **word, const char *name,

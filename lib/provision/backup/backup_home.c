@@ -102,12 +102,10 @@ static int copy_committed(const char *store, struct output_file file, const char
 	SCOPED_FREE char *path = backup_store_object(store, file.digest);
 	char target[PATH_MAX];
 	ssize_t length = readlink(from, target, sizeof(target));
-	int fd = length < 0 ? open(from, O_RDONLY | O_CLOEXEC) : -1;
-	int status = length < 0 ? backup_store_copy(store, fd, &file, err)
-				: file_write(path, target, (size_t)length, err);
+	SCOPED(file_close) int fd = length < 0 ? open(from, O_RDONLY | O_CLOEXEC) : -1;
 
-	file_close(&fd);
-	return status;
+	return length < 0 ? backup_store_copy(store, fd, &file, err)
+			  : file_write(path, target, (size_t)length, err);
 }
 
 /* The holders share the work. The last is usually the second host, which spares rank 0's link. */

@@ -29,12 +29,11 @@ static bool is_compressed(int fd)
 
 static bool map(struct mapped *out, const char *path, size_t length)
 {
-	int fd = length ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+	SCOPED(file_close) int fd = length ? open(path, O_RDONLY | O_CLOEXEC) : -1;
 	void *bytes = MAP_FAILED;
 
 	if (fd >= 0 && !is_compressed(fd))
 		bytes = mmap(NULL, length, PROT_READ, MAP_SHARED, fd, 0);
-	file_close(&fd);
 	if (bytes == MAP_FAILED)
 		return false;
 	*out = (struct mapped){ .bytes = bytes, .length = length, .shared = true };

@@ -22,11 +22,10 @@ static char *fold_name(const char *name)
 
 static size_t look_up(const struct column_names *names, const char *name, bool unclaimed)
 {
-	char *folded = fold_name(name);
+	SCOPED_FREE char *folded = fold_name(name);
 	uint32_t id = vocabulary_find(&names->folded, folded, strlen(folded));
 	size_t exact = SIZE_MAX, similar = SIZE_MAX;
 
-	free(folded);
 	if (id == VOCABULARY_NONE)
 		return SIZE_MAX;
 	for (size_t i = names->last[id]; i != SIZE_MAX; i = names->columns[i].previous) {
@@ -42,7 +41,7 @@ static size_t look_up(const struct column_names *names, const char *name, bool u
 void column_names_add(struct column_names *names, const char *name)
 {
 	size_t column = names->count++, known = names->folded.count;
-	char *folded;
+	SCOPED_FREE char *folded = NULL;
 	uint32_t id;
 
 	names->columns = xgrow(names->columns, column, sizeof(*names->columns));
@@ -51,7 +50,6 @@ void column_names_add(struct column_names *names, const char *name)
 		return;
 	folded = fold_name(name);
 	id = vocabulary_add(&names->folded, folded, strlen(folded));
-	free(folded);
 	if (id < known)
 		names->columns[column].previous = names->last[id];
 	else

@@ -7,6 +7,7 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "runtime/data/core/rows.h"
 #include "runtime/data/schema/cells.h"
 #include "runtime/data/schema/column.h"
@@ -304,9 +305,9 @@ static int begin(struct csv_rows *r, struct error *err)
 static void find_decimal(struct csv_rows *r)
 {
 	struct table_layout layout = *r->layout;
-	struct table_slice copy = { 0 };
+	SCOPED(table_slice_release) struct table_slice copy = { 0 };
 	struct table_dialect found;
-	struct buf notes = { 0 };
+	SCOPED_BUF struct buf notes = { 0 };
 
 	if (r->decided)
 		return;
@@ -320,9 +321,7 @@ static void find_decimal(struct csv_rows *r)
 	if (notes.length && !r->doubted)
 		buf_add(&r->notes, notes.data, notes.length);
 	r->doubted = r->doubted || notes.length;
-	buf_release(&notes);
 	table_layout_free_first(&layout);
-	table_slice_release(&copy);
 }
 
 /* Warns about the first slice with unseen categories. */

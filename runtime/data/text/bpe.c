@@ -14,6 +14,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/text/component.h"
 #include "runtime/data/text/token_list.h"
@@ -263,15 +264,13 @@ static size_t add_character(const struct bpe *bpe, struct bpe_workspace *w,
 /* Returns the token for a whole word of a byte-level model, or BPE_NONE. */
 static uint32_t find_word(const struct bpe *bpe, const struct bpe_input *word)
 {
-	unsigned char *entry = xmalloc(2 * (word->end - word->start) + 4), *end = entry;
-	uint32_t token;
+	SCOPED_FREE unsigned char *entry = xmalloc(2 * (word->end - word->start) + 4);
+	unsigned char *end = entry;
 
 	for (size_t at = word->start; at < word->end; at++)
 		end += utf8_put(end, code_of_byte((unsigned char)word->text[at]));
 	*end = '\0';
-	token = number_of(bpe->vocabulary, (const char *)entry);
-	free(entry);
-	return token;
+	return number_of(bpe->vocabulary, (const char *)entry);
 }
 
 int bpe_check(const struct json *model, struct error *err)

@@ -154,7 +154,7 @@ int profile_read(struct profile *profile, const char *path, const struct table_p
 int profile_read_files(struct profile *profile, const struct opt_texts *paths,
 		       const struct table_params *params, struct error *err)
 {
-	struct table_sample sample;
+	SCOPED(table_sample_release) struct table_sample sample = { 0 };
 	int status = table_sample_choose(&sample, paths, PROFILE_SAMPLE_BYTES, err);
 
 	if (status == 0)
@@ -170,7 +170,6 @@ int profile_read_files(struct profile *profile, const struct opt_texts *paths,
 	}
 	profile->sampled = profile->sampled || sample.files.count < paths->count;
 	profile->rows *= sample.scale;
-	table_sample_release(&sample);
 	return status;
 }
 

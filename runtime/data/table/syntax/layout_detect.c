@@ -158,7 +158,7 @@ static bool names_from_comment(struct look *look)
 	struct table_layout *layout = look->layout;
 	const struct header *header = &look->ahead.header;
 	const char *text = look->comment + strspn(look->comment, "# \t");
-	char *whole;
+	SCOPED_FREE char *whole = NULL;
 
 	if (layout->params->header == HEADER_NO || layout->width < 2 || look->headed ||
 	    (header->samples > 0 && layout->params->header == HEADER_AUTO))
@@ -169,9 +169,7 @@ static bool names_from_comment(struct look *look)
 	whole = xasprintf("%.*s%s", (int)(text - look->comment), look->comment, layout->names[0]);
 	if (strncmp(whole, "# of ", 5) == 0 || ahead_is_wanted(layout, whole)) {
 		free(layout->names[0]);
-		layout->names[0] = whole;
-	} else {
-		free(whole);
+		layout->names[0] = TAKE(whole);
 	}
 	return true;
 }
