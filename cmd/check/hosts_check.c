@@ -15,6 +15,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
+#include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/doctor.h"
 #include "lib/provision/provision.h"
@@ -44,11 +45,9 @@ static void find_paths(struct json *paths, const char *text, const char *separat
 	while (*text) {
 		size_t length = strcspn(text, separators);
 		SCOPED_FREE char *path = xstrndup(text, length);
-		bool found = !may_be_data(path) || !file_exists(path);
 
-		for (size_t i = 0; i < json_size(paths); i++)
-			found |= strcmp(json_text(json_at(paths, i)), path) == 0;
-		if (!found && json_size(paths) < MOST_PATHS)
+		if (may_be_data(path) && file_exists(path) && !words_json_contain(paths, path) &&
+		    json_size(paths) < MOST_PATHS)
 			json_add_text(paths, NULL, path);
 		text += length + (text[length] != '\0');
 	}

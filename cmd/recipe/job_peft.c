@@ -129,11 +129,6 @@ static int read_targets(struct buf *list, const struct safetensors *file, size_t
 	return 0;
 }
 
-static bool is_same_list(const struct setting *a, const struct setting *b)
-{
-	return words_equal(a->values, a->count, b->values, b->count);
-}
-
 /* A recipe may repeat a setting, but not contradict it. `unset` is the key's default. */
 static int adopt(struct settings *given, const char *key, const char *value, const char *unset,
 		 struct error *err)
@@ -144,7 +139,8 @@ static int adopt(struct settings *given, const char *key, const char *value, con
 	settings_set(&wanted, key, value, derived);
 	if (!own || recipe_is(given, key, unset))
 		settings_set(given, key, value, derived);
-	else if (!is_same_list(own, wanted.entries) &&
+	else if (!words_equal(own->values, own->count, wanted.entries->values,
+			      wanted.entries->count) &&
 		 recipe_real(given, key, NAN) != recipe_real(&wanted, key, NAN))
 		return error_set(
 			err,

@@ -185,15 +185,14 @@ static int describe_model(struct settings *given, const struct hub_model *model,
 {
 	SCOPED(settings_release) struct settings config = { 0 };
 	size_t context;
-	int status = 0;
 
 	if (read_config(&config, &context, model->folder, err) < 0 ||
 	    merge_config(given, &config, err) < 0 || set_tokenizer(given, model->folder, err) < 0 ||
 	    set_files(given, model, err) < 0)
-		status = -1;
-	else if (!settings_has(given, "data.context"))
+		return -1;
+	if (!settings_has(given, "data.context"))
 		set_count(given, "data.context", context);
-	return status;
+	return 0;
 }
 
 /* A run keeps its folder while that is complete, whatever the working directory and the caches

@@ -146,10 +146,8 @@ int job_record_schema(struct json **out, const struct job_load *load, const char
 	*out = NULL;
 	if (stored_of(&load->job.data) && predict_schema(out, model, err) < 0)
 		return -1;
-	if (*out && !stored_fits(&load->job.data, *out)) {
-		json_free(*out);
-		*out = NULL;
-	}
+	if (*out && !stored_fits(&load->job.data, *out))
+		json_free(TAKE(*out));
 	return 0;
 }
 

@@ -63,19 +63,17 @@ static int load_any(struct links *out, struct links_script *script, const char *
 		status = links_csv_read(out, text.data, path, rtt_path, problems, err);
 		if (script)
 			script->table = true;
-	} else if (rtt_path) {
-		status = error_set(err,
-				   "the round-trip times in '%s' require a bandwidth matrix, but "
-				   "'%s' has another format",
-				   rtt_path, path);
-	} else if (is_json(line)) {
-		status = links_parse(out, text.data, text.length, err);
-		if (status < 0)
-			error_prefix(err, "%s", path);
-	} else {
-		status = read_tree(out, script, &text, path, classes, problems, err);
+		return status;
 	}
-	return status;
+	if (rtt_path)
+		return error_set(err,
+				 "the round-trip times in '%s' require a bandwidth matrix, but "
+				 "'%s' has another format",
+				 rtt_path, path);
+	if (!is_json(line))
+		return read_tree(out, script, &text, path, classes, problems, err);
+	return links_parse(out, text.data, text.length, err) < 0 ? error_prefix(err, "%s", path)
+								 : 0;
 }
 
 int links_load(struct links *out, struct links_script *script, const char *path,

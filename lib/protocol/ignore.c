@@ -135,8 +135,6 @@ void ignore_keep(struct ignore *ignore, size_t count)
 		free(ignore->rules[--ignore->count].below);
 		free(ignore->rules[ignore->count].pattern);
 	}
-	if (count == 0) {
-		free(ignore->rules);
-		ignore->rules = NULL;
-	}
+	if (count == 0)
+		free(TAKE(ignore->rules));
 }

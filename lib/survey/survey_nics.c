@@ -1,6 +1,7 @@
 /* Rates of a host over several concurrent flows, to find the limit of its NIC. */
 #include <math.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -71,8 +72,7 @@ static size_t add_fan(const struct survey *survey, int host, enum survey_directi
 	SCOPED_FREE bool *taken = xcalloc(survey->hosts, sizeof(*taken));
 	size_t fan = survey->nics.fan[way][host], count = 0;
 
-	for (size_t i = 0; i < survey->hosts; i++)
-		taken[i] = used[i];
+	memcpy(taken, used, survey->hosts * sizeof(*taken));
 	taken[host] = true;
 	while (count < fan) {
 		int other = partner(survey, host, way, taken);
@@ -84,8 +84,7 @@ static size_t add_fan(const struct survey *survey, int host, enum survey_directi
 						  : (struct survey_flow){ other, host };
 	}
 	if (count == fan)
-		for (size_t i = 0; i < survey->hosts; i++)
-			used[i] = taken[i];
+		memcpy(used, taken, survey->hosts * sizeof(*used));
 	return count == fan ? count : 0;
 }
 

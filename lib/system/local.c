@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
 enum { BACKLOG = 64 };
@@ -46,7 +47,7 @@ static int listen_at(int fd, int place, const char *name, const struct sockaddr_
 static int open_socket(int *out, const char *dir, const char *name, bool listens, struct error *err)
 {
 	struct sockaddr_un at;
-	int place = open_address(&at, dir, name, err);
+	SCOPED(file_close) int place = open_address(&at, dir, name, err);
 	int fd, status;
 
 	if (place < 0)
@@ -65,7 +66,6 @@ static int open_socket(int *out, const char *dir, const char *name, bool listens
 	} else {
 		*out = fd;
 	}
-	close(place);
 	return status;
 }
 
@@ -77,6 +77,19 @@ int local_listen(int *out, const char *dir, const char *name, struct error *err)
 int local_connect(int *out, const char *dir, const char *name, struct error *err)
 {
 	return open_socket(out, dir, name, false, err);
+}
+
+bool local_send(int fd, const void *bytes, size_t length)
+{
+	for (const char *from = bytes; length > 0;) {
+		ssize_t sent = send(fd, from, length, MSG_NOSIGNAL);
+
+		if (sent < 0 && errno != EINTR)
+			return false;
+		from += sent > 0 ? sent : 0;
+		length -= sent > 0 ? (size_t)sent : 0;
+	}
+	return true;
 }
 
 int local_peer_pid(int fd)

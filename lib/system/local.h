@@ -3,6 +3,7 @@
 #define DSTRAIN_LIB_SYSTEM_LOCAL_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct error;
 
@@ -10,6 +11,8 @@ struct error;
  * user can use the new one. */
 int local_listen(int *out, const char *dir, const char *name, struct error *err);
 int local_connect(int *out, const char *dir, const char *name, struct error *err);
+/* Sends all bytes to a blocking socket, without SIGPIPE. Returns false on failure. */
+bool local_send(int fd, const void *bytes, size_t length);
 int local_peer_pid(int fd);	 /* 0: unknown */
 bool local_peer_is_ours(int fd); /* true if the peer has the same user ID */
 

@@ -263,14 +263,11 @@ int job_parse(struct job *job, const char *recipe, struct error *err)
 {
 	SCOPED(settings_release) struct settings given = { 0 }, resolved = { 0 };
 	SCOPED(problems_release) struct problems problems = { 0 };
-	int status = recipe_parse(&given, recipe, strlen(recipe), "recipe.yaml", &problems, err);
 
-	if (status == 0) {
-		job_read(job, &given, &resolved, &problems);
-		if (problems.count)
-			status = error_set(err, "%s", buf_text(&problems.text));
-	}
-	return status;
+	if (recipe_parse(&given, recipe, strlen(recipe), "recipe.yaml", &problems, err) < 0)
+		return -1;
+	job_read(job, &given, &resolved, &problems);
+	return problems.count ? error_set(err, "%s", buf_text(&problems.text)) : 0;
 }
 
 void job_release(struct job *job)

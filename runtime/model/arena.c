@@ -150,13 +150,12 @@ static size_t place_by_time(struct arena_item **items, size_t count)
 size_t arena_place(struct arena_item *items, size_t count)
 {
 	SCOPED_FREE struct arena_item **real = xcalloc(count, sizeof(struct arena_item *));
-	size_t found = 0, total;
+	size_t found = 0;
 
 	for (size_t i = 0; i < count; i++) {
 		items[i].offset = 0;
 		if (items[i].bytes > 0)
 			real[found++] = &items[i];
 	}
-	total = (found < MANY ? place_by_size : place_by_time)(real, found);
-	return total;
+	return (found < MANY ? place_by_size : place_by_time)(real, found);
 }

@@ -118,7 +118,6 @@ static int receive_flows(const struct probe_team *team, struct survey_step *step
 	uint32_t world = (uint32_t)net_world(team->net);
 	SCOPED_FREE unsigned char *bytes = NULL;
 	struct wire wire;
-	int status = 0;
 
 	if (step->count == 0 || step->count > (size_t)world * world)
 		return error_set(
@@ -133,11 +132,11 @@ static int receive_flows(const struct probe_team *team, struct survey_step *step
 		step->flows[i].from = (int)(wire_get_u32(&wire) % world);
 		step->flows[i].to = (int)(wire_get_u32(&wire) % world);
 		if (step->flows[i].from == step->flows[i].to)
-			status = error_set(
+			return error_set(
 				err,
 				"rank 0 requested a probe from a rank to itself (protocol error)");
 	}
-	return status;
+	return 0;
 }
 
 /* Number of flows of the step that `rank` measures. */

@@ -18,6 +18,7 @@
 #include "lib/protocol/file_rules.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/local.h"
 #include "runtime/script/group_coll.h"
 #include "runtime/script/group_mail.h"
 #include "runtime/transport/fd_socket.h"
@@ -67,19 +68,6 @@ static bool channel_read(const struct group_channel *channel, void *out, size_t 
 			return false;
 		to += got > 0 ? got : 0;
 		length -= got > 0 ? (size_t)got : 0;
-	}
-	return true;
-}
-
-static bool channel_write(const struct group_channel *channel, const void *bytes, size_t length)
-{
-	for (const char *from = bytes; length > 0;) {
-		ssize_t sent = send(channel->socket, from, length, MSG_NOSIGNAL);
-
-		if (sent < 0 && errno != EINTR)
-			return false;
-		from += sent > 0 ? sent : 0;
-		length -= sent > 0 ? (size_t)sent : 0;
 	}
 	return true;
 }
@@ -243,9 +231,9 @@ static bool channel_answer(struct group_channel *channel)
 	}
 	head[1] = reply.body.length;
 	open = reply.fd < 0
-		       ? channel_write(channel, head, sizeof(head))
+		       ? local_send(channel->socket, head, sizeof(head))
 		       : !fd_socket_pass(channel->socket, head, sizeof(head), &reply.fd, 1, &err);
-	open = open && channel_write(channel, reply.body.data, reply.body.length);
+	open = open && local_send(channel->socket, reply.body.data, reply.body.length);
 	file_close(&reply.fd);
 	buf_release(&reply.body);
 	return open;

@@ -15,6 +15,7 @@
 #include "lib/base/slice.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/local.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/transport/fd_socket.h"
 
@@ -117,23 +118,6 @@ static int link_read(struct link *link, void *out, size_t length, struct error *
 	return 0;
 }
 
-static int link_write(struct link *link, const void *bytes, size_t length, struct error *err)
-{
-	const char *from = bytes;
-
-	while (length > 0) {
-		ssize_t sent = send(link->socket, from, length, MSG_NOSIGNAL);
-
-		if (sent < 0 && errno != EINTR)
-			return link_lost(link, err);
-		if (sent > 0) {
-			from += sent;
-			length -= (size_t)sent;
-		}
-	}
-	return 0;
-}
-
 int link_send(struct link *link, const struct link_message *message, const void *text,
 	      struct error *err)
 {
@@ -141,9 +125,10 @@ int link_send(struct link *link, const struct link_message *message, const void 
 		*err = link->problem;
 		return -1;
 	}
-	if (link_write(link, message, sizeof(*message), err) < 0)
-		return -1;
-	return link_write(link, text, message->length, err);
+	if (!local_send(link->socket, message, sizeof(*message)) ||
+	    !local_send(link->socket, text, message->length))
+		return link_lost(link, err);
+	return 0;
 }
 
 int link_send_memory(struct link *link, const struct link_message *message, int memory,

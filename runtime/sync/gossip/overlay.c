@@ -115,8 +115,7 @@ static double cycle_time(const struct network *net, const struct graph *graph)
 		if (links) /* a rank also waits for its own previous step */
 			most = fmax(most, compute_of(links, (size_t)net->env->host_of[v]));
 	}
-	most = fmax(most, graph_cycle_mean(graph, delay));
-	return most;
+	return fmax(most, graph_cycle_mean(graph, delay));
 }
 
 /* Takes ownership of `graph`, and keeps it if it is faster by more than a rounding error. */

@@ -194,7 +194,6 @@ static double count_words(const char *cell)
 static size_t count_units(const struct profile *profile, size_t at)
 {
 	SCOPED(vocabulary_release) struct vocabulary units = { 0 };
-	size_t count;
 
 	for (size_t i = 0; i < profile_sampled(profile); i++) {
 		const char *cell = profile_cell(profile, i, at);
@@ -203,8 +202,7 @@ static size_t count_units(const struct profile *profile, size_t at)
 		cell += strspn(cell, "0123456789., ");
 		vocabulary_add(&units, cell, strlen(cell));
 	}
-	count = units.count;
-	return count;
+	return units.count;
 }
 
 /* In a sample of a file, the numbers only have to rise after its first piece. */
