@@ -4,7 +4,6 @@
 #include "cmd/commands.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/rundir/control_client.h"

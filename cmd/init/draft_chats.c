@@ -4,7 +4,6 @@
 #include "cmd/init/draft.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "runtime/data/conversation/conversation.h"

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <sys/statvfs.h>
 #include <sys/utsname.h>
-#include <unistd.h>
 
 #include "cmd/internal/reach_gpus.h"
 #include "lib/base/buf.h"

@@ -8,7 +8,6 @@
  * or cannot start, and its "path".
  */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -1,6 +1,5 @@
 /* Settings of one host: the keys of a hosts file, and their defaults. */
 #include <arpa/inet.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/socket.h>

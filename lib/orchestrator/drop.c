@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <signal.h>
-#include <stdlib.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -1,7 +1,6 @@
 /* Prepares hosts for a run: connects, queries what each host has, and uploads the rest. */
 #include "lib/provision/provision.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

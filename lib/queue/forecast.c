@@ -2,7 +2,6 @@
 #include "lib/queue/forecast.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"

@@ -2,7 +2,6 @@
 #include "lib/schedule/schedule.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -1,6 +1,5 @@
 /* Steps of a survey: their queue, estimated durations, and expected rates of concurrent flows. */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"

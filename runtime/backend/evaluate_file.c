@@ -3,7 +3,6 @@
 
 #include <fcntl.h>
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/path.h"

@@ -11,7 +11,6 @@
 
 #include "lib/protocol/view.h"
 
-struct buf;
 struct checkpoint_parts;
 struct control_chunk;
 struct error;

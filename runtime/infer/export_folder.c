@@ -2,7 +2,6 @@
 #include "runtime/infer/export_folder.h"
 
 #include <string.h>
-#include <sys/stat.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"

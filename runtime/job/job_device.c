@@ -2,8 +2,6 @@
 #include "runtime/job/job_device.h"
 #include "runtime/job/job_memory.h"
 
-#include <stdlib.h>
-
 #include "lib/base/json.h"
 #include "lib/config/words.h"
 #include "lib/system/library.h"

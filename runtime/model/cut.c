@@ -1,5 +1,4 @@
 /* Cuts a pipeline stage out of the graph of a whole model. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

@@ -3,8 +3,6 @@
 #include "runtime/script/ddp.h"
 
 #include <math.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"

@@ -1,7 +1,6 @@
 /* Announces the model that a command has built, and receives the plan that is chosen for it. */
 #include "runtime/worker/announce.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"

@@ -6,7 +6,6 @@
 #include <fnmatch.h>
 #include <glob.h>
 #include <math.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>

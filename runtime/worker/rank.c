@@ -2,7 +2,6 @@
 #include "runtime/worker/rank.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

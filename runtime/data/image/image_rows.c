@@ -1,7 +1,6 @@
 /* Reads an image, or all images below a folder, for predictions. Each record keeps its path. */
 #include "runtime/data/image/image_rows.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/json.h"

@@ -8,7 +8,6 @@
  * by the penalty. These net duals add up to 0 over all ranks, so they stay valid in any chain.
  */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

@@ -2,7 +2,6 @@
 #include "runtime/sync/gossip/topology.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"

@@ -1,8 +1,6 @@
 /* Schedules of ds_sync: the groups of each step. */
 #include "runtime/sync/regroup/ds_schedule.h"
 
-#include <stdlib.h>
-
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -9,7 +9,6 @@
 #include "runtime/sync/rounds/round_service.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
