@@ -229,10 +229,15 @@ bool choice_memory_doubts(const struct choice_memory *memory)
 	return false;
 }
 
-/* Returns the part of a measured wait that neither the links nor the slowdown explain. */
-static double excess_of(const struct record *record, const struct choice_env *env)
+/* Returns the part of a measured wait that neither the links nor the slowdown explain, and that
+ * `choice` would not hide behind its computation. */
+static double excess_of(const struct record *record, const struct choice *choice,
+			const struct choice_env *env)
 {
+	bool hides = choice->level > CHOICE_QUANTISED && record->choice.level <= CHOICE_QUANTISED;
+
 	return record->wait_s + env->memory->load_s - record->choice.wait_s -
+	       (hides ? choice->compute_s : 0) -
 	       fmax((env->slowdown - record->slowdown) * traffic_of(record), 0);
 }
 
@@ -251,12 +256,12 @@ static double unexplained(const struct choice *choice, const struct choice_env *
 		if (is_timed(memory, record) && (!least || traffic_of(record) < traffic_of(least)))
 			least = record;
 	}
-	seconds = least ? fmax(excess_of(least, env), 0) : 0;
+	seconds = least ? fmax(excess_of(least, choice, env), 0) : 0;
 	if (!memory->current || !is_timed(memory, memory->current))
 		return seconds;
 	if (!choice_memory_doubts(memory))
 		part = fmin(choice->comm_s / env->slowdown / traffic_of(memory->current), 1);
-	return fmax(seconds, part * excess_of(memory->current, env));
+	return fmax(seconds, part * excess_of(memory->current, choice, env));
 }
 
 /* Returns the measured extra steps relative to the table's, over the settings of a kind. */

@@ -29,8 +29,8 @@ static const double SWITCH_GAIN = 1.15; /* required to replace the choice that i
 static const double ENDING_POWER = 3;	/* of the step factor, at the end of a run */
 /* Step factors up to CLOSE end near bsp's loss. From COSTLY on they do not, and need to reach a
  * given loss CLEARLY sooner than other settings that are also FAST, relative to bsp. */
-static const double CLOSE = 1.15, COSTLY = 1.2, CLEARLY = 1.25, FAST = 2;
-static const double UNEQUAL = 1.1; /* least multiplier of the time if the weights differ */
+static const double CLOSE = 1.15, COSTLY = 1.2, CLEARLY = 1.15, FAST = 2;
+static const double UNEQUAL = 1.05; /* least multiplier of the time if the weights differ */
 
 enum { PRICING_BITS = 4 }; /* per element; more hardly improve the quality */
 /* Factors have 3 bits per value, with their scales. */
@@ -42,7 +42,7 @@ static const double FACTORS_GAIN = 1.05; /* required to prefer them to whole gra
 static const double LONG_S = 0.25;	 /* longer sums use them before the steps are timed */
 static const double MOST_VALUES = 0.15, FREE_VALUES = 4e6; /* per parameter, and in addition */
 static const double LARGE_BYTES = 40e6; /* such weights are averaged in quarters, to save memory */
-#define PRICING_SHARE 0.03 /* of the elements that a sparse update has */
+#define PRICING_SHARE 0.03		/* of the elements that a sparse update has */
 
 /* The ranks, their network, and the best choices so far. */
 struct pricing {

@@ -81,26 +81,18 @@ static void fill_ports(struct sample *sample, const struct links *links, const d
 	}
 }
 
-static size_t least_of(const struct sample *sample)
-{
-	size_t least = 0;
-
-	for (size_t i = 1; i < sample->count; i++)
-		if (sample->value[i] < sample->value[least])
-			least = i;
-	return least;
-}
-
 /* NULL: no host is slow. */
 static char *slow_port(struct sample *sample, const struct links *links, const double *rates,
 		       bool sends, const struct plan *chosen)
 {
 	double middle;
-	size_t least;
+	size_t least = 0;
 
 	fill_ports(sample, links, rates, sends);
 	middle = median(sample);
-	least = least_of(sample);
+	for (size_t i = 1; i < sample->count; i++)
+		if (sample->value[i] < sample->value[least])
+			least = i;
 	if (!(sample->value[least] < SLOW * middle) ||
 	    chosen->bytes_sent / sample->value[least] < FELT * chosen->step_s)
 		return NULL;

@@ -101,7 +101,7 @@ int plan_shape_wait(const struct plan_shape *shape)
 
 void plan_shape_plain(struct plan_shape *shape)
 {
-	shape->near = shape->far = 0;
+	shape->near = 0;
 	shape->length = shape->bases;
 	for (int p = 0; p < shape->length; p++)
 		shape->sequence[p] = p;
@@ -134,7 +134,6 @@ bool plan_shape_repeat(struct plan_shape *shape, const double *seconds, int repe
 		shape->sequence[shape->length++] = far[j++ % fars];
 	} while (i % nears != 0 || j % fars != 0);
 	shape->near = repeats;
-	shape->far = 1;
 	return true;
 }
 
@@ -152,8 +151,8 @@ char *plan_shape_name(const struct plan_shape *shape, const char *order)
 			buf_addf(&name, "%s%d", a ? "x" : "", shape->radix[a]);
 	if (shape->kind == SHAPE_RADIX_AND_ALL)
 		buf_addf(&name, " (%d near, 1 of all)", shape->near);
-	else if (shape->far)
-		buf_addf(&name, " (%d near, %d far)", shape->near, shape->far);
+	else if (shape->near)
+		buf_addf(&name, " (%d near, 1 far)", shape->near);
 	buf_addf(&name, ", %s", order);
 	return buf_take(&name);
 }

@@ -21,7 +21,7 @@ struct plan_shape {
 	enum plan_shape_kind kind;
 	int radix[SHAPE_AXES], bases; /* number of base phases; the global phase is next */
 	int size;		      /* size of rotating groups */
-	int sequence[SHAPE_SEQUENCE], length, near, far;
+	int sequence[SHAPE_SEQUENCE], length, near;
 	int exact_after;
 	double step_s;
 };

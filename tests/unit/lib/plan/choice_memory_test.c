@@ -389,9 +389,9 @@ static double weighed(double step_s, double factor)
 static void a_large_factor_must_be_clearly_sooner_among_fast_settings(void **state)
 {
 	(void)state;
-	assert_true(weighed(0.3, 1.05) < weighed(0.2, 1.3));
-	assert_true(weighed(0.3, 1.05) > weighed(0.18, 1.3));
-	assert_true(weighed(0.49, 1.15) < weighed(0.4, 1.21));
+	assert_true(weighed(0.3, 1.05) < weighed(0.22, 1.3));
+	assert_true(weighed(0.3, 1.05) > weighed(0.2, 1.3));
+	assert_true(weighed(0.49, 1.15) < weighed(0.42, 1.21));
 	assert_true(weighed(0.3, 1.05) > weighed(0.27, 1.15));
 	assert_true(weighed(0.7, 1.05) > weighed(0.55, 1.3));
 	assert_true(weighed(0.49, 1.3) < weighed(0.51, 1.3));
