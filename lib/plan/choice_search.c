@@ -161,8 +161,7 @@ static int search_hosts(struct choice *out, const struct choice_env *env, const 
 	return fewer.world;
 }
 
-/* Sets speed[hosts] to the steps per second that each host would manage alone; 0: it has no rank.
- */
+/* Sets speed[hosts] to the steps per second of each host alone; 0: it has no rank. */
 static void host_speeds(double *speed, const struct choice_env *env)
 {
 	for (int rank = 0; rank < env->world; rank++)

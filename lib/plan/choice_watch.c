@@ -18,6 +18,7 @@ enum {
 	LIKELY_STEPS = 200, /* at least this many remain of a run whose length is unknown */
 	HISTORY = 5,	    /* samples over which compute times are minima, as noise only adds */
 	CONFIRMED = 2,	    /* successive observations that show a change */
+	LASTING = 100,	    /* samples after which other compute times are no burst of load */
 	MOST_CHANGES = 3    /* while the conditions stay the same */
 };
 
@@ -60,10 +61,10 @@ struct choice_watch {
 	double known_averages;	      /* env.averages by the recipe */
 	double rtt_s;		      /* longest round trip */
 
-	double elapsed_s,
-		step_s;	  /* of all steps; of a step in the last sample, or 0 after a switch */
-	double slowest_s; /* longest compute time of a rank per step, likewise */
-	double comm_s;	  /* shortest communication of a rank per step, likewise */
+	double elapsed_s;
+	double step_s;		    /* in the last sample, or 0 after a switch */
+	double slowest_s;	    /* longest compute time of a rank per step, likewise */
+	double comm_s;		    /* shortest communication of a rank per step, likewise */
 	int slow, very_slow, quick; /* successive samples that were so */
 	bool refuted;		    /* some communication was far quicker than predicted */
 	bool measured;		    /* the links are newer than the last search */
@@ -74,6 +75,7 @@ struct choice_watch {
 	double searched_factor; /* of the current choice, at the last search */
 	double measure_at_s, measure_every_s;
 	size_t settles_at; /* shares do not change before that many samples */
+	size_t usual_at;   /* last sample with about the compute times of the last search */
 	size_t changes;	   /* of the choice, under the present conditions */
 
 	struct choice_ranks ranks;
@@ -364,8 +366,10 @@ static void allow_changes(struct choice_watch *watch)
 {
 	double expected = fmax(watch->searched_factor, watch->current.prior_factor);
 
+	if (!compute_changed(watch, OTHER_COMPUTE, VERY_SLOW * watch->step_s))
+		watch->usual_at = watch->samples;
 	if (watch->links_changed || watch->current.factor > OTHER_FACTOR * expected ||
-	    compute_changed(watch, OTHER_COMPUTE, VERY_SLOW * watch->step_s))
+	    watch->samples > watch->usual_at + LASTING)
 		watch->changes = 0;
 }
 

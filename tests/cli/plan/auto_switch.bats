@@ -98,7 +98,7 @@ every_level() { # [SHARES]
 		--set 'model.hidden=[1500, 1500]' --set train.steps=100000 --set train.batch=6 --set checkpoint.every=0)
 	./dstrain stop run
 	wait_for 60 rmdir "$group"
-	run cat said
+	run -0 cat said
 	assert_line --regexp "warning: .*--auto cannot use '.*', which needs 3[0-9.]+ MiB more host memory per rank"
 	jq -e 'all(.decisions[]; .level == "exact" or .level == "quantised")' run/plan.json
 }

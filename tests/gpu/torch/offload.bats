@@ -76,3 +76,10 @@ assert_ranks_agree() { # DIR KEY RANKS
 	assert_true "$(copied worker 3 2 15) > 0.99"
 	assert_true "($(results device replicated-loss | sort -u) / $(results worker replicated-loss | sort -u) - 1) ^ 2 < 0.02 ^ 2"
 }
+
+# bats test_tags=extended
+@test "--auto uses factors once it knows that they fit on the GPUs" {
+	printf 'hosts: 2\nnic: 1mbit\n' >slow.yaml
+	on_gpus run 1,1 "--auto --emulate slow.yaml --set plan.max_level=overlap" fixed_batches.py 8 0
+	jq -e '.decisions | map(.settings | contains("powersgd")) | .[:2] == [false, true]' run/plan.json
+}

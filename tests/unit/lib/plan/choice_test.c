@@ -3,7 +3,6 @@
 #include "tests/support/unit.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -94,8 +93,7 @@ static int rank_at(double rate, double rtt_s, struct choice_env given)
 {
 	struct site site;
 	struct choice choice;
-	const char *key;
-	int rank;
+	int rank = 0;
 
 	site_init(&site, switched(8, rate), rtt_s);
 	for (int i = 0; i < 8; i++)
@@ -105,8 +103,12 @@ static int rank_at(double rate, double rtt_s, struct choice_env given)
 	site.env.flops_per_s = given.flops_per_s;
 	set_factors(&site.env, 512);
 	choice = chosen(&site);
-	key = strstr(choice.settings, "compress.rank=");
-	rank = key ? atoi(strchr(key, '=') + 1) : 0;
+	for (int tried = 4; tried <= 512; tried *= 2) {
+		char key[32];
+
+		snprintf(key, sizeof(key), "compress.rank=%d ", tried);
+		rank = strstr(choice.settings, key) ? tried : rank;
+	}
 	choice_release(&choice);
 	links_release(&site.links);
 	return rank;

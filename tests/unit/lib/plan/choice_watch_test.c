@@ -18,7 +18,7 @@ struct run {
 	struct links links, truth;
 	int host_of[MOST];
 	double compute_s; /* of a whole batch */
-	double noise;	  /* 1: steps vary by 30 %, with outliers, and predictions are off by 4 */
+	double noise;	  /* 1: steps vary by 30 %, with bursts, and predictions are off by 4 */
 	double extra_s;	  /* wait in each step, until the next change */
 	double factor;	  /* multiplies the step factor, likewise */
 	double pause_s;	  /* for an evaluation after each interval */
@@ -99,7 +99,8 @@ static void report_interval(struct run *run)
 {
 	const struct choice *current = &run->current;
 	double slower = bias(run, 4) * jitter(run, 0.9, 1.3), longest_s = 0;
-	double outlier = run->step > 0 && jitter(run, 1, 2) > 1.95 ? 3 : 1;
+	bool is_burst = run->noise > 0 && run->step % 500 > 400;
+	double outlier = is_burst || jitter(run, 1, 2) > 1.95 ? 3 : 1;
 	struct choice_report reports[MOST] = { 0 };
 
 	for (int rank = 0; rank < run->env.world; rank++) {
