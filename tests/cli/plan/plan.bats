@@ -302,7 +302,7 @@ compressing() { # LINKS [FLAGS]
 
 @test "--auto shows its decision, the alternatives and the flags; without it, a note gives the gain" {
 	printf 'hosts: 4\nnic: 10mbit\n' >slow.yaml
-	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000}\nplan: {max_level: overlap}\n' >r.yaml
+	printf 'data: synthetic\nmodel: mlp\ntrain: {steps: 1000, optimizer: adamw}\nplan: {max_level: overlap}\n' >r.yaml
 	set -- r.yaml --links slow.yaml --bytes 1MiB
 	run -0 plan "$@" --compute 300ms --auto
 	assert_line --regexp '^step ms +step factor +time to loss +choice$'
