@@ -498,6 +498,7 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 	env = watch->env;
 	env.compute_s = choice_watch_compute(watch);
 	env.steps_left = fmax(steps_left(watch, step), 1);
+	env.restart_s += 16 * watch->rtt_s; /* the collectives before the first step */
 	env.revises = (watch->samples > 1 || watch->changes > 0) && !watch->links_changed;
 	env.is_last = watch->changes + 1 >= MOST_CHANGES && !watch->must_switch;
 	if (isfinite(watch->current.compute_s) && watch->current.world && !watch->must_switch)

@@ -102,9 +102,8 @@ void cost_run_stage(struct cost_total *total)
 {
 	struct cost_stage *stage = &total->stage;
 	size_t slowest = 0;
-	double longest;
+	double longest = flow_finish(total->env->net, stage->flows, stage->count, stage->finish);
 
-	longest = flow_finish(total->env->net, stage->flows, stage->count, stage->finish);
 	for (size_t f = 0; f < stage->count; f++) {
 		double *of_group = &total->in_stage[stage->group[f]].seconds;
 

@@ -74,23 +74,22 @@ static struct plan plan_of(const struct plan_draft *draft, const struct way *way
 	double last_batch_s = draft->env->buckets > 0 ? cost.seconds / batches_of(draft, way) : 0;
 	double exposed =
 		fmax(plan_exposed(draft, cost.seconds, draft->env->bsp_overlap), last_batch_s);
-	struct plan plan = { .kind = way->kind,
-			     .compressed = way->compressed,
-			     .automatic = is_automatic(draft, way),
-			     .name = xasprintf("%s, %s%s", plan_kind_name(way->kind), of,
-					       way->suffix),
-			     .schedule = schedule,
-			     .step_s = draft->compute_s + cost.codec_s + exposed,
-			     .codec_s = cost.codec_s,
-			     .compute_s = draft->compute_s,
-			     .comm_s = cost.seconds,
-			     .tail_s = last_batch_s,
-			     .exact_after = 1,
-			     .contraction_per_s = INFINITY,
-			     .bytes_sent = cost.bytes_sent,
-			     .bottleneck = plan_bottleneck(&draft->cost, &cost) };
 
-	return plan;
+	return (struct plan){ .kind = way->kind,
+			      .compressed = way->compressed,
+			      .automatic = is_automatic(draft, way),
+			      .name = xasprintf("%s, %s%s", plan_kind_name(way->kind), of,
+						way->suffix),
+			      .schedule = schedule,
+			      .step_s = draft->compute_s + cost.codec_s + exposed,
+			      .codec_s = cost.codec_s,
+			      .compute_s = draft->compute_s,
+			      .comm_s = cost.seconds,
+			      .tail_s = last_batch_s,
+			      .exact_after = 1,
+			      .contraction_per_s = INFINITY,
+			      .bytes_sent = cost.bytes_sent,
+			      .bottleneck = plan_bottleneck(&draft->cost, &cost) };
 }
 
 /* Also adds the given order, which a recipe may ask for. It replaces an order with equal costs. */

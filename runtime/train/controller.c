@@ -460,7 +460,7 @@ static struct choice_watch *new_watch(const struct controller_env *env)
 			 &inputs);
 	inputs.slices = (int)loop->backend->layout.slices;
 	inputs.fewest = env->plan->fewest;
-	inputs.restart_s = clock_now() - env->began;
+	inputs.restart_s = env->start_s;
 	inputs.excludes[CHOICE_WEIGHTS] |= loop->backend->hides_state; /* it could not return */
 	if (last && last->most < inputs.most)
 		inputs.most = last->most;

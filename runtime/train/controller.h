@@ -31,7 +31,7 @@ struct controller_env {
 	const struct rank_plan *plan;
 	struct links *links; /* the plan's, or measured; the controller updates them */
 	size_t ranks_here;   /* that share this host's memory */
-	double began;	     /* clock_now when the worker received its job */
+	double start_s;	     /* that the worker took to load its job and to connect */
 	/* Replaces the strategy, the exchange and the shares. The weights are equal on all ranks.
 	 */
 	int (*rebuild)(void *arg, const struct choice *choice, struct error *err);

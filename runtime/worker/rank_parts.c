@@ -7,6 +7,7 @@
 #include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
+#include "lib/system/clock.h"
 #include "runtime/coll/coll_measure.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/device/thread_pool.h"
@@ -233,7 +234,7 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 		.plan = env->rank_plan,
 		.links = &parts->links,
 		.ranks_here = rank_count_local(rank, env->plan->world),
-		.began = env->began,
+		.start_s = clock_now() - env->began,
 		.rebuild = rebuild,
 		.arg = parts });
 	return 0;
