@@ -2,10 +2,11 @@
  * be added in flight by runtime/exchange/exchange_factors.c, or rounded by scaled_factors.c. */
 #include "runtime/compress/core/compress.h"
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
 
-enum { MOST_BITS = 8, FLOAT_BITS = 32 };
+enum { MOST_BITS = 8, FLOAT_BITS = 32, LEAST_RANK = 8 };
 
 struct powersgd_params {
 	size_t bits; /* first, for compress_rounding */
@@ -43,6 +44,16 @@ static int powersgd_check(const void *params, size_t ranks, struct error *err)
 	return error_set(err, "bits must be 2 to 8, or 32, not %zu", powersgd_width(params));
 }
 
+static void powersgd_advise(const void *params, const struct compress_conditions *conditions,
+			    struct buf *out)
+{
+	const struct powersgd_params *powersgd = params;
+
+	if (powersgd_width(params) && powersgd->rank < LEAST_RANK && conditions->ranks > 1)
+		buf_addf(out, "rounded factors of rank %zu slow training; set compress.rank=24",
+			 powersgd->rank);
+}
+
 const struct compressor compress_powersgd = {
 	.entry = { .name = "powersgd",
 		   .summary = "low-rank approximation of matrices, with error feedback",
@@ -50,7 +61,7 @@ const struct compressor compress_powersgd = {
 		   .params_size = sizeof(struct powersgd_params) },
 	.payload = PAYLOAD_FACTORS,
 	.feedback = { .kind = FEEDBACK_CLASSIC },
-	.planning = { .check = powersgd_check },
+	.planning = { .advise = powersgd_advise, .check = powersgd_check },
 	.rank = powersgd_rank_of,
 	.width = powersgd_width,
 };

@@ -212,6 +212,8 @@ unequal() { # FLAGS
 	assert_true "$(json 'it["accuracy"]' <run/result.json) > $(json 'it["accuracy"]' <exact/result.json) - 0.02"
 	sed -i s/500mbit/2mbit/ racks.yaml
 	train --quiet --run-dir planned --emulate racks.yaml --sync auto --set train.steps=2
+	run -0 ./dstrain check recipe.yaml --hosts local:2 --set compress.rank=4
+	assert_output --partial "rounded factors of rank 4 slow training"
 	run -2 ./dstrain check recipe.yaml --hosts local:2 --sync diloco
 	assert_output --partial "requires a sum of gradients"
 	run -2 ./dstrain check recipe.yaml --hosts local:2 --set compress.bits=16
