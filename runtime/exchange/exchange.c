@@ -200,14 +200,6 @@ static struct vector vector_of(const struct group *group, size_t step,
 				buckets_end(buckets) - start };
 }
 
-int exchange_sum(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
-		 float *x, size_t count, struct error *err)
-{
-	struct vector vector = { group, step, offset, x, count };
-
-	return sum(exchange, &vector, (size_t[]){ offset + count, offset }, 1, group->count, err);
-}
-
 int exchange_mean(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
 		  float *x, size_t count, struct error *err)
 {

@@ -35,14 +35,12 @@ struct exchange;
 struct exchange *exchange_new(const struct exchange_env *env);
 
 /*
- * Replaces x[count], which starts at `offset` in the block, with its sum (or mean) over the
- * group. The summands are already scaled as terms of a mean, by about 1/n. Uncompressed vectors
+ * Replaces x[count], which starts at `offset` in the block, with its mean over the group.
+ * For sums, the summands are already scaled as terms of a mean, by about 1/n. Uncompressed vectors
  * have no residual and may lie outside the block. The sum (or mean) of votes is their majority,
  * +1 or -1, with ties broken at random. A non-finite value is an error that names the tensor.
  * Steps never decrease. Blocks; calls on one exchange must not overlap.
  */
-int exchange_sum(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
-		 float *x, size_t count, struct error *err);
 int exchange_mean(struct exchange *exchange, const struct group *group, size_t step, size_t offset,
 		  float *x, size_t count, struct error *err);
 

@@ -6,6 +6,7 @@
 
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
+#include "tests/support/exchange_sum.h"
 #include "tests/support/rank_values.h"
 
 /* Of a rank's gradient in a step. */

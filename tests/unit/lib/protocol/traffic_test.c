@@ -12,6 +12,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
+#include "tests/support/exchange_sum.h"
 #include "tests/support/part.h"
 
 enum { BLOCK = 5000 };

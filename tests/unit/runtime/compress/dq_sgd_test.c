@@ -8,6 +8,7 @@
 #include "runtime/compress/core/network.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
+#include "tests/support/exchange_sum.h"
 #include "tests/support/part.h"
 
 enum { STATE_MOST = 16, LEAST = 2, MOST = 8 };

@@ -6,6 +6,7 @@
 
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
+#include "tests/support/exchange_sum.h"
 #include "tests/support/part.h"
 
 enum { WORLD = 3, COUNT = 240, STEPS = 400, PREFIX = 4 };

@@ -4,6 +4,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/compress/core/rules.h"
 #include "tests/support/exchange.h"
+#include "tests/support/exchange_sum.h"
 #include "tests/support/part.h"
 
 enum { BLOCK = 3000, STEPS = 5 };

@@ -6,6 +6,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
+#include "tests/support/exchange_sum.h"
 
 enum { BLOCK = 3000, STEPS = 10, MOST_PARTS = 3 };
 

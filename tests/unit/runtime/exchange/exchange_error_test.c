@@ -6,6 +6,7 @@
 #include "runtime/device/rng.h"
 #include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
+#include "tests/support/exchange_sum.h"
 
 enum { BLOCK = 5000, MOST_RANKS = 8 };
 

@@ -7,6 +7,7 @@
 #include "runtime/compress/core/compress.h"
 #include "runtime/exchange/exchange_internal.h"
 #include "tests/support/exchange.h"
+#include "tests/support/exchange_sum.h"
 
 enum { BLOCK = SPACING > 1 ? 1200 : 3000, STEPS = SPACING > 1 ? 8 : 20 };
 

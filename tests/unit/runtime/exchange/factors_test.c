@@ -8,6 +8,7 @@
 #include "runtime/device/low_rank.h"
 #include "runtime/exchange/exchange.h"
 #include "tests/support/cluster.h"
+#include "tests/support/exchange_sum.h"
 #include "tests/support/part.h"
 #include "tests/support/rank_values.h"
 
