@@ -8,7 +8,7 @@ struct choice_memory;
 
 #define CHOICE_NO_GAIN 0.98 /* a step this long relative to another is no faster */
 
-enum { CHOICE_RANKS = 8 }; /* of factors: 4, 8, ... */
+enum { CHOICE_RANKS = 7 }; /* of factors: 8, 16, ...; lower ones may diverge */
 
 /* All pointers are borrowed. */
 struct choice_env {

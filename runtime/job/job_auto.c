@@ -63,7 +63,7 @@ void job_choice_factors(const struct model *model, struct choice_env *env)
 	const struct tensor *tensors = model_tensors(model, &count);
 
 	for (int i = 0; i < CHOICE_RANKS; i++) {
-		env->factors[i] = (struct cost_factors){ .rank = (size_t)4 << i };
+		env->factors[i] = (struct cost_factors){ .rank = (size_t)8 << i };
 		for (const struct tensor *at = tensors; at < tensors + count; at++)
 			cost_factors_add(&env->factors[i], env->factors[i].rank,
 					 at->shape.rank > 1 ? at->shape.dim[0] : 0, at->count);

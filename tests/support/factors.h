@@ -9,7 +9,7 @@
 static inline void set_factors(struct choice_env *env, size_t width)
 {
 	for (int i = 0; i < CHOICE_RANKS; i++) {
-		env->factors[i] = (struct cost_factors){ .rank = (size_t)4 << i };
+		env->factors[i] = (struct cost_factors){ .rank = (size_t)8 << i };
 		cost_factors_add(&env->factors[i], env->factors[i].rank, width, width * width);
 	}
 }
