@@ -18,7 +18,7 @@ static const char *const remedies[ESTIMATE_CAUSES] = {
 	[ESTIMATE_DRIFT] = "the ranks train on different or stale weights; lower sync.period if "
 			   "the strategy has one, or use sync=bsp",
 	[ESTIMATE_COMPRESSION] = "compression distorts the gradients; compress less, for example "
-				 "with compress=qsgd",
+				 "with compress=qsgd, or a higher compress.rank for powersgd",
 };
 
 /* Compression leaves the replicas apart even if they average in every step. */

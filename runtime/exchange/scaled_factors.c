@@ -16,6 +16,8 @@
 /* Of the squares of rows and columns: their decay per step, and their floor relative to the mean.
  */
 static const float DECAY = 0.95f, FLOOR = 0.01f;
+static const float SPIKE =
+	20; /* growth of their sum in one step, as from 20 times the usual norm */
 
 enum side_id { LEFT, RIGHT, SIDES };
 
@@ -262,6 +264,19 @@ static void finish_left(void *arg, size_t index, size_t member)
 	low_rank_scale(p, left->scale, -1, m->rank, left->length);
 }
 
+/* Clipping would shrink a spike once, but its residual would swamp many steps. A NaN in `own` marks
+ * the residual to be discarded. */
+static void limit_spike(const struct matrix *m, float before, float *own)
+{
+	float now = kernels()->sum_magnitudes(m->side[RIGHT].squares, m->side[RIGHT].length);
+
+	if (before == 0 || now <= SPIKE * before)
+		return;
+	own[0] = NAN;
+	for (const struct side *side = m->side; side < m->side + SIDES; side++)
+		cpu_scale(side->squares, SPIKE * before / now, side->length);
+}
+
 /* Returns both factors to the units of the matrix, and prepares the next step. */
 static void finish_right(void *arg, size_t index, size_t member)
 {
@@ -270,6 +285,7 @@ static void finish_right(void *arg, size_t index, size_t member)
 	const struct side *left = &m->side[LEFT], *right = &m->side[RIGHT];
 	float *p = factor_of(factors, m, LEFT), *q = factor_of(factors, m, RIGHT);
 	float *own = q + factors->rights, *error = error_of(factors, right);
+	float before = kernels()->sum_magnitudes(right->squares, right->length);
 
 	(void)member;
 	cpu_scale(own, -1, right->count);
@@ -284,6 +300,7 @@ static void finish_right(void *arg, size_t index, size_t member)
 	low_rank_scale(q, right->scale, 1, m->rank, right->length);
 	low_rank_scale(own, right->scale, 1, m->rank, right->length);
 	low_rank_add_squares(right->squares, q, 1, m->rank, right->length);
+	limit_spike(m, before, own);
 	low_rank_shorten(p, m->rank, left->length);
 	low_rank_shorten(q, m->rank, right->length);
 	renew_scale(left);
@@ -334,6 +351,8 @@ static void expand(struct exchange *exchange, const struct matrix *m)
 					    .alike = true };
 
 		cpu_gemm(&product);
+		if (isnan(product.b[0]))
+			memset(m->due, 0, m->span->count * sizeof(*m->due));
 		product.b = q;
 		product.beta = 0;
 		product.c = m->x;

@@ -5,7 +5,7 @@
  * - M is divided by the recent root mean squares of its rows and columns, so that the factors
  *   approximate the update of an adaptive optimizer.
  * - Both sums are rounded, by an inner exchange whose block holds all P and then all Q. Tensors
- * that are too small for factors take the place of their P. All errors are fed back.
+ * that are too small for factors take the place of their P. Errors are fed back.
  * - The product of the final factors is exact, so all processors decode the same bits.
  *
  * A script keeps M and computes its products itself; see dstrain/_ddp/factors.py. It is busy until

@@ -260,6 +260,9 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 			finish_expect(ddp->finish, ddp->steps + 1);
 		ddp->stepping = true;
 		backend->gradient_scale = message.ddp_ready.loss_scale;
+		if (backend->gradient_scale == 0 && backend->offload &&
+		    backend->offload->layout.rank)
+			backend->gradient_scale = 1; /* the script may skip an overflow itself */
 		for (; left > message.ddp_ready.tensor; left--)
 			if (tensors[left - 1].count)
 				ready(arg, tensors[left - 1].offset, tensors[left - 1].count);

@@ -38,6 +38,7 @@ struct sketcher {
 	float x[SKETCH_VECTORS][MOST];
 	float square[MOST]; /* running mean of the squared gradient */
 	size_t gradients;   /* in that mean */
+	float usual;	    /* sum of the magnitudes of a gradient that is no spike */
 	float last[MOST];   /* the weights, `age` steps ago */
 	size_t age;
 	size_t step;
@@ -172,6 +173,7 @@ void sketcher_computed(struct sketcher *sketcher, size_t offset, size_t count)
 static bool add_squares(struct sketcher *sketcher)
 {
 	float share = fmaxf(1 - SQUARE_DECAY, 1 / (float)(sketcher->gradients + 1)), sum = 0;
+	float usual = sketcher->usual;
 
 	if (is_on_gpu(sketcher) && sketcher->backend->ops->lend &&
 	    sync_leaves_gradient(sketcher->sync))
@@ -179,6 +181,9 @@ static bool add_squares(struct sketcher *sketcher)
 	for (size_t i = 0; i < sketcher->count; i++)
 		sum += fabsf(sketcher->x[SKETCH_GRADIENT][i] = gradient_at(sketcher, i));
 	if (sum == 0 || !isfinite(sum * sum))
+		return false;
+	sketcher->usual = usual > 0 ? fminf(sum, 2 * usual) : sum;
+	if (sketcher->delays && sum > OUTLIER * sketcher->usual)
 		return false;
 	for (size_t i = 0; i < sketcher->count; i++) {
 		float g = sketcher->x[SKETCH_GRADIENT][i];

@@ -56,23 +56,12 @@ class Factors:
             i: Matrix(memory.new_zeros(shape, device=device), *self._parts[at :: len(rights)])
             for at, (i, shape) in enumerate(shapes.items(), len(lefts))}
 
-    def _add_if_finite(self, residual: Tensor, gradient: Tensor, sign: int) -> Tensor:
-        """Returns 0, or NaN after an overflow, without waiting for the device."""
-        mark = gradient.sum(dtype=torch.float32) * 0
-        residual.view(gradient.shape).add_((gradient + mark).nan_to_num_(),
-                                           alpha=sign * self.weight)
-        return mark
-
     def send(self, gradients: Indexed, fraction: float) -> None:
         """Writes the left factors, which show the worker an overflow."""
-        scale = loss_scale.current_scale()
-        self.weight = fraction / (scale or 1)
+        self.weight = fraction / (loss_scale.current_scale() or 1)
         for i, gradient in gradients:
             if not (matrix := self._matrices.get(i)):
                 left = gradient.float() * self.weight
-            elif scale:
-                mark = self._add_if_finite(matrix.residual, gradient, 1)
-                left = product(matrix.start, matrix.residual.T).add_(mark)
             else:
                 matrix.residual.view(gradient.shape).add_(gradient, alpha=self.weight)
                 left = product(matrix.start, matrix.residual.T)
@@ -81,7 +70,8 @@ class Factors:
     def project(self) -> None:
         """Writes the right factors, once the worker has summed the left ones."""
         for i, matrix in self._matrices.items():
-            matrix.right.copy_(product(self._parts[i], matrix.residual), non_blocking=True)
+            right = product(self._parts[i], matrix.residual).nan_to_num_(0, 0, 0)
+            matrix.right.copy_(right, non_blocking=True)
 
     def receive(self, gradients: Indexed, scale: float) -> None:
         """A scale of NaN means that some rank had an overflow, so the step is taken back."""
@@ -90,8 +80,11 @@ class Factors:
             if not (matrix := self._matrices.get(i)):
                 gradient.copy_(left * scale)
             elif math.isnan(scale):
-                self._add_if_finite(matrix.residual, gradient, -1)
+                residual = matrix.residual.view(gradient.shape).sub_(gradient, alpha=self.weight)
+                residual.masked_fill_(~residual.sum().isfinite(), 0)
                 gradient.fill_(scale)
             else:
                 matrix.residual.addmm_(left.T, matrix.minus_own.to(left, non_blocking=True))
+                if math.isnan(matrix.minus_own[0, 0]):  # the worker found a spike
+                    matrix.residual.zero_()
                 expand(gradient, left.T, matrix.right.to(left, non_blocking=True), scale)

@@ -112,6 +112,28 @@ static void feedback_delivers_a_whole_gradient_and_zero_rows_stay_zero(void **st
 	run_trial(delivery_body, EXCHANGE_SPARSE, "powersgd");
 }
 
+static void spike_body(int rank, struct net *net, void *arg)
+{
+	struct exchange *exchange = open_exchange(arg, net, 1);
+	SCOPED_FREE float *x = xcalloc(BLOCK, sizeof(*x));
+
+	for (size_t step = 0; step < 8; step++) {
+		bool spikes = step == 3 || step == 6;
+
+		normal(x, BLOCK, 3 * step + (uint64_t)rank);
+		cpu_scale(x, spikes && rank == 1 ? 1e4f : 1, BLOCK);
+		sum(exchange, net, step, x, 2);
+		assert((cpu_sum_squares(x, BIAS) < 10 * BIAS) != spikes);
+	}
+	exchange_free(exchange);
+}
+
+static void a_spike_ends_with_its_step(void **state)
+{
+	(void)state;
+	run_trial(spike_body, EXCHANGE_OWNERS, NULL);
+}
+
 static struct exchange *resume(struct exchange *exchange, void *trial, struct net *net,
 			       bool has_state)
 {
@@ -214,6 +236,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(feedback_delivers_a_whole_gradient_and_zero_rows_stay_zero),
+		cmocka_unit_test(a_spike_ends_with_its_step),
 		cmocka_unit_test(a_resume_gives_the_same_bits_and_ranks_agree_if_one_has_no_state),
 		cmocka_unit_test(
 			all_instruction_sets_give_the_same_factors_and_their_exact_product),
