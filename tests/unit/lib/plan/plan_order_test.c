@@ -121,7 +121,11 @@ static char *describe_choice(const struct rank_plan *network, uint64_t seed)
 	choice_search(&choices, &env);
 	buf_addf(&text, "level %d, %.10g, exact %.10g ", choices.entries[0].level,
 		 choices.entries[0].step_s, choices.entries[0].exact_s);
-	add_plan(network, &choices.entries[0].plan, &text);
+	if (choices.entries[0]
+		    .keeps) /* the plan numbers only the kept ranks, and equal hosts tie */
+		buf_addf(&text, "%s", strchr(choices.entries[0].summary, ' '));
+	else
+		add_plan(network, &choices.entries[0].plan, &text);
 	return buf_take(&text);
 }
 
