@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # The memory and traffic of unchanged scripts with large models, in bytes per parameter.
 # bats file_tags=long
+# Slow: the model must outweigh constant overheads.
 
 load ../../support/auto
 load ../../support/dstrain
@@ -20,6 +21,14 @@ setup() {
 	fi
 	unchanged_setup unchanged_memory.py
 	export MALLOC_MMAP_THRESHOLD_=1000000 # freed tensors return to the system
+	mv dstrain program
+	cat >dstrain <<-'END'
+		#!/usr/bin/python3
+		import ctypes, os, sys
+		ctypes.CDLL(None).prctl(41, 1, 0, 0, 0)  # PR_SET_THP_DISABLE: huge pages refill freed ranges over time
+		os.execv("program", sys.argv)
+	END
+	chmod +x dstrain
 }
 
 replay() { # ARGUMENT...
