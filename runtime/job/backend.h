@@ -190,7 +190,7 @@ struct backend {
 	double paused_s;    /* of the last step, in which a script waited to evaluate or save */
 	double gpu_spare_bytes; /* beyond the peak so far, on the GPU of a script */
 	bool plain_sgd;		/* a script's optimizer is SGD, with or without momentum */
-	bool halves; /* a script offers to sum its 16-bit gradients */
+	bool halves;		/* a script offers to sum its 16-bit gradients */
 	bool hides_state;	/* a script cannot average its optimizer state over the ranks */
 	bool needs_equal; /* a script uses its weights in every step, as for a moving average */
 	bool compares;	  /* set by join: only faulty hardware can make the ranks' weights differ */
