@@ -42,6 +42,8 @@ void job_choice_inputs(const struct job *job, double bytes, struct choice_env *e
 	env->batch = job_changes_shares(job) ? job->params.batch : 0;
 	env->fewest = job->plan.drop_hosts && common && job_kind(job)->has_checkpoints;
 	env->is_command = !job_kind(job)->has_checkpoints;
+	if (env->is_command) /* DDP releases gradients in its own buckets, by default of 25 MiB */
+		env->bucket_bytes = fmax(env->bucket_bytes, 25 << 20);
 	env->adam = !optimizer || !optimizer->momentum;
 	env->most = (enum choice_level)job->plan.max_level;
 	if (!common && env->most > CHOICE_QUANTISED)
