@@ -281,7 +281,7 @@ static void check_memory(struct choice_ranks spare, double rate, enum choice_kin
 	choice_watch_ranks(run.watch, &spare);
 	train(&run, INTERVAL);
 	warning = choice_watch_warning(run.watch);
-	if (expected ? !warning || !strstr(warning, expected) : warning != NULL)
+	if (expected ? !strstr(warning ? warning : "", expected) : warning != NULL)
 		fail_msg("the warning is: %s", warning ? warning : "missing");
 	choice_watch_ranks(run.watch, &(struct choice_ranks){ 0 }); /* the setting has taken it */
 	train(&run, STEPS / 2);

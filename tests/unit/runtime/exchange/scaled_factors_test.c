@@ -156,7 +156,8 @@ static void resume_body(int rank, struct net *net, void *arg)
 	for (size_t step = 0; step < 3; step++) {
 		resumed = resume(exchange, trial, net, true);
 		normal(x, BLOCK, 3 * step + (uint64_t)rank);
-		sum(resumed, net, step, memcpy(x + BLOCK, x, BLOCK * sizeof(*x)), 1);
+		normal(x + BLOCK, BLOCK, 3 * step + (uint64_t)rank);
+		sum(resumed, net, step, x + BLOCK, 1);
 		sum(exchange, net, step, x, 2);
 		assert(memcmp(x, x + BLOCK, BLOCK * sizeof(*x)) == 0);
 		exchange_free(resumed);
