@@ -6,7 +6,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cmd/cli/moment.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/buf.h"

@@ -5,7 +5,6 @@
 
 #include "cmd/check/hosts_check.h"
 #include "cmd/cli/diagram.h"
-#include "cmd/cli/heat_map.h"
 #include "cmd/cli/links_table.h"
 #include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"

@@ -1,7 +1,6 @@
 /* dstrain ps: lists this user's runs on this machine. */
 #include <unistd.h>
 
-#include "cmd/cli/moment.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
 #include "lib/base/error.h"

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cmd/cli/moment.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/scores.h"
 #include "cmd/commands.h"

@@ -12,7 +12,6 @@
 #include "cmd/sweep/mixture.h"
 #include "cmd/sweep/sweep_grid.h"
 #include "cmd/sweep/sweep_run.h"
-#include "cmd/sweep/sweep_snapshot.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"

@@ -1,11 +1,13 @@
-/* Prints measured links as tables. */
+/* Prints measured links as tables and as a heat map. */
 #ifndef DSTRAIN_CMD_CLI_LINKS_TABLE_H
 #define DSTRAIN_CMD_CLI_LINKS_TABLE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "lib/links/links.h"
 
+struct buf;
 struct json;
 
 /* `streams` [hosts * hosts] is the number of streams of each pair, or 0 if it was not measured. */
@@ -22,5 +24,8 @@ struct json *links_unsure_json(const struct links *links);
 /* Prints the changes since `before`, or a note that nothing changed. */
 void links_table_changes(const struct links *before, const struct links *links);
 struct json *links_changes_json(const struct links *before, const struct links *links);
+
+/* `width`: columns of the terminal. Denser characters, or greener colours, are faster. */
+void heat_map_print(const struct links *links, size_t width, bool color, struct buf *out);
 
 #endif

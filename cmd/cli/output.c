@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -147,4 +148,16 @@ int output_misuse(const char *format, ...)
 	va_end(args);
 	log_error("%s", text);
 	return EXIT_USAGE;
+}
+
+struct units_text moment_show(double wall_s)
+{
+	time_t seconds = (time_t)wall_s;
+	struct units_text out;
+	struct tm local;
+
+	if (wall_s <= 0 || !localtime_r(&seconds, &local) ||
+	    strftime(out.text, sizeof(out.text), "%Y-%m-%d %H:%M:%S", &local) == 0)
+		return units_format("-");
+	return out;
 }

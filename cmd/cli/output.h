@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "lib/base/units.h"
+
 struct error;
 struct json;
 struct table;
@@ -34,5 +36,8 @@ int output_unknown(const char *kind, const char *word, const char *const *names,
 int output_failure(int status, const struct error *why);
 /* Logs an error; returns EXIT_USAGE. */
 int output_misuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* "2026-11-21 04:20:59", in local time; "-" for 0. */
+struct units_text moment_show(double wall_s);
 
 #endif

@@ -10,7 +10,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
-#include "cmd/queue/server_lock.h"
+#include "cmd/queue/serve.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_load_model.h"
 #include "cmd/recipe/variables.h"

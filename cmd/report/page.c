@@ -2,13 +2,13 @@
 #include "cmd/report/page.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-#include "cmd/cli/moment.h"
+#include "cmd/cli/layout_text.h"
+#include "cmd/cli/output.h"
 #include "cmd/report/caveats.h"
-#include "cmd/report/differences.h"
 #include "cmd/report/html.h"
 #include "cmd/report/outcome.h"
-#include "cmd/report/placement.h"
 #include "cmd/report/predictions.h"
 #include "cmd/report/subject.h"
 #include "cmd/report/template.h"
@@ -16,6 +16,10 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/table.h"
+#include "lib/config/difference.h"
+#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 
 extern const char page_script[];
@@ -23,6 +27,90 @@ __asm__(".section .rodata\n.globl page_script\npage_script:\n"
 	".incbin \"cmd/report/draw.js\"\n.incbin \"cmd/report/topology.js\"\n"
 	".incbin \"cmd/report/page.js\"\n.byte 0\n"
 	".previous\n");
+
+static void print_ranks(const struct json *layout, struct buf *out)
+{
+	SCOPED(table_release) struct table table = { 0 };
+	size_t columns;
+
+	layout_table(layout, &table);
+	columns = strlen(table.align);
+	buf_addf(out, "<div class=\"wide\"><table class=\"results\"><thead>");
+	for (size_t i = 0; i < table.count; i += columns) {
+		buf_addf(out, "<tr>");
+		for (size_t column = 0; column < columns; column++)
+			html_element(out, i ? "td" : "th scope=\"col\"", table.cells[i + column]);
+		buf_addf(out, "</tr>%s\n", i ? "" : "</thead><tbody>");
+	}
+	buf_addf(out, "</tbody></table></div>");
+}
+
+/* `label` is NULL in the report of a single run. */
+static void print_placement(const struct json *layout, const char *label, struct buf *out)
+{
+	SCOPED_BUF struct buf text = { 0 };
+
+	buf_addf(out, "<section><h2>Placement of the model%s", label ? ": " : "");
+	html_text(out, label ? label : "");
+	buf_addf(out, "</h2>");
+	print_ranks(layout, out);
+	layout_describe(layout, &text);
+	buf_addf(&text, ". Memory and times per step are the planner's predictions.");
+	html_element(out, "p class=\"note\"", buf_text(&text));
+	buf_addf(out, "</section>\n");
+}
+
+/* Appends a section for each run that has a layout. */
+static void placement_print(const struct subject *subjects, size_t count, struct buf *out)
+{
+	for (size_t i = 0; i < count; i++) {
+		SCOPED_JSON struct json *plan = run_file_json(subjects[i].run.dir, RUNDIR_PLAN);
+
+		if (json_get(plan, "layout"))
+			print_placement(json_get(plan, "layout"),
+					count > 1 ? subjects[i].label : NULL, out);
+	}
+}
+
+static void print_key(const struct setting *values, struct buf *out)
+{
+	buf_addf(out, "<tr>");
+	html_element(out, "th scope=\"row\"", values->key);
+	for (size_t i = 0; i < values->count; i++)
+		html_element(out, "td", values->values[i][0] ? values->values[i] : "–");
+	buf_addf(out, "</tr>\n");
+}
+
+static void print_differences(const struct subject *subjects, size_t count, struct buf *out)
+{
+	SCOPED_FREE const struct settings **recipes = xcalloc(count, sizeof(*recipes));
+	SCOPED(settings_release) struct settings keys = { 0 };
+
+	buf_addf(out, "<section><h2>Recipe differences</h2><div class=\"wide\">"
+		      "<table><thead><tr><th>Key</th>");
+	for (size_t i = 0; i < count; i++) {
+		html_element(out, "th scope=\"col\"", subjects[i].label);
+		recipes[i] = &subjects[i].recipe;
+	}
+	buf_addf(out, "</tr></thead><tbody>\n");
+	settings_differences(recipes, count, &keys);
+	for (size_t k = 0; k < keys.count; k++)
+		print_key(&keys.entries[k], out);
+	buf_addf(out, "</tbody></table></div>%s</section>\n",
+		 keys.count ? "" : "<p class=\"note\">The recipes are identical.</p>");
+}
+
+/* Prints HTML: the recipe of a single run, or a table of the keys that differ between runs. */
+static void differences_print(const struct subject *subjects, size_t count, struct buf *out)
+{
+	if (count > 1) {
+		print_differences(subjects, count, out);
+		return;
+	}
+	buf_addf(out, "<details><summary>Recipe, including defaults</summary>");
+	html_element(out, "pre", buf_text(&subjects[0].recipe_text));
+	buf_addf(out, "</details>\n");
+}
 
 /* Returns the index of the best of several runs; page->count if there is none. */
 static size_t page_best(const struct page *page)

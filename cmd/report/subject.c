@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "cmd/report/network.h"
-#include "cmd/report/phases.h"
 #include "cmd/report/ranks.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "cmd/cli/network_flags.h"
-#include "cmd/simulate/scaling.h"
 #include "lib/base/buf.h"
 #include "lib/base/draw.h"
 #include "lib/base/error.h"
@@ -16,6 +15,8 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
+#include "lib/plan/plan_scaling.h"
+#include "lib/protocol/rank_plan.h"
 
 enum { SPEEDS = 16, CROWD = 100, STREAM_ELASTIC = 1, STREAM_ROAMING };
 
@@ -23,6 +24,52 @@ static const double LENT_LOW = 0.05, LENT_HIGH = 0.5;
 
 /* A job needs its slots for that long a day, in addition to a pause. */
 static const double OWNED_S = 3600;
+
+/* A job on the network of a links file. */
+struct scaling_job {
+	const char *links, *rtt; /* paths; `rtt` may be NULL */
+	double bytes, compute_s;
+};
+
+/* Median speed-ups of doubling the GPUs, from 1 to 2 up to 8 to 16, of the applications that were
+ * measured for "Pollux" (Qiao et al., OSDI 2021); beyond that, a guess. */
+static const double doublings[] = { 1.73, 1.68, 1.27, 1.16, 1.1 };
+
+/* Both return [most + 1] numbers, of which [0] is not used; caller frees. */
+static double *scaling_usual(size_t most)
+{
+	double *step_s = xcalloc(most + 1, sizeof(*step_s));
+	double speed = 1; /* of `whole` slots, the power of two below i */
+	size_t whole = 1, row = 0;
+
+	for (size_t i = 1; i <= most; i++) {
+		if (i == 2 * whole) {
+			speed *= doublings[row];
+			row += row + 1 < ARRAY_SIZE(doublings);
+			whole = i;
+		}
+		step_s[i] = 1 / (speed * pow(doublings[row], log2((double)i / (double)whole)));
+	}
+	return step_s;
+}
+
+/* Uses the planner's predictions for the job, filling the hosts in order. Returns NULL on error. */
+static double *scaling_planned(size_t most, const struct hosts *hosts,
+			       const struct scaling_job *job, struct error *err)
+{
+	SCOPED(links_release) struct links all = { 0 }, links = { 0 };
+	SCOPED_FREE int *host_of = rank_plan_host_of(hosts);
+	const struct plan_scaling scaling = { .links = &links,
+					      .host_of = host_of,
+					      .ranks = numbers_min(hosts_slots(hosts), most),
+					      .bytes = job->bytes,
+					      .compute_s = job->compute_s };
+	int status = network_flags_links(&all, job->links, job->rtt, err);
+
+	if (status == 0 && network_flags_select(&links, &all, hosts, err) < 0)
+		status = error_prefix(err, "%s", job->links);
+	return status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
+}
 
 static void add_owned(struct scenario *scenario, const struct host *host)
 {

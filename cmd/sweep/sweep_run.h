@@ -11,8 +11,9 @@
 #include "lib/rundir/inputs.h"
 
 struct error;
-struct train_flags;
 struct settings;
+struct sweep_run;
+struct train_flags;
 
 enum sweep_state { SWEEP_NEW, SWEEP_BEGUN, SWEEP_DONE };
 enum { SWEEP_TAKEN = -1 };
@@ -51,5 +52,10 @@ int sweep_run_prepare(const struct sweep_run *run, struct error *err);
  * child and returns its exit status. */
 int sweep_run_train(const struct sweep_run *run, const struct train_flags *flags);
 void sweep_run_release(struct sweep_run *run);
+
+/* Sets `snapshot` of each run. A sweep that has results keeps the snapshots with which it started,
+ * unless `allow_changes`. */
+int sweep_snapshots_prepare(struct sweep_run *runs, size_t count, bool allow_changes,
+			    struct error *err);
 
 #endif
