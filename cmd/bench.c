@@ -43,6 +43,7 @@ struct bench {
 	uint32_t world;
 	struct control_row *rows; /* [row_count] */
 	size_t row_count;
+	unsigned long long wrong; /* elements of all rows */
 };
 
 static const char *algorithm(const struct bench *bench)
@@ -69,27 +70,24 @@ static void print_head(const struct bench *bench)
 	fflush(stdout);
 }
 
-static void keep_row(struct bench *bench, const struct control_row *row)
-{
-	ARRAY_APPEND(bench->rows, bench->row_count, *row);
-	if (bench->flags->train.common.json)
-		return;
-	if (bench->row_count == 1)
-		print_head(bench);
-	printf("%12llu %13llu %7s %7s %11.1f %8.3f %8.3f %7llu\n", (unsigned long long)row->bytes,
-	       (unsigned long long)row->count, "float", bench->kind->redop, row->seconds * 1e6,
-	       algbw(row), algbw(row) * bench_kind_bus(bench->kind, bench->world),
-	       (unsigned long long)row->wrong);
-	fflush(stdout);
-}
-
 static int take_row(void *arg, const struct control_frame *frame, struct error *err)
 {
+	struct bench *bench = arg;
 	struct control_row row;
 
 	if (control_get_row(&row, frame, err) < 0)
 		return -1;
-	keep_row(arg, &row);
+	ARRAY_APPEND(bench->rows, bench->row_count, row);
+	bench->wrong += row.wrong;
+	if (bench->flags->train.common.json)
+		return 0;
+	if (bench->row_count == 1)
+		print_head(bench);
+	printf("%12llu %13llu %7s %7s %11.1f %8.3f %8.3f %7llu\n", (unsigned long long)row.bytes,
+	       (unsigned long long)row.count, "float", bench->kind->redop, row.seconds * 1e6,
+	       algbw(&row), algbw(&row) * bench_kind_bus(bench->kind, bench->world),
+	       (unsigned long long)row.wrong);
+	fflush(stdout);
 	return 0;
 }
 
@@ -213,15 +211,6 @@ static int bench_measure(struct bench *bench, struct error *err)
 	return train_exit_status(end);
 }
 
-static uint64_t count_wrong(const struct bench *bench)
-{
-	uint64_t wrong = 0;
-
-	for (size_t i = 0; i < bench->row_count; i++)
-		wrong += bench->rows[i].wrong;
-	return wrong;
-}
-
 static int refuse_unknown(const char *name, struct error *err)
 {
 	size_t count = 0;
@@ -260,9 +249,9 @@ static int measure_and_report(struct bench *bench)
 		log_error("%s", err.text);
 	else
 		status = bench_measure(bench, &err);
-	if (status == EXIT_DONE && count_wrong(bench) > 0) {
+	if (status == EXIT_DONE && bench->wrong > 0) {
 		error_set(&err, "verification failed: %llu elements have incorrect values",
-			  (unsigned long long)count_wrong(bench));
+			  bench->wrong);
 		status = output_failure(EXIT_FAILED, &err);
 	}
 	if (bench->flags->train.common.json)

@@ -309,7 +309,7 @@ static size_t check_memory(struct train *train, const struct model *model,
 	struct error err;
 	int status = job_mesh_is_wanted(load) ? check_layout(train, &err) : 0;
 
-	if (train->layout.record)
+	if (train->layout)
 		hosts = &train->hosts;
 	if (status == 0 && train_memory_check(load, hosts, &err) == 0)
 		return hosts_slots(hosts);

@@ -34,7 +34,6 @@ struct checkpoint {
 	struct manifest manifest;   /* empty where it could not be read */
 	time_t written;		    /* 0: unknown */
 	struct buf problems;	    /* a line each */
-	size_t problem_count;
 };
 
 struct listing {
@@ -46,8 +45,7 @@ struct listing {
 
 static void add_problem(struct checkpoint *checkpoint, const char *text)
 {
-	buf_addf(&checkpoint->problems, "%s%s", checkpoint->problem_count ? "\n" : "", text);
-	checkpoint->problem_count++;
+	buf_addf(&checkpoint->problems, "%s%s", checkpoint->problems.length ? "\n" : "", text);
 }
 
 static void examine(struct checkpoint *checkpoint, bool quick)
@@ -127,7 +125,7 @@ static void examine_all(struct listing *listing, bool quick)
 
 		*entry = (struct checkpoint){ .found = listing->found[i] };
 		examine(entry, quick);
-		if (entry->problem_count && !file_exists(entry->found.path))
+		if (entry->problems.length && !file_exists(entry->found.path))
 			checkpoint_release(entry);
 		else
 			listing->count++;
@@ -149,7 +147,7 @@ static const struct checkpoint *newest_valid(const struct listing *listing)
 	const struct checkpoint *newest = NULL;
 
 	for (size_t i = 0; i < listing->count; i++)
-		if (!listing->entries[i].problem_count)
+		if (!listing->entries[i].problems.length)
 			newest = &listing->entries[i];
 	return newest;
 }
@@ -161,7 +159,7 @@ static const struct checkpoint *best_valid(const struct listing *listing)
 	const struct checkpoint *newest = newest_valid(listing);
 
 	for (size_t i = 0; newest && newest->manifest.best.step && i < listing->count; i++)
-		if (!listing->entries[i].problem_count &&
+		if (!listing->entries[i].problems.length &&
 		    listing->entries[i].found.step == newest->manifest.best.step)
 			return &listing->entries[i];
 	return NULL;
@@ -187,7 +185,7 @@ static void print_list(const struct listing *listing)
 			table_add(&table, "yes (best: %s)",
 				  best_show(figure, &entry->manifest.best));
 		else
-			table_add(&table, "%s%.*s", entry->problem_count ? "no: " : "yes",
+			table_add(&table, "%s%.*s", entry->problems.length ? "no: " : "yes",
 				  (int)strcspn(buf_text(&entry->problems), "\n"),
 				  buf_text(&entry->problems));
 	}
@@ -202,7 +200,7 @@ static void print_verdicts(const struct listing *listing, const struct flags *fl
 		const struct checkpoint *entry = &listing->entries[i];
 		const char *problem = buf_text(&entry->problems);
 
-		if (!entry->problem_count && !flags->quiet) {
+		if (!entry->problems.length && !flags->quiet) {
 			terminal_print_styled(style.green, "ok");
 			printf("      %s: %zu files, %s\n", path_base(entry->found.path),
 			       entry->manifest.file_count,
@@ -233,7 +231,7 @@ static struct json *checkpoint_json(const struct checkpoint *entry)
 	json_add_count(json, "bytes", manifest_bytes(&entry->manifest));
 	json_add_count(json, "world", entry->manifest.world);
 	json_add_bool(json, "finished", !entry->found.unfinished);
-	json_add_bool(json, "valid", !entry->problem_count);
+	json_add_bool(json, "valid", !entry->problems.length);
 	json_add(json, "problems", output_lines_json(buf_text(&entry->problems)));
 	return json;
 }
@@ -261,8 +259,8 @@ static int report_validity(const struct listing *listing, const char *path)
 	size_t invalid = 0;
 
 	for (size_t i = 0; i < listing->count; i++)
-		invalid +=
-			listing->entries[i].problem_count && !listing->entries[i].found.unfinished;
+		invalid += listing->entries[i].problems.length &&
+			   !listing->entries[i].found.unfinished;
 	if (!newest)
 		log_error("no valid checkpoint in '%s'", path);
 	else if (invalid && of_command)

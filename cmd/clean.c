@@ -209,22 +209,16 @@ static struct json *clean_host_json(const struct cleaning *cleaning, size_t i)
 	return json;
 }
 
-static void clean_print_json(const struct cleaning *cleaning)
-{
-	SCOPED_JSON struct json *list = json_array_new();
-
-	for (size_t i = 0; i < cleaning->hosts->count; i++)
-		json_add(list, NULL, clean_host_json(cleaning, i));
-	output_json(list);
-}
-
 /* Prints the results; returns the exit status. */
 static int clean_report(const struct cleaning *cleaning, bool json)
 {
+	SCOPED_JSON struct json *list = json_array_new();
 	int status = EXIT_DONE;
 
+	for (size_t i = 0; json && i < cleaning->hosts->count; i++)
+		json_add(list, NULL, clean_host_json(cleaning, i));
 	if (json)
-		clean_print_json(cleaning);
+		output_json(list);
 	for (size_t i = 0; i < cleaning->hosts->count; i++) {
 		if (cleaning->status[i] < 0) {
 			log_error("%s", cleaning->errors[i].text);

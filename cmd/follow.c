@@ -34,6 +34,5 @@ const struct command follow_command = {
 	.most = 1,
 	.flags_size = sizeof(struct train_flags),
 	.summary = "Collect the results of an unattended run in the background",
-	.hidden = true,
 	.run = follow_main,
 };

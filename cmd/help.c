@@ -49,8 +49,7 @@ void help_overview(void)
 
 		if (heading)
 			printf("\n%s:\n", heading);
-		if (!commands[i]->hidden)
-			output_definition(2, NAME_WIDTH, commands[i]->name, commands[i]->summary);
+		output_definition(2, NAME_WIDTH, commands[i]->name, commands[i]->summary);
 	}
 	printf("\n");
 	output_paragraph(
@@ -188,8 +187,7 @@ void help_unknown(const char *word)
 	size_t count = 0;
 
 	for (size_t i = 0; commands[i]; i++)
-		if (!commands[i]->hidden)
-			ARRAY_APPEND(names, count, commands[i]->name);
+		ARRAY_APPEND(names, count, commands[i]->name);
 	output_unknown("command", word, names, count, "dstrain --help", &err);
 	log_error("%s", err.text);
 }

@@ -25,23 +25,6 @@ struct hosts_flags {
 	size_t fanout;
 };
 
-/* Settings for logins, which most hosts lack. */
-static void add_login(struct json *json, const struct host *host)
-{
-	json_add_bool(json, "agent_only", host->agent_only);
-	json_add_text(json, "identity_agent", host->identity_agent);
-	json_add_texts(json, "certificate", host->certificates, host->certificate_count);
-	json_add_text(json, "public_key_algorithms", host->public_key_algorithms);
-	json_add_texts(json, "global_known_hosts", host->global_known_hosts,
-		       host->global_known_hosts_count);
-	json_add_bool(json, "hash_known_hosts", host->hash_known_hosts);
-	json_add_text(json, "host_key_algorithms", host->host_key_algorithms);
-	json_add_text(json, "proxy_command", host->proxy_command);
-	json_add_text(json, "address_family", host_family_word(host));
-	json_add_text(json, "bind_address", host->bind_address);
-	json_add_text(json, "control_path", host->control_path);
-}
-
 static void add_ssh(struct json *json, const struct host *host)
 {
 	json_add_text(json, "address", host->address);
@@ -55,15 +38,19 @@ static void add_ssh(struct json *json, const struct host *host)
 	json_add_text(json, "host_key_check", host_check_words[host->host_key_check]);
 	json_add_text(json, "proxy_jump", host->proxy_jump);
 	json_add_real(json, "connect_timeout", host->connect_timeout_s);
-	add_login(json, host);
+	json_add_bool(json, "agent_only", host->agent_only);
+	json_add_text(json, "identity_agent", host->identity_agent);
+	json_add_texts(json, "certificate", host->certificates, host->certificate_count);
+	json_add_text(json, "public_key_algorithms", host->public_key_algorithms);
+	json_add_texts(json, "global_known_hosts", host->global_known_hosts,
+		       host->global_known_hosts_count);
+	json_add_bool(json, "hash_known_hosts", host->hash_known_hosts);
+	json_add_text(json, "host_key_algorithms", host->host_key_algorithms);
+	json_add_text(json, "proxy_command", host->proxy_command);
+	json_add_text(json, "address_family", host_family_word(host));
+	json_add_text(json, "bind_address", host->bind_address);
+	json_add_text(json, "control_path", host->control_path);
 	json_add_text(json_add_object(json, "ssh"), "client", host_client_words[host->client]);
-}
-
-static void add_gpus(struct json *json, const char *gpus)
-{
-	SCOPED_FREE char *list = xasprintf("[%s]", gpus);
-
-	json_add(json, "gpus", json_parse(list, strlen(list), IGNORE_ERROR));
 }
 
 static void add_owner(struct json *json, const struct owner *owner)
@@ -93,8 +80,11 @@ static struct json *hosts_host_json(const struct host *host)
 	json_add_text(json, "group", host->group);
 	json_add_texts(json, "env", host->env, host->env_count);
 	json_add_text(json, "python", host->python);
-	if (host->gpus)
-		add_gpus(json, host->gpus);
+	if (host->gpus) {
+		SCOPED_FREE char *list = xasprintf("[%s]", host->gpus);
+
+		json_add(json, "gpus", json_parse(list, strlen(list), IGNORE_ERROR));
+	}
 	if (host->owner.given)
 		add_owner(json, &host->owner);
 	return json;
@@ -118,18 +108,6 @@ static int hosts_show(const struct hosts *hosts, const struct hosts_flags *flags
 }
 
 static const char *const words[] = { "check", "show", NULL };
-
-/* `load` has the recipe, if there is one. */
-static int act_on(const struct hosts *loaded, const struct job_load *load,
-		  const struct hosts_flags *flags)
-{
-	if (strcmp(flags->common.operands[0], "show") == 0)
-		return hosts_show(loaded, flags);
-	if (flags->job.recipe && !hosts_check_applies(&load->job))
-		log_info("'%s' does not use a script, so only the standard host checks are run",
-			 flags->job.recipe);
-	return hosts_check(loaded, load, flags->fanout, &flags->common);
-}
 
 static int hosts(const struct flags *common)
 {
@@ -156,7 +134,12 @@ static int hosts(const struct flags *common)
 		return EXIT_USAGE;
 	if (network_flags_hosts(&loaded, spec, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
-	return act_on(&loaded, &load, flags);
+	if (strcmp(word, "show") == 0)
+		return hosts_show(&loaded, flags);
+	if (flags->job.recipe && !hosts_check_applies(&load.job))
+		log_info("'%s' does not use a script, so only the standard host checks are run",
+			 flags->job.recipe);
+	return hosts_check(&loaded, &load, flags->fanout, common);
 }
 
 #define TO(field) offsetof(struct hosts_flags, field)

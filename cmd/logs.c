@@ -106,13 +106,6 @@ static int find_sources(struct sources *sources, const char *dir, const char *on
 	return 0;
 }
 
-static void print_for_terminal(const char *line, size_t length)
-{
-	SCOPED_FREE char *shown = plain_line(line, length);
-
-	fputs(shown, stdout);
-}
-
 static void print_lines(struct source *source, bool all, bool terminal)
 {
 	char *end;
@@ -120,10 +113,11 @@ static void print_lines(struct source *source, bool all, bool terminal)
 	while (source->line.length &&
 	       ((end = memchr(source->line.data, '\n', source->line.length)) || all)) {
 		size_t length = end ? (size_t)(end - source->line.data) : source->line.length;
+		SCOPED_FREE char *plain = terminal ? plain_line(source->line.data, length) : NULL;
 
 		fputs(source->prefix, stdout);
 		if (terminal)
-			print_for_terminal(source->line.data, length);
+			fputs(plain, stdout);
 		else
 			fwrite(source->line.data, 1, length, stdout);
 		fputc('\n', stdout);

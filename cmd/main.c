@@ -9,6 +9,7 @@
 #include "cmd/help.h"
 #include "cmd/internal/commands.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
@@ -16,42 +17,19 @@
 
 /* In the order of --help; cmd/help.c names the first command of each group. */
 const struct command *const commands[] = {
-	&init_command,
-	&check_command,
-	&run_command,
-	&resume_command,
-	&sweep_command,
-	&queue_command,
-	&ps_command,
-	&status_command,
-	&logs_command,
-	&attach_command,
-	&resize_command,
-	&stop_command,
-	&report_command,
-	&compare_command,
-	&ckpt_command,
-	&eval_command,
-	&predict_command,
-	&sample_command,
-	&export_command,
-	&hosts_command,
-	&probe_command,
-	&plan_command,
-	&bench_command,
-	&clean_command,
-	&list_command,
-	&simulate_command,
-	&completion_command,
-	/* internal: */
-	&worker_command,
-	&orphan_command,
-	&adopt_command,
-	&agent_command,
-	&follow_command,
-	&selftest_command,
-	&nccl_check_command,
-	NULL,
+	&init_command,	  &check_command,    &run_command,	  &resume_command,
+	&sweep_command,	  &queue_command,    &ps_command,	  &status_command,
+	&logs_command,	  &attach_command,   &resize_command,	  &stop_command,
+	&report_command,  &compare_command,  &ckpt_command,	  &eval_command,
+	&predict_command, &sample_command,   &export_command,	  &hosts_command,
+	&probe_command,	  &plan_command,     &bench_command,	  &clean_command,
+	&list_command,	  &simulate_command, &completion_command, NULL,
+};
+
+/* These are not in the overview or in completion. */
+static const struct command *const internal_commands[] = {
+	&worker_command, &orphan_command,   &adopt_command,	 &agent_command,
+	&follow_command, &selftest_command, &nccl_check_command,
 };
 
 static int main_run(const struct command *command, int argc, char **argv)
@@ -80,6 +58,9 @@ static const struct command *main_find(const char *name)
 	for (size_t i = 0; commands[i]; i++)
 		if (strcmp(commands[i]->name, name) == 0)
 			return commands[i];
+	for (size_t i = 0; i < ARRAY_SIZE(internal_commands); i++)
+		if (strcmp(internal_commands[i]->name, name) == 0)
+			return internal_commands[i];
 	return NULL;
 }
 

@@ -346,15 +346,6 @@ static int probe_measure(struct probe *probe)
 	return report_result(probe, end, &err);
 }
 
-static void probe_release(struct probe *probe)
-{
-	opt_texts_release(&probe->names);
-	links_release(&probe->before);
-	probe_launch_release(&probe->launched);
-	train_release(&probe->train);
-	job_load_release(&probe->load);
-}
-
 static int probe_main(const struct flags *common)
 {
 	const struct probe_flags *flags = FLAGS_AS(common, struct probe_flags);
@@ -370,7 +361,11 @@ static int probe_main(const struct flags *common)
 		status = hosts_check(&probe.train.hosts, NULL, flags->train.fanout, common);
 	else
 		status = flags->train.dry_run ? dry_run(&probe) : probe_measure(&probe);
-	probe_release(&probe);
+	opt_texts_release(&probe.names);
+	links_release(&probe.before);
+	probe_launch_release(&probe.launched);
+	train_release(&probe.train);
+	job_load_release(&probe.load);
 	return status;
 }
 

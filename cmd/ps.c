@@ -37,8 +37,6 @@ static void ps_print_table(const struct run *runs, size_t count)
 {
 	struct table table = { .align = "llrlrl" };
 
-	if (!count)
-		return;
 	table_head(&table, (const char *const[]){ "name", "state", "step", "started", "pid",
 						  "directory", NULL });
 	for (size_t i = 0; i < count; i++)
@@ -67,9 +65,9 @@ static int ps(const struct flags *flags)
 		return output_failure(EXIT_FAILED, &err);
 	if (flags->json)
 		ps_print_json(runs, count);
-	else
+	else if (count)
 		ps_print_table(runs, count);
-	if (!count && !flags->json)
+	else
 		log_info("no runs; start one with `dstrain run`");
 	runs_free(runs, count);
 	return EXIT_DONE;

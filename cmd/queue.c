@@ -1,7 +1,6 @@
 /* dstrain queue: many jobs on the same machines. */
 #include <stdint.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
@@ -11,9 +10,7 @@
 #include "cmd/queue/serve.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_ids.h"
 #include "lib/queue/job_process.h"
@@ -201,31 +198,6 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 	return 0;
 }
 
-/* Explains how to add a file that is a program, not a recipe. */
-static void suggest_command(const char *file)
-{
-	const char *before = NULL;
-
-	if (access(file, X_OK) == 0)
-		before = strchr(file, '/') ? "" : "./";
-	else if (path_has_suffix(file, ".py"))
-		before = "python3 ";
-	else if (path_has_suffix(file, ".sh"))
-		before = "sh ";
-	if (before)
-		log_info("to queue a program instead of a recipe, run: dstrain queue add -- %s%s",
-			 before, shell_path(file).text);
-}
-
-static int add_job(struct job_queue *queue, const struct queue_flags *flags)
-{
-	int status = queue_add_job(queue, flags);
-
-	if (status == EXIT_USAGE && flags->train.common.plain_count > 1)
-		suggest_command(flags->train.common.operands[1]);
-	return status;
-}
-
 static int run_word(struct job_queue *queue, const char *word, const struct queue_flags *flags)
 {
 	struct error err;
@@ -234,7 +206,7 @@ static int run_word(struct job_queue *queue, const char *word, const struct queu
 		if (strcmp(changes[i].word, word) == 0)
 			return change_jobs(queue, &changes[i], flags);
 	if (strcmp(word, "add") == 0)
-		return add_job(queue, flags);
+		return queue_add_job(queue, flags);
 	if (strcmp(word, "job") == 0)
 		return run_job_process(flags);
 	if (job_queue_read(queue, &err) < 0)

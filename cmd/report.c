@@ -81,9 +81,13 @@ static char *directory_name(const struct flags *common, const char *first_run)
 	return xstrdup(path_base(path));
 }
 
-static int report_runs(const struct report_flags *flags, const char *const *runs, size_t count)
+static int report(const struct flags *common)
 {
-	SCOPED_FREE char *title = directory_name(&flags->common, runs[0]);
+	const struct report_flags *flags = FLAGS_AS(common, struct report_flags);
+	SCOPED(opt_texts_release)
+	struct opt_texts runs = subjects_expand(common->operands, common->operand_count);
+	size_t count = runs.count;
+	SCOPED_FREE char *title = directory_name(common, runs.values[0]);
 	struct page page = { .count = count, .title = title, .serves = flags->serve };
 	struct error err;
 	int status = EXIT_DONE;
@@ -98,7 +102,7 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 	page.subjects = xcalloc(count, sizeof(*page.subjects));
 	if (flags->serve)
 		stop_install(false);
-	if (subjects_open(page.subjects, runs, count, &err) < 0)
+	if (subjects_open(page.subjects, (const char *const *)runs.values, count, &err) < 0)
 		status = output_failure(EXIT_USAGE, &err);
 	else if (!flags->serve)
 		status = report_write(flags, &page);
@@ -106,16 +110,6 @@ static int report_runs(const struct report_flags *flags, const char *const *runs
 		status = output_failure(EXIT_FAILED, &err);
 	subjects_free(page.subjects, count);
 	return status;
-}
-
-static int report(const struct flags *common)
-{
-	const struct report_flags *flags = FLAGS_AS(common, struct report_flags);
-	SCOPED(opt_texts_release)
-	struct opt_texts runs =
-		subjects_expand(flags->common.operands, flags->common.operand_count);
-
-	return report_runs(flags, (const char *const *)runs.values, runs.count);
 }
 
 #define TO(field) offsetof(struct report_flags, field)

@@ -48,7 +48,6 @@ static struct json *ask_to_resize(const struct run *run, const struct resize_fla
 static int resize(const struct flags *common)
 {
 	const struct resize_flags *flags = FLAGS_AS(common, struct resize_flags);
-	int status = EXIT_FAILED;
 	SCOPED_JSON struct json *answer = NULL;
 	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
@@ -69,9 +68,8 @@ static int resize(const struct flags *common)
 		log_info("resize requested; it takes effect when the hosts are ready; see: dstrain "
 			 "status %s",
 			 shell_path(run.dir).text);
-		status = EXIT_DONE;
 	}
-	return status;
+	return answer ? EXIT_DONE : EXIT_FAILED;
 }
 
 #define TO(field) offsetof(struct resize_flags, field)

@@ -118,7 +118,7 @@ static int simulate(const struct flags *common)
 	if (flags->output)
 		status = write_page(&scenario, outcomes, policies.count, buf_text(&notes));
 	for (size_t i = 0; i < policies.count; i++)
-		outcome_release(&outcomes[i]);
+		replay_release(&outcomes[i].replay);
 	return status;
 }
 

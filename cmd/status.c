@@ -50,12 +50,12 @@ static void add_speed(struct table *table, const struct json *facts, bool live)
 	double speed = live ? json_get_real(facts, "recent_samples_per_s", mean) : mean;
 	double tokens = json_get_real(facts, "tokens_per_s", 0);
 	unsigned long long start = json_get_count(facts, "start_step", 0);
-	SCOPED_BUF struct buf text = { 0 };
+	struct units_text text = progress_speed(speed, tokens > 0 ? tokens * speed / mean : 0);
 
-	progress_add_speed(&text, speed, tokens > 0 ? tokens * speed / mean : 0);
 	if (!live && start)
-		buf_addf(&text, " since step %llu", start);
-	table_add_pair(table, "speed", "%s", buf_text(&text));
+		table_add_pair(table, "speed", "%s since step %llu", text.text, start);
+	else
+		table_add_pair(table, "speed", "%s", text.text);
 	add_text(table, facts, "slow", "warning");
 }
 

@@ -136,14 +136,6 @@ static void print_findings(const struct findings *findings, const struct flags *
 	}
 }
 
-static void print_text(const struct findings *findings, const struct json *script,
-		       const struct flags *flags)
-{
-	if (json_size(findings->scripts) && !flags->quiet)
-		print_scripts(findings->scripts, json_get(script, "paths"));
-	print_findings(findings, flags);
-}
-
 static void hosts_check_print_json(const struct findings *findings)
 {
 	SCOPED_JSON struct json *list = json_array_new();
@@ -179,10 +171,12 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 		return output_failure(EXIT_FAILED, &err);
 	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
 	if (stop_signal())
-		status = 128 + stop_signal(); /* an interrupted check proves nothing */
-	else if (flags->json)
+		return 128 + stop_signal(); /* an interrupted check proves nothing */
+	if (json_size(findings.scripts) && !flags->quiet && !flags->json)
+		print_scripts(findings.scripts, json_get(script, "paths"));
+	if (flags->json)
 		hosts_check_print_json(&findings);
 	else
-		print_text(&findings, script, flags);
+		print_findings(&findings, flags);
 	return status;
 }

@@ -191,20 +191,6 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	       units_show_bytes(memory.checkpoint).text);
 }
 
-static struct json *row_json(const struct model_row *row)
-{
-	struct json *json = json_object_new();
-
-	json_add_text(json, "name", row->name);
-	json_add_text(json, "layer", row->layer);
-	json_add_bool(json, "relu", row->relu);
-	json_add_counts(json, "output", row->output.dim, row->output.rank);
-	json_add_count(json, "parameters", row->parameters);
-	json_add_count(json, "flops", (uint64_t)row->flops);
-	json_add_count(json, "bytes", row->bytes);
-	return json;
-}
-
 static struct json *memory_json(const struct job_memory *memory)
 {
 	struct json *json = json_object_new();
@@ -225,18 +211,27 @@ struct json *layers_json(const struct job_load *load, const struct model *model,
 {
 	const struct job *job = &load->job;
 	struct json *json = json_object_new(), *rows = json_add_array(json, "layers");
+	size_t samples = job_rank_batch(job, job_sync_world(job, ranks));
 	struct job_memory memory = largest_rank(load, model, ranks);
 	struct model_row row;
 
-	for (size_t i = 0; model_row(model, i, &row); i++)
-		json_add(rows, NULL, row_json(&row));
+	for (size_t i = 0; model_row(model, i, &row); i++) {
+		struct json *layer = json_add_object(rows, NULL);
+
+		json_add_text(layer, "name", row.name);
+		json_add_text(layer, "layer", row.layer);
+		json_add_bool(layer, "relu", row.relu);
+		json_add_counts(layer, "output", row.output.dim, row.output.rank);
+		json_add_count(layer, "parameters", row.parameters);
+		json_add_count(layer, "flops", (uint64_t)row.flops);
+		json_add_count(layer, "bytes", row.bytes);
+	}
 	json_add_text(json, "loss", model_loss_name(model));
 	json_add_count(json, "parameters", model_count(model));
 	json_add_count(json, "step_flops",
 		       (uint64_t)(model_flops(model) * (double)job->params.batch));
-	json_add_count(json, "rank_batch", job_rank_batch(job, job_sync_world(job, ranks)));
-	json_add_count(json, "micro_batch",
-		       job_part_batch(job, job_rank_batch(job, job_sync_world(job, ranks))));
+	json_add_count(json, "rank_batch", samples);
+	json_add_count(json, "micro_batch", job_part_batch(job, samples));
 	json_add(json, "memory", memory_json(&memory));
 	json_add_count(json, "sample_bytes", (uint64_t)load->sample_bytes);
 	if (job->model_params.lora_rank)

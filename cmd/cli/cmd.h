@@ -25,11 +25,10 @@ struct command {
 	const char *summary;		     /* half a line */
 	const char *details;		     /* paragraphs separated by newlines; may be NULL */
 	const struct help_item *subcommands; /* may be NULL */
-	const struct help_item *examples;    /* required unless hidden */
-	const char *manual;		     /* man page in section 1; required unless hidden */
+	const struct help_item *examples;    /* required unless internal */
+	const char *manual;		     /* man page in section 1; required unless internal */
 	const char *command_usage; /* its form with a command after "--"; NULL: it has none */
 	bool command_suffices;	   /* that form needs no operand */
-	bool hidden;		   /* internal: not in the overview or completion */
 	bool publishes;		   /* keeps the user's umask for its output files */
 	int (*run)(const struct flags *flags); /* returns the exit status */
 };

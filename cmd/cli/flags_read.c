@@ -69,12 +69,6 @@ static void *flags_field(struct flags *flags, const struct flag *flag)
 	return (char *)flags + flag->opt.offset;
 }
 
-/* Name of the flag in messages. Caller frees. */
-static char *flags_name_of(const struct flag *flag)
-{
-	return xasprintf("--%s", flag->opt.key);
-}
-
 /* Returns the recipe key that a flag of other training tools stands for, or NULL. */
 static const char *recipe_key_of(const char *name)
 {
@@ -155,7 +149,7 @@ static void set_flag(struct reading *r, const struct flag *flag, const char *val
 		opt_texts_add(flags_field(r->flags, flag), text);
 		return;
 	}
-	key = flags_name_of(flag);
+	key = xasprintf("--%s", flag->opt.key);
 	entry = flag->repeat == FLAG_JOINED ? settings_find(&r->given, key) : NULL;
 	text = entry ? xasprintf("%s,%s", entry->values[0], value) : xstrdup(value);
 	settings_remove(&r->given, key);
@@ -318,7 +312,7 @@ struct flags *flags_read(const struct command *command, int argc, char **argv)
 	read_words(&r);
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
 		struct opt rows[] = { f->opt, { 0 } };
-		SCOPED_FREE char *key = flags_name_of(f);
+		SCOPED_FREE char *key = xasprintf("--%s", f->opt.key);
 
 		rows[0].key = key;
 		if (f->repeat != FLAG_LIST)

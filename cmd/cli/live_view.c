@@ -40,24 +40,17 @@ static void show_picture(struct live_view *view, const struct json *picture)
 	}
 }
 
-static void show_output(struct live_view *view, const char *stream, const char *lines)
-{
-	bool to_stdout = strcmp(stream, "stdout") == 0 && !view->flags->json;
-
-	if (view->flags->quiet)
-		return;
-	view->live &= !to_stdout || !echo_is_piped();
-	echo_print(lines, to_stdout);
-}
-
 bool live_view_show(struct live_view *view, const struct json *message)
 {
 	const char *kind = json_get_text_or(message, "kind", ""),
 		   *lines = json_get_text(message, "lines");
+	bool to_stdout = strcmp(kind, "stdout") == 0 && !view->flags->json;
 
-	if (strcmp(kind, "picture") == 0)
+	if (strcmp(kind, "picture") == 0) {
 		show_picture(view, message);
-	else if (lines)
-		show_output(view, kind, lines);
+	} else if (lines && !view->flags->quiet) {
+		view->live &= !to_stdout || !echo_is_piped();
+		echo_print(lines, to_stdout);
+	}
 	return strcmp(kind, "picture") == 0 || lines;
 }

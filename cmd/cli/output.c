@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/line.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
@@ -99,27 +100,21 @@ void output_lines(FILE *out, const char *format, ...)
 	va_start(args, format);
 	text = xvasprintf(format, args);
 	va_end(args);
-	for (const char *at = text; *at; at += *at == '\n') {
-		SCOPED_FREE char *line = xstrndup(at, strcspn(at, "\n"));
+	for (char *rest = text, *line; (line = line_cut(&rest));) {
 		SCOPED_FREE char *wrapped =
 			log_wrap(line, out == stdout ? STDOUT_FILENO : STDERR_FILENO);
 
 		fprintf(out, "%s\n", line[0] == ' ' ? line : wrapped);
-		at += strlen(line);
 	}
 }
 
 struct json *output_lines_json(const char *text)
 {
+	SCOPED_FREE char *copy = xstrdup(text);
 	struct json *list = json_array_new();
 
-	while (*text) {
-		size_t length = strcspn(text, "\n");
-		SCOPED_FREE char *line = xstrndup(text, length);
-
+	for (char *rest = copy, *line; (line = line_cut(&rest));)
 		json_add_text(list, NULL, line);
-		text += length + (text[length] != '\0');
-	}
 	return list;
 }
 

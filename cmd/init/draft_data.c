@@ -289,12 +289,15 @@ static void note_test_file(struct draft *draft)
 			 test);
 }
 
-static int draft_file(struct draft *draft, struct error *err)
+int draft_data(struct draft *draft, struct error *err)
 {
 	const char *wanted = draft_given(draft, "data.format");
 	SCOPED_FREE struct head *head = xmalloc(sizeof(*head));
+	int images = draft_images(draft, err);
 	size_t i = 0;
 
+	if (images != 0)
+		return images < 0 ? -1 : 0;
 	if (draft_shards(draft, err) < 0 || draft_read_head(head, draft->path, err) < 0)
 		return -1;
 	if (!wanted && (is_jsonl(head) || arrow_file_is(draft->path)) &&
@@ -319,11 +322,4 @@ static int draft_file(struct draft *draft, struct error *err)
 		return -1;
 	note_test_file(draft);
 	return 0;
-}
-
-int draft_data(struct draft *draft, struct error *err)
-{
-	int images = draft_images(draft, err);
-
-	return images < 0 ? -1 : images ? 0 : draft_file(draft, err);
 }

@@ -48,6 +48,5 @@ const struct command agent_command = {
 	.least = 1,
 	.most = 1,
 	.summary = "Serve requests of the orchestrator through stdin and stdout",
-	.hidden = true,
 	.run = agent_main,
 };

@@ -122,6 +122,5 @@ const struct command nccl_check_command = {
 	.least = 2,
 	.most = 2,
 	.summary = "Take part in an NCCL test sum among this host's GPUs",
-	.hidden = true,
 	.run = nccl_check_main,
 };

@@ -96,6 +96,5 @@ const struct command selftest_command = {
 	.operands = "[REQUEST]",
 	.most = 1,
 	.summary = "List this host's GPUs, or compare one with the CPU",
-	.hidden = true,
 	.run = selftest_main,
 };

@@ -72,7 +72,6 @@ const struct command worker_command = {
 	.operands = "[RUN SECONDS [outlives]]",
 	.most = 3,
 	.summary = "Run a worker that is controlled through stdin and stdout",
-	.hidden = true,
 	.run = worker,
 };
 
@@ -82,7 +81,6 @@ const struct command orphan_command = {
 	.least = 2,
 	.most = 3,
 	.summary = "Keep a disconnected worker alive until its run is resumed",
-	.hidden = true,
 	.run = orphan,
 };
 
@@ -92,6 +90,5 @@ const struct command adopt_command = {
 	.least = 1,
 	.most = 1,
 	.summary = "Reconnect stdin and stdout to a disconnected worker",
-	.hidden = true,
 	.run = adopt,
 };

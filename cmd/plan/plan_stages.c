@@ -26,29 +26,21 @@ static bool has_speeds(const struct links *links)
 	return false;
 }
 
-static void add_table(const struct json *layout, void (*fill)(const struct json *, struct table *),
-		      struct buf *out)
-{
-	SCOPED(table_release) struct table table = { 0 };
-
-	fill(layout, &table);
-	output_fit(&table);
-	table_print(&table, out);
-	buf_addf(out, "\n");
-}
-
 static void print_layout(const struct json *layout, const struct plan_env *env)
 {
+	struct table ranks = { 0 }, candidates = { 0 };
 	SCOPED_BUF struct buf out = { 0 };
 
-	buf_addf(&out, "%d rank%s on %zu host%s, with the speed %s\n\n", env->world,
-		 env->world == 1 ? "" : "s", env->links->hosts, env->links->hosts == 1 ? "" : "s",
-		 has_speeds(env->links) ? "in the links file" : "of this machine");
-	add_table(layout, layout_table, &out);
-	add_table(layout, layout_candidates, &out);
-	buf_addf(&out, "chosen: ");
+	printf("%d rank%s on %zu host%s, with the speed %s\n\n", env->world,
+	       env->world == 1 ? "" : "s", env->links->hosts, env->links->hosts == 1 ? "" : "s",
+	       has_speeds(env->links) ? "in the links file" : "of this machine");
+	layout_table(layout, &ranks);
+	output_table(&ranks);
+	printf("\n");
+	layout_candidates(layout, &candidates);
+	output_table(&candidates);
 	layout_describe(layout, &out);
-	printf("%s\n", buf_text(&out));
+	printf("\nchosen: %s\n", buf_text(&out));
 }
 
 static void print_layout_json(const struct json *layout, const struct plan_env *env)

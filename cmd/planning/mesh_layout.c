@@ -427,11 +427,6 @@ static int refuse(const struct planner *planner, const struct mesh_list *list, s
 		advice.length ? "or " : "");
 }
 
-static bool fits(const struct mesh_list *list)
-{
-	return list->count > 0 && list->meshes[0].missing_bytes == 0;
-}
-
 static int check_given(const struct planner *planner, struct error *err)
 {
 	const struct opt_counts *blocks = &planner->job->parallel.blocks;
@@ -473,7 +468,7 @@ struct json *mesh_layout_plan(const struct mesh_request *request, struct error *
 	if (describe_model(&planner, err) == 0 && check_given(&planner, err) == 0 &&
 	    describe_hosts(&planner, err) == 0) {
 		mesh_plan(&list, &planner.env);
-		if (planner.status == 0 && fits(&list))
+		if (planner.status == 0 && list.count > 0 && list.meshes[0].missing_bytes == 0)
 			layout = layout_json(&planner, &list);
 		else if (planner.status == 0)
 			refuse(&planner, &list, err);

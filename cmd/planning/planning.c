@@ -31,11 +31,6 @@
 
 enum { CANDIDATES_KEPT = 20 };
 
-static bool is_chosen_by_plan(const struct job *job)
-{
-	return job_strategy(job)->chosen_by_plan;
-}
-
 /* Only a script knows its optimizer, and whether its gradients can be summed. */
 static void read_outline(const char *outline, struct plan_env *env)
 {
@@ -133,7 +128,7 @@ void planning_skip(struct planning *out, struct job_load *load, const char *why)
 
 	if (!job_wants_plan(job))
 		return;
-	if (!is_chosen_by_plan(job)) {
+	if (!job_strategy(job)->chosen_by_plan) {
 		set_why(out, xasprintf("none, because %s", why));
 		return;
 	}
@@ -181,7 +176,7 @@ static void explain_compression(struct planning *out, const struct job *job,
 	const struct plan *dense = sync_choose(list, &wish);
 	SCOPED_FREE char *costs = NULL;
 
-	if (is_chosen_by_plan(job)) {
+	if (strategy->chosen_by_plan) {
 		out->compression = plan_verdict(scheme, list);
 		return;
 	}
@@ -217,7 +212,7 @@ static int choose_from(struct planning *out, struct plan *plan, struct job_load 
 		explain_compression(out, job, list, chosen);
 	if (out->compression)
 		json_add_text(out->record, "compression", out->compression);
-	if (is_chosen_by_plan(job))
+	if (job_strategy(job)->chosen_by_plan)
 		job_load_settle(load, chosen, chosen->compressed || !plan_first(list, true));
 	return EXIT_DONE;
 }
@@ -227,7 +222,7 @@ static int choose_from(struct planning *out, struct plan *plan, struct job_load 
 static int choose_unmeasured(struct planning *out, struct plan *plan, struct job_load *load,
 			     struct plan_list *list)
 {
-	if (is_chosen_by_plan(&load->job)) {
+	if (job_strategy(&load->job)->chosen_by_plan) {
 		log_warn("no network link was measured, so the default sync strategy is used; pass "
 			 "saved measurements with --links FILE, or raise plan.probe_seconds");
 		return give_up(out, load, "no link was measured");
@@ -241,18 +236,6 @@ static int choose_unmeasured(struct planning *out, struct plan *plan, struct job
 		free(candidate->bottleneck);
 		candidate->bottleneck = xstrdup("unknown");
 	}
-	return choose_from(out, plan, load, list);
-}
-
-static int choose(struct planning *out, struct plan *plan, struct job_load *load,
-		  struct plan_list *list)
-{
-	if (list->unmeasured > 0 && list->unmeasured == list->pairs)
-		return choose_unmeasured(out, plan, load, list);
-	if (list->unmeasured > 0)
-		log_warn("%zu of %zu links were not measured and are assumed to be as slow as the "
-			 "slowest measured link",
-			 list->unmeasured, list->pairs);
 	return choose_from(out, plan, load, list);
 }
 
@@ -277,7 +260,13 @@ int planning_choose(struct planning *out, struct plan *plan, struct workload *wo
 		return output_failure(EXIT_FAILED, &err);
 	if (load->job.params.emulate)
 		add_emulated_compute(workload, &list);
-	return choose(out, plan, load, &list);
+	if (list.unmeasured > 0 && list.unmeasured == list.pairs)
+		return choose_unmeasured(out, plan, load, &list);
+	if (list.unmeasured > 0)
+		log_warn("%zu of %zu links were not measured and are assumed to be as slow as the "
+			 "slowest measured link",
+			 list.unmeasured, list.pairs);
+	return choose_from(out, plan, load, &list);
 }
 
 void planning_release(struct planning *planning)

@@ -21,7 +21,10 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
+#include "lib/base/units.h"
 #include "lib/config/variable.h"
 #include "lib/elastic/members.h"
 #include "lib/hosts/hosts.h"
@@ -191,19 +194,8 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 
 static void add_time(struct json *facts, const char *name, double seconds)
 {
-	SCOPED_FREE char *time = xasprintf("%gs", seconds);
-
 	if (seconds > 0)
-		json_add_text(facts, name, time);
-}
-
-/* Adds the file with links that the recipe names, if any. */
-static void add_links(struct json *facts, const char *links)
-{
-	SCOPED_FREE char *path = path_absolute(links);
-
-	if (network_is_file(links))
-		json_add_text(facts, "links", path);
+		json_add_text(facts, name, units_format("%gs", seconds).text);
 }
 
 /* Runs on hosts have --ranks in any case, so that they can move, and wait for a lost one. Commands
@@ -211,6 +203,7 @@ static void add_links(struct json *facts, const char *links)
 static void add_run(struct adding *adding, const struct train *train)
 {
 	const struct job_load *load = train->load;
+	SCOPED_FREE char *links = path_absolute(load->job.plan.links);
 	bool emulated = load->job.params.emulate != NULL;
 	bool elastic = !emulated &&
 		       (adding->flags->train.job.ranks ||
@@ -224,13 +217,12 @@ static void add_run(struct adding *adding, const struct train *train)
 	if (load->steps || load->job.params.steps)
 		json_add_count(adding->facts, "steps",
 			       load->job.params.steps ? load->job.params.steps : load->steps);
-	if (elastic) {
-		SCOPED_FREE char *range =
-			xasprintf("%zu..%zu", adding->range.least, adding->range.most);
-
-		json_add_text(adding->facts, "ranks", range);
-	}
-	add_links(adding->facts, load->job.plan.links);
+	if (elastic)
+		json_add_text(
+			adding->facts, "ranks",
+			units_format("%zu..%zu", adding->range.least, adding->range.most).text);
+	if (network_is_file(load->job.plan.links))
+		json_add_text(adding->facts, "links", links);
 	add_time(adding->facts, "patience", adding->flags->train.patience_s);
 	add_time(adding->facts, "orphans", adding->flags->train.orphans_s);
 	add_time(adding->facts, "alert_after", adding->flags->train.alert_s);
@@ -393,25 +385,6 @@ static void log_reboot_advice(const struct job_queue *queue)
 		 buf_text(&line));
 }
 
-static void print_added(struct job_queue *queue, const struct queue_flags *flags, unsigned id)
-{
-	if (flags->train.common.json) {
-		SCOPED_JSON struct json *json = json_object_new();
-
-		json_add_count(json, "job", id);
-		output_json(json);
-	} else {
-		printf("%u\n", id);
-	}
-	log_info("job %u is queued and keeps running if you log out; check it with: dstrain queue",
-		 id);
-	if (!adds_run(flags)) {
-		SCOPED_FREE char *path = job_queue_file(queue, id, "log");
-
-		log_info("output will be written to %s", path);
-	}
-}
-
 int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, const char *name,
 		  unsigned *id)
 {
@@ -448,14 +421,46 @@ int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, cons
 	return status;
 }
 
+/* Explains how to add a file that is a program, not a recipe. */
+static void suggest_command(const char *file)
+{
+	const char *before = NULL;
+
+	if (access(file, X_OK) == 0)
+		before = strchr(file, '/') ? "" : "./";
+	else if (path_has_suffix(file, ".py"))
+		before = "python3 ";
+	else if (path_has_suffix(file, ".sh"))
+		before = "sh ";
+	if (before)
+		log_info("to queue a program instead of a recipe, run: dstrain queue add -- %s%s",
+			 before, shell_path(file).text);
+}
+
 int queue_add_job(struct job_queue *queue, const struct queue_flags *flags)
 {
 	unsigned id;
 	int status = queue_add_run(queue, flags, NULL, &id);
 
-	if (status == EXIT_DONE) {
-		print_added(queue, flags, id);
-		log_reboot_advice(queue);
+	if (status == EXIT_USAGE && flags->train.common.plain_count > 1)
+		suggest_command(flags->train.common.operands[1]);
+	if (status != EXIT_DONE)
+		return status;
+	if (flags->train.common.json) {
+		SCOPED_JSON struct json *json = json_object_new();
+
+		json_add_count(json, "job", id);
+		output_json(json);
+	} else {
+		printf("%u\n", id);
 	}
-	return status;
+	log_info("job %u is queued and keeps running if you log out; check it with: dstrain queue",
+		 id);
+	if (!adds_run(flags)) {
+		SCOPED_FREE char *path = job_queue_file(queue, id, "log");
+
+		log_info("output will be written to %s", path);
+	}
+	log_reboot_advice(queue);
+	return EXIT_DONE;
 }

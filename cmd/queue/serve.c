@@ -56,7 +56,7 @@ struct server {
 	struct lives lives;
 	struct lock *lock;
 	int watch;
-	struct buf view;
+	char *view; /* as last written; NULL: not yet */
 };
 
 void queue_serve_start(struct job_queue *queue)
@@ -272,15 +272,13 @@ static void show(struct server *server, const struct queue_decision *decision)
 			json_add(jobs, units_format("%u", job->id).text, TAKE(json));
 	}
 	json_print(view, 0, &text);
-	if (text.length != server->view.length ||
-	    memcmp(text.data, server->view.data, text.length) != 0) {
+	if (!server->view || strcmp(text.data, server->view) != 0) {
 		SCOPED_FREE char *path = path_join(server->queue->journal.dir, VIEW);
 
 		if (file_write_unsynced(path, text.data, text.length, &err) < 0)
 			log_warn("%s", err.text);
-		buf_release(&server->view);
-		server->view = text;
-		text = (struct buf){ 0 };
+		free(server->view);
+		server->view = buf_take(&text);
 	}
 }
 
@@ -372,12 +370,13 @@ static int watch_journal(const struct job_queue *queue)
 
 int queue_serve(struct job_queue *queue)
 {
+	SCOPED_FREE char *lock = path_join(queue->journal.dir, LOCK_FILE);
 	struct server server = { .queue = queue, .watch = -1 };
 	struct error err;
 	int watchdog = spawn_watchdog();
 
 	stop_install(true);
-	server.lock = server_lock(queue);
+	server.lock = queue_lock_take(lock, PROBE_S);
 	if (!server.lock) {
 		log_info("the queue server is already running");
 		spawn_dismiss_watchdog(watchdog);
@@ -396,18 +395,11 @@ int queue_serve(struct job_queue *queue)
 	}
 	machines_release(&server.machines);
 	lives_release(&server.lives);
-	buf_release(&server.view);
+	free(server.view);
 	file_close(&server.watch);
 	lock_release(server.lock);
 	spawn_dismiss_watchdog(watchdog);
 	return EXIT_DONE;
-}
-
-struct lock *server_lock(const struct job_queue *queue)
-{
-	SCOPED_FREE char *path = path_join(queue->journal.dir, LOCK_FILE);
-
-	return queue_lock_take(path, PROBE_S);
 }
 
 bool server_is_active(const struct job_queue *queue)

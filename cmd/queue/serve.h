@@ -7,7 +7,6 @@
 struct error;
 struct job_queue;
 struct json;
-struct lock;
 
 /* Runs jobs until none can start. Returns immediately if another server is running. */
 int queue_serve(struct job_queue *queue);
@@ -17,7 +16,6 @@ void queue_serve_start(struct job_queue *queue);
  * frees. */
 struct json *queue_serve_view(const struct job_queue *queue);
 
-struct lock *server_lock(const struct job_queue *queue); /* NULL: another process holds it */
 bool server_is_active(const struct job_queue *queue);
 /*
  * Stops the server if it is from an earlier release, if its program was replaced, or if it cannot

@@ -238,7 +238,7 @@ static const char *missing_prefix(const struct launch_params *launch)
 	return path_has_suffix(word, ".sh") ? "sh " : NULL;
 }
 
-static void check_start(struct job_load *load, const struct job_flags *flags)
+void command_check(struct job_load *load, const struct job_flags *flags)
 {
 	const struct launch_params *launch = &load->job.launch;
 	struct location place = settings_find(&load->given, "model.command")->value_location;
@@ -258,10 +258,4 @@ static void check_start(struct job_load *load, const struct job_flags *flags)
 		problems_add(&load->problems, place, "cannot execute '%s' directly; use: %s %s%s",
 			     launch->command.values[0], buf_text(&line), prefix, load->command);
 	}
-}
-
-void command_check(struct job_load *load, const struct job_flags *flags)
-{
-	if (job_adopts(&load->job) && !load->recorded)
-		check_start(load, flags);
 }

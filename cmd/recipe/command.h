@@ -25,7 +25,7 @@ void command_resolve(struct job_load *load);
 void command_name_run(struct settings *recipe);
 /* Gives a recipe without hosts as many local ranks as the launcher in model.command asks for. */
 void command_default_hosts(struct settings *recipe);
-/* Adds a problem, with the command line to use, if the model.command of a new run begins with a
+/* Adds a problem, with the command line to use, if model.command, which must be set, begins with a
  * launcher such as mpirun, or with a script that cannot be executed. */
 void command_check(struct job_load *load, const struct job_flags *flags);
 

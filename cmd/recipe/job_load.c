@@ -22,6 +22,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/config/recipe.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
@@ -42,7 +43,6 @@ struct line {
 	const char *text;
 	size_t length;
 	int row, column; /* in the recipe; INT_MAX: not in the recipe */
-	size_t order;
 };
 
 static int compare_lines(const void *a, const void *b)
@@ -53,12 +53,12 @@ static int compare_lines(const void *a, const void *b)
 		return x->row < y->row ? -1 : 1;
 	if (x->column != y->column)
 		return x->column < y->column ? -1 : 1;
-	return x->order < y->order ? -1 : 1;
+	return x->text < y->text ? -1 : 1;
 }
 
-static struct line line_at(const char *text, const char *path, size_t order)
+static struct line line_at(const char *text, const char *path)
 {
-	struct line line = { .text = text, .row = INT_MAX, .column = INT_MAX, .order = order };
+	struct line line = { .text = text, .row = INT_MAX, .column = INT_MAX };
 	size_t skip = strlen(path);
 
 	line.length = strcspn(text, "\n") + 1;
@@ -74,11 +74,8 @@ static void sort_problems(struct problems *problems, const char *path)
 	struct buf sorted = { 0 };
 	size_t count = 0;
 
-	for (const char *text = buf_text(&problems->text); *text; count++) {
-		lines = xrealloc(lines, count + 1, sizeof(*lines));
-		lines[count] = line_at(text, path, count);
-		text += lines[count].length;
-	}
+	for (const char *text = buf_text(&problems->text); *text; text += lines[count - 1].length)
+		ARRAY_APPEND(lines, count, line_at(text, path));
 	if (count)
 		qsort(lines, count, sizeof(*lines), compare_lines);
 	for (size_t i = 0; i < count; i++)
@@ -107,7 +104,6 @@ static void emulate(struct settings *given, const char *path)
 {
 	static const struct location place = { .file = "--emulate" };
 	SCOPED(problems_release) struct problems ignored = { 0 }; /* reported later */
-	struct error err;
 	size_t ranks;
 
 	for (size_t i = 0; transports.entries[i]; i++) {
@@ -117,11 +113,8 @@ static void emulate(struct settings *given, const char *path)
 			choose_transport(given, entry);
 	}
 	settings_set(given, "transport.emulate", path, place);
-	if (emulator_slots(&ranks, path, NULL, &ignored, &err) == 0) {
-		SCOPED_FREE char *hosts = xasprintf("local:%zu", ranks);
-
-		settings_set(given, "hosts", hosts, place);
-	}
+	if (emulator_slots(&ranks, path, NULL, &ignored, IGNORE_ERROR) == 0)
+		settings_set(given, "hosts", units_format("local:%zu", ranks).text, place);
 }
 
 /* Sets a scalar, because "[2001:db8::5]" is not a list. */
@@ -319,13 +312,6 @@ static void check_share(struct job_load *load)
 			     "one of them");
 }
 
-static void use_store(struct job_load *load)
-{
-	SCOPED_FREE char *store = path_sibling(load->path, RUNDIR_TOKENS);
-
-	data_use_store(&load->job.data, store);
-}
-
 static void use_stored_template(struct job_load *load)
 {
 	struct setting *template = settings_find(&load->given, "data.template");
@@ -348,8 +334,11 @@ static void resolve(struct job_load *load)
 			&load->problems, settings_first(&load->given, "sync.only")->value_location,
 			"sync.only cannot be changed for an existing run; start a new run with "
 			"model.init_from");
-	if (load->recorded && load->path)
-		use_store(load);
+	if (load->recorded && load->path) {
+		SCOPED_FREE char *store = path_sibling(load->path, RUNDIR_TOKENS);
+
+		data_use_store(&load->job.data, store);
+	}
 	job_paths_resolve(load);
 	check_share(load);
 }
@@ -432,7 +421,8 @@ static int check_recipe(struct job_load *load, const char *path, const struct jo
 	if (completed || !load->trained) /* a trained model keeps its tokens */
 		complete_tokenizer(load);
 	resolve(load);
-	command_check(load, flags);
+	if (job_adopts(&load->job) && !load->recorded)
+		command_check(load, flags);
 	check_emulation(load);
 	sort_problems(&load->problems, path);
 	return load->problems.count ? -1 : 0;

@@ -44,10 +44,7 @@ static void set_text(struct settings *settings, const char *key, const char *tex
 
 static void set_count(struct settings *settings, const char *key, unsigned long long count)
 {
-	char text[24];
-
-	snprintf(text, sizeof(text), "%llu", count);
-	set_text(settings, key, text);
+	set_text(settings, key, units_format("%llu", count).text);
 }
 
 static int translate(struct settings *out, const struct json *config, struct error *err)

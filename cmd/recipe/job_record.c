@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/rundir/inputs.h"
@@ -103,13 +104,10 @@ void job_record_warn_metadata(const struct inputs *before, const struct job_load
 
 bool job_record_is_set(const struct job_load *load, const char *key)
 {
-	size_t length = strlen(key);
-
 	for (size_t i = 0; i < load->given.count; i++) {
 		const struct setting *setting = &load->given.entries[i];
 
-		if (strncmp(setting->key, key, length) == 0 &&
-		    (!setting->key[length] || setting->key[length] == '.') && setting->place.file &&
+		if (dotted_starts_with(setting->key, key) && setting->place.file &&
 		    strncmp(setting->place.file, "--", 2) == 0)
 			return true;
 	}

@@ -151,16 +151,14 @@ static bool classifies(const struct subject *run)
 	return !isnan(json_get_real(subject_model(run), "accuracy", NAN));
 }
 
-static const char *loss_name(const struct subject *run)
-{
-	return recipe_value(&run->recipe, "model.loss.name", "auto");
-}
-
 static const char *loss_difference(const struct subject *a, const struct subject *b)
 {
+	const char *one = recipe_value(&a->recipe, "model.loss.name", "auto");
+	const char *two = recipe_value(&b->recipe, "model.loss.name", "auto");
+
 	if (classifies(a) != classifies(b))
 		return "only one is a classifier";
-	return strcmp(loss_name(a), loss_name(b)) != 0 ? "model.loss differs" : NULL;
+	return strcmp(one, two) != 0 ? "model.loss differs" : NULL;
 }
 
 /* Reports each kind of difference once. */

@@ -45,31 +45,23 @@ static void print_ranks(const struct json *layout, struct buf *out)
 	buf_addf(out, "</tbody></table></div>");
 }
 
-/* `label` is NULL in the report of a single run. */
-static void print_placement(const struct json *layout, const char *label, struct buf *out)
+/* Appends a section if the run has a layout. `named`: the report has several runs. */
+static void print_placement(const struct subject *subject, bool named, struct buf *out)
 {
+	SCOPED_JSON struct json *plan = run_file_json(subject->run.dir, RUNDIR_PLAN);
+	const struct json *layout = json_get(plan, "layout");
 	SCOPED_BUF struct buf text = { 0 };
 
-	buf_addf(out, "<section><h2>Placement of the model%s", label ? ": " : "");
-	html_text(out, label ? label : "");
+	if (!layout)
+		return;
+	buf_addf(out, "<section><h2>Placement of the model%s", named ? ": " : "");
+	html_text(out, named ? subject->label : "");
 	buf_addf(out, "</h2>");
 	print_ranks(layout, out);
 	layout_describe(layout, &text);
 	buf_addf(&text, ". Memory and times per step are the planner's predictions.");
 	html_element(out, "p class=\"note\"", buf_text(&text));
 	buf_addf(out, "</section>\n");
-}
-
-/* Appends a section for each run that has a layout. */
-static void placement_print(const struct subject *subjects, size_t count, struct buf *out)
-{
-	for (size_t i = 0; i < count; i++) {
-		SCOPED_JSON struct json *plan = run_file_json(subjects[i].run.dir, RUNDIR_PLAN);
-
-		if (json_get(plan, "layout"))
-			print_placement(json_get(plan, "layout"),
-					count > 1 ? subjects[i].label : NULL, out);
-	}
 }
 
 static void print_key(const struct setting *values, struct buf *out)
@@ -100,15 +92,10 @@ static void print_differences(const struct subject *subjects, size_t count, stru
 		 keys.count ? "" : "<p class=\"note\">The recipes are identical.</p>");
 }
 
-/* Prints HTML: the recipe of a single run, or a table of the keys that differ between runs. */
-static void differences_print(const struct subject *subjects, size_t count, struct buf *out)
+static void print_recipe(const struct subject *subject, struct buf *out)
 {
-	if (count > 1) {
-		print_differences(subjects, count, out);
-		return;
-	}
 	buf_addf(out, "<details><summary>Recipe, including defaults</summary>");
-	html_element(out, "pre", buf_text(&subjects[0].recipe_text));
+	html_element(out, "pre", buf_text(&subject->recipe_text));
 	buf_addf(out, "</details>\n");
 }
 
@@ -118,10 +105,8 @@ static size_t page_best(const struct page *page)
 	return page->count > 1 ? outcome_best(page->subjects, page->count) : page->count;
 }
 
-static void print_title(const void *arg, struct buf *out)
+static void print_title(const struct page *page, struct buf *out)
 {
-	const struct page *page = arg;
-
 	if (page->title) {
 		html_text(out, page->title);
 		return;
@@ -134,9 +119,8 @@ static void print_title(const void *arg, struct buf *out)
 		buf_addf(out, " and %zu more", page->count - 3);
 }
 
-static void print_when(const void *arg, struct buf *out)
+static void print_when(const struct page *page, struct buf *out)
 {
-	const struct page *page = arg;
 	double start = json_get_real(page->subjects[0].run.facts, "started", 0);
 	const char *command = json_get_text(page->subjects[0].run.facts, "command");
 
@@ -166,14 +150,8 @@ static void print_facts(const struct page *page, const char *key, const char *se
 	}
 }
 
-static void print_errors(const void *page, struct buf *out)
+static void print_caveats(const struct page *page, struct buf *out)
 {
-	print_facts(page, "error", " ended early: ", out);
-}
-
-static void print_caveats(const void *arg, struct buf *out)
-{
-	const struct page *page = arg;
 	SCOPED(caveats_release) struct caveats caveats = { 0 };
 
 	caveats_find(&caveats, page->subjects, page->count);
@@ -233,9 +211,8 @@ static void print_several(const struct page *page, struct headline (*figures)[FI
 	buf_addf(out, "</tbody></table></div>\n");
 }
 
-static void print_results(const void *arg, struct buf *out)
+static void print_results(const struct page *page, struct buf *out)
 {
-	const struct page *page = arg;
 	struct headline(*figures)[FIGURES] = xcalloc(page->count, sizeof(*figures));
 
 	for (size_t i = 0; i < page->count; i++)
@@ -247,34 +224,23 @@ static void print_results(const void *arg, struct buf *out)
 	free(figures);
 }
 
-static void print_recipes(const void *arg, struct buf *out)
-{
-	const struct page *page = arg;
-
-	placement_print(page->subjects, page->count, out);
-	differences_print(page->subjects, page->count, out);
-}
-
-static void print_json(const void *arg, struct buf *out)
-{
-	const struct page *page = arg;
-	SCOPED_BUF struct buf text = { 0 };
-
-	page_print_figures(page, &text);
-	html_json(out, buf_text(&text));
-}
-
-static const struct template_field fields[] = {
-	{ "title", print_title },     { "when", print_when },	    { "errors", print_errors },
-	{ "caveats", print_caveats }, { "results", print_results }, { "recipes", print_recipes },
-	{ "figures", print_json },
-};
-
 void page_print(const struct page *page, struct buf *out)
 {
-	const struct template template = { fields, ARRAY_SIZE(fields), page_script, page->serves };
+	struct template template = { .script = page_script, .serves = page->serves };
 
-	template_print(&template, page, out);
+	print_title(page, &template.parts[PAGE_TITLE]);
+	print_when(page, &template.parts[PAGE_WHEN]);
+	print_facts(page, "error", " ended early: ", &template.parts[PAGE_ERRORS]);
+	print_caveats(page, &template.parts[PAGE_CAVEATS]);
+	print_results(page, &template.parts[PAGE_RESULTS]);
+	for (size_t i = 0; i < page->count; i++)
+		print_placement(&page->subjects[i], page->count > 1, &template.parts[PAGE_RECIPES]);
+	if (page->count > 1)
+		print_differences(page->subjects, page->count, &template.parts[PAGE_RECIPES]);
+	else
+		print_recipe(page->subjects, &template.parts[PAGE_RECIPES]);
+	page_print_figures(page, &template.parts[PAGE_FIGURES]);
+	template_print(&template, out);
 }
 
 void page_print_figures(const struct page *page, struct buf *out)

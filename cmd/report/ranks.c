@@ -21,18 +21,10 @@ static const char *const sums[] = { "data_s", "compute_s", "comm_s", "exposed_co
 
 /* The lines since the latest start. */
 struct rank_lines {
-	struct json **lines; /* of kind "times" */
-	size_t count, world;
+	struct json *lines; /* an array of those of kind "times" */
+	size_t world;
 	struct json *ranks, *starts;
 };
-
-static void lines_clear(struct rank_lines *r)
-{
-	for (size_t i = 0; i < r->count; i++)
-		json_free(r->lines[i]);
-	r->count = 0;
-	json_free(TAKE(r->ranks));
-}
 
 static size_t count_hosts(const struct json *hosts)
 {
@@ -51,7 +43,9 @@ static void lines_start(struct rank_lines *r, struct json *line)
 {
 	struct json *start = json_add_object(r->starts, NULL);
 
-	lines_clear(r);
+	json_free(r->lines);
+	json_free(r->ranks);
+	r->lines = json_array_new();
 	r->ranks = line;
 	r->world = json_get_count(line, "world", 0);
 	json_add_count(start, "step", json_get_count(line, "step", 0));
@@ -67,7 +61,7 @@ static void lines_take(struct rank_lines *r, const char *text, size_t length)
 		lines_start(r, line);
 	} else if (json_has_text(line, "kind", "times") && r->world &&
 		   json_size(json_get(line, "steps")) == r->world) {
-		ARRAY_APPEND(r->lines, r->count, line);
+		json_add(r->lines, NULL, line);
 	} else {
 		json_free(line);
 	}
@@ -79,7 +73,7 @@ static double total(const struct rank_lines *r, const char *key, size_t rank, si
 	double sum = 0;
 
 	for (size_t i = from; i < to; i++)
-		sum += json_number(json_at(json_get(r->lines[i], key), rank), 0);
+		sum += json_number(json_at(json_get(json_at(r->lines, i), key), rank), 0);
 	return sum;
 }
 
@@ -93,19 +87,20 @@ static double mean(const struct rank_lines *r, const char *key, size_t rank, siz
 /* Adds the time that each rank took for itself, without waiting for others, in some periods. */
 static void add_own(const struct rank_lines *r, struct json *to)
 {
-	size_t most = OWN_VALUES / r->world, width;
+	size_t count = json_size(r->lines), most = OWN_VALUES / r->world, width;
 	struct json *periods = json_add_array(to, "own_s"), *until = json_add_array(to, "until_s");
 
 	most = most < 1 ? 1 : most > OWN_PERIODS ? OWN_PERIODS : most;
-	width = (r->count + most - 1) / most;
-	for (size_t i = 0; i < r->count; i += width) {
-		size_t end = i + width < r->count ? i + width : r->count;
+	width = (count + most - 1) / most;
+	for (size_t i = 0; i < count; i += width) {
+		size_t end = i + width < count ? i + width : count;
 		struct json *period = json_add_array(periods, NULL);
 
 		for (size_t rank = 0; rank < r->world; rank++)
 			series_add_number(period, mean(r, "data_s", rank, i, end) +
 							  mean(r, "compute_s", rank, i, end));
-		series_add_number(until, json_get_real(r->lines[end - 1], "elapsed_s", NAN));
+		series_add_number(until,
+				  json_get_real(json_at(r->lines, end - 1), "elapsed_s", NAN));
 	}
 }
 
@@ -113,6 +108,7 @@ static struct json *lines_json(struct rank_lines *r)
 {
 	struct json *json = json_object_new(), *hosts = json_array_new(), *bytes = json_array_new();
 	const struct json *names = json_get(r->ranks, "hosts");
+	size_t count = json_size(r->lines);
 
 	for (size_t i = 0; i < json_size(names); i++)
 		json_add_text(hosts, NULL, json_text(json_at(names, i)));
@@ -121,12 +117,12 @@ static struct json *lines_json(struct rank_lines *r)
 		struct json *values = json_add_array(json, sums[c]);
 
 		for (size_t rank = 0; rank < r->world; rank++)
-			series_add_number(values, mean(r, sums[c], rank, 0, r->count));
+			series_add_number(values, mean(r, sums[c], rank, 0, count));
 	}
 	for (size_t rank = 0; rank < r->world; rank++)
-		json_add_count(bytes, NULL, (uint64_t)total(r, "bytes_sent", rank, 0, r->count));
+		json_add_count(bytes, NULL, (uint64_t)total(r, "bytes_sent", rank, 0, count));
 	json_add(json, "bytes_sent", bytes);
-	if (r->count)
+	if (count)
 		add_own(r, json);
 	json_add(json, "starts", TAKE(r->starts));
 	return json;
@@ -145,8 +141,8 @@ struct json *ranks_json(const char *dir)
 			lines_take(&r, line, (size_t)(end - line));
 	if (r.world)
 		json = lines_json(&r);
-	lines_clear(&r);
+	json_free(r.ranks);
 	json_free(r.starts);
-	free(r.lines);
+	json_free(r.lines);
 	return json;
 }

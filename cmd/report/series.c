@@ -179,31 +179,21 @@ static void reader_take_step(struct metrics_reader *reader, struct json *record)
 
 static void reader_take(struct metrics_reader *reader, struct json *record)
 {
-	const char *kind = json_get_text(record, "kind");
-
-	if (kind)
+	if (json_get_text(record, "kind"))
 		reader->sent += json_get_real(record, "bytes_sent", 0);
-	if (kind && strcmp(kind, "step") == 0) {
+	if (json_has_text(record, "kind", "step")) {
 		decision_log_step(&reader->decisions, record);
 		reader_take_step(reader, record);
-	} else if (kind && strcmp(kind, "eval") == 0) {
+	} else if (json_has_text(record, "kind", "eval")) {
 		reader_take_eval(reader, record);
-	} else if (kind && strcmp(kind, "members") == 0 && json_size(reader->members) < MEMBERS) {
+	} else if (json_has_text(record, "kind", "members") &&
+		   json_size(reader->members) < MEMBERS) {
 		if (!reader->members)
 			reader->members = json_array_new();
 		json_add(reader->members, NULL, record);
 	} else {
 		json_free(record);
 	}
-}
-
-static void reader_restart(struct metrics_reader *reader)
-{
-	struct metrics_reader empty = { .dir = reader->dir };
-
-	metrics_reader_release(reader);
-	*reader = empty;
-	decision_log_read(&reader->decisions, reader->dir);
 }
 
 /* True unless the file was cut to an earlier step since, and perhaps has grown again. */
@@ -222,7 +212,11 @@ void metrics_reader_update(struct metrics_reader *reader)
 	bool decided = decision_log_read(&reader->decisions, reader->dir);
 
 	if (scan.in && (decided || !is_unchanged(reader, &scan))) {
-		reader_restart(reader);
+		struct metrics_reader empty = { .dir = reader->dir };
+
+		metrics_reader_release(reader);
+		*reader = empty;
+		decision_log_read(&reader->decisions, reader->dir);
 		metrics_scan_seek(&scan, 0);
 	}
 	while (metrics_scan_next(&scan, NULL)) {

@@ -3,7 +3,9 @@
 
 #include <string.h>
 
+#include "cmd/report/html.h"
 #include "lib/base/buf.h"
+#include "lib/base/memory.h"
 #include "lib/system/digest.h"
 
 /* The Makefile copies Chart.js into the build directory, which is on the include path. */
@@ -28,9 +30,11 @@ static void print_policy(const struct template *template, struct buf *out)
 		 library, script, style, template->serves ? "; connect-src 'self'" : "");
 }
 
-static void print_field(const struct template *template, const void *page, const char *name,
-			struct buf *out)
+static void print_field(const struct template *template, const char *name, struct buf *out)
 {
+	static const char *const names[PAGE_FIGURES] = { "title",   "when",    "errors",
+							 "caveats", "results", "recipes" };
+
 	if (strcmp(name, "policy") == 0)
 		print_policy(template, out);
 	else if (strcmp(name, "style") == 0)
@@ -41,12 +45,14 @@ static void print_field(const struct template *template, const void *page, const
 		buf_add(out, template->script, strlen(template->script));
 	else if (strcmp(name, "version") == 0)
 		buf_addf(out, "%s", DSTRAIN_VERSION);
-	for (size_t i = 0; i < template->count; i++)
-		if (strcmp(template->fields[i].name, name) == 0)
-			template->fields[i].print(page, out);
+	else if (strcmp(name, "figures") == 0)
+		html_json(out, buf_text(&template->parts[PAGE_FIGURES]));
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcmp(names[i], name) == 0)
+			buf_addf(out, "%s", buf_text(&template->parts[i]));
 }
 
-void template_print(const struct template *template, const void *page, struct buf *out)
+void template_print(struct template *template, struct buf *out)
 {
 	const char *text = page_template, *open;
 
@@ -55,9 +61,11 @@ void template_print(const struct template *template, const void *page, struct bu
 
 		buf_add(out, text, (size_t)(open - text));
 		buf_add(&name, open + 2, strcspn(open + 2, "}"));
-		print_field(template, page, buf_text(&name), out);
+		print_field(template, buf_text(&name), out);
 		text = open + 2 + name.length + 2;
 		buf_release(&name);
 	}
 	buf_add(out, text, strlen(text));
+	for (size_t i = 0; i < ARRAY_SIZE(template->parts); i++)
+		buf_release(&template->parts[i]);
 }

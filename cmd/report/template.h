@@ -3,23 +3,19 @@
 #define DSTRAIN_CMD_REPORT_TEMPLATE_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
-struct buf;
+#include "lib/base/buf.h"
 
-struct template_field {
-	const char *name; /* replaces {{name}} in page.html */
-	void (*print)(const void *page, struct buf *out);
-};
+/* The variable parts of page.html. PAGE_FIGURES is JSON, and the others are HTML. */
+enum { PAGE_TITLE, PAGE_WHEN, PAGE_ERRORS, PAGE_CAVEATS, PAGE_RESULTS, PAGE_RECIPES, PAGE_FIGURES };
 
 struct template
 {
-	const struct template_field *fields; /* missing fields stay empty */
-	size_t count;
+	struct buf parts[PAGE_FIGURES + 1];
 	const char *script; /* runs after Chart.js, and draws the JSON in {{figures}} */
 	bool serves;	    /* the script may poll its server for updates */
 };
 
-void template_print(const struct template *template, const void *page, struct buf *out);
+void template_print(struct template *template, struct buf *out); /* releases the parts */
 
 #endif

@@ -116,8 +116,3 @@ struct json *outcome_curves(const struct simulation_outcome *outcomes, size_t co
 	}
 	return list;
 }
-
-void outcome_release(struct simulation_outcome *outcome)
-{
-	replay_release(&outcome->replay);
-}

@@ -14,7 +14,7 @@ struct outcome_spread {
 struct simulation_outcome {
 	const char *policy;
 	struct outcome_spread waited, took; /* queueing and completion time, in seconds */
-	struct replay replay;		    /* its times are sorted */
+	struct replay replay;		    /* its times are sorted; the caller releases it */
 };
 
 void outcome_make(struct simulation_outcome *outcome, const struct replay_env *env);
@@ -23,6 +23,5 @@ void outcome_table(struct table *table, const struct simulation_outcome *outcome
 struct json *outcome_json(const struct simulation_outcome *outcomes, size_t count);
 /* Returns the curves and statistics for the HTML page. */
 struct json *outcome_curves(const struct simulation_outcome *outcomes, size_t count, size_t jobs);
-void outcome_release(struct simulation_outcome *outcome);
 
 #endif

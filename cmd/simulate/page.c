@@ -18,36 +18,12 @@ __asm__(".section .rodata\n.globl simulate_script\nsimulate_script:\n"
 	".incbin \"cmd/report/draw.js\"\n.incbin \"cmd/simulate/page.js\"\n.byte 0\n"
 	".previous\n");
 
-struct page {
-	const struct scenario *scenario;
-	const struct simulation_outcome *outcomes;
-	size_t count;
-	const char *notes;
-};
-
-static void print_title(const void *arg, struct buf *out)
+static void print_results(const struct simulation_outcome *outcomes, size_t count, struct buf *out)
 {
-	const struct page *page = arg;
-	SCOPED_FREE char *title = scenario_title(page->scenario);
-
-	html_text(out, title);
-}
-
-static void print_trace(const void *arg, struct buf *out)
-{
-	const struct page *page = arg;
-
-	html_text(out, "Scheduling policies compared on the job trace ");
-	html_text(out, page->scenario->flags->common.operands[0]);
-}
-
-static void print_results(const void *arg, struct buf *out)
-{
-	const struct page *page = arg;
 	SCOPED(table_release) struct table table = { 0 };
 	size_t columns;
 
-	outcome_table(&table, page->outcomes, page->count);
+	outcome_table(&table, outcomes, count);
 	columns = strlen(table.align);
 	buf_addf(out, "<div class=\"wide\"><table class=\"results\">\n");
 	for (size_t i = 0; i < table.count; i++) {
@@ -60,12 +36,10 @@ static void print_results(const void *arg, struct buf *out)
 	buf_addf(out, "</table></div>\n");
 }
 
-static void print_notes(const void *arg, struct buf *out)
+static void print_notes(const char *notes, struct buf *out)
 {
-	const struct page *page = arg;
-
 	buf_addf(out, "<h2>Assumptions</h2>\n<ul>\n");
-	for (const char *line = page->notes; *line; line += strcspn(line, "\n") + 1) {
+	for (const char *line = notes; *line; line += strcspn(line, "\n") + 1) {
 		SCOPED_FREE char *note = xstrndup(line, strcspn(line, "\n"));
 
 		html_element(out, "li", note);
@@ -73,29 +47,18 @@ static void print_notes(const void *arg, struct buf *out)
 	buf_addf(out, "</ul>\n");
 }
 
-static void print_figures(const void *arg, struct buf *out)
-{
-	const struct page *page = arg;
-	SCOPED_JSON struct json *json =
-		outcome_curves(page->outcomes, page->count, page->scenario->env.job_count);
-	SCOPED_BUF struct buf text = { 0 };
-
-	json_print(json, 0, &text);
-	html_json(out, buf_text(&text));
-}
-
-static const struct template_field fields[] = {
-	{ "title", print_title },   { "when", print_trace },	  { "results", print_results },
-	{ "recipes", print_notes }, { "figures", print_figures },
-};
-
 void simulate_page(const struct scenario *scenario, const struct simulation_outcome *outcomes,
 		   size_t count, const char *notes, struct buf *out)
 {
-	const struct page page = { scenario, outcomes, count, notes };
-	const struct template template = { .fields = fields,
-					   .count = ARRAY_SIZE(fields),
-					   .script = simulate_script };
+	SCOPED_JSON struct json *curves = outcome_curves(outcomes, count, scenario->env.job_count);
+	SCOPED_FREE char *title = scenario_title(scenario);
+	struct template template = { .script = simulate_script };
 
-	template_print(&template, &page, out);
+	html_text(&template.parts[PAGE_TITLE], title);
+	html_text(&template.parts[PAGE_WHEN], "Scheduling policies compared on the job trace ");
+	html_text(&template.parts[PAGE_WHEN], scenario->flags->common.operands[0]);
+	print_results(outcomes, count, &template.parts[PAGE_RESULTS]);
+	print_notes(notes, &template.parts[PAGE_RECIPES]);
+	json_print(curves, 0, &template.parts[PAGE_FIGURES]);
+	template_print(&template, out);
 }

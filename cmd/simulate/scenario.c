@@ -25,17 +25,11 @@ static const double LENT_LOW = 0.05, LENT_HIGH = 0.5;
 /* A job needs its slots for that long a day, in addition to a pause. */
 static const double OWNED_S = 3600;
 
-/* A job on the network of a links file. */
-struct scaling_job {
-	const char *links, *rtt; /* paths; `rtt` may be NULL */
-	double bytes, compute_s;
-};
-
 /* Median speed-ups of doubling the GPUs, from 1 to 2 up to 8 to 16, of the applications that were
  * measured for "Pollux" (Qiao et al., OSDI 2021); beyond that, a guess. */
 static const double doublings[] = { 1.73, 1.68, 1.27, 1.16, 1.1 };
 
-/* Both return [most + 1] numbers, of which [0] is not used; caller frees. */
+/* Returns the relative time of a step for 1 to `most` slots, at those indices. Caller frees. */
 static double *scaling_usual(size_t most)
 {
 	double *step_s = xcalloc(most + 1, sizeof(*step_s));
@@ -53,21 +47,21 @@ static double *scaling_usual(size_t most)
 	return step_s;
 }
 
-/* Uses the planner's predictions for the job, filling the hosts in order. Returns NULL on error. */
+/* Likewise from the planner's predictions, filling the hosts in order. Returns NULL on error. */
 static double *scaling_planned(size_t most, const struct hosts *hosts,
-			       const struct scaling_job *job, struct error *err)
+			       const struct simulate_flags *flags, struct error *err)
 {
 	SCOPED(links_release) struct links all = { 0 }, links = { 0 };
 	SCOPED_FREE int *host_of = rank_plan_host_of(hosts);
 	const struct plan_scaling scaling = { .links = &links,
 					      .host_of = host_of,
 					      .ranks = numbers_min(hosts_slots(hosts), most),
-					      .bytes = job->bytes,
-					      .compute_s = job->compute_s };
-	int status = network_flags_links(&all, job->links, job->rtt, err);
+					      .bytes = (double)flags->job_bytes,
+					      .compute_s = flags->job_s };
+	int status = network_flags_links(&all, flags->links, flags->rtt, err);
 
 	if (status == 0 && network_flags_select(&links, &all, hosts, err) < 0)
-		status = error_prefix(err, "%s", job->links);
+		status = error_prefix(err, "%s", flags->links);
 	return status == 0 ? plan_scaling_build(&scaling, most, err) : NULL;
 }
 
@@ -239,8 +233,6 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 	const struct simulate_flags *flags = scenario->flags;
 	struct trace *trace = &scenario->trace;
 	size_t most = 1;
-	struct scaling_job job = { flags->links, flags->rtt, (double)flags->job_bytes,
-				   flags->job_s };
 
 	for (size_t i = 0; i < trace->count; i++)
 		most = trace->jobs[i].most > most ? trace->jobs[i].most : most;
@@ -248,7 +240,7 @@ static int read_scaling(struct scenario *scenario, struct error *err)
 	if (flags->links && !(flags->job_s > 0))
 		return error_set(err, "--links needs --compute, the compute time per step on one "
 				      "slot, such as 400ms");
-	scenario->step_s = flags->links ? scaling_planned(most, &scenario->hosts, &job, err)
+	scenario->step_s = flags->links ? scaling_planned(most, &scenario->hosts, flags, err)
 					: scaling_usual(most);
 	if (!scenario->step_s)
 		return -1;

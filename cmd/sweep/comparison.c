@@ -127,15 +127,13 @@ static void log_best(const struct comparison *c)
 
 static struct column *add_column(struct comparison *c, const char *name, const char *key)
 {
-	struct column *column;
+	struct column column = { name, key, .texts = xcalloc(c->count, sizeof(char *)),
+				 .values = xcalloc(c->count, sizeof(double)) };
 
-	c->columns = xrealloc(c->columns, c->column_count + 1, sizeof(*c->columns));
-	column = &c->columns[c->column_count++];
-	*column = (struct column){ .name = name,
-				   .key = key,
-				   .texts = xcalloc(c->count, sizeof(*column->texts)),
-				   .values = xcalloc(c->count, sizeof(*column->values)) };
-	return column;
+	for (size_t i = 0; i < c->count; i++)
+		column.values[i] = NAN;
+	ARRAY_APPEND(c->columns, c->column_count, column);
+	return &c->columns[c->column_count - 1];
 }
 
 static void add_outcome(struct comparison *c, const struct outcome *outcome)
@@ -184,11 +182,9 @@ static void add_splits(struct comparison *c)
 {
 	struct column *column = add_column(c, "split", NULL);
 
-	for (size_t i = 0; i < c->count; i++) {
-		column->values[i] = NAN;
+	for (size_t i = 0; i < c->count; i++)
 		column->texts[i] =
 			xstrdup(json_get_text_or(subject_model(&c->runs[i]), "split", "-"));
-	}
 }
 
 /* True if two runs have different values, rather than that some have none: these follow from
@@ -246,21 +242,18 @@ static void add_columns(struct comparison *c)
 	struct column *best = add_column(c, "best", NULL), *run, *state;
 
 	for (size_t i = 0; i < c->count; i++) {
+		best->values[i] = 0;
 		for (size_t k = 0; k < c->count; k++) /* the position in the ranking */
 			best->values[i] += outcome_beats(&c->runs[k], &c->runs[i], c->by);
 		best->texts[i] = xstrdup(i == c->best ? "*" : "");
 	}
 	run = add_column(c, "run", NULL);
-	for (size_t i = 0; i < c->count; i++) {
-		run->values[i] = NAN;
+	for (size_t i = 0; i < c->count; i++)
 		run->texts[i] = xstrdup(c->runs[i].label);
-	}
 	add_keys(c);
 	state = add_column(c, "state", NULL);
-	for (size_t i = 0; i < c->count; i++) {
-		state->values[i] = NAN;
+	for (size_t i = 0; i < c->count; i++)
 		state->texts[i] = xstrdup(run_state(&c->runs[i].run));
-	}
 	for (const struct outcome *outcome = outcomes; outcome->name; outcome++)
 		add_outcome(c, outcome);
 	add_kept(c);

@@ -48,7 +48,7 @@ static bool needs_all_slots(const char *recipe, const struct job_flags *flags)
 }
 
 /* Adds a run to the queue. Without --ranks, it may use any number of slots. */
-static int add(struct parallel *all, size_t i, const struct train_flags *flags)
+static int add_run(struct parallel *all, size_t i, const struct train_flags *flags)
 {
 	const struct sweep_run *run = &all->runs[i];
 	const char *operands[] = { "add", flags->common.operands[0] };
@@ -141,7 +141,7 @@ static int sweep_parallel(const struct sweep_run *runs, size_t count,
 		return output_failure(EXIT_FAILED, &err);
 	for (size_t i = 0; i < count && status == EXIT_DONE; i++)
 		if (runs[i].state != SWEEP_DONE)
-			status = add(&all, i, flags);
+			status = add_run(&all, i, flags);
 	queue_serve_start(&all.queue);
 	if (status == EXIT_DONE) {
 		log_info("the runs were added to the queue; see: dstrain queue");
@@ -183,46 +183,35 @@ int sweep_open(struct sweep *sweep, const struct train_flags *flags)
 	return EXIT_DONE;
 }
 
-static void print_runs_json(const struct sweep *sweep)
-{
-	struct json *json = json_object_new(), *runs = json_add_array(json, "runs");
-
-	for (size_t i = 0; i < sweep->count; i++) {
-		struct json *run = json_add_object(runs, NULL);
-
-		json_add_text(run, "name", sweep->runs[i].name);
-		json_add_text(run, "run_dir", sweep->runs[i].dir);
-		json_add_text(run, "state", state_names[sweep->runs[i].state]);
-	}
-	output_json(json);
-	json_free(json);
-}
-
-static void print_runs(const struct sweep *sweep)
-{
-	struct table table = { .align = "lll" };
-
-	table_head(&table, (const char *const[]){ "run", "state", "directory", NULL });
-	for (size_t i = 0; i < sweep->count; i++) {
-		table_add(&table, "%s", sweep->runs[i].name);
-		table_add(&table, "%s", state_names[sweep->runs[i].state]);
-		table_add(&table, "%s", sweep->runs[i].dir);
-	}
-	output_table(&table);
-}
-
 void sweep_print_runs(const struct sweep *sweep, bool json)
 {
+	SCOPED(table_release) struct table table = { .align = "lll" };
+	SCOPED_JSON struct json *result = json_object_new();
+	struct json *runs = json_add_array(result, "runs");
+
+	table_head(&table, (const char *const[]){ "run", "state", "directory", NULL });
+	for (const struct sweep_run *run = sweep->runs; run < sweep->runs + sweep->count; run++) {
+		struct json *entry = json_add_object(runs, NULL);
+
+		json_add_text(entry, "name", run->name);
+		json_add_text(entry, "run_dir", run->dir);
+		json_add_text(entry, "state", state_names[run->state]);
+		table_add(&table, "%s", run->name);
+		table_add(&table, "%s", state_names[run->state]);
+		table_add(&table, "%s", run->dir);
+	}
 	if (json)
-		print_runs_json(sweep);
+		output_json(result);
 	else
-		print_runs(sweep);
+		output_table(&table);
 }
 
-static int train_runs(const struct sweep *sweep, const struct sweep_flags *flags)
+int sweep_train(const struct sweep *sweep, const struct sweep_flags *flags)
 {
 	int first = EXIT_DONE;
 
+	if (flags->parallel)
+		return sweep_parallel(sweep->runs, sweep->count, &flags->train);
 	for (size_t i = 0; i < sweep->count && !stop_signal(); i++) {
 		const struct sweep_run *run = &sweep->runs[i];
 		struct error err;
@@ -238,12 +227,6 @@ static int train_runs(const struct sweep *sweep, const struct sweep_flags *flags
 			first = status;
 	}
 	return stop_signal() ? 128 + stop_signal() : first;
-}
-
-int sweep_train(const struct sweep *sweep, const struct sweep_flags *flags)
-{
-	return flags->parallel ? sweep_parallel(sweep->runs, sweep->count, &flags->train)
-			       : train_runs(sweep, flags);
 }
 
 void sweep_release(struct sweep *sweep)

@@ -123,12 +123,6 @@ static void digest_recipe(struct collect *collect, const struct train *train)
 	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
 }
 
-static void copy_decisions(struct collect *collect, const struct train *train)
-{
-	json_free(collect->likeness.decisions);
-	collect->likeness.decisions = train_plan_decisions(train, true);
-}
-
 struct collect attempt_collect(const struct train *train)
 {
 	const struct job_params *params = &train->load->job.params;
@@ -141,7 +135,7 @@ struct collect attempt_collect(const struct train *train)
 	collect.likeness.is_private = train_is_private(train);
 	collect.likeness.world = (uint32_t)hosts_slots(&train->hosts);
 	digest_recipe(&collect, train);
-	copy_decisions(&collect, train);
+	collect.likeness.decisions = train_plan_decisions(train, true);
 	return collect;
 }
 
@@ -322,7 +316,8 @@ static int outlined(void *arg, const char *outline, struct buf *answer, struct e
 
 void attempt_refresh(struct attempt *attempt)
 {
-	copy_decisions(&attempt->collect, attempt->train);
+	json_free(attempt->collect.likeness.decisions);
+	attempt->collect.likeness.decisions = train_plan_decisions(attempt->train, true);
 	digest_recipe(&attempt->collect, attempt->train);
 }
 

@@ -46,25 +46,20 @@ static struct traffic traffic_of(const struct json *facts)
 				 .payload_fp32 = json_get_count(facts, "payload_fp32", 0) };
 }
 
-static void add_step(struct progress_totals *totals, const struct json *row)
-{
-	struct traffic traffic = traffic_of(row);
-
-	totals->step = json_get_count(row, "step", totals->step);
-	totals->last_loss = json_get_real(row, "loss", totals->last_loss);
-	totals->elapsed_s = fmax(totals->elapsed_s, json_get_real(row, "elapsed_s", 0));
-	traffic_add(&totals->traffic, &traffic);
-}
-
 static void add_steps(struct progress_totals *totals, const char *run_dir)
 {
 	struct metrics_scan scan = metrics_scan_open(run_dir);
 
 	while (metrics_scan_next(&scan, "step")) {
 		SCOPED_JSON struct json *row = metrics_scan_row(&scan);
+		struct traffic traffic = traffic_of(row);
 
-		if (row)
-			add_step(totals, row);
+		if (!row)
+			continue;
+		totals->step = json_get_count(row, "step", totals->step);
+		totals->last_loss = json_get_real(row, "loss", totals->last_loss);
+		totals->elapsed_s = fmax(totals->elapsed_s, json_get_real(row, "elapsed_s", 0));
+		traffic_add(&totals->traffic, &traffic);
 	}
 	metrics_scan_close(&scan);
 }

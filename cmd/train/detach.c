@@ -50,13 +50,6 @@ static void forward_signals(void)
 	signal(SIGHUP, SIG_IGN);
 }
 
-/* Reads the run directory, which the child sends when training begins; empty if it ended before. */
-static void await_run_dir(int fd, struct buf *word)
-{
-	while (file_read_more(word, fd, READ_BYTES) > 0)
-		;
-}
-
 static int exit_status_of(pid_t pid)
 {
 	int status = 0;
@@ -144,7 +137,9 @@ static int fork_session(bool keeps_input, int *status, char **run_dir, struct er
 	close(ends[1]);
 	forward_signals();
 	sigprocmask(SIG_SETMASK, &before, NULL);
-	await_run_dir(ends[0], &word);
+	/* The child sends the run directory when training begins, and nothing if it ends before. */
+	while (file_read_more(&word, ends[0], READ_BYTES) > 0)
+		;
 	close(ends[0]);
 	*status = EXIT_DONE;
 	if (word.length)

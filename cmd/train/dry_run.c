@@ -159,8 +159,8 @@ static void dry_run_print_json(const struct train *train)
 		json_add_bool(result, "plan_pending", true);
 	if (train_plan_chosen(train))
 		json_add(result, "plan", plan_json(train_plan_chosen(train)));
-	if (train->layout.record)
-		json_add(result, "layout", json_clone(train->layout.record));
+	if (train->layout)
+		json_add(result, "layout", json_clone(train->layout));
 	output_json(result);
 }
 

@@ -50,9 +50,8 @@ static int take_report(void *arg, const struct control_frame *frame, struct erro
 	if (!now.has_links) {
 		now.has_links = probe->report.has_links;
 		now.links = probe->report.links;
-		now.streams = probe->report.streams;
+		now.streams = TAKE(probe->report.streams);
 		probe->report.has_links = false;
-		probe->report.streams = NULL;
 	}
 	survey_report_release(&probe->report);
 	probe->report = now;

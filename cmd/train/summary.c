@@ -34,13 +34,6 @@
 
 enum { MOST_ROWS = 100 };
 
-static void add_loss(struct table *table, const struct json *eval, const char *key)
-{
-	double loss = json_get_real(eval, key, NAN);
-
-	table_add(table, "%s", json_get(eval, key) ? units_show_loss(loss).text : "-");
-}
-
 static struct progress_eval read_eval(const struct json *eval, const char *loss_key)
 {
 	return (struct progress_eval){ .epoch = json_get_count(eval, "epoch", 0),
@@ -100,6 +93,7 @@ static void print_per_host(const struct json *result)
 						  "loss", classifies ? "accuracy" : NULL, NULL });
 	for (size_t i = 0; i < json_size(hosts); i++) {
 		const struct json *host = json_at(hosts, i);
+		double loss = json_get_real(host, "loss", NAN);
 
 		table_add(&table, "%s", json_get_text(host, "host"));
 		if (json_get(host, "train_samples"))
@@ -107,7 +101,7 @@ static void print_per_host(const struct json *result)
 		else
 			table_add(&table, "-");
 		table_add(&table, "%llu", json_get_count(host, "samples", 0));
-		add_loss(&table, host, "loss");
+		table_add(&table, "%s", json_get(host, "loss") ? units_show_loss(loss).text : "-");
 		if (classifies)
 			output_add_real(&table, 100 * json_get_real(host, "accuracy", NAN), 2,
 					" %");
@@ -179,19 +173,14 @@ static void print_traffic(struct table *table, const struct json *result)
 		       ratio, bits);
 }
 
-static void print_quality(struct table *table, const struct json *result)
+static void print_estimates(struct table *table, const struct json *result)
 {
 	double factor = json_get_real(result, "step_factor", 0);
+	double epsilon = json_get_real(result, "epsilon_spent", 0);
 
 	if (factor > 0)
 		table_add_pair(table, "step factor",
 			       "%.2f times the steps of bsp for the same loss (estimated)", factor);
-}
-
-static void print_privacy(struct table *table, const struct json *result)
-{
-	double epsilon = json_get_real(result, "epsilon_spent", 0);
-
 	if (epsilon > 0)
 		table_add_pair(table, "privacy",
 			       "epsilon %.3g spent, for the delta set in the recipe", epsilon);
@@ -269,8 +258,7 @@ static void print_command(const struct json *result)
 			       skipped == 1 ? "" : "s");
 	print_plan(&table, result);
 	print_decision(&table, result);
-	print_quality(&table, result);
-	print_privacy(&table, result);
+	print_estimates(&table, result);
 	if (json_get_count(result, "checkpoint_step", 0))
 		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
 	print_outputs(&table, result);
@@ -283,18 +271,17 @@ static void print_trained(struct table *table, const struct json *result)
 {
 	unsigned long long step = json_get_count(result, "step", 0),
 			   start = json_get_count(result, "start_step", 0);
-	SCOPED_BUF struct buf speed = { 0 };
+	struct units_text speed = progress_speed(json_get_real(result, "samples_per_s", 0),
+						 json_get_real(result, "tokens_per_s", 0));
 
-	progress_add_speed(&speed, json_get_real(result, "samples_per_s", 0),
-			   json_get_real(result, "tokens_per_s", 0));
 	table_add_pair(table, "trained", "%llu step%s in %s%s%s", step, step == 1 ? "" : "s",
 		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
-		       start ? " in total" : ", ", start ? "" : buf_text(&speed));
+		       start ? " in total" : ", ", start ? "" : speed.text);
 	if (start)
 		table_add_pair(table, "resumed", "from step %llu: %llu step%s in %s, %s", start,
 			       step > start ? step - start : 0, step == start + 1 ? "" : "s",
 			       units_show_seconds(json_get_real(result, "since_start_s", 0)).text,
-			       buf_text(&speed));
+			       speed.text);
 }
 
 /* Prints the model that eval, predict and export use, with its scores. */
@@ -342,8 +329,7 @@ static void print_training(const struct json *result)
 	print_plan(&table, result);
 	print_decision(&table, result);
 	print_traffic(&table, result);
-	print_quality(&table, result);
-	print_privacy(&table, result);
+	print_estimates(&table, result);
 	print_model(&table, result);
 	print_outputs(&table, result);
 	output_table(&table);

@@ -38,11 +38,6 @@ struct train_snapshot {
 	char *warning; /* lists changed files that a resumed run ignores; NULL: none */
 };
 
-/* Zeroed is valid and means that the recipe asks for no layout. */
-struct train_layout {
-	struct json *record; /* of the current attempt */
-};
-
 /* The hosts of an elastic run. */
 struct train_pool {
 	struct members members;
@@ -88,8 +83,8 @@ struct train {
 	struct train_snapshot snapshot;
 	struct rundir rundir;
 	struct train_plan plan;
-	struct train_layout layout;
-	char *restore_dir; /* NULL: start from the first step */
+	struct json *layout; /* of the current attempt; NULL: the recipe asks for none */
+	char *restore_dir;   /* NULL: start from the first step */
 	struct manifest restore;
 	struct stores stores;
 	struct train_privacy privacy;

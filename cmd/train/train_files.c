@@ -20,14 +20,6 @@
 #include "runtime/data/core/data.h"
 #include "runtime/gpu/device.h"
 
-/* Adds the directory of the user's program. */
-static int add_directory(struct train *train, struct error *err)
-{
-	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
-		return -1;
-	return train->snapshot.source.directory ? train_directory_add(train, err) : 0;
-}
-
 static int add_input(struct train *train, const struct input_file *input, struct error *err)
 {
 	const struct part *data = &train->load->job.data;
@@ -66,7 +58,9 @@ int train_files(struct train *train, struct error *err)
 	train->files.ports = job->params.port;
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;
-	return add_directory(train, err);
+	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)
+		return -1;
+	return train->snapshot.source.directory ? train_directory_add(train, err) : 0;
 }
 
 /* Later commands read this copy of data.template. An equal copy is left alone, because it may be in
@@ -124,14 +118,4 @@ int train_record(struct train *train, struct error *err)
 		return -1;
 	log_warn("%s", err->text); /* the first attempt has recorded the run */
 	return 0;
-}
-
-void train_files_release(struct train *train)
-{
-	provision_files_release(&train->files);
-	program_inputs_release(&train->program_inputs);
-	inputs_release(&train->inputs);
-	input_history_release(&train->history);
-	json_free(train->census);
-	json_free(train->owners);
 }

@@ -9,6 +9,5 @@ struct train;
 int train_files(struct train *train, struct error *err);
 /* Writes the recipe, hosts and inputs to the existing run directory. */
 int train_record(struct train *train, struct error *err);
-void train_files_release(struct train *train); /* also the records of the inputs */
 
 #endif

@@ -222,9 +222,7 @@ int train_inputs_record(struct train *train, struct error *err)
 
 void train_inputs_add_result(const struct train *train, struct json *result)
 {
-	struct error why;
-
-	if (input_history_overlaps(&train->history, &train->inputs, &why))
+	if (input_history_overlaps(&train->history, &train->inputs, IGNORE_ERROR))
 		json_add_bool(result, "test_may_overlap_train", true);
 	json_copy_member(result, train->load->census, "unmatched");
 	json_copy_member(result, train->load->census, "dropped");

@@ -12,8 +12,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
-#include "lib/rundir/layout.h"
-#include "lib/rundir/run_file.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_parallel.h"
 
@@ -102,7 +100,7 @@ static struct json *plan_for(struct train *train, const struct hosts *hosts,
 	if (decides && job_stages(job) == 0 && links_have_any_rate(&links))
 		request.ranks_here = job->params.emulate ? request.world : hosts->entries[0].slots;
 	layout = mesh_layout_plan(&request, err);
-	job_mesh_apply(train->load, train->layout.record);
+	job_mesh_apply(train->load, train->layout);
 	return layout;
 }
 
@@ -111,11 +109,11 @@ int train_layout_allows(void *arg, size_t ranks, struct error *err)
 	struct train *train = arg;
 	int status;
 
-	if (train->layout.record)
+	if (train->layout)
 		job_mesh_apply(train->load, NULL);
 	status = job_load_fits(train->load, ranks, err);
-	if (train->layout.record)
-		job_mesh_apply(train->load, train->layout.record);
+	if (train->layout)
+		job_mesh_apply(train->load, train->layout);
 	return status;
 }
 
@@ -137,8 +135,8 @@ static void adopt_layout(struct train *train, struct json *layout)
 	const struct json *ranks = json_get(layout, "ranks");
 	SCOPED_FREE const char **hosts = xcalloc(json_size(ranks), sizeof(*hosts));
 
-	json_free(train->layout.record);
-	train->layout = (struct train_layout){ .record = layout };
+	json_free(train->layout);
+	train->layout = layout;
 	job_mesh_apply(train->load, layout);
 	for (size_t i = 0; i < json_size(ranks); i++)
 		hosts[i] = json_get_text(json_at(ranks, i), "host");
@@ -190,29 +188,14 @@ bool train_layout_restore(struct train *train, const struct json *plan)
 	return same;
 }
 
-struct json *train_layout_saved(const struct train *train)
-{
-	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
-
-	return json_get(json, "layout") ? TAKE(json) : NULL;
-}
-
 int train_layout_world(const struct train *train)
 {
-	return (int)json_get_count(train->layout.record, "replicas", hosts_slots(&train->hosts));
-}
-
-void train_layout_remove(const struct train *train)
-{
-	SCOPED_JSON struct json *saved = train_layout_saved(train);
-
-	if (saved)
-		run_file_remove(train->rundir.path, RUNDIR_PLAN);
+	return (int)json_get_count(train->layout, "replicas", hosts_slots(&train->hosts));
 }
 
 void train_layout_replicas(struct train *train)
 {
-	const struct json *layout = train->layout.record, *ranks = json_get(layout, "ranks");
+	const struct json *layout = train->layout, *ranks = json_get(layout, "ranks");
 	struct rank_plan *rank_plan = &train->plan.rank_plan;
 	size_t replicas = json_get_count(layout, "replicas", 0);
 	size_t first =
@@ -241,7 +224,7 @@ void train_layout_recipe(const struct train *train, struct settings *recipe)
 {
 	const struct parallel_params *parallel = &train->load->job.parallel;
 
-	if (!train->layout.record)
+	if (!train->layout)
 		return;
 	setting_replace(settings_find(recipe, "parallel.stages"), parallel->stages);
 	write_counts(recipe, "parallel.blocks", &parallel->blocks);
@@ -252,9 +235,9 @@ char *train_layout_describe(const struct train *train)
 {
 	struct buf text = { 0 };
 
-	if (!train->layout.record)
+	if (!train->layout)
 		return NULL;
-	layout_describe(train->layout.record, &text);
+	layout_describe(train->layout, &text);
 	if (train->plan.restored)
 		buf_addf(&text, " (saved plan)");
 	return buf_take(&text);

@@ -20,8 +20,6 @@ bool train_layout_restore(struct train *train, const struct json *plan);
 int train_layout_allows(void *train, size_t ranks, struct error *err);
 /* Fails unless some layout fits `hosts`, as far as their memory is known. */
 int train_layout_fits(struct train *train, const struct hosts *hosts, struct error *err);
-struct json *train_layout_saved(const struct train *train); /* plan.json; NULL: no layout in it */
-void train_layout_remove(const struct train *train); /* removes plan.json if it has a layout */
 /* Returns the number of ranks that a rank plan is for: the replicas, if the run has a layout. */
 int train_layout_world(const struct train *train);
 /* Gives the rank plan one rank per replica: those of the stage that exchanges most slowly. */

@@ -110,7 +110,7 @@ static int choose_for_model(struct train *train, struct model *model)
 				    .world = train_layout_world(train),
 				    .faults = &faults,
 				    .ranks_here = ranks_here(train),
-				    .is_part = train->layout.record };
+				    .is_part = train->layout };
 	struct workload workload = workload_new(&env);
 	int status;
 
@@ -131,7 +131,7 @@ static int choose_sync(struct train *train)
 {
 	struct job_load *load = train->load;
 	const struct job *job = &load->job;
-	const struct json *layout = train->layout.record;
+	const struct json *layout = train->layout;
 	struct train_plan *plan = &train->plan;
 	struct model *model;
 	struct error err;
@@ -175,12 +175,12 @@ static int fixed_make(struct train *train)
 	if (train_layout_choose(train, &err) < 0)
 		return train_give_up(train, EXIT_USAGE, &err);
 	status = choose_sync(train);
-	if (status != EXIT_DONE || !train->layout.record)
+	if (status != EXIT_DONE || !train->layout)
 		return status;
-	job_mesh_apply(train->load, train->layout.record); /* the job may have been read again */
+	job_mesh_apply(train->load, train->layout); /* the job may have been read again */
 	if (!result->record)
 		planning_record_none(result);
-	json_add(result->record, "layout", json_clone(train->layout.record));
+	json_add(result->record, "layout", json_clone(train->layout));
 	return EXIT_DONE;
 }
 
@@ -247,6 +247,14 @@ static bool was_pending(const struct train *train)
 	       !run_file_exists(train->rundir.path, RUNDIR_PLAN);
 }
 
+/* Returns plan.json if it has a layout, otherwise NULL. Caller frees. */
+static struct json *read_saved_layout(const struct train *train)
+{
+	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
+
+	return json_get(json, "layout") ? TAKE(json) : NULL;
+}
+
 /* Reuses a saved layout with its plan, or else prepares new ones. */
 static int restore_layout(struct train *train, const struct json *json, struct error *err)
 {
@@ -280,7 +288,7 @@ static int fixed_restore(struct train *train, struct error *err)
 		return 0;
 	if (replans(train) || was_pending(train))
 		return fixed_prepare(train, err);
-	json = train_layout_saved(train);
+	json = read_saved_layout(train);
 	if (json || job_mesh_is_wanted(train->load))
 		return restore_layout(train, json, err);
 	train->plan.restored = true;
@@ -345,8 +353,8 @@ int train_plan_open(struct train *train, struct error *err)
 void train_plan_hand_over(const struct train *train, const char *text, struct json *request)
 {
 	json_add_text(request, "plan", text);
-	if (train->layout.record)
-		json_add(request, "layout", json_clone(train->layout.record));
+	if (train->layout)
+		json_add(request, "layout", json_clone(train->layout));
 }
 
 int train_plan_adopt(struct train *train, const struct json *request, struct error *err)
@@ -355,7 +363,7 @@ int train_plan_adopt(struct train *train, const struct json *request, struct err
 	const char *text = json_get_text(request, "plan");
 	struct train_plan *plan = &train->plan;
 
-	train->layout.record = layout ? json_clone(layout) : NULL;
+	train->layout = layout ? json_clone(layout) : NULL;
 	plan->pending = strcmp(text, CONTROL_PLAN_PENDING) == 0;
 	if (text[0] && !plan->pending &&
 	    rank_plan_parse(&plan->rank_plan, text, train_layout_world(train), err) < 0)
@@ -404,6 +412,7 @@ void train_plan_record_network(const struct train *train)
 static int write_files(const struct train *train, struct error *err)
 {
 	const struct train_plan *plan = &train->plan;
+	SCOPED_JSON struct json *saved = NULL;
 
 	if (plan->source != NETWORK_NONE &&
 	    train_plan_write_links(train, &plan->rank_plan.links, err) < 0)
@@ -411,7 +420,9 @@ static int write_files(const struct train *train, struct error *err)
 	if (plan->result.record)
 		return run_file_write_json(train->rundir.path, RUNDIR_PLAN, plan->result.record,
 					   err);
-	train_layout_remove(train);
+	saved = read_saved_layout(train);
+	if (saved) /* its layout no longer applies */
+		run_file_remove(train->rundir.path, RUNDIR_PLAN);
 	return 0;
 }
 
@@ -479,8 +490,7 @@ const struct plan *train_plan_prediction(const struct train *train)
 {
 	const struct plan *plan = train_plan_chosen(train);
 
-	return plan && !train->layout.record && planning_predicts(plan, &train->load->job) ? plan
-											   : NULL;
+	return plan && !train->layout && planning_predicts(plan, &train->load->job) ? plan : NULL;
 }
 
 struct json *train_plan_decisions(const struct train *train, bool groups)
@@ -506,5 +516,5 @@ void train_plan_release(struct train *train)
 		plan->planner->release(plan->state);
 	free(plan->state);
 	links_release(&plan->known);
-	json_free(train->layout.record);
+	json_free(train->layout);
 }

@@ -13,7 +13,6 @@
 #include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/train.h"
-#include "cmd/train/train_files.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_snapshot.h"
 #include "lib/base/json.h"
@@ -95,7 +94,12 @@ void train_release(struct train *train)
 	elastic_free(train->elastic); /* it has the hosts */
 	train_subset_release(&train->subset);
 	hosts_release(&train->hosts);
-	train_files_release(train);
+	provision_files_release(&train->files);
+	program_inputs_release(&train->program_inputs);
+	inputs_release(&train->inputs);
+	input_history_release(&train->history);
+	json_free(train->census);
+	json_free(train->owners);
 	opt_texts_release(&train->variables);
 	train_snapshot_release(train);
 	rundir_release(&train->rundir);

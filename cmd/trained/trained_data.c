@@ -187,15 +187,6 @@ static int check_unchanged(const struct inputs *before, struct job_load *load, c
 	return 0;
 }
 
-static void warn_replaced(const struct inputs *before, struct job_load *load, const char *key)
-{
-	if (check_unchanged(before, load, key, key, IGNORE_ERROR) < 0)
-		log_warn(
-			"%s differs from the one that the model was trained with, so the model may "
-			"answer badly",
-			key);
-}
-
 /* Refuses another pretrained model, and a tokenizer or template that changed unless a flag names
  * it. Warns about changed configuration files. Does not read the training data. */
 static int check_origin(const struct trained *trained, struct job_load *load, struct error *err)
@@ -217,8 +208,10 @@ static int check_origin(const struct trained *trained, struct job_load *load, st
 	for (size_t i = 0; i < ARRAY_SIZE(keys) && before && status == 0; i++)
 		if (load->recorded && !job_record_is_set(load, keys[i]))
 			status = check_unchanged(before, load, keys[i], keys[i], err);
-		else
-			warn_replaced(before, load, keys[i]);
+		else if (check_unchanged(before, load, keys[i], keys[i], IGNORE_ERROR) < 0)
+			log_warn("%s differs from the one that the model was trained with, so the "
+				 "model may answer badly",
+				 keys[i]);
 	if (status == 0)
 		job_record_warn_metadata(before, load);
 	return status;

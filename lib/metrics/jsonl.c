@@ -158,7 +158,7 @@ static void sink_write(void *path, const struct json *row)
 	jsonl_write(path, row);
 }
 
-static void sink_close(void *path, const struct json *result)
+void jsonl_close(void *path, const struct json *result)
 {
 	(void)result;
 	backlog_close(path, NULL);
@@ -170,5 +170,5 @@ const struct metrics_sink metrics_jsonl = {
 		   .summary = "metrics.jsonl: one JSON object per line; always written" },
 	.open = sink_open,
 	.write = sink_write,
-	.close = sink_close,
+	.close = jsonl_close,
 };

@@ -12,6 +12,8 @@ struct json;
  * lines. Close the file with backlog_close. */
 int jsonl_open(const char *path, uint64_t last, struct error *err);
 void jsonl_write(const char *path, const struct json *row);
+/* Implements metrics_sink.close for a sink whose state is the path of its file. */
+void jsonl_close(void *path, const struct json *result);
 enum backlog_kind jsonl_kind(const struct json *row);
 
 #endif

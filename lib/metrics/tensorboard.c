@@ -215,13 +215,6 @@ static char *next_path(const struct metrics_env *env)
 	return xasprintf("%s/" PREFIX "%010llu.dstrain", env->dir, now > last ? now : last + 1);
 }
 
-static void tensorboard_close(void *path, const struct json *result)
-{
-	(void)result;
-	backlog_close(path, NULL);
-	free(path);
-}
-
 static void *tensorboard_open(const struct metrics_env *env, struct error *err)
 {
 	SCOPED_FREE char *path = next_path(env);
@@ -272,5 +265,5 @@ const struct metrics_sink metrics_tensorboard = {
 		   .summary = "event files for `tensorboard --logdir runs`, including the recipe" },
 	.open = tensorboard_open,
 	.write = tensorboard_write,
-	.close = tensorboard_close,
+	.close = jsonl_close,
 };

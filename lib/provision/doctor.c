@@ -323,7 +323,7 @@ static void judge_address(struct checks *checks, size_t i)
 	}
 }
 
-/* Lets all hosts test their GPUs at the same time; see cmd/internal/reach_gpus.h. */
+/* Lets all hosts test their GPUs at the same time; see cmd/internal/reach.c. */
 static void examine_gpus(struct checks *checks)
 {
 	struct checked *end = checks->hosts + checks->count;

@@ -70,11 +70,9 @@ static struct collect_pending *collect_begin(struct collect *collect, uint64_t s
 		allow_retry(collect->dir, err);
 		return NULL;
 	}
-	collect->pending =
-		xrealloc(collect->pending, collect->pending_count + 1, sizeof(*collect->pending));
-	pending = &collect->pending[collect->pending_count++];
-	*pending = (struct collect_pending){ .step = step, .dir = TAKE(dir) };
-	return pending;
+	ARRAY_APPEND(collect->pending, collect->pending_count,
+		     (struct collect_pending){ .step = step, .dir = TAKE(dir) });
+	return &collect->pending[collect->pending_count - 1];
 }
 
 /* Estimates the missing bytes of a checkpoint: it is as large as the one before, or as the files

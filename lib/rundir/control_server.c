@@ -49,7 +49,7 @@ struct control_server {
 	void *resize_arg;
 	double opened; /* since 1970 */
 	double progress_sent;
-	char *picture; /* the last progress line, as JSON; NULL: none yet */
+	struct buf picture; /* the last progress line, as JSON */
 	pthread_mutex_t lock;
 	char *log;	    /* lock: path of the log; NULL: none */
 	struct buf unsent;  /* lock: unsent messages, as lines of JSON */
@@ -183,8 +183,7 @@ static void control_server_answer(struct control_server *server, struct client *
 		return;
 	past = json_get_bool(question, "history", true) ? &server->history : &server->event;
 	buf_add(&client->out, past->data, past->length);
-	if (server->picture)
-		buf_add(&client->out, server->picture, strlen(server->picture));
+	buf_add(&client->out, server->picture.data, server->picture.length);
 }
 
 /* Returns false for a client to be dropped. */
@@ -347,17 +346,16 @@ bool control_server_wants_progress(const struct control_server *server)
 void control_server_progress(struct control_server *server, const char *full, const char *narrow)
 {
 	SCOPED_JSON struct json *json = new_message("picture");
-	struct buf line = { 0 };
 
 	json_add_text(json, "full", full);
 	json_add_text(json, "narrow", narrow);
-	add_line(&line, json);
-	free(server->picture);
-	server->picture = buf_take(&line);
+	server->picture.length = 0;
+	add_line(&server->picture, json);
 	server->progress_sent = clock_now();
 	for (size_t i = 0; i < server->count; i++)
 		if (server->clients[i].attached)
-			buf_add(&server->clients[i].out, server->picture, strlen(server->picture));
+			buf_add(&server->clients[i].out, server->picture.data,
+				server->picture.length);
 }
 
 void control_server_send(struct control_server *server, const struct json *message)
@@ -425,7 +423,7 @@ void control_server_close(struct control_server *server, const struct json *resu
 	buf_release(&server->unsent);
 	buf_release(&server->history);
 	buf_release(&server->event);
-	free(server->picture);
+	buf_release(&server->picture);
 	free(server->dir);
 	free(server);
 }

@@ -21,31 +21,20 @@ static const char format[] = "dstrain-inputs";
 
 enum { VERSION = 1, LARGEST = 1 << 28 };
 
-static struct input_file *inputs_push(struct inputs *inputs, const char *key, const char *path,
-				      const char digest[DIGEST_HEX])
-{
-	struct input_file *file;
-
-	inputs->files = xgrow(inputs->files, inputs->count, sizeof(*inputs->files));
-	file = &inputs->files[inputs->count++];
-	*file = (struct input_file){ .key = xstrdup(key), .path = xstrdup(path) };
-	memcpy(file->digest, digest, DIGEST_HEX);
-	return file;
-}
-
 void inputs_append(struct inputs *inputs, const struct input_file *file)
 {
-	struct input_file *copy = inputs_push(inputs, file->key, file->path, file->digest);
+	struct input_file copy = *file;
 
-	copy->bytes = file->bytes;
-	copy->array = file->array ? xstrdup(file->array) : NULL;
+	copy.key = xstrdup(file->key);
+	copy.path = xstrdup(file->path);
+	copy.array = file->array ? xstrdup(file->array) : NULL;
+	ARRAY_APPEND(inputs->files, inputs->count, copy);
 }
 
 void inputs_add(struct inputs *inputs, const char *key, const char *path)
 {
-	static const char unknown[DIGEST_HEX];
-
-	inputs_push(inputs, key, path, unknown);
+	ARRAY_APPEND(inputs->files, inputs->count,
+		     (struct input_file){ .key = xstrdup(key), .path = xstrdup(path) });
 }
 
 static int hash_file(void *files, size_t i, struct error *err)
@@ -209,7 +198,9 @@ static int parse_files(struct inputs *inputs, const struct json *files, struct e
 		if (!key || !path || !digest || strlen(digest) != DIGEST_HEX - 1)
 			return error_set(err, "entry %zu is missing its key, path or digest",
 					 i + 1);
-		added = inputs_push(inputs, key, path, digest);
+		inputs_add(inputs, key, path);
+		added = &inputs->files[inputs->count - 1];
+		memcpy(added->digest, digest, DIGEST_HEX);
 		added->bytes = json_get_count(file, "bytes", 0);
 		added->array = array ? xstrdup(array) : NULL;
 	}

@@ -59,16 +59,6 @@ int programs_begin(struct programs *programs, uint32_t count, struct error *err)
 	return status;
 }
 
-static void keep_output(struct programs *programs, const char *output)
-{
-	SCOPED_FREE char *line = output ? plain_line(output, strlen(output)) : NULL;
-
-	if (!line || !setting_is_text(line))
-		return;
-	free(programs->output);
-	programs->output = TAKE(line);
-}
-
 /* Adds the fields of the progress line, the least important last. */
 static void add_steps(const struct progress_totals *t, const char *gap, struct buf *line)
 {
@@ -138,7 +128,12 @@ static void show_line(struct programs *programs, struct control_server *server)
 int programs_show(struct programs *programs, const char *output, struct control_server *server,
 		  struct error *err)
 {
-	keep_output(programs, output);
+	SCOPED_FREE char *line = output ? plain_line(output, strlen(output)) : NULL;
+
+	if (line && setting_is_text(line)) {
+		free(programs->output);
+		programs->output = TAKE(line);
+	}
 	show_line(programs, server);
 	if (clock_now() < programs->checked + CHECK_S)
 		return 0;

@@ -49,15 +49,11 @@ struct progress {
 	size_t record_count;
 	bool *dropped; /* [world]; NULL: no rank is */
 	struct progress_totals totals;
-	struct progress_eval *evals;
-	double *step_s;
 	double began, shown, logged, rated, checked;
 	uint64_t loss_epoch; /* epoch that totals.epoch_loss belongs to */
 	uint64_t rated_bytes;
 	double rate_bytes_per_s;
-	uint32_t gpus;	/* ranks that compute on one */
-	char *gpu;	/* name of the first; owned */
-	char *software; /* of the first rank with a script; NULL: none */
+	uint32_t gpus; /* ranks that compute on one */
 	bool accuracy;
 	bool asynchronous; /* a step is any group of as many reports as there are ranks */
 	uint64_t reports;
@@ -90,12 +86,12 @@ static void note_platform(struct progress *progress, uint32_t rank, const char *
 			  const char *software)
 {
 	progress->gpus += device[0] != '\0';
-	if (device[0] && !progress->gpu)
-		progress->gpu = xstrdup(device);
-	if (software[0] && !progress->software) {
-		progress->software = xstrdup(software);
-		log_info("the script runs with %s", progress->software);
-	} else if (software[0] && strcmp(progress->software, software) != 0) {
+	if (device[0] && !progress->totals.device)
+		progress->totals.device = xstrdup(device);
+	if (software[0] && !progress->totals.software) {
+		progress->totals.software = xstrdup(software);
+		log_info("the script runs with %s", progress->totals.software);
+	} else if (software[0] && strcmp(progress->totals.software, software) != 0) {
 		log_warn("rank %u runs the script with %s; mixing versions may change the results",
 			 rank, software);
 	}
@@ -147,10 +143,10 @@ static void restore_history(struct progress *progress)
 void progress_begin(struct progress *progress, const struct control_ready *ready)
 {
 	if (!progress->env.of_command && !progress->env.restarted)
-		progress_log_header(&progress->env, ready, progress->software);
+		progress_log_header(&progress->env, ready, progress->totals.software);
 	if (!progress->env.of_command && progress->gpus)
 		log_info("%u of %u ranks compute on GPUs: %s", progress->gpus, progress->env.world,
-			 progress->gpu);
+			 progress->totals.device);
 	evaluations_begin(&progress->evaluations, ready, progress->totals.validation);
 	if (progress->env.rundir && progress->env.start_step > 0)
 		restore_history(progress);
@@ -180,8 +176,8 @@ double progress_elapsed(const struct progress *progress)
 struct best progress_best(const struct progress *progress, uint64_t step)
 {
 	for (size_t i = progress->totals.eval_count; i-- > 0;)
-		if (progress->evals[i].step <= step)
-			return progress->evals[i].best;
+		if (progress->totals.evals[i].step <= step)
+			return progress->totals.evals[i].best;
 	return progress->env.best;
 }
 
@@ -192,19 +188,15 @@ static uint64_t epoch_of(const struct progress *progress, uint64_t step)
 	return per_epoch && step ? (step - 1) / per_epoch + 1 : 0;
 }
 
-/* Checks at intervals that the run directory still exists. */
-static int check_rundir(struct progress *progress, struct error *err)
-{
-	if (!progress->env.rundir || clock_now() < progress->checked + CHECK_S)
-		return 0;
-	progress->checked = clock_now();
-	return rundir_check(progress->env.rundir, err);
-}
-
+/* Frees `json`. Checks at intervals that the run directory still exists. */
 static int write_row(struct progress *progress, struct json *json, struct error *err)
 {
-	int status = check_rundir(progress, err);
+	int status = 0;
 
+	if (progress->env.rundir && clock_now() >= progress->checked + CHECK_S) {
+		progress->checked = clock_now();
+		status = rundir_check(progress->env.rundir, err);
+	}
 	if (status == 0)
 		metrics_write(progress->env.metrics, json);
 	json_free(json);
@@ -226,22 +218,6 @@ static int write_step(struct progress *progress, const struct control_step *sum,
 	return write_row(progress, json, err);
 }
 
-static int write_eval(struct progress *progress, const struct progress_eval *eval,
-		      const struct traffic *traffic, struct error *err)
-{
-	struct json *json =
-		evaluations_finish(&progress->evaluations, eval, progress->totals.validation);
-
-	traffic_add_json(json, traffic);
-	json_add_real(json, "elapsed_s", eval->elapsed_s);
-	return write_row(progress, json, err);
-}
-
-static uint64_t epochs(const struct progress *progress)
-{
-	return epoch_of(progress, progress->totals.steps);
-}
-
 static void add_common(const struct progress *progress, const char *gap, struct buf *line)
 {
 	const struct progress_totals *t = &progress->totals;
@@ -249,7 +225,7 @@ static void add_common(const struct progress *progress, const char *gap, struct 
 	progress_add_bar(line, t);
 	buf_addf(line, "epoch %llu/%llu%sstep %llu/%llu%sloss %s",
 		 (unsigned long long)epoch_of(progress, t->step),
-		 (unsigned long long)epochs(progress), gap, (unsigned long long)t->step,
+		 (unsigned long long)epoch_of(progress, t->steps), gap, (unsigned long long)t->step,
 		 (unsigned long long)t->steps, gap,
 		 isnan(t->last_loss) ? "-" : units_show_loss(t->last_loss).text);
 }
@@ -279,20 +255,20 @@ static double time_left(const struct progress *progress)
 static void progress_draw(const struct progress *progress, struct buf *full, struct buf *narrow)
 {
 	const struct progress_totals *t = &progress->totals;
-	char ratio_text[32], drift_text[112], speed[PROGRESS_SPEED];
+	char ratio_text[32], drift_text[112];
+	struct units_text speed = progress_show_speed(t, speed_samples_per_s(progress->speed));
 	struct units_text rate = units_show_rate(progress->rate_bytes_per_s);
 	struct units_text left = units_show_seconds(time_left(progress));
 
-	progress_show_speed(speed, t, speed_samples_per_s(progress->speed));
 	traffic_show_ratio(ratio_text, sizeof(ratio_text), &t->traffic);
 	add_common(progress, "  ", full);
 	add_common(progress, "\t", narrow); /* the least important fields come last */
-	buf_addf(narrow, "\tleft %s\t%s", left.text, speed);
+	buf_addf(narrow, "\tleft %s\t%s", left.text, speed.text);
 	progress_add_score(full, "  ", t);
 	progress_add_score(narrow, "\t", t);
 	if (progress->env.most)
 		buf_addf(full, "  %u of %u ranks", progress->env.world, progress->env.most);
-	buf_addf(full, "  %s  %s%s%s  left %s", speed, rate.text, ratio_text[0] ? "  " : "",
+	buf_addf(full, "  %s  %s%s%s  left %s", speed.text, rate.text, ratio_text[0] ? "  " : "",
 		 ratio_text, left.text);
 	buf_addf(full, "%s", drift_show(drift_text, sizeof(drift_text), &progress->drift));
 	buf_addf(narrow, "\t%s\t%s", rate.text, ratio_text);
@@ -308,39 +284,27 @@ void progress_server(const struct progress *progress, struct control_server *ser
 	control_server_progress(server, buf_text(&full), buf_text(&narrow));
 }
 
-static void show_live(struct progress *progress)
-{
-	SCOPED_BUF struct buf full = { 0 }, narrow = { 0 };
-
-	progress_draw(progress, &full, &narrow);
-	progress_show(buf_text(&full), buf_text(&narrow));
-	progress->shown = clock_now();
-}
-
 static void show_step(struct progress *progress)
 {
-	double since = clock_now() - progress->shown;
-	char speed[PROGRESS_SPEED];
+	const struct progress_totals *t = &progress->totals;
+	SCOPED_BUF struct buf full = { 0 }, narrow = { 0 }, score = { 0 };
 
-	if (progress->env.quiet)
+	if (progress->env.quiet ||
+	    clock_now() - progress->shown < (progress->env.live ? LIVE_S : PLAIN_S))
 		return;
 	if (progress->env.live) {
-		if (since >= LIVE_S)
-			show_live(progress);
-	} else if (since >= PLAIN_S) {
-		SCOPED_BUF struct buf score = { 0 };
-
-		progress_add_score(&score, ", last ", &progress->totals);
+		progress_draw(progress, &full, &narrow);
+		progress_show(buf_text(&full), buf_text(&narrow));
+	} else {
+		progress_add_score(&score, ", last ", t);
 		log_progress("epoch %llu/%llu, step %llu/%llu: loss %s%s, %s",
-			     (unsigned long long)epoch_of(progress, progress->totals.step),
-			     (unsigned long long)epochs(progress),
-			     (unsigned long long)progress->totals.step,
-			     (unsigned long long)progress->totals.steps,
-			     units_show_loss(progress->totals.last_loss).text, buf_text(&score),
-			     progress_show_speed(speed, &progress->totals,
-						 speed_samples_per_s(progress->speed)));
-		progress->shown = clock_now();
+			     (unsigned long long)epoch_of(progress, t->step),
+			     (unsigned long long)epoch_of(progress, t->steps),
+			     (unsigned long long)t->step, (unsigned long long)t->steps,
+			     units_show_loss(t->last_loss).text, buf_text(&score),
+			     progress_show_speed(t, speed_samples_per_s(progress->speed)).text);
 	}
+	progress->shown = clock_now();
 }
 
 /* Logs the first epochs or evaluations, then one every PLAIN_S seconds, and the last. `number`
@@ -422,8 +386,7 @@ static int progress_finish_step(struct progress *progress, const struct record *
 		quality_add(&progress->quality, &sum, record->parts, record->reported, t->steps);
 	t->step_factor = quality_factor(&progress->quality);
 	speed_step(progress->speed, step_samples(&sum, t), clock_now());
-	ARRAY_APPEND(progress->step_s, t->step_count, sum.step_s);
-	t->step_s = progress->step_s;
+	ARRAY_APPEND(t->step_s, t->step_count, sum.step_s);
 	if (progress->rank_times)
 		rank_times_pass(progress->rank_times, sum.step, progress_elapsed(progress));
 	measure_rate(progress);
@@ -439,6 +402,7 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 	struct control_step sum = step_merge(record->parts, record->reported);
 	struct progress_totals *t = &progress->totals;
 	struct progress_eval eval;
+	struct json *row;
 
 	traffic_add(&progress->totals.traffic, &sum.traffic);
 	if (sum.count == 0)
@@ -460,8 +424,7 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 	if (eval.step == 0) {
 		speed_restart(progress->speed, clock_now());
 	} else {
-		ARRAY_APPEND(progress->evals, t->eval_count, eval);
-		t->evals = progress->evals;
+		ARRAY_APPEND(t->evals, t->eval_count, eval);
 		t->best = eval.best;
 	}
 	t->validation |= eval.best.by != BEST_NONE;
@@ -469,24 +432,23 @@ static int finish_eval(struct progress *progress, const struct record *record, s
 	if (progress->env.census && record->reported == progress->env.world)
 		evaluations_add_hosts(&progress->evaluations, progress->env.census, record->parts,
 				      progress->accuracy);
-	return write_eval(progress, &eval, &sum.traffic, err);
+	row = evaluations_finish(&progress->evaluations, &eval, t->validation);
+	traffic_add_json(row, &sum.traffic);
+	json_add_real(row, "elapsed_s", eval.elapsed_s);
+	return write_row(progress, row, err);
 }
 
 static struct record *find_record(struct progress *progress, bool eval, uint64_t step)
 {
-	struct record *record;
+	struct record record = { .eval = eval, .step = step };
 
 	for (size_t i = 0; i < progress->record_count; i++)
 		if (progress->records[i].eval == eval && progress->records[i].step == step)
 			return &progress->records[i];
-	progress->records =
-		xrealloc(progress->records, progress->record_count + 1, sizeof(*record));
-	record = &progress->records[progress->record_count++];
-	*record = (struct record){ .eval = eval,
-				   .step = step,
-				   .arrived = xcalloc(progress->env.world, sizeof(bool)),
-				   .parts = xcalloc(progress->env.world, sizeof(*record->parts)) };
-	return record;
+	record.arrived = xcalloc(progress->env.world, sizeof(*record.arrived));
+	record.parts = xcalloc(progress->env.world, sizeof(*record.parts));
+	ARRAY_APPEND(progress->records, progress->record_count, record);
+	return &progress->records[progress->record_count - 1];
 }
 
 static int finish_record(struct progress *progress, struct record *record, struct error *err)
@@ -609,8 +571,6 @@ struct progress_totals progress_totals(const struct progress *progress)
 	totals.recent_samples_per_s = speed_samples_per_s(progress->speed);
 	totals.left_s = time_left(progress);
 	totals.slow = speed_warning(progress->speed);
-	totals.software = progress->software;
-	totals.device = progress->gpu;
 	totals.model = progress->evaluations.model;
 	totals.initial = progress->evaluations.initial;
 	totals.classes = progress->evaluations.classes;
@@ -631,10 +591,10 @@ void progress_close(struct progress *progress)
 	}
 	free(progress->records);
 	free(progress->dropped);
-	free(progress->evals);
+	free(progress->totals.evals);
 	evaluations_release(&progress->evaluations);
-	free(progress->step_s);
-	free(progress->gpu);
-	free(progress->software);
+	free(progress->totals.step_s);
+	free(progress->totals.device);
+	free(progress->totals.software);
 	free(progress);
 }

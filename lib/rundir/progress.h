@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/units.h"
 #include "lib/checkpoint/best.h"
 #include "lib/protocol/traffic.h"
 #include "lib/rundir/progress_totals.h"
@@ -91,12 +92,10 @@ void progress_server(const struct progress *progress, struct control_server *ser
 /* Shows `full` as the live line on a terminal. If it is too long, shows as many of the
  * tab-separated fields of `narrow` as fit. */
 void progress_show(const char *full, const char *narrow);
-/* Adds "1200 samples/s", or "0.24 samples/s, 123 tokens/s" if tokens_per_s is positive. */
-void progress_add_speed(struct buf *line, double samples_per_s, double tokens_per_s);
-enum { PROGRESS_SPEED = 80 };
-/* Writes the same text to `out`, for samples of the mean length so far, and returns it. */
-char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals *totals,
-			  double samples_per_s);
+/* Returns "1200 samples/s", or "0.24 samples/s, 123 tokens/s" if tokens_per_s is positive. */
+struct units_text progress_speed(double samples_per_s, double tokens_per_s);
+/* Likewise, for samples of the mean length so far. */
+struct units_text progress_show_speed(const struct progress_totals *totals, double samples_per_s);
 /* Adds `gap` and the main score of the last evaluation, if there is one. */
 void progress_add_score(struct buf *line, const char *gap, const struct progress_totals *totals);
 void progress_add_bar(struct buf *line, const struct progress_totals *totals);

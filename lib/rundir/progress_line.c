@@ -55,24 +55,20 @@ void progress_show(const char *full, const char *narrow)
 	line_is_shown = true;
 }
 
-void progress_add_speed(struct buf *line, double samples_per_s, double tokens_per_s)
+struct units_text progress_speed(double samples_per_s, double tokens_per_s)
 {
-	buf_addf(line, "%.*f samples/s", tokens_per_s > 0 && samples_per_s < 10 ? 2 : 0,
-		 samples_per_s);
 	if (tokens_per_s > 0)
-		buf_addf(line, ", %.0f tokens/s", tokens_per_s);
+		return units_format("%.*f samples/s, %.0f tokens/s", samples_per_s < 10 ? 2 : 0,
+				    samples_per_s, tokens_per_s);
+	return units_format("%.0f samples/s", samples_per_s);
 }
 
-char *progress_show_speed(char out[PROGRESS_SPEED], const struct progress_totals *totals,
-			  double samples_per_s)
+struct units_text progress_show_speed(const struct progress_totals *totals, double samples_per_s)
 {
 	bool tokens = totals->tokens_per_sample && totals->samples_seen;
 	double length = tokens ? (double)totals->tokens_seen / (double)totals->samples_seen : 0;
-	SCOPED_BUF struct buf text = { 0 };
 
-	progress_add_speed(&text, samples_per_s, samples_per_s * length);
-	snprintf(out, PROGRESS_SPEED, "%s", buf_text(&text));
-	return out;
+	return progress_speed(samples_per_s, samples_per_s * length);
 }
 
 /* Returns the name of the main score, and sets its text. */
@@ -175,7 +171,6 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 {
 	SCOPED_BUF struct buf line = { 0 };
 	bool tested = totals->eval_count > 0 || eval->step == 0;
-	char speed[PROGRESS_SPEED];
 
 	if (eval->step > 0)
 		add_epoch(&line, totals, eval);
@@ -192,7 +187,7 @@ void progress_log_epoch(const struct progress_totals *totals, const struct progr
 	if (!isnan(eval->worst_accuracy))
 		buf_addf(&line, " (%.2f %% on the worst rank)", 100 * eval->worst_accuracy);
 	if (eval->step > 0 && !isnan(samples_per_s))
-		buf_addf(&line, ", %s", progress_show_speed(speed, totals, samples_per_s));
+		buf_addf(&line, ", %s", progress_show_speed(totals, samples_per_s).text);
 	if (tested)
 		log_record(buf_text(&line));
 	else

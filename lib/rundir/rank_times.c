@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/metrics/jsonl.h"
@@ -34,15 +35,12 @@ struct rank_times {
 	double elapsed_s, written_s;
 };
 
-static const struct {
-	const char *key;
-	size_t offset;
-} columns[] = {
-	{ "data_s", offsetof(struct rank_sums, data_s) },
-	{ "compute_s", offsetof(struct rank_sums, compute_s) },
-	{ "comm_s", offsetof(struct rank_sums, comm_s) },
-	{ "exposed_comm_s", offsetof(struct rank_sums, exposed_comm_s) },
-	{ "step_s", offsetof(struct rank_sums, step_s) },
+static const struct field columns[] = {
+	JSON_FIELD(rank_sums, data_s, "data_s"),
+	JSON_FIELD(rank_sums, compute_s, "compute_s"),
+	JSON_FIELD(rank_sums, comm_s, "comm_s"),
+	JSON_FIELD(rank_sums, exposed_comm_s, "exposed_comm_s"),
+	JSON_FIELD(rank_sums, step_s, "step_s"),
 };
 
 /* Frees `line`. */

@@ -52,15 +52,6 @@ static int lock(struct rundir *rundir, struct error *err)
 	return status > 0 ? refuse_in_use(rundir->path, err) : status;
 }
 
-/* True if the directory has no files except our lock. `path` may be a symbolic link. */
-static bool rundir_is_empty(const char *path)
-{
-	static const char *const allowed[] = { RUNDIR_LOCK, RUNDIR_LOCK LOCK_RECORD, NULL };
-	SCOPED_FREE char *inside = path_join(path, ".");
-
-	return !owned_has_others(inside, allowed);
-}
-
 uint64_t rundir_last_step(const char *path)
 {
 	SCOPED_FREE char *checkpoints = path_join(path, RUNDIR_CHECKPOINTS);
@@ -129,9 +120,13 @@ static bool untrained(const char *path)
 	       !rundir_has_checkpoint(path) && !run_file_exists(path, RUNDIR_UNATTENDED);
 }
 
+/* True if the directory has only our lock, or an untrained run. `path` may be a symbolic link. */
 static bool is_free(const char *path)
 {
-	return rundir_is_empty(path) || untrained(path);
+	static const char *const allowed[] = { RUNDIR_LOCK, RUNDIR_LOCK LOCK_RECORD, NULL };
+	SCOPED_FREE char *inside = path_join(path, ".");
+
+	return !owned_has_others(inside, allowed) || untrained(path);
 }
 
 /* Returns 0 if the directory is ours; 1 if it is in use; -1 if it cannot be made. */

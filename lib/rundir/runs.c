@@ -171,13 +171,13 @@ static bool has_orphans(const char *dir)
 
 void run_refresh(struct run *run)
 {
-	SCOPED_FREE char *result = path_join(run->dir, RUNDIR_RESULT);
 	struct lock_holder holder;
 
 	json_free(run->facts);
 	run->live = rundir_holder(run->dir, &holder);
 	/* Older results have every evaluation, so their length has no limit. */
-	run->facts = run->live ? ask_status(run->dir, &holder) : file_read_json(result, SIZE_MAX);
+	run->facts =
+		run->live ? ask_status(run->dir, &holder) : run_file_json(run->dir, RUNDIR_RESULT);
 	if (!run->facts) {
 		run->facts = entry_of(run->dir);
 		if (rundir_is_unattended(run->dir)) {
@@ -244,14 +244,10 @@ static bool look_at(struct run *run, const char *dir)
 	return true;
 }
 
-static double started(const struct run *run)
-{
-	return json_get_real(run->facts, "started", 0);
-}
-
 static int compare_runs(const void *a, const void *b)
 {
-	double x = started(a), y = started(b);
+	double x = json_get_real(((const struct run *)a)->facts, "started", 0);
+	double y = json_get_real(((const struct run *)b)->facts, "started", 0);
 
 	return x < y ? -1 : x > y;
 }

@@ -33,14 +33,6 @@ struct slow_rank {
 	uint32_t queued_from; /* sender of that message */
 };
 
-struct slow_steps {
-	const struct slow_rank *ranks; /* [world] */
-	const char *const *hosts;      /* [world] */
-	uint32_t world;
-	double excess_s; /* time by which a step is longer than expected */
-	double expected_compute_s;
-};
-
 /* Fractions of the excess time that identify a cause. A step may cross a link many times, so that
  * the delay of one message is only a small part of it. */
 #define COMPUTE_PART 0.5
@@ -84,60 +76,60 @@ static double compute_of(const struct slow_rank *rank)
 	return rank->steps > 0 ? rank->compute_s / rank->steps : NAN;
 }
 
-static bool computes_slowly(const struct slow_steps *steps, uint32_t rank)
+static bool computes_slowly(const struct slow_rank *rank, double expected_s, double excess_s)
 {
-	return compute_of(&steps->ranks[rank]) - steps->expected_compute_s >=
-	       COMPUTE_PART * steps->excess_s;
+	return compute_of(rank) - expected_s >= COMPUTE_PART * excess_s;
 }
 
-/* Returns false if computation is not the cause. */
-static bool blame_host(const struct slow_steps *steps, struct buf *out)
+/* Returns false if computation is not the cause of a step that is `excess_s` too long. */
+static bool blame_host(const struct speed *speed, double expected_s, double excess_s,
+		       struct buf *out)
 {
-	uint32_t slowest = steps->world;
+	uint32_t slowest = speed->world;
 	bool others = false;
 
-	for (uint32_t i = 0; i < steps->world; i++)
-		if (computes_slowly(steps, i) &&
-		    (slowest == steps->world ||
-		     compute_of(&steps->ranks[i]) > compute_of(&steps->ranks[slowest])))
+	for (uint32_t i = 0; i < speed->world; i++)
+		if (computes_slowly(&speed->ranks[i], expected_s, excess_s) &&
+		    (slowest == speed->world ||
+		     compute_of(&speed->ranks[i]) > compute_of(&speed->ranks[slowest])))
 			slowest = i;
-	if (slowest == steps->world)
+	if (slowest == speed->world)
 		return false;
-	for (uint32_t i = 0; i < steps->world; i++)
-		others |= computes_slowly(steps, i) &&
-			  strcmp(steps->hosts[i], steps->hosts[slowest]) != 0;
-	buf_addf(out, "'%s' %s slowly (%.3g s per step instead of %.3g s)", steps->hosts[slowest],
+	for (uint32_t i = 0; i < speed->world; i++)
+		others |= computes_slowly(&speed->ranks[i], expected_s, excess_s) &&
+			  strcmp(speed->hosts[i], speed->hosts[slowest]) != 0;
+	buf_addf(out, "'%s' %s slowly (%.3g s per step instead of %.3g s)", speed->hosts[slowest],
 		 others ? "and other hosts compute" : "computes",
-		 compute_of(&steps->ranks[slowest]), steps->expected_compute_s);
+		 compute_of(&speed->ranks[slowest]), expected_s);
 	return true;
 }
 
 /* True if all links with a delay of at least `least_s` begin or end at `host`. */
-static bool is_on_all_links(const struct slow_steps *steps, const char *host, double least_s)
+static bool is_on_all_links(const struct speed *speed, const char *host, double least_s)
 {
-	for (uint32_t i = 0; i < steps->world; i++)
-		if (steps->ranks[i].queued_s >= least_s && strcmp(steps->hosts[i], host) != 0 &&
-		    strcmp(steps->hosts[steps->ranks[i].queued_from], host) != 0)
+	for (uint32_t i = 0; i < speed->world; i++)
+		if (speed->ranks[i].queued_s >= least_s && strcmp(speed->hosts[i], host) != 0 &&
+		    strcmp(speed->hosts[speed->ranks[i].queued_from], host) != 0)
 			return false;
 	return true;
 }
 
 /* Returns false if no link is the cause. */
-static bool blame_link(const struct slow_steps *steps, struct buf *out)
+static bool blame_link(const struct speed *speed, double excess_s, struct buf *out)
 {
-	const struct slow_rank *worst = steps->ranks;
+	const struct slow_rank *worst = speed->ranks;
 	const char *from, *to;
 	bool at_sender, at_receiver;
 
-	for (uint32_t i = 1; i < steps->world; i++)
-		if (steps->ranks[i].queued_s > worst->queued_s)
-			worst = &steps->ranks[i];
-	if (worst->queued_s < QUEUE_PART * steps->excess_s)
+	for (uint32_t i = 1; i < speed->world; i++)
+		if (speed->ranks[i].queued_s > worst->queued_s)
+			worst = &speed->ranks[i];
+	if (worst->queued_s < QUEUE_PART * excess_s)
 		return false;
-	from = steps->hosts[worst->queued_from];
-	to = steps->hosts[worst - steps->ranks];
-	at_sender = is_on_all_links(steps, from, SIMILAR * worst->queued_s);
-	at_receiver = is_on_all_links(steps, to, SIMILAR * worst->queued_s);
+	from = speed->hosts[worst->queued_from];
+	to = speed->hosts[worst - speed->ranks];
+	at_sender = is_on_all_links(speed, from, SIMILAR * worst->queued_s);
+	at_receiver = is_on_all_links(speed, to, SIMILAR * worst->queued_s);
 	if (at_sender != at_receiver)
 		buf_addf(out, "the link of '%s' is slow", at_sender ? from : to);
 	else if (at_sender)
@@ -146,14 +138,6 @@ static bool blame_link(const struct slow_steps *steps, struct buf *out)
 		buf_addf(out, "several links are slow, especially from '%s' to '%s'", from, to);
 	buf_addf(out, " (messages queue for up to %.2g s)", worst->queued_s);
 	return true;
-}
-
-/* Appends the cause, such as "the link of 'h2' is slow (messages queue for up to 1.2 s)". */
-static void slow_cause(const struct slow_steps *steps, struct buf *out)
-{
-	if (!blame_host(steps, out) && !blame_link(steps, out))
-		buf_addf(out, "ranks are waiting for each other, but no single host or link is "
-			      "slow; measure the links with `dstrain probe`");
 }
 
 void speed_predict(struct speed *speed, const struct plan *plan)
@@ -300,16 +284,15 @@ static struct window expected_window(const struct speed *speed, const struct win
 static char *describe(const struct speed *speed, const struct window *window,
 		      const struct window *expected, const char *source)
 {
-	struct slow_steps steps = { .ranks = speed->ranks,
-				    .hosts = (const char *const *)speed->hosts,
-				    .world = speed->world,
-				    .excess_s = window->step_s - expected->step_s,
-				    .expected_compute_s = expected->compute_s };
+	double excess_s = window->step_s - expected->step_s;
 	struct buf text = { 0 };
 
 	buf_addf(&text, "steps take %.3g s, %.1f times as long as %s: ", window->step_s,
 		 window->step_s / expected->step_s, source);
-	slow_cause(&steps, &text);
+	if (!blame_host(speed, expected->compute_s, excess_s, &text) &&
+	    !blame_link(speed, excess_s, &text))
+		buf_addf(&text, "ranks are waiting for each other, but no single host or link is "
+				"slow; measure the links with `dstrain probe`");
 	return buf_take(&text);
 }
 
