@@ -29,21 +29,6 @@ static int bf16_decode_add(const void *params, const unsigned char *bytes, size_
 	return 0;
 }
 
-/* Half a unit in the last place: of eight bits, or of the subnormals. */
-static double bf16_largest_error(const void *params, const struct compress_input *input)
-{
-	double sum = 0;
-
-	(void)params;
-	for (size_t i = 0; i < input->count; i++) {
-		double size = fabs((double)input->x[i]);
-		double most = fmax(size * 0x1p-8, 0x1p-134);
-
-		sum += size < 0x1.ffp127 ? most * most : INFINITY;
-	}
-	return sqrt(sum);
-}
-
 const struct compressor compress_bf16 = {
 	.entry = { .name = "bf16", .summary = "bfloat16" },
 	.payload = PAYLOAD_OPAQUE,
@@ -51,5 +36,4 @@ const struct compressor compress_bf16 = {
 	.bound = bf16_bound,
 	.encode = bf16_encode,
 	.decode_add = bf16_decode_add,
-	.error = bf16_largest_error,
 };

@@ -11,6 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/indices.h"
+#include "lib/base/numbers.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/bits.h"
@@ -169,44 +170,32 @@ static size_t put_dense(const struct compress_input *input, unsigned char *out)
 	return SPARSE_HEADER + input->count * sizeof(float);
 }
 
-/* Factors that differ between ranks would move the optimum of their sum. */
-static struct probabilities draw_of(const struct cat_params *cat,
-				    const struct compress_input *input)
-{
-	struct cutoff_rule rule = rule_of(cat, input);
-	struct probabilities probabilities = probabilities_choose(&rule, input->x, input->count);
-
-	if (cat->unbiased)
-		probabilities.omega = 1;
-	return probabilities;
-}
-
 /* Draws twice with the same random numbers: first the count, then the coordinates. */
 static size_t encode_drawn(const struct cat_params *cat, const struct compress_input *input,
 			   unsigned char *out)
 {
-	struct probabilities probabilities = draw_of(cat, input);
+	struct cutoff_rule rule = rule_of(cat, input);
+	struct probabilities probabilities = probabilities_choose(&rule, input->x, input->count);
 	unsigned char *values = out + SPARSE_HEADER;
 	size_t chosen = 0, at, drawn, count = input->count;
 	uint16_t positions[PROBABILITIES_BLOCK];
 	struct index_writer writer;
 
+	if (cat->unbiased)
+		probabilities.omega = 1;
 	if (probabilities.dense)
 		return put_dense(input, out);
 	for (at = 0; at < count && probabilities.number > 0; at += PROBABILITIES_BLOCK)
-		chosen += probabilities_draw(
-			&probabilities, &input->rng, input->first, input->x, at,
-			count - at < PROBABILITIES_BLOCK ? count - at : PROBABILITIES_BLOCK,
-			positions);
+		chosen +=
+			probabilities_draw(&probabilities, &input->rng, input->first, input->x, at,
+					   numbers_min(count - at, PROBABILITIES_BLOCK), positions);
 	sparse_put_header(out, chosen);
 	if (chosen == 0)
 		return SPARSE_HEADER;
 	writer = indices_write(values + chosen * sizeof(float), chosen, count);
 	for (at = 0; at < count; at += PROBABILITIES_BLOCK) {
 		drawn = probabilities_draw(&probabilities, &input->rng, input->first, input->x, at,
-					   count - at < PROBABILITIES_BLOCK ? count - at
-									    : PROBABILITIES_BLOCK,
-					   positions);
+					   numbers_min(count - at, PROBABILITIES_BLOCK), positions);
 		for (size_t k = 0; k < drawn; k++, values += sizeof(float)) {
 			float value =
 				probabilities_value(&probabilities, input->x[at + positions[k]]);
@@ -325,35 +314,6 @@ static int cat_pairs(const void *params, const unsigned char *bytes, size_t leng
 	return cat_decode(params, bytes, length, count, &target, err);
 }
 
-/* Root of the summed squares of each coordinate's larger error: sent, or not sent. */
-static double drawn_error(const struct cat_params *cat, const struct compress_input *input)
-{
-	struct probabilities probabilities = draw_of(cat, input);
-	double sum = 0;
-
-	for (size_t i = 0; i < input->count && !probabilities.dense; i++) {
-		double x = (double)input->x[i];
-		double off = fabs((double)probabilities_value(&probabilities, input->x[i]) - x);
-
-		off = x != 0 ? fmax(off, fabs(x)) : 0;
-		sum += off * off;
-	}
-	return sqrt(sum);
-}
-
-/* The selection covers at least the largest coordinate; with signs, whose gain is the squared sum
- * over the number, a part of it. */
-static double cat_largest_error(const void *params, const struct compress_input *input)
-{
-	double squares = kernels()->sum_squares(input->x, input->count);
-	double largest = (double)codes_largest(input->x, input->count);
-	double gain = largest * largest / (double)(input->count + 1);
-
-	if (((const struct cat_params *)params)->variant == STOCHASTIC)
-		return drawn_error(params, input);
-	return sqrt(fmax(squares - gain, 0));
-}
-
 static bool joint(const void *params)
 {
 	return ((const struct cat_params *)params)->joint;
@@ -397,5 +357,4 @@ const struct compressor compress_cat = {
 	.bound = cat_bound,
 	.encode = cat_encode,
 	.decode_add = cat_decode_add,
-	.error = cat_largest_error,
 };

@@ -8,6 +8,7 @@
 #include <math.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/numbers.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/sparse.h"
 
@@ -62,15 +63,6 @@ static size_t most(const void *params, size_t count)
 	return sparse_share(dgc->warmup ? fmax(share_of(dgc), first_share) : share_of(dgc), count);
 }
 
-static size_t dgc_chosen_of(const void *params, const struct compress_input *input)
-{
-	const struct dgc_params *dgc = params;
-	double share = input->state ? (double)input->state[0] : share_of(dgc);
-	size_t chosen = sparse_share(share, input->count), limit = most(params, input->count);
-
-	return chosen < limit ? chosen : limit;
-}
-
 static size_t dgc_bound(const void *params, size_t count)
 {
 	return sparse_bound_upto(most(params, count), count);
@@ -78,7 +70,8 @@ static size_t dgc_bound(const void *params, size_t count)
 
 static size_t dgc_encode(const void *params, const struct compress_input *input, unsigned char *out)
 {
-	size_t chosen = dgc_chosen_of(params, input);
+	double share = input->state ? (double)input->state[0] : share_of(params);
+	size_t chosen = numbers_min(sparse_share(share, input->count), most(params, input->count));
 	struct select_threshold selection = select_largest(input->x, input->count, chosen);
 
 	return sparse_encode_any(input->x, input->count, selection, chosen, out);
@@ -94,13 +87,6 @@ static int dgc_pairs(const void *params, const unsigned char *bytes, size_t leng
 		     size_t count, struct compress_pairs *pairs, struct error *err)
 {
 	return sparse_unpack_any(bytes, length, most(params, count), first, count, pairs, err);
-}
-
-static double dgc_left_out(const void *params, const struct compress_input *input)
-{
-	size_t chosen = dgc_chosen_of(params, input);
-
-	return sparse_error(input->x, input->count, select_largest(input->x, input->count, chosen));
 }
 
 /* From 0.25 to the share, by a constant factor in each step of the warm-up. */
@@ -142,5 +128,4 @@ const struct compressor compress_dgc = {
 	.bound = dgc_bound,
 	.encode = dgc_encode,
 	.decode_add = dgc_decode_add,
-	.error = dgc_left_out,
 };

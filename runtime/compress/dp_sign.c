@@ -126,9 +126,8 @@ static size_t dp_sign_encode(const void *params, const struct compress_input *in
 static int dp_sign_decode_add(const void *params, const unsigned char *bytes, size_t length,
 			      float scale, float *y, size_t count, struct error *err)
 {
-	if (codes_check_length(length, dp_sign_bound(params, count), err) < 0)
-		return -1;
-	return votes_add(bytes, (float)dp_sign_size_of(params), scale, y, count, err);
+	return votes_decode_add(bytes, length, 0, (float)dp_sign_size_of(params), scale, y, count,
+				err);
 }
 
 static double spent(const void *params, double messages)
@@ -139,11 +138,6 @@ static double spent(const void *params, double messages)
 	if (dp_sign->noise == NOISE_SEEDED)
 		return INFINITY;
 	return privacy_epsilon(distance * sqrt(messages), dp_sign->delta);
-}
-
-static double dp_sign_largest_error(const void *params, const struct compress_input *input)
-{
-	return votes_error(input->x, input->count, dp_sign_size_of(params));
 }
 
 static void dp_sign_advise(const void *params, const struct compress_conditions *conditions,
@@ -172,7 +166,6 @@ const struct compressor compress_dp_sign = {
 	.bound = dp_sign_bound,
 	.encode = dp_sign_encode,
 	.decode_add = dp_sign_decode_add,
-	.error = dp_sign_largest_error,
 	.vote = vote,
 	.spent = spent,
 };

@@ -29,21 +29,6 @@ static int fp16_decode_add(const void *params, const unsigned char *bytes, size_
 	return 0;
 }
 
-/* Half a unit in the last place: of ten bits, or of the smallest subnormals. */
-static double fp16_largest_error(const void *params, const struct compress_input *input)
-{
-	double sum = 0;
-
-	(void)params;
-	for (size_t i = 0; i < input->count; i++) {
-		double size = fabs((double)input->x[i]);
-		double most = fmax(size * 0x1p-11, 0x1p-25);
-
-		sum += size < 65520 ? most * most : INFINITY;
-	}
-	return sqrt(sum);
-}
-
 const struct compressor compress_fp16 = {
 	.entry = { .name = "fp16", .summary = "float16 with error feedback" },
 	.payload = PAYLOAD_OPAQUE,
@@ -51,5 +36,4 @@ const struct compressor compress_fp16 = {
 	.bound = fp16_bound,
 	.encode = fp16_encode,
 	.decode_add = fp16_decode_add,
-	.error = fp16_largest_error,
 };

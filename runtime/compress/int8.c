@@ -91,24 +91,6 @@ static int int8_decode_add(const void *params, const unsigned char *bytes, size_
 	return 0;
 }
 
-/* Half a step, or the range that counts as one value; products and sums are rounded, too. */
-static double int8_largest_error(const void *params, const struct compress_input *input)
-{
-	size_t block = block_of(params);
-	double sum = 0;
-
-	for (size_t at = 0; at < input->count; at += block) {
-		size_t count = numbers_min(input->count - at, block);
-		struct range range = range_of(input->x + at, count);
-		double high = fabs((double)range.low) + STEPS * (double)range.step;
-		double most = (double)range.step / 2 + 0x1p-21 * high;
-
-		most += range.step > 0 ? 0 : STEPS * 0x1p-120;
-		sum += (double)count * most * most;
-	}
-	return sqrt(sum);
-}
-
 const struct compressor compress_int8 = {
 	.entry = { .name = "int8",
 		   .summary = "linear quantisation to 256 levels per block: 8 bits",
@@ -119,5 +101,4 @@ const struct compressor compress_int8 = {
 	.bound = int8_bound,
 	.encode = int8_encode,
 	.decode_add = int8_decode_add,
-	.error = int8_largest_error,
 };

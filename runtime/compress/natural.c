@@ -72,29 +72,10 @@ static int natural_decode_add(const void *params, const unsigned char *bytes, si
 	return 0;
 }
 
-/* The larger distance to the two neighbouring powers of two, at most |x|; below the lowest: the
- * distance to that one. */
-static double natural_largest_error(const void *params, const struct compress_input *input)
-{
-	double sum = 0, lowest;
-
-	(void)params;
-	if (input->count == 0)
-		return 0;
-	lowest = ldexp(1, (int)lowest_of(input) - BIAS);
-	for (size_t i = 0; i < input->count; i++) {
-		double size = fabs((double)input->x[i]), most = fmax(size, lowest);
-
-		sum += size > 0 ? most * most : 0;
-	}
-	return sqrt(sum);
-}
-
 const struct compressor compress_natural = {
 	.entry = { .name = "natural", .summary = "stochastic rounding to powers of two: 8 bits" },
 	.payload = PAYLOAD_OPAQUE,
 	.bound = natural_bound,
 	.encode = natural_encode,
 	.decode_add = natural_decode_add,
-	.error = natural_largest_error,
 };

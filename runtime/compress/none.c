@@ -37,20 +37,12 @@ static int none_decode_add(const void *params, const unsigned char *bytes, size_
 	return 0;
 }
 
-static double none_largest_error(const void *params, const struct compress_input *input)
-{
-	(void)params;
-	(void)input;
-	return 0;
-}
-
 const struct compressor compress_none = {
 	.entry = { .name = "none", .summary = "float32, uncompressed" },
 	.payload = PAYLOAD_SUMS,
 	.bound = none_bound,
 	.encode = none_encode,
 	.decode_add = none_decode_add,
-	.error = none_largest_error,
 };
 
 const struct compressor compress_auto = {
@@ -60,5 +52,4 @@ const struct compressor compress_auto = {
 	.bound = none_bound,
 	.encode = none_encode,
 	.decode_add = none_decode_add,
-	.error = none_largest_error,
 };

@@ -45,13 +45,6 @@ static int onebit_decode_add(const void *params, const unsigned char *bytes, siz
 	return sign_blocks_decode_add(&blocks, bytes, length, scale, y, count, err);
 }
 
-static double onebit_largest_error(const void *params, const struct compress_input *input)
-{
-	struct sign_blocks blocks = blocks_of(params);
-
-	return sign_blocks_error(&blocks, input->x, input->count);
-}
-
 const struct compressor compress_onebit = {
 	.entry = { .name = "onebit",
 		   .summary = "signs, scaled by separate positive and negative means: 1 bit",
@@ -62,5 +55,4 @@ const struct compressor compress_onebit = {
 	.bound = onebit_bound,
 	.encode = onebit_encode,
 	.decode_add = onebit_decode_add,
-	.error = onebit_largest_error,
 };

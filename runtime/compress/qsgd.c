@@ -36,11 +36,6 @@ static int qsgd_decode_add(const void *params, const unsigned char *bytes, size_
 	return levels_decode_add(params, bytes, scale, y, count, err);
 }
 
-static double qsgd_largest_error(const void *params, const struct compress_input *input)
-{
-	return levels_error_of(params, input);
-}
-
 const struct compressor compress_qsgd = {
 	.entry = { .name = "qsgd",
 		   .summary = "unbiased stochastic quantisation: 2 to 8 bits",
@@ -51,5 +46,4 @@ const struct compressor compress_qsgd = {
 	.bound = qsgd_bound,
 	.encode = qsgd_encode,
 	.decode_add = qsgd_decode_add,
-	.error = qsgd_largest_error,
 };

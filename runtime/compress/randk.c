@@ -50,14 +50,6 @@ static size_t pick(const struct rng *rng, size_t k, struct interval interval)
 	return interval.start + rng_below(rng, k, interval.length);
 }
 
-/* Factor on the values sent. */
-static float randk_factor(const void *params, struct interval interval)
-{
-	const struct randk_params *randk = params;
-
-	return randk->unbiased ? (float)interval.length : 1;
-}
-
 static struct rng rng_of(uint64_t seed)
 {
 	return (struct rng){ .seed = seed, .stream = RNG_COMPRESS };
@@ -71,6 +63,7 @@ static size_t randk_bound(const void *params, size_t count)
 static size_t randk_encode(const void *params, const struct compress_input *input,
 			   unsigned char *out)
 {
+	const struct randk_params *randk = params;
 	size_t chosen = randk_chosen_of(params, input->count);
 	uint64_t seed = rng_u64(&input->rng, input->first);
 	struct rng rng = rng_of(seed);
@@ -78,7 +71,8 @@ static size_t randk_encode(const void *params, const struct compress_input *inpu
 	memcpy(out, &seed, HEADER);
 	for (size_t k = 0; k < chosen; k++) {
 		struct interval interval = interval_of(k, chosen, input->count);
-		float value = randk_factor(params, interval) * input->x[pick(&rng, k, interval)];
+		float factor = randk->unbiased ? (float)interval.length : 1;
+		float value = factor * input->x[pick(&rng, k, interval)];
 
 		memcpy(out + HEADER + k * sizeof(value), &value, sizeof(value));
 	}
@@ -144,26 +138,6 @@ static int randk_pairs(const void *params, const unsigned char *bytes, size_t le
 	return 0;
 }
 
-static double randk_largest_error(const void *params, const struct compress_input *input)
-{
-	size_t chosen = randk_chosen_of(params, input->count);
-	struct rng rng = rng_of(rng_u64(&input->rng, input->first));
-	double sum = 0;
-
-	for (size_t k = 0; k < chosen; k++) {
-		struct interval interval = interval_of(k, chosen, input->count);
-		size_t sent = pick(&rng, k, interval);
-
-		for (size_t i = interval.start; i < interval.start + interval.length; i++) {
-			double x = input->x[i];
-			double off = i == sent ? x - (double)randk_factor(params, interval) * x : x;
-
-			sum += off * off;
-		}
-	}
-	return sqrt(sum);
-}
-
 /* Three epochs of Fashion-MNIST, 8 ranks: 52 % with the defaults, 87 with these settings and
  * without compression. */
 static void randk_advise(const void *params, const struct compress_conditions *conditions,
@@ -201,5 +175,4 @@ const struct compressor compress_randk = {
 	.bound = randk_bound,
 	.encode = randk_encode,
 	.decode_add = randk_decode_add,
-	.error = randk_largest_error,
 };

@@ -26,6 +26,5 @@ const struct compressor compress_sign = {
 	.bound = signs_bound,
 	.encode = signs_encode,
 	.decode_add = signs_decode_add,
-	.error = signs_error,
 	.vote = signs_vote,
 };

@@ -20,6 +20,5 @@ const struct compressor compress_signum = {
 	.bound = signs_bound,
 	.encode = signs_encode,
 	.decode_add = signs_decode_add,
-	.error = signs_error,
 	.vote = signs_vote,
 };

@@ -99,16 +99,6 @@ static int sto_sign_decode_add(const void *params, const unsigned char *bytes, s
 	return votes_decode_add(bytes, length, header(params), size, scale, y, count, err);
 }
 
-static double sto_sign_largest_error(const void *params, const struct compress_input *input)
-{
-	const struct sto_sign_params *sto_sign = params;
-
-	if (input->count == 0)
-		return 0;
-	return votes_error(input->x, input->count,
-			   sto_sign->vote ? 1 : (double)sto_sign_size_of(params, input));
-}
-
 static void sto_sign_advise(const void *params, const struct compress_conditions *conditions,
 			    struct buf *out)
 {
@@ -126,7 +116,6 @@ const struct compressor compress_sto_sign = {
 	.bound = sto_sign_bound,
 	.encode = sto_sign_encode,
 	.decode_add = sto_sign_decode_add,
-	.error = sto_sign_largest_error,
 	.vote = vote,
 	.size = clipped,
 };

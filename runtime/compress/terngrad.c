@@ -29,14 +29,6 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-/* Value of plus and minus one; the kernel clips larger elements. Gradients have a mean near 0, so
- * that their root mean square is the paper's standard deviation. */
-static float terngrad_norm_of(const struct terngrad_params *params,
-			      const struct compress_input *input)
-{
-	return codes_clipped(input->x, input->count, params->clip);
-}
-
 static size_t bytes_of(size_t count)
 {
 	return (count + TRITS - 1) / TRITS;
@@ -51,6 +43,7 @@ static size_t terngrad_bound(const void *params, size_t count)
 static size_t terngrad_encode(const void *params, const struct compress_input *input,
 			      unsigned char *out)
 {
+	const struct terngrad_params *terngrad = params;
 	struct codes_plan plan = { .kernel = kernels()->code_levels,
 				   .rng = &input->rng,
 				   .first = input->first };
@@ -59,7 +52,7 @@ static size_t terngrad_encode(const void *params, const struct compress_input *i
 
 	if (input->count == 0)
 		return 0;
-	norm = terngrad_norm_of(params, input);
+	norm = codes_clipped(input->x, input->count, terngrad->clip);
 	plan.rule = levels_rule(norm, 1, SIGN);
 	codes_put_scale(out, norm);
 	out += SCALE;
@@ -116,22 +109,6 @@ static int terngrad_decode_add(const void *params, const unsigned char *bytes, s
 	return 0;
 }
 
-static double terngrad_largest_error(const void *params, const struct compress_input *input)
-{
-	double norm, most, sum = 0;
-
-	if (input->count == 0)
-		return 0;
-	norm = (double)terngrad_norm_of(params, input);
-	most = levels_error((float)norm, 1);
-	for (size_t i = 0; i < input->count; i++) {
-		double off = most + fmax(fabs((double)input->x[i]) - norm, 0);
-
-		sum += off * off;
-	}
-	return sqrt(sum);
-}
-
 /* Three epochs of Fashion-MNIST by label, 8 ranks: 69 %, without clipping 83, with qsgd 87. */
 static void terngrad_advise(const void *params, const struct compress_conditions *conditions,
 			    struct buf *out)
@@ -152,5 +129,4 @@ const struct compressor compress_terngrad = {
 	.bound = terngrad_bound,
 	.encode = terngrad_encode,
 	.decode_add = terngrad_decode_add,
-	.error = terngrad_largest_error,
 };

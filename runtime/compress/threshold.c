@@ -67,11 +67,6 @@ static int threshold_pairs(const void *params, const unsigned char *bytes, size_
 	return sparse_unpack_any(bytes, length, count, first, count, pairs, err);
 }
 
-static double threshold_left_out(const void *params, const struct compress_input *input)
-{
-	return sparse_error(input->x, input->count, reaching(params, input));
-}
-
 static const struct compress_sparse sparse = { .chosen = sparse_all, .pairs = threshold_pairs };
 
 const struct compressor compress_threshold = {
@@ -85,5 +80,4 @@ const struct compressor compress_threshold = {
 	.bound = threshold_bound,
 	.encode = threshold_encode,
 	.decode_add = threshold_decode_add,
-	.error = threshold_left_out,
 };

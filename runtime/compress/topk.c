@@ -129,27 +129,6 @@ static int topk_decode_add(const void *params, const unsigned char *bytes, size_
 	return status;
 }
 
-static double topk_left_out(const void *params, const struct compress_input *input)
-{
-	const struct topk_params *topk = params;
-	SCOPED(topk_pairs_release) struct compress_pairs pairs = select_by_chunk(topk, input);
-	double squares = 0;
-
-	if (topk->coarse) {
-		SCOPED_FREE unsigned char *payload = xmalloc(topk_bound(topk, input->count));
-
-		sparse_coarse_pack(&pairs, input->count, payload);
-	}
-	for (size_t i = 0, k = 0; i < input->count; i++) {
-		double left = (double)input->x[i];
-
-		if (k < pairs.count && pairs.indices[k] == i)
-			left -= (double)pairs.values[k++];
-		squares += left * left;
-	}
-	return sqrt(squares);
-}
-
 static void topk_advise(const void *params, const struct compress_conditions *conditions,
 			struct buf *out)
 {
@@ -171,5 +150,4 @@ const struct compressor compress_topk = {
 	.bound = topk_bound,
 	.encode = topk_encode,
 	.decode_add = topk_decode_add,
-	.error = topk_left_out,
 };

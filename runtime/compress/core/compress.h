@@ -172,8 +172,6 @@ struct compressor {
 	 * not have written them for `count` elements, or if they are truncated or too long. */
 	int (*decode_add)(const void *params, const unsigned char *bytes, size_t length,
 			  float scale, float *y, size_t count, struct error *err);
-	/* Returns an upper bound on the Euclidean norm of decoded - x for this input. */
-	double (*error)(const void *params, const struct compress_input *input);
 
 	/* Replaces the four callbacks above for PAYLOAD_FACTORS. Returns the rank of a matrix's
 	 * factors, which is less than both dimensions, or 0 to send the matrix uncompressed. */

@@ -46,12 +46,6 @@ void levels_table(float *table, unsigned width, float norm, float scale)
 	}
 }
 
-/* Includes rounding errors of a few units in the last place. */
-double levels_error(float norm, unsigned levels)
-{
-	return (double)norm / levels + 0x1p-21 * (double)norm;
-}
-
 static size_t block_of(const struct levels *levels, size_t count)
 {
 	return levels->block && levels->block < count ? levels->block : count;
@@ -144,19 +138,4 @@ bool levels_scale(const struct levels *levels, unsigned char *bytes, size_t coun
 		bytes += levels_length_of(levels, levels->block);
 	}
 	return finite;
-}
-
-double levels_error_of(const struct levels *levels, const struct compress_input *input)
-{
-	size_t block = block_of(levels, input->count);
-	double sum = 0;
-
-	for (size_t at = 0; at < input->count; at += block) {
-		size_t count = input->count - at < block ? input->count - at : block;
-		double most = levels_error(levels_norm_of(levels, input->x + at, count),
-					   levels_of((unsigned)levels->width));
-
-		sum += (double)count * most * most;
-	}
-	return sqrt(sum);
 }

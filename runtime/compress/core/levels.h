@@ -42,8 +42,6 @@ int levels_decode_add(const struct levels *levels, const unsigned char *bytes, f
 		      float *y, size_t count, struct error *err);
 /* Multiplies a payload of blocks. Returns false if any is not finite, and makes those zero. */
 bool levels_scale(const struct levels *levels, unsigned char *bytes, size_t count, float factor);
-/* Returns the error bound, assuming an error of one level per element. */
-double levels_error_of(const struct levels *levels, const struct compress_input *input);
 
 /* Returns the number of levels s that uses all codes of `width` bits (2 to 16). */
 unsigned levels_of(unsigned width);
@@ -53,8 +51,5 @@ struct code_rule levels_rule(float norm, uint32_t levels, uint32_t sign);
 
 /* Fills the decoding table[2^width], multiplied by `scale`. */
 void levels_table(float *table, unsigned width, float norm, float scale);
-
-/* Returns the maximum error of one element. */
-double levels_error(float norm, unsigned levels);
 
 #endif

@@ -106,24 +106,3 @@ int sign_blocks_decode_add(const struct sign_blocks *blocks, const unsigned char
 	}
 	return 0;
 }
-
-/* The exact error, plus the rounding error of the scales. */
-double sign_blocks_error(const struct sign_blocks *blocks, const float *x, size_t count)
-{
-	double sum = 0;
-
-	while (count > 0) {
-		size_t length = sign_blocks_length_of(blocks, count);
-		struct sizes sizes = sizes_of(blocks, x, length);
-
-		for (size_t i = 0; i < length; i++) {
-			double size = (double)(x[i] < 0 ? sizes.below : sizes.above);
-			double off = fabs(fabs((double)x[i]) - size) + 0x1p-23 * size;
-
-			sum += off * off;
-		}
-		x += length;
-		count -= length;
-	}
-	return sqrt(sum);
-}

@@ -24,6 +24,5 @@ size_t sign_blocks_encode(const struct sign_blocks *blocks, const float *x, size
 /* Like compressor.decode_add and compressor.error. */
 int sign_blocks_decode_add(const struct sign_blocks *blocks, const unsigned char *bytes,
 			   size_t length, float scale, float *y, size_t count, struct error *err);
-double sign_blocks_error(const struct sign_blocks *blocks, const float *x, size_t count);
 
 #endif

@@ -38,15 +38,6 @@ int signs_decode_add(const void *params, const unsigned char *bytes, size_t leng
 			   : sign_blocks_decode_add(&blocks, bytes, length, scale, y, count, err);
 }
 
-double signs_error(const void *params, const struct compress_input *input)
-{
-	const struct signs_params *signs = params;
-	struct sign_blocks blocks = blocks_of(signs);
-
-	return signs->vote ? votes_error(input->x, input->count, 1)
-			   : sign_blocks_error(&blocks, input->x, input->count);
-}
-
 enum vote signs_vote(const void *params)
 {
 	return ((const struct signs_params *)params)->vote ? VOTE_SIGNS : VOTE_NO;

@@ -14,7 +14,6 @@ size_t signs_bound(const void *params, size_t count);
 size_t signs_encode(const void *params, const struct compress_input *input, unsigned char *out);
 int signs_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
 		     float *y, size_t count, struct error *err);
-double signs_error(const void *params, const struct compress_input *input);
 enum vote signs_vote(const void *params);
 void signs_advise(const void *params, const struct compress_conditions *conditions,
 		  struct buf *out);

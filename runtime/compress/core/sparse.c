@@ -117,20 +117,6 @@ int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size
 	return close_payload(&reader, length, chosen, err);
 }
 
-double sparse_error(const float *x, size_t count, struct select_threshold selection)
-{
-	size_t next = select_next(&selection, x, count, 0);
-	double sum = 0;
-
-	for (size_t i = 0; i < count; i++) {
-		if (i == next)
-			next = select_next(&selection, x, count, i + 1);
-		else
-			sum += (double)x[i] * x[i];
-	}
-	return sqrt(sum);
-}
-
 void sparse_put_header(unsigned char *out, size_t chosen)
 {
 	uint32_t word = (uint32_t)chosen;

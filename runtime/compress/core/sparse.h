@@ -29,8 +29,6 @@ size_t sparse_pack(const uint32_t *indices, const float *values, size_t chosen, 
 		   size_t count, unsigned char *out);
 int sparse_unpack(const unsigned char *bytes, size_t length, size_t chosen, size_t first,
 		  size_t count, struct compress_pairs *pairs, struct error *err);
-/* Returns the Euclidean norm of the coordinates that are not selected. */
-double sparse_error(const float *x, size_t count, struct select_threshold selection);
 
 /* Appends a warning and returns true if the ranks have non-IID labels. */
 bool sparse_advise(const struct compress_conditions *conditions, struct buf *out);

@@ -65,15 +65,3 @@ void votes_advise(const struct compress_conditions *conditions, double good, str
 		 conditions->of_script ? "the script's lr" : "train.optimizer.lr",
 		 good * (1 - conditions->momentum));
 }
-
-double votes_error(const float *x, size_t count, double size)
-{
-	double sum = 0;
-
-	for (size_t i = 0; i < count; i++) {
-		double off = fabs((double)x[i]) + size;
-
-		sum += off * off;
-	}
-	return sqrt(sum);
-}

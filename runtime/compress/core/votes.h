@@ -22,9 +22,6 @@ int votes_add(const unsigned char *bytes, float size, float scale, float *y, siz
 int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, float size,
 		     float scale, float *y, size_t count, struct error *err);
 
-/* Returns an upper bound on the Euclidean error of votes of magnitude `size`. */
-double votes_error(const float *x, size_t count, double size);
-
 /* Breaks a tie. Returns true for half of all positions and steps, because a constant sign would
  * bias all weights in one direction. */
 bool votes_tie(uint64_t position, uint64_t step);

@@ -19,12 +19,6 @@ static struct levels levels_with(const struct levels *levels, size_t width)
 	return (struct levels){ .width = width, .block = levels->block, .norm = levels->norm };
 }
 
-static struct levels levels_now(const void *params, const struct compress_input *input)
-{
-	return levels_with(params, input->state ? (size_t)width_clip((double)input->state[0])
-						: LEVELS_WIDTH_MOST);
-}
-
 size_t width_length(const struct levels *levels, float width, size_t count)
 {
 	struct levels with = levels_with(levels, (size_t)width);
@@ -39,7 +33,9 @@ size_t width_bound(const void *params, size_t count)
 
 size_t width_encode(const void *params, const struct compress_input *input, unsigned char *out)
 {
-	struct levels levels = levels_now(params, input);
+	size_t width =
+		input->state ? (size_t)width_clip((double)input->state[0]) : LEVELS_WIDTH_MOST;
+	struct levels levels = levels_with(params, width);
 
 	out[0] = (unsigned char)levels.width;
 	levels_encode(&levels, input, out + HEADER);
@@ -58,11 +54,4 @@ int width_decode_add(const void *params, const unsigned char *bytes, size_t leng
 	if (codes_check_length(length, HEADER + levels_length(&levels, count), err) < 0)
 		return -1;
 	return levels_decode_add(&levels, bytes + HEADER, scale, y, count, err);
-}
-
-double width_error(const void *params, const struct compress_input *input)
-{
-	struct levels levels = levels_now(params, input);
-
-	return levels_error_of(&levels, input);
 }

@@ -12,7 +12,7 @@
 
 #define WIDTH_COMPRESSOR                                                         \
 	.payload = PAYLOAD_OPAQUE, .bound = width_bound, .encode = width_encode, \
-	.decode_add = width_decode_add, .error = width_error
+	.decode_add = width_decode_add
 
 float width_clip(double bits); /* rounds to a valid width */
 
@@ -23,6 +23,5 @@ size_t width_bound(const void *params, size_t count);
 size_t width_encode(const void *params, const struct compress_input *input, unsigned char *out);
 int width_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
 		     float *y, size_t count, struct error *err);
-double width_error(const void *params, const struct compress_input *input);
 
 #endif

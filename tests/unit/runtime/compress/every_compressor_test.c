@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "runtime/compress/core/compress.h"
 #include "runtime/device/kernels.h"
+#include "tests/unit/runtime/compress/error_bounds.h"
 
 static const size_t counts[] = { 0, 1, 2, 7, 64, 641, 1001 };
 
@@ -221,7 +222,7 @@ static void check_feedback(const struct part *part, size_t count)
 	const struct compressor *compressor = (const struct compressor *)part->entry;
 	float *x = normal(count, 1);
 	struct compress_input input = { .x = x, .count = count };
-	bool little = compressor->error(part->params, &input) <= norm(x, count);
+	bool little = error_bound(part, &input) <= norm(x, count);
 
 	assert_true(little || compressor->feedback.kind == FEEDBACK_NONE ||
 		    compressor->feedback.kind == FEEDBACK_MOMENTUM);
@@ -317,14 +318,13 @@ static float *shaped(enum shape shape, size_t count)
 /* What decoding gives is within the declared distance of what was encoded. */
 static void check_near(const struct part *part, const float *x, size_t count)
 {
-	const struct compressor *compressor = (const struct compressor *)part->entry;
 	float *y = xcalloc(count, sizeof(*y));
 	double sum = 0;
 	struct compress_input input = { .x = x,
 					.count = count,
 					.rng = rng_make(7, RNG_COMPRESS, 3, 5) };
 	struct encoded encoded = encode(part, x, count, 5);
-	double most = compressor->error(part->params, &input);
+	double most = error_bound(part, &input);
 
 	decode_all(part, &encoded, 1, y, count);
 	for (size_t i = 0; i < count; i++) {
@@ -397,10 +397,9 @@ static void every_instruction_set_gives_the_same(void **state)
 /* But where noise is the purpose. */
 static void check_zero(const struct part *part, size_t count)
 {
-	const struct compressor *compressor = (const struct compressor *)part->entry;
 	float *zero = xcalloc(count, sizeof(*zero)), *y = xcalloc(count, sizeof(*y));
 	struct compress_input input = { .x = zero, .count = count };
-	double most = compressor->error(part->params, &input);
+	double most = error_bound(part, &input);
 	struct encoded encoded = encode(part, zero, count, 0);
 
 	decode_all(part, &encoded, 1, y, count);
