@@ -181,6 +181,7 @@ static size_t encode_drawn(const struct cat_params *cat, const struct compress_i
 	uint16_t positions[PROBABILITIES_BLOCK];
 	struct index_writer writer;
 
+	/* Factors that differ between ranks would move the optimum of their sum. */
 	if (cat->unbiased)
 		probabilities.omega = 1;
 	if (probabilities.dense)

@@ -52,6 +52,8 @@ static size_t terngrad_encode(const void *params, const struct compress_input *i
 
 	if (input->count == 0)
 		return 0;
+	/* The value of plus and minus one; the kernel clips larger elements. Gradients have a mean
+	 * near 0, so that their root mean square is the paper's standard deviation. */
 	norm = codes_clipped(input->x, input->count, terngrad->clip);
 	plan.rule = levels_rule(norm, 1, SIGN);
 	codes_put_scale(out, norm);

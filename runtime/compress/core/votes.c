@@ -15,17 +15,6 @@ size_t votes_encode(const float *x, size_t count, unsigned char *out)
 	return bits_size(count, 1);
 }
 
-int votes_add(const unsigned char *bytes, float size, float scale, float *y, size_t count,
-	      struct error *err)
-{
-	float table[2] = { scale * size, -(scale * size) };
-
-	if (codes_check_end(bytes, count, 1, err) < 0)
-		return -1;
-	codes_add(bytes, count, 1, table, y);
-	return 0;
-}
-
 int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, float size,
 		     float scale, float *y, size_t count, struct error *err)
 {
@@ -38,7 +27,10 @@ int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, f
 		if (codes_check_scale(size, err) < 0)
 			return -1;
 	}
-	return votes_add(bytes + header, size, scale, y, count, err);
+	if (codes_check_end(bytes + header, count, 1, err) < 0)
+		return -1;
+	codes_add(bytes + header, count, 1, (float[]){ scale * size, -(scale * size) }, y);
+	return 0;
 }
 
 bool votes_tie(uint64_t position, uint64_t step)
