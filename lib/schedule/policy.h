@@ -59,6 +59,19 @@ struct schedule_room {
 	size_t own, all;
 };
 
+static inline size_t room_for(const struct schedule_room *room, const struct schedule_job *job)
+{
+	return job->roams || room->all < room->own ? room->all : room->own;
+}
+
+static inline void room_take(struct schedule_room *room, const struct schedule_job *job,
+			     size_t slots)
+{
+	room->all -= slots;
+	if (!job->roams)
+		room->own -= slots;
+}
+
 struct schedule_policy {
 	struct entry entry;
 	/* Optional. Lower values go first, and ties go by submission time. Must not change while a

@@ -6,7 +6,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/schedule/order.h"
-#include "lib/schedule/room.h"
 
 /* Jobs that compete for slots. */
 struct line {

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
-#include "lib/schedule/room.h"
 
 enum { FEW = 16 };
 

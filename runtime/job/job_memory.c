@@ -7,9 +7,11 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_base.h"
 #include "runtime/job/job_model.h"
+#include "runtime/job/job_parallel.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/job_stages.h"
 #include "runtime/job/share_rule.h"
+#include "runtime/model/stage.h"
 
 static const double PROCESS_BYTES = 26 << 20; /* including the queue of a checkpoint */
 
@@ -74,6 +76,30 @@ static void add_strategy(struct job_memory *memory, const struct job *job,
 	memory->checkpoint = memory->weights + memory->slots + copies.arrays * block;
 	if (!strategy->replicated && !job_adapts(job)) /* the arrays include the mean */
 		memory->checkpoint += memory->slots + (sizes.ranks == 1 ? block : 0);
+}
+
+/* Returns a stage's number of message buffers, each for the activations of one micro-batch. */
+static size_t stages_buffers(size_t stage, size_t stages, size_t micro_batches)
+{
+	return 4 * stages_in_flight(stage ? stage : 1, stages, micro_batches);
+}
+
+/* Returns the size of those buffers for `samples` per step, or 0 without a pipeline. */
+static double stages_buffer_bytes(const struct job *job, const struct model *model,
+				  const struct position *position, size_t samples)
+{
+	size_t stages = position->count[AXIS_STAGE];
+	size_t part = job_part_batch(job, samples), buffers;
+	struct model_row embedding;
+
+	if (stages <= 1 || !model_row(model_whole(model), 0, &embedding))
+		return 0;
+	buffers = stages_buffers(position->index[AXIS_STAGE], stages,
+				 stages_micro_batches(samples, part));
+	if (job->parallel.wire == PARALLEL_WIRE_BF16)
+		buffers = buffers / 2 + 1;
+	return (double)(buffers * part * embedding.output.dim[0] * stage_width(model)) *
+	       sizeof(float);
 }
 
 struct job_memory job_memory(const struct job *job, const struct model *model,

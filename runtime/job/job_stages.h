@@ -10,10 +10,6 @@
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 
-struct job;
-struct model;
-struct position;
-
 /* A batch without samples has one empty micro-batch. */
 static inline size_t stages_micro_batches(size_t samples, size_t micro_batch)
 {
@@ -29,16 +25,6 @@ static inline size_t stages_in_flight(size_t stage, size_t stages, size_t micro_
 {
 	return numbers_min(stage == 0 ? 1 : 1 + 2 * (stages - stage), micro_batches);
 }
-
-/* Returns a stage's number of message buffers, each for the activations of one micro-batch. */
-static inline size_t stages_buffers(size_t stage, size_t stages, size_t micro_batches)
-{
-	return 4 * stages_in_flight(stage ? stage : 1, stages, micro_batches);
-}
-
-/* Returns the size of those buffers for `samples` per step, or 0 without a pipeline. */
-double stages_buffer_bytes(const struct job *job, const struct model *model,
-			   const struct position *position, size_t samples);
 
 /* Returns the fraction of a step for which equally fast stages are idle. */
 static inline double stages_bubble(size_t stages, size_t micro_batches)

@@ -37,6 +37,40 @@ void rank_warn(void *arg, const char *text)
 	outbox_send_text(rank->env->outbox, CONTROL_WARNING, rank->rank, text);
 }
 
+static void relay_request(void *arg, int peer, int number, unsigned lost_mtu)
+{
+	const struct rank *rank = arg;
+
+	outbox_send_number(rank->env->outbox, CONTROL_RELAY, rank->rank,
+			   (uint64_t)peer << 32 | (uint64_t)number << 16 | (uint16_t)lost_mtu);
+}
+
+static void relay_report(void *arg, int peer)
+{
+	relay_request(arg, peer, CONTROL_RELAY_REPORT, 0);
+}
+
+void rank_init_relay(struct rank *rank, uint32_t world)
+{
+	struct net_relay *relay_service = &rank->relay_service;
+
+	*relay_service =
+		(struct net_relay){ .ask = relay_request, .report = relay_report, .arg = rank };
+	relay_service->ports =
+		xcalloc((size_t)world * NET_STREAMS_MAX, sizeof(*relay_service->ports));
+	relay_service->reported = xcalloc(world, sizeof(*relay_service->reported));
+}
+
+void rank_take_relay(struct rank *rank, uint32_t world, uint64_t message)
+{
+	uint64_t peer = message >> 32, number = message >> 16 & UINT16_MAX;
+
+	if (peer < world && number == CONTROL_RELAY_REPORT)
+		rank->relay_service.reported[peer] = true;
+	else if (peer < world && number < NET_STREAMS_MAX)
+		rank->relay_service.ports[peer * NET_STREAMS_MAX + number] = (uint16_t)message;
+}
+
 struct net *rank_connect(struct rank *rank, struct error *err)
 {
 	const struct job *job = rank->env->job;

@@ -54,7 +54,6 @@
 #include "runtime/worker/rank.h"
 #include "runtime/worker/rank_train.h"
 #include "runtime/worker/reexec.h"
-#include "runtime/worker/relay_client.h"
 
 #define REEXEC_S 0.005 /* interval between checks whether the program can re-execute */
 
@@ -347,7 +346,7 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		gate_init(&worker->ranks[i].gate, (size_t)worker->plan.start_step);
 		state_lock_init(&worker->ranks[i].state);
 		pthread_mutex_init(&worker->ranks[i].net_lock, NULL);
-		relay_client_init(&worker->ranks[i], worker->plan.world);
+		rank_init_relay(&worker->ranks[i], worker->plan.world);
 	}
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
 	reexec_plan(&worker->reexec, worker->ranks, worker->plan.ranks);
@@ -437,7 +436,7 @@ static int take_number(struct worker *worker, const struct control_frame *frame,
 			return error_set(err,
 					 "unexpected relay message for rank %u (protocol error)",
 					 frame->rank);
-		relay_client_take(rank, worker->plan.world, number);
+		rank_take_relay(rank, worker->plan.world, number);
 		return 0;
 	case CONTROL_DROP:
 		if (number >= worker->plan.world || find_rank(worker, (unsigned)number))
