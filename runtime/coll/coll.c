@@ -251,7 +251,7 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 	if (algorithm == COLL_HIERARCHICAL && !group->parts)
 		algorithm = COLL_RING;
 	if (algorithm == COLL_AUTO && coll_channel_serves(net, group))
-		return coll_shared_allreduce(net, group, x, count, err);
+		return coll_shared_phases(net, group, COLL_SCATTERS | COLL_GATHERS, x, count, err);
 	if (algorithm == COLL_AUTO)
 		algorithm = coll_cost_best(cost, group->count, count * sizeof(*x));
 	if (group->count < net_world(net) && barrier_if_long(net, group, count, err) < 0)
@@ -259,37 +259,35 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 	return run[algorithm](&call, x, count, err);
 }
 
-int coll_reduce_scatter(struct net *net, const struct group *group, float *x, size_t count,
-			struct error *err)
+/* Runs the first or the second half of an allreduce. */
+static int run_phase(struct net *net, const struct group *group, int phase, float *x, size_t count,
+		     struct error *err)
 {
-	struct coll_call call = { .net = net, .group = group, .kind = COLL_REDUCE_SCATTER };
+	bool gathers = phase == COLL_GATHERS;
+	struct coll_call call = { net, group, gathers ? COLL_ALLGATHER : COLL_REDUCE_SCATTER };
+	int steps = group->count - 1, first = gathers ? steps : 0;
 
 	if (group->count == 1 || count == 0)
 		return 0;
 	if (coll_channel_serves(net, group))
-		return coll_shared_reduce_scatter(net, group, x, count, err);
+		return coll_shared_phases(net, group, phase, x, count, err);
 	if (group->count < net_world(net) && barrier_if_long(net, group, count, err) < 0)
 		return -1;
 	if (coll_goes_direct(group, count * sizeof(*x)))
-		return coll_direct_phases(&call, COLL_SCATTERS, x, count, err);
-	return ring_steps(&call, x, count, 0, group->count - 1, err);
+		return coll_direct_phases(&call, phase, x, count, err);
+	return ring_steps(&call, x, count, first, first + steps, err);
+}
+
+int coll_reduce_scatter(struct net *net, const struct group *group, float *x, size_t count,
+			struct error *err)
+{
+	return run_phase(net, group, COLL_SCATTERS, x, count, err);
 }
 
 int coll_allgather(struct net *net, const struct group *group, float *x, size_t count,
 		   struct error *err)
 {
-	struct coll_call call = { .net = net, .group = group, .kind = COLL_ALLGATHER };
-	int steps = group->count - 1;
-
-	if (group->count == 1 || count == 0)
-		return 0;
-	if (coll_channel_serves(net, group))
-		return coll_shared_allgather(net, group, x, count, err);
-	if (group->count < net_world(net) && barrier_if_long(net, group, count, err) < 0)
-		return -1;
-	if (coll_goes_direct(group, count * sizeof(*x)))
-		return coll_direct_phases(&call, COLL_GATHERS, x, count, err);
-	return ring_steps(&call, x, count, steps, 2 * steps, err);
+	return run_phase(net, group, COLL_GATHERS, x, count, err);
 }
 
 int coll_broadcast(struct net *net, const struct group *group, int root_index, void *bytes,

@@ -108,17 +108,14 @@ int coll_allgather_bytes(struct net *net, const struct group *group, const void 
 	size_t n = (size_t)group->count;
 	struct coll_lane lanes[LANES] = { coll_lane_new(n), coll_lane_new(2 * n) };
 	unsigned char *blocks = NULL;
-	int status;
+	int status = -1;
 
 	for (int i = 1; i < group->count && is_direct(group, length); i++)
 		net_post_send(net, group_neighbour(group, i), coll_tag(&call), mine, length,
 			      coll_lane_next(&lanes[SENDS]));
-	status = exchange_lengths(net, group, length, lengths, err);
-	if (status == 0) {
+	if (exchange_lengths(net, group, length, lengths, err) == 0)
 		blocks = coll_bytes_lay_out(group, starts, lengths, err);
-		status = blocks ? 0 : -1;
-	}
-	if (status == 0) {
+	if (blocks) {
 		if (length)
 			memcpy(blocks + starts[group->index], mine, length);
 		status = gather_blocks(&call, blocks, starts, lengths, lanes, err);

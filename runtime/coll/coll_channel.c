@@ -312,8 +312,19 @@ int coll_channel_open(struct coll_channel *channel, struct net *net, const struc
 
 /* A rank sees the words if it reads the new generation, or registers as a sleeper too late to be
  * woken. */
-static void wake_sleepers(struct board *board)
+/* Stores this rank's progress in its word for each other member, and wakes those that sleep. */
+static void publish(const struct coll_channel *channel, _Atomic uint32_t *words, uint32_t steps,
+		    unsigned half)
 {
+	struct board *board = board_at(channel, channel->place);
+
+	for (int i = 0; i < channel->group->count; i++) {
+		int place = member_place(channel, i);
+		uint32_t word = 2 * (channel->start[place] + steps) | half;
+
+		if (place != channel->place)
+			atomic_store_explicit(&words[place], word, memory_order_release);
+	}
 	atomic_fetch_add(&board->generation, 1);
 	if (atomic_load(&board->sleepers))
 		futex(&board->generation, FUTEX_WAKE, INT32_MAX, NULL);
@@ -321,32 +332,12 @@ static void wake_sleepers(struct board *board)
 
 void coll_channel_advance(struct coll_channel *channel, uint32_t steps)
 {
-	int mine = channel->place;
-	struct board *board = board_at(channel, mine);
-
-	for (int i = 0; i < channel->group->count; i++) {
-		int place = member_place(channel, i);
-		uint32_t word = 2 * (channel->start[place] + steps) | channel->half;
-
-		if (place != mine)
-			atomic_store_explicit(&board->steps[place], word, memory_order_release);
-	}
-	wake_sleepers(board);
+	publish(channel, board_at(channel, channel->place)->steps, steps, channel->half);
 }
 
 void coll_channel_close(struct coll_channel *channel, uint32_t steps)
 {
-	int mine = channel->place;
-	struct board *board = board_at(channel, mine);
-
-	for (int i = 0; i < channel->group->count; i++) {
-		int place = member_place(channel, i);
-		uint32_t word = 2 * (channel->start[place] + steps);
-
-		if (place != mine)
-			atomic_store_explicit(&board->closed[place], word, memory_order_release);
-	}
-	wake_sleepers(board);
+	publish(channel, board_at(channel, channel->place)->closed, steps, 0);
 }
 
 unsigned char *coll_channel_bytes(const struct coll_channel *channel, int member)
@@ -374,11 +365,6 @@ int coll_channel_settle(struct coll_channel *channel, struct error *err)
 
 	awaited.closed = true;
 	return wait_until(&awaited, err);
-}
-
-unsigned coll_channel_half(const struct coll_channel *channel)
-{
-	return channel->half;
 }
 
 /* A member may already be in the next collective, which uses the other half, but not beyond it. */

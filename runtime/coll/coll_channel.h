@@ -55,7 +55,6 @@ int coll_channel_settle(struct coll_channel *channel, struct error *err);
 
 /* Single-step collectives are double-buffered: coll_channel_half is the half that this rank may
  * write, and coll_channel_half_of is the half that a member has written. */
-unsigned coll_channel_half(const struct coll_channel *channel);
 unsigned coll_channel_half_of(const struct coll_channel *channel, int member);
 
 #endif

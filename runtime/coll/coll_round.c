@@ -156,10 +156,8 @@ void coll_round_send(struct coll_round *round, int i, size_t length)
 	}
 }
 
-static int coll_round_receive(struct coll_round *round, int i, struct error *err)
+static int await_message(struct coll_round *round, struct message *message, struct error *err)
 {
-	struct message *message = &round->in[i];
-
 	if (!message->posted)
 		return 0;
 	message->posted = false;
@@ -176,7 +174,7 @@ static int hop(struct coll_round *round, struct error *err)
 	int n = group->count, i = (group->index + n - ++round->hops) % n;
 	const struct message *message = &round->in[i];
 
-	if (coll_round_receive(round, i, err) < 0)
+	if (await_message(round, &round->in[i], err) < 0)
 		return -1;
 	if (message->most && group_neighbour(group, 1) != group->ranks[i])
 		post_send(round, &round->out[i], group_neighbour(group, 1), message->start,
@@ -197,27 +195,17 @@ const unsigned char *coll_round_take(struct coll_round *round, int i, size_t *le
 	while (round->pattern == COLL_SAME_RING && round->hops < hops && status == 0)
 		status = hop(round, err);
 	if (round->pattern != COLL_SAME_RING)
-		status = coll_round_receive(round, i, err);
+		status = await_message(round, &round->in[i], err);
 	if (status < 0)
 		return NULL;
 	*length = round->in[i].length;
 	return round->bytes + round->in[i].start;
 }
 
-static int coll_round_finish(struct coll_round *round, int i, struct error *err)
-{
-	struct message *message = &round->out[i];
-
-	if (!message->posted)
-		return 0;
-	message->posted = false;
-	return net_wait(round->net, &message->request, err);
-}
-
 int coll_round_end(struct coll_round *round, struct error *err)
 {
 	for (int i = 0; i < round->group->count; i++)
-		if (coll_round_finish(round, i, err) < 0)
+		if (await_message(round, &round->out[i], err) < 0)
 			return -1;
 	round->group = NULL;
 	return 0;
@@ -228,14 +216,14 @@ void coll_round_flush(struct coll_round *round)
 	struct error ignored;
 
 	for (int i = 0; round->group && i < round->group->count; i++)
-		coll_round_finish(round, i, &ignored);
+		await_message(round, &round->out[i], &ignored);
 }
 
 void coll_round_abandon(struct coll_round *round)
 {
 	for (int i = 0; round->group && i < round->group->count; i++) {
-		coll_round_receive(round, i, IGNORE_ERROR);
-		coll_round_finish(round, i, IGNORE_ERROR);
+		await_message(round, &round->in[i], IGNORE_ERROR);
+		await_message(round, &round->out[i], IGNORE_ERROR);
 	}
 	round->group = NULL;
 }

@@ -12,6 +12,7 @@
 #include "lib/base/error.h"
 #include "lib/base/slice.h"
 #include "runtime/coll/coll_channel.h"
+#include "runtime/coll/coll_direct.h"
 #include "runtime/coll/group.h"
 #include "runtime/device/cpu.h"
 #include "runtime/transport/transport.h"
@@ -171,7 +172,7 @@ static int coll_shared_step(struct sharing *s, const void *bytes, size_t length,
 	struct coll_channel *channel = &s->channel;
 
 	if (length)
-		memcpy(small_bytes(s, s->group->index, coll_channel_half(channel)), bytes, length);
+		memcpy(small_bytes(s, s->group->index, channel->half), bytes, length);
 	coll_channel_advance(channel, 1);
 	return coll_channel_wait(channel, 0, s->group->count, 1, err);
 }
@@ -258,50 +259,28 @@ static int count_bytes(struct net *net, const struct sharing *s, struct error *e
 			      received + (s->adds ? others * own : 0), err);
 }
 
-static int run_on_floats(struct net *net, struct sharing *s, struct error *err)
+int coll_shared_phases(struct net *net, const struct group *group, int phases, float *x,
+		       size_t count, struct error *err)
 {
-	size_t slice = s->count / (size_t)s->group->count + 1;
-	bool small = s->adds ? coll_shared_is_flat(s->count) : slice * sizeof(float) <= SMALL;
-	int status = count_bytes(net, s, err);
+	struct sharing s = { .group = group,
+			     .x = x,
+			     .count = count,
+			     .adds = phases & COLL_SCATTERS,
+			     .gathers = phases & COLL_GATHERS };
+	size_t slice = count / (size_t)group->count + 1;
+	bool small = coll_shared_is_flat(s.adds ? count : slice);
 
-	if (status == 0)
-		status = coll_shared_begin(s, net, s->group, next_member(s->group), err);
-	if (status == 0)
-		status = !small	   ? run_rounds(s, err)
-			 : s->adds ? sum_small(s, err)
-				   : gather_small(s, err);
-	return abort_on_failure(net, status, err);
+	if (count_bytes(net, &s, err) < 0 ||
+	    coll_shared_begin(&s, net, group, next_member(group), err) < 0)
+		return abort_on_failure(net, -1, err);
+	if (!small)
+		return abort_on_failure(net, run_rounds(&s, err), err);
+	return abort_on_failure(net, s.adds ? sum_small(&s, err) : gather_small(&s, err), err);
 }
 
 bool coll_shared_is_flat(size_t count)
 {
 	return count * sizeof(float) <= SMALL;
-}
-
-int coll_shared_allreduce(struct net *net, const struct group *group, float *x, size_t count,
-			  struct error *err)
-{
-	struct sharing sharing = {
-		.group = group, .x = x, .count = count, .adds = true, .gathers = true
-	};
-
-	return run_on_floats(net, &sharing, err);
-}
-
-int coll_shared_reduce_scatter(struct net *net, const struct group *group, float *x, size_t count,
-			       struct error *err)
-{
-	struct sharing sharing = { .group = group, .x = x, .count = count, .adds = true };
-
-	return run_on_floats(net, &sharing, err);
-}
-
-int coll_shared_allgather(struct net *net, const struct group *group, float *x, size_t count,
-			  struct error *err)
-{
-	struct sharing sharing = { .group = group, .x = x, .count = count, .gathers = true };
-
-	return run_on_floats(net, &sharing, err);
 }
 
 /* Alternates between buffers: the root writes one after all have read its previous contents. */

@@ -15,12 +15,9 @@ struct net;
 
 /* True if an allreduce of `count` elements publishes whole vectors. */
 bool coll_shared_is_flat(size_t count);
-int coll_shared_allreduce(struct net *net, const struct group *group, float *x, size_t count,
-			  struct error *err);
-int coll_shared_reduce_scatter(struct net *net, const struct group *group, float *x, size_t count,
-			       struct error *err);
-int coll_shared_allgather(struct net *net, const struct group *group, float *x, size_t count,
-			  struct error *err);
+/* `phases` is COLL_SCATTERS, COLL_GATHERS, or both for an allreduce. */
+int coll_shared_phases(struct net *net, const struct group *group, int phases, float *x,
+		       size_t count, struct error *err);
 int coll_shared_broadcast(struct net *net, const struct group *group, int root_index, void *bytes,
 			  size_t length, struct error *err);
 int coll_shared_barrier(struct net *net, const struct group *group, struct error *err);

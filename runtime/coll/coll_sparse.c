@@ -5,16 +5,16 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "lib/base/bytes.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "runtime/coll/coll.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/coll/sparse_vector.h"
 #include "runtime/transport/transport.h"
-
-const char *const coll_sparse_names[] = { "auto", "recursive_doubling", "split_allgather", NULL };
 
 enum {
 	HEAD = 2 * sizeof(uint32_t), /* number of pairs, and bytes of indices */
@@ -102,11 +102,6 @@ static void put_u32(unsigned char *at, size_t value)
 		at[i] = (unsigned char)(value >> 8 * i);
 }
 
-static size_t get_u32(const unsigned char *at)
-{
-	return at[0] | (size_t)at[1] << 8 | (size_t)at[2] << 16 | (size_t)at[3] << 24;
-}
-
 static void reserve(struct packet *packet, size_t bytes)
 {
 	if (bytes <= packet->room)
@@ -138,11 +133,6 @@ static int unpack(const struct packet *packet, int from, struct sparse_part part
 	return 0;
 }
 
-static size_t first_of(size_t length)
-{
-	return length < FIRST ? length : FIRST;
-}
-
 static void receive_first(struct traffic *traffic, struct trade *trade)
 {
 	reserve(&trade->in, FIRST);
@@ -154,7 +144,7 @@ static void receive_first(struct traffic *traffic, struct trade *trade)
 static void send_packet(struct traffic *traffic, struct trade *trade)
 {
 	const struct packet *out = trade->out;
-	size_t first = first_of(out->length);
+	size_t first = numbers_min(out->length, FIRST);
 
 	net_post_send(traffic->call.net, trade->peer, coll_tag(&traffic->call), out->bytes, first,
 		      &trade->requests[FIRST_OUT]);
@@ -185,8 +175,8 @@ static int read_head(struct trade *trade, size_t received, struct error *err)
 			err,
 			"rank %d sent a truncated sparse message of %zu bytes (protocol error)",
 			trade->peer, received);
-	count = get_u32(trade->in.bytes);
-	indices = get_u32(trade->in.bytes + HEAD / 2);
+	count = bytes_integer(trade->in.bytes, sizeof(uint32_t), false);
+	indices = bytes_integer(trade->in.bytes + HEAD / 2, sizeof(uint32_t), false);
 	if (count > space || count * sizeof(float) + indices > sparse_vector_bound(count, space))
 		return error_peer(err,
 				  "rank %d sent an invalid sparse message with %zu of %zu elements "
@@ -194,11 +184,11 @@ static int read_head(struct trade *trade, size_t received, struct error *err)
 				  trade->peer, count, space, indices);
 	trade->in.count = count;
 	trade->in.length = HEAD + count * sizeof(float) + indices;
-	if (received != first_of(trade->in.length))
+	if (received != numbers_min(trade->in.length, FIRST))
 		return error_peer(
 			err,
 			"rank %d sent a sparse message of %zu bytes, expected %zu (protocol error)",
-			trade->peer, received, first_of(trade->in.length));
+			trade->peer, received, numbers_min(trade->in.length, FIRST));
 	return 0;
 }
 

@@ -19,8 +19,6 @@ struct group;
 struct net;
 struct sparse_vector;
 
-extern const char *const coll_sparse_names[]; /* NULL-terminated, for option tables */
-
 /* Buffers reused across calls, so that only the first few calls allocate. */
 struct coll_sparse *coll_sparse_new(void);
 void coll_sparse_free(struct coll_sparse *sparse); /* may be NULL */

@@ -122,7 +122,7 @@ static void check_kinds(struct net *net, const struct group *group, struct ledge
 	struct error err;
 
 	for (int kind = 0; kind < KINDS; kind++) {
-		for (int algorithm = 0; coll_sparse_names[algorithm]; algorithm++) {
+		for (int algorithm = 0; algorithm <= COLL_SPARSE_SPLIT_ALLGATHER; algorithm++) {
 			fill(&vector, kind, net_rank(net));
 			cluster_must(
 				coll_sparse_allreduce(sparse, net, group, algorithm, &vector, &err),
@@ -198,7 +198,7 @@ static void far_body(int rank, struct net *net, void *arg)
 	struct error err;
 
 	(void)arg;
-	for (int algorithm = 0; coll_sparse_names[algorithm]; algorithm++) {
+	for (int algorithm = 0; algorithm <= COLL_SPARSE_SPLIT_ALLGATHER; algorithm++) {
 		sparse_vector_reserve(&vector, 2);
 		vector.count = 2;
 		vector.indices[0] = (uint32_t)rank * 1000000007;
@@ -279,7 +279,8 @@ static void as_many_bytes_are_sent_as_predicted(void **state)
 	(void)state;
 	for (size_t c = 0; c < ARRAY_SIZE(counts); c++)
 		for (int n = 2; n <= 8; n += n < 5 ? 1 : 3)
-			for (int algorithm = 1; coll_sparse_names[algorithm]; algorithm++)
+			for (int algorithm = 1; algorithm <= COLL_SPARSE_SPLIT_ALLGATHER;
+			     algorithm++)
 				check_bytes(n, 30000, counts[c], algorithm);
 }
 
@@ -331,7 +332,7 @@ static enum coll_sparse_algorithm best(const struct coll_cost *cost, int n, doub
 static void long_vectors_come_in_two_messages(void **state)
 {
 	(void)state;
-	for (int algorithm = 1; coll_sparse_names[algorithm]; algorithm++) {
+	for (int algorithm = 1; algorithm <= COLL_SPARSE_SPLIT_ALLGATHER; algorithm++) {
 		check_bytes(2, 200000, 100000, algorithm);
 		check_bytes(3, 200000, 60000, algorithm);
 	}
@@ -460,7 +461,7 @@ static void spoiled_body(int rank, struct net *net, void *arg)
 static void a_failed_message_fails_all_ranks(void **state)
 {
 	(void)state;
-	for (int algorithm = 0; coll_sparse_names[algorithm]; algorithm++)
+	for (int algorithm = 0; algorithm <= COLL_SPARSE_SPLIT_ALLGATHER; algorithm++)
 		cluster_run_every(5, 60, spoiled_body, &algorithm);
 }
 
