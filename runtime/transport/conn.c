@@ -113,7 +113,7 @@ void conn_free(struct conn *conn)
 void conn_close(struct conn *conn)
 {
 	conn->suspended = false;
-	resend_end(&conn->resend);
+	resend_return(&conn->resend, 0, NULL);
 	if (conn->stream.fd >= 0)
 		end_stream(conn);
 }

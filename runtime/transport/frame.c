@@ -28,9 +28,7 @@ void frame_put(struct buf *out, const struct envelope *envelope)
 
 void frame_put_end(struct buf *out)
 {
-	const struct envelope none = { 0 };
-
-	frame_put_kind(out, end_magic, &none);
+	frame_put_kind(out, end_magic, &(struct envelope){ 0 });
 }
 
 void frame_put_received(struct buf *out, uint64_t received)

@@ -26,7 +26,7 @@ struct hub {
 struct inproc {
 	struct hub *hub;
 	struct mailbox *box;
-	int rank, world;
+	int rank;
 	uint32_t view;
 	pthread_t progress; /* thread that calls the handler */
 	bool progresses;
@@ -51,13 +51,6 @@ static void make_shared(struct hub *hub)
 					   .places = places };
 }
 
-static void free_shared(struct hub *hub)
-{
-	if (hub->shared.bytes)
-		munmap(hub->shared.bytes, shared_bytes(hub));
-	free((int *)(uintptr_t)hub->shared.places);
-}
-
 void *net_hub_new(int world)
 {
 	struct hub *hub = xcalloc(1, sizeof(*hub) + (size_t)world * sizeof(hub->boxes[0]));
@@ -75,7 +68,9 @@ void net_hub_free(void *arg)
 
 	for (int i = 0; i < hub->world; i++)
 		mailbox_free(hub->boxes[i]);
-	free_shared(hub);
+	if (hub->shared.bytes)
+		munmap(hub->shared.bytes, shared_bytes(hub));
+	free((int *)(uintptr_t)hub->shared.places);
 	pthread_cond_destroy(&hub->change);
 	pthread_mutex_destroy(&hub->lock);
 	free(hub);
@@ -130,7 +125,6 @@ static int inproc_open(void *state, const void *params, const struct net_env *en
 	(void)params;
 	self->hub = env->hub;
 	self->rank = env->rank;
-	self->world = env->world;
 	self->view = env->view;
 	self->box = mailbox_new(env, NULL, deliver, arg);
 	self->progresses = thread_start(&self->progress, progress, self->box, err) == 0;
@@ -199,7 +193,7 @@ static void inproc_close(void *state)
 	if (self->progresses)
 		pthread_join(self->progress, NULL);
 	pthread_mutex_lock(&hub->lock);
-	for (int i = 0; i < self->world; i++)
+	for (int i = 0; i < hub->world; i++)
 		if (i != self->rank && hub->boxes[i])
 			mailbox_lose(hub->boxes[i], self->rank, "connection closed");
 	pthread_mutex_unlock(&hub->lock);

@@ -151,11 +151,6 @@ const void *resend_bytes(struct resend *resend, size_t again, size_t *length)
 	return (unsigned char *)parts[1].iov_base + (left - FRAME_BYTES);
 }
 
-void resend_end(struct resend *resend)
-{
-	resend_return(resend, 0, NULL);
-}
-
 void resend_release(struct resend *resend)
 {
 	struct net_request *message, *next;

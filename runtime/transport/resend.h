@@ -49,8 +49,6 @@ size_t resend_length(const struct resend *resend);
 /* Returns the bytes starting `again` bytes before the end, and sets *length to the contiguous
  * count. Valid until the next call. */
 const void *resend_bytes(struct resend *resend, size_t again, size_t *length);
-/* Returns all borrowed messages; the connection is not resumed. */
-void resend_end(struct resend *resend);
 void resend_release(struct resend *resend); /* once no thread waits for messages */
 
 #endif

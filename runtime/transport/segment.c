@@ -11,15 +11,12 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/slice.h"
+#include "lib/system/file.h"
 #include "runtime/transport/pipe.h"
 #include "runtime/transport/transport.h"
 
 enum { PAGE = 4096, SEALS = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL };
-
-static size_t whole_pages(size_t bytes)
-{
-	return (bytes + PAGE - 1) / PAGE * PAGE;
-}
 
 static size_t sleepers_at(int count)
 {
@@ -28,14 +25,15 @@ static size_t sleepers_at(int count)
 
 static size_t pipes_at(int count)
 {
-	return sleepers_at(count) + whole_pages((size_t)count * sizeof(struct pipe_sleeper));
+	return sleepers_at(count) +
+	       slice_round_up((size_t)count * sizeof(struct pipe_sleeper), PAGE);
 }
 
 static size_t size_for(int count)
 {
 	size_t pipes = (size_t)count * (size_t)count;
 
-	return whole_pages(pipes_at(count) + pipes * sizeof(struct pipe_memory));
+	return slice_round_up(pipes_at(count) + pipes * sizeof(struct pipe_memory), PAGE);
 }
 
 /* Beyond the limit of file sizes, a signal would end the process. */
@@ -65,8 +63,7 @@ int segment_make(int *fd, int count, struct error *err)
 		return 0;
 	}
 	error_set(err, "cannot create shared memory: %s", strerror(errno));
-	if (made >= 0)
-		close(made);
+	file_close(&made);
 	return -1;
 }
 

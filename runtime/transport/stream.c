@@ -110,17 +110,12 @@ long stream_write(struct stream *stream, const struct iovec *parts, int count, s
 {
 	long put;
 
-	if (stream->out.memory) {
-		put = pipe_write(&stream->out, parts, count, err);
-		stream->piped += put > 0 ? (uint64_t)put : 0;
-		return put;
-	}
-	if (stream->plain_out) {
-		put = sock_write(stream->fd, parts, count, err);
-		stream->plain_sent += put > 0 ? (uint64_t)put : 0;
-		return put;
-	}
-	return tls_write_parts(stream->tls, parts, count, err);
+	if (!stream->out.memory && !stream->plain_out)
+		return tls_write_parts(stream->tls, parts, count, err);
+	put = stream->out.memory ? pipe_write(&stream->out, parts, count, err)
+				 : sock_write(stream->fd, parts, count, err);
+	stream->plain_sent += put > 0 ? (uint64_t)put : 0;
+	return put;
 }
 
 /* The peer's kernel confirms bytes that the peer can still read after the connection has ended; but
@@ -142,7 +137,7 @@ bool stream_was_refused(const struct stream *stream)
 
 uint64_t stream_wire_sent(const struct stream *stream)
 {
-	return stream->piped + stream->plain_sent + (stream->tls ? tls_wire_sent(stream->tls) : 0);
+	return stream->plain_sent + (stream->tls ? tls_wire_sent(stream->tls) : 0);
 }
 
 void stream_end(struct stream *stream)

@@ -19,9 +19,8 @@ struct stream {
 	int fd; /* owned */
 	struct tls *tls;
 	bool plain_in, plain_out;
-	uint64_t plain_sent;
+	uint64_t plain_sent;	 /* without TLS, or through shared memory */
 	struct pipe_end in, out; /* unused without shared memory */
-	uint64_t piped;		 /* bytes sent through shared memory */
 	bool hung_up;		 /* the socket's connection has ended */
 	bool relayed;		 /* the socket is connected to a relay */
 };

@@ -126,13 +126,6 @@ static void *progress(void *arg)
 	return NULL;
 }
 
-static int tcp_listen(const void *params, const char *address, const char *ports, uint16_t *port,
-		      int *listener, struct error *err)
-{
-	(void)params;
-	return sock_listen_among(listener, address, ports, port, err);
-}
-
 static void tcp_post_send(void *state, struct net_request *request)
 {
 	int rank = request->peer,
@@ -390,12 +383,12 @@ static int tcp_check(void *state, int peer, struct error *err)
 	return mailbox_check(self->box, peer, err);
 }
 
-#define OPERATIONS                                                                                \
-	.state_size = sizeof(struct tcp), .listen = tcp_listen, .open = tcp_open,                 \
-	.post_send = tcp_post_send, .post_recv = tcp_post_recv, .wait = tcp_wait,                 \
-	.abort = tcp_abort, .close = tcp_close, .overhead = tcp_overhead, .streams = tcp_streams, \
-	.stream_bytes = tcp_stream_bytes, .limit = tcp_limit, .shared = tcp_shared,               \
-	.check = tcp_check, .revoke = tcp_revoke, .drop = tcp_drop
+#define OPERATIONS                                                                            \
+	.state_size = sizeof(struct tcp), .open = tcp_open, .post_send = tcp_post_send,       \
+	.post_recv = tcp_post_recv, .wait = tcp_wait, .abort = tcp_abort, .close = tcp_close, \
+	.overhead = tcp_overhead, .streams = tcp_streams, .stream_bytes = tcp_stream_bytes,   \
+	.limit = tcp_limit, .shared = tcp_shared, .check = tcp_check, .revoke = tcp_revoke,   \
+	.drop = tcp_drop
 
 const struct transport transport_tcp = {
 	.entry = { .name = "tcp",

@@ -41,8 +41,8 @@ struct net {
 	const struct net *served; /* the subset whose handler it is, or this net */
 	struct queue script_backlog;
 
-	pthread_mutex_t abort_lock; /* guards why */
-	char *why;
+	pthread_mutex_t abort_lock; /* held while `why` is set */
+	char *_Atomic why;
 	atomic_bool *dropped; /* [world + 1], with a last entry for any rank; NULL: not tolerant */
 
 	atomic_uint_fast64_t payload_sent, payload_received, control_sent, messages;
@@ -86,13 +86,6 @@ static void carry(void *arg, struct net_request *message)
 	net->transport->post_send(net->state, message);
 }
 
-static void emulate(struct net *net)
-{
-	net->emulator = net->env.hub ? net_hub_emulator(net->env.hub) : NULL;
-	if (net->emulator)
-		emulator_join(net->emulator, net->env.rank, carry, net);
-}
-
 struct net *net_open(const struct part *transport, const struct net_env *env, struct error *err)
 {
 	struct net *net = xcalloc(1, sizeof(*net));
@@ -110,7 +103,9 @@ struct net *net_open(const struct part *transport, const struct net_env *env, st
 				      net->striper, err);
 	memory_wipe(net->env.key, sizeof(net->env.key)); /* the transport has its own copy by now */
 	if (status == 0) {
-		emulate(net);
+		net->emulator = env->hub ? net_hub_emulator(env->hub) : NULL;
+		if (net->emulator)
+			emulator_join(net->emulator, env->rank, carry, net);
 		return net;
 	}
 	err->kind = ERROR_PEER;
@@ -485,22 +480,11 @@ bool net_is_dropped(const struct net *net, int peer)
 	return net->dropped && net->dropped[peer < 0 ? net->env.world : peer];
 }
 
-static bool is_aborted(struct net *net)
-{
-	bool aborted;
-
-	pthread_mutex_lock(&net->abort_lock);
-	aborted = net->why;
-	pthread_mutex_unlock(&net->abort_lock);
-	return aborted;
-}
-
 bool net_await_drop(struct net *net, int peer)
 {
 	double deadline = clock_now() + CONFIRM_S;
 
-	while (net->dropped && !net_is_dropped(net, peer) && !is_aborted(net) &&
-	       clock_now() < deadline)
+	while (net->dropped && !net_is_dropped(net, peer) && !net->why && clock_now() < deadline)
 		clock_sleep(LOOK_S);
 	return net_is_dropped(net, peer);
 }

@@ -124,12 +124,8 @@ struct transport {
 	struct entry entry;
 	size_t state_size; /* the framework allocates it zeroed, and frees it after close */
 	bool nccl;	   /* NCCL sums GPU gradients between hosts, bypassing this transport */
-	bool threads;	   /* ranks are threads of one process, and share a hub */
+	bool threads;	   /* ranks are threads of one process, with a hub and no listeners */
 
-	/* Optional: opens the listening socket of a rank before its peers are known. `address` is
-	 * numeric; `ports` and *port are as for sock_listen_among. Does not block. */
-	int (*listen)(const void *params, const char *address, const char *ports, uint16_t *port,
-		      int *listener, struct error *err);
 	/* Connects to all peers, authenticates; blocks up to env->timeout_s. */
 	int (*open)(void *state, const void *params, const struct net_env *env,
 		    net_handler *deliver, void *arg, struct error *err);

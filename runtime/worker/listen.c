@@ -21,11 +21,9 @@
 static int listen_in_range(const struct control_plan *plan, const struct job *job,
 			   struct control_address *at, int *listener, struct error *err)
 {
-	const struct transport *transport = PART_AS(&job->transport, struct transport);
 	const char *ports = plan->ports[0] ? plan->ports : job->params.port;
 
-	if (transport->listen(job->transport.params, at->address, ports, &at->port, listener,
-			      err) == 0)
+	if (sock_listen_among(listener, at->address, ports, &at->port, err) == 0)
 		return 0;
 	if (strcmp(ports, "0") == 0)
 		return -1;
@@ -38,7 +36,7 @@ static char *listen_address(const struct job *job, const struct address_hints *h
 			    struct error *err)
 {
 	const struct transport *transport = PART_AS(&job->transport, struct transport);
-	SCOPED_FREE char *address = transport->listen ? address_pick(hints, err) : xstrdup("");
+	SCOPED_FREE char *address = transport->threads ? xstrdup("") : address_pick(hints, err);
 
 	if (!address || !job_launches(job))
 		return TAKE(address);
@@ -77,7 +75,7 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 		ranks[i].listener = -1;
 		if (job_launches(job))
 			status = launch_reserve(&ranks[i], job->params.port, &at.port, err);
-		else if (transport->listen)
+		else if (!transport->threads)
 			status = listen_in_range(plan, job, &at, &ranks[i].listener, err);
 		if (status < 0)
 			return -1;
