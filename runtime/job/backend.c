@@ -8,11 +8,8 @@
 
 void backend_free(struct backend *backend)
 {
-	void (*free_backend)(struct backend * backend);
-
 	if (!backend)
 		return;
-	free_backend = backend->ops->free; /* `ops` may be a part of the method's state */
 	free(backend->report.device);
 	free(backend->report.software);
 	free(backend->report.notes);
@@ -21,7 +18,7 @@ void backend_free(struct backend *backend)
 	if (backend->method_state)
 		backend->method->free_state(backend->method_state);
 	model_free(backend->layout.whole);
-	free_backend(backend);
+	backend->ops->free(backend);
 }
 
 int backend_fetch(struct backend *backend, struct error *err)

@@ -3,6 +3,7 @@
 #include "runtime/job/job_memory.h"
 
 #include "lib/base/json.h"
+#include "lib/base/scoped.h"
 #include "lib/config/words.h"
 #include "lib/system/library.h"
 #include "lib/system/stop.h"
@@ -62,12 +63,15 @@ static struct json *test_request(const struct attempt *attempt)
 	return request;
 }
 
-static int open_passed(const struct attempt *attempt, const struct gpu_verdict *verdict,
-		       struct error *err)
+static int open_tested(const struct attempt *attempt, struct error *err)
 {
+	SCOPED_JSON struct json *request = test_request(attempt);
+	const struct gpu_verdict *verdict = gpu_probe_test_once(request, err);
 	struct gpu **gpu = &attempt->env->gpu;
 	struct error warning;
 
+	if (!verdict)
+		return error_prefix(err, "GPU %zu failed the self-test", attempt->number);
 	if (verdict->rejected.text[0] && !attempt->falls_back)
 		return error_set(err, "%s; " DEVICE_BLAS_ADVICE, verdict->rejected.text);
 	if (gpu_open_builtin(gpu, (int)attempt->number,
@@ -82,18 +86,6 @@ static int open_passed(const struct attempt *attempt, const struct gpu_verdict *
 		warn_user(attempt->rank, &warning);
 	}
 	return 0;
-}
-
-static int open_tested(const struct attempt *attempt, struct error *err)
-{
-	struct json *request = test_request(attempt);
-	const struct gpu_verdict *verdict = gpu_probe_test_once(request, err);
-
-	json_free(request);
-	if (verdict)
-		return open_passed(attempt, verdict, err);
-	error_prefix(err, "GPU %zu failed the self-test", attempt->number);
-	return -1;
 }
 
 /* The optimizer state moves to the GPU only when training starts, which is too late to use another

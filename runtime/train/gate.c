@@ -54,29 +54,14 @@ size_t gate_hold(struct gate *gate)
 	return held;
 }
 
-static void close_at(struct gate *gate, size_t step, enum gate_stop stop)
+void gate_close(struct gate *gate, size_t step, enum gate_stop stop)
 {
 	pthread_mutex_lock(&gate->lock);
 	gate->hold = SIZE_MAX;
+	gate->stop = stop; /* first, because readers of `until` may not hold the lock */
 	gate->until = step;
-	gate->stop = stop;
 	pthread_cond_broadcast(&gate->changed);
 	pthread_mutex_unlock(&gate->lock);
-}
-
-void gate_until(struct gate *gate, size_t step)
-{
-	close_at(gate, step, GATE_STOPS);
-}
-
-void gate_end(struct gate *gate, size_t step)
-{
-	close_at(gate, step, GATE_ENDS);
-}
-
-void gate_leave(struct gate *gate, size_t step)
-{
-	close_at(gate, step, GATE_LEAVES);
 }
 
 bool gate_leaves(struct gate *gate)
@@ -93,12 +78,7 @@ bool gate_leaves(struct gate *gate)
 
 bool gate_ends(struct gate *gate)
 {
-	bool ends;
-
-	pthread_mutex_lock(&gate->lock);
-	ends = gate->stop == GATE_ENDS;
-	pthread_mutex_unlock(&gate->lock);
-	return ends;
+	return gate->stop == GATE_ENDS;
 }
 
 bool gate_sleep(struct gate *gate, double until)
@@ -121,12 +101,7 @@ bool gate_is_interrupted(struct gate *gate)
 
 bool gate_closes(struct gate *gate)
 {
-	bool closes;
-
-	pthread_mutex_lock(&gate->lock);
-	closes = gate->until != SIZE_MAX;
-	pthread_mutex_unlock(&gate->lock);
-	return closes;
+	return gate->until != SIZE_MAX;
 }
 
 void gate_save(struct gate *gate, size_t step)
@@ -140,21 +115,10 @@ void gate_save(struct gate *gate, size_t step)
 
 bool gate_saves(struct gate *gate, size_t step)
 {
-	bool saves;
-
-	pthread_mutex_lock(&gate->lock);
-	saves = gate->save == step;
-	pthread_mutex_unlock(&gate->lock);
-	return saves;
+	return gate->save == step;
 }
 
 bool gate_take_save(struct gate *gate)
 {
-	bool saves;
-
-	pthread_mutex_lock(&gate->lock);
-	saves = gate->save != SIZE_MAX;
-	gate->save = SIZE_MAX;
-	pthread_mutex_unlock(&gate->lock);
-	return saves;
+	return atomic_exchange(&gate->save, SIZE_MAX) != SIZE_MAX;
 }

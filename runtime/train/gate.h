@@ -8,6 +8,7 @@
 #define DSTRAIN_RUNTIME_TRAIN_GATE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -18,15 +19,15 @@ enum gate_stop {
 	GATE_LEAVES /* the ranks continue in a new view */
 };
 
-/* Lives as long as the process. `lock` guards all other members. */
+/* Lives as long as the process. `lock` guards the members that are not atomic, and the waits. */
 struct gate {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
-	size_t next;	     /* first step not yet started */
-	size_t hold;	     /* step to pause before, until `until` is set */
-	size_t until;	     /* step to stop before */
-	size_t save;	     /* step to write a checkpoint before; SIZE_MAX: none */
-	enum gate_stop stop; /* reason for stopping at `until` */
+	size_t next;		     /* first step not yet started */
+	size_t hold;		     /* step to pause before, until `until` is set */
+	atomic_size_t until;	     /* step to stop before */
+	atomic_size_t save;	     /* step to write a checkpoint before; SIZE_MAX: none */
+	_Atomic enum gate_stop stop; /* reason for stopping at `until` */
 };
 
 void gate_init(struct gate *gate, size_t first_step);
@@ -34,16 +35,14 @@ void gate_init(struct gate *gate, size_t first_step);
 bool gate_pass(struct gate *gate, size_t step);
 /* Like gate_pass, but returns false without side effects instead of blocking. */
 bool gate_try(struct gate *gate, size_t step);
-size_t gate_hold(struct gate *gate);		 /* returns the step that the rank pauses before */
-void gate_until(struct gate *gate, size_t step); /* ends the hold */
+size_t gate_hold(struct gate *gate); /* returns the step that the rank pauses before */
+void gate_close(struct gate *gate, size_t step, enum gate_stop stop); /* ends the hold */
 /* Sleeps until `until` (clock_now). Returns false if a hold or a stop interrupts it. */
 bool gate_sleep(struct gate *gate, double until);
 bool gate_is_interrupted(struct gate *gate);	 /* a hold or a stop has been requested */
-bool gate_closes(struct gate *gate);		 /* gate_until was called */
-void gate_end(struct gate *gate, size_t step);	 /* like gate_until; training is complete */
-bool gate_ends(struct gate *gate);		 /* gate_end was called */
-void gate_leave(struct gate *gate, size_t step); /* like gate_until; a new view follows */
-bool gate_leaves(struct gate *gate);		 /* gate_leave was called; blocks during a hold */
+bool gate_closes(struct gate *gate);		 /* gate_close was called */
+bool gate_ends(struct gate *gate);		 /* closed with GATE_ENDS */
+bool gate_leaves(struct gate *gate);		 /* closed with GATE_LEAVES; blocks during a hold */
 void gate_save(struct gate *gate, size_t step);	 /* ends the hold; requests a checkpoint */
 bool gate_saves(struct gate *gate, size_t step); /* a checkpoint is due before `step` */
 /* For asynchronous ranks. Returns true once after each gate_save. */

@@ -150,16 +150,19 @@ int periodic_meet(struct loop *loop, size_t completed, bool last, struct error *
 	return backend->ops->meet(backend, completed, &loop->finished, err);
 }
 
-int periodic_begin(struct loop *loop, struct error *err)
+static int evaluate_unlocked(struct loop *loop, size_t completed, bool last, struct error *err)
 {
 	int status;
 
-	if (!loop->evaluates_first)
-		return 0;
 	recovery_unlock(&loop->recovery);
-	status = evaluate_slice(loop, 0, false, err);
+	status = evaluate_slice(loop, completed, last, err);
 	recovery_lock(&loop->recovery);
 	return status;
+}
+
+int periodic_begin(struct loop *loop, struct error *err)
+{
+	return loop->evaluates_first ? evaluate_unlocked(loop, 0, false, err) : 0;
 }
 
 int periodic_resume(struct loop *loop, struct error *err)
@@ -184,14 +187,9 @@ int periodic_resume(struct loop *loop, struct error *err)
 
 int periodic_evaluate(struct loop *loop, size_t completed, struct error *err)
 {
-	int status;
-
 	if (!is_due(loop, loop->eval_every, completed))
 		return 0;
-	recovery_unlock(&loop->recovery);
-	status = evaluate_slice(loop, completed, completed == loop->steps, err);
-	recovery_lock(&loop->recovery);
-	return status;
+	return evaluate_unlocked(loop, completed, completed == loop->steps, err);
 }
 
 int periodic_checkpoint(struct loop *loop, size_t completed, struct error *err)

@@ -1,6 +1,7 @@
 /* A rank that measures a collective instead of training: dstrain bench. */
 #include "runtime/worker/bench.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -88,29 +89,20 @@ static int bench_agree(struct bench *bench, uint64_t *iterations, struct error *
 {
 	uint64_t given = wanted(bench)->iterations;
 	uint64_t warm_up = given && given / 2 < WARM_UP ? (given + 1) / 2 : WARM_UP;
-	double fastest = SIZE_S, took;
-	SCOPED_BUF struct buf word = { 0 };
-	struct wire wire;
+	double fastest = SIZE_S, began;
 
 	for (uint64_t i = 0; i < warm_up; i++) {
-		took = clock_now();
+		began = clock_now();
 		if (repeat(bench, 1, err) < 0)
 			return -1;
-		took = clock_now() - took;
-		if (took < fastest)
-			fastest = took;
+		fastest = fmin(fastest, clock_now() - began);
 	}
 	*iterations = fastest * MOST <= SIZE_S ? MOST : (uint64_t)(SIZE_S / fastest);
 	if (*iterations < LEAST)
 		*iterations = LEAST;
 	if (given)
 		*iterations = given;
-	wire_put_u64(&word, *iterations);
-	if (coll_broadcast(bench->net, &bench->world, 0, word.data, word.length, err) < 0)
-		return -1;
-	wire = wire_reader(word.data, word.length);
-	*iterations = wire_get_u64(&wire);
-	return 0;
+	return coll_broadcast(bench->net, &bench->world, 0, iterations, sizeof(*iterations), err);
 }
 
 /* Merges the results of all ranks, whose words are concatenated in `all`. */
@@ -121,12 +113,8 @@ static void sum_up(struct control_row *row, const unsigned char *all, size_t len
 
 	while (wire.left) {
 		row->wrong += wire_get_u64(&wire);
-		for (uint64_t i = 0; i < row->iterations; i++) {
-			double seconds = wire_get_f64(&wire);
-
-			if (seconds > slowest[i])
-				slowest[i] = seconds;
-		}
+		for (uint64_t i = 0; i < row->iterations; i++)
+			slowest[i] = fmax(slowest[i], wire_get_f64(&wire));
 	}
 	row->seconds = numbers_median(slowest, row->iterations);
 }

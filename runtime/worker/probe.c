@@ -94,12 +94,6 @@ static int probe_set_up(struct probe *probe, struct error *err)
 	return 0;
 }
 
-static void set_compute(struct links *links, const double *compute_s)
-{
-	links->compute_s = xcalloc(links->hosts, sizeof(*links->compute_s));
-	memcpy(links->compute_s, compute_s, links->hosts * sizeof(*links->compute_s));
-}
-
 /* Sends progress, and from time to time all results so far. `why` NULL: the final report. */
 static void probe_report(struct probe *probe, const char *why)
 {
@@ -108,7 +102,7 @@ static void probe_report(struct probe *probe, const char *why)
 	bool links = !why || now >= probe->links_due;
 	struct outbox *outbox = probe->rank->env->outbox;
 	struct buf text = { 0 }, frame = { 0 };
-	SCOPED(links_release) struct links known = { 0 };
+	struct links known = { 0 }; /* borrows its arrays */
 
 	report->why = why ? xstrdup(why) : NULL;
 	report->done_s = now - probe->began;
@@ -116,11 +110,11 @@ static void probe_report(struct probe *probe, const char *why)
 	report->bytes = probe->team.bytes;
 	report->searched = survey_searched(probe->survey);
 	if (links)
-		links_copy(&known, survey_links(probe->survey));
-	if (links && probe->compute_s)
-		set_compute(&known, probe->compute_s);
-	if (links && probe->machines)
-		memcpy(known.machines, probe->machines, known.hosts * sizeof(*known.machines));
+		known = *survey_links(probe->survey);
+	if (probe->compute_s)
+		known.compute_s = probe->compute_s;
+	if (probe->machines)
+		known.machines = probe->machines;
 	survey_report_print(report, links ? &known : NULL, survey_streams(probe->survey), &text);
 	if (links)
 		probe->links_due = now + LINKS_S + LINKS_BYTES_S * (double)text.length;

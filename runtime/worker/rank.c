@@ -131,11 +131,6 @@ void rank_fail(const struct rank *rank, struct net *net, struct error *err)
 		net_abort(net, err->text);
 }
 
-int rank_watch_thread(struct rank *rank, struct error *err)
-{
-	return gpu_watch_attach(&rank->gpu_watch, err);
-}
-
 static void check_gpu(struct rank *rank)
 {
 	const double send_s = 5;
@@ -199,7 +194,7 @@ void rank_abort(struct rank *rank)
 
 	if (net)
 		net_abort(net, "another rank failed or disconnected");
-	gate_leave(&rank->gate, 0);
+	gate_close(&rank->gate, 0, GATE_LEAVES);
 }
 
 void rank_drop(struct rank *rank, int peer)

@@ -72,8 +72,6 @@ struct rank {
 	atomic_bool done; /* it finished all steps of the run, not only of its view */
 };
 
-/* Lets rank_watch detect hangs of the calling thread, which is the rank's own. */
-int rank_watch_thread(struct rank *rank, struct error *err);
 /* Adds the rank's state to a heartbeat if it has computed or waited for long. If it hangs in a GPU
  * library, reports FAILED and exits. Call it from another thread. */
 void rank_watch(struct rank *rank, struct buf *frames);

@@ -7,18 +7,14 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "runtime/compress/core/compress.h"
+#include "runtime/job/conflicts.h"
 #include "runtime/job/job.h"
 #include "runtime/job/job_network.h"
 #include "runtime/transport/transport.h"
 
 static bool has_private_scheme(const struct job *job)
 {
-	const struct part *scheme;
-
-	for (size_t i = 0; (scheme = job_scheme_at(job, i)); i++)
-		if (PART_AS(scheme, struct compressor)->spent)
-			return true;
-	return false;
+	return job_features(job) & FEATURE(PRIVATE_SCHEME);
 }
 
 /* A scheme may have options for each rank, or a privacy budget for each message. */

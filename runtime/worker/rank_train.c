@@ -319,7 +319,7 @@ static void leave_view(struct rank *rank, struct parts *parts, bool done)
 /* Builds all parts, meets the other ranks, and trains with them. */
 static int rank_live(struct rank *rank, struct parts *parts, size_t *completed, struct error *err)
 {
-	int status = rank_watch_thread(rank, err) < 0 ? -1 : build_own(rank, parts, err);
+	int status = gpu_watch_attach(&rank->gpu_watch, err) < 0 ? -1 : build_own(rank, parts, err);
 
 	activity_waits(&rank->activity);
 	if (status < 0)

@@ -108,7 +108,7 @@ void reexec_begin(struct reexec *reexec, uint64_t step)
 		if (step == UINT64_MAX)
 			rank_abort(&reexec->ranks[i]);
 		else
-			gate_leave(&reexec->ranks[i].gate, (size_t)step);
+			gate_close(&reexec->ranks[i].gate, (size_t)step, GATE_LEAVES);
 	if (reexec->begun)
 		return;
 	reexec->begun = true;
@@ -153,11 +153,6 @@ void reexec_fetch(struct reexec *reexec, uint64_t request)
 {
 	reexec->fetched = request;
 	reexec_spawn(reexec_send_state, reexec);
-}
-
-bool reexec_is_due(const struct reexec *reexec)
-{
-	return reexec->done;
 }
 
 static bool has_kept(const struct reexec *reexec)

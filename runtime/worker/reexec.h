@@ -38,8 +38,6 @@ void reexec_plan(struct reexec *reexec, struct rank *ranks, size_t count);
 /* Makes the ranks leave after `step` steps. UINT64_MAX means immediately, and may override an
  * earlier call. */
 void reexec_begin(struct reexec *reexec, uint64_t step);
-/* True once all state is retained and reported. */
-bool reexec_is_due(const struct reexec *reexec);
 /* Sends OUT, which describes the retained state. */
 void reexec_report(const struct reexec *reexec);
 /* Serves a FETCH request in the background. Only between views, and one request at a time. */

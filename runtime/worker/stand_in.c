@@ -89,10 +89,8 @@ int stand_ins_make(struct stand_ins *stand_ins, char **argv, const struct job *j
 
 void stand_ins_release(struct stand_ins *stand_ins)
 {
-	for (size_t i = 0; i < stand_ins->count; i++) {
+	for (size_t i = 0; i < stand_ins->count; i++)
 		unlink(stand_ins->paths[i]);
-		free(stand_ins->paths[i]);
-	}
-	free(stand_ins->paths);
+	texts_free(stand_ins->paths, stand_ins->count);
 	*stand_ins = (struct stand_ins){ 0 };
 }

@@ -74,7 +74,7 @@ struct worker {
 	pthread_cond_t changed;
 	struct control_address *peers; /* lock; NULL until PEERS */
 	bool started;		       /* lock */
-	bool ended;		       /* lock: the ranks have ended, with any result */
+	atomic_bool ended;	       /* the ranks have ended, with any result */
 };
 
 static void send_failure(struct worker *worker, struct error *err)
@@ -116,13 +116,6 @@ static int allow_files(const struct control_plan *plan, struct error *err)
 	/* Requests more for further streams and concurrent attempts, without depending on it. */
 	limit_descriptors(wanted * NET_STREAMS_MAX, what, err);
 	return limit_descriptors(wanted, what, err);
-}
-
-static int read_job(struct worker *worker, struct job *job, struct error *err)
-{
-	if (job_parse(job, worker->plan.recipe, err) < 0)
-		return -1;
-	return cache_map_files(&worker->plan, job, err);
 }
 
 static bool has_rank_plan(const struct control_plan *plan)
@@ -229,13 +222,6 @@ static void run_threads(struct worker *worker, struct rank_env *env)
 		pthread_join(worker->ranks[--started].thread, NULL);
 }
 
-static void mark_ended(struct worker *worker)
-{
-	pthread_mutex_lock(&worker->lock);
-	worker->ended = true;
-	pthread_mutex_unlock(&worker->lock);
-}
-
 static void run_ranks(struct worker *worker, struct rank_env *env)
 {
 	struct emulator *emulator = NULL;
@@ -246,7 +232,7 @@ static void run_ranks(struct worker *worker, struct rank_env *env)
 	else
 		run_threads(worker, env);
 	if (worker->plan.elastic) {
-		mark_ended(worker);
+		worker->ended = true;
 		for (;;) /* ranks have left their state for the next view, which borrows all this */
 			pause();
 	}
@@ -278,7 +264,9 @@ static void *run_plan(void *arg)
 
 	if (worker->owner.owner.given)
 		priority_idle();
-	if (allow_files(&worker->plan, &err) < 0 || read_job(worker, &job, &err) < 0 ||
+	if (allow_files(&worker->plan, &err) < 0 ||
+	    job_parse(&job, worker->plan.recipe, &err) < 0 ||
+	    cache_map_files(&worker->plan, &job, &err) < 0 ||
 	    (computes(&worker->plan) && work_copy_map(&worker->plan, &job, &err) < 0) ||
 	    (env.rank_plan &&
 	     rank_plan_parse(&rank_plan, worker->plan.plan,
@@ -299,7 +287,7 @@ static void *run_plan(void *arg)
 	host_data_release(&data);
 	rank_plan_release(&rank_plan);
 	job_release(&job);
-	mark_ended(worker);
+	worker->ended = true;
 	return NULL;
 }
 
@@ -318,9 +306,8 @@ static void lock_slots(struct worker *worker)
 	const struct control_plan *plan = &worker->plan;
 	SCOPED_FREE char *users = slot_lock_take(plan);
 
-	if (users[0] && plan->first_rank == plan->host_first) {
+	if (users[0] && plan->first_rank == plan->host_first)
 		outbox_send_text(worker->outbox, CONTROL_IN_USE, plan->first_rank, users);
-	}
 }
 
 static int take_plan(struct worker *worker, const struct control_frame *frame, struct error *err)
@@ -424,7 +411,7 @@ static void take_hold(struct worker *worker)
 /* Handles a message whose payload is a number. */
 static int take_number(struct worker *worker, const struct control_frame *frame, struct error *err)
 {
-	void (*release)(struct gate * gate, size_t step) = gate_until;
+	enum gate_stop stop = frame->type == CONTROL_LAST ? GATE_ENDS : GATE_STOPS;
 	struct rank *rank = find_rank(worker, frame->rank);
 	uint64_t number;
 
@@ -445,12 +432,13 @@ static int take_number(struct worker *worker, const struct control_frame *frame,
 		return 0;
 	case CONTROL_BREAK: reexec_begin(&worker->reexec, number); return 0;
 	case CONTROL_FETCH: reexec_fetch(&worker->reexec, number); return 0;
-	case CONTROL_LAST: release = gate_end; break;
-	case CONTROL_SAVE: release = gate_save; break;
 	default: break;
 	}
 	for (uint32_t i = 0; i < worker->plan.ranks; i++)
-		release(&worker->ranks[i].gate, (size_t)number);
+		if (frame->type == CONTROL_SAVE)
+			gate_save(&worker->ranks[i].gate, (size_t)number);
+		else
+			gate_close(&worker->ranks[i].gate, (size_t)number, stop);
 	return 0;
 }
 
@@ -506,11 +494,8 @@ static bool has_finished(const struct worker *worker)
 /* Exits without destructors: ranks may still compute, and none of their results are needed. */
 static _Noreturn void worker_exit(struct worker *worker)
 {
-	bool ended;
+	bool ended = worker->ended;
 
-	pthread_mutex_lock(&worker->lock);
-	ended = worker->ended;
-	pthread_mutex_unlock(&worker->lock);
 	if (ended)
 		fork_server_end(&worker->forks);
 	cache_lease_end();
@@ -577,7 +562,7 @@ _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bo
 	for (;;) {
 		double wait_s = worker.reexec.begun ? REEXEC_S : CONTROL_BEAT_S;
 
-		if (reexec_is_due(&worker.reexec))
+		if (worker.reexec.done)
 			reexec_execute(&worker.reexec, &worker.contact.terms, worker.contact.lost);
 		worker_listen(&worker, &reader, fmin(beat + CONTROL_BEAT_S, clock_now() + wait_s));
 		if (clock_now() >= beat + CONTROL_BEAT_S) {

@@ -83,7 +83,7 @@ static size_t stop_all(struct simulation *s, unsigned *seed)
 		dawdle(seed);
 	}
 	for (int r = RANKS; r-- > 0;) {
-		gate_until(&s->gates[r], until);
+		gate_close(&s->gates[r], until, GATE_STOPS);
 		dawdle(seed);
 	}
 	return until;
@@ -178,7 +178,7 @@ static void asked_twice_it_names_the_same_step(void **state)
 	assert_true(gate_pass(&gate, 1));
 	assert_int_equal(gate_hold(&gate), 2);
 	assert_int_equal(gate_hold(&gate), 2);
-	gate_until(&gate, 4);
+	gate_close(&gate, 4, GATE_STOPS);
 	assert_true(gate_pass(&gate, 2));
 	assert_true(gate_pass(&gate, 3));
 	assert_false(gate_pass(&gate, 4));
@@ -202,7 +202,7 @@ static void a_checkpoint_ends_the_hold_and_is_no_stop(void **state)
 	assert_true(gate_pass(&gate, 3));
 	assert_true(gate_saves(&gate, 3));
 	assert_int_equal(gate_hold(&gate), 4);
-	gate_until(&gate, 4);
+	gate_close(&gate, 4, GATE_STOPS);
 	assert_false(gate_pass(&gate, 4));
 	gate_destroy(&gate);
 }
@@ -217,7 +217,7 @@ static void a_step_that_may_have_to_wait_is_not_begun(void **state)
 	assert_true(gate_try(&gate, 1));
 	assert_int_equal(gate_hold(&gate), 2);
 	assert_false(gate_try(&gate, 2));
-	gate_until(&gate, 3);
+	gate_close(&gate, 3, GATE_STOPS);
 	assert_true(gate_try(&gate, 2));
 	assert_false(gate_try(&gate, 3));
 	gate_destroy(&gate);
@@ -230,7 +230,7 @@ static void a_step_in_the_past_stops_at_once(void **state)
 	(void)state;
 	gate_init(&gate, 7);
 	assert_true(gate_pass(&gate, 7));
-	gate_until(&gate, 3);
+	gate_close(&gate, 3, GATE_STOPS);
 	assert_false(gate_pass(&gate, 8));
 	gate_destroy(&gate);
 }
@@ -252,7 +252,7 @@ static void a_rank_that_dozes_wakes_up_when_it_is_to_hold(void **state)
 	pthread_create(&thread, NULL, hold, &gate);
 	assert_false(gate_sleep(&gate, clock_now() + 3600));
 	pthread_join(thread, NULL);
-	gate_until(&gate, 4);
+	gate_close(&gate, 4, GATE_STOPS);
 	assert_false(gate_sleep(&gate, clock_now() + 3600));
 	gate_destroy(&gate);
 }
