@@ -33,12 +33,6 @@ static void sets_release(struct sets *sets)
 	*sets = (struct sets){ 0 };
 }
 
-static void set_add(struct set *set, int rank)
-{
-	set->ranks = xgrow(set->ranks, (size_t)set->count, sizeof(*set->ranks));
-	set->ranks[set->count++] = rank;
-}
-
 /* Takes ownership of the set. Neither a single rank nor all but one form a rack. */
 static void sets_add(struct sets *sets, struct set set, int world)
 {
@@ -55,7 +49,7 @@ static struct set set_of_side(const bool *hosts, const int *host_of, int world)
 
 	for (int rank = 0; rank < world; rank++)
 		if (hosts[host_of[rank]])
-			set_add(&set, rank);
+			ARRAY_APPEND(set.ranks, set.count, rank);
 	return set;
 }
 
@@ -80,7 +74,7 @@ static struct sets sets_of_hosts(const int *host_of, int world)
 		struct set set = { 0 };
 
 		for (int host = host_of[rank]; rank < world && host_of[rank] == host; rank++)
-			set_add(&set, rank);
+			ARRAY_APPEND(set.ranks, set.count, rank);
 		sets_add(&sets, set, world);
 	}
 	return sets;
@@ -213,7 +207,7 @@ static void divide(int *order, int *label, const struct sets *sets, int world)
 	}
 	for (int i = 0; i < world; i++)
 		if (!label[i])
-			set_add(&rest, i);
+			ARRAY_APPEND(rest.ranks, rest.count, i);
 	bring_together(order, position, &rest, world);
 	free(rest.ranks);
 }

@@ -127,11 +127,9 @@ static double seconds_of(const struct plan_draft *draft, const struct way *way,
 static double ordered_seconds(const struct plan_draft *draft, const struct way *way,
 			      const struct plan_order *order)
 {
-	struct partition all = partition_flat(draft->env->world, order->ranks);
-	double seconds = seconds_of(draft, way, &all);
+	struct partition all = { order->ranks, (int[]){ draft->env->world }, 1 };
 
-	partition_release(&all);
-	return seconds;
+	return seconds_of(draft, way, &all);
 }
 
 /* Adds the algorithm in its best order. */

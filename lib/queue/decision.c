@@ -13,6 +13,7 @@
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
 #include "lib/schedule/schedule.h"
+#include "lib/schedule/stretch.h"
 
 enum { EXPLAINED = 100 }; /* waiting jobs of a pool that get a reason, which takes linear time */
 
@@ -57,11 +58,9 @@ static size_t *label_machines(const struct queue_decision *decision)
 			const struct queue_job *job = job_of(decision, i);
 			size_t least = count;
 
-			for (size_t k = 0; !queue_job_is_over(job) && k < job->host_count; k++) {
-				size_t label = labels[machine_of(decision, &job->hosts[k])];
-
-				least = label < least ? label : least;
-			}
+			for (size_t k = 0; !queue_job_is_over(job) && k < job->host_count; k++)
+				least = numbers_min(least,
+						    labels[machine_of(decision, &job->hosts[k])]);
 			for (size_t k = 0; !queue_job_is_over(job) && k < job->host_count; k++) {
 				size_t *label = &labels[machine_of(decision, &job->hosts[k])];
 
@@ -270,9 +269,7 @@ static bool is_idle_change(const struct pool *pool, const struct schedule_env *e
 		if (pool->slots[i] == job->now)
 			continue;
 		saved_s -= 2 * env->pause_s;
-		if (!isnan(job->steps_left))
-			saved_s += job->steps_left *
-				   (job->step_s[job->now] - job->step_s[pool->slots[i]]);
+		saved_s += stretch_saves(job, job->now, pool->slots[i]);
 	}
 	return saved_s < 0 && used <= env->slots;
 }

@@ -86,7 +86,8 @@ static struct json *new_event(const struct queue_decision *decision, size_t i, c
 {
 	const struct queue_job *job = &decision->queue->jobs[i];
 	struct json *event = journal_event(name, job->id);
-	struct json *slots = json_add_object(event, "slots"), *gpus = json_object_new();
+	struct json *slots = json_add_object(event, "slots");
+	SCOPED_JSON struct json *gpus = json_object_new();
 
 	for (size_t k = 0; k < job->host_count; k++) {
 		const struct machine *machine =
@@ -101,9 +102,7 @@ static struct json *new_event(const struct queue_decision *decision, size_t i, c
 			json_add_text(gpus, job->hosts[k].name, list);
 	}
 	if (json_size(gpus))
-		json_add(event, "gpus", gpus);
-	else
-		json_free(gpus);
+		json_add(event, "gpus", TAKE(gpus));
 	json_add_text(event, "why", decision->jobs[i].why);
 	return event;
 }

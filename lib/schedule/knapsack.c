@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/schedule/stretch.h"
 
@@ -113,12 +114,9 @@ void stretch_exactly(size_t *slots, const struct schedule_env *env, struct sched
 		count[env->jobs[i].roams]++;
 		wanted[env->jobs[i].roams] += env->jobs[i].most - env->jobs[i].least;
 	}
-	if (room.own > room.all)
-		room.own = room.all;
-	if (wanted[0] > room.own)
-		wanted[0] = room.own;
-	if (wanted[1] > room.all)
-		wanted[1] = room.all;
+	room.own = numbers_min(room.own, room.all);
+	wanted[0] = numbers_min(wanted[0], room.own);
+	wanted[1] = numbers_min(wanted[1], room.all);
 	if (count[0] * wanted[0] + count[1] * wanted[1] > CELLS) {
 		stretch_greedily(slots, env, room);
 		return;

@@ -68,13 +68,21 @@ void graph_release(struct graph *graph)
 	*graph = (struct graph){ 0 };
 }
 
-struct graph graph_ring(int count)
+/* Joins each vertex to those at the distances first, 2 first, 4 first, ... up to `last`. */
+static struct graph circulant(int count, int first, int last,
+			      void (*add)(struct drawing *drawing, int from, int to))
 {
 	struct drawing drawing = drawing_new(count);
 
 	for (int i = 0; i < count; i++)
-		add_pair(&drawing, i, i + 1);
+		for (int distance = first; distance <= last; distance *= 2)
+			add(&drawing, i, i + distance);
 	return graph_of(&drawing);
+}
+
+struct graph graph_ring(int count)
+{
+	return circulant(count, 1, 1, add_pair);
 }
 
 struct graph graph_torus(int count)
@@ -95,12 +103,7 @@ struct graph graph_torus(int count)
 
 struct graph graph_exponential(int count)
 {
-	struct drawing drawing = drawing_new(count);
-
-	for (int i = 0; i < count; i++)
-		for (int step = 1; step < count; step *= 2)
-			add_pair(&drawing, i, i + step);
-	return graph_of(&drawing);
+	return circulant(count, 1, count - 1, add_pair);
 }
 
 struct graph graph_complete(int count)
@@ -240,21 +243,12 @@ struct graph graph_star(int count, int centre)
 
 struct graph graph_directed_ring(int count)
 {
-	struct drawing drawing = drawing_new(count);
-
-	for (int i = 0; i < count; i++)
-		graph_add(&drawing, i, i + 1);
-	return graph_of(&drawing);
+	return circulant(count, 1, 1, graph_add);
 }
 
 struct graph graph_directed_exponential(int count)
 {
-	struct drawing drawing = drawing_new(count);
-
-	for (int i = 0; i < count; i++)
-		for (int step = 1; step < count; step *= 2)
-			graph_add(&drawing, i, i + step);
-	return graph_of(&drawing);
+	return circulant(count, 1, count - 1, graph_add);
 }
 
 struct graph graph_directed_random(int count, double probability, uint64_t seed)
@@ -278,11 +272,9 @@ struct graph graph_directed_random(int count, double probability, uint64_t seed)
 
 struct graph graph_one_peer(int count, size_t step)
 {
-	struct drawing drawing = drawing_new(count);
+	int distance = 1 << step % graph_powers(count);
 
-	for (int i = 0; i < count; i++)
-		graph_add(&drawing, i, i + (1 << step % graph_powers(count)));
-	return graph_of(&drawing);
+	return circulant(count, distance, distance, graph_add);
 }
 
 size_t graph_powers(int count)

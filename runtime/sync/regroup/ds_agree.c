@@ -69,7 +69,7 @@ void ds_agree_free(struct ds_agree *agree)
 
 /* A schedule as numbers that floats represent exactly, too, one for each place of each phase: twice
  * the rank there, plus 1 at the start of a group. */
-static void ds_agree_encode(const struct schedule *schedule, uint32_t *codes)
+static void ds_agree_encode(const struct schedule *schedule, float *codes)
 {
 	for (int p = 0; p < schedule->phases; p++) {
 		const struct partition *partition = &schedule->phase[p];
@@ -77,7 +77,7 @@ static void ds_agree_encode(const struct schedule *schedule, uint32_t *codes)
 
 		for (int g = 0; g < partition->groups; g++)
 			for (int i = 0; i < partition->sizes[g]; i++, position++)
-				*codes++ = 2 * (uint32_t)partition->ranks[position] + (i == 0);
+				*codes++ = (float)(2 * partition->ranks[position] + (i == 0));
 	}
 }
 
@@ -141,7 +141,7 @@ int ds_agree_propose(struct ds_agree *agree, const struct schedule *schedule, ui
 		     struct error *err)
 {
 	size_t count = (size_t)schedule->phases * (size_t)schedule->world;
-	SCOPED_FREE uint32_t *codes = xcalloc(count, sizeof(*codes));
+	SCOPED_FREE float *codes = xcalloc(count, sizeof(*codes));
 	SCOPED_BUF struct buf message = { 0 };
 
 	assert(schedule->phases <= DS_PHASES);
@@ -159,7 +159,7 @@ int ds_agree_propose(struct ds_agree *agree, const struct schedule *schedule, ui
 	wire_put_u64(&message, from);
 	wire_put_u32(&message, (uint32_t)schedule->phases);
 	for (size_t i = 0; i < count; i++)
-		wire_put_u32(&message, codes[i]);
+		wire_put_u32(&message, (uint32_t)codes[i]);
 	return broadcast(agree, PROPOSAL, &message, err);
 }
 
@@ -312,16 +312,6 @@ size_t ds_agree_record_size(const struct ds_agree *agree)
 	return HEAD + 2 * (size_t)DS_PHASES * (size_t)agree->world->count;
 }
 
-static void ds_agree_put(const struct schedule *schedule, float *numbers)
-{
-	size_t count = (size_t)schedule->phases * (size_t)schedule->world;
-	SCOPED_FREE uint32_t *codes = xcalloc(count, sizeof(*codes));
-
-	ds_agree_encode(schedule, codes);
-	for (size_t i = 0; i < count; i++)
-		numbers[i] = (float)codes[i];
-}
-
 void ds_agree_save(struct ds_agree *agree, const struct schedule *in_force, float *record)
 {
 	size_t capacity = (size_t)DS_PHASES * (size_t)agree->world->count;
@@ -329,14 +319,14 @@ void ds_agree_save(struct ds_agree *agree, const struct schedule *in_force, floa
 	memset(record, 0, ds_agree_record_size(agree) * sizeof(*record));
 	if (in_force) {
 		record[PHASES_NOW] = (float)in_force->phases;
-		ds_agree_put(in_force, record + HEAD);
+		ds_agree_encode(in_force, record + HEAD);
 	}
 	pthread_mutex_lock(&agree->lock);
 	if (agree->stage == AGREED) {
 		record[PHASES_LATER] = (float)agree->proposed.phases;
 		record[STEP_HIGH] = (float)(agree->from / STEP_UNIT);
 		record[STEP_LOW] = (float)(agree->from % STEP_UNIT);
-		ds_agree_put(&agree->proposed, record + HEAD + capacity);
+		ds_agree_encode(&agree->proposed, record + HEAD + capacity);
 	}
 	pthread_mutex_unlock(&agree->lock);
 }
