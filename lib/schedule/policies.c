@@ -1,9 +1,10 @@
 /* All policies of the scheduler; the first is the default. */
 #include "lib/schedule/policy.h"
 
+#include <math.h>
+
 #include "lib/base/memory.h"
 #include "lib/schedule/stretch.h"
-#include <math.h>
 
 /* Slot time at which a job leaves a level. */
 static const double levels[] = { 30 * 60, 4 * 3600 };

@@ -310,9 +310,8 @@ int coll_channel_open(struct coll_channel *channel, struct net *net, const struc
 	return change_group(channel, board, err);
 }
 
-/* A rank sees the words if it reads the new generation, or registers as a sleeper too late to be
- * woken. */
-/* Stores this rank's progress in its word for each other member, and wakes those that sleep. */
+/* Stores this rank's progress for each other member, and wakes the sleepers. A rank sees the words
+ * if it reads the new generation, or registers as a sleeper too late to be woken. */
 static void publish(const struct coll_channel *channel, _Atomic uint32_t *words, uint32_t steps,
 		    unsigned half)
 {

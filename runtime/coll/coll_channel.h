@@ -53,8 +53,8 @@ int coll_channel_wait(struct coll_channel *channel, int first, int count, uint32
 /* Waits until all members have closed the collectives before this one. */
 int coll_channel_settle(struct coll_channel *channel, struct error *err);
 
-/* Single-step collectives are double-buffered: coll_channel_half is the half that this rank may
- * write, and coll_channel_half_of is the half that a member has written. */
+/* Single-step collectives are double-buffered: channel->half is the half that this rank may
+ * write. Returns the half that a member has written. */
 unsigned coll_channel_half_of(const struct coll_channel *channel, int member);
 
 #endif

@@ -1,8 +1,6 @@
 /* bfloat16: the upper half of a float32, rounded to the nearest even. */
 #include "runtime/compress/core/compress.h"
 
-#include <math.h>
-
 #include "runtime/compress/core/codes.h"
 
 enum { WIDTH = 2 /* bytes */ };

@@ -15,12 +15,10 @@
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/compress/core/bits.h"
-#include "runtime/compress/core/codes.h"
 #include "runtime/compress/core/cutoff.h"
 #include "runtime/compress/core/network.h"
 #include "runtime/compress/core/probabilities.h"
 #include "runtime/compress/core/sparse.h"
-#include "runtime/device/kernels.h"
 
 enum variant { SPARSIFY, SPARSIFY_QUANTISE, STOCHASTIC };
 enum cost { BITS, AFFINE, PACKETS, MEASURED, ETHERNET, PAPER, IOT, LINKS };

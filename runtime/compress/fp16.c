@@ -1,8 +1,6 @@
 /* IEEE half precision (float16), rounded to the nearest even; larger numbers become infinite. */
 #include "runtime/compress/core/compress.h"
 
-#include <math.h>
-
 #include "runtime/compress/core/codes.h"
 
 enum { WIDTH = 2 /* bytes of a number */ };

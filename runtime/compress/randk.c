@@ -5,7 +5,6 @@
  */
 #include "runtime/compress/core/compress.h"
 
-#include <math.h>
 #include <string.h>
 
 #include "lib/base/buf.h"

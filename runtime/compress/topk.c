@@ -1,7 +1,6 @@
 /* Top-k sparsification: the coordinates of largest magnitude, a constant number per span. */
 #include "runtime/compress/core/compress.h"
 
-#include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/error.h"

@@ -113,7 +113,7 @@ void conn_free(struct conn *conn)
 void conn_close(struct conn *conn)
 {
 	conn->suspended = false;
-	resend_return(&conn->resend, 0, NULL);
+	resend_return(&conn->resend, 0, NULL); /* all borrowed messages */
 	if (conn->stream.fd >= 0)
 		end_stream(conn);
 }

@@ -16,7 +16,6 @@
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
-#include "lib/system/sock.h"
 #include "lib/system/thread.h"
 #include "runtime/transport/connector.h"
 #include "runtime/transport/engine.h"

@@ -64,9 +64,9 @@ struct net_env {
 	uint32_t view; /* membership number; messages of other views are dropped */
 	unsigned char key[NET_KEY_BYTES]; /* the run's random key; erased once the net is open,
 					     except for the transport's copy */
-	int listener; /* listening socket from transport->listen; -1: none; owned by net */
-	const struct net_peer *peers; /* [world] */
-	void *hub;		      /* hub of the ranks of one process (inproc); NULL elsewhere */
+	int listener;			  /* listening socket; -1: none; owned by net */
+	const struct net_peer *peers;	  /* [world] */
+	void *hub; /* hub of the ranks of one process (inproc); NULL elsewhere */
 	const struct net_relay
 		*relay_service; /* may be NULL; an unreachable peer is then an error */
 	double timeout_s; /* timeout of every wait and of connecting; INFINITY if the caller detects

@@ -56,7 +56,7 @@ struct rank {
 	struct checkpoint_reader *_Atomic reader;
 	char *store; /* from START; see struct checkpoint_parts */
 	pthread_t thread;
-	struct net_relay relay_service; /* see relay_client.h */
+	struct net_relay relay_service; /* requests relays from the orchestrator */
 	_Atomic uint64_t sent;		/* since the last heartbeat */
 	atomic_bool stack_wanted;	/* set for the inspector, which clears it */
 	atomic_bool hurries;		/* HURRY has arrived */

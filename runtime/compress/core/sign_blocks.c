@@ -1,8 +1,6 @@
 /* Signs, one bit per element, in blocks with their own scales. */
 #include "runtime/compress/core/sign_blocks.h"
 
-#include <math.h>
-
 #include "lib/base/error.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/codes.h"

@@ -1,8 +1,6 @@
 /* Signs of one magnitude, one bit per element. */
 #include "runtime/compress/core/votes.h"
 
-#include <math.h>
-
 #include "lib/base/buf.h"
 #include "runtime/compress/core/bits.h"
 #include "runtime/compress/core/compress.h"

@@ -12,8 +12,8 @@
  * bits_size(count, 1). */
 size_t votes_encode(const float *x, size_t count, unsigned char *out);
 
-/* Like votes_add, for a whole payload. The magnitude is in a header of `header` bytes, or is
- * `size` if there is no header. */
+/* Adds scale * magnitude where the bit is 0, and subtracts it where it is 1. The magnitude is in a
+ * header of `header` bytes, or is `size` if there is no header. */
 int votes_decode_add(const unsigned char *bytes, size_t length, size_t header, float size,
 		     float scale, float *y, size_t count, struct error *err);
 
