@@ -1,4 +1,4 @@
-/* Collectives: choice of the algorithm, and the algorithms that send from neighbour to neighbour.
+/* Collectives: choice of the algorithm, and the algorithms that send along rings and trees.
  * All members get the same bits, since every element is added in an order fixed by the group. */
 #include "runtime/coll/coll.h"
 

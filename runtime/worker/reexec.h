@@ -28,7 +28,7 @@ struct reexec {
 	size_t memory_count;
 	bool begun;
 	_Atomic double deadline; /* for leaving immediately; 0: ranks leave at an agreed step */
-	atomic_bool done;
+	atomic_bool done;	 /* all state is retained and reported */
 	struct fork_server *forks;
 	_Atomic uint64_t fetched; /* payload of the last FETCH */
 };

@@ -25,6 +25,7 @@
 #include "lib/config/opt.h"
 #include "lib/config/setting.h"
 #include "lib/system/file.h"
+#include "lib/system/sock.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/transport/transport.h"
 
@@ -142,10 +143,10 @@ static inline void cluster_prepare(struct cluster *c)
 		snprintf(c->hosts[r], sizeof(c->hosts[r]), "node%d",
 			 c->slots > 1 ? r / c->slots : r);
 		c->peers[r] = (struct net_peer){ .host = c->hosts[r],
-						 .address = transport->listen ? address : "" };
-		if (transport->listen)
-			cluster_must(transport->listen(c->part.params, c->peers[r].address, "0",
-						       &c->peers[r].port, &listener, &err),
+						 .address = transport->threads ? "" : address };
+		if (!transport->threads)
+			cluster_must(sock_listen_among(&listener, c->peers[r].address, "0",
+						       &c->peers[r].port, &err),
 				     &err);
 		c->env[r] = (struct net_env){ .rank = r,
 					      .world = c->world,
