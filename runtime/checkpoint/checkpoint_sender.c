@@ -24,6 +24,23 @@
 
 #define LONGEST_WAIT_S 86400.0 /* limits any wait for the orchestrator */
 
+size_t checkpoint_file_bytes(const struct checkpoint_file *file)
+{
+	size_t bytes = file->head.length + file->spool.length;
+
+	for (size_t i = 0; i < file->arrays.count; i++)
+		bytes += file->arrays.entries[i].count * sizeof(float);
+	return bytes;
+}
+
+void checkpoint_file_release(struct checkpoint_file *file)
+{
+	free(file->name);
+	buf_release(&file->head);
+	checkpoint_arrays_release(&file->arrays);
+	state_spool_release(&file->spool);
+}
+
 /* Queues the next bytes of a file, in chunks. */
 static void send_bytes(struct checkpoint_sender *sender, struct control_chunk *chunk,
 		       const void *bytes, size_t length)

@@ -14,11 +14,11 @@
 #include "runtime/data/core/channel.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
+#include "runtime/data/core/notes.h"
 #include "runtime/data/core/npy_file.h"
 #include "runtime/data/core/npy_samples.h"
 #include "runtime/data/core/npz_file.h"
 #include "runtime/data/core/rows.h"
-#include "runtime/data/core/scale.h"
 #include "runtime/data/core/statistics.h"
 #include "runtime/data/schema/npy_labels.h"
 #include "runtime/data/schema/schema.h"
@@ -368,7 +368,7 @@ static int peek_files(const struct npy_params *params, enum data_part part, stru
 	return status;
 }
 
-/* Loads the samples too if they are a table (see scale.h) or the labels need the schema. */
+/* Loads the samples too if they are a table (see notes.h) or the labels need the schema. */
 static int npy_describe(const void *params, struct dataset *out, struct error *err)
 {
 	bool named, floats;

@@ -6,12 +6,12 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "runtime/gpu/foreign.h"
 #include "runtime/gpu/gpu_blas.h"
 #include "runtime/gpu/gpu_instances.h"
 #include "runtime/gpu/gpu_library.h"
-#include "runtime/gpu/gpu_remedy.h"
 #include "runtime/gpu/gpu_watch.h"
 #include "runtime/gpu/image.h"
 
@@ -42,6 +42,33 @@ static const char *text_of(const struct gpu *gpu, int status)
 	return gpu->cuGetErrorString(status, &text) == 0 && text ? text : "unknown error";
 }
 
+/* Returns text to append to the driver's message, such as "; unset CUDA_DISABLE_PTX_JIT", or "". */
+static const char *gpu_remedy(int status)
+{
+	switch (status) {
+	case FOREIGN_BUSY:
+		return "; another process has exclusive use of the GPU, or its compute mode is "
+		       "Prohibited: check nvidia-smi";
+	case FOREIGN_NO_DEVICE:
+		return getenv("CUDA_VISIBLE_DEVICES") ? "; check CUDA_VISIBLE_DEVICES" : "";
+	case FOREIGN_NO_BINARY: return "; dstrain needs compute capability 6.0 or higher";
+	case FOREIGN_NO_COMPILER:
+		return "; in a container, also mount the driver's libnvidia-ptxjitcompiler.so.1";
+	case FOREIGN_NO_COMPILATION: return "; unset CUDA_DISABLE_PTX_JIT";
+	case FOREIGN_NOT_READY: return "; start nvidia-fabricmanager on the host";
+	case FOREIGN_MISMATCH: return "; the driver was updated, so reboot the host";
+	case FOREIGN_COMPAT:
+		return "; use the host's libcuda.so.1, not the one from the cuda-compat package";
+	case FOREIGN_SYSTEM:
+	case FOREIGN_UNKNOWN:
+		return file_exists("/dev/nvidia-uvm")
+			       ? ""
+			       : "; /dev/nvidia-uvm is missing: run `nvidia-modprobe -u` on the "
+				 "host, and pass the device to any container";
+	default: return "";
+	}
+}
+
 /* Counts the GPUs that can run the kernels, and sets gpu->device to the one with this number. */
 static int find_device(struct gpu *gpu, int number)
 {
@@ -64,12 +91,12 @@ static int find_device(struct gpu *gpu, int number)
 	return found;
 }
 
-/* Returns the number of GPUs. */
 static enum error_kind kind_of(int status)
 {
 	return status == FOREIGN_OUT_OF_MEMORY ? ERROR_GPU_FULL : ERROR_OWN;
 }
 
+/* Returns the number of GPUs. */
 static int open_driver(struct gpu *gpu, int number, struct error *err)
 {
 	static const char *const names[] = { GPU_DRIVER, NULL };

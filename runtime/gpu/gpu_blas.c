@@ -1,16 +1,95 @@
 /* Matrix multiplication on a GPU, through cuBLAS or the built-in kernel. */
 #include "runtime/gpu/gpu_blas.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/gpu/gpu_array.h"
-#include "runtime/gpu/gpu_factors.h"
 #include "runtime/gpu/gpu_watch.h"
 
 #define CALL(name, arguments) { #name, offsetof(struct gpu_blas, name) },
 static const struct library_call calls[] = { BLAS_CALLS(CALL){ 0 } };
 static const struct library_call lt_calls[] = { BLAS_LT_CALLS(CALL){ 0 } };
+
+/* Memory for a rounded copy. Outgrown buffers are kept, as captured graphs may use them. */
+struct room {
+	struct room *smaller;
+	void *at;
+	size_t bytes;
+};
+
+struct gpu_factors {
+	struct gpu *gpu;
+	struct room *room[GPU_FACTORS]; /* the largest */
+};
+
+struct gpu_factors *gpu_factors_new(struct gpu *gpu)
+{
+	struct gpu_factors *factors = xcalloc(1, sizeof(*factors));
+
+	factors->gpu = gpu;
+	return factors;
+}
+
+void gpu_factors_free(struct gpu_factors *factors)
+{
+	for (int i = 0; factors && i < GPU_FACTORS; i++)
+		while (factors->room[i]) {
+			struct room *room = factors->room[i];
+
+			factors->room[i] = room->smaller;
+			gpu_free(factors->gpu, room->at);
+			free(room);
+		}
+	free(factors);
+}
+
+/* Grows at least twofold, so that the outgrown buffers together are smaller than the largest. */
+static void *room_for(struct gpu_factors *factors, enum gpu_factor which, size_t bytes)
+{
+	struct room *last = factors->room[which], *room;
+	struct error err;
+
+	if (last && last->bytes >= bytes)
+		return last->at;
+	room = xcalloc(1, sizeof(*room));
+	room->smaller = last;
+	room->bytes = last && 2 * last->bytes > bytes ? 2 * last->bytes : bytes;
+	if (gpu_alloc(factors->gpu, &room->at, room->bytes, &err) < 0) {
+		gpu_fail(factors->gpu);
+		free(room);
+		return NULL;
+	}
+	factors->room[which] = room;
+	return room->at;
+}
+
+const void *gpu_factors_round(struct gpu_factors *factors, enum gpu_factor which, const float *x,
+			      size_t rows, size_t count, size_t *step)
+{
+	/* cuBLAS is fastest with rows that begin at multiples of 16 bytes */
+	enum { ALIGN = 8, WARP = 32, MOST_THREADS = 256, MOST_ROWS = 65535 };
+	size_t row = (count + ALIGN - 1) / ALIGN * ALIGN, pairs = row / 2;
+	void *to = room_for(factors, which, rows * row * sizeof(uint16_t));
+	uint32_t threads =
+		pairs < MOST_THREADS ? (uint32_t)(pairs + WARP - 1) / WARP * WARP : MOST_THREADS;
+	uint32_t grid[] = { (uint32_t)((pairs + MOST_THREADS - 1) / MOST_THREADS),
+			    (uint32_t)(rows < MOST_ROWS ? rows : MOST_ROWS), 1 };
+
+	if (to)
+		gpu_launch(factors->gpu, GPU_round, grid, threads,
+			   &(struct round_call){ .to = to,
+						 .from = x,
+						 .step = *step,
+						 .rows = rows,
+						 .count = (uint32_t)count,
+						 .pairs = (uint32_t)pairs });
+	*step = row;
+	return to;
+}
 
 struct gpu_blas *gpu_blas_new(struct gpu *gpu, void *library, enum gpu_precision precision)
 {
@@ -323,4 +402,51 @@ void gpu_gemm(struct gpu *gpu, const struct gpu_gemm *gemm)
 		multiply_in_parts(gpu, &g);
 	else
 		multiply_built_in(gpu, &g);
+}
+
+static void multiply_batch_built_in(struct gpu *gpu, const struct gpu_batch *g)
+{
+	uint32_t grid[] = { (uint32_t)((g->n + PRODUCT_TILE - 1) / PRODUCT_TILE),
+			    (uint32_t)((g->m + PRODUCT_TILE - 1) / PRODUCT_TILE),
+			    (uint32_t)g->count };
+
+	assert(g->a.type == GPU_TYPE_FLOAT32);
+	gpu_launch(gpu, GPU_product, grid, PRODUCT_THREADS,
+		   &(struct product_call){ .a_table = g->a.table,
+					   .b_table = g->b.table,
+					   .c_table = g->c.table,
+					   .a_row = g->ta ? 1 : g->a.step,
+					   .a_column = g->ta ? g->a.step : 1,
+					   .b_row = g->tb ? 1 : g->b.step,
+					   .b_column = g->tb ? g->b.step : 1,
+					   .c_row = g->c.step,
+					   .m = (uint32_t)g->m,
+					   .n = (uint32_t)g->n,
+					   .k = (uint32_t)g->k,
+					   .beta = g->beta });
+}
+
+/* cuBLAS is column-major, so it computes the transposed product. The handle's math mode decides
+ * whether float32 inputs are rounded to TF32. */
+void gpu_gemm_batch(struct gpu *gpu, const struct gpu_batch *g)
+{
+	static const int types[] = { [GPU_TYPE_FLOAT32] = FOREIGN_REAL,
+				     [GPU_TYPE_BF16] = FOREIGN_BF16,
+				     [GPU_TYPE_FLOAT16] = FOREIGN_FLOAT16 };
+	const struct gpu_blas *blas = gpu_blas(gpu);
+	const float one = 1;
+
+	if (gpu_has_failed(gpu))
+		return;
+	if (!blas) {
+		multiply_batch_built_in(gpu, g);
+		return;
+	}
+	gpu_note_blas(gpu,
+		      GPU_WATCH(blas->cublasGemmBatchedEx(
+			      blas->handle, g->tb, g->ta, (int)g->n, (int)g->m, (int)g->k, &one,
+			      (const void *const *)g->b.table, types[g->b.type], (int)g->b.step,
+			      (const void *const *)g->a.table, types[g->a.type], (int)g->a.step,
+			      &g->beta, g->c.table, types[g->c.type], (int)g->c.step, (int)g->count,
+			      FOREIGN_SUMS, FOREIGN_ANY_ALGORITHM)));
 }

@@ -12,7 +12,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "runtime/gpu/gpu.h"
-#include "runtime/gpu/gpu_batch.h"
+#include "runtime/gpu/gpu_blas.h"
 
 /* Queries and keys are multiplied by this before they become float16, so that q k^T overflows only
  * above 1e6. */

@@ -186,12 +186,6 @@ void lora_plan(const struct model *model, struct node *node);
 void lora_name(struct tensor *tensor, const struct model *model, const struct node *node, size_t i);
 int lora_check_targets(const struct model *model, struct error *err);
 
-/* Collectives over model->members. They do nothing unless the array is partial. */
-void split_sum_output(const struct model *model, const struct layer_call *call, float *out);
-void split_sum_din(const struct model *model, const struct layer_call *call, float *din);
-/* Completes the gradients of the node's replicated tensors, after the last micro-batch. */
-void split_sum_gradients(const struct model *model, const struct node *node, float *grad);
-
 /* Replaces *model, which has not been placed, with the stage that its env.part selects. */
 int model_cut(struct model **model, struct error *err);
 

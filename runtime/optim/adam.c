@@ -12,7 +12,7 @@ static const struct opt options[] = {
 
 /* As PyTorch: w -= lr / (1 - beta1^t) * m / (sqrt(v) / root + eps), where root is
  * sqrt(1 - beta2^t); all but m multiplied by it. */
-struct adam_step adam_step(const struct adam_params *params, const struct optim_update *u)
+static struct adam_step adam_step(const struct adam_params *params, const struct optim_update *u)
 {
 	double t = (double)u->step + 1, root = sqrt(1 - pow(params->beta2, t));
 
@@ -42,4 +42,29 @@ const struct optimizer optimizer_adam = {
 		   .params_size = sizeof(struct adam_params) },
 	.slot_names = { "exp_avg", "exp_avg_sq" },
 	.update = adam_update,
+};
+
+static const struct opt adamw_options[] = {
+	ADAM_OPTIONS("0.001", "1e-8", "0.01",
+		     "decoupled weight decay: each step shrinks the weights by lr * weight_decay"),
+	{ 0 }
+};
+
+/* AdamW: Adam with decoupled weight decay (Loshchilov and Hutter, ICLR 2019, algorithm 2). */
+void adamw_update(const void *params, const struct optim_update *u)
+{
+	const struct adam_params *adamw = params;
+	struct adam_step step = adam_step(adamw, u);
+
+	step.shrink = (float)(1 - u->lr * u->decays * adamw->weight_decay);
+	apply_adam(u, &step);
+}
+
+const struct optimizer optimizer_adamw = {
+	.entry = { .name = "adamw",
+		   .summary = "Adam with decoupled weight decay",
+		   .options = adamw_options,
+		   .params_size = sizeof(struct adam_params) },
+	.slot_names = { "exp_avg", "exp_avg_sq" },
+	.update = adamw_update,
 };

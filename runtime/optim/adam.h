@@ -24,8 +24,6 @@ struct adam_params {
 	  decay_summary, .min = 0, .max = 1e6 }
 /* clang-format on */
 
-/* Returns the coefficients of an update without weight decay. */
-struct adam_step adam_step(const struct adam_params *params, const struct optim_update *update);
 /* One AdamW update; `params` starts with a struct adam_params. */
 void adamw_update(const void *params, const struct optim_update *update);
 

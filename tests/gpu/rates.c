@@ -8,7 +8,6 @@
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
 #include "runtime/gpu/gpu_blas.h"
-#include "runtime/gpu/gpu_factors.h"
 
 /* Three arrays of the GPU, and the first two as bfloat16. */
 struct arrays {

@@ -1,4 +1,4 @@
-/* Warnings about the data, shown before training starts. */
+/* Warnings about likely mistakes in the data. */
 #ifndef DSTRAIN_RUNTIME_DATA_CORE_NOTES_H
 #define DSTRAIN_RUNTIME_DATA_CORE_NOTES_H
 
@@ -10,5 +10,12 @@ struct part;
  * columns. */
 void notes_add(struct buf *out, const struct dataset *train, const struct dataset *test,
 	       const struct part *format);
+
+/* Appends a warning to `notes` if feature scales differ by a factor of a thousand and `format` has
+ * not standardised them. Examines a subset of the samples. */
+void scale_note(const struct dataset *train, const struct part *format, struct buf *notes);
+/* Appends a warning to data->notes if standardised floats from `path` are on another scale than the
+ * training data. Examines a subset of the samples. */
+void scale_note_inputs(struct dataset *data, const char *path);
 
 #endif

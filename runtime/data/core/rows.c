@@ -8,7 +8,7 @@
 #include "lib/base/scoped.h"
 #include "lib/stream/input.h"
 #include "lib/system/file.h"
-#include "runtime/data/core/scale.h"
+#include "runtime/data/core/notes.h"
 
 void rows_release(struct rows *rows)
 {

@@ -7,8 +7,8 @@
 #include "lib/base/buf.h"
 #include "lib/config/setting.h"
 #include "lib/plan/pattern.h"
+#include "runtime/job/job.h"
 #include "runtime/job/method.h"
-#include "runtime/methods/ist/subnet_job.h"
 #include "runtime/methods/ist/subnets.h"
 
 static const struct opt options[] = {
