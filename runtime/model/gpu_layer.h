@@ -10,10 +10,9 @@
 
 /* Arguments of a head that is fused with its loss; see head.h. */
 struct gpu_head_call {
-	const float *in, *targets;
+	const float *targets;
 	size_t count;	       /* targets other than BATCH_IGNORED */
 	float scale;	       /* multiplies the gradients */
-	float *din;	       /* NULL: no gradients are computed */
 	float *loss, *correct; /* [count] results; see struct cross_entropy_call */
 };
 
@@ -28,27 +27,31 @@ struct gpu_layer {
 	/* Optional: overrides the memory sizes in the CPU layer's plan. */
 	void (*plan)(const void *params, const struct shape *input, const struct model_env *env,
 		     struct layer_plan *plan);
-	void (*forward)(const struct layer_call *call, const float *in, float *out);
-	void (*backward)(const struct layer_call *call, const float *in, const float *out,
-			 float *dout, float *din);
+	void (*forward)(const struct layer_call *call);
+	void (*backward)(const struct layer_call *call);
 	/* Replaces forward and backward in a fused head. It is never captured in a CUDA graph. */
 	void (*evaluate)(const struct layer_call *call, const struct gpu_head_call *head);
 };
 
-/* Attach the element type to a call's in or din, its out, and its dout. */
-static inline struct gpu_array gpu_in(const struct layer_call *call, const float *in)
+/* A call's arrays with their element types. */
+static inline struct gpu_array gpu_in(const struct layer_call *call)
 {
-	return gpu_array(in, call->in_bf16);
+	return gpu_array(call->in, call->in_bf16);
 }
 
-static inline struct gpu_array gpu_out(const struct layer_call *call, const float *out)
+static inline struct gpu_array gpu_din(const struct layer_call *call)
 {
-	return gpu_array(out, call->out_bf16);
+	return gpu_array(call->din, call->in_bf16);
 }
 
-static inline struct gpu_array gpu_dout(const struct layer_call *call, const float *dout)
+static inline struct gpu_array gpu_out(const struct layer_call *call)
 {
-	return gpu_array(dout, call->dout_bf16);
+	return gpu_array(call->out, call->out_bf16);
+}
+
+static inline struct gpu_array gpu_dout(const struct layer_call *call)
+{
+	return gpu_array(call->dout, call->dout_bf16);
 }
 
 /* Returns NULL if the layer has no GPU implementation. */

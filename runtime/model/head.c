@@ -46,7 +46,7 @@ static void project(const struct projection *product, const float *x, float *log
 	const struct layer_call *call = product->call;
 	size_t width = call->input->dim[1];
 
-	projection_forward(product, x, logits);
+	projection_forward(*product, x, logits);
 	for (size_t i = 0; i < call->plan->token_count; i++)
 		cpu_gemm(&(struct cpu_gemm){ .tb = true,
 					     .m = product->rows,
@@ -83,7 +83,7 @@ static void project_back(const struct projection *product, float *x, float *dlog
 					    .b = x,
 					    .beta = product->accumulate || call->accumulate ? 1 : 0,
 					    .c = call->grad[TOKEN_ROWS] });
-	projection_backward(product, x, dlogits, x);
+	projection_backward(*product, x, dlogits, x);
 	if (count)
 		cpu_gemm(&(struct cpu_gemm){ .m = rows,
 					     .n = width,
@@ -95,13 +95,13 @@ static void project_back(const struct projection *product, float *x, float *dlog
 }
 
 /* Computes the logits of each sample's last position only. */
-static void head_forward(const struct layer_call *call, const float *in, float *out)
+static void head_forward(const struct layer_call *call)
 {
 	size_t width = call->input->dim[1], outputs = call->output->dim[1];
 	const struct projection last = { .call = call, .bias = PROJECTION_NO_BIAS, .rows = 1 };
 
 	for (size_t i = 0; i < call->batch; i++)
-		project(&last, in + (i + 1) * call->inputs - width, out + i * outputs);
+		project(&last, call->in + (i + 1) * call->inputs - width, call->out + i * outputs);
 }
 
 struct chunk {
@@ -127,8 +127,8 @@ static size_t gather_chunk(struct chunk *chunk, const float *in, const struct lo
 	return count;
 }
 
-static void head_evaluate(const struct layer_call *call, const float *in,
-			  const struct loss_call *loss, float *din, struct score *score)
+static void head_evaluate(const struct layer_call *call, const struct loss_call *loss,
+			  struct score *score)
 {
 	size_t width = call->input->dim[1], outputs = loss->outputs;
 	struct chunk chunk = { .capacity = chunk_rows(loss->rows, outputs), .width = width };
@@ -138,25 +138,25 @@ static void head_evaluate(const struct layer_call *call, const float *in,
 				  .targets = chunk.targets,
 				  .outputs = outputs,
 				  .scale = loss->scale,
-				  .dlogits = din ? logits : NULL,
+				  .dlogits = call->din ? logits : NULL,
 				  .pool = call->pool };
 
 	chunk.x = logits + chunk.capacity * outputs;
-	if (din)
-		memset(din, 0, loss->rows * width * sizeof(*din));
-	while ((product.rows = part.rows = gather_chunk(&chunk, in, loss)) > 0) {
+	if (call->din)
+		memset(call->din, 0, loss->rows * width * sizeof(*call->din));
+	while ((product.rows = part.rows = gather_chunk(&chunk, call->in, loss)) > 0) {
 		project(&product, chunk.x, logits);
 		loss_softmax_cross_entropy.evaluate(&part, score);
-		if (!din)
+		if (!call->din)
 			continue;
 		project_back(&product, chunk.x, logits);
 		product.accumulate = true;
 		for (size_t i = 0; i < part.rows; i++)
-			memcpy(din + chunk.row[i] * width, chunk.x + i * width,
-			       width * sizeof(*din));
+			memcpy(call->din + chunk.row[i] * width, chunk.x + i * width,
+			       width * sizeof(*call->din));
 	}
 	for (size_t i = 0; i < call->plan->tensors; i++)
-		if (din && call->grad[i] && !call->accumulate &&
+		if (call->din && call->grad[i] && !call->accumulate &&
 		    !product.accumulate) /* no targets */
 			memset(call->grad[i], 0,
 			       shape_count(&call->plan->tensor[i].shape) * sizeof(float));

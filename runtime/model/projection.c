@@ -129,23 +129,23 @@ static void project_down(const struct product *p, const float *in)
 	cpu_scale(p->low, p->call->plan->adapter_scale, p->rows * p->rank);
 }
 
-void projection_forward(const struct projection *projection, const float *in, float *out)
+void projection_forward(struct projection projection, const float *in, float *out)
 {
-	const struct layer_call *call = projection->call;
-	struct product p = product_of(projection);
+	const struct layer_call *call = projection.call;
+	struct product p = product_of(&projection);
 	struct cpu_gemm gemm = {
 		.tb = true,
 		.m = p.rows,
 		.n = p.outputs,
 		.k = p.inputs,
 		.a = in,
-		.bias = projection_adds_bias(projection) ? call->weight[projection->bias] : NULL,
-		.relu = projection->relu && !p.rank,
+		.bias = projection_adds_bias(&projection) ? call->weight[projection.bias] : NULL,
+		.relu = projection.relu && !p.rank,
 		.c = out,
 		.ldc = p.step,
 	};
 
-	multiply_by(call, projection->weight, gemm);
+	multiply_by(call, projection.weight, gemm);
 	if (!p.rank)
 		return;
 	project_down(&p, in);
@@ -153,7 +153,7 @@ void projection_forward(const struct projection *projection, const float *in, fl
 	gemm.a = p.low;
 	gemm.beta = 1;
 	gemm.bias = NULL;
-	gemm.relu = projection->relu;
+	gemm.relu = projection.relu;
 	multiply_by(call, p.b, gemm);
 }
 
@@ -205,30 +205,30 @@ static void adapter_gradients(const struct product *p, const float *in, const fl
 	matrix_gradient(p, p->a, in, p->low, p->rank);
 }
 
-void projection_backward(const struct projection *projection, const float *in, const float *dout,
+void projection_backward(struct projection projection, const float *in, const float *dout,
 			 float *din)
 {
-	const struct layer_call *call = projection->call;
-	struct product p = product_of(projection);
+	const struct layer_call *call = projection.call;
+	struct product p = product_of(&projection);
 	struct cpu_gemm gemm = {
 		.m = p.rows,
 		.n = p.inputs,
 		.k = p.outputs,
 		.a = dout,
 		.lda = p.step,
-		.beta = projection->adds_din ? 1 : 0,
+		.beta = projection.adds_din ? 1 : 0,
 		.c = din,
 	};
 
-	if (call->grad[projection->weight])
-		matrix_gradient(&p, projection->weight, in, dout, p.step);
-	if (projection->bias != PROJECTION_NO_BIAS && call->grad[projection->bias])
-		bias_gradient(&p, call->grad[projection->bias], dout);
+	if (call->grad[projection.weight])
+		matrix_gradient(&p, projection.weight, in, dout, p.step);
+	if (projection.bias != PROJECTION_NO_BIAS && call->grad[projection.bias])
+		bias_gradient(&p, call->grad[projection.bias], dout);
 	if (p.rank)
 		adapter_gradients(&p, in, dout);
 	if (!din)
 		return;
-	multiply_by(call, projection->weight, gemm);
+	multiply_by(call, projection.weight, gemm);
 	if (!p.rank)
 		return;
 	gemm.k = gemm.lda = p.rank;

@@ -57,9 +57,9 @@ struct projection {
 
 bool projection_adds_bias(const struct projection *projection);
 /* in is [rows][inputs], out is [rows][outputs]. */
-void projection_forward(const struct projection *projection, const float *in, float *out);
+void projection_forward(struct projection projection, const float *in, float *out);
 /* Computes the gradients of the trainable tensors, then din, which may be NULL or alias `in`. */
-void projection_backward(const struct projection *projection, const float *in, const float *dout,
+void projection_backward(struct projection projection, const float *in, const float *dout,
 			 float *din);
 
 #endif

@@ -191,7 +191,9 @@ static inline void bench_forward_to(struct bench *b, float *out)
 	poison(call->kept, b->plan.kept_bytes);
 	if (out != b->in)
 		poison(out, call->batch * call->outputs * sizeof(float));
-	b->layer->forward(call, b->trial.sparse ? NULL : b->in, out);
+	call->in = b->trial.sparse ? NULL : b->in;
+	call->out = out;
+	b->layer->forward(call);
 }
 
 static inline void bench_forward(struct bench *b)
@@ -210,8 +212,11 @@ static inline void bench_backward_to(struct bench *b, float *dout, float *din)
 	poison(b->din2, call->batch * call->inputs * sizeof(float));
 	for (size_t i = 0; i < b->plan.tensors && !call->accumulate; i++)
 		poison(b->grad[i], b->count[i] * sizeof(float));
-	b->layer->backward(call, b->layer->reads_in && !b->trial.sparse ? b->in : NULL,
-			   reads_out ? b->out : NULL, dout, bench_has_gradient(b) ? din : NULL);
+	call->in = b->layer->reads_in && !b->trial.sparse ? b->in : NULL;
+	call->out = reads_out ? b->out : NULL;
+	call->dout = dout;
+	call->din = bench_has_gradient(b) ? din : NULL;
+	b->layer->backward(call);
 }
 
 /* With a copy of dout, as a layer may overwrite it. */

@@ -7,6 +7,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
 #include "runtime/model/layer_params.h"
+#include "runtime/model/llama_params.h"
 #include "runtime/model/node.h"
 
 static bool is_linear(const struct node *node)
@@ -66,29 +67,6 @@ static size_t own_units(const struct subnet *subnet, size_t width)
 	return count;
 }
 
-static void gain_forward(const struct layer_call *call, const float *in, float *out)
-{
-	float gain = *(const float *)call->params;
-
-	for (size_t i = 0; i < call->batch * call->inputs; i++)
-		out[i] = gain * in[i];
-}
-
-static void gain_backward(const struct layer_call *call, const float *in, const float *out,
-			  float *dout, float *din)
-{
-	(void)in;
-	(void)out;
-	gain_forward(call, dout, din);
-}
-
-static const struct layer gain_layer = {
-	.entry = { .name = "gain", .params_size = sizeof(float) },
-	.in_place = true,
-	.forward = gain_forward,
-	.backward = gain_backward,
-};
-
 /* Adds up the members' products of a matrix that is split by columns, and then adds the bias. */
 struct total_params {
 	const struct subnet *subnet;
@@ -114,8 +92,7 @@ static int plan_total(const void *params, const struct shape *input, const struc
 }
 
 /* A split divides a flat vector, so each member's units become one block of equal size. */
-static void total_split(const struct layer_call *call, const struct subnet *subnet, const float *in,
-			float *out)
+static void total_split(const struct layer_call *call, const struct subnet *subnet)
 {
 	size_t block = call->batch * slice_pieces(call->inputs, subnet->members);
 	float *blocks = memset(call->temp, 0, subnet->members * block * sizeof(float));
@@ -124,26 +101,28 @@ static void total_split(const struct layer_call *call, const struct subnet *subn
 		size_t count, first = slice_start(call->inputs, subnet->members, member, &count);
 
 		for (size_t i = 0; i < call->batch; i++)
-			memcpy(blocks + member * block + i * count, in + i * call->inputs + first,
-			       count * sizeof(*in));
+			memcpy(blocks + member * block + i * count,
+			       call->in + i * call->inputs + first, count * sizeof(*call->in));
 	}
 	subnet->convert(subnet->arg, PLACEMENT_SPLIT, blocks, subnet->members * block);
-	memcpy(out, blocks + subnet->member * block, call->batch * call->outputs * sizeof(*out));
+	memcpy(call->out, blocks + subnet->member * block,
+	       call->batch * call->outputs * sizeof(*call->out));
 }
 
-static void total_forward(const struct layer_call *call, const float *in, float *out)
+static void total_forward(const struct layer_call *call)
 {
 	const struct total_params *total = call->params;
 	size_t count = call->batch * call->outputs;
 
 	if (total->splits)
-		total_split(call, total->subnet, in, out);
+		total_split(call, total->subnet);
 	else
 		total->subnet->convert(total->subnet->arg, PLACEMENT_BROADCAST,
-				       memcpy(out, in, count * sizeof(*in)), count);
+				       memcpy(call->out, call->in, count * sizeof(*call->in)),
+				       count);
 	for (size_t i = 0; total->bias && i < call->batch; i++)
 		for (size_t unit = 0; unit < call->outputs; unit++)
-			out[i * call->outputs + unit] += call->weight[0][unit];
+			call->out[i * call->outputs + unit] += call->weight[0][unit];
 }
 
 static const struct layer total_layer = {
@@ -162,12 +141,11 @@ static int add_narrow(const struct subnet *subnet, size_t i, struct model_builde
 	const struct node *node = &subnet->whole->nodes[i];
 	struct linear_params linear = *(const struct linear_params *)node->params;
 	size_t inputs = shape_count(model_shape(builder));
-	float gain = (float)node->inputs / (float)inputs;
+	struct scale_params gain = { (float)node->inputs / (float)inputs };
 
 	if (is_hidden(subnet->whole, i))
 		linear.outputs = own_units(subnet, node->outputs);
-	if (inputs < node->inputs &&
-	    model_add_layer(builder, node->name, &gain_layer, &gain, err) < 0)
+	if (inputs < node->inputs && model_add(builder, node->name, "scale", &gain, err) < 0)
 		return -1;
 	return model_add(builder, node->name, "linear", &linear, err);
 }

@@ -66,28 +66,26 @@ static struct projection projection(const struct layer_call *call, size_t weight
 				    .rows = call->batch * call->input->dim[0] };
 }
 
-static void attention_forward(const struct layer_call *call, const float *in, float *out)
+static void attention_forward(const struct layer_call *call)
 {
 	struct gpu_heads heads = heads_of(call);
-	struct projection qkv = projection(call, ATTN_WEIGHT), y = projection(call, PROJ_WEIGHT);
 
-	gpu_project(&qkv, gpu_in(call, in), gpu_array(heads.qkv, heads.bf16), NULL);
+	gpu_project(projection(call, ATTN_WEIGHT), gpu_in(call), gpu_array(heads.qkv, heads.bf16),
+		    NULL);
 	gpu_heads_forward(call->gpu, &heads);
-	gpu_project(&y, gpu_array(heads.y, heads.bf16), gpu_out(call, out), call->residual);
+	gpu_project(projection(call, PROJ_WEIGHT), gpu_array(heads.y, heads.bf16), gpu_out(call),
+		    call->residual);
 }
 
-static void attention_backward(const struct layer_call *call, const float *in, const float *out,
-			       float *dout, float *din)
+static void attention_backward(const struct layer_call *call)
 {
 	struct gpu_heads heads = heads_of(call);
-	struct projection qkv = projection(call, ATTN_WEIGHT), y = projection(call, PROJ_WEIGHT);
 
-	(void)out;
-	gpu_project_back(&y, gpu_array(heads.y, heads.bf16), gpu_dout(call, dout),
-			 gpu_array(heads.dy, heads.bf16));
+	gpu_project_back(projection(call, PROJ_WEIGHT), gpu_array(heads.y, heads.bf16),
+			 gpu_dout(call), gpu_array(heads.dy, heads.bf16));
 	gpu_heads_backward(call->gpu, &heads);
-	gpu_project_back(&qkv, gpu_in(call, in), gpu_array(heads.dqkv, heads.bf16),
-			 gpu_in(call, din));
+	gpu_project_back(projection(call, ATTN_WEIGHT), gpu_in(call),
+			 gpu_array(heads.dqkv, heads.bf16), gpu_din(call));
 }
 
 const struct gpu_layer gpu_layer_attention = { .name = "attention",

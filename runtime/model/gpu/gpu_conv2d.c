@@ -98,12 +98,12 @@ static struct group group_of(const struct chunk *chunk, size_t i)
 	return group;
 }
 
-static void conv2d_forward(const struct layer_call *call, const float *in, float *out)
+static void conv2d_forward(const struct layer_call *call)
 {
 	const struct conv2d_params *conv = call->params;
 
 	for (struct chunk chunk = { .call = call }; next_chunk(&chunk);) {
-		load_columns(&chunk, in);
+		load_columns(&chunk, call->in);
 		for (size_t i = 0; i < conv->groups; i++) {
 			struct group group = group_of(&chunk, i);
 
@@ -117,7 +117,7 @@ static void conv2d_forward(const struct layer_call *call, const float *in, float
 		}
 		gpu_launch_each(
 			call->gpu, GPU_swap, (uint64_t)chunk.count * call->outputs,
-			&(struct swap_call){ .to = out + chunk.first * call->outputs,
+			&(struct swap_call){ .to = call->out + chunk.first * call->outputs,
 					     .from = chunk.results,
 					     .bias = conv->bias ? call->weight[BIAS] : NULL,
 					     .rows = (uint32_t)conv->channels,
@@ -155,45 +155,44 @@ static void multiply_back(const struct chunk *chunk, bool wants_din)
 	}
 }
 
-static void finish_dout(const struct layer_call *call, const float *out, float *dout)
+static void finish_dout(const struct layer_call *call)
 {
 	const struct conv2d_params *conv = call->params;
 	uint64_t count = (uint64_t)call->batch * call->outputs;
 	size_t area = call->outputs / conv->channels;
 
 	if (call->relu)
-		gpu_relu_backward(call->gpu, gpu_dout(call, dout), gpu_out(call, out), count);
+		gpu_relu_backward(call->gpu, gpu_dout(call), gpu_out(call), count);
 	if (conv->bias)
 		gpu_launch_planes(call->gpu, GPU_sum_planes, conv->channels, call->batch * area,
 				  &(struct sum_planes_call){ .sum = call->grad[BIAS],
-							     .x = dout,
+							     .x = call->dout,
 							     .samples = (uint32_t)call->batch,
 							     .channels = (uint32_t)conv->channels,
 							     .inner = (uint32_t)area,
 							     .scale = 1 });
 }
 
-static void conv2d_backward(const struct layer_call *call, const float *in, const float *out,
-			    float *dout, float *din)
+static void conv2d_backward(const struct layer_call *call)
 {
 	const struct conv2d_params *conv = call->params;
 	size_t weights = shape_count(&call->plan->tensor[WEIGHT].shape);
 
-	finish_dout(call, out, dout);
+	finish_dout(call);
 	gpu_clear(call->gpu, call->grad[WEIGHT], weights * sizeof(float));
 	for (struct chunk chunk = { .call = call }; next_chunk(&chunk);) {
-		load_columns(&chunk, in);
+		load_columns(&chunk, call->in);
 		gpu_launch_each(
 			call->gpu, GPU_swap, (uint64_t)chunk.count * call->outputs,
 			&(struct swap_call){ .to = chunk.results,
-					     .from = dout + chunk.first * call->outputs,
+					     .from = call->dout + chunk.first * call->outputs,
 					     .rows = (uint32_t)chunk.count,
 					     .columns = (uint32_t)conv->channels,
 					     .inner = (uint32_t)(chunk.windows / chunk.count) });
-		multiply_back(&chunk, din != NULL);
-		if (din)
+		multiply_back(&chunk, call->din != NULL);
+		if (call->din)
 			move_columns(&chunk, GPU_col2im, (uint64_t)chunk.count * call->inputs,
-				     chunk.columns, din + chunk.first * call->inputs);
+				     chunk.columns, call->din + chunk.first * call->inputs);
 	}
 }
 

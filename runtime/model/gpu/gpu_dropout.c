@@ -34,17 +34,14 @@ static void apply(const struct layer_call *call, struct gpu_array from, struct g
 						.scale = (float)(1 / (1 - dropout->rate)) });
 }
 
-static void dropout_forward(const struct layer_call *call, const float *in, float *out)
+static void dropout_forward(const struct layer_call *call)
 {
-	apply(call, gpu_in(call, in), gpu_out(call, out));
+	apply(call, gpu_in(call), gpu_out(call));
 }
 
-static void dropout_backward(const struct layer_call *call, const float *in, const float *out,
-			     float *dout, float *din)
+static void dropout_backward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	apply(call, gpu_dout(call, dout), gpu_in(call, din));
+	apply(call, gpu_dout(call), gpu_din(call));
 }
 
 const struct gpu_layer gpu_layer_dropout = { .name = "dropout",

@@ -10,29 +10,24 @@ static bool is_mean(const struct layer_call *call)
 	return bag->mode == BAG_MEAN;
 }
 
-static void embedding_bag_forward(const struct layer_call *call, const float *in, float *out)
+static void embedding_bag_forward(const struct layer_call *call)
 {
-	(void)in;
 	gpu_launch_each(call->gpu, GPU_bag, (uint64_t)call->batch * call->outputs,
 			&(struct bag_call){ .rows = *call->device_rows,
 					    .weight = call->weight[0],
-					    .out = out,
+					    .out = call->out,
 					    .count = (uint32_t)call->batch,
 					    .width = (uint32_t)call->outputs,
 					    .mean = is_mean(call) });
 }
 
-static void embedding_bag_backward(const struct layer_call *call, const float *in, const float *out,
-				   float *dout, float *din)
+static void embedding_bag_backward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	(void)din;
 	if (!call->accumulate)
 		gpu_clear(call->gpu, call->grad[0], call->inputs * call->outputs * sizeof(float));
 	gpu_launch_each(call->gpu, GPU_bag_backward, call->outputs,
 			&(struct bag_backward_call){ .rows = *call->device_rows,
-						     .dout = dout,
+						     .dout = call->dout,
 						     .grad = call->grad[0],
 						     .count = (uint32_t)call->batch,
 						     .width = (uint32_t)call->outputs,

@@ -9,31 +9,26 @@ static void launch_glu(const struct gated *g, enum gpu_kernel kernel)
 			 &(struct glu_call){ g->gate, g->up, g->product, g->count, g->gelu });
 }
 
-static void gated_mlp_forward(const struct layer_call *call, const float *in, float *out)
+static void gated_mlp_forward(const struct layer_call *call)
 {
 	struct gated g = gated_of(call);
-	struct projection gate = gated_projection(&g, GATE), up = gated_projection(&g, UP),
-			  down = gated_projection(&g, DOWN);
 
-	gpu_projection_forward(&gate, in, g.gate);
-	gpu_projection_forward(&up, in, g.up);
+	gpu_projection_forward(gated_projection(&g, GATE), call->in, g.gate);
+	gpu_projection_forward(gated_projection(&g, UP), call->in, g.up);
 	launch_glu(&g, GPU_glu);
-	gpu_project(&down, gpu_array(g.product, false), gpu_array(out, false), call->residual);
+	gpu_project(gated_projection(&g, DOWN), gpu_array(g.product, false),
+		    gpu_array(call->out, false), call->residual);
 }
 
-static void gated_mlp_backward(const struct layer_call *call, const float *in, const float *out,
-			       float *dout, float *din)
+static void gated_mlp_backward(const struct layer_call *call)
 {
 	struct gated g = gated_of(call);
-	struct projection gate = gated_projection(&g, GATE), up = gated_projection(&g, UP),
-			  down = gated_projection(&g, DOWN);
 
-	(void)out;
 	launch_glu(&g, GPU_glu);
-	gpu_projection_backward(&down, g.product, dout, g.product);
+	gpu_projection_backward(gated_projection(&g, DOWN), g.product, call->dout, g.product);
 	launch_glu(&g, GPU_glu_backward);
-	gpu_projection_backward(&gate, in, g.gate, din);
-	gpu_projection_backward(&up, in, g.up, din);
+	gpu_projection_backward(gated_projection(&g, GATE), call->in, g.gate, call->din);
+	gpu_projection_backward(gated_projection(&g, UP), call->in, g.up, call->din);
 }
 
 const struct gpu_layer gpu_layer_gated_mlp = { .name = "gated_mlp",

@@ -82,7 +82,7 @@ static void project(const struct projection *product, const struct arrays *a)
 	const struct layer_call *call = product->call;
 	float *columns = (float *)(void *)((char *)call->temp + call->plan->adapter_temp);
 
-	gpu_projection_forward(product, a->x, a->logits);
+	gpu_projection_forward(*product, a->x, a->logits);
 	if (call->plan->token_count == 0)
 		return;
 	gpu_gemm(call->gpu, &(struct gpu_gemm){ .tb = true,
@@ -112,7 +112,7 @@ static void project_back(const struct projection *product, const struct arrays *
 					    .b = a->x,
 					    .beta = product->accumulate || call->accumulate ? 1 : 0,
 					    .c = call->grad[TOKEN_ROWS] });
-	gpu_project_back(product, gpu_array(a->x, false), a->dlogits, gpu_array(a->x, false));
+	gpu_project_back(*product, gpu_array(a->x, false), a->dlogits, gpu_array(a->x, false));
 	if (count)
 		gpu_gemm(call->gpu, &(struct gpu_gemm){ .m = rows,
 							.n = width,
@@ -135,7 +135,7 @@ static void evaluate_chunk(const struct layer_call *call, const struct gpu_head_
 	uint32_t rows = (uint32_t)product.rows, width = (uint32_t)call->input->dim[1];
 
 	copy_rows(call->gpu, (struct copy_rows_call){ .to = a->x,
-						      .from = head->in,
+						      .from = call->in,
 						      .from_row = a->row + first,
 						      .rows = rows,
 						      .width = width });
@@ -144,16 +144,16 @@ static void evaluate_chunk(const struct layer_call *call, const struct gpu_head_
 			  &(struct cross_entropy_call){
 				  .logits = a->logits,
 				  .targets = a->targets + first,
-				  .gradients = head->din ? a->dlogits : gpu_array(NULL, false),
+				  .gradients = call->din ? a->dlogits : gpu_array(NULL, false),
 				  .loss = head->loss + first,
 				  .correct = head->correct + first,
 				  .outputs = (uint32_t)call->output->dim[1],
 				  .stride = (uint32_t)a->stride,
 				  .scale = head->scale });
-	if (!head->din)
+	if (!call->din)
 		return;
 	project_back(&product, a);
-	copy_rows(call->gpu, (struct copy_rows_call){ .to = head->din,
+	copy_rows(call->gpu, (struct copy_rows_call){ .to = call->din,
 						      .from = a->x,
 						      .to_row = a->row + first,
 						      .rows = rows,
@@ -164,17 +164,17 @@ static void head_evaluate(const struct layer_call *call, const struct gpu_head_c
 {
 	size_t rows = call->batch * call->input->dim[0];
 	struct arrays a = arrays_in(call->temp, rows, call->plan,
-				    head->din && gpu_precision(call->gpu) == GPU_BF16);
+				    call->din && gpu_precision(call->gpu) == GPU_BF16);
 
 	gpu_launch(call->gpu, GPU_find_targets, (uint32_t[]){ 1, 1, 1 }, FIND_TARGETS_THREADS,
 		   &(struct find_targets_call){ .all = head->targets,
 						.found = a.targets,
 						.row = a.row,
 						.rows = (uint32_t)rows });
-	if (head->din && head->count < rows)
-		gpu_clear(call->gpu, head->din, call->batch * call->inputs * sizeof(float));
+	if (call->din && head->count < rows)
+		gpu_clear(call->gpu, call->din, call->batch * call->inputs * sizeof(float));
 	for (size_t i = 0; i < call->plan->tensors; i++)
-		if (head->din && head->count == 0 && call->grad[i] && !call->accumulate)
+		if (call->din && head->count == 0 && call->grad[i] && !call->accumulate)
 			gpu_clear(call->gpu, call->grad[i],
 				  shape_count(&call->plan->tensor[i].shape) * sizeof(float));
 	for (size_t first = 0; first < head->count; first += a.capacity)

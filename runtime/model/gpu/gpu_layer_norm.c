@@ -42,12 +42,12 @@ static void plan_norm(const void *params, const struct shape *input, const struc
 }
 
 /* rms_norm is the layer without a bias. */
-static struct layer_norm_call norm_of(const struct layer_call *call, const float *in)
+static struct layer_norm_call norm_of(const struct layer_call *call)
 {
 	const struct rms_norm_params *rms = call->plan->tensors > BIAS ? NULL : call->params;
 	size_t width = call->input->dim[call->input->rank - 1];
 
-	return (struct layer_norm_call){ .x = gpu_in(call, in),
+	return (struct layer_norm_call){ .x = gpu_in(call),
 					 .weight = call->weight[WEIGHT],
 					 .bias = rms ? NULL : call->weight[BIAS],
 					 .stats = call->scratch,
@@ -57,23 +57,21 @@ static struct layer_norm_call norm_of(const struct layer_call *call, const float
 					 .offset = rms ? (float)rms->offset : 0 };
 }
 
-static void layer_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void layer_norm_forward(const struct layer_call *call)
 {
-	struct layer_norm_call norm = norm_of(call, in);
+	struct layer_norm_call norm = norm_of(call);
 
-	norm.y = gpu_out(call, out);
+	norm.y = gpu_out(call);
 	gpu_launch_warps(call->gpu, GPU_layer_norm, norm.rows, &norm);
 }
 
-static void layer_norm_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void layer_norm_backward(const struct layer_call *call)
 {
-	struct layer_norm_call norm = norm_of(call, in);
+	struct layer_norm_call norm = norm_of(call);
 
-	(void)out;
 	gpu_normalise_back(call, WEIGHT, &norm,
-			   (struct layer_norm_backward_call){ .dy = gpu_dout(call, dout),
-							      .dx = gpu_in(call, din),
+			   (struct layer_norm_backward_call){ .dy = gpu_dout(call),
+							      .dx = gpu_din(call),
 							      .dx_bf16 = call->din_bf16,
 							      .add = call->adds_din });
 }

@@ -17,7 +17,7 @@ static struct projection projection_of(const struct layer_call *call)
 				    .relu = call->relu };
 }
 
-static void forward_sparse(const struct layer_call *call, float *out)
+static void forward_sparse(const struct layer_call *call)
 {
 	const struct linear_params *linear = call->params;
 
@@ -26,14 +26,14 @@ static void forward_sparse(const struct layer_call *call, float *out)
 		&(struct sparse_linear_call){ .rows = *call->device_rows,
 					      .weight = call->weight[WEIGHT],
 					      .bias = linear->bias ? call->weight[BIAS] : NULL,
-					      .out = out,
+					      .out = call->out,
 					      .count = (uint32_t)call->batch,
 					      .inputs = (uint32_t)call->inputs,
 					      .outputs = (uint32_t)call->outputs,
 					      .relu = call->relu });
 }
 
-static void backward_sparse(const struct layer_call *call, const float *dout)
+static void backward_sparse(const struct layer_call *call)
 {
 	if (!call->accumulate)
 		gpu_clear(call->gpu, call->grad[WEIGHT],
@@ -41,36 +41,33 @@ static void backward_sparse(const struct layer_call *call, const float *dout)
 	gpu_launch_warps(
 		call->gpu, GPU_sparse_linear_backward, call->outputs,
 		&(struct sparse_linear_backward_call){ .rows = *call->device_rows,
-						       .dout = dout,
+						       .dout = call->dout,
 						       .grad = call->grad[WEIGHT],
 						       .count = (uint32_t)call->batch,
 						       .inputs = (uint32_t)call->inputs,
 						       .outputs = (uint32_t)call->outputs });
 }
 
-static void linear_forward(const struct layer_call *call, const float *in, float *out)
+static void linear_forward(const struct layer_call *call)
 {
-	struct projection p = projection_of(call);
-
 	if (call->device_rows)
-		forward_sparse(call, out);
+		forward_sparse(call);
 	else
-		gpu_project(&p, gpu_in(call, in), gpu_out(call, out), call->residual);
+		gpu_project(projection_of(call), gpu_in(call), gpu_out(call), call->residual);
 }
 
-static void linear_backward(const struct layer_call *call, const float *in, const float *out,
-			    float *dout, float *din)
+static void linear_backward(const struct layer_call *call)
 {
 	struct projection p = projection_of(call);
 
 	if (call->relu)
-		gpu_relu_backward(call->gpu, gpu_dout(call, dout), gpu_out(call, out),
+		gpu_relu_backward(call->gpu, gpu_dout(call), gpu_out(call),
 				  call->batch * call->outputs);
 	if (call->device_rows) {
-		backward_sparse(call, dout);
-		gpu_project_bias(&p, gpu_dout(call, dout));
+		backward_sparse(call);
+		gpu_project_bias(p, gpu_dout(call));
 	} else {
-		gpu_project_back(&p, gpu_in(call, in), gpu_dout(call, dout), gpu_in(call, din));
+		gpu_project_back(p, gpu_in(call), gpu_dout(call), gpu_din(call));
 	}
 }
 

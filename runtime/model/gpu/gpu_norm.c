@@ -160,14 +160,14 @@ static void find_moments(const struct batch_norm *b, const float *in)
 		merge_moments(b);
 }
 
-static void batch_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void batch_norm_forward(const struct layer_call *call)
 {
 	struct batch_norm b = batch_norm_of(call);
 
 	if (call->batch == 0 && !b.peers)
 		return;
 	if (call->training) {
-		find_moments(&b, in);
+		find_moments(&b, call->in);
 	} else {
 		gpu_copy(call->gpu, b.mean, call->weight[RUNNING_MEAN], b.channels * sizeof(float));
 		gpu_copy(call->gpu, b.variance, call->weight[RUNNING_VAR],
@@ -181,7 +181,7 @@ static void batch_norm_forward(const struct layer_call *call, const float *in, f
 						    .norm = b.scales.norm,
 						    .channels = (uint32_t)b.channels,
 						    .eps = (float)b.params->eps });
-	scale(&b.scales, GPU_plane_scale, in, NULL, out);
+	scale(&b.scales, GPU_plane_scale, call->in, NULL, call->out);
 }
 
 /* Returns the sums over the samples of all ranks. */
@@ -228,19 +228,17 @@ static void find_gradients(const struct batch_norm *b, const float *all)
 				.share = (float)share });
 }
 
-static void batch_norm_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void batch_norm_backward(const struct layer_call *call)
 {
 	struct batch_norm b = batch_norm_of(call);
 
-	(void)out;
 	if (call->batch == 0 && !b.peers) {
 		for (size_t i = 0; i < BATCHES; i++)
 			gpu_clear(call->gpu, call->grad[i], b.channels * sizeof(float));
 		gpu_clear(call->gpu, call->grad[BATCHES], sizeof(float));
 		return;
 	}
-	find_plane_sums(&b.scales, in, dout, b.samples * b.channels, b.planes, b.pairs);
+	find_plane_sums(&b.scales, call->in, call->dout, b.samples * b.channels, b.planes, b.pairs);
 	gpu_launch_warps(call->gpu, GPU_sum_pairs, b.channels,
 			 &(struct sum_pairs_call){ .pairs = b.pairs,
 						   .first = b.own,
@@ -249,8 +247,8 @@ static void batch_norm_backward(const struct layer_call *call, const float *in, 
 						   .channels = (uint32_t)b.channels,
 						   .step = 2 });
 	find_gradients(&b, b.peers ? merge_sums(&b) : b.own);
-	if (din)
-		scale(&b.scales, GPU_plane_backward, in, dout, din);
+	if (call->din)
+		scale(&b.scales, GPU_plane_backward, call->in, call->dout, call->din);
 }
 
 const struct gpu_layer gpu_layer_batch_norm = { .name = "batch_norm",
@@ -301,26 +299,24 @@ static struct group_norm group_norm_of(const struct layer_call *call)
 	};
 }
 
-static void group_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void group_norm_forward(const struct layer_call *call)
 {
 	struct group_norm g = group_norm_of(call);
 	uint32_t count = g.kernel.members * g.kernel.count;
 
-	find_plane_moments(call, in, g.kernel.groups, (struct planes){ count, count, 1 },
+	find_plane_moments(call, call->in, g.kernel.groups, (struct planes){ count, count, 1 },
 			   g.moments);
 	gpu_launch_each(call->gpu, GPU_group_norms, g.scales.norms, &g.kernel);
-	scale(&g.scales, GPU_plane_scale, in, NULL, out);
+	scale(&g.scales, GPU_plane_scale, call->in, NULL, call->out);
 }
 
-static void group_norm_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void group_norm_backward(const struct layer_call *call)
 {
 	struct group_norm g = group_norm_of(call);
 	uint32_t count = g.kernel.count;
 
-	(void)out;
-	find_plane_sums(&g.scales, in, dout, g.scales.norms, (struct planes){ count, count, 1 },
-			g.kernel.sums);
+	find_plane_sums(&g.scales, call->in, call->dout, g.scales.norms,
+			(struct planes){ count, count, 1 }, g.kernel.sums);
 	gpu_launch_warps(call->gpu, GPU_group_gradients, g.kernel.groups, &g.kernel);
 	gpu_launch_warps(call->gpu, GPU_sum_pairs, g.kernel.channels,
 			 &(struct sum_pairs_call){ .pairs = g.kernel.sums,
@@ -329,8 +325,8 @@ static void group_norm_backward(const struct layer_call *call, const float *in, 
 						   .samples = (uint32_t)call->batch,
 						   .channels = g.kernel.channels,
 						   .step = 1 });
-	if (din)
-		scale(&g.scales, GPU_plane_backward, in, dout, din);
+	if (call->din)
+		scale(&g.scales, GPU_plane_backward, call->in, call->dout, call->din);
 }
 
 const struct gpu_layer gpu_layer_group_norm = { .name = "group_norm",

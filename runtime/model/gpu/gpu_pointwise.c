@@ -4,47 +4,43 @@
 #include "runtime/model/layer_params.h"
 #include "runtime/model/llama_params.h"
 
-static void map(const struct layer_call *call, enum map_function function, const float *in,
-		float *out)
+static void map(const struct layer_call *call, enum map_function function)
 {
 	uint64_t count = (uint64_t)call->batch * call->inputs;
 
 	gpu_launch_quads(call->gpu, GPU_map, count,
-			 &(struct map_call){ .y = gpu_out(call, out),
-					     .x = gpu_in(call, in),
+			 &(struct map_call){ .y = gpu_out(call),
+					     .x = gpu_in(call),
 					     .count = count,
 					     .function = function });
 }
 
 /* `x`: the layer's result or its input, as struct map_backward_call says. */
 static void map_backward(const struct layer_call *call, enum map_function function,
-			 struct gpu_array x, const float *dout, float *din)
+			 struct gpu_array x)
 {
 	uint64_t count = (uint64_t)call->batch * call->inputs;
 
 	gpu_launch_quads(call->gpu, GPU_map_backward, count,
-			 &(struct map_backward_call){ .dx = gpu_in(call, din),
+			 &(struct map_backward_call){ .dx = gpu_din(call),
 						      .x = x,
-						      .dy = gpu_dout(call, dout),
+						      .dy = gpu_dout(call),
 						      .count = count,
 						      .function = function });
 }
 
-#define ACTIVATION(layer, of, x)                                                                \
-	static void layer##_forward(const struct layer_call *call, const float *in, float *out) \
-	{                                                                                       \
-		map(call, of, in, out);                                                         \
-	}                                                                                       \
-	static void layer##_backward(const struct layer_call *call, const float *in,            \
-				     const float *out, float *dout, float *din)                 \
-	{                                                                                       \
-		(void)in;                                                                       \
-		(void)out;                                                                      \
-		map_backward(call, of, gpu_##x(call, x), dout, din);                            \
-	}                                                                                       \
-	const struct gpu_layer gpu_layer_##layer = { .name = #layer,                            \
-						     .mixed = true,                             \
-						     .forward = layer##_forward,                \
+#define ACTIVATION(layer, of, x)                                                 \
+	static void layer##_forward(const struct layer_call *call)               \
+	{                                                                        \
+		map(call, of);                                                   \
+	}                                                                        \
+	static void layer##_backward(const struct layer_call *call)              \
+	{                                                                        \
+		map_backward(call, of, gpu_##x(call));                           \
+	}                                                                        \
+	const struct gpu_layer gpu_layer_##layer = { .name = #layer,             \
+						     .mixed = true,              \
+						     .forward = layer##_forward, \
 						     .backward = layer##_backward };
 
 static enum map_function gelu_of(const struct layer_call *call)
@@ -59,24 +55,21 @@ ACTIVATION(sigmoid, MAP_SIGMOID, out)
 ACTIVATION(tanh, MAP_TANH, out)
 ACTIVATION(gelu, gelu_of(call), in)
 
-static void flatten_forward(const struct layer_call *call, const float *in, float *out)
+static void flatten_forward(const struct layer_call *call)
 {
-	gpu_copy(call->gpu, out, in, call->batch * call->inputs * sizeof(*out));
+	gpu_copy(call->gpu, call->out, call->in, call->batch * call->inputs * sizeof(*call->out));
 }
 
-static void flatten_backward(const struct layer_call *call, const float *in, const float *out,
-			     float *dout, float *din)
+static void flatten_backward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	gpu_copy(call->gpu, din, dout, call->batch * call->inputs * sizeof(*din));
+	gpu_copy(call->gpu, call->din, call->dout, call->batch * call->inputs * sizeof(*call->din));
 }
 
 const struct gpu_layer gpu_layer_flatten = { .name = "flatten",
 					     .forward = flatten_forward,
 					     .backward = flatten_backward };
 
-static void scale_forward(const struct layer_call *call, const float *in, float *out)
+static void multiply(const struct layer_call *call, const float *in, float *out)
 {
 	const struct scale_params *scale = call->params;
 	size_t count = call->batch * call->inputs;
@@ -86,44 +79,44 @@ static void scale_forward(const struct layer_call *call, const float *in, float 
 			&(struct scale_call){ out, count, (float)scale->factor });
 }
 
-static void scale_backward(const struct layer_call *call, const float *in, const float *out,
-			   float *dout, float *din)
+static void scale_forward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	scale_forward(call, dout, din);
+	multiply(call, call->in, call->out);
+}
+
+static void scale_backward(const struct layer_call *call)
+{
+	multiply(call, call->dout, call->din);
 }
 
 const struct gpu_layer gpu_layer_scale = { .name = "scale",
 					   .forward = scale_forward,
 					   .backward = scale_backward };
 
-static void add_forward(const struct layer_call *call, const float *in, float *out)
+static void add_forward(const struct layer_call *call)
 {
 	uint64_t count = (uint64_t)call->batch * call->inputs;
 
 	gpu_launch_quads(call->gpu, GPU_sum, count,
-			 &(struct sum_call){ .y = out,
-					     .x = in,
+			 &(struct sum_call){ .y = call->out,
+					     .x = call->in,
 					     .z = call->in2,
 					     .count = count,
 					     .relu = call->relu,
 					     .z_bf16 = call->in2_bf16 });
 }
 
-static void add_backward(const struct layer_call *call, const float *in, const float *out,
-			 float *dout, float *din)
+static void add_backward(const struct layer_call *call)
 {
 	size_t count = call->batch * call->inputs;
 
-	(void)in;
 	if (call->relu)
-		gpu_relu_backward(call->gpu, gpu_dout(call, dout), gpu_out(call, out), count);
+		gpu_relu_backward(call->gpu, gpu_dout(call), gpu_out(call), count);
 	if (call->din2)
-		gpu_convert(call->gpu, gpu_array(call->din2, call->in2_bf16), gpu_dout(call, dout),
+		gpu_convert(call->gpu, gpu_array(call->din2, call->in2_bf16), gpu_dout(call),
 			    count);
-	if (din)
-		gpu_copy(call->gpu, din, dout, count * sizeof(*dout));
+	if (call->din)
+		gpu_copy(call->gpu, call->din, call->dout, count * sizeof(*call->dout));
 }
 
 const struct gpu_layer gpu_layer_add = { .name = "add",

@@ -21,49 +21,43 @@ static void run(const struct layer_call *call, enum gpu_kernel kernel, const flo
 			.channels = (uint32_t)call->input->dim[0] });
 }
 
-#define POOL(layer, kernel)                                                                     \
-	static void layer##_forward(const struct layer_call *call, const float *in, float *out) \
-	{                                                                                       \
-		run(call, GPU_##kernel, in, out, call->outputs);                                \
-	}                                                                                       \
-	static void layer##_backward(const struct layer_call *call, const float *in,            \
-				     const float *out, float *dout, float *din)                 \
-	{                                                                                       \
-		(void)in;                                                                       \
-		(void)out;                                                                      \
-		run(call, GPU_pool_backward, dout, din, call->inputs);                          \
-	}                                                                                       \
-	const struct gpu_layer gpu_layer_##layer = { .name = #layer,                            \
-						     .forward = layer##_forward,                \
+#define POOL(layer, kernel)                                                        \
+	static void layer##_forward(const struct layer_call *call)                 \
+	{                                                                          \
+		run(call, GPU_##kernel, call->in, call->out, call->outputs);       \
+	}                                                                          \
+	static void layer##_backward(const struct layer_call *call)                \
+	{                                                                          \
+		run(call, GPU_pool_backward, call->dout, call->din, call->inputs); \
+	}                                                                          \
+	const struct gpu_layer gpu_layer_##layer = { .name = #layer,               \
+						     .forward = layer##_forward,   \
 						     .backward = layer##_backward };
 
 POOL(max_pool2d, max_pool)
 POOL(avg_pool2d, avg_pool)
 
-static void global_avg_pool_forward(const struct layer_call *call, const float *in, float *out)
+static void global_avg_pool_forward(const struct layer_call *call)
 {
 	size_t planes = call->batch * call->outputs, area = call->inputs / call->outputs;
 
 	gpu_launch_planes(call->gpu, GPU_sum_planes, planes, area,
-			  &(struct sum_planes_call){ .sum = out,
-						     .x = in,
+			  &(struct sum_planes_call){ .sum = call->out,
+						     .x = call->in,
 						     .samples = 1,
 						     .channels = (uint32_t)planes,
 						     .inner = (uint32_t)area,
 						     .scale = 1 / (float)area });
 }
 
-static void global_avg_pool_backward(const struct layer_call *call, const float *in,
-				     const float *out, float *dout, float *din)
+static void global_avg_pool_backward(const struct layer_call *call)
 {
 	uint64_t count = (uint64_t)call->batch * call->inputs;
 	size_t area = call->inputs / call->outputs;
 
-	(void)in;
-	(void)out;
 	gpu_launch_each(call->gpu, GPU_spread, count,
-			&(struct spread_call){ .to = din,
-					       .from = dout,
+			&(struct spread_call){ .to = call->din,
+					       .from = call->dout,
 					       .count = count,
 					       .inner = (uint32_t)area,
 					       .scale = 1 / (float)area });

@@ -55,25 +55,25 @@ static struct gpu_array reduce_by(const struct projection *p, size_t i, struct g
 }
 
 /* The adapter's small term comes first, so that it loses little if the result is bfloat16. */
-void gpu_project(const struct projection *p, struct gpu_array in, struct gpu_array out,
+void gpu_project(struct projection p, struct gpu_array in, struct gpu_array out,
 		 const float *residual)
 {
-	const struct layer_call *call = p->call;
-	size_t a = call->plan->tensor[p->weight].adapter;
-	struct gpu_gemm gemm = { .tb = true, .ldc = p->out_step, .addend = residual };
+	const struct layer_call *call = p.call;
+	size_t a = call->plan->tensor[p.weight].adapter;
+	struct gpu_gemm gemm = { .tb = true, .ldc = p.out_step, .addend = residual };
 
 	if (a) {
-		multiply_by(p, a + 1, gemm, reduce_by(p, a, (struct gpu_gemm){ .tb = true }, in),
+		multiply_by(&p, a + 1, gemm, reduce_by(&p, a, (struct gpu_gemm){ .tb = true }, in),
 			    out);
 		gemm.addend = NULL;
 		gemm.beta = 1;
 	}
-	gemm.relu = p->relu;
-	if (projection_adds_bias(p)) {
-		gemm.bias = call->weight[p->bias];
-		gemm.bias_bf16 = call->rounded ? call->rounded[p->bias] : NULL;
+	gemm.relu = p.relu;
+	if (projection_adds_bias(&p)) {
+		gemm.bias = call->weight[p.bias];
+		gemm.bias_bf16 = call->rounded ? call->rounded[p.bias] : NULL;
 	}
-	multiply_by(p, p->weight, gemm, in, out);
+	multiply_by(&p, p.weight, gemm, in, out);
 }
 
 /* The gradient of the layer's matrix i, which maps x to y: dy^T x. */
@@ -93,50 +93,50 @@ static void matrix_gradient(const struct projection *p, size_t i, struct gpu_arr
 						   .c = p->call->grad[i] });
 }
 
-void gpu_project_bias(const struct projection *p, struct gpu_array dout)
+void gpu_project_bias(struct projection p, struct gpu_array dout)
 {
-	const struct layer_call *call = p->call;
+	const struct layer_call *call = p.call;
 
-	if (p->bias != PROJECTION_NO_BIAS && call->grad[p->bias])
+	if (p.bias != PROJECTION_NO_BIAS && call->grad[p.bias])
 		gpu_sum_rows(call->gpu, (struct sum_rows_call){
 						.x = dout,
-						.sum = call->grad[p->bias],
-						.stride = p->out_step,
-						.rows = (uint32_t)p->rows,
-						.count = (uint32_t)shape_of(p, p->bias)->dim[0],
-						.add = accumulates(p) });
+						.sum = call->grad[p.bias],
+						.stride = p.out_step,
+						.rows = (uint32_t)p.rows,
+						.count = (uint32_t)shape_of(&p, p.bias)->dim[0],
+						.add = accumulates(&p) });
 }
 
-void gpu_project_back(const struct projection *p, struct gpu_array in, struct gpu_array dout,
+void gpu_project_back(struct projection p, struct gpu_array in, struct gpu_array dout,
 		      struct gpu_array din)
 {
-	size_t a = p->call->plan->tensor[p->weight].adapter;
-	struct gpu_gemm gemm = { .lda = p->out_step, .beta = p->adds_din ? 1 : 0 };
+	size_t a = p.call->plan->tensor[p.weight].adapter;
+	struct gpu_gemm gemm = { .lda = p.out_step, .beta = p.adds_din ? 1 : 0 };
 
-	if (p->call->grad[p->weight])
-		matrix_gradient(p, p->weight, in, dout, p->out_step);
+	if (p.call->grad[p.weight])
+		matrix_gradient(&p, p.weight, in, dout, p.out_step);
 	gpu_project_bias(p, dout);
 	if (a) {
-		struct gpu_array low = reduce_by(p, a, (struct gpu_gemm){ .tb = true }, in);
+		struct gpu_array low = reduce_by(&p, a, (struct gpu_gemm){ .tb = true }, in);
 
-		matrix_gradient(p, a + 1, low, dout, p->out_step);
-		low = reduce_by(p, a + 1, (struct gpu_gemm){ .lda = p->out_step }, dout);
-		matrix_gradient(p, a, in, low, 0);
+		matrix_gradient(&p, a + 1, low, dout, p.out_step);
+		low = reduce_by(&p, a + 1, (struct gpu_gemm){ .lda = p.out_step }, dout);
+		matrix_gradient(&p, a, in, low, 0);
 		if (din.at)
-			multiply_by(p, a, (struct gpu_gemm){ .beta = gemm.beta }, low, din);
+			multiply_by(&p, a, (struct gpu_gemm){ .beta = gemm.beta }, low, din);
 		gemm.beta = 1;
 	}
 	if (din.at)
-		multiply_by(p, p->weight, gemm, dout, din);
+		multiply_by(&p, p.weight, gemm, dout, din);
 }
 
-void gpu_projection_forward(const struct projection *projection, const float *in, float *out)
+void gpu_projection_forward(struct projection projection, const float *in, float *out)
 {
 	gpu_project(projection, gpu_array(in, false), gpu_array(out, false), NULL);
 }
 
-void gpu_projection_backward(const struct projection *projection, const float *in,
-			     const float *dout, float *din)
+void gpu_projection_backward(struct projection projection, const float *in, const float *dout,
+			     float *din)
 {
 	gpu_project_back(projection, gpu_array(in, false), gpu_array(dout, false),
 			 gpu_array(din, false));

@@ -158,29 +158,23 @@ static void normalise_and_rotate(const struct rotary *r)
 	launch_rotary(r, GPU_rotary, r->heads.qkv);
 }
 
-static void rotary_forward(const struct layer_call *call, const float *in, float *out)
+static void rotary_forward(const struct layer_call *call)
 {
 	struct rotary r = rotary_of(call, call->plan->kept_bytes == 0);
-	struct projection output = rotary_projection(call, OUTPUT);
 
-	for (size_t i = QUERY; i <= VALUE; i++) {
-		struct projection projection = rotary_projection(call, i);
-
-		gpu_projection_forward(&projection, in, r.projected[i]);
-	}
+	for (size_t i = QUERY; i <= VALUE; i++)
+		gpu_projection_forward(rotary_projection(call, i), call->in, r.projected[i]);
 	normalise_and_rotate(&r);
 	gpu_heads_forward(call->gpu, &r.heads);
-	gpu_project(&output, gpu_array(r.heads.y, false), gpu_array(out, false), call->residual);
+	gpu_project(rotary_projection(call, OUTPUT), gpu_array(r.heads.y, false),
+		    gpu_array(call->out, false), call->residual);
 }
 
-static void rotary_backward(const struct layer_call *call, const float *in, const float *out,
-			    float *dout, float *din)
+static void rotary_backward(const struct layer_call *call)
 {
 	struct rotary r = rotary_of(call, call->plan->kept_bytes == 0);
-	struct projection output = rotary_projection(call, OUTPUT);
 
-	(void)out;
-	gpu_projection_backward(&output, r.heads.y, dout, r.heads.dy);
+	gpu_projection_backward(rotary_projection(call, OUTPUT), r.heads.y, call->dout, r.heads.dy);
 	normalise_and_rotate(&r);
 	gpu_heads_backward(call->gpu, &r.heads);
 	launch_rotary(&r, GPU_rotary_backward, r.heads.dqkv);
@@ -190,11 +184,9 @@ static void rotary_backward(const struct layer_call *call, const float *in, cons
 		gpu_normalise_back(call, rotary_norm_tensor(call, i), &norm,
 				   (struct layer_norm_backward_call){ .dy = norm.y, .dx = norm.y });
 	}
-	for (size_t i = QUERY; i <= VALUE; i++) {
-		struct projection projection = rotary_projection(call, i);
-
-		gpu_projection_backward(&projection, in, r.unrotated[i], din);
-	}
+	for (size_t i = QUERY; i <= VALUE; i++)
+		gpu_projection_backward(rotary_projection(call, i), call->in, r.unrotated[i],
+					call->din);
 }
 
 const struct gpu_layer gpu_layer_rotary_attention = { .name = "rotary_attention",

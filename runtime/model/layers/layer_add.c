@@ -12,23 +12,22 @@ static int plan_add(const void *params, const struct shape *input, const struct 
 	return 0;
 }
 
-static void add_forward(const struct layer_call *call, const float *in, float *out)
+static void add_forward(const struct layer_call *call)
 {
-	vector_sum(call->pool, out, in, call->in2, call->batch * call->inputs, call->relu);
+	vector_sum(call->pool, call->out, call->in, call->in2, call->batch * call->inputs,
+		   call->relu);
 }
 
-static void layer_add_backward(const struct layer_call *call, const float *in, const float *out,
-			       float *dout, float *din)
+static void layer_add_backward(const struct layer_call *call)
 {
 	size_t count = call->batch * call->inputs;
 
-	(void)in;
 	if (call->relu)
-		vector_relu_backward(call->pool, dout, out, dout, count);
+		vector_relu_backward(call->pool, call->dout, call->out, call->dout, count);
 	if (call->din2)
-		vector_copy(call->pool, call->din2, dout, count);
-	if (din && din != dout)
-		vector_copy(call->pool, din, dout, count);
+		vector_copy(call->pool, call->din2, call->dout, count);
+	if (call->din && call->din != call->dout)
+		vector_copy(call->pool, call->din, call->dout, count);
 }
 
 const struct layer layer_add = {

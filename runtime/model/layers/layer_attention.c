@@ -138,28 +138,22 @@ static struct projection attention_projection(const struct heads *h, size_t weig
 				    .rows = h->rows };
 }
 
-static void attention_forward(const struct layer_call *call, const float *in, float *out)
+static void attention_forward(const struct layer_call *call)
 {
 	struct heads h = heads_of(call);
-	struct projection c_attn = attention_projection(&h, ATTN_WEIGHT);
-	struct projection c_proj = attention_projection(&h, PROJ_WEIGHT);
 
-	projection_forward(&c_attn, in, h.qkv);
+	projection_forward(attention_projection(&h, ATTN_WEIGHT), call->in, h.qkv);
 	run_heads(&h, call->position > 0 ? attention_extend : kernels()->attention);
-	projection_forward(&c_proj, h.y, out);
+	projection_forward(attention_projection(&h, PROJ_WEIGHT), h.y, call->out);
 }
 
-static void layer_attention_backward(const struct layer_call *call, const float *in,
-				     const float *out, float *dout, float *din)
+static void layer_attention_backward(const struct layer_call *call)
 {
 	struct heads h = heads_of(call);
-	struct projection c_attn = attention_projection(&h, ATTN_WEIGHT);
-	struct projection c_proj = attention_projection(&h, PROJ_WEIGHT);
 
-	(void)out;
-	projection_backward(&c_proj, h.y, dout, h.y);
+	projection_backward(attention_projection(&h, PROJ_WEIGHT), h.y, call->dout, h.y);
 	run_heads(&h, kernels()->attention_backward);
-	projection_backward(&c_attn, in, h.qkv, din);
+	projection_backward(attention_projection(&h, ATTN_WEIGHT), call->in, h.qkv, call->din);
 }
 
 const struct layer layer_attention = {

@@ -85,9 +85,6 @@ struct work {
 	float *sums;	/* [batch][2][channels] */
 	double *totals; /* [channels][2] */
 	float *message; /* [channels][2] */
-	const float *in;
-	float *out; /* forward's out, or backward's din */
-	float *dout;
 };
 
 static struct work work_of(const struct layer_call *call)
@@ -136,7 +133,7 @@ static void note_moments(void *arg, size_t sample, size_t member)
 {
 	const struct work *work = arg;
 	const struct extent *extent = &work->extent;
-	const float *x = work->in + sample * work->call->inputs;
+	const float *x = work->call->in + sample * work->call->inputs;
 	float *mean = work->sums + sample * 2 * extent->channels;
 	float *squares = mean + extent->channels;
 
@@ -276,19 +273,18 @@ static void scale(void *arg, size_t chunk, size_t member)
 
 	(void)member;
 	if (inner == 1)
-		scale_rows(work, work->in + at, work->out + at);
+		scale_rows(work, work->call->in + at, work->call->out + at);
 	else
 		for (size_t c = 0; c < work->extent.channels; c++)
-			kernels()->plane_scale(work->out + at + c * inner,
-					       work->in + at + c * inner, inner, &work->norm[c]);
+			kernels()->plane_scale(work->call->out + at + c * inner,
+					       work->call->in + at + c * inner, inner,
+					       &work->norm[c]);
 }
 
-static void batch_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void batch_norm_forward(const struct layer_call *call)
 {
 	struct work work = work_of(call);
 
-	work.in = in;
-	work.out = out;
 	if (call->batch == 0 && !work.peers)
 		return;
 	if (call->training) {
@@ -326,12 +322,12 @@ static void note_sums(void *arg, size_t sample, size_t member)
 
 	(void)member;
 	if (inner == 1)
-		row_sums(work, work->in + at, work->dout + at, sums);
+		row_sums(work, work->call->in + at, work->call->dout + at, sums);
 	else
 		for (size_t c = 0; c < work->extent.channels; c++)
-			kernels()->plane_sums(work->in + at + c * inner,
-					      work->dout + at + c * inner, inner, &work->norm[c],
-					      sums + 2 * c);
+			kernels()->plane_sums(work->call->in + at + c * inner,
+					      work->call->dout + at + c * inner, inner,
+					      &work->norm[c], sums + 2 * c);
 }
 
 /* Sums over this rank's samples: its part of the gradient. */
@@ -429,23 +425,19 @@ static void gradient(void *arg, size_t chunk, size_t member)
 
 	(void)member;
 	if (inner == 1)
-		gradient_rows(work, work->in + at, work->dout + at, work->out + at);
+		gradient_rows(work, work->call->in + at, work->call->dout + at,
+			      work->call->din + at);
 	else
 		for (size_t c = 0; c < work->extent.channels; c++)
 			kernels()->plane_backward(
-				work->out + at + c * inner, work->in + at + c * inner,
-				work->dout + at + c * inner, inner, &work->norm[c]);
+				work->call->din + at + c * inner, work->call->in + at + c * inner,
+				work->call->dout + at + c * inner, inner, &work->norm[c]);
 }
 
-static void batch_norm_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void batch_norm_backward(const struct layer_call *call)
 {
 	struct work work = work_of(call);
 
-	(void)out;
-	work.in = in;
-	work.dout = dout;
-	work.out = din;
 	if (call->batch == 0 && !work.peers) {
 		for (size_t i = 0; i < BATCHES; i++)
 			memset(call->grad[i], 0, work.extent.channels * sizeof(float));
@@ -458,7 +450,7 @@ static void batch_norm_backward(const struct layer_call *call, const float *in, 
 		merge_sums(&work);
 	find_gradients(&work);
 	note_statistics(&work);
-	if (din)
+	if (call->din)
 		thread_pool_run(call->pool, call->batch, gradient, &work);
 }
 

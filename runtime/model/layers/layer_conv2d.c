@@ -123,22 +123,21 @@ static struct conv_call make_call(const struct layer_call *call, const struct co
 	};
 }
 
-static void conv2d_forward(const struct layer_call *call, const float *in, float *out)
+static void conv2d_forward(const struct layer_call *call)
 {
 	struct conv conv = conv_of(call->params, call->input, call->output);
 	struct conv_call run = make_call(call, &conv);
 
-	conv_forward(&run, in, out);
+	conv_forward(&run, call->in, call->out);
 }
 
-static void conv2d_backward(const struct layer_call *call, const float *in, const float *out,
-			    float *dout, float *din)
+static void conv2d_backward(const struct layer_call *call)
 {
 	struct conv conv = conv_of(call->params, call->input, call->output);
 	struct conv_call run = make_call(call, &conv);
 
-	conv_backward(&run, in, out, dout, call->grad[WEIGHT], run.bias ? call->grad[BIAS] : NULL,
-		      din);
+	conv_backward(&run, call->in, call->out, call->dout, call->grad[WEIGHT],
+		      run.bias ? call->grad[BIAS] : NULL, call->din);
 }
 
 const struct layer layer_conv2d = {

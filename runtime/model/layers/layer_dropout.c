@@ -51,29 +51,26 @@ static void apply(const struct layer_call *call, double rate, const float *from,
 		to[i] = kept[i] ? from[i] * scale : 0;
 }
 
-static void dropout_forward(const struct layer_call *call, const float *in, float *out)
+static void dropout_forward(const struct layer_call *call)
 {
 	const struct dropout_params *dropout = call->params;
 
 	if (!call->training) {
-		memmove(out, in, call->batch * call->inputs * sizeof(*out));
+		memmove(call->out, call->in, call->batch * call->inputs * sizeof(*call->out));
 		return;
 	}
 	draw_kept(call, dropout->rate);
-	apply(call, dropout->rate, in, out);
+	apply(call, dropout->rate, call->in, call->out);
 }
 
-static void dropout_backward(const struct layer_call *call, const float *in, const float *out,
-			     float *dout, float *din)
+static void dropout_backward(const struct layer_call *call)
 {
 	const struct dropout_params *dropout = call->params;
 
-	(void)in;
-	(void)out;
 	if (call->training)
-		apply(call, dropout->rate, dout, din);
+		apply(call, dropout->rate, call->dout, call->din);
 	else
-		memmove(din, dout, call->batch * call->inputs * sizeof(*din));
+		memmove(call->din, call->dout, call->batch * call->inputs * sizeof(*call->din));
 }
 
 const struct layer layer_dropout = {

@@ -62,75 +62,58 @@ static size_t trainable_row(const struct layer_plan *plan, float token)
 	return plan->tensor[0].frozen ? SIZE_MAX : (size_t)token;
 }
 
-struct gather {
-	const struct layer_call *call;
-	const float *in;
-	float *out;
-};
-
 static void embedding_gather(void *arg, size_t sample, size_t member)
 {
-	const struct gather *g = arg;
-	size_t words = g->call->inputs, width = embedding_width_of(g->call);
-	const float *in = g->in + sample * words;
-	const float *trainable = g->call->weight[g->call->plan->tensors - 1];
-	float *out = g->out + sample * g->call->outputs;
+	const struct layer_call *call = arg;
+	size_t words = call->inputs, width = embedding_width_of(call);
+	const float *in = call->in + sample * words;
+	const float *trainable = call->weight[call->plan->tensors - 1];
+	float *out = call->out + sample * call->outputs;
 
 	(void)member;
 	for (size_t i = 0; i < words; i++) {
-		size_t row = trainable_row(g->call->plan, in[i]);
+		size_t row = trainable_row(call->plan, in[i]);
 
 		if (row == SIZE_MAX)
-			kernels()->widen(out + i * width, g->call->stored[0], (size_t)in[i], 0,
-					 width);
+			kernels()->widen(out + i * width, call->stored[0], (size_t)in[i], 0, width);
 		else
 			memcpy(out + i * width, trainable + row * width, width * sizeof(*out));
 	}
 }
 
-static void embedding_forward(const struct layer_call *call, const float *in, float *out)
+static void embedding_forward(const struct layer_call *call)
 {
-	struct gather samples = { call, in, out };
-
-	thread_pool_run(call->pool, call->batch, embedding_gather, &samples);
+	thread_pool_run(call->pool, call->batch, embedding_gather, (void *)(uintptr_t)call);
 }
 
 enum { COLUMNS = 64 };
 
-struct scatter {
-	const struct layer_call *call;
-	const float *in, *dout;
-};
-
 /* Sums some columns of all rows, so that the order of additions is fixed. */
 static void embedding_scatter(void *arg, size_t chunk, size_t member)
 {
-	const struct scatter *s = arg;
-	size_t width = embedding_width_of(s->call), at = chunk * COLUMNS;
+	const struct layer_call *call = arg;
+	size_t width = embedding_width_of(call), at = chunk * COLUMNS;
 	size_t columns = width - at < COLUMNS ? width - at : COLUMNS;
-	float *grad = s->call->grad[s->call->plan->tensors - 1] + at;
+	float *grad = call->grad[call->plan->tensors - 1] + at;
 
 	(void)member;
-	for (size_t i = 0; i < s->call->batch * s->call->inputs; i++) {
-		size_t row = trainable_row(s->call->plan, s->in[i]);
+	for (size_t i = 0; i < call->batch * call->inputs; i++) {
+		size_t row = trainable_row(call->plan, call->in[i]);
 
 		if (row != SIZE_MAX)
-			cpu_add(grad + row * width, s->dout + i * width + at, columns);
+			cpu_add(grad + row * width, call->dout + i * width + at, columns);
 	}
 }
 
-static void embedding_backward(const struct layer_call *call, const float *in, const float *out,
-			       float *dout, float *din)
+static void embedding_backward(const struct layer_call *call)
 {
 	size_t width = embedding_width_of(call), last = call->plan->tensors - 1;
-	struct scatter s = { call, in, dout };
 
-	(void)out;
-	(void)din;
 	if (!call->accumulate)
 		memset(call->grad[last], 0,
 		       shape_count(&call->plan->tensor[last].shape) * sizeof(float));
-	thread_pool_run(call->pool, slice_pieces(width, COLUMNS), embedding_scatter, &s);
+	thread_pool_run(call->pool, slice_pieces(width, COLUMNS), embedding_scatter,
+			(void *)(uintptr_t)call);
 }
 
 const struct layer layer_embedding = {

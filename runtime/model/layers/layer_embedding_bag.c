@@ -50,31 +50,26 @@ static float embedding_bag_share(const struct embedding_bag_params *bag,
 	return sum != 0 ? 1 / sum : 0;
 }
 
-static void embedding_bag_forward(const struct layer_call *call, const float *in, float *out)
+static void embedding_bag_forward(const struct layer_call *call)
 {
 	size_t width = call->outputs;
 
-	(void)in;
-	memset(out, 0, call->batch * width * sizeof(*out));
+	memset(call->out, 0, call->batch * width * sizeof(*call->out));
 	for (size_t i = 0; i < call->batch; i++) {
 		const struct sparse_row *row = &call->rows[i];
 		float each = embedding_bag_share(call->params, row);
 
 		for (size_t k = 0; k < row->count; k++)
-			cpu_axpy(out + i * width, each * row->value[k],
+			cpu_axpy(call->out + i * width, each * row->value[k],
 				 call->weight[0] + row->index[k] * width, width);
 	}
 }
 
-static void embedding_bag_backward(const struct layer_call *call, const float *in, const float *out,
-				   float *dout, float *din)
+static void embedding_bag_backward(const struct layer_call *call)
 {
 	size_t width = call->outputs;
 	float *grad = call->grad[0];
 
-	(void)in;
-	(void)out;
-	(void)din;
 	if (!call->accumulate)
 		memset(grad, 0, call->inputs * width * sizeof(*grad));
 	for (size_t i = 0; i < call->batch; i++) {
@@ -83,7 +78,7 @@ static void embedding_bag_backward(const struct layer_call *call, const float *i
 
 		for (size_t k = 0; k < row->count; k++)
 			cpu_axpy(grad + row->index[k] * width, each * row->value[k],
-				 dout + i * width, width);
+				 call->dout + i * width, width);
 	}
 }
 

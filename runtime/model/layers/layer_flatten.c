@@ -13,19 +13,16 @@ static int plan_flatten(const void *params, const struct shape *input, const str
 	return 0;
 }
 
-static void flatten_forward(const struct layer_call *call, const float *in, float *out)
+static void flatten_forward(const struct layer_call *call)
 {
-	if (out != in)
-		memcpy(out, in, call->batch * call->inputs * sizeof(*out));
+	if (call->out != call->in)
+		memcpy(call->out, call->in, call->batch * call->inputs * sizeof(*call->out));
 }
 
-static void flatten_backward(const struct layer_call *call, const float *in, const float *out,
-			     float *dout, float *din)
+static void flatten_backward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	if (din != dout)
-		memcpy(din, dout, call->batch * call->inputs * sizeof(*din));
+	if (call->din != call->dout)
+		memcpy(call->din, call->dout, call->batch * call->inputs * sizeof(*call->din));
 }
 
 const struct layer layer_flatten = {

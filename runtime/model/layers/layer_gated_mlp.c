@@ -92,31 +92,25 @@ struct projection gated_projection(const struct gated *g, size_t weight)
 				    .adds_din = weight == UP };
 }
 
-static void gated_mlp_forward(const struct layer_call *call, const float *in, float *out)
+static void gated_mlp_forward(const struct layer_call *call)
 {
 	struct gated g = gated_of(call);
-	struct projection gate = gated_projection(&g, GATE), up = gated_projection(&g, UP),
-			  down = gated_projection(&g, DOWN);
 
-	projection_forward(&gate, in, g.gate);
-	projection_forward(&up, in, g.up);
+	projection_forward(gated_projection(&g, GATE), call->in, g.gate);
+	projection_forward(gated_projection(&g, UP), call->in, g.up);
 	thread_pool_run(call->pool, slice_pieces(g.count, CHUNK), gate_chunk, &g);
-	projection_forward(&down, g.product, out);
+	projection_forward(gated_projection(&g, DOWN), g.product, call->out);
 }
 
-static void gated_mlp_backward(const struct layer_call *call, const float *in, const float *out,
-			       float *dout, float *din)
+static void gated_mlp_backward(const struct layer_call *call)
 {
 	struct gated g = gated_of(call);
-	struct projection gate = gated_projection(&g, GATE), up = gated_projection(&g, UP),
-			  down = gated_projection(&g, DOWN);
 
-	(void)out;
 	thread_pool_run(call->pool, slice_pieces(g.count, CHUNK), gate_chunk, &g);
-	projection_backward(&down, g.product, dout, g.product);
+	projection_backward(gated_projection(&g, DOWN), g.product, call->dout, g.product);
 	thread_pool_run(call->pool, slice_pieces(g.count, CHUNK), gate_chunk_backward, &g);
-	projection_backward(&gate, in, g.gate, din);
-	projection_backward(&up, in, g.up, din);
+	projection_backward(gated_projection(&g, GATE), call->in, g.gate, call->din);
+	projection_backward(gated_projection(&g, UP), call->in, g.up, call->din);
 }
 
 const struct layer layer_gated_mlp = {

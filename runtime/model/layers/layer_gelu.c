@@ -20,20 +20,18 @@ static bool by_tanh(const struct layer_call *call)
 	return gelu->approximate > 0;
 }
 
-static void gelu_forward(const struct layer_call *call, const float *in, float *out)
+static void gelu_forward(const struct layer_call *call)
 {
-	vector_map(call->pool, by_tanh(call) ? kernels()->gelu_tanh : kernels()->gelu, out, in,
-		   call->batch * call->inputs);
+	vector_map(call->pool, by_tanh(call) ? kernels()->gelu_tanh : kernels()->gelu, call->out,
+		   call->in, call->batch * call->inputs);
 }
 
-static void layer_gelu_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void layer_gelu_backward(const struct layer_call *call)
 {
-	(void)out;
 	vector_map_backward(call->pool,
 			    by_tanh(call) ? kernels()->gelu_tanh_backward
 					  : kernels()->gelu_backward,
-			    din, in, dout, call->batch * call->inputs);
+			    call->din, call->in, call->dout, call->batch * call->inputs);
 }
 
 const struct layer layer_gelu = {

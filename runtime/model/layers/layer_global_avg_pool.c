@@ -14,27 +14,24 @@ static int plan_global_avg_pool(const void *params, const struct shape *input,
 	return image_check(input, err);
 }
 
-static void global_avg_pool_forward(const struct layer_call *call, const float *in, float *out)
+static void global_avg_pool_forward(const struct layer_call *call)
 {
 	size_t area = call->inputs / call->outputs;
 
 	for (size_t i = 0; i < call->batch * call->outputs; i++) {
 		float squares;
 
-		kernels()->plane_moments(in + i * area, area, &out[i], &squares);
+		kernels()->plane_moments(call->in + i * area, area, &call->out[i], &squares);
 	}
 }
 
-static void global_avg_pool_backward(const struct layer_call *call, const float *in,
-				     const float *out, float *dout, float *din)
+static void global_avg_pool_backward(const struct layer_call *call)
 {
 	size_t area = call->inputs / call->outputs;
 
-	(void)in;
-	(void)out;
 	for (size_t i = 0; i < call->batch * call->outputs; i++)
 		for (size_t j = 0; j < area; j++)
-			din[i * area + j] = dout[i] / (float)area;
+			call->din[i * area + j] = call->dout[i] / (float)area;
 }
 
 const struct layer layer_global_avg_pool = {

@@ -57,9 +57,6 @@ struct work {
 	const struct layer_call *call;
 	size_t channels, groups, inner;
 	double eps;
-	const float *in;
-	float *out; /* forward's out, or backward's din */
-	float *dout;
 };
 
 static struct work work_of(const struct layer_call *call)
@@ -92,8 +89,8 @@ static struct plane_norm group_norm_of(const struct work *work, const float *gro
 static void normalise(void *arg, size_t sample, size_t member)
 {
 	const struct work *work = arg;
-	const float *x = work->in + sample * work->call->inputs;
-	float *y = work->out + sample * work->call->inputs, *kept = kept_of(work, sample);
+	const float *x = work->call->in + sample * work->call->inputs;
+	float *y = work->call->out + sample * work->call->inputs, *kept = kept_of(work, sample);
 	size_t members = work->channels / work->groups, count = members * work->inner;
 
 	(void)member;
@@ -109,12 +106,10 @@ static void normalise(void *arg, size_t sample, size_t member)
 	}
 }
 
-static void group_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void group_norm_forward(const struct layer_call *call)
 {
 	struct work work = work_of(call);
 
-	work.in = in;
-	work.out = out;
 	thread_pool_run(call->pool, call->batch, normalise, &work);
 }
 
@@ -130,22 +125,23 @@ static void group_gradient(const struct work *work, size_t sample, size_t group)
 	for (size_t c = group * members; c < (group + 1) * members; c++) {
 		struct plane_norm norm = group_norm_of(work, kept, c);
 
-		kernels()->plane_sums(work->in + at + c * work->inner,
-				      work->dout + at + c * work->inner, work->inner, &norm,
+		kernels()->plane_sums(work->call->in + at + c * work->inner,
+				      work->call->dout + at + c * work->inner, work->inner, &norm,
 				      sums + 2 * c);
 		for (size_t i = 0; i < 2; i++)
 			total[i] += (double)(work->call->weight[WEIGHT][c] * sums[2 * c + i]);
 		sums[2 * c + 1] *= kept[1];
 	}
-	for (size_t c = group * members; c < (group + 1) * members && work->out; c++) {
+	for (size_t c = group * members; c < (group + 1) * members && work->call->din; c++) {
 		struct plane_norm norm = group_norm_of(work, kept, c);
 
 		norm.p = norm.a;
 		norm.q = (float)(-s * s * s * total[1] / n);
 		norm.r = (float)(-s * total[0] / n);
-		kernels()->plane_backward(work->out + at + c * work->inner,
-					  work->in + at + c * work->inner,
-					  work->dout + at + c * work->inner, work->inner, &norm);
+		kernels()->plane_backward(work->call->din + at + c * work->inner,
+					  work->call->in + at + c * work->inner,
+					  work->call->dout + at + c * work->inner, work->inner,
+					  &norm);
 	}
 }
 
@@ -158,16 +154,11 @@ static void sample_gradient(void *arg, size_t sample, size_t member)
 		group_gradient(work, sample, g);
 }
 
-static void group_norm_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void group_norm_backward(const struct layer_call *call)
 {
 	struct work work = work_of(call);
 	float *bias = call->grad[BIAS], *weight = call->grad[WEIGHT];
 
-	(void)out;
-	work.in = in;
-	work.dout = dout;
-	work.out = din;
 	thread_pool_run(call->pool, call->batch, sample_gradient, &work);
 	memset(bias, 0, work.channels * sizeof(*bias));
 	memset(weight, 0, work.channels * sizeof(*weight));

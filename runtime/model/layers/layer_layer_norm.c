@@ -43,8 +43,6 @@ static int plan_norm(const void *params, const struct shape *input, const struct
 
 struct norm {
 	const struct layer_call *call;
-	const float *in, *dout;
-	float *out, *din;
 	size_t width, rows;
 };
 
@@ -72,21 +70,19 @@ static void forward_part(void *arg, size_t part, size_t member)
 	kernels()->norm_rows(&(struct norm_rows){
 		.rows = layer_norm_begin(n, part + 1) - first,
 		.count = n->width,
-		.x = n->in + first * n->width,
+		.x = n->call->in + first * n->width,
 		.weight = n->call->weight[WEIGHT],
 		.bias = n->call->weight[BIAS],
 		.epsilon = LAYER_NORM_EPSILON,
 		.stats = (float *)n->call->scratch + 2 * first,
-		.y = n->out + first * n->width,
+		.y = n->call->out + first * n->width,
 	});
 }
 
-static void layer_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void layer_norm_forward(const struct layer_call *call)
 {
 	struct norm n = layer_norm_of(call);
 
-	n.in = in;
-	n.out = out;
 	thread_pool_run(call->pool, PARTS, forward_part, &n);
 }
 
@@ -101,26 +97,21 @@ static void backward_part(void *arg, size_t part, size_t member)
 	kernels()->norm_rows_backward(&(struct norm_backward){
 		.rows = layer_norm_begin(n, part + 1) - first,
 		.count = n->width,
-		.x = n->in + first * n->width,
+		.x = n->call->in + first * n->width,
 		.weight = n->call->weight[WEIGHT],
 		.stats = (const float *)n->call->scratch + 2 * first,
-		.dy = n->dout + first * n->width,
-		.dx = n->din ? n->din + first * n->width : NULL,
+		.dy = n->call->dout + first * n->width,
+		.dx = n->call->din ? n->call->din + first * n->width : NULL,
 		.dweight = sums,
 		.dbias = sums + n->width,
 	});
 }
 
-static void layer_norm_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void layer_norm_backward(const struct layer_call *call)
 {
 	struct norm n = layer_norm_of(call);
 	const float *sums = call->kept;
 
-	(void)out;
-	n.in = in;
-	n.dout = dout;
-	n.din = din;
 	thread_pool_run(call->pool, PARTS, backward_part, &n);
 	if (!call->grad[WEIGHT]) /* frozen */
 		return;

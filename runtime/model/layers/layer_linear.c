@@ -72,7 +72,7 @@ static const float *bias_of(const struct layer_call *call)
 	return linear->bias ? call->weight[BIAS] : NULL;
 }
 
-static void forward_sparse(const struct layer_call *call, float *out)
+static void forward_sparse(const struct layer_call *call)
 {
 	const float *bias = bias_of(call);
 
@@ -85,24 +85,22 @@ static void forward_sparse(const struct layer_call *call, float *out)
 
 			for (size_t k = 0; k < row->count; k++)
 				sum += row->value[k] * w[row->index[k]];
-			out[i * call->outputs + o] = sum;
+			call->out[i * call->outputs + o] = sum;
 		}
 	}
 	if (call->relu)
-		vector_relu(call->pool, out, out, call->batch * call->outputs);
+		vector_relu(call->pool, call->out, call->out, call->batch * call->outputs);
 }
 
-static void linear_forward(const struct layer_call *call, const float *in, float *out)
+static void linear_forward(const struct layer_call *call)
 {
-	struct projection projection = linear_projection(call);
-
 	if (call->rows)
-		forward_sparse(call, out);
+		forward_sparse(call);
 	else
-		projection_forward(&projection, in, out);
+		projection_forward(linear_projection(call), call->in, call->out);
 }
 
-static void backward_sparse(const struct layer_call *call, const float *dout)
+static void backward_sparse(const struct layer_call *call)
 {
 	float *grad = call->grad[WEIGHT];
 
@@ -111,7 +109,7 @@ static void backward_sparse(const struct layer_call *call, const float *dout)
 		const struct sparse_row *row = &call->rows[i];
 
 		for (size_t o = 0; o < call->outputs; o++) {
-			float gradient = dout[i * call->outputs + o];
+			float gradient = call->dout[i * call->outputs + o];
 			float *g = grad + o * call->inputs;
 
 			for (size_t k = 0; k < row->count; k++)
@@ -119,20 +117,19 @@ static void backward_sparse(const struct layer_call *call, const float *dout)
 		}
 	}
 	if (bias_of(call))
-		vector_sum_rows(call->pool, call->grad[BIAS], dout, call->batch, call->outputs);
+		vector_sum_rows(call->pool, call->grad[BIAS], call->dout, call->batch,
+				call->outputs);
 }
 
-static void linear_backward(const struct layer_call *call, const float *in, const float *out,
-			    float *dout, float *din)
+static void linear_backward(const struct layer_call *call)
 {
-	struct projection projection = linear_projection(call);
-
 	if (call->relu)
-		vector_relu_backward(call->pool, dout, out, dout, call->batch * call->outputs);
+		vector_relu_backward(call->pool, call->dout, call->out, call->dout,
+				     call->batch * call->outputs);
 	if (call->rows)
-		backward_sparse(call, dout);
+		backward_sparse(call);
 	else
-		projection_backward(&projection, in, dout, din);
+		projection_backward(linear_projection(call), call->in, call->dout, call->din);
 }
 
 const struct layer layer_linear = {

@@ -56,57 +56,31 @@ static struct pool pool_of(const struct layer_call *call)
 	};
 }
 
-/* Sizes are per sample. */
 struct work {
-	struct pool pool;
+	const struct layer_call *call;
 	pool2d_plane *plane;
-	size_t channels, from_size, to_size, out_size;
-	const float *from;
-	float *to;
-	unsigned char *which;
+	bool backward;
 };
 
 static void run_sample(void *arg, size_t sample, size_t member)
 {
 	const struct work *work = arg;
-	size_t first = sample * work->channels;
+	const struct layer_call *call = work->call;
+	struct pool pool = pool_of(call);
+	size_t channels = call->input->dim[0];
 
 	(void)member;
-	for (size_t i = first; i < first + work->channels; i++)
-		work->plane(&work->pool, work->from + i * (work->from_size / work->channels),
-			    work->to + i * (work->to_size / work->channels),
-			    work->which ? work->which + i * (work->out_size / work->channels)
-					: NULL);
-}
+	for (size_t i = sample * channels; i < (sample + 1) * channels; i++) {
+		size_t in = i * pool.height * pool.width,
+		       out = i * pool.out_height * pool.out_width;
+		unsigned char *which =
+			call->plan->scratch_bytes ? (unsigned char *)call->scratch + out : NULL;
 
-static void pool2d_run(const struct layer_call *call, struct work *work)
-{
-	work->pool = pool_of(call);
-	work->channels = call->input->dim[0];
-	work->out_size = call->outputs;
-	work->which = call->plan->scratch_bytes > 0 ? call->scratch : NULL;
-	thread_pool_run(call->pool, call->batch, run_sample, work);
-}
-
-/* Run `plane` on every plane of a batch, on the layer's thread pool. */
-static void pool2d_forward(const struct layer_call *call, pool2d_plane *plane, const float *in,
-			   float *out)
-{
-	pool2d_run(call, &(struct work){ .plane = plane,
-					 .from = in,
-					 .from_size = call->inputs,
-					 .to = out,
-					 .to_size = call->outputs });
-}
-
-static void pool2d_backward(const struct layer_call *call, pool2d_plane *plane, const float *dout,
-			    float *din)
-{
-	pool2d_run(call, &(struct work){ .plane = plane,
-					 .from = dout,
-					 .from_size = call->outputs,
-					 .to = din,
-					 .to_size = call->inputs });
+		if (work->backward)
+			work->plane(&pool, call->dout + out, call->din + in, which);
+		else
+			work->plane(&pool, call->in + in, call->out + out, which);
+	}
 }
 
 static const struct opt max_options[] = {
@@ -129,17 +103,16 @@ static void max_gradient_plane(const struct pool *pool, const float *dout, float
 	kernels()->max_pool_backward(pool, dout, which, din);
 }
 
-static void max_pool2d_forward(const struct layer_call *call, const float *in, float *out)
+static void max_pool2d_forward(const struct layer_call *call)
 {
-	pool2d_forward(call, kernels()->max_pool, in, out);
+	thread_pool_run(call->pool, call->batch, run_sample,
+			&(struct work){ call, kernels()->max_pool });
 }
 
-static void max_pool2d_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void max_pool2d_backward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	pool2d_backward(call, max_gradient_plane, dout, din);
+	thread_pool_run(call->pool, call->batch, run_sample,
+			&(struct work){ call, max_gradient_plane, .backward = true });
 }
 
 const struct layer layer_max_pool2d = {
@@ -205,17 +178,16 @@ static void avg_gradient_plane(const struct pool *pool, const float *dout, float
 		}
 }
 
-static void avg_pool2d_forward(const struct layer_call *call, const float *in, float *out)
+static void avg_pool2d_forward(const struct layer_call *call)
 {
-	pool2d_forward(call, avg_pool_plane, in, out);
+	thread_pool_run(call->pool, call->batch, run_sample,
+			&(struct work){ call, avg_pool_plane });
 }
 
-static void avg_pool2d_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void avg_pool2d_backward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	pool2d_backward(call, avg_gradient_plane, dout, din);
+	thread_pool_run(call->pool, call->batch, run_sample,
+			&(struct work){ call, avg_gradient_plane, .backward = true });
 }
 
 const struct layer layer_avg_pool2d = {

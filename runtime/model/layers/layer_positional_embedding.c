@@ -32,42 +32,31 @@ static int plan_positions(const void *params, const struct shape *input,
 	return 0;
 }
 
-struct samples {
-	const struct layer_call *call;
-	const float *in;
-	float *out;
-};
-
 static void add_positions(void *arg, size_t sample, size_t member)
 {
-	const struct samples *s = arg;
-	size_t count = s->call->inputs, width = s->call->input->dim[1];
+	const struct layer_call *call = arg;
+	size_t count = call->inputs, width = call->input->dim[1];
 
 	(void)member;
-	kernels()->sum(s->out + sample * count, s->in + sample * count,
-		       s->call->weight[0] + s->call->position * width, count, false);
+	kernels()->sum(call->out + sample * count, call->in + sample * count,
+		       call->weight[0] + call->position * width, count, false);
 }
 
-static void positional_embedding_forward(const struct layer_call *call, const float *in, float *out)
+static void positional_embedding_forward(const struct layer_call *call)
 {
-	struct samples samples = { call, in, out };
-
-	thread_pool_run(call->pool, call->batch, add_positions, &samples);
+	thread_pool_run(call->pool, call->batch, add_positions, (void *)(uintptr_t)call);
 }
 
-static void positional_embedding_backward(const struct layer_call *call, const float *in,
-					  const float *out, float *dout, float *din)
+static void positional_embedding_backward(const struct layer_call *call)
 {
 	size_t count = call->inputs, unused = shape_count(&call->plan->tensor[0].shape) - count;
 
-	(void)in;
-	(void)out;
 	if (call->grad[0]) {
-		vector_sum_rows(call->pool, call->grad[0], dout, call->batch, count);
+		vector_sum_rows(call->pool, call->grad[0], call->dout, call->batch, count);
 		memset(call->grad[0] + count, 0, unused * sizeof(float));
 	}
-	if (din && din != dout)
-		vector_copy(call->pool, din, dout, call->batch * count);
+	if (call->din && call->din != call->dout)
+		vector_copy(call->pool, call->din, call->dout, call->batch * count);
 }
 
 const struct layer layer_positional_embedding = {

@@ -2,16 +2,15 @@
 #include "runtime/device/vector.h"
 #include "runtime/model/layer.h"
 
-static void relu_forward(const struct layer_call *call, const float *in, float *out)
+static void relu_forward(const struct layer_call *call)
 {
-	vector_relu(call->pool, out, in, call->batch * call->inputs);
+	vector_relu(call->pool, call->out, call->in, call->batch * call->inputs);
 }
 
-static void layer_relu_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void layer_relu_backward(const struct layer_call *call)
 {
-	(void)in;
-	vector_relu_backward(call->pool, din, out, dout, call->batch * call->inputs);
+	vector_relu_backward(call->pool, call->din, call->out, call->dout,
+			     call->batch * call->inputs);
 }
 
 const struct layer layer_relu = {

@@ -80,35 +80,33 @@ static int plan_rms_norm(const void *params, const struct shape *input, const st
 	return 0;
 }
 
-static struct rms_rows rms_rows_of(const struct layer_call *call, const float *in)
+static struct rms_rows rms_rows_of(const struct layer_call *call)
 {
 	const struct rms_norm_params *params = call->params;
 	size_t width = call->input->dim[call->input->rank - 1];
 
 	return (struct rms_rows){ .rows = call->batch * (call->inputs / width),
 				  .count = width,
-				  .x = in,
+				  .x = call->in,
+				  .y = call->out,
+				  .dy = call->dout,
+				  .dx = call->din,
 				  .weight = call->weight[0],
 				  .epsilon = (float)params->eps,
 				  .offset = (float)params->offset };
 }
 
-static void layer_rms_norm_forward(const struct layer_call *call, const float *in, float *out)
+static void layer_rms_norm_forward(const struct layer_call *call)
 {
-	struct rms_rows rows = rms_rows_of(call, in);
+	struct rms_rows rows = rms_rows_of(call);
 
-	rows.y = out;
 	rms_norm_forward(call->pool, &rows);
 }
 
-static void layer_rms_norm_backward(const struct layer_call *call, const float *in,
-				    const float *out, float *dout, float *din)
+static void layer_rms_norm_backward(const struct layer_call *call)
 {
-	struct rms_rows rows = rms_rows_of(call, in);
+	struct rms_rows rows = rms_rows_of(call);
 
-	(void)out;
-	rows.dy = dout;
-	rows.dx = din;
 	rows.dweight = call->grad[0];
 	rms_norm_backward(call, &rows, call->temp);
 }

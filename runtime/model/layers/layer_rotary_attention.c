@@ -307,30 +307,23 @@ static void run_query_heads(struct rotary *r, attention_kernel *kernel)
 	thread_pool_run(r->call->pool, r->call->batch * r->heads, query_head, r);
 }
 
-static void rotary_forward(const struct layer_call *call, const float *in, float *out)
+static void rotary_forward(const struct layer_call *call)
 {
 	struct rotary r = rotary_of(call);
-	struct projection output = rotary_projection(call, OUTPUT);
 
-	for (size_t i = QUERY; i <= VALUE; i++) {
-		struct projection projection = rotary_projection(call, i);
-
-		projection_forward(&projection, in, r.projected[i]);
-	}
+	for (size_t i = QUERY; i <= VALUE; i++)
+		projection_forward(rotary_projection(call, i), call->in, r.projected[i]);
 	rope_table(&r.params->rope, r.head_dim, call->position, r.positions, r.angles);
 	normalise_and_rotate(&r);
 	run_query_heads(&r, call->position > 0 ? attention_extend : kernels()->attention);
-	projection_forward(&output, r.y, out);
+	projection_forward(rotary_projection(call, OUTPUT), r.y, call->out);
 }
 
-static void rotary_backward(const struct layer_call *call, const float *in, const float *out,
-			    float *dout, float *din)
+static void rotary_backward(const struct layer_call *call)
 {
 	struct rotary r = rotary_of(call);
-	struct projection output = rotary_projection(call, OUTPUT);
 
-	(void)out;
-	projection_backward(&output, r.y, dout, r.y);
+	projection_backward(rotary_projection(call, OUTPUT), r.y, call->dout, r.y);
 	rope_table(&r.params->rope, r.head_dim, 0, r.positions, r.angles);
 	if (r.params->qk_norm)
 		normalise_and_rotate(&r);
@@ -341,12 +334,9 @@ static void rotary_backward(const struct layer_call *call, const float *in, cons
 
 		rms_norm_backward(call, &rows, r.sums);
 	}
-	for (size_t i = QUERY; i <= VALUE; i++) {
-		struct projection projection = rotary_projection(call, i);
-
-		projection_backward(&projection, in, i == VALUE ? r.projected[i] : r.rotated[i],
-				    din);
-	}
+	for (size_t i = QUERY; i <= VALUE; i++)
+		projection_backward(rotary_projection(call, i), call->in,
+				    i == VALUE ? r.projected[i] : r.rotated[i], call->din);
 }
 
 const struct layer layer_rotary_attention = {

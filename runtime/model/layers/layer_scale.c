@@ -9,7 +9,7 @@ static const struct opt options[] = { { "factor", OPT_REAL, offsetof(struct scal
 					"1", "the constant", .min = 1e-6, .max = 1e6 },
 				      { 0 } };
 
-static void scale_forward(const struct layer_call *call, const float *in, float *out)
+static void multiply(const struct layer_call *call, const float *in, float *out)
 {
 	const struct scale_params *scale = call->params;
 	size_t count = call->batch * call->inputs;
@@ -19,12 +19,14 @@ static void scale_forward(const struct layer_call *call, const float *in, float 
 	cpu_scale(out, (float)scale->factor, count);
 }
 
-static void scale_backward(const struct layer_call *call, const float *in, const float *out,
-			   float *dout, float *din)
+static void scale_forward(const struct layer_call *call)
 {
-	(void)in;
-	(void)out;
-	scale_forward(call, dout, din);
+	multiply(call, call->in, call->out);
+}
+
+static void scale_backward(const struct layer_call *call)
+{
+	multiply(call, call->dout, call->din);
 }
 
 const struct layer layer_scale = {

@@ -3,17 +3,15 @@
 #include "runtime/device/vector.h"
 #include "runtime/model/layer.h"
 
-static void sigmoid_forward(const struct layer_call *call, const float *in, float *out)
+static void sigmoid_forward(const struct layer_call *call)
 {
-	vector_map(call->pool, kernels()->sigmoid, out, in, call->batch * call->inputs);
+	vector_map(call->pool, kernels()->sigmoid, call->out, call->in, call->batch * call->inputs);
 }
 
-static void layer_sigmoid_backward(const struct layer_call *call, const float *in, const float *out,
-				   float *dout, float *din)
+static void layer_sigmoid_backward(const struct layer_call *call)
 {
-	(void)in;
-	vector_map_backward(call->pool, kernels()->sigmoid_backward, din, out, dout,
-			    call->batch * call->inputs);
+	vector_map_backward(call->pool, kernels()->sigmoid_backward, call->din, call->out,
+			    call->dout, call->batch * call->inputs);
 }
 
 const struct layer layer_sigmoid = {

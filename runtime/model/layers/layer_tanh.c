@@ -3,16 +3,14 @@
 #include "runtime/device/vector.h"
 #include "runtime/model/layer.h"
 
-static void tanh_forward(const struct layer_call *call, const float *in, float *out)
+static void tanh_forward(const struct layer_call *call)
 {
-	vector_map(call->pool, kernels()->tanh, out, in, call->batch * call->inputs);
+	vector_map(call->pool, kernels()->tanh, call->out, call->in, call->batch * call->inputs);
 }
 
-static void layer_tanh_backward(const struct layer_call *call, const float *in, const float *out,
-				float *dout, float *din)
+static void layer_tanh_backward(const struct layer_call *call)
 {
-	(void)in;
-	vector_map_backward(call->pool, kernels()->tanh_backward, din, out, dout,
+	vector_map_backward(call->pool, kernels()->tanh_backward, call->din, call->out, call->dout,
 			    call->batch * call->inputs);
 }
 

@@ -315,7 +315,9 @@ static void check_alone(struct bench *b)
 		one.first = i;
 		one.in2 += one.in2 ? i * b->call.inputs : 0;
 		one.rows += one.rows ? i : 0;
-		b->layer->forward(&one, b->in + i * b->call.inputs, alone);
+		one.in = b->in + i * b->call.inputs;
+		one.out = alone;
+		b->layer->forward(&one);
 		if (!near(alone, b->out + i * b->call.outputs, b->call.outputs, 1e-5f))
 			fail_msg("%s: sample %zu depends on others", b->layer->entry.name, i);
 	}

@@ -111,11 +111,16 @@ static void compare_both(struct bench *b)
 			 b->layer->entry.name);
 	there_init(&t, b, layer);
 	bench_forward(b);
-	layer->forward(&t.call, b->trial.sparse ? NULL : t.in, t.out);
+	t.call.in = b->trial.sparse ? NULL : t.in;
+	t.call.out = t.out;
+	layer->forward(&t.call);
 	compare(b, "output", b->out, t.out, t.out_bytes / sizeof(float));
 	bench_backward(b);
-	layer->backward(&t.call, b->layer->reads_in && !b->trial.sparse ? t.in : NULL,
-			reads_out ? t.out : NULL, t.dout, derives ? t.din : NULL);
+	t.call.in = b->layer->reads_in ? t.call.in : NULL;
+	t.call.out = reads_out ? t.out : NULL;
+	t.call.dout = t.dout;
+	t.call.din = derives ? t.din : NULL;
+	layer->backward(&t.call);
 	if (derives)
 		compare(b, "input gradient", b->din, t.din, t.in_bytes / sizeof(float));
 	if (derives && b->layer->joins)
