@@ -81,13 +81,11 @@ static bool select_tensor(const struct listing *listing, const struct tensor *te
 	if (begin >= end || (listing->saves && listing->parts->backend->layout.member &&
 			     tensor->placement.kind != PLACEMENT_SPLIT))
 		return false;
-	*item = (struct selection_item){ .whole = 1,
+	*item = (struct selection_item){ .whole = shape_count(shape),
 					 .ranges = placement_ranges(&tensor->placement, shape->dim,
 								    shape->rank),
 					 .skip = begin - tensor->offset,
 					 .count = end - begin };
-	for (size_t i = 0; i < shape->rank; i++)
-		item->whole *= shape->dim[i];
 	return true;
 }
 

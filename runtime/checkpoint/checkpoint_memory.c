@@ -154,18 +154,15 @@ int checkpoint_memory_read(const struct checkpoint_memory *memory,
 	uint64_t sizes[FILES];
 	struct stat stat;
 	size_t length, at;
-	char *bytes;
+	char *bytes = MAP_FAILED;
 
-	if (fstat(memory->fd, &stat) < 0)
-		return error_set(err,
-				 "cannot read the training state saved for failure recovery: %s",
-				 strerror(errno));
-	length = (size_t)stat.st_size;
-	bytes = mmap(NULL, length, PROT_READ, MAP_SHARED, memory->fd, 0);
+	if (fstat(memory->fd, &stat) == 0)
+		bytes = mmap(NULL, (size_t)stat.st_size, PROT_READ, MAP_SHARED, memory->fd, 0);
 	if (bytes == MAP_FAILED)
 		return error_set(err,
 				 "cannot read the training state saved for failure recovery: %s",
 				 strerror(errno));
+	length = (size_t)stat.st_size;
 	at = read_about(&about, bytes, length, sizes);
 	for (size_t i = 0; i < FILES; at += sizes[i++]) {
 		struct control_chunk file = { .step = memory->about.step,

@@ -378,14 +378,7 @@ static int load_split(const struct chat_params *params, enum data_part part, uin
 static int chat_load(const void *params, enum data_part part, uint64_t seed, struct dataset *out,
 		     struct error *err)
 {
-	struct dataset split = { 0 };
-
-	if (load_split(params, part, seed, &split, &(struct statistics){ 0 }, err) < 0) {
-		dataset_release(&split);
-		return -1;
-	}
-	*out = split;
-	return 0;
+	return load_split(params, part, seed, out, &(struct statistics){ 0 }, err);
 }
 
 static int chat_prepare(const void *params_of_format, const char *path, struct cache_file **out,

@@ -50,22 +50,6 @@ struct layout {
 	size_t classes;
 };
 
-static int check_labels(const char *path, const struct mapped *file, const struct layout *layout,
-			struct error *err)
-{
-	size_t record = layout->labels + PIXELS;
-
-	for (size_t i = 0; i < file->length / record; i++) {
-		unsigned label = file->bytes[i * record + layout->label];
-
-		if (label >= layout->classes)
-			return error_file(err, path,
-					  ": record %zu: label %u is out of range 0..%zu", i + 1,
-					  label, layout->classes - 1);
-	}
-	return 0;
-}
-
 static int open_file(struct mapped *file, const char *path, const struct layout *layout,
 		     struct error *err)
 {
@@ -94,16 +78,18 @@ static int cifar_add_file(const char *path, const struct layout *layout, struct 
 
 	if (open_file(&file, path, layout, err) < 0)
 		return -1;
-	if (check_labels(path, &file, layout, err) < 0) {
-		mapped_release(&file);
-		return -1;
-	}
+	dataset_add_file(out, &file, file.bytes + layout->labels, out->count);
 	count = file.length / record;
 	out->targets = xrealloc(out->targets, out->count + count, sizeof(*out->targets));
-	for (size_t i = 0; i < count; i++)
-		out->targets[out->count + i] = file.bytes[i * record + layout->label];
-	dataset_add_file(out, &file, file.bytes + layout->labels, out->count);
-	out->count += count;
+	for (size_t i = 0; i < count; i++) {
+		unsigned label = file.bytes[i * record + layout->label];
+
+		if (label >= layout->classes)
+			return error_file(err, path,
+					  ": record %zu: label %u is out of range 0..%zu", i + 1,
+					  label, layout->classes - 1);
+		out->targets[out->count++] = (float)label;
+	}
 	if (out->count > UINT32_MAX)
 		return error_set(
 			err, "adding '%s' exceeds the limit of %u images in total; use fewer files",
@@ -150,20 +136,19 @@ static int cifar_load(const struct cifar_params *params, enum data_part part, ui
 {
 	bool inside = params->test_share > 0 && params->paths[part].count == 0;
 	enum data_part from = inside ? DATA_TRAIN : part;
-	int status;
 
-	*out = (struct dataset){ 0 };
 	if (params->paths[from].count == 0)
 		return 0;
-	status = add_files(&params->paths[from], layout, out, err);
-	if (status == 0 && from == DATA_TRAIN)
+	if (add_files(&params->paths[from], layout, out, err) < 0)
+		return -1;
+	if (from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (status == 0 && params->stored.schema)
-		status = stored_scale(params->stored.schema, params->paths[from].values[0], out,
-				      err);
-	else if (status == 0)
-		status = scale(params, part, seed, layout, out, err);
-	return schema_finish(out, status);
+	if ((params->stored.schema
+		     ? stored_scale(params->stored.schema, params->paths[from].values[0], out, err)
+		     : scale(params, part, seed, layout, out, err)) < 0)
+		return -1;
+	schema_finish(out);
+	return 0;
 }
 
 static int cifar_describe(const struct cifar_params *params, const struct layout *layout,

@@ -96,16 +96,6 @@ static int idx_open(struct idx *idx, const char *path, size_t rank, struct error
 	return -1;
 }
 
-static size_t classes_in(const struct idx *labels)
-{
-	size_t most = 0;
-
-	for (size_t i = 0; i < labels->dim[0]; i++)
-		if (labels->elements[i] > most)
-			most = labels->elements[i];
-	return most + 1;
-}
-
 /* Counted in the training labels, as the test part need not have every class. */
 static int count_classes(const struct idx_params *params, size_t *classes, struct error *err)
 {
@@ -116,7 +106,9 @@ static int count_classes(const struct idx_params *params, size_t *classes, struc
 		return 0;
 	if (idx_open(&labels, params->labels[DATA_TRAIN], 1, err) < 0)
 		return -1;
-	*classes = classes_in(&labels);
+	for (size_t i = 0; i < labels.dim[0]; i++)
+		if (labels.elements[i] >= *classes)
+			*classes = labels.elements[i] + 1;
 	mapped_release(&labels.file);
 	return 0;
 }
@@ -205,14 +197,11 @@ static int idx_describe(const void *params_of_format, struct dataset *out, struc
 {
 	const struct idx_params *params = params_of_format;
 
-	if (load_images(params->images[DATA_TRAIN], out, err) < 0)
+	if (load_images(params->images[DATA_TRAIN], out, err) < 0 ||
+	    load_labels(params, DATA_TRAIN, out, err) < 0)
 		return -1;
-	if (load_labels(params, DATA_TRAIN, out, err) == 0) {
-		out->count -= holdout_count(out->count, params->test_share);
-		return 0;
-	}
-	dataset_release(out);
-	return -1;
+	out->count -= holdout_count(out->count, params->test_share);
+	return 0;
 }
 
 static int idx_load(const void *params_of_format, enum data_part part, uint64_t seed,
@@ -222,9 +211,7 @@ static int idx_load(const void *params_of_format, enum data_part part, uint64_t 
 	bool inside = params->test_share > 0 && !params->images[part] && !params->labels[part];
 	enum data_part from = inside ? DATA_TRAIN : part;
 	const char *images = params->images[from], *labels = params->labels[from];
-	int status;
 
-	*out = (struct dataset){ 0 };
 	if (!images && !labels)
 		return 0;
 	if (!images || !labels)
@@ -232,14 +219,15 @@ static int idx_load(const void *params_of_format, enum data_part part, uint64_t 
 			err,
 			"'test.images' and 'test.labels' must be set together; '%s' is missing",
 			images ? "test.labels" : "test.images");
-	status = load_images(images, out, err) < 0 ? -1 : load_labels(params, from, out, err);
-	if (status == 0 && from == DATA_TRAIN)
+	if (load_images(images, out, err) < 0 || load_labels(params, from, out, err) < 0)
+		return -1;
+	if (from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (status == 0 && params->stored.schema)
-		status = stored_scale(params->stored.schema, images, out, err);
-	else if (status == 0)
-		status = fit_images(params, part, seed, out, err);
-	return schema_finish(out, status);
+	if ((params->stored.schema ? stored_scale(params->stored.schema, images, out, err)
+				   : fit_images(params, part, seed, out, err)) < 0)
+		return -1;
+	schema_finish(out);
+	return 0;
 }
 
 static int load_new(const void *params, const char *path, struct dataset *out, bool *labelled,

@@ -226,20 +226,19 @@ static int read_split(const struct images_params *params, enum data_part part, u
 		return -1;
 	if (from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (from != part) { /* the training split reports them */
-		free(out->notes);
-		out->notes = NULL;
-	}
+	if (from != part) /* the training split reports them */
+		free(TAKE(out->notes));
 	return 0;
 }
 
 /* Like schema_finish, with the names of the classes. Frees `classes`. */
 static int finish_images(struct dataset *out, struct json *classes, int status)
 {
-	if (schema_finish(out, status) < 0) {
+	if (status < 0) {
 		json_free(classes);
 		return -1;
 	}
+	schema_finish(out);
 	json_add(json_add_object(out->schema, "label"), "classes", classes);
 	return 0;
 }
@@ -264,7 +263,6 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 	SCOPED(dataset_release) struct dataset train = { 0 };
 	int status = 0;
 
-	*out = (struct dataset){ 0 };
 	if (!params->folders[part] && params->test_share == 0)
 		return 0;
 	if (schema && json_get(json_get(schema, "label"), "classes"))
@@ -337,11 +335,6 @@ static void add_picture(struct image_rows *r, const struct picture *picture, uin
 		rows_add_bad(rows, rows->data.count);
 }
 
-static float *copy_channels(const float *values, size_t channels)
-{
-	return memcpy(xcalloc(channels, sizeof(*values)), values, channels * sizeof(*values));
-}
-
 static void read_chunk(struct image_rows *r, size_t count)
 {
 	const struct dataset *about = r->env.about;
@@ -351,10 +344,8 @@ static void read_chunk(struct image_rows *r, size_t count)
 	struct mapped file = mapped_own(samples, count * bytes);
 
 	r->rows.ends = xcalloc(count, sizeof(*r->rows.ends));
-	r->rows.data = (struct dataset){ .shape = about->shape,
-					 .stride = bytes,
-					 .scale = copy_channels(about->scale, r->params.channels),
-					 .shift = copy_channels(about->shift, r->params.channels) };
+	r->rows.data = (struct dataset){ .shape = about->shape, .stride = bytes };
+	rows_copy_scaling(&r->rows.data, about);
 	dataset_add_file(&r->rows.data, &file, samples, 0);
 	for (size_t i = 0; i < count; i++)
 		pictures[i] = (struct picture){ r->files.paths[r->next++], &r->params,
@@ -397,15 +388,16 @@ static void image_rows_close(struct rows_reader *reader)
 	file_close(&r->fd);
 }
 
-/* Implements rows_source.open. `background` is an enum picture_background. */
-static int image_rows_open(int background, bool xmp, const struct rows_env *env,
-			   struct rows_reader **out, struct error *err)
+static int image_rows_open(const void *params, const struct rows_env *env, struct rows_reader **out,
+			   struct error *err)
 {
+	const struct images_params *images = params;
 	struct image_rows *r = xcalloc(1, sizeof(*r));
 	const struct shape *shape = &env->about->shape;
 
 	*r = (struct image_rows){ .env = *env,
-				  .params = { shape->dim[1], shape->dim[0], background, xmp },
+				  .params = { shape->dim[1], shape->dim[0], images->background,
+					      images->xmp },
 				  .single = strcmp(env->path, "-") == 0 || !folder_is(env->path),
 				  .fd = -1 };
 	r->base = (struct rows_reader){ .next = image_rows_next, .close = image_rows_close };
@@ -423,15 +415,7 @@ static int image_rows_open(int background, bool xmp, const struct rows_env *env,
 	return r->files.paths[0] ? 0 : -1;
 }
 
-static int open_images(const void *params, const struct rows_env *env, struct rows_reader **out,
-		       struct error *err)
-{
-	const struct images_params *images = params;
-
-	return image_rows_open(images->background, images->xmp, env, out, err);
-}
-
-static const struct rows_source images_rows = { .named = true, .open = open_images };
+static const struct rows_source images_rows = { .named = true, .open = image_rows_open };
 
 const struct data_format format_images = {
 	.entry = { .name = "images",

@@ -321,34 +321,27 @@ static int npy_load(const void *params_of_format, enum data_part part, uint64_t 
 	const struct npy_params *params = params_of_format;
 	enum data_part from = has_test(params) ? part : DATA_TRAIN;
 	SCOPED(npy_labels_release) struct npy_labels labels = { 0 };
-	int status;
+	const char *path;
 
-	*out = (struct dataset){ 0 };
 	if (from != part && params->test_share == 0)
 		return 0;
-	status = load_files(params, from, true, &labels, out, err);
-	if (status == 0 && from == DATA_TRAIN)
+	if (load_files(params, from, true, &labels, out, err) < 0)
+		return -1;
+	path = source_of(params, from, false).paths->values[0];
+	if (from == DATA_TRAIN)
 		holdout_take(out, params->test_share, seed, part);
-	if (status == 0 && params->stored.schema)
-		status = stored_scale(params->stored.schema,
-				      source_of(params, from, false).paths->values[0], out, err);
-	else if (status == 0)
-		status = fit_samples(params, part, seed, out, err);
-	if (status == 0 && from != part) { /* the training split reports them */
-		free(out->notes);
-		out->notes = NULL;
-	}
-	if (status == 0 && from == DATA_TEST)
-		scale_note_inputs(out, source_of(params, from, false).paths->values[0]);
-	if (status == 0) {
-		dataset_forget(out);
-		out->schema = schema_of_samples(out, &labels.classes);
-		if (part == DATA_TRAIN)
-			note_negative(&labels, out);
-	} else {
-		dataset_release(out);
-	}
-	return status;
+	if ((params->stored.schema ? stored_scale(params->stored.schema, path, out, err)
+				   : fit_samples(params, part, seed, out, err)) < 0)
+		return -1;
+	if (from != part) /* the training split reports them */
+		free(TAKE(out->notes));
+	if (from == DATA_TEST)
+		scale_note_inputs(out, path);
+	dataset_forget(out);
+	out->schema = schema_of_samples(out, &labels.classes);
+	if (part == DATA_TRAIN)
+		note_negative(&labels, out);
+	return 0;
 }
 
 /* Reads the metadata and the labels of a split's files. *named: the classes are not indices. */
@@ -363,8 +356,6 @@ static int peek_files(const struct npy_params *params, enum data_part part, stru
 		out->count -= holdout_count(out->count, params->test_share);
 		note_negative(&labels, out);
 	}
-	if (status < 0)
-		dataset_release(out);
 	return status;
 }
 
@@ -373,7 +364,6 @@ static int npy_describe(const void *params, struct dataset *out, struct error *e
 {
 	bool named, floats;
 
-	*out = (struct dataset){ 0 };
 	if (peek_files(params, DATA_TRAIN, out, &named, err) < 0)
 		return -1;
 	floats = out->stride != shape_count(&out->shape);
@@ -387,16 +377,15 @@ static int npy_preview(const void *params, enum data_part part, struct dataset *
 		       struct error *err)
 {
 	SCOPED(dataset_release) struct dataset train = { 0 };
-	bool named, valid;
+	bool named;
 
 	*out = (struct dataset){ 0 };
-	if (peek_files(params, part, out, &named, err) < 0)
-		return -1;
-	valid = load_samples(params, DATA_TRAIN, false, &train, err) == 0 &&
-		match_splits(params, &train, out, err) == 0;
-	if (!valid)
-		dataset_release(out);
-	return valid ? 0 : -1;
+	if (peek_files(params, part, out, &named, err) == 0 &&
+	    load_samples(params, DATA_TRAIN, false, &train, err) == 0 &&
+	    match_splits(params, &train, out, err) == 0)
+		return 0;
+	dataset_release(out);
+	return -1;
 }
 
 static int npy_summarise(const void *params_of_format, uint64_t seed, size_t least,

@@ -197,19 +197,16 @@ static int tokens_load(const void *params_of_format, enum data_part part, uint64
 	size_t kept = 0;
 
 	(void)seed;
-	*out = (struct dataset){ 0 };
 	if (paths->count == 0)
 		return 0;
-	if (count_vocabulary(params, &out->vocabulary, err) == 0 &&
-	    sequence_name_tokens(params->tokenizer, params->stored.schema, out, err) == 0 &&
-	    (paths == &params->paths[DATA_TEST] || count_kept(params, &kept, err) == 0) &&
-	    add_rows(params, paths, kept, part, out, err) == 0) {
-		out->schema = part == DATA_TRAIN ? sequence_schema(out) : NULL;
-		dataset_forget(out);
-		return 0;
-	}
-	dataset_release(out);
-	return -1;
+	if (count_vocabulary(params, &out->vocabulary, err) < 0 ||
+	    sequence_name_tokens(params->tokenizer, params->stored.schema, out, err) < 0 ||
+	    (paths != &params->paths[DATA_TEST] && count_kept(params, &kept, err) < 0) ||
+	    add_rows(params, paths, kept, part, out, err) < 0)
+		return -1;
+	out->schema = part == DATA_TRAIN ? sequence_schema(out) : NULL;
+	dataset_forget(out);
+	return 0;
 }
 
 static int tokens_describe_stored(const void *params_of_format, struct dataset *out,

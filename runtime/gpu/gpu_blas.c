@@ -15,42 +15,16 @@ static const struct library_call calls[] = { BLAS_CALLS(CALL){ 0 } };
 static const struct library_call lt_calls[] = { BLAS_LT_CALLS(CALL){ 0 } };
 
 /* Memory for a rounded copy. Outgrown buffers are kept, as captured graphs may use them. */
-struct room {
-	struct room *smaller;
+struct gpu_rounded {
+	struct gpu_rounded *smaller;
 	void *at;
 	size_t bytes;
 };
 
-struct gpu_factors {
-	struct gpu *gpu;
-	struct room *room[GPU_FACTORS]; /* the largest */
-};
-
-struct gpu_factors *gpu_factors_new(struct gpu *gpu)
-{
-	struct gpu_factors *factors = xcalloc(1, sizeof(*factors));
-
-	factors->gpu = gpu;
-	return factors;
-}
-
-void gpu_factors_free(struct gpu_factors *factors)
-{
-	for (int i = 0; factors && i < GPU_FACTORS; i++)
-		while (factors->room[i]) {
-			struct room *room = factors->room[i];
-
-			factors->room[i] = room->smaller;
-			gpu_free(factors->gpu, room->at);
-			free(room);
-		}
-	free(factors);
-}
-
 /* Grows at least twofold, so that the outgrown buffers together are smaller than the largest. */
-static void *room_for(struct gpu_factors *factors, enum gpu_factor which, size_t bytes)
+static void *room_for(struct gpu_blas *blas, enum gpu_factor which, size_t bytes)
 {
-	struct room *last = factors->room[which], *room;
+	struct gpu_rounded *last = blas->rounded[which], *room;
 	struct error err;
 
 	if (last && last->bytes >= bytes)
@@ -58,29 +32,29 @@ static void *room_for(struct gpu_factors *factors, enum gpu_factor which, size_t
 	room = xcalloc(1, sizeof(*room));
 	room->smaller = last;
 	room->bytes = last && 2 * last->bytes > bytes ? 2 * last->bytes : bytes;
-	if (gpu_alloc(factors->gpu, &room->at, room->bytes, &err) < 0) {
-		gpu_fail(factors->gpu);
+	if (gpu_alloc(blas->gpu, &room->at, room->bytes, &err) < 0) {
+		gpu_fail(blas->gpu);
 		free(room);
 		return NULL;
 	}
-	factors->room[which] = room;
+	blas->rounded[which] = room;
 	return room->at;
 }
 
-const void *gpu_factors_round(struct gpu_factors *factors, enum gpu_factor which, const float *x,
-			      size_t rows, size_t count, size_t *step)
+const void *gpu_blas_round(struct gpu_blas *blas, enum gpu_factor which, const float *x,
+			   size_t rows, size_t count, size_t *step)
 {
 	/* cuBLAS is fastest with rows that begin at multiples of 16 bytes */
 	enum { ALIGN = 8, WARP = 32, MOST_THREADS = 256, MOST_ROWS = 65535 };
 	size_t row = (count + ALIGN - 1) / ALIGN * ALIGN, pairs = row / 2;
-	void *to = room_for(factors, which, rows * row * sizeof(uint16_t));
+	void *to = room_for(blas, which, rows * row * sizeof(uint16_t));
 	uint32_t threads =
 		pairs < MOST_THREADS ? (uint32_t)(pairs + WARP - 1) / WARP * WARP : MOST_THREADS;
 	uint32_t grid[] = { (uint32_t)((pairs + MOST_THREADS - 1) / MOST_THREADS),
 			    (uint32_t)(rows < MOST_ROWS ? rows : MOST_ROWS), 1 };
 
 	if (to)
-		gpu_launch(factors->gpu, GPU_round, grid, threads,
+		gpu_launch(blas->gpu, GPU_round, grid, threads,
 			   &(struct round_call){ .to = to,
 						 .from = x,
 						 .step = *step,
@@ -107,7 +81,7 @@ struct gpu_blas *gpu_blas_new(struct gpu *gpu, void *library, enum gpu_precision
 	blas->library = library;
 	blas->precision = precision;
 	blas->most_span = INT32_MAX;
-	blas->factors = gpu_factors_new(gpu);
+	blas->gpu = gpu;
 	/* libcublas depends on libcublasLt, so the search finds the matching version. */
 	blas->has_lt = library_find(blas, library, lt_calls, &missing);
 	gpu_note_blas(gpu, blas->cublasGetVersion_v2(blas->handle, &blas->version));
@@ -124,7 +98,14 @@ void gpu_blas_free(struct gpu_blas *blas)
 {
 	if (!blas)
 		return;
-	gpu_factors_free(blas->factors);
+	for (int i = 0; i < GPU_FACTORS; i++)
+		while (blas->rounded[i]) {
+			struct gpu_rounded *room = blas->rounded[i];
+
+			blas->rounded[i] = room->smaller;
+			gpu_free(blas->gpu, room->at);
+			free(room);
+		}
 	GPU_WATCH(blas->cublasDestroy_v2(blas->handle));
 	free(blas);
 }
@@ -347,14 +328,14 @@ static void multiply_in_parts(struct gpu *gpu, const struct gpu_gemm *g)
 }
 
 /* Replaces float32 operands with rounded copies. Returns false if the GPU is out of memory. */
-static bool round_operands(struct gpu_factors *factors, struct gpu_gemm *g)
+static bool round_operands(struct gpu_blas *blas, struct gpu_gemm *g)
 {
 	if (!g->a_bf16)
-		g->a = gpu_factors_round(factors, GPU_LEFT, g->a, g->ta ? g->k : g->m,
-					 g->ta ? g->m : g->k, &g->lda);
+		g->a = gpu_blas_round(blas, GPU_LEFT, g->a, g->ta ? g->k : g->m,
+				      g->ta ? g->m : g->k, &g->lda);
 	if (!g->b_bf16)
-		g->b = gpu_factors_round(factors, GPU_RIGHT, g->b, g->tb ? g->n : g->k,
-					 g->tb ? g->k : g->n, &g->ldb);
+		g->b = gpu_blas_round(blas, GPU_RIGHT, g->b, g->tb ? g->n : g->k,
+				      g->tb ? g->k : g->n, &g->ldb);
 	g->a_bf16 = g->b_bf16 = true;
 	return g->a && g->b;
 }
@@ -389,7 +370,7 @@ void gpu_gemm(struct gpu *gpu, const struct gpu_gemm *gemm)
 	g.lda = g.lda ? g.lda : g.ta ? g.m : g.k;
 	g.ldb = g.ldb ? g.ldb : g.tb ? g.k : g.n;
 	g.ldc = g.ldc ? g.ldc : g.n;
-	if (gpu_precision(gpu) == GPU_BF16 && !round_operands(blas->factors, &g))
+	if (gpu_precision(gpu) == GPU_BF16 && !round_operands(gpu_blas(gpu), &g))
 		return;
 	if (g.addend) {
 		if (blas && multiply_fused(gpu, &g))

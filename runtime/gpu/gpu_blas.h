@@ -6,6 +6,8 @@
 #include "runtime/gpu/foreign.h"
 #include "runtime/gpu/gpu.h"
 
+enum gpu_factor { GPU_LEFT, GPU_RIGHT, GPU_FACTORS };
+
 struct gpu_blas {
 	BLAS_CALLS(LIBRARY_POINTER)
 	BLAS_LT_CALLS(LIBRARY_POINTER)
@@ -14,24 +16,21 @@ struct gpu_blas {
 	size_t most_span; /* elements that the rows of A or C may span in one call */
 	void *library, *handle;
 	enum gpu_precision precision;
-	struct gpu_factors *factors;
+	struct gpu *gpu;
+	struct gpu_rounded *rounded[GPU_FACTORS]; /* the largest buffer for each operand */
 };
 
 /* Returns NULL if `library` is NULL or does not work with this driver. */
 struct gpu_blas *gpu_blas_new(struct gpu *gpu, void *library, enum gpu_precision precision);
 void gpu_blas_free(struct gpu_blas *blas); /* may be NULL */
 
-enum gpu_factor { GPU_LEFT, GPU_RIGHT, GPU_FACTORS };
-
-struct gpu_factors *gpu_factors_new(struct gpu *gpu);
-void gpu_factors_free(struct gpu_factors *factors); /* may be NULL */
 /*
- * Queues a rounded copy of `rows` rows of `count` floats, *step floats apart, and sets *step to the
- * copy's stride. The copy is valid until the next call for the same operand. Returns NULL if the
- * GPU is out of memory, which gpu_check reports.
+ * Queues a bfloat16 copy of `rows` rows of `count` floats, *step floats apart, and sets *step to
+ * the copy's stride. The copy is valid until the next call for the same operand. Returns NULL if
+ * the GPU is out of memory, which gpu_check reports.
  */
-const void *gpu_factors_round(struct gpu_factors *factors, enum gpu_factor which, const float *x,
-			      size_t rows, size_t count, size_t *step);
+const void *gpu_blas_round(struct gpu_blas *blas, enum gpu_factor which, const float *x,
+			   size_t rows, size_t count, size_t *step);
 
 /* The 16-bit types require GPU_BF16. */
 enum gpu_type { GPU_TYPE_FLOAT32, GPU_TYPE_BF16, GPU_TYPE_FLOAT16 };

@@ -92,8 +92,7 @@ static struct json *read_generation(const char *folder, struct error *err)
 	config = model_folder_json(folder, MODEL_FOLDER_CONFIG, err);
 	generation = config ? json_object_new() : NULL;
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		if (json_get(config, keys[i]))
-			json_add(generation, keys[i], json_clone(json_get(config, keys[i])));
+		json_copy_member(generation, config, keys[i]);
 	return generation;
 }
 

@@ -27,7 +27,7 @@ struct gpu_model {
 	float *rows;		     /* [2][max_batch * labels] losses and correct predictions */
 	double *sums;		     /* [SCORE_SUMS] of `rows` */
 	struct staging out, dlogits; /* results from the GPU; gradients of the loss */
-	struct gpu_rows *sparse;     /* instead of x; NULL: dense samples */
+	struct gpu_rows sparse;	     /* instead of x */
 	struct gpu_mirror kept;	     /* of `weight`; without a host array until gpu_model_keep */
 	bool keeps_gradient;
 	struct gpu_ring *ring; /* NULL: none */
@@ -112,8 +112,7 @@ int gpu_model_new(struct model *model, struct error *err)
 	model->resident->kept = (struct gpu_mirror){ .gpu = gpu,
 						     .device = model->resident->weight,
 						     .count = model->count };
-	if (model->env.sparse)
-		model->resident->sparse = gpu_rows_new(gpu);
+	model->resident->sparse.gpu = gpu;
 	for (int i = 0; i < GPU_PASSES; i++)
 		model->resident->graph[i] = gpu_graph_new(gpu);
 	model->resident->computed = gpu_event_new(gpu);
@@ -134,7 +133,7 @@ void gpu_model_free(struct model *model)
 	for (int i = 0; i < GPU_PASSES; i++)
 		gpu_graph_free(resident->graph[i]);
 	gpu_event_free(gpu, resident->computed);
-	gpu_rows_free(resident->sparse);
+	gpu_rows_release(&resident->sparse);
 	gpu_free(gpu, model->arena);
 	gpu_free(gpu, model->gpu_base);
 	gpu_free(gpu, resident->weight);
@@ -279,7 +278,7 @@ void gpu_model_load(struct model *model, const float *weight, const struct batch
 	if (!batch->rows)
 		gpu_up(gpu, GPU_COMPUTE, model->resident->x, batch->x,
 		       batch->count * features * sizeof(float));
-	else if (gpu_rows_load(model->resident->sparse, batch->rows, batch->count, &err) < 0)
+	else if (gpu_rows_load(&model->resident->sparse, batch->rows, batch->count, &err) < 0)
 		gpu_fail(gpu);
 	gpu_up(gpu, GPU_COMPUTE, model->resident->targets, batch->targets,
 	       batch->count * labels * sizeof(float));
@@ -311,8 +310,7 @@ struct batch gpu_model_batch(const struct model *model, const struct batch *batc
 
 const struct device_rows *gpu_model_rows(const struct model *model)
 {
-	return model->resident && model->resident->sparse ? gpu_rows_device(model->resident->sparse)
-							  : NULL;
+	return model->resident && model->env.sparse ? &model->resident->sparse.resident : NULL;
 }
 
 static void add_up_rows(const struct model *model, const struct loss_call *call,

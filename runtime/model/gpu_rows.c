@@ -1,41 +1,16 @@
 /* The sparse samples of a batch on a GPU: indices and values of all rows, one after the other. */
 #include "runtime/model/gpu_rows.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "runtime/gpu/gpu.h"
 #include "runtime/model/batch.h"
 
-struct gpu_rows {
-	struct gpu *gpu;
-	struct device_rows resident;
-	size_t rows, values; /* capacity */
-	void *here, *device; /* start, index and value, one after the other */
-};
-
-struct gpu_rows *gpu_rows_new(struct gpu *gpu)
-{
-	struct gpu_rows *rows = xcalloc(1, sizeof(*rows));
-
-	rows->gpu = gpu;
-	return rows;
-}
-
-static void release(struct gpu_rows *rows)
+void gpu_rows_release(struct gpu_rows *rows)
 {
 	gpu_free(rows->gpu, rows->device);
 	gpu_host_free(rows->gpu, rows->here);
-	rows->device = rows->here = NULL;
-	rows->rows = rows->values = 0;
-}
-
-void gpu_rows_free(struct gpu_rows *rows)
-{
-	if (rows)
-		release(rows);
-	free(rows);
+	*rows = (struct gpu_rows){ .gpu = rows->gpu };
 }
 
 static size_t bytes_of(size_t rows, size_t values)
@@ -47,7 +22,7 @@ static int reserve(struct gpu_rows *rows, size_t count, size_t values, struct er
 {
 	if (rows->device && count <= rows->rows && values <= rows->values)
 		return 0;
-	release(rows);
+	gpu_rows_release(rows);
 	if (gpu_alloc(rows->gpu, &rows->device, bytes_of(count, 2 * values), err) < 0)
 		return -1;
 	rows->here = gpu_host_alloc(rows->gpu, bytes_of(count, 2 * values));
@@ -82,9 +57,4 @@ int gpu_rows_load(struct gpu_rows *rows, const struct sparse_row *from, size_t c
 	rows->resident.index = rows->resident.start + count + 1;
 	rows->resident.value = (const float *)(const void *)(rows->resident.index + values);
 	return 0;
-}
-
-const struct device_rows *gpu_rows_device(const struct gpu_rows *rows)
-{
-	return &rows->resident;
 }

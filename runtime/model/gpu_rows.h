@@ -8,14 +8,19 @@
 
 struct error;
 struct gpu;
-struct gpu_rows;
 struct sparse_row;
 
-struct gpu_rows *gpu_rows_new(struct gpu *gpu);
-void gpu_rows_free(struct gpu_rows *rows); /* may be NULL */
+/* The caller sets `gpu`, and zeroes the rest. */
+struct gpu_rows {
+	struct gpu *gpu;
+	struct device_rows resident;
+	size_t rows, values; /* capacity */
+	void *here, *device; /* start, index and value, one after the other */
+};
+
 /* Uploads the samples, growing the buffers if this batch has more values than any before. */
 int gpu_rows_load(struct gpu_rows *rows, const struct sparse_row *from, size_t count,
 		  struct error *err);
-const struct device_rows *gpu_rows_device(const struct gpu_rows *rows);
+void gpu_rows_release(struct gpu_rows *rows);
 
 #endif

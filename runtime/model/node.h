@@ -157,12 +157,7 @@ static inline size_t node_stored(const struct node *node)
 	return node->stride ? node->outputs / node_width(node) * node->stride : node->outputs;
 }
 
-/* True if the node's backward pass reads its input (or, below, its output). */
-static inline bool node_reads_in(const struct node *node)
-{
-	return node->layer->reads_in;
-}
-
+/* True if the node's backward pass reads its output. */
 static inline bool node_reads_out(const struct node *node)
 {
 	return node->layer->reads_out || node->relu;

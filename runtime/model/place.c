@@ -98,7 +98,7 @@ static void choose_in_place(struct model *model)
 		node->in_place =
 			node->gradient_in_place && model->nodes[node->from[0]].readers == 1 &&
 			(model->env.forward_only ||
-			 (!node_reads_in(node) && !node_reads_out(&model->nodes[node->from[0]]) &&
+			 (!node->layer->reads_in && !node_reads_out(&model->nodes[node->from[0]]) &&
 			  !keeps_output(model, i) && !keeps_output(model, (size_t)node->from[0])));
 	}
 }
@@ -125,7 +125,7 @@ static void read_by(const struct model *model, size_t i, struct life *lives)
 		lives[from].out_ends = later(lives[from].out_ends, i);
 		if (reader->again)
 			live_back(model, from, again_at(model, i), &lives[from]);
-		if (node_reads_in(reader) && !reader->constant)
+		if (reader->layer->reads_in && !reader->constant)
 			live_back(model, from, backward_at(model, i), &lives[from]);
 	}
 }
@@ -337,15 +337,6 @@ static void point_backward(struct model *model, const struct life *lives, size_t
 			node->addend[k] = floats_at(model, &items[i][ADDEND_1 + k]);
 }
 
-/* Activations, the largest part of a model's memory. */
-static int allocate_arena(struct model *model, struct error *err)
-{
-	if (model->env.gpu)
-		return gpu_model_new(model, err);
-	model->arena = xaligned(model->arena_bytes);
-	return 0;
-}
-
 static size_t slot_count(const struct model *model)
 {
 	return later(model->env.part.in_flight, 1);
@@ -449,7 +440,9 @@ int model_place(struct model *model, struct error *err)
 
 	if (model->env.plan_only)
 		return 0;
-	if (allocate_arena(model, err) < 0)
+	if (!model->env.gpu)
+		model->arena = xaligned(model->arena_bytes);
+	else if (gpu_model_new(model, err) < 0)
 		return -1;
 	for (size_t i = 0; i < model->node_count; i++) {
 		point_forward(model, &lives[i], i, items);

@@ -198,7 +198,6 @@ const char *graph_node_of(struct graph *graph, const char *operator, const char 
 
 	onnx__node__init(node);
 	node->op_type = graph_text(graph, operator);
-	node->name = node->op_type;
 	node->input = graph_memory(graph, count * sizeof(*node->input));
 	for (; node->n_input < count; node->n_input++)
 		node->input[node->n_input] = graph_text(graph, inputs[node->n_input]);

@@ -22,8 +22,6 @@ struct operators_call {
 	const char *in, *in2; /* in2: second input, if the layer has two */
 };
 
-typedef const char *operators_add(const struct operators_call *call); /* returns the output */
-
 /* Added to the score of a later position, whose share of attention is 0 then. */
 #define MASKED -1e30f
 
@@ -77,11 +75,6 @@ static const char *add_same(const struct operators_call *call)
 	return call->in;
 }
 
-static const char *add_flat(const struct operators_call *call)
-{
-	return graph_node(call->graph, "Flatten", call->in, NULL, NULL);
-}
-
 static const char *add_linear(const struct operators_call *call)
 {
 	const struct linear_params *linear = call->node->params;
@@ -89,7 +82,9 @@ static const char *add_linear(const struct operators_call *call)
 
 	if (call->node->input.rank == 2)
 		return add_rows(call->graph, call->in, tensor(call, 0), bias);
-	out = graph_node(call->graph, "Gemm", add_flat(call), tensor(call, 0), bias);
+	out = graph_node(call->graph, "Gemm",
+			 graph_node(call->graph, "Flatten", call->in, NULL, NULL), tensor(call, 0),
+			 bias);
 	graph_set_integer(call->graph, "transB", 1);
 	return out;
 }
@@ -198,21 +193,6 @@ static const char *add_layer_norm(const struct operators_call *call)
 	return out;
 }
 
-static const char *add_relu(const struct operators_call *call)
-{
-	return graph_node(call->graph, "Relu", call->in, NULL, NULL);
-}
-
-static const char *add_tanh(const struct operators_call *call)
-{
-	return graph_node(call->graph, "Tanh", call->in, NULL, NULL);
-}
-
-static const char *add_sigmoid(const struct operators_call *call)
-{
-	return graph_node(call->graph, "Sigmoid", call->in, NULL, NULL);
-}
-
 static const char *scaled(struct graph *graph, const char *in, double factor)
 {
 	return graph_node(graph, "Mul", in, graph_float(graph, (float)factor), NULL);
@@ -236,11 +216,6 @@ static const char *add_gelu(const struct operators_call *call)
 	}
 	out = graph_node(graph, "Add", out, graph_float(graph, 1), NULL);
 	return scaled(graph, graph_node(graph, "Mul", out, x, NULL), 0.5);
-}
-
-static const char *add_join(const struct operators_call *call)
-{
-	return graph_node(call->graph, "Add", call->in, call->in2, NULL);
 }
 
 static const char *add_embedding(const struct operators_call *call)
@@ -318,7 +293,8 @@ static const char *add_attention(const struct operators_call *call)
 
 static const struct {
 	const char *layer;
-	operators_add *add;
+	const char *(*add)(const struct operators_call *call); /* returns the output */
+	const char *plain; /* replaces `add`: one operator, without attributes or weights */
 } rows[] = {
 	{ "linear", add_linear },
 	{ "conv2d", add_conv2d },
@@ -326,28 +302,20 @@ static const struct {
 	{ "embedding", add_embedding },
 	{ "positional_embedding", add_positional_embedding },
 	{ "attention", add_attention },
-	{ "relu", add_relu },
-	{ "tanh", add_tanh },
-	{ "sigmoid", add_sigmoid },
+	{ "relu", .plain = "Relu" },
+	{ "tanh", .plain = "Tanh" },
+	{ "sigmoid", .plain = "Sigmoid" },
 	{ "gelu", add_gelu },
 	{ "max_pool2d", add_max_pool2d },
 	{ "avg_pool2d", add_avg_pool2d },
 	{ "global_avg_pool", add_global_avg_pool },
-	{ "flatten", add_flat },
+	{ "flatten", .plain = "Flatten" },
 	{ "batch_norm", add_batch_norm },
 	{ "group_norm", add_group_norm },
 	{ "layer_norm", add_layer_norm },
 	{ "dropout", add_same },
-	{ "add", add_join },
+	{ "add", .plain = "Add" },
 };
-
-static operators_add *operators_find(const char *layer)
-{
-	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-		if (strcmp(rows[i].layer, layer) == 0)
-			return rows[i].add;
-	return NULL;
-}
 
 /* Layers other than embeddings take the numbers of words for quantities. */
 static const char *value_of(const struct operators_call *call, const char *const *outputs, size_t k)
@@ -365,19 +333,22 @@ static const char *value_of(const struct operators_call *call, const char *const
 static const char *add_node(const struct operators_call *call, struct error *err)
 {
 	const struct node *node = call->node;
-	operators_add *add = operators_find(node->layer->entry.name);
+	size_t i = 0;
 	const char *out;
 
 	if (call->model->env.lora.rank) {
 		error_set(err, "ONNX export does not support LoRA; use --format transformers");
 		return NULL;
 	}
-	if (!add) {
+	while (i < ARRAY_SIZE(rows) && strcmp(rows[i].layer, node->layer->entry.name) != 0)
+		i++;
+	if (i == ARRAY_SIZE(rows)) {
 		error_set(err, "cannot export layer '%s': ONNX export does not support '%s'",
 			  node->name, node->layer->entry.name);
 		return NULL;
 	}
-	out = add(call);
+	out = rows[i].add ? rows[i].add(call)
+			  : graph_node(call->graph, rows[i].plain, call->in, call->in2, NULL);
 	return node->relu ? graph_node(call->graph, "Relu", out, NULL, NULL) : out;
 }
 

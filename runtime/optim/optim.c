@@ -78,14 +78,6 @@ struct optim_gpu {
 	double *totals; /* [pieces][ALL_SUMS] on the host */
 };
 
-static struct optim_gpu *optim_gpu_new(struct gpu *gpu)
-{
-	struct optim_gpu *resident = xcalloc(1, sizeof(*resident));
-
-	resident->gpu = gpu;
-	return resident;
-}
-
 static void optim_gpu_free(struct optim_gpu *resident)
 {
 	if (!resident)
@@ -96,12 +88,6 @@ static void optim_gpu_free(struct optim_gpu *resident)
 	gpu_free(resident->gpu, resident->sums);
 	gpu_host_free(resident->gpu, resident->totals);
 	free(resident);
-}
-
-/* Allocates the scratch memory of struct optim_update. */
-static int optim_gpu_reserve(struct optim_gpu *resident, size_t bytes, struct error *err)
-{
-	return gpu_alloc(resident->gpu, (void **)&resident->scratch, bytes, err);
 }
 
 /* Allocates the slots, [count] each, on the GPU; NULL slots are skipped. */
@@ -129,22 +115,6 @@ static int optim_gpu_move(struct optim_gpu *resident, float *const *slot, size_t
 	gpu_clear(resident->gpu, resident->sums, bytes);
 	gpu_wait(resident->gpu, GPU_COMPUTE);
 	return gpu_check(resident->gpu, err);
-}
-
-static void optim_gpu_borrow(struct optim_gpu *resident, size_t offset, size_t count, bool writes)
-{
-	for (size_t i = 0; i < OPTIM_SLOTS; i++)
-		if (resident->slot[i].host)
-			gpu_mirror_borrow(&resident->slot[i], offset, count, writes);
-}
-
-/* Begins a step: uploads the host's changes to the slots. */
-static void optim_gpu_begin(struct optim_gpu *resident)
-{
-	for (size_t i = 0; i < OPTIM_SLOTS; i++) {
-		gpu_mirror_upload(&resident->slot[i]);
-		gpu_mirror_changed(&resident->slot[i]);
-	}
 }
 
 /* First of a sum's parts, one for each block. */
@@ -187,22 +157,6 @@ static void optim_gpu_wait(struct optim_gpu *resident)
 	gpu_down(resident->gpu, GPU_COMPUTE, resident->totals, call.totals,
 		 call.count * sizeof(double));
 	gpu_wait(resident->gpu, GPU_COMPUTE);
-}
-
-static double optim_gpu_sum(const struct optim_gpu *resident, size_t i, size_t sum)
-{
-	return resident->totals[i * ALL_SUMS + sum];
-}
-
-/* Subtracts rate * gradient from a running statistic. */
-static void optim_gpu_follow(const struct optim_gpu *resident, float *weight, const float *grad,
-			     size_t count, float rate)
-{
-	gpu_launch_each(resident->gpu, GPU_sgd, count,
-			&(struct sgd_call){ .weight = weight,
-					    .grad = grad,
-					    .count = count,
-					    .step = { .scale = 1, .lr = rate } });
 }
 
 static double decays_of(const struct optim *optim, const struct tensor *tensor)
@@ -316,14 +270,16 @@ int optim_move(struct optim *optim, struct gpu *gpu, struct error *err)
 		return 0;
 	optim_borrow(optim, optim->first, optim->count, false);
 	optim_gpu_free(optim->resident);
-	optim->resident = gpu ? optim_gpu_new(gpu) : NULL;
+	optim->resident = gpu ? xcalloc(1, sizeof(*optim->resident)) : NULL;
 	free(optim->pieces);
 	optim->pieces = NULL;
 	optim->piece_count = 0;
 	cut_all(optim);
 	if (!gpu)
 		return 0;
-	if (optim->scratch && optim_gpu_reserve(optim->resident, scratch_bytes(optim), err) < 0)
+	optim->resident->gpu = gpu;
+	if (optim->scratch &&
+	    gpu_alloc(gpu, (void **)&optim->resident->scratch, scratch_bytes(optim), err) < 0)
 		return -1;
 	return optim_gpu_move(optim->resident, optim->slot, optim->count, optim->piece_count, err);
 }
@@ -341,8 +297,10 @@ static size_t clip_to_shard(const struct optim *optim, size_t offset, size_t *co
 void optim_borrow(struct optim *optim, size_t offset, size_t count, bool writes)
 {
 	offset = clip_to_shard(optim, offset, &count);
-	if (optim->resident)
-		optim_gpu_borrow(optim->resident, offset - optim->first, count, writes);
+	for (size_t i = 0; optim->resident && i < OPTIM_SLOTS; i++)
+		if (optim->resident->slot[i].host)
+			gpu_mirror_borrow(&optim->resident->slot[i], offset - optim->first, count,
+					  writes);
 }
 
 void optim_scale(struct optim *optim, float scale)
@@ -429,9 +387,9 @@ static void pass_all_gpu(const struct pass *pass)
 		struct piece *piece = &optim->pieces[i];
 
 		if (pass->squares)
-			piece->squares = optim_gpu_sum(optim->resident, i, OPTIM_SUMS);
+			piece->squares = optim->resident->totals[i * ALL_SUMS + OPTIM_SUMS];
 		for (size_t j = 0; j < OPTIM_SUMS && measures; j++)
-			piece->sums[j] = optim_gpu_sum(optim->resident, i, j);
+			piece->sums[j] = optim->resident->totals[i * ALL_SUMS + j];
 	}
 }
 
@@ -536,8 +494,11 @@ static void follow_statistics(const struct optim *optim, float *weight, const fl
 		float rate = (float)tensor->rate * optim->scale;
 
 		if (tensor->rate != 0 && optim->resident)
-			optim_gpu_follow(optim->resident, weight + tensor->offset,
-					 grad + tensor->offset, tensor->count, rate);
+			gpu_launch_each(optim->resident->gpu, GPU_sgd, tensor->count,
+					&(struct sgd_call){ .weight = weight + tensor->offset,
+							    .grad = grad + tensor->offset,
+							    .count = tensor->count,
+							    .step = { .scale = 1, .lr = rate } });
 		else if (tensor->rate != 0)
 			cpu_axpy(weight + tensor->offset, -rate, grad + tensor->offset,
 				 tensor->count);
@@ -555,8 +516,10 @@ double optim_step(struct optim *optim, size_t step, float *weight, const float *
 					 .grad = grad } };
 	double norm = NAN;
 
-	if (optim->resident)
-		optim_gpu_begin(optim->resident);
+	for (size_t i = 0; optim->resident && i < OPTIM_SLOTS; i++) {
+		gpu_mirror_upload(&optim->resident->slot[i]);
+		gpu_mirror_changed(&optim->resident->slot[i]);
+	}
 	if (optim->env.clip > 0) {
 		pass_all(&pass, NULL);
 		if (!sum_norm(optim, &norm))

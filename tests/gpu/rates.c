@@ -46,7 +46,7 @@ static int arrays_new(struct gpu *gpu, struct arrays *a, size_t count, struct er
 	for (int i = 0; i < GPU_FACTORS && a->blas; i++) {
 		size_t n = side_of(a), step = n;
 
-		a->rounded[i] = gpu_factors_round(a->blas->factors, i, a->x[i], n, n, &step);
+		a->rounded[i] = gpu_blas_round(gpu_blas(gpu), i, a->x[i], n, n, &step);
 	}
 	gpu_wait(gpu, GPU_COMPUTE);
 	free(here);

@@ -96,8 +96,8 @@ struct stored_schema {
 struct data_format {
 	struct entry entry;
 	/* Reads one split and validates every record; errors name the file and the record or line.
-	 * A missing test split has count 0. `seed` is for synthetic data. Callers use dataset_load.
-	 */
+	 * A missing test split has count 0. `seed` is for synthetic data. Callers use dataset_load,
+	 * which zeroes `out`, and releases it after a failure; so does dataset_describe. */
 	int (*load)(const void *params, enum data_part part, uint64_t seed, struct dataset *out,
 		    struct error *err);
 	/*

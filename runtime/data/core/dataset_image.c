@@ -212,7 +212,7 @@ static bool names_path(const char *notes, const char *at, const char *path)
 static char *update_notes(const char *notes, struct wire *wire, const struct opt_texts *paths)
 {
 	size_t count = paths && notes[0] ? paths->count : 0;
-	SCOPED_FREE char **before = xcalloc(count + 1, sizeof(*before));
+	char **before = xcalloc(count + 1, sizeof(*before));
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < count; i++)
@@ -228,8 +228,7 @@ static char *update_notes(const char *notes, struct wire *wire, const struct opt
 			buf_add(&out, at, 1);
 		at += i < count ? strlen(before[i]) : 1;
 	}
-	for (size_t i = 0; i < count; i++)
-		free(before[i]);
+	texts_free(before, count);
 	return out.data;
 }
 

@@ -109,10 +109,8 @@ static int load_each(const struct conversion *c, struct dataset *const splits[2]
 {
 	for (enum data_part part = DATA_TRAIN; part <= DATA_TEST; part++)
 		if (splits[part] &&
-		    c->format->load(c->params, part, c->seed, splits[part], err) < 0) {
-			*splits[part] = (struct dataset){ 0 };
+		    c->format->load(c->params, part, c->seed, splits[part], err) < 0)
 			return -1;
-		}
 	return 0;
 }
 
@@ -257,6 +255,10 @@ int dataset_describe(const struct part *format, uint64_t seed, struct dataset *o
 	const struct data_format *chosen = PART_AS(format, struct data_format);
 
 	*out = (struct dataset){ 0 };
-	return chosen->describe ? chosen->describe(format->params, out, err)
-				: dataset_load(format, seed, out, NULL, err);
+	if (!chosen->describe)
+		return dataset_load(format, seed, out, NULL, err);
+	if (chosen->describe(format->params, out, err) == 0)
+		return 0;
+	dataset_release(out);
+	return -1;
 }

@@ -27,6 +27,14 @@ void rows_add_bad(struct rows *rows, size_t samples)
 		rows->why = xstrdup(rows->err.text);
 }
 
+void rows_copy_scaling(struct dataset *data, const struct dataset *about)
+{
+	size_t bytes = about->shape.dim[0] * sizeof(float);
+
+	data->scale = memcpy(xmalloc(bytes), about->scale, bytes);
+	data->shift = memcpy(xmalloc(bytes), about->shift, bytes);
+}
+
 struct file_rows {
 	struct rows_reader base;
 	struct rows rows;
@@ -37,7 +45,6 @@ struct file_rows {
 static int fit_samples(struct dataset *data, const struct dataset *about, const char *path,
 		       struct error *err)
 {
-	size_t channels = about->shape.dim[0];
 	char here[SHAPE_TEXT], there[SHAPE_TEXT];
 	bool bytes = data->piece_count && !data->floats;
 
@@ -48,12 +55,8 @@ static int fit_samples(struct dataset *data, const struct dataset *about, const 
 		return error_file(err, path, "has %s, but the model was trained on %s",
 				  bytes ? "uint8 data" : "non-uint8 data",
 				  bytes ? "non-uint8 data" : "uint8 data");
-	if (!about->scale)
-		return 0;
-	data->scale = xcalloc(channels, sizeof(*data->scale));
-	data->shift = xcalloc(channels, sizeof(*data->shift));
-	memcpy(data->scale, about->scale, channels * sizeof(*data->scale));
-	memcpy(data->shift, about->shift, channels * sizeof(*data->shift));
+	if (about->scale)
+		rows_copy_scaling(data, about);
 	return 0;
 }
 

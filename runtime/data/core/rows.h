@@ -74,6 +74,7 @@ int rows_open(const struct rows_source *source, const void *params, const struct
 void rows_close(struct rows_reader *reader);
 /* Records an invalid record after `samples` valid ones; rows->err holds the reason. */
 void rows_add_bad(struct rows *rows, size_t samples);
+void rows_copy_scaling(struct dataset *data, const struct dataset *about); /* of the channels */
 void rows_release(struct rows *rows);
 
 void sparse_builder_begin_row(struct sparse_builder *builder);

@@ -121,13 +121,8 @@ int schema_describe(const struct json *schema, struct dataset *out, struct error
 	return 0;
 }
 
-int schema_finish(struct dataset *dataset, int status)
+void schema_finish(struct dataset *dataset)
 {
-	if (status < 0) {
-		dataset_release(dataset);
-		return -1;
-	}
 	dataset_forget(dataset);
 	dataset->schema = schema_of_samples(dataset, NULL);
-	return 0;
 }

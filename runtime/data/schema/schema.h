@@ -21,8 +21,7 @@ struct json *schema_of_samples(const struct dataset *dataset, const struct label
  * the samples are bytes. Release `out` even after failure. */
 int schema_describe(const struct json *schema, struct dataset *out, struct error *err);
 
-/* Finishes loading a memory-mapped format: adds the schema, or releases the dataset if `status` is
- * a failure. Returns `status`. */
-int schema_finish(struct dataset *dataset, int status);
+/* Finishes loading a memory-mapped format: drops its pages, and adds the schema. */
+void schema_finish(struct dataset *dataset);
 
 #endif

@@ -84,9 +84,8 @@ static void csv_rows_close(struct rows_reader *reader)
 	free(r->gaps);
 	free(r->rows);
 	buf_release(&r->notes);
-	for (size_t i = 0; r->keys && i < r->layout->width; i++)
-		free(r->keys[i]);
-	free(r->keys);
+	if (r->keys)
+		texts_free(r->keys, r->layout->width);
 	if (r->columns)
 		columns_free(r->columns, r->layout->width);
 	table_reader_close(r->reader);

@@ -335,24 +335,21 @@ bool tokenizer_is_unused(const struct tokenizer *t, size_t token)
 	return token >= t->bpe.size || !(t->bpe.vocabulary || t->bpe.words[token].produced);
 }
 
-static bool find_added(const struct tokenizer *t, const char *text, uint32_t *token)
+static bool is_added(const struct tokenizer *t, const char *text)
 {
 	for (size_t stage = 0; stage < ARRAY_SIZE(t->added); stage++)
 		for (size_t i = 0; i < t->added[stage].count; i++)
-			if (strcmp(tokenizer_word(t, t->added[stage].items[i].id), text) == 0) {
-				*token = t->added[stage].items[i].id;
+			if (strcmp(tokenizer_word(t, t->added[stage].items[i].id), text) == 0)
 				return true;
-			}
 	return false;
 }
 
 const char *tokenizer_end_of_text(const struct tokenizer *t)
 {
 	static const char *const names[] = { "<|endoftext|>", "<|end_of_text|>", "</s>", "<eos>" };
-	uint32_t token;
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-		if (find_added(t, names[i], &token))
+		if (is_added(t, names[i]))
 			return names[i];
 	return NULL;
 }

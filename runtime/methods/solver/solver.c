@@ -2,12 +2,12 @@
 #include "runtime/methods/solver/solver.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/config/setting.h"
 #include "lib/system/clock.h"
 #include "runtime/job/backend.h"
@@ -31,11 +31,10 @@ static void solver_defaults(const struct sync_strategy *strategy, struct setting
 {
 	const struct solver *solver = strategy->method_data;
 	struct location place = settings_find(given, "sync.strategy")->value_location;
-	char iterations[32];
 
-	snprintf(iterations, sizeof(iterations), "%zu", solver->iterations);
 	if (!settings_find(given, "train.epochs"))
-		settings_set(given, "train.epochs", iterations, place);
+		settings_set(given, "train.epochs", units_format("%zu", solver->iterations).text,
+			     place);
 	if (!settings_find(given, "train.eval_every"))
 		settings_set(given, "train.eval_every", "10", place);
 }

@@ -38,8 +38,7 @@ enum { PAIR = 1 << 12 }; /* group id */
 struct top {
 	struct model *model;
 	float *weight, *grad;
-	struct sparse_row *rows; /* [most] */
-	uint32_t *indices;	 /* [most] */
+	uint32_t *indices; /* [most] */
 };
 
 /* A host's part of a model whose first weight is split by inputs. The part's columns of the first
@@ -405,7 +404,7 @@ static void vertical_free(struct backend *backend)
 {
 	struct vertical *v = vertical_of(backend);
 	void *arrays[] = { backend->weight, backend->grad,    v->top.weight, v->top.grad,
-			   v->top.rows,	    v->top.indices,   v->samples,    v->dense,
+			   v->batch.rows,   v->top.indices,   v->samples,    v->dense,
 			   v->columns,	    v->batch.targets, v->partial,    v->others,
 			   v->returned,	    v->sent };
 
@@ -457,9 +456,9 @@ static int build_top(struct vertical *v, struct error *err)
 	top->weight = floats_new(model_count(top->model));
 	top->grad = floats_new(model_count(top->model));
 	top->indices = sequence_new(v->most);
-	v->batch.rows = top->rows = xcalloc(v->most, sizeof(*top->rows));
+	v->batch.rows = xcalloc(v->most, sizeof(*v->batch.rows));
 	for (size_t i = 0; i < v->most; i++)
-		top->rows[i] = (struct sparse_row){ top->indices + i, &one, 1 };
+		v->batch.rows[i] = (struct sparse_row){ top->indices + i, &one, 1 };
 	return 0;
 }
 

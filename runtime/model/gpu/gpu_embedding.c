@@ -5,8 +5,8 @@
 #include "runtime/model/gpu_layer.h"
 
 /* Runs a kernel for each token with a trainable row. `rows` are those rows or their gradients. */
-static void launch_token_rows(const struct layer_call *call, enum gpu_kernel kernel,
-			      const float *in, float *x, const float *rows)
+static void launch_token_rows(const struct layer_call *call, enum gpu_kernel kernel, float *x,
+			      const float *rows)
 {
 	uint32_t width = (uint32_t)call->plan->tensor[0].shape.dim[1];
 	uint32_t count = (uint32_t)(call->batch * call->inputs);
@@ -15,7 +15,7 @@ static void launch_token_rows(const struct layer_call *call, enum gpu_kernel ker
 		gpu_launch_each(
 			call->gpu, kernel,
 			kernel == GPU_token_row ? (uint64_t)count * width : width,
-			&(struct token_row_call){ .tokens = in,
+			&(struct token_row_call){ .tokens = call->in,
 						  .x = x,
 						  .row = (float *)(uintptr_t)(rows + i * width),
 						  .token = (uint32_t)call->plan->tokens[i],
@@ -34,8 +34,7 @@ static void embedding_forward(const struct layer_call *call)
 	gpu_base_gather(call->gpu, call->plan->tensor[0].frozen ? call->stored[0] : &trainable,
 			call->in, call->batch * call->inputs, call->out);
 	if (call->plan->token_count)
-		launch_token_rows(call, GPU_token_row, call->in, call->out,
-				  call->weight[TOKEN_ROWS]);
+		launch_token_rows(call, GPU_token_row, call->out, call->weight[TOKEN_ROWS]);
 }
 
 static void embedding_backward(const struct layer_call *call)
@@ -49,8 +48,7 @@ static void embedding_backward(const struct layer_call *call)
 	if (!call->accumulate)
 		gpu_clear(call->gpu, call->grad[last], shape_count(weight) * sizeof(float));
 	if (call->plan->token_count) {
-		launch_token_rows(call, GPU_token_row_backward, call->in, call->dout,
-				  call->grad[last]);
+		launch_token_rows(call, GPU_token_row_backward, call->dout, call->grad[last]);
 		return;
 	}
 	gpu_launch(call->gpu, GPU_embedding_backward, grid, EMBEDDING_THREADS,

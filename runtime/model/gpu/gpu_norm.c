@@ -19,20 +19,20 @@ struct scales {
 	size_t norms, inner;
 };
 
-static void find_plane_moments(const struct layer_call *call, const float *in, size_t count,
-			       struct planes planes, float *moments)
+static void find_plane_moments(const struct layer_call *call, size_t count, struct planes planes,
+			       float *moments)
 {
-	gpu_launch_planes(
-		call->gpu, GPU_plane_moments, count, planes.count,
-		&(struct plane_moments_call){ .x = in, .moments = moments, .planes = planes });
+	gpu_launch_planes(call->gpu, GPU_plane_moments, count, planes.count,
+			  &(struct plane_moments_call){
+				  .x = call->in, .moments = moments, .planes = planes });
 }
 
-static void find_plane_sums(const struct scales *scales, const float *in, const float *dout,
-			    size_t count, struct planes planes, float *sums)
+static void find_plane_sums(const struct scales *scales, size_t count, struct planes planes,
+			    float *sums)
 {
 	gpu_launch_planes(scales->call->gpu, GPU_plane_sums, count, planes.count,
-			  &(struct plane_sums_call){ .x = in,
-						     .dy = dout,
+			  &(struct plane_sums_call){ .x = scales->call->in,
+						     .dy = scales->call->dout,
 						     .norm = scales->norm,
 						     .sums = sums,
 						     .planes = planes,
@@ -41,14 +41,13 @@ static void find_plane_sums(const struct scales *scales, const float *in, const 
 }
 
 /* forward: GPU_plane_scale, dy = NULL; backward: GPU_plane_backward */
-static void scale(const struct scales *scales, enum gpu_kernel kernel, const float *x,
-		  const float *dy, float *to)
+static void scale(const struct scales *scales, enum gpu_kernel kernel, const float *dy, float *to)
 {
 	uint64_t count = (uint64_t)scales->call->batch * scales->call->inputs;
 
 	gpu_launch_each(scales->call->gpu, kernel, count,
 			&(struct plane_scale_call){ .y = to,
-						    .x = x,
+						    .x = scales->call->in,
 						    .dy = dy,
 						    .norm = scales->norm,
 						    .count = count,
@@ -144,11 +143,11 @@ static void merge_moments(const struct batch_norm *b)
 	gpu_wait(call->gpu, GPU_COMPUTE); /* the next layer has the same workspace */
 }
 
-static void find_moments(const struct batch_norm *b, const float *in)
+static void find_moments(const struct batch_norm *b)
 {
 	const struct layer_call *call = b->scales.call;
 
-	find_plane_moments(call, in, b->samples * b->channels, b->planes, b->pairs);
+	find_plane_moments(call, b->samples * b->channels, b->planes, b->pairs);
 	gpu_launch_warps(call->gpu, GPU_batch_moments, b->channels,
 			 &(struct batch_moments_call){ .moments = b->pairs,
 						       .mean = b->mean,
@@ -167,7 +166,7 @@ static void batch_norm_forward(const struct layer_call *call)
 	if (call->batch == 0 && !b.peers)
 		return;
 	if (call->training) {
-		find_moments(&b, call->in);
+		find_moments(&b);
 	} else {
 		gpu_copy(call->gpu, b.mean, call->weight[RUNNING_MEAN], b.channels * sizeof(float));
 		gpu_copy(call->gpu, b.variance, call->weight[RUNNING_VAR],
@@ -181,7 +180,7 @@ static void batch_norm_forward(const struct layer_call *call)
 						    .norm = b.scales.norm,
 						    .channels = (uint32_t)b.channels,
 						    .eps = (float)b.params->eps });
-	scale(&b.scales, GPU_plane_scale, call->in, NULL, call->out);
+	scale(&b.scales, GPU_plane_scale, NULL, call->out);
 }
 
 /* Returns the sums over the samples of all ranks. */
@@ -238,7 +237,7 @@ static void batch_norm_backward(const struct layer_call *call)
 		gpu_clear(call->gpu, call->grad[BATCHES], sizeof(float));
 		return;
 	}
-	find_plane_sums(&b.scales, call->in, call->dout, b.samples * b.channels, b.planes, b.pairs);
+	find_plane_sums(&b.scales, b.samples * b.channels, b.planes, b.pairs);
 	gpu_launch_warps(call->gpu, GPU_sum_pairs, b.channels,
 			 &(struct sum_pairs_call){ .pairs = b.pairs,
 						   .first = b.own,
@@ -248,7 +247,7 @@ static void batch_norm_backward(const struct layer_call *call)
 						   .step = 2 });
 	find_gradients(&b, b.peers ? merge_sums(&b) : b.own);
 	if (call->din)
-		scale(&b.scales, GPU_plane_backward, call->in, call->dout, call->din);
+		scale(&b.scales, GPU_plane_backward, call->dout, call->din);
 }
 
 const struct gpu_layer gpu_layer_batch_norm = { .name = "batch_norm",
@@ -304,10 +303,9 @@ static void group_norm_forward(const struct layer_call *call)
 	struct group_norm g = group_norm_of(call);
 	uint32_t count = g.kernel.members * g.kernel.count;
 
-	find_plane_moments(call, call->in, g.kernel.groups, (struct planes){ count, count, 1 },
-			   g.moments);
+	find_plane_moments(call, g.kernel.groups, (struct planes){ count, count, 1 }, g.moments);
 	gpu_launch_each(call->gpu, GPU_group_norms, g.scales.norms, &g.kernel);
-	scale(&g.scales, GPU_plane_scale, call->in, NULL, call->out);
+	scale(&g.scales, GPU_plane_scale, NULL, call->out);
 }
 
 static void group_norm_backward(const struct layer_call *call)
@@ -315,8 +313,8 @@ static void group_norm_backward(const struct layer_call *call)
 	struct group_norm g = group_norm_of(call);
 	uint32_t count = g.kernel.count;
 
-	find_plane_sums(&g.scales, call->in, call->dout, g.scales.norms,
-			(struct planes){ count, count, 1 }, g.kernel.sums);
+	find_plane_sums(&g.scales, g.scales.norms, (struct planes){ count, count, 1 },
+			g.kernel.sums);
 	gpu_launch_warps(call->gpu, GPU_group_gradients, g.kernel.groups, &g.kernel);
 	gpu_launch_warps(call->gpu, GPU_sum_pairs, g.kernel.channels,
 			 &(struct sum_pairs_call){ .pairs = g.kernel.sums,
@@ -326,7 +324,7 @@ static void group_norm_backward(const struct layer_call *call)
 						   .channels = g.kernel.channels,
 						   .step = 1 });
 	if (call->din)
-		scale(&g.scales, GPU_plane_backward, call->in, call->dout, call->din);
+		scale(&g.scales, GPU_plane_backward, call->dout, call->din);
 }
 
 const struct gpu_layer gpu_layer_group_norm = { .name = "group_norm",

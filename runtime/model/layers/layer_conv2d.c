@@ -7,6 +7,7 @@
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
 #include "runtime/model/layers/image.h"
+#include "runtime/model/projection.h"
 
 enum { WEIGHT, BIAS };
 
@@ -77,13 +78,7 @@ static void plan_tensors(const struct conv2d_params *params, const struct conv *
 		.fan_in = channels * area,
 		.fan_out = conv->outputs * area,
 	};
-	plan->tensor[BIAS] = (struct layer_tensor){
-		.suffix = "bias",
-		.shape = { .dim = { conv->outputs }, .rank = 1 },
-		.init = INIT_UNIFORM,
-		.value = bound,
-		.bias = true,
-	};
+	plan->tensor[BIAS] = projection_bias("bias", conv->outputs, channels * area, 0);
 	plan->tensors = params->bias ? 2 : 1;
 }
 

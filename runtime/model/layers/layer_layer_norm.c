@@ -21,19 +21,15 @@ static int plan_norm(const void *params, const struct shape *input, const struct
 		     struct layer_plan *plan, struct error *err)
 {
 	size_t width = layer_norm_width_of(input), rows = shape_count(input) / width;
-	struct layer_tensor tensor = { .shape = { .dim = { width }, .rank = 1 } };
+	struct shape shape = { .dim = { width }, .rank = 1 };
 
 	(void)params;
 	(void)env;
 	if (input->rank > 2)
 		return error_set(err, "expects a feature vector or a sequence of vectors; for "
 				      "images use 'group_norm'");
-	tensor.suffix = "weight";
-	tensor.value = 1;
-	plan->tensor[WEIGHT] = tensor;
-	tensor.suffix = "bias";
-	tensor.value = 0;
-	plan->tensor[BIAS] = tensor;
+	plan->tensor[WEIGHT] = (struct layer_tensor){ "weight", shape, .value = 1 };
+	plan->tensor[BIAS] = (struct layer_tensor){ "bias", shape };
 	plan->tensors = 2;
 	plan->scratch_bytes = rows * 2 * sizeof(float);
 	plan->flops = 2.0 * (double)shape_count(input);

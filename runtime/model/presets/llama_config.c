@@ -3,13 +3,13 @@
 #include "runtime/model/presets/llama_config.h"
 
 #include <math.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "runtime/model/rope.h"
 
 enum { MOST_BLOCKS = 1000 };
@@ -189,10 +189,7 @@ static void set(struct reader *r, const char *option, const char *text)
 
 static void set_number(struct reader *r, const char *option, double number)
 {
-	char text[32];
-
-	snprintf(text, sizeof(text), "%.15g", number);
-	set(r, option, text);
+	set(r, option, units_format("%.15g", number).text);
 }
 
 static int read_number(struct reader *r, const struct json *object, struct number number,

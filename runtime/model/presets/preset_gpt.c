@@ -4,9 +4,9 @@
  * weight with the token embedding.
  */
 #include <math.h>
-#include <stdio.h>
 
 #include "lib/base/error.h"
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/model/head.h"
 #include "runtime/model/layer.h"
@@ -51,10 +51,8 @@ struct block {
 static int gpt_add(const struct block *block, const char *name, const char *kind,
 		   const void *params, struct error *err)
 {
-	char full[64];
-
-	snprintf(full, sizeof(full), "h.%zu.%s", block->number, name);
-	return model_add(block->builder, full, kind, params, err);
+	return model_add(block->builder, units_format("h.%zu.%s", block->number, name).text, kind,
+			 params, err);
 }
 
 /* Ends a residual branch that began at `mark`: adds its output to its input. */
@@ -62,12 +60,11 @@ static int join(const struct block *block, int mark, const char *dropout_name, c
 		struct error *err)
 {
 	struct dropout_params dropout = { .rate = block->gpt->dropout };
-	char full[64];
 
 	if (dropout.rate > 0 && gpt_add(block, dropout_name, "dropout", &dropout, err) < 0)
 		return -1;
-	snprintf(full, sizeof(full), "h.%zu.%s", block->number, name);
-	return model_join(block->builder, mark, full, "add", NULL, err);
+	return model_join(block->builder, mark, units_format("h.%zu.%s", block->number, name).text,
+			  "add", NULL, err);
 }
 
 /* Smaller initial weights at the end of residual branches, as the branches of all layers add up. */

@@ -2,16 +2,22 @@
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
 
+static int add_classifier(struct model_builder *builder, size_t outputs, const char *loss,
+			  struct error *err)
+{
+	struct linear_params linear = { .outputs = outputs, .bias = true };
+
+	if (model_add(builder, "fc1", "linear", &linear, err) < 0)
+		return -1;
+	return model_set_loss(builder, loss, err);
+}
+
 static int logistic_build(const void *params, const struct model_env *env,
 			  struct model_builder *builder, struct error *err)
 {
-	struct linear_params linear = { .outputs = 1, .bias = true };
-
 	(void)params;
 	(void)env;
-	if (model_add(builder, "fc1", "linear", &linear, err) < 0)
-		return -1;
-	return model_set_loss(builder, "logistic", err);
+	return add_classifier(builder, 1, "logistic", err);
 }
 
 const struct preset preset_logistic = {
@@ -23,12 +29,8 @@ const struct preset preset_logistic = {
 static int softmax_build(const void *params, const struct model_env *env,
 			 struct model_builder *builder, struct error *err)
 {
-	struct linear_params linear = { .outputs = env->classes, .bias = true };
-
 	(void)params;
-	if (model_add(builder, "fc1", "linear", &linear, err) < 0)
-		return -1;
-	return model_set_loss(builder, "softmax_cross_entropy", err);
+	return add_classifier(builder, env->classes, "softmax_cross_entropy", err);
 }
 
 const struct preset preset_softmax = {
@@ -40,13 +42,8 @@ const struct preset preset_softmax = {
 static int svm_build(const void *params, const struct model_env *env, struct model_builder *builder,
 		     struct error *err)
 {
-	struct linear_params linear = { .outputs = env->classes == 2 ? 1 : env->classes,
-					.bias = true };
-
 	(void)params;
-	if (model_add(builder, "fc1", "linear", &linear, err) < 0)
-		return -1;
-	return model_set_loss(builder, "hinge", err);
+	return add_classifier(builder, env->classes == 2 ? 1 : env->classes, "hinge", err);
 }
 
 const struct preset preset_svm = {

@@ -1,6 +1,5 @@
 /* Multilayer perceptron: linear layers with activation functions between them. */
-#include <stdio.h>
-
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
@@ -27,10 +26,7 @@ static const struct opt options[] = {
 static int mlp_add(struct model_builder *builder, const char *prefix, size_t number,
 		   const char *kind, const void *params, struct error *err)
 {
-	char name[32];
-
-	snprintf(name, sizeof(name), "%s%zu", prefix, number);
-	return model_add(builder, name, kind, params, err);
+	return model_add(builder, units_format("%s%zu", prefix, number).text, kind, params, err);
 }
 
 static int add_hidden(const struct mlp_params *mlp, size_t i, struct model_builder *builder,

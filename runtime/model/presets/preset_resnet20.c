@@ -4,6 +4,7 @@
  */
 #include <stdio.h>
 
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
@@ -28,9 +29,14 @@ static const struct opt options[] = {
 struct unit {
 	size_t width, kernel, stride;
 	bool sync;
+	const char *prefix; /* of their names */
 };
 
-/* "PREFIXconv1", "PREFIXbn1" */
+static struct units_text name_in(struct unit unit, const char *name)
+{
+	return units_format("%s%s", unit.prefix, name);
+}
+
 static int add_unit(struct model_builder *builder, const char *conv, const char *norm,
 		    struct unit unit, struct error *err)
 {
@@ -39,59 +45,41 @@ static int add_unit(struct model_builder *builder, const char *conv, const char 
 
 	params.groups = 1;
 	params.padding = params.kernel / 2;
-	if (model_add(builder, conv, "conv2d", &params, err) < 0)
+	if (model_add(builder, name_in(unit, conv).text, "conv2d", &params, err) < 0)
 		return -1;
-	return model_add(builder, norm, "batch_norm", &batch_norm, err);
-}
-
-static int add_main(struct model_builder *builder, const char *name, struct unit unit,
-		    struct error *err)
-{
-	char conv[2][48], norm[2][48], relu[48];
-
-	for (int i = 0; i < 2; i++) {
-		snprintf(conv[i], sizeof(conv[i]), "%s.conv%d", name, i + 1);
-		snprintf(norm[i], sizeof(norm[i]), "%s.bn%d", name, i + 1);
-	}
-	snprintf(relu, sizeof(relu), "%s.relu1", name);
-	if (add_unit(builder, conv[0], norm[0], unit, err) < 0 ||
-	    model_add(builder, relu, "relu", NULL, err) < 0)
-		return -1;
-	unit.stride = 1;
-	return add_unit(builder, conv[1], norm[1], unit, err);
+	return model_add(builder, name_in(unit, norm).text, "batch_norm", &batch_norm, err);
 }
 
 /* relu(main(x) + shortcut(x)) */
-static int resnet20_add_block(struct model_builder *builder, const char *name, struct unit unit,
-			      struct error *err)
+static int resnet20_add_block(struct model_builder *builder, struct unit unit, struct error *err)
 {
 	bool projects = unit.stride > 1 || model_shape(builder)->dim[0] != unit.width;
 	int begin = model_mark(builder), end;
-	char conv[48], norm[48], add[48], relu[48];
+	struct unit second = unit;
 
-	snprintf(conv, sizeof(conv), "%s.shortcut.0", name);
-	snprintf(norm, sizeof(norm), "%s.shortcut.1", name);
-	snprintf(add, sizeof(add), "%s.add", name);
-	snprintf(relu, sizeof(relu), "%s.relu2", name);
-	if (add_main(builder, name, unit, err) < 0)
+	second.stride = 1;
+	if (add_unit(builder, "conv1", "bn1", unit, err) < 0 ||
+	    model_add(builder, name_in(unit, "relu1").text, "relu", NULL, err) < 0 ||
+	    add_unit(builder, "conv2", "bn2", second, err) < 0)
 		return -1;
 	end = model_mark(builder);
 	model_go(builder, begin);
 	unit.kernel = 1;
-	if (projects && add_unit(builder, conv, norm, unit, err) < 0)
+	if (projects && add_unit(builder, "shortcut.0", "shortcut.1", unit, err) < 0)
 		return -1;
-	if (model_join(builder, end, add, "add", NULL, err) < 0)
+	if (model_join(builder, end, name_in(unit, "add").text, "add", NULL, err) < 0)
 		return -1;
-	return model_add(builder, relu, "relu", NULL, err);
+	return model_add(builder, name_in(unit, "relu2").text, "relu", NULL, err);
 }
 
 static int resnet20_build(const void *params, const struct model_env *env,
 			  struct model_builder *builder, struct error *err)
 {
 	const struct resnet_params *resnet = params;
-	struct unit unit = { resnet->width, .kernel = 3, .stride = 1, .sync = resnet->sync };
+	char prefix[32] = "";
+	struct unit unit = { resnet->width, .kernel = 3, .stride = 1, .sync = resnet->sync,
+			     .prefix = prefix };
 	struct linear_params last = { .bias = true };
-	char name[32];
 
 	(void)env;
 	if (add_unit(builder, "conv1", "bn1", unit, err) < 0 ||
@@ -100,10 +88,10 @@ static int resnet20_build(const void *params, const struct model_env *env,
 	for (size_t i = 0; i < STAGES * BLOCKS; i++) {
 		size_t stage = i / BLOCKS, block = i % BLOCKS;
 
-		snprintf(name, sizeof(name), "layer%zu.%zu", stage + 1, block);
+		snprintf(prefix, sizeof(prefix), "layer%zu.%zu.", stage + 1, block);
 		unit.width = resnet->width << stage;
 		unit.stride = stage > 0 && block == 0 ? 2 : 1;
-		if (resnet20_add_block(builder, name, unit, err) < 0)
+		if (resnet20_add_block(builder, unit, err) < 0)
 			return -1;
 	}
 	if (model_add(builder, "pool", "global_avg_pool", NULL, err) < 0 ||

@@ -3,9 +3,8 @@
  * fewer channels, and a single linear layer at the end. A convolution is "features.N", its batch
  * norm N + 1, relu and pooling count as one more each.
  */
-#include <stdio.h>
-
 #include "lib/base/memory.h"
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "runtime/model/layer.h"
 #include "runtime/model/layer_params.h"
@@ -27,10 +26,8 @@ static const struct opt options[] = {
 static int vgg11_small_add(struct model_builder *builder, size_t *number, const char *kind,
 			   const void *params, struct error *err)
 {
-	char name[32];
-
-	snprintf(name, sizeof(name), "features.%zu", (*number)++);
-	return model_add(builder, name, kind, params, err);
+	return model_add(builder, units_format("features.%zu", (*number)++).text, kind, params,
+			 err);
 }
 
 static int add_conv(struct model_builder *builder, size_t *number, size_t channels, bool sync,

@@ -1,10 +1,11 @@
 /* Columns of very different size earn a line, whatever the samples are kept as. */
+#include "tests/support/unit.h"
+
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/notes.h"
-#include "tests/support/unit.h"
 
 enum { ROWS = 200, COLUMNS = 3 };
 

@@ -14,7 +14,7 @@ static size_t context; /* planned length of sequences; 0: that of the input */
 struct there {
 	struct layer_plan plan;
 	struct layer_call call;
-	struct gpu_rows *rows;
+	struct gpu_rows rows;
 	float *tensor[LAYER_TENSORS], *grad[LAYER_TENSORS];
 	float *in, *in2, *out, *dout, *din, *din2;
 	size_t in_bytes, out_bytes;
@@ -42,11 +42,11 @@ static void there_init(struct there *t, struct bench *b, const struct gpu_layer 
 		t->tensor[i] = gpu_copied(gpu, b->tensor[i], b->count[i] * sizeof(float));
 		t->grad[i] = gpu_copied(gpu, NULL, b->count[i] * sizeof(float));
 	}
-	t->rows = gpu_rows_new(gpu);
-	if (b->trial.sparse && gpu_rows_load(t->rows, b->rows, b->call.batch, &err) < 0)
+	t->rows.gpu = gpu;
+	if (b->trial.sparse && gpu_rows_load(&t->rows, b->rows, b->call.batch, &err) < 0)
 		fail_msg("%s", err.text);
 	t->call.gpu = gpu;
-	t->call.device_rows = b->trial.sparse ? gpu_rows_device(t->rows) : NULL;
+	t->call.device_rows = b->trial.sparse ? &t->rows.resident : NULL;
 	t->call.plan = &t->plan;
 	t->call.weight = (const float *const *)t->tensor;
 	t->call.grad = t->grad;
@@ -70,7 +70,7 @@ static void there_release(struct there *t, const struct bench *b)
 	gpu_free(gpu, t->call.scratch);
 	gpu_free(gpu, t->call.kept);
 	gpu_free(gpu, t->call.temp);
-	gpu_rows_free(t->rows);
+	gpu_rows_release(&t->rows);
 }
 
 /* Numbers that are all tiny are the rounding errors of terms that cancel, as in the gradient of a

@@ -1,15 +1,16 @@
 /* Compares the accuracy of every sync strategy with that of bsp on Fashion-MNIST. */
-#include "runtime/job/job_head.h"
-#include "runtime/job/job_read.h"
 #include "tests/support/unit.h"
 
 #include "lib/config/recipe.h"
 #include "runtime/data/core/data.h"
+#include "runtime/data/core/dataset_load.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/infer/evaluate.h"
 #include "runtime/job/backend.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_head.h"
+#include "runtime/job/job_read.h"
 #include "runtime/model/model.h"
 #include "runtime/optim/optim.h"
 #include "runtime/sync/core/sync.h"
@@ -272,7 +273,6 @@ static double margin_of(const char *strategy)
 
 static void contest_open(struct contest *contest, const char *const *settings)
 {
-	const struct data_format *format;
 	struct error err;
 
 	if (!file_exists(PICTURES "train-images-idx3-ubyte.gz")) {
@@ -280,13 +280,8 @@ static void contest_open(struct contest *contest, const char *const *settings)
 		skip();
 	}
 	read_recipe(&contest->job, settings);
-	format = PART_AS(&contest->job.data, struct data_format);
-	if (train.count == 0) {
-		cluster_must(format->load(contest->job.data.params, DATA_TRAIN, 7, &train, &err),
-			     &err);
-		cluster_must(format->load(contest->job.data.params, DATA_TEST, 7, &test, &err),
-			     &err);
-	}
+	if (train.count == 0)
+		cluster_must(dataset_load(&contest->job.data, 7, &train, &test, &err), &err);
 	contest->bsp = accuracy_of(contest, strategy_named("bsp"));
 	assert_true(contest->bsp > 80 || !JUDGED);
 }
