@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +25,7 @@
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/program.h"
+#include "lib/system/sock.h"
 #include "lib/system/stop.h"
 
 enum { READ_BYTES = 1 << 18, LINE_BYTES = 4096 };
@@ -40,6 +42,8 @@ enum { WAITING_BYTES = 1 << 16, MOST_BYTES = 1 << 20 };
 
 #define KILL_S	   0.75 /* time for hosts to kill workers that do not react */
 #define KILL_WIDTH 64	/* hosts at once */
+
+#define LEAVE_S 5.0 /* for workers on a host that its owner has reclaimed */
 
 /* A command takes round trips to open its channel, to start and to end. */
 static double kill_time(const struct channel *channel)
@@ -99,6 +103,19 @@ static bool is_runnable_there(const struct channel *channel, bool *cut)
 
 	*cut = ssh_run(channel->ssh, &command, &output, IGNORE_ERROR) < 0;
 	return !*cut && strstr(buf_text(&output), "yes");
+}
+
+double outage_wait(enum outage *outage, bool reachable, double silent_s, double patience_s)
+{
+	if (!reachable && silent_s < patience_s) {
+		*outage = OUTAGE_DOWN;
+		return patience_s;
+	}
+	if (reachable && *outage == OUTAGE_DOWN) {
+		*outage = OUTAGE_BACK;
+		return sock_silence(silent_s);
+	}
+	return 0;
 }
 
 bool channel_await_link(struct channel *channel, bool reachable)
@@ -464,6 +481,37 @@ void channels_kill(struct channel *channels, size_t count)
 		if (!channels[i].gone && !channels[i].detached && !waits(&channels[i]) &&
 		    channels[i].process.ops)
 			process_kill(&channels[i].process, SIGKILL);
+}
+
+void eviction_begin(struct channel *channels, size_t count, const struct host *host)
+{
+	for (size_t i = 0; i < count; i++)
+		if (channels[i].host == host && channels[i].unwanted == 0)
+			channels[i].unwanted = clock_now();
+}
+
+static bool is_late(const struct channel *channel)
+{
+	return channel->unwanted > 0 && clock_now() > channel->unwanted + LEAVE_S &&
+	       !channel->left && !channel->ended && !channel->gone;
+}
+
+void eviction_insist(struct channel *channels, size_t count)
+{
+	bool others = false;
+
+	for (size_t i = 0; i < count; i++)
+		others |= channels[i].unwanted == 0 && !channels[i].ended;
+	for (size_t i = 0; i < count && others; i++) {
+		size_t there = 0; /* workers of this host, from this one on */
+
+		if (!is_late(&channels[i]))
+			continue;
+		while (i + there < count && channels[i + there].host == channels[i].host)
+			channels[i + there++].unwanted = clock_now();
+		/* Over SSH, too: the end of its streams would make an orphan of a worker. */
+		channels_kill(&channels[i], there);
+	}
 }
 
 int channel_renew(struct channel *channel, const char *log_path, struct error *err)

@@ -7,7 +7,6 @@
 #include <stdint.h>
 
 #include "lib/base/buf.h"
-#include "lib/orchestrator/outage.h"
 #include "lib/protocol/control.h"
 #include "lib/system/process.h"
 
@@ -20,6 +19,12 @@ enum { CHANNEL_TAIL = 10, CHANNEL_POLLS = 3 };
 
 /* The worker's stderr, and the two streams of a program that it captures. */
 enum channel_stream { CHANNEL_WORKER, CHANNEL_STDOUT, CHANNEL_STDERR, CHANNEL_STREAMS };
+
+enum outage {
+	OUTAGE_NONE,
+	OUTAGE_DOWN, /* the host could not be reached */
+	OUTAGE_BACK, /* the host is reachable again, but its connection has not resumed yet */
+};
 
 struct channel {
 	const struct host *host; /* borrowed */
@@ -108,5 +113,15 @@ void channels_kill(struct channel *channels, size_t count);
 /* Prepares a worker that has left its view for the next one, with the log of its new rank. */
 int channel_renew(struct channel *channel, const char *log_path, struct error *err);
 void channel_close(struct channel *channel); /* accepts a zeroed channel */
+
+/* Given `silent_s` seconds without a message and the host's current reachability, returns the
+ * silence duration at which to check again, or 0 if the host is lost. */
+double outage_wait(enum outage *outage, bool reachable, double silent_s, double patience_s);
+
+/* Starts the grace period of a few seconds in which workers must leave a reclaimed host. */
+void eviction_begin(struct channel *channels, size_t count, const struct host *host);
+/* Kills workers whose grace period has expired, because a step at idle priority may never finish.
+ * Spares them if no worker on another host holds the state of the run. */
+void eviction_insist(struct channel *channels, size_t count);
 
 #endif

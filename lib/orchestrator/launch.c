@@ -25,7 +25,6 @@
 #include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/survivors.h"
 #include "lib/protocol/control.h"
-#include "lib/provision/connection/addresses.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/connection/relay.h"
 #include "lib/provision/outputs/outputs.h"

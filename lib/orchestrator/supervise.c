@@ -16,7 +16,6 @@
 #include "lib/base/scoped.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/drop.h"
-#include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/failure.h"
 #include "lib/orchestrator/halt.h"
 #include "lib/orchestrator/heartbeat.h"

@@ -13,7 +13,6 @@
 #include "lib/base/wire.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/eviction.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/orchestrator/supervise_env.h"
 #include "lib/protocol/class_scores.h"

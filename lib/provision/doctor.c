@@ -16,7 +16,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/agents.h"
-#include "lib/provision/connection/addresses.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/sock.h"

@@ -24,6 +24,8 @@
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
 #include "lib/system/process.h"
+#include "lib/system/sock.h"
+#include "lib/system/stop.h"
 
 #define TIDY_S	 20.0
 #define PROMPT_S 1.0
@@ -419,6 +421,40 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 		log_info("to have such files copied to this machine, name them in the recipe key "
 			 "outputs, as in --set outputs=out/");
 	free(tidying.kept);
+}
+
+static int addresses_resolve_one(void *arg, size_t i, struct error *err)
+{
+	struct host_session *session = &((struct host_sessions *)arg)->entries[i];
+
+	(void)err;
+	if (session->ssh && !session->address)
+		session->address = ssh_server_address(session->ssh);
+	return 0;
+}
+
+void addresses_resolve(struct host_sessions *sessions, size_t width)
+{
+	struct error ignored; /* only an interruption */
+
+	if (sessions->count > 1)
+		fanout_all(sessions->count, width, addresses_resolve_one, sessions, stop_flag(),
+			   &ignored);
+}
+
+const char *addresses_dialled(const struct host_sessions *sessions, size_t i)
+{
+	const char *address = sessions->entries[i].address;
+
+	return address && !sock_is_loopback(address) ? address : ""; /* else a tunnel */
+}
+
+const char *addresses_towards(const struct host_sessions *sessions, size_t i)
+{
+	for (size_t k = 0; sessions->entries[i].host->local && k < sessions->count; k++)
+		if (addresses_dialled(sessions, k)[0])
+			return addresses_dialled(sessions, k);
+	return "";
 }
 
 void host_sessions_release(struct host_sessions *sessions)

@@ -87,4 +87,10 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 			size_t width);
 void host_sessions_release(struct host_sessions *sessions);
 
+/* Sets any missing `address` of the open sessions, `width` in parallel; may block on DNS. */
+void addresses_resolve(struct host_sessions *sessions, size_t width);
+/* The hints of struct address_hints for host i; borrowed, "" if unknown. */
+const char *addresses_dialled(const struct host_sessions *sessions, size_t i);
+const char *addresses_towards(const struct host_sessions *sessions, size_t i);
+
 #endif

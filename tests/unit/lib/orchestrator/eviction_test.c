@@ -2,7 +2,6 @@
 #include "tests/support/sshd.h"
 
 #include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/eviction.h"
 
 static void note_kill(void *state, int signal)
 {

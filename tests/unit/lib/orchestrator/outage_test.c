@@ -2,7 +2,7 @@
 #include "tests/support/unit.h"
 
 #include "lib/base/memory.h"
-#include "lib/orchestrator/outage.h"
+#include "lib/orchestrator/channel.h"
 
 static void waits_as_long_as_it_should(void **state)
 {

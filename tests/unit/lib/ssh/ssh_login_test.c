@@ -279,7 +279,7 @@ static void shared_connections_serve(void **state)
 	      " IdentityFile ~/none\n ControlPath ~/shared", "none: no such file");
 }
 
-/* Directories of killed processes; see ssh_directory.c. */
+/* Directories of killed processes; see ssh_master.c. */
 static void directories_left_behind_are_removed(void **state)
 {
 	(void)state;
