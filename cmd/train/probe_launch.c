@@ -42,9 +42,9 @@ static int take_report(void *arg, const struct control_frame *frame, struct erro
 {
 	struct probe_launch *probe = arg;
 	struct survey_report now;
-	SCOPED_FREE char *text = NULL;
+	SCOPED_FREE char *text = xstrndup(frame->payload, frame->length);
 
-	if (control_get_survey(&text, frame, err) < 0 || survey_report_parse(&now, text, err) < 0)
+	if (survey_report_parse(&now, text, err) < 0)
 		return -1;
 	probe_launch_show(probe, &now);
 	if (!now.has_links) {
@@ -69,9 +69,7 @@ static void print_params(const struct probe_launch *probe, struct buf *out)
 			groups[rank] = probe->hosts->entries[i].group;
 			params.groups = groups[rank++] ? groups : params.groups;
 		}
-	survey_params_print(&params, slots, out);
-	if (probe->slots)
-		survey_slots_print(probe->slots, slots, out);
+	survey_params_print(&params, probe->slots, slots, out);
 }
 
 enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)

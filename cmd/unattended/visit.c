@@ -37,8 +37,7 @@ static int run_script(const struct visit *visit, const char *script, struct buf 
 
 	host_cache_script(visit->session.host, "c", &input);
 	buf_addf(&input, "echo " MARKER "\n%s%s\nexit 0\n", host_work_script, script);
-	command.input = input.data;
-	command.input_length = input.length;
+	command.input = &input;
 	return ssh_run(visit->session.ssh, &command, output, err);
 }
 

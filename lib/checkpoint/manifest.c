@@ -125,11 +125,6 @@ int manifest_check(const char *dir, const struct manifest_file *file, bool quick
 	return 0;
 }
 
-static void copy_digest(char to[DIGEST_HEX], const char *from)
-{
-	snprintf(to, DIGEST_HEX, "%s", from ? from : "");
-}
-
 static int read_files(struct manifest *out, const struct json *files, struct error *err)
 {
 	for (size_t i = 0; i < json_size(files); i++) {
@@ -143,7 +138,7 @@ static int read_files(struct manifest *out, const struct json *files, struct err
 		to = &out->files[out->file_count++];
 		*to = (struct manifest_file){ .name = xstrdup(file),
 					      .bytes = json_get_count(from, "bytes", 0) };
-		copy_digest(to->digest, json_get_text(from, "sha256"));
+		snprintf(to->digest, DIGEST_HEX, "%s", json_get_text_or(from, "sha256", ""));
 	}
 	if (!manifest_find(out, CHECKPOINT_MODEL))
 		return error_set(err, "'model.safetensors' is missing from the list of files");
@@ -161,7 +156,7 @@ static int read_json(struct manifest *out, const struct json *json, struct error
 				 name, json_get_count(json, "version", 0), VERSION);
 	fields_get_json(out, position_fields, json);
 	fields_get_json(out, run_fields, json);
-	copy_digest(out->recipe_digest, json_get_text(json, "recipe_sha256"));
+	snprintf(out->recipe_digest, DIGEST_HEX, "%s", json_get_text_or(json, "recipe_sha256", ""));
 	out->is_private = json_get_bool(json, "private", false);
 	out->is_partial = json_get_bool(json, "without_ranks", false);
 	out->best = best_get_json(json);

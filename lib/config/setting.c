@@ -94,23 +94,16 @@ static void setting_index_add(struct setting_index *index, const struct setting 
 }
 
 /* Returns NULL if there is neither such a key nor one below it. */
-static const struct setting_extent *setting_index_find(const struct setting_index *index,
-						       const struct setting *entries,
-						       const char *key)
+static const struct setting_extent *find_extent(const struct settings *settings, const char *key)
 {
+	const struct setting_index *index = &settings->index;
 	size_t length = strlen(key);
-	const struct setting_extent *slot =
-		index->capacity
-			? seek(index, entries, key, length, hash_add(HASH_EMPTY, key, length))
-			: NULL;
+	const struct setting_extent *slot = index->capacity
+						    ? seek(index, settings->entries, key, length,
+							   hash_add(HASH_EMPTY, key, length))
+						    : NULL;
 
 	return slot && slot->count ? slot : NULL;
-}
-
-static void setting_index_release(struct setting_index *index)
-{
-	free(index->slots);
-	*index = (struct setting_index){ 0 };
 }
 
 struct setting *settings_add(struct settings *settings, const char *key, enum setting_kind kind,
@@ -154,8 +147,7 @@ struct settings settings_clone(const struct settings *from)
 
 struct setting *settings_find(const struct settings *settings, const char *key)
 {
-	const struct setting_extent *found =
-		setting_index_find(&settings->index, settings->entries, key);
+	const struct setting_extent *found = find_extent(settings, key);
 
 	return found && found->own ? &settings->entries[found->own - 1] : NULL;
 }
@@ -174,20 +166,20 @@ static void setting_release(struct setting *setting)
 
 bool settings_has(const struct settings *settings, const char *key)
 {
-	return setting_index_find(&settings->index, settings->entries, key) != NULL;
+	return find_extent(settings, key) != NULL;
 }
 
 const struct setting *settings_first(const struct settings *settings, const char *key)
 {
-	const struct setting_extent *found =
-		setting_index_find(&settings->index, settings->entries, key);
+	const struct setting_extent *found = find_extent(settings, key);
 
 	return found ? &settings->entries[found->own ? found->own - 1 : found->first] : NULL;
 }
 
 static void rebuild_index(struct settings *settings)
 {
-	setting_index_release(&settings->index);
+	free(settings->index.slots);
+	settings->index = (struct setting_index){ 0 };
 	for (size_t i = 0; i < settings->count; i++)
 		setting_index_add(&settings->index, settings->entries, i, 0);
 }
@@ -400,8 +392,7 @@ static void print_level(const struct settings *settings, const char *prefix, siz
 
 	if (skip) {
 		SCOPED_FREE char *key = xstrndup(prefix, skip - 1);
-		const struct setting_extent *all =
-			setting_index_find(&settings->index, settings->entries, key);
+		const struct setting_extent *all = find_extent(settings, key);
 
 		i = all->first;
 		left = all->count - (all->own != 0);
@@ -416,7 +407,7 @@ static void print_level(const struct settings *settings, const char *prefix, siz
 		name = xstrndup(entry->key + skip, strcspn(entry->key + skip, "."));
 		key = xasprintf("%s%s", prefix, name);
 		inner = xasprintf("%s.", key);
-		if (setting_index_find(&settings->index, settings->entries, key)->first == i) {
+		if (find_extent(settings, key)->first == i) {
 			if (strchr(entry->key + skip, '.'))
 				entry = &section;
 			print_child(settings, entry, inner, name, depth, out);
@@ -540,7 +531,7 @@ void settings_release(struct settings *settings)
 	for (size_t i = 0; i < settings->count; i++)
 		setting_release(&settings->entries[i]);
 	free(settings->entries);
-	setting_index_release(&settings->index);
+	free(settings->index.slots);
 	*settings = (struct settings){ 0 };
 }
 

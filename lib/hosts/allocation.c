@@ -59,10 +59,8 @@ static uint64_t take_count(const char **text)
 	SCOPED_FREE char *copy = xstrndup(*text, digits);
 	uint64_t count = 0;
 
-	if (units_count(&count, copy, IGNORE_ERROR) < 0)
-		count = 0;
 	*text += digits;
-	return count;
+	return units_count(&count, copy, IGNORE_ERROR) < 0 ? 0 : count;
 }
 
 static uint64_t next_tasks(struct tasks *tasks)
@@ -257,15 +255,11 @@ char *allocation_hosts(const struct hosts *before, bool others)
 char *allocation_slurm(struct error *err)
 {
 	const char *list = getenv(systems[0].variable);
-	SCOPED(allocation_release) struct allocation all = { 0 };
 
-	if (!list || !*list)
-		error_set(err, "'slurm' selects the hosts of the current Slurm job, but dstrain is "
-			       "not running in a job; for a host named slurm, write slurm:1");
-	else if (read_slurm(&all, list, err) < 0)
-		error_prefix(err, "%s", systems[0].variable);
-	else
-		return spell(&all);
+	if (list && *list)
+		return allocation_any(err); /* Slurm comes first */
+	error_set(err, "'slurm' selects the hosts of the current Slurm job, but dstrain is "
+		       "not running in a job; for a host named slurm, write slurm:1");
 	return NULL;
 }
 

@@ -9,13 +9,9 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/config/words.h"
 
 enum { RANGE_HOSTS = 10000 };
-
-static void names_add(struct opt_texts *names, char *owned)
-{
-	ARRAY_APPEND(names->values, names->count, owned);
-}
 
 /* Expands "01-08" or "07", each number between the first bytes of `text` and `after`. */
 static int expand_range(struct opt_texts *out, const char *text, size_t before, const char *range,
@@ -38,8 +34,8 @@ static int expand_range(struct opt_texts *out, const char *text, size_t before, 
 		return error_set(err, "the host range in '%s' is empty or has more than %d hosts",
 				 text, RANGE_HOSTS);
 	for (uint64_t i = first; i <= last; i++)
-		names_add(out, xasprintf("%.*s%0*llu%s", (int)before, text, (int)digits,
-					 (unsigned long long)i, after));
+		words_add(out, "%.*s%0*llu%s", (int)before, text, (int)digits,
+			  (unsigned long long)i, after);
 	return 0;
 }
 
@@ -56,7 +52,7 @@ int host_names_expand(struct opt_texts *out, const char *text, struct error *err
 	int status = 0;
 
 	if (!*next || (before == 0 && strchr(text, ':') && end && !end[1])) {
-		names_add(out, *next ? xstrndup(text + 1, strlen(text) - 2) : xstrdup(text));
+		words_take(out, *next ? xstrndup(text + 1, strlen(text) - 2) : xstrdup(text));
 		return 0;
 	}
 	if (!end)

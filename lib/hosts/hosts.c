@@ -123,15 +123,6 @@ static void print_ssh(const struct host *host, struct buf *out)
 	buf_addf(out, "    connect_timeout: %.9g\n", host->connect_timeout_s);
 }
 
-static void hosts_print_owner(const struct host *host, struct buf *out)
-{
-	if (!host->owner.given)
-		return;
-	buf_addf(out, "    owner: {");
-	owner_print(&host->owner, out);
-	buf_addf(out, "}\n");
-}
-
 static void print_hosts(const struct hosts *hosts, bool resolved, struct buf *out)
 {
 	buf_addf(out, "hosts:\n");
@@ -161,7 +152,11 @@ static void print_hosts(const struct hosts *hosts, bool resolved, struct buf *ou
 		hosts_print_text(out, "data_dir", host->data_dir);
 		if (host->gpus)
 			buf_addf(out, "    gpus: [%s]\n", host->gpus);
-		hosts_print_owner(host, out);
+		if (host->owner.given) {
+			buf_addf(out, "    owner: {");
+			owner_print(&host->owner, out);
+			buf_addf(out, "}\n");
+		}
 		if (host->env_count)
 			buf_addf(out, "    env:\n");
 		for (size_t j = 0; j < host->env_count; j++) {

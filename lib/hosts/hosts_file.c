@@ -296,26 +296,23 @@ static void read_mpi_line(struct hosts *hosts, char *line, struct location place
 {
 	SCOPED(settings_release) struct settings given = { 0 };
 	struct location first = place;
-	char *name = NULL, *word, *rest = NULL;
+	size_t before;
+	char *name, *rest = NULL;
 
 	line[strcspn(line, "#")] = '\0';
 	close_up(line);
-	for (word = strtok_r(line, " \t\r", &rest); word; word = strtok_r(NULL, " \t\r", &rest)) {
+	name = strtok_r(line, " \t\r", &rest);
+	if (!name)
+		return;
+	first.column = (int)(name - line) + 1;
+	for (char *word; (word = strtok_r(NULL, " \t\r", &rest));) {
 		place.column = (int)(word - line) + 1;
-		if (name) {
-			hosts_file_read_pair(&given, word, place, problems);
-			continue;
-		}
-		name = word;
-		first = place;
+		hosts_file_read_pair(&given, word, place, problems);
 	}
-	if (name) {
-		size_t before = problems->count;
-
-		take_slots(&given, name, first, problems);
-		if (problems->count == before)
-			hosts_add(hosts, name, first, &given, problems);
-	}
+	before = problems->count;
+	take_slots(&given, name, first, problems);
+	if (problems->count == before)
+		hosts_add(hosts, name, first, &given, problems);
 }
 
 static void read_mpi(struct hosts *hosts, char *text, const char *path, struct problems *problems)

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/recipe.h"
 #include "lib/hosts/hosts.h"
 #include "lib/hosts/ssh_lines.h"
 #include "lib/system/digest.h"
@@ -245,17 +246,10 @@ static void expand_setting(struct settings *settings, const char *key, int parts
 	}
 }
 
-static const char *value_or(const struct settings *settings, const char *key, const char *other)
-{
-	const struct setting *entry = settings_find(settings, key);
-
-	return entry ? entry->values[0] : other;
-}
-
 /* The last jump host, without user and port. Caller frees. */
 static char *jump_host(const struct settings *settings)
 {
-	const char *jumps = value_or(settings, "proxy_jump", ""), *last = strrchr(jumps, ',');
+	const char *jumps = recipe_value(settings, "proxy_jump", ""), *last = strrchr(jumps, ',');
 	const char *at;
 
 	last = last ? last + 1 : jumps;
@@ -297,9 +291,9 @@ static void expand_all(struct settings *settings, const struct ssh_given *given,
 	SCOPED_FREE char *uid = xasprintf("%lu", (unsigned long)geteuid());
 	char machine[256] = "";
 	const char *address =
-		given->address ? given->address : value_or(settings, "address", given->name);
-	const char *user = given->user ? given->user : value_or(settings, "user", local);
-	const char *port = given->port ? given->port : value_or(settings, "port", "22");
+		given->address ? given->address : recipe_value(settings, "address", given->name);
+	const char *user = given->user ? given->user : recipe_value(settings, "user", local);
+	const char *port = given->port ? given->port : recipe_value(settings, "port", "22");
 	SCOPED_FREE char *jump = jump_host(settings), *hash = NULL, *old_hash = NULL;
 	struct token tokens[] = {
 		{ '%', "%" },
@@ -307,7 +301,7 @@ static void expand_all(struct settings *settings, const struct ssh_given *given,
 		{ 'n', given->name },
 		{ 'r', user },
 		{ 'p', port },
-		{ 'k', value_or(settings, "host_key_alias", given->name) },
+		{ 'k', recipe_value(settings, "host_key_alias", given->name) },
 		{ 'u', local },
 		{ 'i', uid },
 		{ 'd', home },
@@ -400,7 +394,7 @@ static void settle_jumps(struct settings *settings)
 /* Drops a value that modifies ssh's default list, which we do not know. */
 static void settle_algorithms(struct settings *settings, const char *key)
 {
-	const char *value = value_or(settings, key, "");
+	const char *value = recipe_value(settings, key, "");
 
 	if (*value && strchr("+-^", *value))
 		settings_remove(settings, key);
@@ -418,7 +412,7 @@ void ssh_config_finish(struct settings *settings, const struct ssh_given *given,
 	settle_jumps(settings);
 	settle_algorithms(settings, "public_key_algorithms");
 	settle_algorithms(settings, "host_key_algorithms");
-	if (strcasecmp(value_or(settings, "control_path", ""), "none") == 0)
+	if (strcasecmp(recipe_value(settings, "control_path", ""), "none") == 0)
 		settings_remove(settings, "control_path");
 }
 

@@ -31,7 +31,6 @@ struct ssh_lookup {
 void ssh_resolver_open(struct ssh_resolver *resolver, const char *file)
 {
 	SCOPED_FREE char *path = path_expand(file ? file : "");
-	struct error err = { "" };
 
 	if (resolver->file && strcmp(resolver->file, path) == 0)
 		return;
@@ -39,10 +38,8 @@ void ssh_resolver_open(struct ssh_resolver *resolver, const char *file)
 	resolver->file = xstrdup(path);
 	resolver->lines.file = file ? xstrdup(path) : NULL;
 	resolver->ssh = ssh_client_path();
-	if (ssh_lines_read(&resolver->lines, &err) == 0)
-		return;
-	resolver->failure = err;
-	resolver->lines.unclear = true;
+	if (ssh_lines_read(&resolver->lines, &resolver->failure) < 0)
+		resolver->lines.unclear = true;
 }
 
 bool ssh_resolver_batches(const struct ssh_resolver *resolver)
@@ -173,12 +170,6 @@ static const char *first_value(const struct ssh_lines *lines, const char *name, 
 	return NULL;
 }
 
-static void copy_settings(struct settings *to, const struct settings *from)
-{
-	for (size_t i = 0; i < from->count; i++)
-		settings_copy(to, from->entries[i].key, &from->entries[i]);
-}
-
 static void ssh_resolver_finish(struct settings *settings, const struct ssh_given *given,
 				const char *home, bool shared)
 {
@@ -201,7 +192,7 @@ static bool share_value(struct ssh_lookup *lookup, const char *key, const char *
 	if (!theirs)
 		return false;
 	theirs->values[0] = xstrdup(text);
-	copy_settings(&trial, &lookup->settings);
+	trial = settings_clone(&lookup->settings);
 	ssh_resolver_finish(&trial, &lookup->given, home, true);
 	ours = settings_find(&trial, key);
 	same = ours && strcasecmp(printed, ours->values[0]) == 0;
@@ -247,18 +238,16 @@ static void ask(const struct ssh_resolver *resolver, struct ssh_lookup *lookup)
 		share(&resolver->lines, lookup);
 }
 
-static int ask_one(void *arg, size_t i, struct error *err)
+static void ask_one(void *arg, size_t i)
 {
 	struct ssh_resolver *resolver = arg;
 
-	(void)err;
-	ask(resolver, &resolver->entries[i]);
-	return 0;
+	if (!stop_signal())
+		ask(resolver, &resolver->entries[i]);
 }
 
 void ssh_resolver_run(struct ssh_resolver *resolver)
 {
-	struct error ignored; /* each answer has its own */
 	size_t kept = 0;
 
 	if (resolver->count == 0)
@@ -271,8 +260,7 @@ void ssh_resolver_run(struct ssh_resolver *resolver)
 			resolver->entries[++kept] = resolver->entries[i];
 	}
 	resolver->count = kept + 1;
-	(void)fanout_all(resolver->count, 2 * limit_cpus(), ask_one, resolver, stop_flag(),
-			 &ignored);
+	fanout_each(resolver->count, 2 * limit_cpus(), ask_one, resolver);
 }
 
 /* Copies the settings, or reports a failure unless it repeats the previous one. */
@@ -286,7 +274,7 @@ static int take(struct ssh_resolver *resolver, const struct ssh_lookup *lookup, 
 		resolver->last_error = xstrdup(lookup->failure);
 		return error_set(err, "SSH configuration for '%s': %s", name, lookup->failure);
 	}
-	copy_settings(out, &lookup->settings);
+	*out = settings_clone(&lookup->settings);
 	return 0;
 }
 

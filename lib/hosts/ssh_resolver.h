@@ -30,7 +30,7 @@ void ssh_resolver_open(struct ssh_resolver *resolver, const char *file);
 bool ssh_resolver_batches(const struct ssh_resolver *resolver);
 void ssh_resolver_add(struct ssh_resolver *resolver, const struct ssh_given *given);
 void ssh_resolver_run(struct ssh_resolver *resolver);
-/* Adds a host's settings to `out`. An error already reported for another host is not repeated. */
+/* Fills `out`, which is empty. An error already reported for another host is not repeated. */
 int ssh_resolver_find(struct ssh_resolver *resolver, const struct ssh_given *given,
 		      struct settings *out, struct error *err);
 void ssh_resolver_release(struct ssh_resolver *resolver);

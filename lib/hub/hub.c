@@ -93,10 +93,9 @@ static char *shared_path(const char *override, const char *name)
 	for (size_t i = 0; i < ARRAY_SIZE(roots); i++) {
 		SCOPED_FREE char *root =
 			variable(roots[i][0]) ? path_expand(variable(roots[i][0])) : NULL;
-		char *path = root ? xasprintf("%s%s/%s", root, roots[i][1], name) : NULL;
 
-		if (path)
-			return path;
+		if (root)
+			return xasprintf("%s%s/%s", root, roots[i][1], name);
 	}
 	return NULL;
 }

@@ -402,35 +402,11 @@ int channel_starved(const struct channel *channel)
 	return now == UINT64_MAX ? -1 : now > before;
 }
 
-/* A host on which workers are to be killed. */
 struct killing {
-	const struct channel *channel; /* one of them */
-	char *spared; /* pids of the workers that continue there, with a space after each */
+	const struct channel *channels;
+	size_t count;
+	size_t *hosts; /* a channel of each host on which workers are to be killed */
 };
-
-/* Kills every worker of the run on one host, in any state, also before its hello. */
-static int kill_remote(void *arg, size_t i, struct error *err)
-{
-	const struct killing *killing = (const struct killing *)arg + i;
-	const struct channel *channel = killing->channel;
-	SCOPED_FREE char *variable = xasprintf("DSTRAIN_RUN=%s", channel->mark);
-
-	return host_kill(channel->ssh, variable, killing->spared, kill_time(channel), err);
-}
-
-/* Acts on all hosts in parallel, as one that does not answer uses up its time limit. */
-static void kill_all_remote(struct killing *hosts, size_t count)
-{
-	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
-	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
-
-	if (count)
-		fanout(count, count < KILL_WIDTH ? count : KILL_WIDTH, kill_remote, hosts, status,
-		       errors, NULL);
-	for (size_t i = 0; i < count; i++)
-		if (status[i] < 0)
-			log_debug("%s", errors[i].text);
-}
 
 static bool waits(const struct channel *channel)
 {
@@ -446,19 +422,25 @@ static bool is_cut(const struct channel *channels, size_t count, const struct ss
 	return false;
 }
 
-static char *pids_left(const struct channel *channels, size_t count, const struct ssh *ssh)
+/* Kills the run's workers on one host, also before their hello, except those that continue. */
+static void kill_remote(void *arg, size_t host)
 {
-	struct buf pids = { 0 };
+	const struct killing *all = arg;
+	const struct channel *channel = &all->channels[all->hosts[host]];
+	SCOPED_FREE char *variable = xasprintf("DSTRAIN_RUN=%s", channel->mark);
+	SCOPED_BUF struct buf spared = { 0 };
+	struct error err;
 
-	for (size_t i = 0; i < count; i++)
-		if (channels[i].ssh == ssh && waits(&channels[i]))
-			buf_addf(&pids, "%u ", (unsigned)channels[i].hello.pid);
-	return buf_take(&pids);
+	for (size_t i = 0; i < all->count; i++)
+		if (all->channels[i].ssh == channel->ssh && waits(&all->channels[i]))
+			buf_addf(&spared, "%u ", (unsigned)all->channels[i].hello.pid);
+	if (host_kill(channel->ssh, variable, buf_text(&spared), kill_time(channel), &err) < 0)
+		log_debug("%s", err.text);
 }
 
 void channels_kill(struct channel *channels, size_t count)
 {
-	SCOPED_FREE struct killing *there = xcalloc(count, sizeof(*there)); /* one per host */
+	SCOPED_FREE size_t *there = xcalloc(count, sizeof(*there)); /* one per host */
 	size_t hosts = 0;
 	bool continues = false; /* others wait: what is cut off ends by itself */
 
@@ -469,14 +451,12 @@ void channels_kill(struct channel *channels, size_t count)
 
 		if (channel->gone || channel->detached || waits(channel) || !channel->process.ops ||
 		    !channel->ssh || (continues && is_cut(channels, count, channel->ssh)) ||
-		    (hosts > 0 && there[hosts - 1].channel->ssh == channel->ssh))
+		    (hosts > 0 && channels[there[hosts - 1]].ssh == channel->ssh))
 			continue;
-		there[hosts++] =
-			(struct killing){ channel, pids_left(channels, count, channel->ssh) };
+		there[hosts++] = i;
 	}
-	kill_all_remote(there, hosts);
-	for (size_t i = 0; i < hosts; i++)
-		free(there[i].spared);
+	/* In parallel, as a host that does not respond uses up its time limit. */
+	fanout_each(hosts, KILL_WIDTH, kill_remote, &(struct killing){ channels, count, there });
 	for (size_t i = 0; i < count; i++)
 		if (!channels[i].gone && !channels[i].detached && !waits(&channels[i]) &&
 		    channels[i].process.ops)
@@ -522,8 +502,7 @@ int channel_renew(struct channel *channel, const char *log_path, struct error *e
 	channel->hello.pid = pid;
 	if (channel->log_path)
 		backlog_close(channel->log_path, NULL);
-	free(channel->log_path);
-	channel->log_path = NULL;
+	free(TAKE(channel->log_path));
 	channel->failed = false;
 	channel->unwanted = 0;
 	channel->behind = true; /* its next hello may have come */

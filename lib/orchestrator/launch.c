@@ -128,12 +128,9 @@ static size_t set_up_serving(struct setup *setup)
 {
 	pthread_t thread;
 
-	if (pipe2(setup->done, O_CLOEXEC) < 0) {
-		setup->done[0] = setup->done[1] = -1;
-		launch_set_up(setup);
-		return setup->failed;
-	}
-	if (thread_start(&thread, launch_set_up, setup, IGNORE_ERROR) == 0) {
+	setup->done[0] = setup->done[1] = -1;
+	if (pipe2(setup->done, O_CLOEXEC) == 0 &&
+	    thread_start(&thread, launch_set_up, setup, IGNORE_ERROR) == 0) {
 		serve_until_done(setup->start->launch->supervise.server, setup->done[0]);
 		pthread_join(thread, NULL);
 	} else {
@@ -143,19 +140,21 @@ static size_t set_up_serving(struct setup *setup)
 	return setup->failed;
 }
 
-/* Names the failed hosts of a run that can continue without them. */
-static bool launch_loses(const struct launch *launch, const int *status, const struct error *errors)
+/* Sets `err` to the first failure. Names the failed hosts if the run can continue without them. */
+static void note_failures(struct start *start, const int *status, const struct error *errors,
+			  struct error *err)
 {
-	const struct supervise_elastic *elastic = launch->supervise.elastic;
-	bool lost = false;
+	const struct hosts *hosts = start->launch->hosts;
+	const struct supervise_elastic *elastic = start->launch->supervise.elastic;
 
-	for (size_t i = 0; elastic && !stop_signal() && i < launch->hosts->count; i++)
-		if (status[i] < 0) {
-			elastic->lost(elastic->arg, &launch->hosts->entries[i], false,
-				      errors[i].text);
-			lost = true;
+	for (size_t i = hosts->count; i-- > 0;)
+		if (status[i] < 0)
+			*err = errors[i];
+	for (size_t i = 0; elastic && !stop_signal() && i < hosts->count; i++)
+		if (status[i] < 0 && !start->sessions.refused) {
+			elastic->lost(elastic->arg, &hosts->entries[i], false, errors[i].text);
+			start->lost = true;
 		}
-	return lost;
 }
 
 /* Connects to all hosts; reports all that fail, not only the first. */
@@ -179,10 +178,7 @@ static int open_sessions(struct start *start, struct error *err)
 		launch->resumes || (launch->survivors && launch->survivors->mark[0]);
 	failed = set_up_serving(&setup);
 
-	for (size_t i = count; i-- > 0;)
-		if (status[i] < 0)
-			*err = errors[i];
-	start->lost = !start->sessions.refused && launch_loses(launch, status, errors);
+	note_failures(start, status, errors, err);
 	if (failed > 1) {
 		report_failures(launch, status, errors, failed);
 		error_set(err, "%zu of %zu hosts cannot be used", failed, count);
@@ -296,17 +292,13 @@ static int seat_all(struct start *start, struct error *err)
 static int start_remote(struct start *start, struct error *err)
 {
 	const struct launch *launch = start->launch;
-	size_t count = launch->hosts->count, first = 0;
+	size_t count = launch->hosts->count;
 	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
 	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
 	size_t failed =
 		fanout(count, launch->fanout, start_host, start, status, errors, stop_flag());
 
-	while (failed && status[first] == 0)
-		first++;
-	if (failed)
-		*err = errors[first];
-	start->lost = launch_loses(launch, status, errors);
+	note_failures(start, status, errors, err);
 	return failed ? -1 : 0;
 }
 
@@ -463,8 +455,6 @@ static int make_plan(struct start *start, struct error *err)
 			files->entries[i].input ? files->entries[i].input : files->entries[i].path;
 	if (launch->bench)
 		plan->bench = *launch->bench;
-	else
-		plan->bench.collective = text_or_empty(NULL);
 	plan->probe = text_or_empty(launch->probe);
 	plan->plan = text_or_empty(launch->plan);
 	plan->owner = owner_new();

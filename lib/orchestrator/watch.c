@@ -354,13 +354,12 @@ static int take_failed(struct watch *w, struct channel *channel, const struct co
 
 	if (control_get_failure(&failure, frame, err) < 0)
 		return -1;
-	if (w->breaking) {
-		free(failure.text);
-		return 0;
+	if (!w->breaking) {
+		mask_text(failure.text);
+		log_debug("rank %u on '%s' failed: %s", frame->rank, channel->host->name,
+			  failure.text);
+		watch_record(w, channel, frame->rank, &failure);
 	}
-	mask_text(failure.text);
-	log_debug("rank %u on '%s' failed: %s", frame->rank, channel->host->name, failure.text);
-	watch_record(w, channel, frame->rank, &failure);
 	free(failure.text);
 	return 0;
 }
@@ -380,8 +379,6 @@ static int watch_take_out(struct watch *w, struct channel *channel,
 		watch_fail(w);
 	}
 	free(channel->kept);
-	channel->kept = NULL;
-	channel->kept_count = 0;
 	if (control_get_out(&channel->kept, &channel->kept_count, frame, err) < 0)
 		return -1;
 	channel->left = true;

@@ -70,6 +70,11 @@ static const struct field plan_fields[] = {
 	FIELD(control_plan, restartable),
 	FIELD(control_plan, restores),
 	FIELD(control_plan, shares),
+	FIELD(control_plan, state_source.donor),
+	FIELD(control_plan, state_source.mean),
+	FIELD(control_plan, state_source.common),
+	FIELD(control_plan, state_source.evaluated),
+	FIELD(control_plan, state_source.saved),
 	{ 0 },
 };
 
@@ -257,7 +262,9 @@ void control_put_plan(struct buf *out, const struct control_plan *plan)
 		wire_put_text(&p, plan->paths[i]);
 		wire_put_text(&p, plan->digests[i]);
 	}
-	view_put_state_source(&p, &plan->state_source);
+	wire_put_u32(&p, plan->state_source.count);
+	for (uint32_t i = 0; i < plan->state_source.count; i++)
+		wire_put_u32(&p, plan->state_source.ranks[i]);
 	put_payload(out, CONTROL_PLAN, plan->first_rank, &p);
 }
 
@@ -283,7 +290,8 @@ int control_get_plan(struct control_plan *out, const struct control_frame *frame
 		plan.key[i] = wire_get_u8(&wire);
 	fields_get(&plan, plan_fields, &wire);
 	get_files(&plan, &wire);
-	plan.state_source = view_get_state_source(&wire);
+	for (uint32_t left = wire_get_u32(&wire); left > 0 && !wire.failed; left--)
+		ARRAY_APPEND(plan.state_source.ranks, plan.state_source.count, wire_get_u32(&wire));
 	if (check_end(&wire, frame, err) < 0) {
 		control_plan_release(&plan);
 		return -1;
@@ -488,25 +496,6 @@ int control_get_row(struct control_row *out, const struct control_frame *frame, 
 	return control_get_fields(out, row_fields, frame, err);
 }
 
-void control_put_survey(struct buf *out, unsigned rank, const char *text)
-{
-	struct buf p = { 0 };
-
-	wire_put_text(&p, text);
-	put_payload(out, CONTROL_SURVEY, rank, &p);
-}
-
-int control_get_survey(char **out, const struct control_frame *frame, struct error *err)
-{
-	struct wire wire = reader_of(frame);
-	SCOPED_FREE char *text = wire_get_text(&wire);
-
-	if (check_end(&wire, frame, err) < 0)
-		return -1;
-	*out = TAKE(text);
-	return 0;
-}
-
 void control_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count)
 {
 	SCOPED_BUF struct buf payload = { 0 };
@@ -529,8 +518,7 @@ int control_get_out(struct view_kept **out, uint32_t *count, const struct contro
 		ARRAY_APPEND(*out, *count, view_get_kept(&wire));
 	if (!wire.failed && !wire.left)
 		return 0;
-	free(*out);
-	*out = NULL;
+	free(TAKE(*out));
 	*count = 0;
 	return error_set(err, "malformed report of the ranks' in-memory state (protocol error)");
 }

@@ -270,7 +270,6 @@ void control_put_chunk(struct buf *out, unsigned rank, const struct control_chun
 void control_put_failure(struct buf *out, unsigned rank, const struct control_failure *failure);
 void control_put_beat(struct buf *out, const struct control_beat *beat);
 void control_put_row(struct buf *out, unsigned rank, const struct control_row *row);
-void control_put_survey(struct buf *out, unsigned rank, const char *text);
 void control_put_out(struct buf *frames, const struct view_kept *kept, uint32_t count);
 
 /* Decode payloads. On a malformed payload, they return -1, set err and allocate nothing. */
@@ -294,7 +293,6 @@ int control_get_failure(struct control_failure *out, const struct control_frame 
 int control_get_beat(struct control_beat *out, const struct control_frame *frame,
 		     struct error *err);
 int control_get_row(struct control_row *out, const struct control_frame *frame, struct error *err);
-int control_get_survey(char **out, const struct control_frame *frame, struct error *err);
 /* The caller frees *out, which is NULL after a failure. */
 int control_get_out(struct view_kept **out, uint32_t *count, const struct control_frame *frame,
 		    struct error *err);

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,12 +21,14 @@
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/config/opt.h"
+#include "lib/config/words.h"
 #include "lib/protocol/file_rules.h"
 #include "lib/system/file.h"
 
 #define DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 
 enum { MODE_SHIFT = 20 }; /* the mode shares a word with the flags, as run directories store it */
+_Static_assert(offsetof(struct output_file, name) == 0, "words_compare orders files by name");
 
 static bool is_plain(const char *name)
 {
@@ -249,26 +252,16 @@ uint64_t output_files_bytes(const struct output_files *files, uint32_t omitted)
 	return bytes;
 }
 
-static int compare_files(const void *a, const void *b)
-{
-	return strcmp(((const struct output_file *)a)->name, ((const struct output_file *)b)->name);
-}
-
-static int compare_name(const void *name, const void *file)
-{
-	return strcmp(name, ((const struct output_file *)file)->name);
-}
-
 void output_files_sort(struct output_files *files)
 {
 	if (files->count)
-		qsort(files->entries, files->count, sizeof(*files->entries), compare_files);
+		qsort(files->entries, files->count, sizeof(*files->entries), words_compare);
 }
 
 struct output_file *output_files_find(const struct output_files *sorted, const char *name)
 {
-	return sorted->count ? bsearch(name, sorted->entries, sorted->count,
-				       sizeof(*sorted->entries), compare_name)
+	return sorted->count ? bsearch(&name, sorted->entries, sorted->count,
+				       sizeof(*sorted->entries), words_compare)
 			     : NULL;
 }
 

@@ -13,8 +13,10 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/base/utf8.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -25,15 +27,6 @@ enum { SLOTS = 1024, TEXT = 512, LOOKS = 3, USERS = 8 };
 
 #define HOST_FIELD " host="
 #define LOOK_S	   0.005 /* a queue that counts the locks holds each for an instant */
-
-/* Other runs' locks, by their owners. */
-struct others {
-	struct {
-		char name[TEXT];
-		unsigned slots;
-	} users[USERS];
-	size_t count;
-};
 
 /* The slots of this process. */
 static struct {
@@ -70,14 +63,6 @@ static int open_lock(int directory, const char *name)
 	return fd;
 }
 
-static int open_slot(int directory, unsigned slot)
-{
-	char name[16];
-
-	snprintf(name, sizeof(name), "%u", slot);
-	return open_lock(directory, name);
-}
-
 /* Returns 0, or an errno value: EWOULDBLOCK if the slot is taken. */
 static int slot_lock_try(int fd)
 {
@@ -102,25 +87,13 @@ static bool is_of_other_host(const char *line)
 	       host[strlen(here.nodename)] != '\n';
 }
 
-static void add_user(struct others *others, const char *name)
-{
-	size_t i = 0;
-
-	while (i < others->count && strcmp(others->users[i].name, name) != 0)
-		i++;
-	if (i == USERS)
-		return;
-	if (i == others->count)
-		snprintf(others->users[others->count++].name, TEXT, "%s", name);
-	others->users[i].slots++;
-}
-
 /* Counts the lock of another run. Runs of one user on their own machine know of each other. */
-static void note_other(struct others *others, int fd, const struct control_plan *plan)
+static void note_other(struct json *others, int fd, const struct control_plan *plan)
 {
 	char text[TEXT] = "";
 	ssize_t length = pread(fd, text, sizeof(text) - 1, 0);
 	size_t own = strcspn(plan->owner, " ");
+	const char *user;
 
 	if (length <= 0 || strncmp(text, plan->owner, strlen(plan->owner)) == 0 ||
 	    is_of_other_host(text))
@@ -129,7 +102,9 @@ static void note_other(struct others *others, int fd, const struct control_plan 
 	if (!plan->cache_dir[0] && strlen(text) == own && strncmp(text, plan->owner, own) == 0)
 		return;
 	utf8_mask_controls(text);
-	add_user(others, text[0] ? text : "another user");
+	user = text[0] ? text : "another user";
+	if (json_size(others) < USERS || json_get(others, user))
+		json_add_count(others, user, json_get_count(others, user, 0) + 1);
 }
 
 /* Writes the owner, the number of the visible GPU at position i, and the host. */
@@ -152,24 +127,27 @@ static void write_line(int fd, const struct control_plan *plan, unsigned i)
 		file_write_all(fd, line, strlen(line));
 }
 
-static char *list_users(const struct others *others)
+static char *list_users(const struct json *others)
 {
 	struct buf text = { 0 };
 
-	for (size_t i = 0; i < others->count; i++)
-		buf_addf(&text, "%s%s (%u slot%s)", i ? ", " : "", others->users[i].name,
-			 others->users[i].slots, others->users[i].slots == 1 ? "" : "s");
+	for (const char *user = NULL; (user = json_next_key(others, user));) {
+		unsigned long long slots = json_get_count(others, user, 0);
+
+		buf_addf(&text, "%s%s (%llu slot%s)", text.length ? ", " : "", user, slots,
+			 slots == 1 ? "" : "s");
+	}
 	return buf_take(&text);
 }
 
 char *slot_lock_take(const struct control_plan *plan)
 {
 	int directory = slot_lock_directory();
-	struct others others = { .count = 0 };
+	SCOPED_JSON struct json *others = json_object_new(); /* slots of other runs, by user */
 	uint32_t taken = 0;
 
 	for (unsigned slot = 0; directory >= 0 && slot < SLOTS && taken < plan->ranks; slot++) {
-		int fd = open_slot(directory, slot), reason;
+		int fd = open_lock(directory, units_format("%u", slot).text), reason;
 
 		if (fd < 0)
 			continue;
@@ -187,13 +165,13 @@ char *slot_lock_take(const struct control_plan *plan)
 			held.fds[taken++] = fd; /* it stays open as long as this process */
 			continue;
 		}
-		note_other(&others, fd, plan);
+		note_other(others, fd, plan);
 		close(fd);
 	}
 	file_close(&directory);
 	held.plan = plan;
 	held.count = taken;
-	return list_users(&others);
+	return list_users(others);
 }
 
 static int open_gpu(const char *uuid)

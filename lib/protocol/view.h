@@ -38,9 +38,6 @@ struct view_state_source {
 	bool evaluated, saved;
 };
 
-/* Serialized as part of struct control_plan. */
-void view_put_state_source(struct buf *out, const struct view_state_source *state_source);
-struct view_state_source view_get_state_source(struct wire *wire);
 void view_state_source_release(struct view_state_source *state_source);
 
 #endif

@@ -26,14 +26,12 @@ static void start(struct agents *agents, size_t i)
 						agents->service, &agents->errors[i]);
 }
 
-static int start_remote(void *arg, size_t i, struct error *err)
+static void start_remote(void *arg, size_t i)
 {
 	struct agents *agents = arg;
 
-	(void)err;
 	if (!agents->hosts->entries[i].local)
 		start(agents, i);
-	return 0;
 }
 
 void agents_open(struct agents *agents, const struct provision_files *files)
@@ -49,30 +47,28 @@ void agents_open(struct agents *agents, const struct provision_files *files)
 	for (size_t i = 0; i < count; i++) /* a local process ends with the thread that starts it */
 		if (agents->hosts->entries[i].local)
 			start(agents, i);
-	fanout_all(count, agents->width, start_remote, agents, NULL, IGNORE_ERROR);
+	fanout_each(count, agents->width, start_remote, agents);
 }
 
 /* A host keeps its first failure. */
-static int call(void *arg, size_t i, struct error *err)
+static void call(void *arg, size_t i)
 {
 	struct agents *agents = arg;
 	SCOPED_JSON struct json *request = NULL;
 
-	(void)err;
 	if (agents->status[i] < 0)
-		return 0;
+		return;
 	request = agents->messages[i];
 	agents->messages[i] =
 		agent_call(&agents->entries[i], request, INFINITY, &agents->errors[i]);
 	if (!agents->messages[i])
 		agents->status[i] =
 			error_prefix(&agents->errors[i], "host '%s'", agents->entries[i].host);
-	return 0;
 }
 
 void agents_call(struct agents *agents)
 {
-	fanout_all(agents->hosts->count, agents->width, call, agents, NULL, IGNORE_ERROR);
+	fanout_each(agents->hosts->count, agents->width, call, agents);
 	log_status(1, "");
 }
 

@@ -2,6 +2,7 @@
 #include "lib/provision/code_snapshot.h"
 
 #include <errno.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
+#include "lib/config/words.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/directory.h"
 #include "lib/rundir/layout.h"
@@ -20,6 +22,7 @@
 #include "lib/system/file.h"
 
 enum { CONFIG_BYTES = 1 << 20, TOTAL_BYTES = CODE_SNAPSHOT_MIB << 20, NAMES_SHOWN = 8 };
+_Static_assert(offsetof(struct code_file, name) == 0, "words_compare orders files by name");
 
 /* Takes the content. */
 static const struct code_file *add_file(struct code_snapshot *snapshot, const char *name,
@@ -49,18 +52,12 @@ static const struct code_file *read_file(struct code_snapshot *snapshot, const c
 	return add_file(snapshot, name, &content, access(path, X_OK) == 0);
 }
 
-static int code_file_compare(const void *a, const void *b)
-{
-	return strcmp(((const struct code_file *)a)->name, ((const struct code_file *)b)->name);
-}
-
 /* Moves a complete snapshot to `out`, or releases an incomplete one. Returns `status`. */
 static int code_snapshot_finish(struct code_snapshot *out, struct code_snapshot *snapshot,
 				int status)
 {
 	if (snapshot->count)
-		qsort(snapshot->files, snapshot->count, sizeof(*snapshot->files),
-		      code_file_compare);
+		qsort(snapshot->files, snapshot->count, sizeof(*snapshot->files), words_compare);
 	if (status == 0)
 		*out = *snapshot;
 	else
@@ -133,15 +130,10 @@ int code_snapshot_take(struct code_snapshot *out, const struct code_source *sour
 	return code_snapshot_finish(out, &snapshot, status);
 }
 
-static int code_file_has_name(const void *name, const void *file)
-{
-	return strcmp(name, ((const struct code_file *)file)->name);
-}
-
 const struct code_file *code_snapshot_find(const struct code_snapshot *snapshot, const char *name)
 {
-	return snapshot->count ? bsearch(name, snapshot->files, snapshot->count,
-					 sizeof(*snapshot->files), code_file_has_name)
+	return snapshot->count ? bsearch(&name, snapshot->files, snapshot->count,
+					 sizeof(*snapshot->files), words_compare)
 			       : NULL;
 }
 

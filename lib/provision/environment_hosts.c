@@ -44,7 +44,7 @@ static bool is_pending(const struct upload *upload, size_t i)
 	       !session->environment;
 }
 
-static int ask_host(void *arg, size_t i, struct error *err)
+static void ask_host(void *arg, size_t i)
 {
 	struct build *build = arg;
 	struct builder *builder = &build->builders[i];
@@ -54,7 +54,7 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	SCOPED_FREE char *directory = NULL;
 
 	if (!is_pending(build->upload, i) || builder->needs)
-		return 0;
+		return;
 	directory = session->host->local
 			    ? xstrdup(build->environment->directory)
 			    : workdir_path(session->cache_dir, build->upload->files->workdir.id);
@@ -64,7 +64,7 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	json_add_text(request, "directory", directory);
 	json_add_bool(request, "local", session->host->local);
 	json_add_bool(request, "dry", build->environment->dry);
-	reply = environment_call(session, request, build->upload->stop, err);
+	reply = environment_call(session, request, build->upload->stop, &build->upload->errors[i]);
 	if (json_get(reply, "needs")) {
 		json_print(json_get(reply, "needs"), 0, &text);
 		builder->needs = buf_take(&text);
@@ -72,7 +72,7 @@ static int ask_host(void *arg, size_t i, struct error *err)
 	} else {
 		session->environment = reply;
 	}
-	return reply ? 0 : -1;
+	build->upload->status[i] = reply ? 0 : -1;
 }
 
 /* Uploads the record's files to the hosts whose status is 0. */
@@ -145,11 +145,9 @@ static void supply(struct build *build, size_t first)
 static bool run_round(struct build *build)
 {
 	struct upload *upload = build->upload;
-	SCOPED_FREE struct error *errors = xcalloc(upload->count, sizeof(*errors));
-	SCOPED_FREE int *status = xcalloc(upload->count, sizeof(*status));
 	bool again = false, awaits_python = false;
 
-	fanout(upload->count, upload->count, ask_host, build, status, errors, NULL);
+	fanout_each(upload->count, upload->count, ask_host, build);
 	/* The version of PyTorch depends on all GPUs, which hosts need a Python to describe. */
 	for (size_t i = 0; i < upload->count; i++) {
 		const struct json *needs = json_get(build->builders[i].reply, "needs");
@@ -162,12 +160,8 @@ static bool run_round(struct build *build)
 		}
 	}
 	for (size_t i = 0; i < upload->count; i++) {
-		if (status[i] < 0) {
-			upload->status[i] = -1;
-			upload->errors[i] = errors[i];
-		} else if (build->builders[i].needs && !awaits_python) {
+		if (build->builders[i].needs && !awaits_python)
 			supply(build, i);
-		}
 		again |= is_pending(upload, i);
 	}
 	return again;

@@ -212,8 +212,7 @@ static int provision_query(struct host_session *session, const struct provision_
 
 	write_query(session->host, files, &script);
 	session->shell_until = clock_now() + FRESH_S;
-	command.input = script.data;
-	command.input_length = script.length;
+	command.input = &script;
 	if (ssh_run(session->ssh, &command, &reply, err) < 0)
 		return -1;
 	if (provision_read_reply(session, files, reply.data, err) == 0)

@@ -68,7 +68,7 @@ static const char script[] = "echo " MARKER "\n"
 
 struct machine_query {
 	struct host host;
-	char *script;
+	struct buf script;
 	struct buf answer;
 	struct error err;
 	int status, wake; /* a descriptor to write to in the end */
@@ -150,7 +150,7 @@ size_t machine_usable(const struct machine *machine)
 static int query_here(struct machine_query *query)
 {
 	char shell[] = "/bin/sh", flag[] = "-c";
-	char *const argv[] = { shell, flag, query->script, NULL };
+	char *const argv[] = { shell, flag, query->script.data, NULL };
 
 	return child_run(argv, ANSWER_S, &query->answer, &query->err);
 }
@@ -158,8 +158,7 @@ static int query_here(struct machine_query *query)
 static int query_there(struct machine_query *query)
 {
 	struct ssh_command command = { .marker = MARKER,
-				       .input = query->script,
-				       .input_length = strlen(query->script),
+				       .input = &query->script,
 				       .timeout_s = ANSWER_S,
 				       .stop = &query->stop };
 	struct ssh *ssh;
@@ -208,7 +207,7 @@ static void query_free(struct machine_query *query)
 {
 	host_release(&query->host);
 	buf_release(&query->answer);
-	free(query->script);
+	buf_release(&query->script);
 	free(query);
 }
 
@@ -222,8 +221,8 @@ static void machine_ask(struct machine *machine, const struct job_queue *queue, 
 	machine->began = machine->began > 0 ? machine->began : clock_now();
 	machine->sent = machine->claim;
 	machine->granted = numbers_min(machine->granted, machine->claim.slots);
-	query->script = xasprintf("own=%s claim=%zu,%d\n%s", shell_quote(own).text,
-				  machine->claim.slots, machine->claim.waits, script);
+	buf_addf(&query->script, "own=%s claim=%zu,%d\n%s", shell_quote(own).text,
+		 machine->claim.slots, machine->claim.waits, script);
 	query->wake = wake;
 	query->status = find_host(query, queue, machine);
 	if (local)

@@ -5,6 +5,7 @@
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,7 +40,7 @@ enum { KEY_BYTES = 1 << 20 };
 
 #define FRESH_S 2.0 /* hosts that were just loaded are not resolved again, one by one */
 
-static pthread_once_t srun_once = PTHREAD_ONCE_INIT;
+static atomic_flag srun_logged = ATOMIC_FLAG_INIT;
 
 enum { JUMPS = 8 };
 
@@ -68,11 +69,11 @@ struct ssh_jump {
 static pthread_mutex_t jumps_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t jumps_changed;
 static struct ssh_jump *jumps;
-static pthread_once_t jumps_once = PTHREAD_ONCE_INIT;
 
 static void library_start(void)
 {
 	libssh2_init(0);
+	clock_cond_init(&jumps_changed);
 }
 
 void ssh_library_start(void)
@@ -320,11 +321,6 @@ int ssh_reconnect(struct ssh *ssh, struct error *err)
 	return status;
 }
 
-static void jumps_start(void)
-{
-	clock_cond_init(&jumps_changed);
-}
-
 static void leave_list(struct ssh_jump *jump)
 {
 	struct ssh_jump **link = &jumps;
@@ -455,7 +451,6 @@ static int share_jump(struct ssh_jump **out, const struct host *host, struct ssh
 	struct ssh_jump *jump;
 	int status = 0;
 
-	pthread_once(&jumps_once, jumps_start);
 	pthread_mutex_lock(&jumps_lock);
 	jump = find_jump(host->proxy_jump, opening->jump);
 	if (jump) {
@@ -552,16 +547,6 @@ static int connect_batch(struct ssh **out, const struct host *host, enum host_cl
 	return 0;
 }
 
-static void report_srun(void)
-{
-	log_info("cannot reach the hosts of this Slurm job over SSH; starting workers with srun");
-}
-
-static void report_gpus(void)
-{
-	log_info("starting workers with srun, which restricts them to the GPUs of this Slurm job");
-}
-
 /* Falls back to srun after SSH has failed. True if that succeeds for a host of our Slurm job. */
 static bool use_srun(struct ssh **out, const struct host *host, struct ssh_wait until,
 		     const struct error *failure)
@@ -571,7 +556,9 @@ static bool use_srun(struct ssh **out, const struct host *host, struct ssh_wait 
 	    connect_batch(out, host, HOST_CLIENT_SRUN, until, IGNORE_ERROR) < 0)
 		return false;
 	log_debug("%s", failure->text);
-	pthread_once(&srun_once, report_srun);
+	if (!atomic_flag_test_and_set(&srun_logged))
+		log_info("cannot reach the hosts of this Slurm job over SSH; starting workers with "
+			 "srun");
 	return true;
 }
 
@@ -583,7 +570,9 @@ static bool prefer_srun(struct ssh **out, const struct host *host, struct ssh_wa
 	if (host->client != HOST_CLIENT_AUTO || !slurm_gpus_allocated(host->name))
 		return false;
 	if (connect_batch(out, host, HOST_CLIENT_SRUN, until, &why) == 0) {
-		pthread_once(&srun_once, report_gpus);
+		if (!atomic_flag_test_and_set(&srun_logged))
+			log_info("starting workers with srun, which restricts them to the GPUs of "
+				 "this Slurm job");
 		return true;
 	}
 	log_warn("%s; over SSH, workers may use GPUs that belong to other Slurm jobs", why.text);

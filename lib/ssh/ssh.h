@@ -45,8 +45,7 @@ enum { SSH_INPUT_S = 30 }; /* longest wait of a shell for its script */
  */
 struct ssh_command {
 	const char *command, *marker;
-	const void *input;
-	size_t input_length;
+	const struct buf *input;
 	double timeout_s;
 	const volatile int *stop; /* aborts when nonzero; may be NULL */
 	/* Optional, both or neither. A command that prints the line `ready` is left running in

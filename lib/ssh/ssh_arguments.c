@@ -26,66 +26,43 @@ static void add_escaped(struct buf *out, const char *text, const char *special)
 	}
 }
 
-/* Quotes one word of an option. With `tokens`, also escapes "%". */
-static void add_word(struct buf *out, const char *text, bool tokens)
-{
-	buf_addf(out, "\"");
-	add_escaped(out, text, tokens ? "%\"\\" : "\"\\");
-	buf_addf(out, "\"");
-}
-
 static void set(struct opt_texts *arguments, const char *keyword, const char *value)
 {
 	if (value)
 		words_add(arguments, "-o%s=%s", keyword, value);
 }
 
-/* For keywords without tokens. */
-static void set_plain(struct opt_texts *arguments, const char *keyword, const char *value)
-{
-	SCOPED_BUF struct buf word = { 0 };
-
-	if (!value)
-		return;
-	add_word(&word, value, false);
-	set(arguments, keyword, word.data);
-}
-
-/* For keywords that take one file, but may be repeated. */
-static void set_files(struct opt_texts *arguments, const char *keyword, char *const *paths,
-		      size_t count)
-{
-	for (size_t i = 0; i < count; i++) {
-		SCOPED_BUF struct buf word = { 0 };
-
-		add_word(&word, paths[i], true);
-		set(arguments, keyword, word.data);
-	}
-}
-
-/* For keywords that take a list of files. */
+/* Sets a keyword to quoted words, unless there are none. With `tokens`, also escapes "%". */
 static void set_list(struct opt_texts *arguments, const char *keyword, char *const *paths,
 		     size_t count, bool tokens)
 {
 	SCOPED_BUF struct buf words = { 0 };
 
 	for (size_t i = 0; i < count; i++) {
-		buf_addf(&words, i ? " " : "");
-		add_word(&words, paths[i], tokens);
+		buf_addf(&words, i ? " \"" : "\"");
+		add_escaped(&words, paths[i], tokens ? "%\"\\" : "\"\\");
+		buf_addf(&words, "\"");
 	}
-	if (count)
-		set(arguments, keyword, words.data);
+	set(arguments, keyword, words.data);
+}
+
+/* `word` may be NULL. */
+static void set_word(struct opt_texts *arguments, const char *keyword, char *word, bool tokens)
+{
+	if (word)
+		set_list(arguments, keyword, &word, 1, tokens);
 }
 
 static void set_identities(struct opt_texts *arguments, const struct host *host)
 {
-	set_files(arguments, "IdentityFile", host->identities, host->identity_count);
+	for (size_t i = 0; i < host->identity_count; i++)
+		set_word(arguments, "IdentityFile", host->identities[i], true);
 	if (host->agent_only)
 		set(arguments, "IdentityFile", "none");
 	set(arguments, "IdentitiesOnly", host->identities_only ? "yes" : "no");
-	if (host->identity_agent)
-		set_files(arguments, "IdentityAgent", &host->identity_agent, 1);
-	set_files(arguments, "CertificateFile", host->certificates, host->certificate_count);
+	set_word(arguments, "IdentityAgent", host->identity_agent, true);
+	for (size_t i = 0; i < host->certificate_count; i++)
+		set_word(arguments, "CertificateFile", host->certificates[i], true);
 	set(arguments, "PubkeyAcceptedKeyTypes", host->public_key_algorithms);
 }
 
@@ -122,7 +99,7 @@ static int set_known_hosts(struct opt_texts *arguments, const struct host *host,
 					     [HOST_KEY_ACCEPT_NEW] = "accept-new",
 					     [HOST_KEY_NO_CHECK] = "no" };
 
-	set_plain(arguments, "HostKeyAlias", host->host_key_alias);
+	set_word(arguments, "HostKeyAlias", host->host_key_alias, false);
 	set(arguments, "HostKeyAlgorithms", host->host_key_algorithms);
 	if (host->host_key)
 		return set_pin(arguments, host->host_key, directory, err);
@@ -148,7 +125,7 @@ static void set_route(struct opt_texts *arguments, const struct host *host)
 	words_add(arguments, "-l%s", host->user);
 	if (host->address_family != AF_UNSPEC)
 		set(arguments, "AddressFamily", host_family_word(host));
-	set_plain(arguments, "BindAddress", host->bind_address);
+	set_word(arguments, "BindAddress", host->bind_address, false);
 	if (host->proxy_command) {
 		add_escaped(&command, host->proxy_command, "%");
 		set(arguments, "ProxyCommand", buf_text(&command));

@@ -258,8 +258,8 @@ static int ssh_auth_refuse(struct login *login, struct error *err)
 	return error_set(err, "%s", buf_text(&text));
 }
 
-/* Asks for the server's authentication methods; a few servers need none. */
-static int ssh_auth_offer(struct ssh *ssh, bool *done, struct error *err)
+/* Asks for the server's authentication methods; returns 1 if it needs none. */
+static int ssh_auth_offer(struct ssh *ssh, struct error *err)
 {
 	const char *user = ssh->host->user;
 	const char *methods;
@@ -268,9 +268,8 @@ static int ssh_auth_offer(struct ssh *ssh, bool *done, struct error *err)
 	       libssh2_session_last_errno(ssh->session) == LIBSSH2_ERROR_EAGAIN)
 		if (ssh_settle(ssh, "logging in", err) < 0)
 			return -1;
-	*done = !methods && libssh2_userauth_authenticated(ssh->session);
-	if (*done)
-		return 0;
+	if (!methods && libssh2_userauth_authenticated(ssh->session))
+		return 1;
 	if (!methods)
 		return error_set(err, "cannot log in as '%s': %s", user, ssh_reason(ssh));
 	if (strstr(methods, "gssapi") || strstr(methods, "hostbased"))
@@ -287,19 +286,18 @@ int ssh_log_in(struct ssh *ssh, struct error *err)
 {
 	struct login login = { .ssh = ssh };
 	LIBSSH2_AGENT *agent = NULL;
-	bool done = false;
-	int status = ssh_auth_offer(ssh, &done, err);
+	int status = ssh_auth_offer(ssh, err);
 
-	if (status == 0 && !done) {
+	if (status == 0) {
 		read_keys(&login, ssh->host);
 		agent = open_agent(&login);
 		status = try_all(&login, agent, err);
 	}
-	if (status == 0 && !done && !SIGNS_RSA) {
+	if (status == 0 && !SIGNS_RSA) {
 		login.rsa = true;
 		status = try_all(&login, agent, err);
 	}
-	if (status == 0 && !done)
+	if (status == 0)
 		status = ssh_auth_refuse(&login, err);
 	if (agent) {
 		libssh2_agent_disconnect(agent);

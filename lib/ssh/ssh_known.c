@@ -166,25 +166,22 @@ static void read_known_file(struct ssh *ssh, const char *path, const char *name,
 	}
 }
 
-static void read_known_files(struct ssh *ssh, char *const *paths, size_t count, const char *name,
-			     struct known_keys *out)
-{
-	for (size_t i = 0; i < count; i++)
-		read_known_file(ssh, paths[i], name, out);
-}
-
 static void find_known(struct ssh *ssh, const char *name, struct known_keys *out)
 {
-	static char own[][32] = { "~/.ssh/known_hosts", "~/.ssh/known_hosts2" };
-	static char global[][32] = { "/etc/ssh/ssh_known_hosts", "/etc/ssh/ssh_known_hosts2" };
 	const struct host *host = ssh->host;
 
-	read_known_files(ssh, host->known_hosts, host->known_hosts_count, name, out);
-	if (host->known_hosts_count == 0)
-		read_known_files(ssh, (char *[]){ own[0], own[1] }, 2, name, out);
-	read_known_files(ssh, host->global_known_hosts, host->global_known_hosts_count, name, out);
-	if (host->global_known_hosts_count == 0)
-		read_known_files(ssh, (char *[]){ global[0], global[1] }, 2, name, out);
+	for (size_t i = 0; i < host->known_hosts_count; i++)
+		read_known_file(ssh, host->known_hosts[i], name, out);
+	if (host->known_hosts_count == 0) {
+		read_known_file(ssh, "~/.ssh/known_hosts", name, out);
+		read_known_file(ssh, "~/.ssh/known_hosts2", name, out);
+	}
+	for (size_t i = 0; i < host->global_known_hosts_count; i++)
+		read_known_file(ssh, host->global_known_hosts[i], name, out);
+	if (host->global_known_hosts_count == 0) {
+		read_known_file(ssh, "/etc/ssh/ssh_known_hosts", name, out);
+		read_known_file(ssh, "/etc/ssh/ssh_known_hosts2", name, out);
+	}
 }
 
 static void known_keys_release(struct known_keys *keys)

@@ -17,6 +17,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_batch.h"
 #include "lib/ssh/ssh_channel.h"
+#include "lib/ssh/ssh_launcher.h"
 #include "lib/ssh/ssh_master.h"
 #include "lib/ssh/ssh_session.h"
 #include "lib/system/clock.h"
@@ -311,17 +312,6 @@ static const struct process_ops remote_ops = {
 	.release = remote_release,
 };
 
-static int make_pair(int *ours, int *theirs, struct error *err)
-{
-	int pair[2];
-
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) < 0)
-		return error_set(err, "cannot create a socket pair: %s", strerror(errno));
-	*ours = pair[0];
-	*theirs = pair[1];
-	return 0;
-}
-
 /* Hands the channel to the pump, and waits until it runs. -1 with *refused: the server accepts no
  * more channels in this connection. The caller keeps its own reference in any case. */
 static int launch(struct ssh_channel *channel, struct ssh_wait until, bool *refused,
@@ -366,9 +356,9 @@ static int start_here(struct ssh *ssh, const char *command, struct ssh_wait unti
 	int status;
 
 	*out = (struct process){ -1, -1, -1, &remote_ops, channel };
-	if (make_pair(&out->in, &channel->in.fd, err) < 0 ||
-	    make_pair(&out->out, &channel->out.fd, err) < 0 ||
-	    make_pair(&out->err, &channel->err.fd, err) < 0) {
+	if (ssh_launcher_pair(&out->in, &channel->in.fd, err) < 0 ||
+	    ssh_launcher_pair(&out->out, &channel->out.fd, err) < 0 ||
+	    ssh_launcher_pair(&out->err, &channel->err.fd, err) < 0) {
 		ssh_channel_end(channel, &(struct process_status){ 0 });
 		status = -1;
 	} else {
@@ -464,7 +454,7 @@ int ssh_tunnel(struct ssh *ssh, const struct host *to, struct ssh_wait until, in
 
 	channel->port = to->port;
 	channel->err.ended = true;
-	if (make_pair(fd, &channel->in.fd, err) < 0) {
+	if (ssh_launcher_pair(fd, &channel->in.fd, err) < 0) {
 		ssh_channel_drop(channel);
 		return -1;
 	}

@@ -161,12 +161,12 @@ int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *outp
 				     .what = "the remote command",
 				     .ready = command->ready };
 	struct child *child = &exchange.child;
-	SCOPED_FREE char *reader = script_reader(command->input_length);
+	SCOPED_FREE char *reader = script_reader(command->input ? command->input->length : 0);
 	bool stays;
 	int status;
 
 	if (command->input)
-		buf_add(&child->input, command->input, command->input_length);
+		buf_add(&child->input, command->input->data, command->input->length);
 	status = exchange_run(&exchange, ssh, command->command ? command->command : reader, err);
 	stays = is_ready(&exchange);
 	if (status == 0 && command->marker && cut_banner(&child->output, command->marker, err) < 0)

@@ -111,6 +111,7 @@ static void suspect_groups(struct survey *survey)
 
 static void add_nics(struct survey *survey)
 {
+	survey->nics = xcalloc(2 * survey->hosts, sizeof(*survey->nics));
 	for (size_t host = 0; host < survey->hosts; host++)
 		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
 			const char *name = survey->links.names[host];
@@ -122,6 +123,7 @@ static void add_nics(struct survey *survey)
 				nic->from[other] = (other == host) == (way == SURVEY_UP);
 				nic->to[other] = !nic->from[other];
 			}
+			survey->nics[2 * host + way].fan = 2;
 			free(full);
 		}
 }
@@ -156,7 +158,6 @@ struct survey *survey_new(const char *const *names, size_t hosts,
 		survey->at_once = params->concurrent;
 	survey->ceiling = INFINITY;
 	survey->slower = 1;
-	survey_nics_init(survey);
 	suspect_groups(survey);
 	return survey;
 }
@@ -189,7 +190,7 @@ static void infer_pairs(struct survey *survey)
 static bool is_untested_nic(const struct survey *survey, size_t segment)
 {
 	return segment < 2 * survey->hosts && survey->hosts > 2 && survey_is_wide(survey) &&
-	       survey->nics.most[segment % 2][segment / 2] == 0;
+	       survey->nics[segment].most == 0;
 }
 
 static double widened(double spread)
@@ -360,9 +361,7 @@ void survey_free(struct survey *survey)
 		free(survey->measured[i].readings);
 	for (size_t i = 0; i < survey->suspect_count; i++)
 		free(survey->suspects[i].members);
-	for (size_t i = 0; survey->groups && i < survey->hosts; i++)
-		free(survey->groups[i]);
-	free(survey->groups);
+	texts_free(survey->groups, survey->groups ? survey->hosts : 0);
 	free(survey->suspects);
 	free(survey->trials);
 	free(survey->measured);
@@ -376,7 +375,7 @@ void survey_free(struct survey *survey)
 	free(survey->search.flows);
 	free(survey->search.candidates);
 	free(survey->search.members);
-	survey_nics_release(survey);
+	free(survey->nics);
 	flow_net_free(survey->net);
 	links_release(&survey->links);
 	links_release(&survey->model);

@@ -93,12 +93,12 @@ struct segment_test {
 	double sums[8]; /* sums of the trials that fell short */
 };
 
-struct nic_tests {
-	double *most[SURVEY_DIRECTIONS];    /* [hosts] of several concurrent flows; 0: unknown */
-	size_t *fan[SURVEY_DIRECTIONS];	    /* [hosts] concurrent flows in its next test */
-	bool *boundless[SURVEY_DIRECTIONS]; /* [hosts] throughput always grew with more flows */
-	bool *again[SURVEY_DIRECTIONS];	    /* [hosts] its last test is to be confirmed */
-	bool *done[SURVEY_DIRECTIONS];
+struct nic_test {
+	double most;	/* of several concurrent flows; 0: unknown */
+	size_t fan;	/* concurrent flows in its next test */
+	bool boundless; /* throughput always grew with more flows */
+	bool again;	/* its last test is to be confirmed */
+	bool queued, done;
 };
 
 /* The block of hosts that is tested as a cluster. */
@@ -170,7 +170,7 @@ struct survey {
 	struct suspect *suspects;
 	size_t suspect_count;
 	struct segment_test test;
-	struct nic_tests nics;
+	struct nic_test *nics; /* [2 * hosts] in the order of their segments */
 	struct blocks blocks;
 	struct search search;
 };
@@ -217,6 +217,8 @@ bool survey_may_compete(const struct survey *survey, const struct survey_flow *f
 double survey_site_rate(const struct survey *survey, int from, int to);
 
 /* survey_pairs.c: readings, and the rates of pairs and NICs derived from them. */
+/* Returns the flow that leaves `host` for SURVEY_UP, and enters it for SURVEY_DOWN. */
+struct survey_flow survey_flow_of(enum survey_direction way, int host, int other);
 struct measured *survey_measured(const struct survey *survey, int from, int to);
 void survey_note(struct survey *survey, const struct survey_trial *trial,
 		 const struct survey_result *results);
@@ -277,8 +279,5 @@ bool survey_nics(struct survey *survey);
 bool survey_blocks(struct survey *survey);
 bool survey_search(struct survey *survey);
 bool survey_settle(struct survey *survey);
-
-void survey_nics_init(struct survey *survey);
-void survey_nics_release(struct survey *survey);
 
 #endif

@@ -357,7 +357,7 @@ static void survey_levels_begin(struct survey *survey)
 bool survey_levels(struct survey *survey)
 {
 	struct survey_levels *levels = &survey->levels;
-	struct between between;
+	SCOPED(between_release) struct between between = { 0 };
 	bool more;
 
 	if (survey->hosts < 3)
@@ -376,7 +376,6 @@ bool survey_levels(struct survey *survey)
 	}
 	find_bests(&between);
 	more = levels->count > 1 && ascend(survey, &between);
-	between_release(&between);
 	/* The pairs of a wide-area network were read with few competing flows, and are reused. */
 	return more && (survey_is_wide(survey) || add_rounds(survey));
 }

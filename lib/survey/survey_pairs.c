@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
@@ -70,6 +71,12 @@ static void survey_note_noise(struct survey *survey)
 		}
 	}
 	survey->noise = sqrt(square / freedom);
+}
+
+struct survey_flow survey_flow_of(enum survey_direction way, int host, int other)
+{
+	return way == SURVEY_UP ? (struct survey_flow){ host, other }
+				: (struct survey_flow){ other, host };
 }
 
 struct measured *survey_measured(const struct survey *survey, int from, int to)
@@ -161,9 +168,7 @@ void survey_note(struct survey *survey, const struct survey_trial *trial,
 
 static int falling(const void *a, const void *b)
 {
-	double x = *(const double *)a, y = *(const double *)b;
-
-	return (x < y) - (x > y);
+	return numbers_compare(b, a);
 }
 
 /* Median of the readings within the fraction `band` of the highest, which has the largest noise. */
@@ -221,11 +226,11 @@ static void model_nic(struct survey *survey, int host, enum survey_direction way
 {
 	struct link_segment *nic = &survey->model.segments[2 * host + way];
 	double spread, alone = most_alone(survey, host, way, &spread);
-	double several = survey->nics.most[way][host];
+	double several = survey->nics[2 * host + way].most;
 
 	nic->bytes_per_s = INFINITY;
 	nic->spread = spread;
-	if (!survey->nics.boundless[way][host] && isfinite(alone))
+	if (!survey->nics[2 * host + way].boundless && isfinite(alone))
 		nic->bytes_per_s = several > 1.1 * alone ? several : alone;
 }
 

@@ -273,18 +273,17 @@ static void add_tournament(struct survey *survey)
 
 bool survey_rounds(struct survey *survey)
 {
-	size_t count, before = survey->trial_count;
+	size_t count = 0, before = survey->trial_count;
 	SCOPED_FREE size_t *shifts = NULL;
 
 	if (survey_is_wide(survey))
 		return survey_sites(survey);
 	if (survey->passes++ > 0)
 		return false;
-	if (survey->hosts <= SURVEY_LARGE) {
+	if (survey->hosts <= SURVEY_LARGE)
 		add_tournament(survey);
-		return survey->trial_count > before;
-	}
-	shifts = survey_shifts(survey->hosts, &count);
+	else
+		shifts = survey_shifts(survey->hosts, &count);
 	for (size_t i = 0; i < count; i++)
 		add_shift(survey, shifts[i], survey->at_once, "pairs");
 	return survey->trial_count > before;

@@ -50,18 +50,13 @@ static char *segment_name(const struct survey *survey, const bool *members,
 	static const char *const ways[] = { "up", "down" };
 	const char *group = group_name(survey, members);
 	struct buf name = { 0 };
-	size_t listed = 0;
 
-	if (group) {
-		buf_addf(&name, "%s", group);
-	} else {
-		for (size_t host = 0; host < survey->hosts; host++)
-			if (members[host])
-				buf_addf(&name, "%s%s", listed++ ? "," : "{",
-					 survey->links.names[host]);
-		buf_addf(&name, "}");
-	}
-	buf_addf(&name, ".%s", ways[way]);
+	if (group)
+		return xasprintf("%s.%s", group, ways[way]);
+	for (size_t host = 0; host < survey->hosts; host++)
+		if (members[host])
+			buf_addf(&name, "%s%s", name.length ? "," : "{", survey->links.names[host]);
+	buf_addf(&name, "}.%s", ways[way]);
 	return buf_take(&name);
 }
 
@@ -123,18 +118,12 @@ static void draft_release(struct draft *draft)
 	free(draft->visits);
 }
 
-static struct survey_flow flow_of(enum survey_direction way, int inner, int outer)
-{
-	return way == SURVEY_UP ? (struct survey_flow){ inner, outer }
-				: (struct survey_flow){ outer, inner };
-}
-
 /* Rates a peer for a member's flow: preferably no known segment limits it, few flows go there
  * already, and it is fast. */
 static double peer_merit(const struct survey *survey, struct draft *draft,
 			 enum survey_direction way, int inner, int outer)
 {
-	struct survey_flow flow = flow_of(way, inner, outer);
+	struct survey_flow flow = survey_flow_of(way, inner, outer);
 	double merit = links_pair(&survey->model, flow.from, flow.to)->bytes_per_s;
 
 	draft->flows[draft->count] = flow;
@@ -152,7 +141,7 @@ static int partner(struct survey *survey, struct draft *draft, enum survey_direc
 
 	for (int i = 0; i < hosts; i++) {
 		int outer = (i + first) % hosts;
-		struct survey_flow flow = flow_of(way, inner, outer);
+		struct survey_flow flow = survey_flow_of(way, inner, outer);
 		double its;
 
 		if (draft->used[outer] || !survey_works(survey, flow.from, flow.to))
@@ -169,7 +158,7 @@ static int partner(struct survey *survey, struct draft *draft, enum survey_direc
 static void draft_add(const struct survey *survey, struct draft *draft, enum survey_direction way,
 		      int inner, int outer)
 {
-	draft->flows[draft->count++] = flow_of(way, inner, outer);
+	draft->flows[draft->count++] = survey_flow_of(way, inner, outer);
 	draft->used[outer] = true;
 	for (size_t host = 0; host < survey->hosts; host++)
 		draft->visits[host] += draft->homes[host] == draft->homes[outer];
@@ -418,36 +407,29 @@ static bool conclude(struct survey *survey)
 	return next_join(survey, 0);
 }
 
-static bool survey_segments_smaller(const struct survey *survey, size_t a, size_t b)
-{
-	return survey->suspects[a].size < survey->suspects[b].size;
-}
-
 /* Selects the smallest cluster without this kind of test. */
 static bool next_suspect(struct survey *survey, enum segment_test_kind kind,
 			 enum survey_direction way)
 {
-	struct segment_test *test = &survey->test;
-
 	for (;;) {
-		size_t best = survey->suspect_count;
+		struct suspect *best = NULL;
 
-		for (size_t i = 0; i < survey->suspect_count; i++)
-			if (survey->suspects[i].kind != SUSPECT_DOUBTFUL &&
-			    !(survey->suspects[i].tried[way] & kind) &&
-			    (best == survey->suspect_count ||
-			     survey_segments_smaller(survey, i, best)))
-				best = i;
-		if (best == survey->suspect_count)
+		for (size_t i = 0; i < survey->suspect_count; i++) {
+			struct suspect *it = &survey->suspects[i];
+
+			if (it->kind != SUSPECT_DOUBTFUL && !(it->tried[way] & kind) &&
+			    (!best || it->size < best->size))
+				best = it;
+		}
+		if (!best)
 			return false;
-		survey->suspects[best].tried[way] |= kind;
-		test->suspect = best;
-		test->way = way;
+		best->tried[way] |= kind;
+		survey->test.suspect = (size_t)(best - survey->suspects);
+		survey->test.way = way;
 		if (!survey_segments_start(survey, kind, survey_is_wide(survey) ? 1 : 2))
 			continue;
-		if (survey->trials[survey->trial_count - 1].step.count ==
-		    survey->suspects[best].size)
-			survey->suspects[best].tried[way] |= TEST_ALL;
+		if (survey->trials[survey->trial_count - 1].step.count == best->size)
+			best->tried[way] |= TEST_ALL;
 		return true;
 	}
 }

@@ -34,7 +34,8 @@ static const struct field report_fields[] = {
 	{ 0 },
 };
 
-void survey_params_print(const struct survey_params *params, size_t hosts, struct buf *out)
+void survey_params_print(const struct survey_params *params, const size_t *slots, size_t hosts,
+			 struct buf *out)
 {
 	struct json *json = json_object_new(), *groups = json_array_new();
 
@@ -42,6 +43,8 @@ void survey_params_print(const struct survey_params *params, size_t hosts, struc
 	for (size_t i = 0; i < hosts && params->groups; i++)
 		json_add_text(groups, NULL, params->groups[i]);
 	json_add(json, "groups", groups);
+	if (slots)
+		json_add_counts(json, "slots", slots, hosts);
 	json_print(json, 0, out);
 	json_free(json);
 }
@@ -64,16 +67,6 @@ int survey_params_parse(struct survey_params *params, char **groups, size_t host
 		params->groups = (const char *const *)groups;
 	}
 	return 0;
-}
-
-void survey_slots_print(const size_t *slots, size_t hosts, struct buf *out)
-{
-	/* As a last member. */
-	out->length--;
-	buf_addf(out, ",\"slots\":");
-	for (size_t i = 0; i < hosts; i++)
-		buf_addf(out, "%c%zu", i ? ',' : '[', slots[i]);
-	buf_addf(out, "]}");
 }
 
 size_t *survey_slots_parse(const char *text, size_t hosts)
@@ -108,12 +101,8 @@ static int *parse_streams(const struct json *rows, size_t hosts)
 {
 	int *streams = xcalloc(hosts * hosts, sizeof(*streams));
 
-	for (size_t from = 0; rows && from < hosts && from < json_size(rows); from++) {
-		const struct json *row = json_at(rows, from);
-
-		for (size_t to = 0; to < hosts && to < json_size(row); to++)
-			streams[from * hosts + to] = (int)json_count(json_at(row, to), 0);
-	}
+	for (size_t i = 0; i < hosts * hosts; i++)
+		streams[i] = (int)json_count(json_at(json_at(rows, i / hosts), i % hosts), 0);
 	return streams;
 }
 

@@ -12,14 +12,14 @@ struct buf;
 struct error;
 struct json;
 
-/* Prints the parameters of a survey of `hosts` hosts, for control_plan.probe. */
-void survey_params_print(const struct survey_params *params, size_t hosts, struct buf *out);
+/* Prints the parameters of a survey of `hosts` hosts, for control_plan.probe. `slots` has the
+ * number of training ranks per host, for trial steps, and may be NULL. */
+void survey_params_print(const struct survey_params *params, const size_t *slots, size_t hosts,
+			 struct buf *out);
 /* `groups` is the caller's array [hosts] for params->groups; the caller frees its strings. */
 int survey_params_parse(struct survey_params *params, char **groups, size_t hosts, const char *text,
 			struct error *err);
 
-/* Appends the number of training ranks per host to printed parameters, for trial steps. */
-void survey_slots_print(const size_t *slots, size_t hosts, struct buf *out);
 /* Caller frees; NULL: no trial steps. */
 size_t *survey_slots_parse(const char *text, size_t hosts);
 

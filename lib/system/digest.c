@@ -37,17 +37,12 @@ static void write_hex(char *hex, const unsigned char *bytes, size_t count)
 		snprintf(hex + 2 * i, 3, "%02x", (unsigned)bytes[i]);
 }
 
-static void digest_finish(struct digest *digest, unsigned char hash[SHA256_BYTES])
-{
-	EVP_DigestFinal_ex((EVP_MD_CTX *)digest, hash, NULL);
-	EVP_MD_CTX_free((EVP_MD_CTX *)digest);
-}
-
 void digest_end(struct digest *digest, char hex[DIGEST_HEX])
 {
 	unsigned char hash[SHA256_BYTES];
 
-	digest_finish(digest, hash);
+	EVP_DigestFinal_ex((EVP_MD_CTX *)digest, hash, NULL);
+	EVP_MD_CTX_free((EVP_MD_CTX *)digest);
 	write_hex(hex, hash, SHA256_BYTES);
 }
 
@@ -61,11 +56,9 @@ void digest_bytes(char hex[DIGEST_HEX], const void *bytes, size_t length)
 
 void digest_base64(char text[DIGEST_BASE64], const void *bytes, size_t length)
 {
-	struct digest *digest = digest_begin();
 	unsigned char hash[SHA256_BYTES];
 
-	digest_add(digest, bytes, length);
-	digest_finish(digest, hash);
+	EVP_Digest(bytes, length, hash, NULL, EVP_sha256(), NULL);
 	EVP_EncodeBlock((unsigned char *)text, hash, SHA256_BYTES);
 }
 

@@ -9,18 +9,25 @@
 #include "lib/base/scoped.h"
 #include "lib/system/thread.h"
 
+struct tasks {
+	void (*run)(void *arg, size_t i);
+	void *arg;
+	size_t count;
+	atomic_size_t next;
+};
+
 struct fan {
 	fanout_action *action;
 	void *arg;
 	int *status; /* each item's own thread writes it */
 	struct error *errors;
 	const volatile int *stop;
-	size_t count;
-	atomic_size_t next, failed;
+	atomic_size_t failed;
 };
 
-static void act(struct fan *fan, size_t i)
+static void act(void *arg, size_t i)
 {
+	struct fan *fan = arg;
 	struct error err = { "" };
 
 	if (fan->stop && *fan->stop)
@@ -35,32 +42,34 @@ static void act(struct fan *fan, size_t i)
 
 static void *take_items(void *arg)
 {
-	struct fan *fan = arg;
+	struct tasks *tasks = arg;
 
-	for (size_t i; (i = fan->next++) < fan->count;)
-		act(fan, i);
+	for (size_t i; (i = tasks->next++) < tasks->count;)
+		tasks->run(tasks->arg, i);
 	return NULL;
+}
+
+void fanout_each(size_t count, size_t width, void (*task)(void *arg, size_t i), void *arg)
+{
+	struct tasks tasks = { task, arg, .count = count };
+	size_t wanted = width < count ? width : count, started = 0;
+	SCOPED_FREE pthread_t *threads = xcalloc(wanted, sizeof(*threads));
+
+	while (started < wanted &&
+	       thread_start(&threads[started], take_items, &tasks, IGNORE_ERROR) == 0)
+		started++;
+	if (started == 0)
+		take_items(&tasks);
+	for (size_t i = 0; i < started; i++)
+		pthread_join(threads[i], NULL);
 }
 
 size_t fanout(size_t count, size_t width, fanout_action *action, void *arg, int *status,
 	      struct error *errors, const volatile int *stop)
 {
-	struct fan fan = { .action = action,
-			   .arg = arg,
-			   .status = status,
-			   .errors = errors,
-			   .stop = stop,
-			   .count = count };
-	size_t wanted = width < count ? width : count, started = 0;
-	SCOPED_FREE pthread_t *threads = xcalloc(wanted, sizeof(*threads));
+	struct fan fan = { action, arg, status, errors, .stop = stop };
 
-	while (started < wanted &&
-	       thread_start(&threads[started], take_items, &fan, IGNORE_ERROR) == 0)
-		started++;
-	if (started == 0)
-		take_items(&fan);
-	for (size_t i = 0; i < started; i++)
-		pthread_join(threads[i], NULL);
+	fanout_each(count, width, act, &fan);
 	return fan.failed;
 }
 

@@ -6,6 +6,9 @@
 
 struct error;
 
+/* Calls `task` on threads for 0 .. count-1, at most `width` at once, and waits for all. */
+void fanout_each(size_t count, size_t width, void (*task)(void *arg, size_t i), void *arg);
+
 /* Acts on item i; called on threads, so it must not print. */
 typedef int fanout_action(void *arg, size_t i, struct error *err);
 

@@ -121,17 +121,11 @@ int file_sync(const char *path, struct error *err)
 	return 0;
 }
 
-static int sync_parent(const char *path, struct error *err)
-{
-	SCOPED_FREE char *dir = path_parent(path);
-
-	return file_sync(dir, err);
-}
-
 static int replace_with(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
 			mode_t mode, bool sync, struct error *err)
 {
 	SCOPED_FREE char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
+	SCOPED_FREE char *parent = path_parent(path);
 	int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
 	int status = 0;
 
@@ -144,7 +138,7 @@ static int replace_with(const char *path, int (*fill)(const void *arg, int fd), 
 	if (status < 0)
 		unlink(temporary);
 	else if (sync)
-		status = sync_parent(path, err);
+		status = file_sync(parent, err);
 	return status;
 }
 

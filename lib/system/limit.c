@@ -108,30 +108,24 @@ static void apply_cpu_quota(void *limit, const char *first, const char *second)
 		*cpus = (size_t)(quota / period);
 }
 
-static void apply_group(const struct hierarchy *kind, const char *group, apply *to, void *limit)
-{
-	SCOPED_FREE char *first = xasprintf("%s%s/%s", kind->mount, group, kind->first);
-	SCOPED_FREE char *second = xasprintf("%s%s/%s", kind->mount, group, kind->second);
-
-	to(limit, first, second);
-}
-
 /* The limits of all parent groups apply to a group, too. */
 static void apply_groups(const struct hierarchy *kind, const char *groups, apply *to, void *limit)
 {
 	const char *at = strstr(groups, kind->entry);
-	char *group, *slash;
+	SCOPED_FREE char *group = NULL;
 
 	if (!at)
 		return;
 	at += strlen(kind->entry);
-	group = xstrndup(at, strcspn(at, "\n"));
-	while ((slash = strrchr(group, '/'))) {
-		apply_group(kind, group, to, limit);
-		*slash = '\0';
+	group = xasprintf("%.*s/", (int)strcspn(at, "\n"), at);
+	for (char *slash; (slash = strrchr(group, '/')); *slash = '\0') {
+		SCOPED_FREE char *dir =
+			xasprintf("%s%.*s", kind->mount, (int)(slash - group), group);
+		SCOPED_FREE char *first = path_join(dir, kind->first);
+		SCOPED_FREE char *second = path_join(dir, kind->second);
+
+		to(limit, first, second);
 	}
-	apply_group(kind, "", to, limit);
-	free(group);
 }
 
 static void apply_all(const struct hierarchy *kinds, size_t count, apply *to, void *limit)

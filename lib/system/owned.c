@@ -14,6 +14,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/system/file.h"
 
@@ -53,13 +54,6 @@ static bool has_mark(DIR *dir, const char *mark)
 
 	return fstatat(dirfd(dir), mark, &about, AT_SYMLINK_NOFOLLOW) == 0 &&
 	       S_ISREG(about.st_mode);
-}
-
-static bool is_listed(const char *const *names, const char *name)
-{
-	while (names && *names && fnmatch(*names, name, FNM_EXTMATCH) != 0)
-		names++;
-	return !names || *names;
 }
 
 static void note_kept(struct removal *removal, const char *name)
@@ -112,7 +106,7 @@ static void remove_entries(struct removal *removal, DIR *dir, const char *prefix
 		if (!prefix && removal->mark && strcmp(entry, removal->mark) == 0)
 			continue;
 		name = prefix ? path_join(prefix, entry) : xstrdup(entry);
-		if (!is_listed(removal->names, name))
+		if (removal->names && !path_matches(name, removal->names, FNM_EXTMATCH))
 			note_kept(removal, name);
 		else if (fstatat(dirfd(dir), entry, &about, AT_SYMLINK_NOFOLLOW) == 0 &&
 			 S_ISDIR(about.st_mode))
@@ -157,7 +151,8 @@ bool owned_has_others(const char *path, const char *const *names)
 	if (!dir)
 		return true;
 	while ((entry = next_entry(dir)))
-		if (strncmp(entry, OWNED_MARK, strlen(OWNED_MARK)) != 0 && !is_listed(names, entry))
+		if (strncmp(entry, OWNED_MARK, strlen(OWNED_MARK)) != 0 && names &&
+		    !path_matches(entry, names, FNM_EXTMATCH))
 			return true;
 	return false;
 }

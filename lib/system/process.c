@@ -44,6 +44,8 @@ struct pipes {
 	int failure[2]; /* errno of a failed exec; closed by one that works */
 };
 
+static const struct pipes no_pipes = { { -1, -1 }, { -1, -1 }, { -1, -1 }, { -1, -1 } };
+
 static void close_pair(int pair[2])
 {
 	for (int i = 0; i < 2; i++)
@@ -58,15 +60,13 @@ static void pipes_close(struct pipes *pipes)
 	close_pair(pipes->failure);
 }
 
+/* Call pipes_close even after a failure. */
 static int pipes_open(struct pipes *pipes, struct error *err)
 {
-	*pipes = (struct pipes){ { -1, -1 }, { -1, -1 }, { -1, -1 }, { -1, -1 } };
 	if (pipe2(pipes->in, O_CLOEXEC) == 0 && pipe2(pipes->out, O_CLOEXEC) == 0 &&
 	    pipe2(pipes->err, O_CLOEXEC) == 0 && pipe2(pipes->failure, O_CLOEXEC) == 0)
 		return 0;
-	error_set(err, "cannot create a pipe: %s", strerror(errno));
-	pipes_close(pipes);
-	return -1;
+	return error_set(err, "cannot create a pipe: %s", strerror(errno));
 }
 
 /* Our environment, overridden by `added`; the texts are borrowed, the caller frees the array. */
@@ -283,35 +283,46 @@ static int exec_failure(int fd)
 	return got == sizeof(reason) ? reason : 0;
 }
 
-/* Forks, and waits until exec has succeeded or failed. Fills in *child. */
-static int spawn(struct pipes *pipes, const struct program *program, struct spawned *child,
+/* Returns a child of ours as a process without streams. */
+static struct process process_of(pid_t pid, bool guarded)
+{
+	struct spawned *child = xcalloc(1, sizeof(*child));
+
+	child->pid = pid;
+	child->life = -1;
+	if (guarded)
+		guard_start(child);
+	child->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
+	return (struct process){ -1, -1, -1, &spawned_ops, child };
+}
+
+/* Forks, and waits until exec has succeeded or failed. */
+static int spawn(struct process *out, struct pipes *pipes, struct program *program,
 		 struct error *err)
 {
-	pid_t parent = getpid();
+	pid_t parent = getpid(), pid;
+	struct process process;
 	int reason;
 
-	child->pid = fork();
-	if (child->pid == 0)
+	program->failure = pipes->failure[1];
+	pid = fork();
+	if (pid == 0)
 		exec_program(program, parent);
-	if (child->pid < 0)
+	if (pid < 0)
 		return error_set(err, "cannot start '%s': %s", program->argv[0], strerror(errno));
-	if (program->guarded >= 0) {
-		guard_start(child);
-		while (write(pipes->out[1], "", 1) < 0 && errno == EINTR)
-			;
-	}
+	process = process_of(pid, program->guarded >= 0);
+	if (program->guarded >= 0)
+		file_write_all(pipes->out[1], "", 1);
 	file_close(&pipes->in[0]);
 	file_close(&pipes->out[1]);
 	file_close(&pipes->err[1]);
 	file_close(&pipes->failure[1]);
 	reason = exec_failure(pipes->failure[0]);
 	if (reason == 0) {
-		child->pidfd = (int)syscall(SYS_pidfd_open, child->pid, 0);
+		*out = process;
 		return 0;
 	}
-	guard_end(child);
-	while (waitpid(child->pid, NULL, 0) < 0 && errno == EINTR)
-		;
+	process_release(&process);
 	return error_set(err, "cannot start '%s': %s", program->argv[0], strerror(reason));
 }
 
@@ -324,44 +335,32 @@ static int take_stream(int *fd)
 	return taken;
 }
 
-static struct spawned *spawned_new(void)
-{
-	struct spawned *child = xcalloc(1, sizeof(*child));
-
-	child->pidfd = child->life = -1;
-	return child;
-}
-
 /* With `streams` of the caller, or with pipes if NULL. */
 static int start_child(struct process *out, char *const argv[], char *const environment[],
 		       const int *streams, struct error *err)
 {
 	SCOPED_FREE char **all = environment_with(environment);
-	SCOPED_FREE struct spawned *child = spawned_new();
-	struct pipes pipes;
+	SCOPED(pipes_close) struct pipes pipes = no_pipes;
 	struct program program = { .path = argv[0],
 				   .argv = argv,
 				   .environment = all,
 				   .passed = -1,
 				   .guarded = -1,
 				   .umask = -1 };
-	int status;
 
 	if (pipes_open(&pipes, err) < 0)
 		return -1;
 	program.streams[0] = streams ? streams[0] : pipes.in[0];
 	program.streams[1] = streams ? streams[1] : pipes.out[1];
 	program.streams[2] = streams ? streams[2] : pipes.err[1];
-	program.failure = pipes.failure[1];
-	status = spawn(&pipes, &program, child, err);
-	if (status == 0)
-		*out = (struct process){ .in = streams ? -1 : take_stream(&pipes.in[1]),
-					 .out = streams ? -1 : take_stream(&pipes.out[0]),
-					 .err = streams ? -1 : take_stream(&pipes.err[0]),
-					 .ops = &spawned_ops,
-					 .state = TAKE(child) };
-	pipes_close(&pipes);
-	return status;
+	if (spawn(out, &pipes, &program, err) < 0)
+		return -1;
+	if (!streams) {
+		out->in = take_stream(&pipes.in[1]);
+		out->out = take_stream(&pipes.out[0]);
+		out->err = take_stream(&pipes.err[0]);
+	}
+	return 0;
 }
 
 int process_start(struct process *out, char *const argv[], char *const environment[],
@@ -418,9 +417,8 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 				   .streams = { -1, STDERR_FILENO, STDERR_FILENO },
 				   .passed = joining->passed,
 				   .umask = file_user_umask() };
-	SCOPED_FREE struct spawned *child = spawned_new();
-	struct pipes pipes;
-	int status, nowhere = -1;
+	SCOPED(pipes_close) struct pipes pipes = no_pipes;
+	SCOPED(file_close) int nowhere = -1;
 
 	if (pipes_open(&pipes, err) < 0)
 		return -1;
@@ -430,19 +428,12 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 		program.streams[1] = program.streams[2] = nowhere =
 			open("/dev/null", O_WRONLY | O_CLOEXEC);
 	program.streams[0] = pipes.in[0]; /* at its end, as the other one closes */
-	program.failure = pipes.failure[1];
 	program.guarded = pipes.out[0];
-	status = spawn(&pipes, &program, child, err);
-	if (status == 0)
-		*out = (struct process){ -1, -1, -1, &spawned_ops, TAKE(child) };
-	file_close(&nowhere);
-	pipes_close(&pipes);
-	return status;
+	return spawn(out, &pipes, &program, err);
 }
 
 int process_adopt(struct process *out, int pid)
 {
-	struct spawned *child;
 	struct rlimit limit;
 	siginfo_t end;
 
@@ -451,11 +442,7 @@ int process_adopt(struct process *out, int pid)
 	for (int i = 0; i < RLIM_NLIMITS; i++)
 		if (getrlimit((__rlimit_resource_t)i, &limit) == 0)
 			prlimit(pid, (__rlimit_resource_t)i, &limit, NULL);
-	child = spawned_new();
-	child->pid = pid;
-	child->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
-	guard_start(child);
-	*out = (struct process){ -1, -1, -1, &spawned_ops, child };
+	*out = process_of(pid, true);
 	return 0;
 }
 

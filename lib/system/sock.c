@@ -59,10 +59,13 @@ static void sock_prepare(int fd)
 
 /* Loopback has no congestion, and pacing only costs timer interrupts. Reno does not pace and is
  * always permitted. It must be selected before connecting, since BBR turns pacing on for good. */
-static int new_socket(const struct endpoint *end, const char *address, struct error *err)
+static int new_socket(struct endpoint *end, const char *address, uint16_t port, struct error *err)
 {
-	int fd = socket(end->at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	int fd;
 
+	if (resolve(end, address, port, err) < 0)
+		return -1;
+	fd = socket(end->at.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	sock_prepare(fd);
@@ -82,11 +85,8 @@ int sock_listen(int *out, const char *address, uint16_t *port, struct error *err
 {
 	const int on = 1;
 	struct endpoint end;
-	int fd;
+	int fd = new_socket(&end, address, *port, err);
 
-	if (resolve(&end, address, *port, err) < 0)
-		return -1;
-	fd = new_socket(&end, address, err);
 	if (fd < 0)
 		return -1;
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
@@ -139,11 +139,8 @@ int sock_accept(int listener)
 int sock_dial(int *out, const char *address, uint16_t port, struct error *err)
 {
 	struct endpoint end;
-	int fd;
+	int fd = new_socket(&end, address, port, err);
 
-	if (resolve(&end, address, port, err) < 0)
-		return -1;
-	fd = new_socket(&end, address, err);
 	if (fd < 0)
 		return -1;
 	if (connect(fd, (struct sockaddr *)&end.at, end.length) < 0 && errno != EINPROGRESS) {

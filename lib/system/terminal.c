@@ -65,18 +65,12 @@ size_t terminal_width(int fd)
 	return size.ws_col;
 }
 
-static bool wants_color(int fd)
-{
-	const char *no_color = getenv("NO_COLOR");
-
-	if (no_color && no_color[0])
-		return false;
-	return terminal_rewrites(fd);
-}
-
 struct style terminal_style(int fd, enum terminal_color color)
 {
-	if (color == COLOR_NEVER || (color == COLOR_AUTO && !wants_color(fd)))
+	const char *no_color = getenv("NO_COLOR");
+	bool is_plain = (no_color && no_color[0]) || !terminal_rewrites(fd);
+
+	if (color == COLOR_NEVER || (color == COLOR_AUTO && is_plain))
 		return (struct style){ "", "", "", "" };
 	return (struct style){
 		.bold = "\033[1m", .red = "\033[31m", .green = "\033[32m", .yellow = "\033[33m"

@@ -14,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/base/wire.h"
@@ -113,24 +114,17 @@ static uint32_t check_safetensors(int fd, uint64_t size)
 
 static uint32_t check_format(const char *root, const struct output_file *file)
 {
-	static const struct {
-		const char *suffix;
-		uint32_t (*check)(int fd, uint64_t size);
-	} formats[] = { { ".bin", check_zip }, { ".ckpt", check_zip },
-			{ ".npz", check_zip }, { ".pt", check_zip },
-			{ ".pth", check_zip }, { ".safetensors", check_safetensors },
-			{ ".tar", check_zip }, { ".zip", check_zip } };
-	const char *suffix = strrchr(file->name, '.');
-	uint32_t state = 0;
+	static const char *const zips[] = { "*.bin", "*.ckpt", "*.npz", "*.pt",
+					    "*.pth", "*.tar",  "*.zip", NULL };
+	bool is_zip = path_matches(file->name, zips, 0);
+	bool is_known = is_zip || path_has_suffix(file->name, ".safetensors");
+	SCOPED(file_close) int fd = is_known ? output_open(root, file->name) : -1;
 
-	for (size_t i = 0; suffix && i < ARRAY_SIZE(formats); i++) {
-		int fd = strcmp(suffix, formats[i].suffix) ? -1 : output_open(root, file->name);
-
-		if (fd >= 0)
-			state = file->size ? formats[i].check(fd, file->size) : OUTPUT_TRUNCATED;
-		file_close(&fd);
-	}
-	return state;
+	if (fd < 0)
+		return 0;
+	if (file->size == 0)
+		return OUTPUT_TRUNCATED;
+	return is_zip ? check_zip(fd, file->size) : check_safetensors(fd, file->size);
 }
 
 void output_state_find(struct output_files *files, const char *root, uint64_t since_ns)

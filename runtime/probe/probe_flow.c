@@ -51,11 +51,11 @@ static int ring_slot(struct ring *ring, struct net *net, size_t *slot, struct er
 
 static int ring_finish(struct ring *ring, struct net *net, struct error *err)
 {
-	struct error later;
 	int status = 0;
 
 	while (ring->done < ring->posted)
-		if (net_wait(net, &ring->requests[ring->done++ % SLOTS], status ? &later : err) < 0)
+		if (net_wait(net, &ring->requests[ring->done++ % SLOTS],
+			     status ? IGNORE_ERROR : err) < 0)
 			status = -1;
 	return status;
 }
@@ -185,7 +185,6 @@ static int probe_flow_receive_bytes(struct receiver *r, struct error *err)
 int probe_flow_receive(struct probe_flow *flow, struct error *err)
 {
 	SCOPED_FREE struct receiver *r = xcalloc(1, sizeof(*r));
-	struct error later;
 	int status;
 
 	r->flow = flow;
@@ -193,8 +192,8 @@ int probe_flow_receive(struct probe_flow *flow, struct error *err)
 	status = probe_flow_receive_bytes(r, err);
 	if (status < 0)
 		net_abort(flow->site->net, err->text); /* no requests are posted after the waits */
-	if (ring_finish(&r->in, flow->site->net, status ? &later : err) < 0 ||
-	    ring_finish(&r->wishes, flow->site->net, status ? &later : err) < 0)
+	if (ring_finish(&r->in, flow->site->net, status ? IGNORE_ERROR : err) < 0 ||
+	    ring_finish(&r->wishes, flow->site->net, status ? IGNORE_ERROR : err) < 0)
 		status = -1;
 	free(r->bytes);
 	return status;
@@ -235,7 +234,6 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 	const struct probe_site *site = flow->site;
 	SCOPED_FREE struct ring *out = xcalloc(1, sizeof(*out));
 	uint32_t count = 0, length = 0;
-	struct error later;
 	size_t slot;
 	int status;
 
@@ -250,7 +248,7 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 	}
 	if (status < 0)
 		net_abort(site->net, err->text);
-	if (ring_finish(out, site->net, status ? &later : err) < 0)
+	if (ring_finish(out, site->net, status ? IGNORE_ERROR : err) < 0)
 		status = -1;
 	return status;
 }

@@ -227,11 +227,11 @@ static int run_step(struct probe_team *team, const struct survey_step *step,
 	struct probe_site site = { .net = team->net, .noise = team->noise, .paths = team->paths };
 	struct probe_threads *threads = probe_threads_begin(&site, step, ++team->steps);
 	int status = step->kind == SURVEY_FLOWS ? await_rates(team, step, threads, err) : 0;
-	struct error later;
 
 	if (status < 0)
 		net_abort(team->net, err->text);
-	return probe_threads_end(threads, results, bytes, status ? &later : err) < 0 ? -1 : status;
+	return probe_threads_end(threads, results, bytes, status ? IGNORE_ERROR : err) < 0 ? -1
+											   : status;
 }
 
 int probe_team_lead(struct probe_team *team, const struct survey_step *step,

@@ -101,7 +101,7 @@ static void probe_report(struct probe *probe, const char *why)
 	double now = clock_now();
 	bool links = !why || now >= probe->links_due;
 	struct outbox *outbox = probe->rank->env->outbox;
-	struct buf text = { 0 }, frame = { 0 };
+	struct buf text = { 0 };
 	struct links known = { 0 }; /* borrows its arrays */
 
 	report->why = why ? xstrdup(why) : NULL;
@@ -118,8 +118,7 @@ static void probe_report(struct probe *probe, const char *why)
 	survey_report_print(report, links ? &known : NULL, survey_streams(probe->survey), &text);
 	if (links)
 		probe->links_due = now + LINKS_S + LINKS_BYTES_S * (double)text.length;
-	control_put_survey(&frame, 0, buf_text(&text));
-	outbox_send(outbox, &frame);
+	outbox_send_text(outbox, CONTROL_SURVEY, 0, buf_text(&text));
 	outbox_wait(outbox, 0, now + OUTBOX_S);
 	free(report->why);
 	report->why = NULL;

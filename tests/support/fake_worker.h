@@ -167,7 +167,7 @@ static inline void worker_message(struct buf *frames, enum control_type type, un
 		break;
 	case CONTROL_BEAT: control_put_beat(frames, &(struct control_beat){ 0 }); break;
 	case CONTROL_ROW: control_put_row(frames, rank, &(struct control_row){ 0 }); break;
-	case CONTROL_SURVEY: control_put_survey(frames, rank, "{}"); break;
+	case CONTROL_SURVEY: control_put(frames, CONTROL_SURVEY, rank, "{}", 2); break;
 	case CONTROL_STATE: straggler_put(frames, rank, &(struct straggler_state){ 0 }); break;
 	case CONTROL_CLASSES: worker_classes(frames, rank, step); break;
 	case CONTROL_OUT: control_put_out(frames, &kept, 1); break;

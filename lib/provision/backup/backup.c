@@ -478,14 +478,12 @@ static void show_progress(struct finish *finish)
 			   .text);
 }
 
-static int finish_store(void *arg, size_t i, struct error *err)
+static void finish_store(void *arg, size_t i)
 {
 	const struct finish *finish = arg;
 
-	(void)err;
 	close_store(finish->backup, &finish->backup->hosts[i],
 		    finish->end == BACKUP_KEEP ? OUTPUT_KEEP : OUTPUT_REMOVE);
-	return 0;
 }
 
 int backup_finish(struct backup *backup, enum backup_end end, double deadline,
@@ -517,8 +515,7 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	control_handlers(server, &(struct control_handlers){ report_status, stop_by_server, NULL });
 	log_status(1, "");
 	if (status > 0) {
-		fanout_all(backup->count, backup->env.width, finish_store, &finish, NULL,
-			   IGNORE_ERROR);
+		fanout_each(backup->count, backup->env.width, finish_store, &finish);
 		owned_remove(backup->catalog.store, BACKUP_STORE_KIND, NULL, IGNORE_ERROR);
 		backup_assess(backup, UINT64_MAX);
 		catalog_save(&backup->catalog, IGNORE_ERROR);

@@ -231,10 +231,7 @@ static int clean_read_reply(const struct host *host, char *text, struct clean_re
 static int ask_remote(const struct host *host, const struct buf *text, struct buf *reply,
 		      struct error *err)
 {
-	struct ssh_command command = { .marker = marker,
-				       .input = text->data,
-				       .input_length = text->length,
-				       .timeout_s = REPLY_S };
+	struct ssh_command command = { .marker = marker, .input = text, .timeout_s = REPLY_S };
 	struct ssh *ssh;
 	int status;
 

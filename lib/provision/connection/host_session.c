@@ -317,12 +317,10 @@ int host_session_start(struct host_session *session, const char *command, struct
 
 int host_session_shell(const struct host_session *session, struct process *out, struct error *err)
 {
-	SCOPED_FREE char *remote = NULL;
+	SCOPED_FREE char *remote = session->host->local ? NULL : remote_command(session, NULL);
 
-	if (session->host->local)
-		return start_local(session, NULL, out, err);
-	remote = remote_command(session, NULL);
-	return start_remote(session, remote, out, err);
+	return remote ? start_remote(session, remote, out, err)
+		      : start_local(session, NULL, out, err);
 }
 
 struct tidying {
@@ -373,8 +371,7 @@ static int tidy_one(void *arg, size_t i, struct error *err)
 		 "for f in \"$d\" \"$d\".*; do remove_work \"$f\"; done\n"
 		 "[ -d \"$d\" ] || rm -f \"$d.lock\"\n",
 		 host_work_script, path, session->is_collected ? "false" : "true");
-	command.input = script.data;
-	command.input_length = script.length;
+	command.input = &script;
 	if (ssh_run(session->ssh, &command, &tidying->kept[i], err) < 0)
 		return -1;
 	if (tidying->kept[i].length == 0)
@@ -423,23 +420,18 @@ void host_sessions_tidy(const struct host_sessions *sessions, const struct workd
 	free(tidying.kept);
 }
 
-static int addresses_resolve_one(void *arg, size_t i, struct error *err)
+static void addresses_resolve_one(void *arg, size_t i)
 {
-	struct host_session *session = &((struct host_sessions *)arg)->entries[i];
+	struct host_session *session = (struct host_session *)arg + i;
 
-	(void)err;
-	if (session->ssh && !session->address)
+	if (session->ssh && !session->address && !stop_signal())
 		session->address = ssh_server_address(session->ssh);
-	return 0;
 }
 
 void addresses_resolve(struct host_sessions *sessions, size_t width)
 {
-	struct error ignored; /* only an interruption */
-
 	if (sessions->count > 1)
-		fanout_all(sessions->count, width, addresses_resolve_one, sessions, stop_flag(),
-			   &ignored);
+		fanout_each(sessions->count, width, addresses_resolve_one, sessions->entries);
 }
 
 const char *addresses_dialled(const struct host_sessions *sessions, size_t i)

@@ -107,8 +107,7 @@ void output_host_warn_outside(const struct output_host *host, const struct opt_t
 		shell_add_word(&script, equals ? equals + 1 : word);
 	}
 	buf_addf(&script, "\n%s", outside_script);
-	run.input = script.data;
-	run.input_length = script.length;
+	run.input = &script;
 	if (ssh_run(host->session->ssh, &run, &paths, &err) < 0)
 		log_debug("%s", err.text);
 	for (char *line = paths.data, *end; line && (end = strchr(line, '\n')); line = end + 1) {

@@ -15,22 +15,20 @@ bool output_host_takes_part(const struct output_host *host)
 	return host->session && !host->failed && !(host->session->is_dropped && host->session->ssh);
 }
 
-static int act(void *arg, size_t i, struct error *err)
+static void act(void *arg, size_t i)
 {
 	const struct output_pass *pass = arg;
 	struct output_host *host = &pass->round->hosts[i];
 
-	(void)err;
 	if (output_host_takes_part(host))
 		host->failed = pass->action(pass, host) != 0;
-	return 0;
 }
 
 void output_pass_run(struct output_pass *pass,
 		     int (*action)(const struct output_pass *, struct output_host *))
 {
 	pass->action = action;
-	fanout_all(pass->round->count, pass->round->width, act, pass, NULL, IGNORE_ERROR);
+	fanout_each(pass->round->count, pass->round->width, act, pass);
 }
 
 static int list_host(const struct output_pass *pass, struct output_host *host)

@@ -281,15 +281,13 @@ static double collect_running(struct outputs *outputs)
 					     : outputs->env.every_s);
 }
 
-static int warn_outside(void *arg, size_t i, struct error *err)
+static void warn_outside(void *arg, size_t i)
 {
 	const struct outputs *outputs = arg;
 	const struct output_host *host = &outputs->round.hosts[i];
 
-	(void)err;
 	if (host->session->ssh && !host->failed && !host->session->is_dropped)
 		output_host_warn_outside(host, outputs->env.command);
-	return 0;
 }
 
 /* Returns a host whose files could not be frozen because its disk is full, or NULL. */
@@ -340,7 +338,7 @@ static void collect_last(struct outputs *outputs)
 		round->complete &= !round->hosts[i].failed && !round->hosts[i].session->is_dropped;
 	outputs->only_collects = outputs->moment == OUTPUT_FINISHED && outputs->env.command->count;
 	save_record(outputs);
-	fanout_all(round->count, round->width, warn_outside, outputs, NULL, IGNORE_ERROR);
+	fanout_each(round->count, round->width, warn_outside, outputs);
 }
 
 /* Thread function. */

@@ -32,12 +32,6 @@
 
 enum { STRIKES = 2 }; /* failed parents, after which a host receives from this machine */
 
-struct upload_versions {
-	const struct provision_files *files; /* borrowed */
-	pthread_mutex_t lock;
-	struct json *prefixes; /* under lock: maps "FILE BYTES" to the digest of that prefix */
-};
-
 static const double wait_s = 0.05; /* between rounds that only wait for other writers */
 
 struct target {
@@ -52,7 +46,8 @@ struct rounds {
 	struct upload *upload;
 	struct target *targets;
 	struct upload_tree tree;
-	struct upload_versions versions;
+	pthread_mutex_t lock;
+	struct json *prefixes; /* under lock: maps "FILE BYTES" to the digest of that prefix */
 	char key[DIGEST_HEX];
 	uint64_t number;
 	struct json *batch;		      /* indices of this round's files */
@@ -165,18 +160,10 @@ static void upload_origin(char origin[DIGEST_HEX], const char *path)
 	digest_bytes(origin, name, strlen(name));
 }
 
-static void upload_versions_init(struct upload_versions *versions,
-				 const struct provision_files *files)
-{
-	*versions = (struct upload_versions){ .files = files, .prefixes = json_object_new() };
-	pthread_mutex_init(&versions->lock, NULL);
-}
-
 /* Hosts usually have the same version, so each prefix is hashed only once. */
-static bool is_prefix(struct upload_versions *versions, size_t index, uint64_t bytes,
-		      const char *digest)
+static bool is_prefix(struct rounds *rounds, size_t index, uint64_t bytes, const char *digest)
 {
-	const struct provision_file *file = &versions->files->entries[1 + index];
+	const struct provision_file *file = &rounds->upload->files->entries[1 + index];
 	SCOPED_FREE char *key = NULL;
 	char prefix[DIGEST_HEX] = "";
 	bool equal;
@@ -184,20 +171,20 @@ static bool is_prefix(struct upload_versions *versions, size_t index, uint64_t b
 	if (file->content.length || file->pack.count || bytes >= file->bytes)
 		return false;
 	key = xasprintf("%zu %llu", index, (unsigned long long)bytes);
-	pthread_mutex_lock(&versions->lock);
-	if (!json_get(versions->prefixes, key)) {
+	pthread_mutex_lock(&rounds->lock);
+	if (!json_get(rounds->prefixes, key)) {
 		digest_prefix(prefix, provision_file_source(file), bytes, IGNORE_ERROR);
-		json_add_text(versions->prefixes, key, prefix);
+		json_add_text(rounds->prefixes, key, prefix);
 	}
-	equal = strcmp(json_get_text(versions->prefixes, key), digest) == 0;
-	pthread_mutex_unlock(&versions->lock);
+	equal = json_has_text(rounds->prefixes, key, digest);
+	pthread_mutex_unlock(&rounds->lock);
 	return equal;
 }
 
-/* Returns the `update` request for an agent's first reply, or NULL if it has no other versions. May
- * be called from any thread. */
-static struct json *upload_versions_update(struct upload_versions *versions,
-					   const struct json *reply)
+/* Returns the `update` request for an agent's first reply, or NULL if it has no other versions.
+ * A version that is a prefix of the current file is reused. Older versions are then removed, unless
+ * a run on this machine still uses them. */
+static struct json *update_new(struct rounds *rounds, const struct json *reply)
 {
 	const struct json *found = json_get(reply, "versions");
 	struct json *request, *list;
@@ -213,9 +200,9 @@ static struct json *upload_versions_update(struct upload_versions *versions,
 		uint64_t held = json_count(json_at(json_get(reply, "files"), file), UINT64_MAX);
 		const char *digest = json_get_text(version, "digest");
 
-		if (digest && file < versions->files->count - 1) {
+		if (digest && file < rounds->upload->files->count - 1) {
 			json_add_bool(version, "extend",
-				      bytes > held && is_prefix(versions, file, bytes, digest));
+				      bytes > held && is_prefix(rounds, file, bytes, digest));
 			json_add_bool(version, "remove", !provision_is_pinned(digest));
 		}
 		json_add(list, NULL, version);
@@ -223,13 +210,6 @@ static struct json *upload_versions_update(struct upload_versions *versions,
 	json_add_text(request, "do", "update");
 	json_add(request, "versions", list);
 	return request;
-}
-
-static void upload_versions_release(struct upload_versions *versions)
-{
-	pthread_mutex_destroy(&versions->lock);
-	json_free(versions->prefixes);
-	*versions = (struct upload_versions){ 0 };
 }
 
 static struct json *files_new(const struct upload *upload, size_t host)
@@ -269,7 +249,7 @@ static int open_agent(void *arg, size_t host, struct error *err)
 	json_add(request, "files", files_new(upload, host));
 	if (upload_agent_open(agent, request, err) < 0)
 		return -1;
-	request = upload_versions_update(&rounds->versions, agent->reply);
+	request = update_new(rounds, agent->reply);
 	if (!request)
 		return 0;
 	upload_agent_send(agent, request);
@@ -278,14 +258,12 @@ static int open_agent(void *arg, size_t host, struct error *err)
 	return 0;
 }
 
-static int close_agent(void *arg, size_t host, struct error *err)
+static void close_agent(void *arg, size_t host)
 {
 	struct rounds *rounds = arg;
 
-	(void)err;
 	upload_agent_free_port(&rounds->targets[host].agent);
 	upload_agent_release(&rounds->targets[host].agent);
-	return 0;
 }
 
 static bool is_needed(const struct rounds *rounds, size_t file)
@@ -526,12 +504,12 @@ static void run_rounds(struct rounds *rounds)
 		for (size_t i = 0; i < upload->count; i++)
 			judge(rounds, i);
 	}
-	on_all(rounds, upload->count, close_agent);
+	fanout_each(upload->count, upload->count, close_agent, rounds);
 }
 
 void upload_data(struct upload *upload)
 {
-	struct rounds rounds = { .upload = upload };
+	struct rounds rounds = { .upload = upload, .lock = PTHREAD_MUTEX_INITIALIZER };
 	bool needed = false;
 	struct error err;
 	int status;
@@ -541,7 +519,7 @@ void upload_data(struct upload *upload)
 	if (!needed)
 		return;
 	rounds.targets = xcalloc(upload->count, sizeof(*rounds.targets));
-	upload_versions_init(&rounds.versions, upload->files);
+	rounds.prefixes = json_object_new();
 	status = upload_key(rounds.key, &err);
 	if (status == 0)
 		run_rounds(&rounds);
@@ -551,7 +529,7 @@ void upload_data(struct upload *upload)
 		upload->sessions[i].lacks_data &= upload->status[i] < 0;
 	}
 	memory_wipe(rounds.key, sizeof(rounds.key));
-	upload_versions_release(&rounds.versions);
+	json_free(rounds.prefixes);
 	upload_tree_release(&rounds.tree);
 	json_free(rounds.batch);
 	free(rounds.targets);

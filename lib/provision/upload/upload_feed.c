@@ -56,8 +56,7 @@ struct upload_feed {
 	int fd;		      /* lock: of that file, or -1 */
 	uint64_t taken, sent; /* lock: bytes before and after compression */
 	size_t running;	      /* lock: lanes that carry blocks */
-	bool failed;	      /* lock */
-	struct error error;   /* lock */
+	struct error error;   /* lock: the first failure; empty: none */
 };
 
 static const struct provision_file *file_at(const struct upload_feed *feed, size_t position)
@@ -107,13 +106,6 @@ static int take_block(struct upload_feed *feed, struct block *block, char *bytes
 	return read_block(feed, block, bytes, err) < 0 ? -1 : 1;
 }
 
-static void feed_fail(struct upload_feed *feed, const struct error *err)
-{
-	if (!feed->failed)
-		feed->error = *err;
-	feed->failed = true;
-}
-
 static void carry(struct upload_feed *feed, int fd, const volatile int *stop)
 {
 	SCOPED_FREE char *bytes = xmalloc(BLOCK_BYTES);
@@ -138,8 +130,8 @@ static void carry(struct upload_feed *feed, int fd, const volatile int *stop)
 		feed->taken += block.length;
 		feed->sent += out.length;
 	}
-	if (status < 0)
-		feed_fail(feed, &err);
+	if (status < 0 && !feed->error.text[0])
+		feed->error = err;
 	pthread_mutex_unlock(&feed->lock);
 }
 
@@ -210,10 +202,8 @@ struct upload_feed *upload_feed_start(struct upload_agent *agent,
 	for (size_t i = 0; i < json_size(feed->indices); i++)
 		feed->bytes += file_at(feed, i)->bytes - json_count(json_at(feed->offsets, i), 0);
 	pthread_mutex_init(&feed->lock, NULL);
-	if (!lane_start(feed, false)) {
+	if (!lane_start(feed, false))
 		error_set(&feed->error, "cannot start a thread" LIMIT_THREAD_ADVICE);
-		feed->failed = true;
-	}
 	return feed;
 }
 
@@ -242,11 +232,10 @@ static void widen(struct upload_feed *feed, uint64_t received, double wire_ratio
 
 int upload_feed_beat(struct upload_feed *feed, const struct json *beat, struct error *err)
 {
-	bool failed, settled;
+	bool settled;
 	double wire_ratio;
 
 	pthread_mutex_lock(&feed->lock);
-	failed = feed->failed;
 	*err = feed->error;
 	settled = feed->running == feed->lane_count;
 	wire_ratio = feed->taken ? (double)feed->sent / (double)feed->taken : 1;
@@ -258,7 +247,7 @@ int upload_feed_beat(struct upload_feed *feed, const struct json *beat, struct e
 	} else if (feed->pipes && settled && clock_now() > feed->measured + feed->rtt_s + 0.05) {
 		widen(feed, json_get_count(beat, "received", 0), wire_ratio);
 	}
-	return failed ? -1 : 0;
+	return err->text[0] ? -1 : 0;
 }
 
 uint64_t upload_feed_end(struct upload_feed *feed, bool lost)

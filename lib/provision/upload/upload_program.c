@@ -83,19 +83,16 @@ static int send_program(struct sharing *sharing, size_t host, struct error *err)
 				   .executable = true,
 				   .progress = show_sent,
 				   .arg = &sending };
-	int status = -1;
 
 	if (session->has_gzip) {
 		file.content = provision_program_packed(program, err);
 		file.unpacked = program->bytes;
 	}
-	if (file.content || !session->has_gzip)
-		status = ssh_upload(session->ssh, &file, err);
-	if (status == 0) {
-		session->lacks_program = false;
-		session->sent += file.content ? file.content->length : program->bytes;
-	}
-	return status;
+	if ((session->has_gzip && !file.content) || ssh_upload(session->ssh, &file, err) < 0)
+		return -1;
+	session->lacks_program = false;
+	session->sent += file.content ? file.content->length : program->bytes;
+	return 0;
 }
 
 static bool fetch_program(struct sharing *sharing, size_t host, const struct upload_agent *source)
@@ -115,8 +112,7 @@ static bool fetch_program(struct sharing *sharing, size_t host, const struct upl
 			 json_get_count(json_at(addresses, i), "port", 0));
 	}
 	buf_addf(&script, "'\n%s", fetch_script);
-	command.input = script.data;
-	command.input_length = script.length;
+	command.input = &script;
 	session->lacks_program = ssh_run(session->ssh, &command, &output, IGNORE_ERROR) < 0;
 	if (session->lacks_program)
 		log_debug("%s: cannot fetch the dstrain binary from %s", session->host->name,
@@ -179,15 +175,13 @@ static int provide_and_serve(void *arg, size_t host, struct error *err)
 	return 0;
 }
 
-static int finish(void *arg, size_t host, struct error *err)
+static void finish(void *arg, size_t host)
 {
 	struct sharing *sharing = arg;
 
-	(void)err;
 	provide(sharing, host);
 	upload_agent_free_port(&sharing->agents[host]);
 	upload_agent_release(&sharing->agents[host]);
-	return 0;
 }
 
 /* Sends the program to the root, if no host has it. Returns false unless serving it pays. */
@@ -246,7 +240,7 @@ void upload_program(struct upload *upload)
 		for (bool serves = begin(&sharing); serves && is_needed(&sharing); sharing.depth++)
 			fanout_all(upload->count, upload->width, provide_and_serve, &sharing, NULL,
 				   IGNORE_ERROR);
-		fanout_all(upload->count, upload->width, finish, &sharing, NULL, IGNORE_ERROR);
+		fanout_each(upload->count, upload->width, finish, &sharing);
 		upload_tree_release(tree);
 	}
 }

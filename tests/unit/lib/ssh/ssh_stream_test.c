@@ -66,13 +66,13 @@ static void commands_run_to_their_end(void **state)
 	assert_int_equal(run(ssh, "it's", &output, &err), -1);
 	output.length = 0;
 	memset(big, 'x', 3000000);
-	assert_int_equal(ssh_run(ssh,
-				 &(struct ssh_command){ .command = "cat",
-							.input = big,
-							.input_length = 3000000,
-							.timeout_s = 60 },
-				 &output, &err),
-			 0);
+	assert_int_equal(
+		ssh_run(ssh,
+			&(struct ssh_command){ .command = "cat",
+					       .input = &(struct buf){ big, .length = 3000000 },
+					       .timeout_s = 60 },
+			&output, &err),
+		0);
 	assert_int_equal(output.length, 3000000);
 	assert_memory_equal(output.data, big, 3000000);
 	free(big);
