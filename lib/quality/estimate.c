@@ -23,7 +23,7 @@ static const double PER_LAG = 0.015, PER_SQUARED_LAG = 0.001, PER_SKEWED_LAG = 0
 static const double PER_STALE_DOUBLING = 0.15;
 static const double COMPRESSED_LAG = 15; /* most; the unsent part of updates does little harm */
 static const double FULL_GAIN = 0.8;	 /* smaller gains are more than noise */
-static const double ADAPTIVE_BACKLOG = 0.21, PLAIN_BACKLOG = 0.004; /* for its square */
+static const double ADAPTIVE_BACKLOG = 0.125, PLAIN_BACKLOG = 0.004; /* for its square */
 static const double LARGEST = 20;
 
 struct moments {

@@ -249,8 +249,8 @@ static bool choose_hosts(struct train *train, struct choice *out)
 				    .faults = &faults,
 				    .small_data = train_inputs_are_small(train) };
 	SCOPED(workload_release) struct workload workload = workload_new(&env);
-	bool fewer = links_have_all_rates(env.links) && fewest_ranks(train) > 0 &&
-		     workload_outline(&workload, &train->load->job);
+	bool fewer = !train->load->recorded && links_have_all_rates(env.links) &&
+		     fewest_ranks(train) > 0 && workload_outline(&workload, &train->load->job);
 
 	if (fewer) /* the model's memory is known now, and may raise the fewest ranks */
 		fewer = planning_choose_hosts(out, &workload, fewest_ranks(train),
@@ -266,7 +266,7 @@ static void auto_begin(struct train *train)
 
 	if (train_auto_of(train)->cached_s > 0)
 		network_log_reuse(train_auto_of(train)->cached_s);
-	if (train->load->recorded || !choose_hosts(train, &choice))
+	if (!choose_hosts(train, &choice))
 		return;
 	added = add_decision(train, &choice);
 	decisions_log(&train_auto_of(train)->decisions);
@@ -545,7 +545,9 @@ static int take_decision(void *arg, const struct json *message, struct error *er
 {
 	struct attempt *attempt = arg;
 	struct train *train = attempt->train;
-	struct choice choice;
+	bool has_first_rates = !links_have_all_rates(&train->plan.rank_plan.links) &&
+			       train_auto_of(train)->decisions.count == 0;
+	SCOPED(choice_release) struct choice choice = { 0 }, alone = { 0 };
 	int status = choice_from_json(&choice, json_get(message, "decision"), err);
 
 	choice.step += attempt->launched.supervise.steps_before;
@@ -554,7 +556,10 @@ static int take_decision(void *arg, const struct json *message, struct error *er
 		status = error_prefix(err, "invalid decision");
 	if (status == 0)
 		status = record(train, &choice);
-	choice_release(&choice);
+	/* As in auto_begin. The ranks' first steps of a tiny model would be mostly overhead. */
+	if (status == 0 && has_first_rates && train->plan.rank_plan.fewest &&
+	    choose_hosts(train, &alone))
+		status = record(train, &alone);
 	attempt_refresh(attempt);
 	return status;
 }
