@@ -453,6 +453,13 @@ static int record(struct train *train, const struct choice *choice)
 	if (write_plan(train, &err) < 0 || (choice->keeps && train_record(train, &err) < 0))
 		log_warn("%s", err.text);
 	write_rows(train);
+	if (state->shrinks && !choice->keeps) { /* a replay needs this switch before the restart */
+		struct decision restart = added[-1];
+
+		restart.choice.step = choice->step;
+		added[-1] = *added;
+		*added = restart;
+	}
 	return choice->keeps != NULL;
 }
 

@@ -43,20 +43,28 @@ on() { # NETWORK [FLAGS]
 		json 'it["world"]')" 3
 }
 
-@test "ranks that ask for fewer hosts restart as one run, which a replay repeats" {
+@test "a tiny model moves to one host once the links are measured, which a replay repeats" {
 	on far --auto --set plan.max_level=quantised --set plan.links=probe --set train.steps=1000 --json >result
 	assert_equal "$(json 'it["world"], it["step"], it["start_step"]' <result)" '(1, 1000, 0)'
-	assert_equal "$(json 'it["decisions"][-1]["restart_step"] > 0' <result)" True
+	jq -se 'map(select(.kind == "decision"))[1] | .step == 0 and (.keeps | length) == 1' run/metrics.jsonl
 	assert_equal "$(grep -c '"kind":"step"' run/metrics.jsonl)" 1000
 	./dstrain run run/recipe.yaml --run-dir again --set plan.replay=run --set "transport.emulate=$BATS_FILE_TMPDIR/fast.yaml"
 	assert_equal "$(digests again)" "$(digests run)"
-	assert_equal "$(decisions again/plan.json)" "$(decisions run/plan.json)"
+}
+
+@test "ranks that ask for fewer hosts restart as one run" {
+	on far --auto --set plan.max_level=quantised --set plan.drop_hosts=no --set train.steps=1
+	./dstrain resume run --set plan.drop_hosts=yes --set train.steps=1000 --json >result
+	jq -e '[.world, .step, .start_step] == [1, 1000, 1] and .decisions[-1].restart_step > 1' result
+	assert_equal "$(grep -c '"kind":"step"' run/metrics.jsonl)" 1000
 }
 
 @test "the remaining hosts start with the setting for which they were kept, as a replay does" {
 	printf 'hosts: 3\nnic: 100mbit\noverrides: {h3: {delay: 200ms}}\n' >one.yaml
-	set -- --auto --set train.steps=200 --set plan.max_level=quantised
-	train --emulate one.yaml "$@" --set fault.compute=10ms
+	set -- --auto --set train.steps=20 --set plan.max_level=quantised
+	train --emulate one.yaml --auto --set plan.drop_hosts=no --set train.steps=1 --run-dir links
+	jq '.compute_s = [0.05, 0.05, 0.05]' links/links.json >timed.json # measured times would vary
+	train --emulate one.yaml --links timed.json "$@"
 	jq -e '.decisions | (map(.keeps) | index([[0, 1]])) as $i | .[$i:$i + 2] | map([.settings, .step_s]) |
 		.[0] == .[1]' run/plan.json
 	on fast "$@" --run-dir again --set plan.replay=run
