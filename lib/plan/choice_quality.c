@@ -11,7 +11,7 @@ struct drift {
 	double sparse;	      /* in addition, for sparse updates */
 };
 
-static const struct drift SGD = { 0.03, 0.03, 0.045, 0.11, 0.15 };
+static const struct drift SGD = { 0.03, 0.03, 0.045, 0.04, 0.15 };
 /* Each replica normalises its updates by its own, noisier gradients, which shortens them. */
 static const struct drift ADAM = { 0.36, 0.28, 0.03, 0.12, 0.1 };
 

@@ -7,7 +7,8 @@
  *	cosine		between a gradient and its compressed form
  *	backlog		|low-rank residual| / |gradient|, which replaces the cosine if it costs more
  *
- * The constants are fitted to runs on other models and seeds than those of tests/bench/quality.
+ * The constants are fitted to other seeds than those of tests/bench/quality and, except for the
+ * backlog's, to other models.
  */
 #include "lib/quality/estimate.h"
 
@@ -23,7 +24,8 @@ static const double PER_LAG = 0.015, PER_SQUARED_LAG = 0.001, PER_SKEWED_LAG = 0
 static const double PER_STALE_DOUBLING = 0.15;
 static const double COMPRESSED_LAG = 15; /* most; the unsent part of updates does little harm */
 static const double FULL_GAIN = 0.8;	 /* smaller gains are more than noise */
-static const double ADAPTIVE_BACKLOG = 0.125, PLAIN_BACKLOG = 0.004; /* for its square */
+static const double ADAPTIVE_BACKLOG = 0.08, PLAIN_BACKLOG = 0.004; /* for its square */
+static const double LONG_BACKLOG = 0.018; /* for its fourth power, if adaptive */
 static const double LARGEST = 20;
 
 struct moments {
@@ -106,7 +108,7 @@ static double compression_term(const struct estimate *e)
 	double backlog2 = ratio(e->square[SKETCH_BIAS], e->square[SKETCH_WANTED], 0);
 
 	if (e->flags & SKETCH_ADAPTIVE)
-		return fmax(term, 1 + ADAPTIVE_BACKLOG * backlog2);
+		return fmax(term, 1 + (ADAPTIVE_BACKLOG + LONG_BACKLOG * backlog2) * backlog2);
 	return fmax(term * fmax(FULL_GAIN / gain_of(e), 1), 1 + PLAIN_BACKLOG * backlog2);
 }
 

@@ -13,11 +13,10 @@
 #include "runtime/device/vector.h"
 #include "runtime/exchange/residual.h"
 
-/* Of the squares of rows and columns: their decay per step, and their floor relative to the mean.
- */
+/* The squares of rows and columns decay in each step, and have a floor relative to their mean. */
 static const float DECAY = 0.95f, FLOOR = 0.01f;
-static const float SPIKE =
-	20; /* growth of their sum in one step, as from 20 times the usual norm */
+/* Their sum grows by this ratio in one step if a gradient has 20 times the usual norm. */
+static const float SPIKE = 20;
 
 enum side_id { LEFT, RIGHT, SIDES };
 
