@@ -6,7 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
 
-enum { MOST_BITS = 8, FLOAT_BITS = 32, LEAST_RANK = 8 };
+enum { LEAST_BITS = 2, MOST_BITS = 8, FLOAT_BITS = 32, LEAST_RANK = 8 };
 
 struct powersgd_params {
 	size_t bits; /* first, for compress_rounding */
@@ -17,7 +17,7 @@ static const struct opt options[] = {
 	{ "rank", OPT_COUNT, offsetof(struct powersgd_params, rank), "4",
 	  "rank of the approximation", 1, 1024 },
 	{ "bits", OPT_COUNT, offsetof(struct powersgd_params, bits), "32",
-	  "bits per value of a factor: 2 to 8, best 3 with a higher rank; or 32", 2, FLOAT_BITS },
+	  "bits per value of a factor: 2 to 8, best 3 with a higher rank; or 32" },
 	{ 0 },
 };
 
@@ -38,10 +38,12 @@ static size_t powersgd_width(const void *params)
 
 static int powersgd_check(const void *params, size_t ranks, struct error *err)
 {
+	size_t bits = ((const struct powersgd_params *)params)->bits;
+
 	(void)ranks;
-	if (powersgd_width(params) <= MOST_BITS)
+	if ((bits >= LEAST_BITS && bits <= MOST_BITS) || bits == FLOAT_BITS)
 		return 0;
-	return error_set(err, "bits must be 2 to 8, or 32, not %zu", powersgd_width(params));
+	return error_set(err, "bits must be 2 to 8, or 32, not %zu", bits);
 }
 
 static void powersgd_advise(const void *params, const struct compress_conditions *conditions,

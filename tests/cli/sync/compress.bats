@@ -216,6 +216,8 @@ unequal() { # FLAGS
 	assert_output --partial "rounded factors of rank 4 slow training"
 	run -2 ./dstrain check recipe.yaml --hosts local:2 --sync diloco
 	assert_output --partial "requires a sum of gradients"
-	run -2 ./dstrain check recipe.yaml --hosts local:2 --set compress.bits=16
-	assert_output --partial "bits must be 2 to 8, or 32, not 16"
+	for bits in 0 1 16 33; do
+		run -2 ./dstrain check recipe.yaml --hosts local:2 --set compress.bits=$bits
+		assert_output --partial "bits must be 2 to 8, or 32, not $bits"
+	done
 }
