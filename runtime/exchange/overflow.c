@@ -21,10 +21,12 @@
 
 enum { FLAGS = 1 << 13 }; /* group id, so that flags do not mix with the gradients */
 enum { CHUNK = 8192 };	  /* floats that stay in the cache between two passes */
+enum { LONGEST_STREAK = 200 };
 
 struct overflow {
 	float scale; /* 0 between steps */
 	bool found;
+	size_t streak;				/* consecutive overflows at a scale of 1 */
 	struct state_array state[STATE_ARRAYS]; /* [saved] of the exchange */
 	float *before[STATE_ARRAYS];		/* their values before this step */
 	size_t saved;
@@ -47,7 +49,7 @@ static bool multiply(const struct exchange *exchange, float *block, size_t start
 			size_t count = numbers_min(CHUNK, piece.count - at);
 			float *x = block + piece.offset + at;
 
-			if (!piece.span->exact)
+			if (!piece.span->exact && factor != 1)
 				cpu_scale(x, factor, count);
 			finite = finite && codes_finite(x, count);
 		}
@@ -74,6 +76,11 @@ int overflow_unscale(struct exchange *exchange, double scale, const struct bucke
 		exchange->overflow->round = coll_round_new(net_world(exchange->env.net));
 	}
 	overflow = exchange->overflow;
+	if (overflow->streak >= LONGEST_STREAK)
+		return error_as(err, ERROR_DIVERGED,
+				"the gradient was NaN or infinite in %d consecutive steps; "
+				"check the data, or try a lower learning rate",
+				LONGEST_STREAK);
 	overflow->scale = (float)scale;
 	if (exchange->offload.layout.rank) { /* the script has divided it */
 		overflow->found |= scaled_factors_drop_overflow(exchange->scaled, start, end);
@@ -177,11 +184,17 @@ int overflow_rescale(struct exchange *exchange, double scale, const struct bucke
 	}
 	if (overflow->found && overflow->saved)
 		restore_state(exchange, overflow);
+	overflow->streak = overflow->found && scale == 1 ? overflow->streak + 1 : 0;
 	overflow->scale = 0;
 	overflow->found = false;
 	overflow->saved = 0;
 	overflow->group.count = 0;
 	return status;
+}
+
+bool overflow_is_unscaled(const struct exchange *exchange)
+{
+	return exchange->overflow && exchange->overflow->streak > 0;
 }
 
 void overflow_free(struct overflow *overflow)

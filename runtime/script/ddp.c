@@ -13,7 +13,9 @@
 #include "lib/system/clock.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/device/cpu.h"
+#include "runtime/exchange/exchange.h"
 #include "runtime/exchange/offload.h"
+#include "runtime/exchange/overflow.h"
 #include "runtime/job/job.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
@@ -260,8 +262,8 @@ static int ddp_gradients(struct backend *backend, model_ready *ready, void *arg,
 			finish_expect(ddp->finish, ddp->steps + 1);
 		ddp->stepping = true;
 		backend->gradient_scale = message.ddp_ready.loss_scale;
-		if (backend->gradient_scale == 0 && backend->offload &&
-		    backend->offload->layout.rank)
+		if (backend->gradient_scale == 0 && sync_is_replicated(ddp->sync) &&
+		    !exchange_is_plain(ddp->metrics->exchange))
 			backend->gradient_scale = 1; /* the script may skip an overflow itself */
 		for (; left > message.ddp_ready.tensor; left--)
 			if (tensors[left - 1].count)
@@ -296,12 +298,20 @@ static int ddp_update(struct backend *backend, size_t done, struct backend_step 
 {
 	struct ddp *ddp = ddp_of(backend);
 	struct link_message message = { .type = MESSAGE_SUMMED };
+	bool overflows = overflow_is_unscaled(ddp->metrics->exchange);
 
 	(void)done;
 	message.summed.scale = backend->offload ? backend->offload->factor : 1;
+	if (overflows)
+		message.summed.scale = NAN; /* the script then checks its weights */
 	link_send(&ddp->link, &message, NULL, err);
 	if (ddp_receive(ddp, MESSAGE_UPDATED, &message, err) < 0)
 		return -1;
+	if (overflows && ddp->status->nonfinite)
+		return error_as(err, ERROR_DIVERGED,
+				"the script applied a NaN or infinite gradient at step %zu; "
+				"skip such updates, or try a lower learning rate",
+				ddp->steps + 1);
 	if (ddp->idled)
 		cpu_axpy(backend->weight, -1, link_block(&ddp->link, SCRIPT_OTHER),
 			 model_count(backend->model));

@@ -34,7 +34,17 @@ setup() {
 	assert_equal "$(json 'it["state"], it["step"]' <run/result.json)" "('done', 8)"
 }
 
-@test "without a scaler, an infinite gradient ends the run" {
+@test "an unchanged script may skip a NaN batch without a scaler, but not apply it" {
+	cp "$REPO/tests/fixtures/scripts/unchanged_skips.py" .
+	for scheme in qsgd $(by_tier "" "topk powersgd sign fp16"); do
+		run ./dstrain run --quiet --hosts local:2 --run-dir "$scheme" --set compress="$scheme" -- "$python" unchanged_skips.py
+		assert_failure
+		assert_output --partial "the script applied a NaN or infinite gradient at step 7"
+		assert_equal "$(grep -h ^skipped "$scheme"/logs/rank-*.log | uniq -c | awk '{ print $1, $3, $4, $5 }')" "2 0 3 4"
+	done
+}
+
+@test "without a scaler, an infinite gradient ends an attached script" {
 	MODE=none run train --quiet --hosts local:2
 	assert_failure 3
 	assert_output --partial "step 2: '0.weight' contains NaN or infinite values"

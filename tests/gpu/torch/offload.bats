@@ -23,10 +23,10 @@ assert_ranks_agree() { # DIR KEY RANKS
 }
 
 # The script checks the errors of the sums, and that an overflow under a loss scale reaches all ranks.
-@test "a worker and a device decode each other's 4-bit messages alike, and name a gradient that is not finite" {
+@test "a worker and a device decode each other's 4-bit messages alike, and only an applied NaN ends the run" {
 	CPU_RANKS=1 run on_gpus run 2 "$(qsgd 4 gather)" given_gradients.py 4 diverge
 	assert_failure
-	assert_output --partial "'weights.1' contains NaN or infinite values"
+	assert_output --partial "the script applied a NaN or infinite gradient"
 	assert_ranks_agree run sums 2
 	assert_true "$(copied run 3 1 99) <= 1 / 6 && $(copied run 4 1 99) < 0.27"
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import math
 import mmap
 import socket
 import time
@@ -94,6 +95,7 @@ class Exchange:
         self._codes: Codes | Factors | None = None  # set while the device encodes
         self._step = DdpStep()  # the worker's latest
         self._awaits_weights = False
+        self._overflowed = False  # this step's gradient is NaN
         self.detached: DdpDetached | None = None  # since a rank was lost; all steps are local
         self._pass = BackwardPass(len(slices.rows))
         self.detach: Callable[[], object] = lambda: None  # stops following the replica's lifetime
@@ -295,6 +297,7 @@ class Exchange:
             self._link.send(DdpReady(waited_us=int(1e6 * waited_s)))
         elif self.mode & Mode.EXCHANGES:
             scale = self._await_sum()
+        self._overflowed = math.isnan(scale)
         for gradients, done in self._pass.buckets:
             if gradients and not self.detached:
                 self._take_gradients(gradients, scale)
@@ -420,6 +423,9 @@ class Exchange:
             self._receive()  # Summed: the worker no longer reads the old weights
         if self._step.sends_weights:
             self._copy_out()
+        if self._overflowed and self.tensors:  # the script may not have skipped the update
+            self.status.nonfinite = next((self._index[id(w)] + 1 for _, w in self.tensors.weights
+                                          if real(w.data).isnan().any()), 0)
         self._link.send(updated)
         self.begin_step(alone=last and bool(self.mode & Mode.HOST_SUMS))
         return bool(self._step.flags & SHARES_STATE)

@@ -116,13 +116,13 @@ static bool update(struct trainer *t, size_t step, float scale)
 	return finite;
 }
 
-/* The scale changes in every step, and exceeds the range of float16. */
+/* The scale changes in every step, and is either 1 or beyond the range of float16. */
 static void train_scaled(struct trainer *t)
 {
 	struct error err;
 
 	for (size_t step = 0; step < STEPS; step++) {
-		float scale = ldexpf(1, 14 + (int)(step * 3 % 7));
+		float scale = step % 4 == 1 ? 1 : ldexpf(1, 14 + (int)(step * 3 % 7));
 
 		backward(t, step, scale);
 		for (size_t i = 0; i < ARRAY_SIZE(overflows); i++)
@@ -274,6 +274,29 @@ static void a_vanishing_scale_is_divergence(void **state)
 	run(trial_of("bsp", NULL, NULL, "int8"), "inproc", diverge_body);
 }
 
+static void persist_body(int rank, struct net *net, void *arg)
+{
+	enum { FINITE = 3, LAST = FINITE + 200 };
+	struct trainer t;
+	struct error err;
+
+	trainer_open(&t, arg, net);
+	for (size_t step = 0; step <= LAST; step++) {
+		backward(&t, step, rank == 1 && step != FINITE ? NAN : 1);
+		cluster_must(exchange_gradient(&t, step, 1, &err), &err);
+		assert(update(&t, step, 1) == (step == FINITE));
+	}
+	assert(exchange_gradient(&t, LAST + 1, 1, &err) < 0);
+	assert(err.kind == ERROR_DIVERGED && strstr(err.text, "in 200 consecutive steps"));
+	trainer_close(&t);
+}
+
+static void endless_overflows_without_a_scaler_are_divergence(void **state)
+{
+	(void)state;
+	run(trial_of("bsp", NULL, NULL, "qsgd"), "inproc", persist_body);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -282,6 +305,7 @@ int main(void)
 		cmocka_unit_test(other_strategies_that_share_gradients_skip_together),
 		cmocka_unit_test(corrections_of_local_gradients_follow_the_scale),
 		cmocka_unit_test(a_vanishing_scale_is_divergence),
+		cmocka_unit_test(endless_overflows_without_a_scaler_are_divergence),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
