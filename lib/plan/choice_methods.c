@@ -478,6 +478,8 @@ static void offer_periods(struct pricing *pricing, struct stream stream)
 	size_t longest = numbers_min(steps ? steps / FEWEST_ROUNDS : SIZE_MAX, LONGEST_PERIOD);
 
 	stream.fragments = pricing->env->bytes < LARGE_BYTES ? 1 : 4;
+	if (stream.fragments > 1 && stream.islands && pricing->env->is_command)
+		stream.fragments = MOST_FRAGMENTS; /* its shared gradient takes memory too */
 	for (; stream.fragments <= MOST_FRAGMENTS; stream.fragments *= 2) {
 		price_stream(&stream, pricing);
 		for (size_t turn = 1; turn * stream.fragments <= longest; turn += (turn + 2) / 3)

@@ -21,8 +21,8 @@ void recovery_init(struct recovery *recovery, const struct checkpoint_parts *par
 	recovery->readable = recovery->lock && !backend->ops->save && !backend->report.device[0];
 	recovery->completed = recovery->first_step = first_step;
 	recovery->weight = backend->weight;
-	if (recovery->lock && averages)
-		recovery->copy = xaligned(model_count(backend->model) * sizeof(float));
+	if (recovery->lock && averages) /* streaming never touches these pages */
+		recovery->copy = xmalloc(model_count(backend->model) * sizeof(float));
 }
 
 int recovery_write(const struct recovery *recovery, unsigned rank, struct checkpoint_memory *memory,

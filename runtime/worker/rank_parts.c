@@ -260,6 +260,8 @@ static int build_strategy(struct parts *parts, struct sync_env env, struct error
 	status = before ? sync_replace(loop->sync, &job->sync, &job->sync_params, &env, err)
 			: sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err);
 	exchange_free(before);
+	if (status == 0 && job->data.entry) /* a script may still read its gradient */
+		sync_lend_scratch(loop->sync, loop->backend->grad);
 	sketcher_free(loop->sketcher);
 	loop->sketcher =
 		status < 0 ? NULL : sketcher_new(job, loop->backend, loop->sync, env.world->count);

@@ -572,10 +572,16 @@ int sync_drain(struct sync *sync, struct error *err)
 	return sync->strategy->drain ? sync->strategy->drain(sync->state, err) : 0;
 }
 
+void sync_lend_scratch(struct sync *sync, float *block)
+{
+	sync->scratch = sync->strategy->borrows ? block : NULL;
+}
+
 int sync_mean(struct sync *sync, const float *weight, const float **mean, struct error *err)
 {
 	struct sync_range all = { .count = sync->count };
 	bool equal = !sync->mean;
+	float *sum;
 
 	*mean = weight;
 	if (sync->strategy->published && sync->strategy->published(sync->state)) {
@@ -596,14 +602,15 @@ int sync_mean(struct sync *sync, const float *weight, const float **mean, struct
 		return 0;
 	if (!sync->mean)
 		sync->mean = xaligned(sync->count * sizeof(*sync->mean));
-	memcpy(sync->mean, weight, sync->count * sizeof(*weight));
+	sum = sync->scratch ? sync->scratch : sync->mean;
+	memcpy(sum, weight, sync->count * sizeof(*weight));
 	if (sync->strategy->weighs)
-		cpu_scale(sync->mean, (float)sync_part(&sync->env, sync->world), sync->count);
-	if (coll_allreduce(sync->net, sync->world, COLL_AUTO, sync->mean, sync->count, err) < 0)
+		cpu_scale(sum, (float)sync_part(&sync->env, sync->world), sync->count);
+	if (coll_allreduce(sync->net, sync->world, COLL_AUTO, sum, sync->count, err) < 0)
 		return -1;
-	cpu_scale(sync->mean, 1 / (float)sync->world->count, sync->count);
-	*mean = sync->mean;
-	sync->has_mean = true;
+	cpu_scale(sum, 1 / (float)sync->world->count, sync->count);
+	*mean = sum;
+	sync->has_mean = !sync->scratch;
 	return 0;
 }
 

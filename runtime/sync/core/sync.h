@@ -92,9 +92,12 @@ int sync_drain(struct sync *sync, struct error *err);
 /*
  * Collective, between steps. Sets *mean to the trained model: the mean of the ranks' weights
  * (sample-weighted if the strategy `weighs`), or `weight` itself if all ranks are equal. *mean
- * is valid until the next call.
+ * is valid until the next call or step.
  */
 int sync_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
+/* Offers sync_mean a block of the weights' size that is unused between steps, until sync_replace.
+ */
+void sync_lend_scratch(struct sync *sync, float *block);
 /* Like sync_mean, but reuses the result of its latest call, if there was one. */
 int sync_last_mean(struct sync *sync, const float *weight, const float **mean, struct error *err);
 struct sync_times sync_times(const struct sync *sync);

@@ -17,6 +17,7 @@ struct sync {
 	const struct group *world;
 	size_t count, bucket;	   /* floats */
 	float *mean;		   /* mean of the weights; NULL: all ranks have the same */
+	float *scratch;		   /* takes the place of `mean`; may be NULL */
 	bool has_mean;		   /* sync_mean has filled `mean` */
 	double part;		   /* sync_part of the world */
 	struct sync_env env;	   /* for parts that are known only after sync_new */

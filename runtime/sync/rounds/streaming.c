@@ -284,6 +284,17 @@ static void cut_fragments(struct stream *stream)
 	}
 }
 
+/* A residual would take memory on a GPU that encodes. In an island, a script also shares its
+ * gradient, and both together exceed the memory that --auto allows for. */
+static bool avoids_residual(const struct stream *stream)
+{
+	const struct sync_env *env = &stream->env;
+
+	return offload_encodes(env->exchange) ||
+	       (env->switches && offload_has_weights(env->exchange) &&
+		stream->islands.own.count > 1 && stream->rule.feedback == 1);
+}
+
 /* All ranks start from the same weights, so the first difference is already small. */
 static int streaming_begin(void *state, size_t step, const float *weight, struct error *err)
 {
@@ -294,11 +305,15 @@ static int streaming_begin(void *state, size_t step, const float *weight, struct
 		memset(stream->flags, 0, (stream->count + 1) * sizeof(*stream->flags));
 		return 0;
 	}
+	for (size_t i = 0; i < stream->count && stream->jobs == 0; i++)
+		if (stream->flags[i] == 0) /* a checkpoint restores unused ranges too */
+			sync_discard(stream->sent + stream->fragments[i].offset,
+				     stream->fragments[i].count);
 	if (stream->flags[stream->count] != 0)
 		return 0;
 	memcpy(stream->model, weight, stream->env.count * sizeof(*weight));
 	cut_fragments(stream); /* sync_offload may have changed the boundaries since init */
-	if (offload_encodes(stream->env.exchange)) { /* a residual would take memory on the GPU */
+	if (avoids_residual(stream)) {
 		stream->rule.feedback = 0;
 		stream->rule.keeps_error = true;
 	}

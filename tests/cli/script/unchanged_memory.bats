@@ -59,6 +59,14 @@ replay() { # ARGUMENT...
 	assert_equal "$(find run -name model.safetensors -o -name 'step-*')" ""
 }
 
+@test "streaming DiLoCo needs 16 bytes in an island too" {
+	local island='{"plan": {"kind": "hierarchical", "schedule": [[[0, 1]]]}}'
+
+	decide "0 12 stream sync=diloco,sync.period=8,sync.fragments=8,sync.delay=1,sync.islands=planned,$BITS $island"
+	replay float32 10 own.pt
+	assert_true "$(printed run training) <= 16 && $(printed run evaluating) <= 16"
+}
+
 @test "fragments whose memory is freed keep the mean of the ranks, also if the script encodes them" {
 	decide "0 12 stream sync=local_sgd,sync.period=2,sync.fragments=2,sync.delay=1,$BITS" "5 $EXACT"
 	for offload in 0 1; do

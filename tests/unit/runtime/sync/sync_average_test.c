@@ -209,13 +209,16 @@ static void mean_body(int rank, struct net *net, void *arg)
 	struct sync_env env = { .net = net, .world = &all, .count = COUNT };
 	float *weight = xcalloc(COUNT, sizeof(*weight));
 	struct sync *sync = NULL;
+	float scratch[COUNT];
 	const float *mean;
 	struct error err;
 
 	env.exchange = exchange_new(&exchange);
 	weight[1] = (float)rank;
 	cluster_must(sync_new(&sync, &part, &params, &env, &err), &err);
+	sync_lend_scratch(sync, scratch);
 	cluster_must(sync_mean(sync, weight, &mean, &err), &err);
+	assert((mean == scratch) == (strcmp(name, "sparseloco") == 0));
 	if (PART_AS(&part, struct sync_strategy)->replicated)
 		assert(mean == weight);
 	else
@@ -233,6 +236,7 @@ static void the_mean_of_all_weights_leaves_them_as_they_are(void **state)
 	(void)state;
 	cluster_run("inproc", 4, mean_body, (char[]){ "bsp" });
 	cluster_run("inproc", 4, mean_body, (char[]){ "local_sgd" });
+	cluster_run("inproc", 4, mean_body, (char[]){ "sparseloco" });
 }
 
 int main(void)
