@@ -22,6 +22,7 @@ import cluster  # noqa: E402
 import processes  # noqa: E402
 
 CPU_PERIOD_US = 20_000
+os.environ.setdefault("LAB_TMPFS", "0")  # all hosts must write at the same speed
 
 
 class Testbed:

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Files that a script's ranks share at barriers, on hosts without a shared file system.
+# bats file_tags=disk
 
 load ../support/lab
 load ../support/lean

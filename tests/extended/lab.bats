@@ -92,6 +92,7 @@ assert_nothing_left() {
 		assert_output "$(printf '%s\n' $host /root /root only-here sshd)"
 		assert_equal "$(cat "$LAB_DIR/four/hosts/$host/home/only-here")" $host
 	done
+	assert_equal "$(lab_ssh four h2 stat -f -c %T .)" tmpfs
 	run -0 cat "$LAB_DIR"/four/hosts/*/ssh/ssh_host_ed25519_key.pub
 	assert_equal "$(sort -u <<<"$output" | wc -l)" 4
 	run -0 lab list

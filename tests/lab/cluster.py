@@ -294,6 +294,9 @@ class Cluster:
 
     def start_host(self, host):
         place = self.dir / "hosts" / host
+        if self.number(host) == 2 and os.environ.get("LAB_TMPFS") != "0" and not (place / "home").exists():
+            # Another file system lists directories in another order.
+            call("mount", "-t", "tmpfs", "-o", "mode=755,X-mount.mkdir", "home", str(place / "home"))
         files = {"ssh/sshd_config": SSHD_CONFIG + os.environ.get("LAB_SSHD", "") + "\n",
                  "shadow": "root:*:19000:0:99999:7:::\n",  # sshd refuses a locked root, which some systems have
                  "passwd": pathlib.Path("/etc/passwd").read_text() + SSHD_USER,
@@ -368,5 +371,7 @@ class Cluster:
                 processes.kill(pid, lambda pid: processes.netns_id(f"/proc/{pid}/ns/net") in ours)
             time.sleep(0.005)
         call("ip", "-batch", "-", text="".join(f"netns delete {name}\n" for name in self.namespaces()))
+        for home in filter(os.path.ismount, self.dir.glob("hosts/*/home")):
+            call("umount", "--lazy", str(home))
         if self.dir.exists():
             shutil.rmtree(self.dir)
