@@ -72,9 +72,9 @@ static char *advise(const struct train *train, const char *text, size_t length, 
 	if (!file_exists(path) || path_below(path, directory) || is_system(path))
 		return NULL;
 	if (is_sent(train, path) && is_missed && !path_below(directory, path))
-		return xasprintf("'%s' is an input, but only the command line and Python's file "
-				 "functions find it under that path; use a symbolic link in the "
-				 "program's directory instead",
+		return xasprintf("'%s' is an input, but native code finds it under that path only "
+				 "if the path is free and writable on the host; use a symbolic "
+				 "link in the program's directory instead",
 				 shown);
 	if (is_sent(train, path))
 		return NULL;

@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/system/file.h"
 
 enum file_class {
@@ -101,6 +102,9 @@ static bool is_in(const struct file_rules *rules, enum file_class kind, const ch
 	case OF_TOOL: return !is_git_link && path_matches(base, of_tools, 0);
 	case GIT_LINK: return is_git_link;
 	case CACHE:
+		if (path_below(SNAPSHOT_SAVED, name) ||
+		    (path_below(SNAPSHOT_OUTSIDE, name) && strcmp(base, ".cache") == 0))
+			return false; /* the user has chosen this location */
 		if (!is_dir)
 			return path_matches(base, cache_files, 0);
 		return path_matches(base, cache_directories, 0) ||

@@ -258,6 +258,21 @@ void output_files_sort(struct output_files *files)
 		qsort(files->entries, files->count, sizeof(*files->entries), words_compare);
 }
 
+static int compare_newest(const void *a, const void *b)
+{
+	const struct output_file *one = a, *other = b;
+
+	if (one->modified_ns == other->modified_ns)
+		return strcmp(one->name, other->name);
+	return one->modified_ns < other->modified_ns ? 1 : -1;
+}
+
+void output_files_sort_newest(struct output_files *files)
+{
+	if (files->count)
+		qsort(files->entries, files->count, sizeof(*files->entries), compare_newest);
+}
+
 struct output_file *output_files_find(const struct output_files *sorted, const char *name)
 {
 	return sorted->count ? bsearch(&name, sorted->entries, sorted->count,

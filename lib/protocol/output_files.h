@@ -73,6 +73,7 @@ void output_files_update(struct output_files *sorted, const struct output_files 
 void output_files_omit(struct output_files *files, uint32_t flags);
 /* Returns the total size of the files that have none of these flags. */
 uint64_t output_files_bytes(const struct output_files *files, uint32_t omitted);
+void output_files_sort_newest(struct output_files *files); /* the newest comes first */
 void output_files_sort(struct output_files *files);
 struct output_file *output_files_find(const struct output_files *sorted, const char *name);
 void output_files_release(struct output_files *files);

@@ -26,7 +26,8 @@ enum output_message {
 	/* Further verbs. */
 	OUTPUT_COPIES, /* these are outputs even if they equal an upload */
 	/* Lists the changes since the last LIST. u8: the program runs; u64: time before which
-	   formats need no check. END has a u8: the directory is the one that dstrain created. */
+	   formats need no check; u64: bytes of models to add from elsewhere. END has a u8: the
+	   directory is the one that dstrain created. */
 	OUTPUT_LIST,
 	OUTPUT_FREEZE, /* add these to the store, and list them with their digests */
 	OUTPUT_THAW,   /* create these from the store */

@@ -16,6 +16,8 @@ struct wire;
 #define SNAPSHOT_INPUT "input:"
 /* The subdirectory that mirrors the root directory, for inputs outside the program's directory. */
 #define SNAPSHOT_OUTSIDE "dstrain-inputs"
+/* Likewise, for copies of the models that the program has saved outside its directory. */
+#define SNAPSHOT_SAVED "dstrain-saved"
 /* The file that maps the user's paths to names in the working directory; see snapshot_put_path. */
 #define SNAPSHOT_PATHS ".dstrain-paths"
 
@@ -23,6 +25,7 @@ enum snapshot_kind {
 	SNAPSHOT_FILE,
 	SNAPSHOT_PROGRAM, /* an executable file */
 	SNAPSHOT_LINK,	  /* a symbolic link; the bytes are its target */
+	SNAPSHOT_FOLDER,
 	SNAPSHOT_KINDS
 };
 

@@ -14,6 +14,8 @@
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/provision/directory.h"
+#include "lib/provision/folders.h"
+#include "lib/provision/git_stub.h"
 #include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
 #include "lib/system/file.h"
@@ -244,6 +246,9 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 		status = put_all(&package, err);
 	if (status == 0) {
 		list_withheld(&package);
+		folders_put(&package.archive, path, package.inputs);
+		if (!directory_covers(&package.inputs->names, ".git"))
+			git_stub_put(&package.archive, path);
 		status = add_archive(&package, err);
 	}
 	buf_release(&package.archive);

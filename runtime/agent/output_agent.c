@@ -25,6 +25,7 @@
 #include "lib/system/thread.h"
 #include "runtime/agent/confinement.h"
 #include "runtime/agent/output_state.h"
+#include "runtime/agent/outside_models.h"
 #include "runtime/agent/work_copy.h"
 
 #define BEAT_S 1.0
@@ -95,14 +96,19 @@ static void clear_placeholders(const struct output_agent *agent, struct output_f
 static int list_changes(struct output_agent *agent, struct output_files *changes, struct error *err)
 {
 	SCOPED(output_files_release) struct output_files files = { 0 };
+	uint64_t since_ns, outside_limit;
 
 	agent->program_runs = wire_get_u8(&agent->stream.payload);
+	since_ns = wire_get_u64(&agent->stream.payload);
+	outside_limit = wire_get_u64(&agent->stream.payload);
+	if (outside_limit && agent->is_copy)
+		outside_models_copy(agent->root, outside_limit);
 	if (output_files_list(&files, agent->root, &agent->patterns, err) < 0 ||
 	    (agent->is_copy &&
 	     work_copy_omit_installed(&files, agent->root, &agent->copies, err) < 0))
 		return -1;
 	clear_placeholders(agent, &files);
-	output_state_find(&files, agent->root, wire_get_u64(&agent->stream.payload));
+	output_state_find(&files, agent->root, since_ns);
 	for (size_t i = 0; i < files.count; i++) {
 		const struct output_file *file = &files.entries[i];
 		const struct output_file *was = output_files_find(&agent->listed, file->name);

@@ -30,6 +30,7 @@
 #include "lib/system/owned.h"
 #include "runtime/agent/cache.h"
 #include "runtime/agent/cache_lease.h"
+#include "runtime/agent/input_links.h"
 #include "runtime/job/job.h"
 
 /* Lists the digests of the installed files. Its entry START identifies the latest update. */
@@ -290,10 +291,18 @@ static int install(void *arg, const struct sent_file *sent, struct error *err)
 	return 0;
 }
 
-static int install_source(void *update, const struct sent_file *file, struct error *err)
+static int install_source(void *arg, const struct sent_file *file, struct error *err)
 {
+	struct update *update = arg;
 	struct sent_file sent = { .entry = file->entry };
+	SCOPED_FREE char *path = path_join(update->copy, sent.entry.name);
 
+	if (sent.entry.kind == SNAPSHOT_FOLDER) {
+		dir_make(path, IGNORE_ERROR); /* the program may have put a file there */
+		return 0;
+	}
+	if (update->before.count) /* the user may have replaced a directory */
+		rmdir(path);
 	digest_bytes(sent.digest, sent.entry.bytes, sent.entry.length);
 	return install(update, &sent, err);
 }
@@ -523,7 +532,8 @@ static char *map_word(const char *word, const struct buf *paths, const char *cop
 	return buf_take(&mapped);
 }
 
-static int map_command(struct opt_texts *command, const char *copy, struct error *err)
+static int map_inputs(struct opt_texts *command, const char *copy, const char *cache,
+		      struct buf *warning, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(copy, SNAPSHOT_PATHS);
 	SCOPED_BUF struct buf paths = { 0 };
@@ -536,10 +546,12 @@ static int map_command(struct opt_texts *command, const char *copy, struct error
 		free(command->values[i]);
 		command->values[i] = mapped;
 	}
+	input_links_make(&paths, copy, cache, warning);
 	return 0;
 }
 
-int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err)
+int work_copy_map(const struct control_plan *plan, struct job *job, struct buf *warning,
+		  struct error *err)
 {
 	SCOPED_FREE char *directory = NULL, *copy = NULL;
 
@@ -554,5 +566,5 @@ int work_copy_map(const struct control_plan *plan, struct job *job, struct error
 	if (!copy)
 		return -1;
 	job_set_directory(job, copy);
-	return map_command(&job->launch.command, copy, err);
+	return map_inputs(&job->launch.command, copy, plan->cache_dir, warning, err);
 }

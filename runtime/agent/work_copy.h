@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_RUNTIME_AGENT_WORK_COPY_H
 #define DSTRAIN_RUNTIME_AGENT_WORK_COPY_H
 
+struct buf;
 struct control_plan;
 struct error;
 struct job;
@@ -23,7 +24,8 @@ int work_copy_omit_installed(struct output_files *files, const char *copy,
 			     const struct output_files *outputs, struct error *err);
 
 /* Points the job's script or command at its copy or, on the orchestrator's machine, its snapshot.
- * In a copy, the command's paths to inputs are replaced, too. */
-int work_copy_map(const struct control_plan *plan, struct job *job, struct error *err);
+ * In a copy, the command's paths to inputs are replaced, too, and the inputs get their links. */
+int work_copy_map(const struct control_plan *plan, struct job *job, struct buf *warning,
+		  struct error *err);
 
 #endif

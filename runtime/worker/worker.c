@@ -260,6 +260,7 @@ static void *run_plan(void *arg)
 				.wait_start = wait_start,
 				.arg = worker };
 	struct net_peer *peers = NULL;
+	SCOPED_BUF struct buf warning = { 0 };
 	struct error err;
 
 	if (worker->owner.owner.given)
@@ -267,7 +268,7 @@ static void *run_plan(void *arg)
 	if (allow_files(&worker->plan, &err) < 0 ||
 	    job_parse(&job, worker->plan.recipe, &err) < 0 ||
 	    cache_map_files(&worker->plan, &job, &err) < 0 ||
-	    (computes(&worker->plan) && work_copy_map(&worker->plan, &job, &err) < 0) ||
+	    (computes(&worker->plan) && work_copy_map(&worker->plan, &job, &warning, &err) < 0) ||
 	    (env.rank_plan &&
 	     rank_plan_parse(&rank_plan, worker->plan.plan,
 			     (int)job_sync_world(&job, worker->plan.world), &err) < 0) ||
@@ -275,6 +276,9 @@ static void *run_plan(void *arg)
 	    load_data(worker, &job, &data, &err) < 0) {
 		send_failure(worker, &err);
 	} else {
+		if (warning.length)
+			outbox_send_text(worker->outbox, CONTROL_WARNING, worker->plan.first_rank,
+					 warning.data);
 		if (job_has_program(&job))
 			inspector_start(&worker->inspector, worker->ranks, worker->plan.ranks,
 					worker->outbox);

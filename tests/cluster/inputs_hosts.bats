@@ -115,3 +115,60 @@ cache_kib() {
 		'cat link/x "${1#dir=}/x" ../sets/a/x && /usr/bin/python3 main.py' sh "dir=$(dirname "$PWD")/sets/a"
 	assert_equal "$(xargs <../run/logs/rank-1.log)" 'found found found found found found found'
 }
+
+@test "native code finds its own run's input, and the links leave nothing on the host" {
+	mkdir -p project .cache/set/empty
+	set=$PWD/.cache/set
+	cd project
+	cat >work.sh <<-END
+		touch /root/began-\$1
+		until [ -e /root/began-second ]; do sleep 0.1; done
+		/usr/bin/python3 -c 'import subprocess; subprocess.run(["cp", "$set/x", "$set/empty/y"], cwd="/")'
+		cd / && cat $set/x
+	END
+	echo first >"$set/x"
+	with_set h1 a 'sh work.sh first' --set "inputs=$set" 3>&- &
+	until_true lab exec h1 test -e /root/began-first
+	echo second >"$set/x"
+	with_set h1 b 'sh work.sh second' --set "inputs=$set"
+	wait $!
+	assert_equal "$(cat ../[ab]/logs/rank-0.log ../[ab]/outputs/dstrain-inputs"$set"/empty/y | xargs)" 'first second first second'
+	run ! with_set h1 c 'kill -9 $PPID' --set "inputs=$set"
+	until_true lab exec h1 test ! -e "$BATS_TEST_TMPDIR"
+	lab exec h1 sh -c "mkdir -p $set; echo own >$set/x"
+	run -0 with_set h1 d true --set "inputs=$set"
+	assert_output --partial "h1's own '$set' differs from the input"
+	until_true no_worker_on h1
+	assert_equal "$(lab exec h1 sh -c "ls $set; cat $set/x")" $'x\nown'
+}
+
+@test "hosts have empty and ignored directories, but no empty checkpoints or data sets" {
+	mkdir -p project/{empty/inner,out/{logs,old},kept/checkpoint-5,venv}
+	cd project
+	touch out/old/x kept/checkpoint-5/a.pt venv/pyvenv.cfg
+	printf 'out/\n*.pt\n' >.gitignore
+	launch --run-dir ../run -- sh -c 'find * | sort; /usr/bin/python3 -c "open(\"out/old/y\", \"w\")"'
+	assert_equal "$(xargs <../run/logs/rank-1.log)" 'empty empty/inner kept out out/logs'
+	[ -e ../run/outputs/out/old/y ]
+}
+
+@test "git names the commit on hosts, which get no history or credentials" {
+	ask='git rev-parse HEAD --abbrev-ref HEAD; git describe --always --tags --dirty; git log -1 --format=%s; git status -s | wc -l'
+	for format in sha1 sha256; do
+		git init -q -b topic/a --object-format=$format "$BATS_TEST_TMPDIR/$format"
+		cd "$BATS_TEST_TMPDIR/$format"
+		git remote add origin https://user:hidden@example.invalid/a
+		for text in hidden second; do
+			echo $text >file
+			git add file
+			git -c user.name=a -c user.email=a@example.invalid commit -qm $text
+		done
+		[ $format = sha1 ] || { git tag v1 HEAD~; git checkout -q --detach; echo changed >file; }
+		run -0 launch --run-dir ../run-$format -- sh -ec "$ask"'
+			{ git cat-file --batch-all-objects --batch; cat .git/config; } | sed -n /hidden/p'
+		refute_output --regexp 'warning|left'
+		assert_equal "$(cat ../run-$format/logs/rank-1.log)" "$(sh -c "$ask")"
+	done
+	echo .git >.dstrainignore
+	launch --run-dir ../without -- test ! -e .git
+}

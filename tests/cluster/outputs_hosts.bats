@@ -227,3 +227,19 @@ copies() {
 	assert_equal "$(cat run/outputs/out/result)" 'rank 0 of 1 from 42'
 	grep -q 'restarting the command with 1 rank (restart 1)' said
 }
+
+@test "a model saved outside the directory comes home with its settings, and nothing else does" {
+	lab exec h2 sh -c 'mkdir /tmp/models; touch -d yesterday /tmp/models/old.pt'
+	cat >work.py <<-'END'
+		import os, pathlib
+		if os.environ["RANK"] == "1":
+		    for name, size in ("models/new.pt", 1), ("alone.pt", 1), ("large.pt", 2000):
+		        pathlib.Path("/tmp", name).write_text("x" * size)
+		    os.system("touch /tmp/models/config.json /tmp/models/.env /tmp/unrelated")
+	END
+	run -0 user run --launch -H hosts.yaml --run-dir run --set outputs_limit=1KiB -- /usr/bin/python3 work.py
+	assert_equal "$(sed -n "s/.*warning: \(.*\) is outside the program's directory.*/\1/p" <<<"$output")" "h2: '/tmp/large.pt'"
+	assert_equal "$(find run/outputs/dstrain-saved -type f -printf '%P\n' | sort | xargs)" \
+		'tmp/alone.pt tmp/models/config.json tmp/models/new.pt'
+	lab exec h2 test -s /tmp/models/new.pt
+}

@@ -16,6 +16,7 @@
 #include "lib/config/variable.h"
 #include "lib/hosts/hosts.h"
 #include "lib/protocol/output_files.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
@@ -333,9 +334,11 @@ struct tidying {
  * result. Hugging Face's cache has no regular files with the names of models. */
 static void add_skipped(struct buf *script)
 {
-	buf_addf(script, "skipped() { cd \"$d\" && find . -type d ! -perm -500 -o -type f \\( "
-			 "-path './.dstrain-old/*' -o ! -path '*/torch/hub/*' "
-			 "\\( -path '*/.*cache/*' -o -path '*/models--*' \\) \\(");
+	buf_addf(script,
+		 "skipped() { cd \"$d\" && find . -type d ! -perm -500 -o -type f \\( "
+		 "-path './.dstrain-old/*' -o ! -path '*/torch/hub/*' "
+		 "! -path './" SNAPSHOT_SAVED "/*' ! -path './" SNAPSHOT_OUTSIDE "/*/.cache/*' "
+		 "\\( -path '*/.*cache/*' -o -path '*/models--*' \\) \\(");
 	for (size_t i = 0; output_models[i]; i++)
 		buf_addf(script, "%s -name '%s'", i ? " -o" : "", output_models[i]);
 	buf_addf(script, " \\) \\); }\n");

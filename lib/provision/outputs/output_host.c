@@ -9,6 +9,7 @@
 #include "lib/base/utf8.h"
 #include "lib/config/opt.h"
 #include "lib/protocol/output_names.h"
+#include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/log.h"
@@ -42,6 +43,8 @@ int output_host_list(struct output_host *host, const struct output_files *copies
 
 	wire_put_u8(&request, runs);
 	wire_put_u64(&request, since_ns);
+	wire_put_u64(&request, host->outside_limit);
+	host->outside_limit = 0;
 	if ((!host->client.process.ops &&
 	     output_client_call(&host->client, OUTPUT_COPIES, copies, NULL, err) < 0) ||
 	    output_send(stream, OUTPUT_LIST, &request, err) < 0 ||
@@ -78,14 +81,18 @@ int output_host_freeze(struct output_host *host, struct error *err)
 }
 
 /* Prints the arguments, and the paths that _work_copy.py has noted, that are outside the current
- * directory $d and hold files that are newer than it. Omits those within a printed one. */
+ * directory $d and hold files that are newer than it and have no copy. Omits those within a printed
+ * one. */
 static const char outside_script[] =
 	"{ for p; do case $p in ../*) p=${d%/*}/${p#../} ;; esac; printf '%s\\n' \"$p\"; done\n"
-	"cat .dstrain-outside; } | sed 's,/*$,/,' | LC_ALL=C sort -u | {\n"
+	"cat .dstrain-outside .dstrain-saved; } | sed 's,/*$,/,' | LC_ALL=C sort -u | {\n"
 	"last=//; while IFS= read -r p; do\n"
 	"case $p in [!/]* | \"$last\"* | \"$d\"/* | /dev/* | /proc/* | /sys/*) continue ;; esac\n"
 	"case $d/ in \"$p\"*) continue ;; esac\n"
-	"find -H \"${p%/}\" -maxdepth 3 -type f -newer \"$d.lock\" | grep -q . || continue\n"
+	"find -H \"${p%/}\" -maxdepth 3 -type f -newer \"$d.lock\" | while IFS= read -r f; do\n"
+	"c=" SNAPSHOT_SAVED
+	"$f; [ -e \"$c\" ] && [ ! \"$f\" -nt \"$c\" ] || { echo left; break; }\n"
+	"done | grep -q . || continue\n"
 	"last=$p; printf '%s\\n' \"${p%/}\"; done; } | head -n 10\n";
 
 void output_host_warn_outside(const struct output_host *host, const struct opt_texts *command)

@@ -21,6 +21,7 @@ struct output_host {
 	char *root, *aside, *store;   /* of the client */
 	struct output_client client;
 	struct output_files seen; /* as the running agent has reported them */
+	uint64_t outside_limit;	  /* bytes of models from elsewhere that the next listing adds */
 
 	/* During a round. */
 	struct output_files listed;

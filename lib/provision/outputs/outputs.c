@@ -331,6 +331,8 @@ static void collect_last(struct outputs *outputs)
 	if (!outputs->only_collects)
 		round->local.until_ns = file_clock(outputs);
 	round->shares |= outputs->env.shares && outputs->step;
+	for (size_t i = 0; i < round->count && outputs->moment == OUTPUT_FINISHED; i++)
+		round->hosts[i].outside_limit = round->limit;
 	backup_refresh(round->backup);
 	collect_when_possible(outputs);
 	round->complete = true;
@@ -677,15 +679,6 @@ static bool has_weights(const char *name)
 	return output_is_model(name);
 }
 
-static int compare_newest(const void *a, const void *b)
-{
-	const struct output_file *one = a, *other = b;
-
-	if (one->modified_ns == other->modified_ns)
-		return strcmp(one->name, other->name);
-	return one->modified_ns < other->modified_ns ? 1 : -1;
-}
-
 void outputs_add_result(const struct outputs *outputs, struct json *result)
 {
 	SCOPED(output_files_release) struct output_files copies = { 0 };
@@ -694,7 +687,7 @@ void outputs_add_result(const struct outputs *outputs, struct json *result)
 	output_files_list(&copies, outputs->home, outputs->env.patterns, IGNORE_ERROR);
 	if (copies.count == 0)
 		return;
-	qsort(copies.entries, copies.count, sizeof(*copies.entries), compare_newest);
+	output_files_sort_newest(&copies);
 	json = json_add_object(result, "outputs");
 	json_add_count(json, "files", copies.count);
 	models = json_add_array(json, "models");

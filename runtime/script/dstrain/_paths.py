@@ -43,7 +43,7 @@ FUNCTIONS: dict[str, dict[str, list[Argument]]] = {
     "torch": {"load": [(0, "f", "load")], "save": [(1, "f", "save")]},
     "torch.jit": {"load": [(0, "f", "load")], "save": [(1, "f", "save")]},
 }
-ORDER = "inputs", "snapshot", "sharing", "outside"
+ORDER = "inputs", "snapshot", "sharing", "folders", "outside"
 
 
 class Resolver:

@@ -18,7 +18,7 @@ import torch
 from dstrain import _paths
 from dstrain._files import hooks
 from dstrain._snapshot import Snapshot
-from dstrain._work_copy import Inputs, Outside
+from dstrain._work_copy import Folders, Inputs, Outside
 
 try:
     import safetensors.torch
@@ -176,7 +176,6 @@ class PathsTest(unittest.TestCase):
             self.assertEqual(Path(copy).read_bytes(), b"before", row)
 
     def test_only_writes_outside_the_copy_are_recorded(self):
-        log = Path(self.work, ".dstrain-outside")
         _paths.add(Outside(self.work))
         for table in READERS, OTHERS, WRITERS:
             for row, call, name in self.each(table):
@@ -186,7 +185,26 @@ class PathsTest(unittest.TestCase):
                         MAKERS.get(row, write)(path)
                     call(path)
                     is_result = directory == "results" and (table is WRITERS or row == "os.mkdir")
-                    self.assertEqual(path in log.read_text().splitlines(), is_result, row)
+                    logs = "".join(log.read_text() for log in Path(self.work).glob(".dstrain-*"))
+                    self.assertEqual(path in logs.splitlines(), is_result, row)
+
+    def test_a_model_is_recorded_in_a_cache_and_after_renamings(self):
+        outside = Outside(self.work)
+        _paths.add(outside)
+        os.mkdir("partial")
+        torch.save(WEIGHTS, "partial/a")
+        os.rename("partial", "../.cache")
+        os.replace("../.cache/a", "../.cache/b")
+        with open("../.cache/c", "wb") as file:
+            outside.save_to_stream(torch.save, WEIGHTS, file)
+        self.assertEqual(Path(".dstrain-saved").read_text().split(),
+                         [f"{self.top}/.cache/{name}" for name in "abc"])
+
+    def test_a_deferred_folder_appears_only_for_writers(self):
+        for row, call, name in self.each(WRITERS):
+            _paths.add(Folders(self.work, [f"./{name}/a/"]))
+            self.assertFalse(os.path.exists(f"{name}/a/file") or os.path.exists(name), row)
+            call(f"{name}/a/file")
 
     def test_descriptors_streams_and_bad_arguments_reach_the_function(self):
         _paths.add(Inputs(self.work, [f"={self.top}/project", "."]))

@@ -96,7 +96,7 @@ static void a_directory_arrives_as_it_is_here(void **state)
 	assert_int_equal(there.files.count, 2);
 	there.plan.work = one;
 	copy = lay_out(&there, "proj");
-	shell("rm proj/dangling proj/data/set && rmdir proj/data && "
+	shell("rm proj/dangling proj/data/set && "
 	      "diff -r -x '.dstrain-*' proj %s && test -x %s/tool && ! test -x %s/train.py",
 	      copy, copy, copy);
 	free(copy);
