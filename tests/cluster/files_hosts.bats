@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Files that a script's ranks share at barriers, on hosts without a shared file system.
+# Files that a script's ranks share, on hosts without a shared file system.
 # bats file_tags=disk
 
 load ../support/lab
@@ -9,7 +9,7 @@ setup_file() {
 	lab_up pair
 }
 
-@test "ranks read what another host wrote before a barrier" {
+@test "ranks read what another host wrote before a collective" {
 	lean_torch_on_hosts
 	sed -i 's/h2: {/h2: {slots: 2, /' hosts.yaml
 	cp "$REPO/tests/fixtures/scripts/shared_files.py" train.py
@@ -17,6 +17,8 @@ setup_file() {
 	run user run --hosts hosts.yaml --run-dir run -- /usr/bin/python3 train.py
 	assert_success
 	assert_equal "$(grep -h '^final' run/logs/rank-[12].log)" $'final 3\nfinal 3'
+	assert_equal "$(find run/outputs/ -path '*/old/*')" ''
+	assert [ -f run/outputs/new/2.pt ]
 }
 
 @test "on this machine, the user's files and secrets stay, and an outside path is explained" {

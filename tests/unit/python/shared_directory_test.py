@@ -104,7 +104,7 @@ class Case(unittest.TestCase):
     def watch(self, root, since=float("inf")):
         watcher = Watcher(str(root), Rules(Channel(self.worker, 0), str(root)), since)
         if not watcher.polls:  # a user has few inotify instances
-            self.addCleanup(os.close, watcher._inotify)
+            self.addCleanup(os.close, watcher.inotify)
         return watcher
 
 
@@ -164,10 +164,13 @@ class SharingTest(Case):
                       for rank, root in enumerate([self.home, self.copy])]
 
     def apply(self, rank, entries, defers=True):
-        return self.hosts[rank].apply([(1 - rank, entry) for entry in entries], defers)
+        self.hosts[rank].apply([(1 - rank, entry) for entry in entries], defers)
+        return self.hosts[rank].view()
 
-    def barrier(self, defers=True):
-        listings = [host.announce() for host in self.hosts]
+    def barrier(self, defers=True, at_barrier=True):
+        listings = self.listings = [host.announce(at_barrier) for host in self.hosts]
+        for host in self.hosts:
+            host.round += 1
         return [self.apply(rank, listings[1 - rank], defers) for rank in range(2)]
 
     def test_small_files_and_links_arrive_at_the_barrier_and_do_not_return(self):
@@ -252,13 +255,52 @@ class SharingTest(Case):
         self.assertFalse(alias.exists())
         self.assertEqual((self.home / "mine").read_bytes(), b"data")
 
-    def test_each_writer_keeps_its_version(self):
-        write(self.home / "log", b"0")
-        write(self.copy / "log", b"1")
-        self.assertEqual(self.barrier()[1], ({}, []))
-        write(self.home / "log", b"later")
-        self.assertEqual(self.barrier()[1], ({}, [str(self.copy / "log")]))
-        self.assertEqual((self.copy / "log").read_bytes(), b"1")
+    def append(self, path, data):
+        hooks.edits[str(path)] = True
+        with path.open("ab") as file:
+            file.write(data)
+
+    def test_simultaneous_writers_keep_their_versions_until_one_overwrites(self):
+        write(self.home / "file", b"0")
+        write(self.copy / "file", b"1")
+        self.assertEqual(self.barrier()[1][1], {str(self.copy / "file"): False})
+        self.assertEqual((self.copy / "file").read_bytes(), b"1")
+        write(self.home / "file", b"later")
+        hooks.edits[str(self.home / "file")] = False
+        self.assertEqual(self.barrier(defers=False), [({}, {})] * 2)
+        self.assertEqual((self.copy / "file").read_bytes(), b"later")
+
+    def test_identical_downloads_neither_conflict_nor_travel(self):
+        for writers in [self.home, self.copy], [self.home], [self.copy]:
+            for root in writers:
+                write(root / "data", CHECKPOINT)
+            self.assertEqual(self.barrier(), [({}, {})] * 2)
+            self.assertTrue((self.home / "data").exists() and (self.copy / "data").exists())
+
+    def test_appends_in_turn_add_up_and_simultaneous_appends_conflict(self):
+        for root in self.copy, self.home:
+            self.append(root / "rows", root.name.encode())
+            self.barrier(defers=False)
+        self.assertEqual((self.copy / "rows").read_bytes(), b"copyhome")
+        for root in self.copy, self.home:
+            self.append(root / "rows", b"the same row")
+        self.assertEqual([list(view[1].values()) for view in self.barrier()], [[True]] * 2)
+
+    def test_a_file_that_is_open_for_writing_is_not_replaced(self):
+        with (self.copy / "file").open("w"):
+            self.barrier()
+            write(self.home / "file")
+            self.assertEqual(self.barrier()[1][1], {str(self.copy / "file"): True})
+
+    def test_growing_files_are_announced_again_only_after_a_read(self):
+        for count in 5, 10:
+            for _ in range(5):
+                for path in self.copy / "rows", self.copy / "both.log", self.home / "both.log":
+                    self.append(path, b".")
+                self.barrier(at_barrier=False)
+            self.assertEqual(self.listings, [[], []])
+            self.assertEqual(fetch(self.home / "rows"), "")
+            self.assertEqual((self.home / "rows").read_bytes(), b"." * count)
 
     def test_offered_files_can_be_read_replaced_and_removed(self):
         self.apply(0, self.hosts[1].offer(["old/1.pt", "old/2.pt", "absent", "../home/mine", ""]))

@@ -7,25 +7,33 @@ it for the file. Its target names the socket of the process that can fetch the f
 from __future__ import annotations
 
 import contextlib
-import functools
 import json
 import os
 import posix
 import re
 import socket
 import sys
+import time
 from collections.abc import Callable
 from types import TracebackType
 
 from .. import _patch, _paths
-from .._connection import warn
+from .._connection import Warnings, warn
+from .versions import LOG
 
 PLACEHOLDER = "/proc/dstrain-remote/"  # followed by the name of an abstract socket
 VARIABLE = "DSTRAIN_DIRECTORIES"  # passes `roots` to child processes
+POLL_S = 0.1  # least time between two accesses that count as polling
+POLLS = 3  # such repetitions mean that the script waits; one is enough for a missing file
 
 roots: list[str] = []  # the working directory of this host, then those of the others
 aliases: dict[str, str] = {}  # paths of received files whose names the user's files have
-outdated: set[str] = set()  # own files, of which another host has written a later version
+# Files of which hosts have different versions. True: this host's is incomplete or outdated.
+conflicts: dict[str, bool] = {}
+edits: dict[str, bool] = {}  # whether this process last edited a file, or replaced all of it
+lookups: dict[str, tuple[float, int]] = {}  # times and repetitions since the last collective
+on_poll: Callable[[], None] | None = None
+warn_once = Warnings()
 
 
 def link_target(path: str) -> str:
@@ -102,10 +110,13 @@ def _inspect(path: str) -> str:
 
 
 def _read(path: str) -> str:
-    if outdated and os.path.abspath(path) in outdated:
-        outdated.discard(os.path.abspath(path))
-        warn(f"reading this host's own version of '{path}', although another host wrote that file "
-             "later; a file that several hosts write is not shared")
+    if conflicts and (whole := os.path.abspath(path)) in conflicts:
+        advice = "let one rank write it, or give each rank its own file"
+        if (conflicts.get(whole) or edits.get(whole)) and not LOG.search(path):
+            raise RuntimeError(f"cannot read '{path}': ranks on several hosts wrote to it, and "
+                               f"this host's copy lacks the changes of the others; {advice}")
+        warn_once(os.path.dirname(whole), f"reading this host's version of '{path}', which may "
+                  f"differ from what other hosts wrote under that name; {advice}")
     return _inspect(path)
 
 
@@ -119,19 +130,6 @@ def _overwrite(path: str) -> str:
     with contextlib.suppress(OSError):
         posix.unlink(_follow(path))
     return _replace(path)
-
-
-@functools.cache
-def _warn_outside() -> None:
-    warn("the script saves files outside its working directory; ranks on other hosts can read them "
-         "only on a shared file system, so use a relative path")
-
-
-def _save(path: str) -> str:
-    path = _overwrite(path)  # first, or the check would fetch the old version
-    if _is_outside(path):
-        _warn_outside()
-    return path
 
 
 def _list(path: str) -> str:
@@ -158,16 +156,42 @@ def _move(path: str) -> str:
 
 PREPARATIONS: dict[_paths.Access, Callable[[str], str]] = {
     "read": _read, "update": _read, "load": _read, "append": _inspect, "inspect": _inspect,
-    "overwrite": _overwrite, "save": _save, "move": _move, "replace": _replace,
+    "overwrite": _overwrite, "save": _overwrite, "move": _move, "replace": _replace,
     "replaced": _replace, "name": _name, "mkdir": _name, "scan": _list,
 }
+
+
+def _note_write(path: str, is_edit: bool) -> None:
+    if _is_inside(path, roots[0]):
+        edits[path] = is_edit
+        if not is_edit:
+            conflicts.pop(path, None)
+
+
+def _note_lookup(path: str, access: _paths.Access) -> None:
+    now = time.monotonic()
+    if len(lookups) > 1000:  # a data set
+        lookups.clear()
+    last, count = lookups.setdefault(path, (now, 1))
+    if on_poll and now - last >= POLL_S and _is_inside(os.path.abspath(path), roots[0]):
+        lookups[path] = now, count + 1
+        is_parent = access == "inspect" and posix.access(path + "/", os.F_OK)
+        if (count >= POLLS and not is_parent) or not posix.access(path, os.F_OK):
+            on_poll()
 
 
 class Sharing(_paths.Resolver):
     name = "sharing"
 
     def resolve(self, path: str, access: _paths.Access) -> str:
-        return PREPARATIONS[access](_translate(path))
+        path = _translate(path)
+        actual = PREPARATIONS[access](path)
+        with contextlib.suppress(OSError):  # no working directory
+            if access in ("append", "update", "overwrite", "save", "replaced"):
+                _note_write(os.path.abspath(path), access in ("append", "update"))
+            elif access != "mkdir":
+                _note_lookup(path, access)
+        return actual
 
 
 def _explain(call: Callable[..., None], kind: type[BaseException], error: BaseException,

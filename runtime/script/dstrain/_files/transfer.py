@@ -25,7 +25,7 @@ from .watch import stamp
 KEY = 1 << 56  # apart from the keys of groups
 REQUEST, DONE, FIRST_REPLY = range(3)  # tags
 CHUNK = 1 << 20
-QUIET_S = 1.0  # a file that has changed since the barrier must come to rest
+QUIET_S = 1.0  # a file that has changed since it was announced must come to rest
 PATIENCE_S = 60.0
 CHANGING = "it is still being written"
 

@@ -43,7 +43,7 @@ class Watcher:
         self.rules = rules
         self._since = since
         self._libc = ctypes.CDLL(None)
-        self._inotify = self._libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
+        self.inotify = self._libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         self._watches: dict[int, str] = {}
         self._tree: dict[str, dict[str, int]] = {}  # the stamps of each directory's entries
         self._changes: dict[str, Change] = {}
@@ -78,7 +78,7 @@ class Watcher:
         path = os.path.join(self.root, directory)
         bases = set()
         with contextlib.suppress(OSError):
-            watch = self._libc.inotify_add_watch(self._inotify, os.fsencode(path), WATCHED)
+            watch = self._libc.inotify_add_watch(self.inotify, os.fsencode(path), WATCHED)
             bases = set(posix.listdir(path))
             self._watches[watch] = directory
             self.polls |= watch < 0
@@ -128,7 +128,7 @@ class Watcher:
         lost = self.polls
         with contextlib.suppress(OSError):  # no more events
             while True:
-                data = os.read(self._inotify, 1 << 16)
+                data = os.read(self.inotify, 1 << 16)
                 at = 0
                 while at < len(data):
                     watch, mask, _, length = EVENT.unpack_from(data, at)

@@ -76,7 +76,12 @@ def operation(method: Callable[..., Job]) -> Callable[..., dist.Work]:
         on_gpu = bool(tensors) and tensors[0].is_cuda
         if on_gpu:
             group.gpu = tensors[0].device
+        if group.files and name != "barrier":
+            group.files.publish()
         if on_gpu and group.nccl:
+            if group.files:
+                group.files.is_eager = True
+                group.files.receive()
             known = next(n for n in (name, *ALIASES.get(name, ())) if hasattr(group.nccl, n))
             work: dist.Work = getattr(group.nccl, known)(*args, **options)
             return work
@@ -388,10 +393,12 @@ class Group(BaseGroup):
         return self.submit("barrier", self._barrier, opts)
 
     def _barrier(self, collective: Collective) -> None:
-        if self.files and self.files.active:
+        if self.files and self._count == len(self._mail.hosts):
             self.files.barrier(collective.gather_values)
-        else:
-            collective.barrier()
+            return
+        if self.files:
+            self.files.publish()
+        collective.barrier()
 
     def _peer(self, member: int, tag: int) -> int:
         require(tag >= 0, "Tag must be nonnegative")
@@ -404,17 +411,18 @@ class Group(BaseGroup):
 
     @operation
     def recv(self, tensors: list[Tensor], member: int, tag: int = 0) -> Job:
-        return self._messages.receive(tensors[0], self._peer(member, tag), tag, self._timeout)
+        return self._messages.receive(tensors[0], self._peer(member, tag), tag, self._timeout,
+                                      self._receive_files)
 
     @operation
     def recv_anysource(self, tensors: list[Tensor], tag: int = 0) -> Job:
-        return self._messages.receive(tensors[0], None, tag, self._timeout)
+        return self._messages.receive(tensors[0], None, tag, self._timeout, self._receive_files)
 
     @untraced
     def monitored_barrier(self, timeout: timedelta | float | None = None,
                           wait_all_ranks: bool = False) -> None:
         self._monitor(timeout, wait_all_ranks)
-        if self.files and self.files.active:
+        if self.files:
             self.submit("barrier", self._barrier, None).wait()
 
     def _monitor(self, timeout: timedelta | float | None, wait_all_ranks: bool) -> None:

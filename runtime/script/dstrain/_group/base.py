@@ -58,7 +58,7 @@ class BaseGroup(dist.ProcessGroup):
         self.communicators: list[Communicator] = []
         self.nccl: dist.ProcessGroup | None = None  # of the same ranks, for all CUDA tensors
         self.island = Island(self.ranks, mail.rank, mail.hosts)
-        self.files: Files | None = None  # shared at barriers, if the group has all ranks
+        self.files: Files | None = None  # if the group is the script's, and spans hosts
         self.batch: list[Job] | None = None  # the operations since _start_coalescing
         self._mail = mail
         self.key = key
@@ -99,6 +99,10 @@ class BaseGroup(dist.ProcessGroup):
             self._warned.add(text)
             warn(text)
 
+    def _receive_files(self) -> None:
+        if self.files:
+            self.files.receive()
+
     def submit(self, call: str, action: Callable[[Collective], None], options: Options | int | None,
                results: Sequence[Tensor] = (), inputs: Sequence[Tensor] = (),
                inline: bool = False) -> Job:
@@ -117,6 +121,7 @@ class BaseGroup(dist.ProcessGroup):
             try:
                 collective = self._collective(number)
                 action(collective)
+                self._receive_files()
                 if collective.notes and line and (waits or not in_backward):
                     self._explain(call, line, collective)
                 if self._neighbours:

@@ -230,13 +230,15 @@ class Messages:
         self._sends.submit(job)
         return job
 
-    def receive(self, tensor: Tensor, member: int | None, tag: int, timeout: float) -> Job:
+    def receive(self, tensor: Tensor, member: int | None, tag: int, timeout: float,
+                on_arrival: Callable[[], None] = lambda: None) -> Job:
         """As with gloo, the timeout applies to wait(), and the message may be shorter."""
         sender = None if member is None else self._ranks[member]
         senders = [r for r in self._ranks if r != self._mail.rank and sender in (None, r)]
         matched: list[Envelope] = []
 
         def action() -> None:
+            on_arrival()
             peer, number, size = matched[0]
             if size == size_of(tensor):
                 self.transfer(False, peer, number, tensor)

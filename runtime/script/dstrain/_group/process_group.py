@@ -88,7 +88,7 @@ class Session:
         self._created[tuple(ranks)] += 1
         digest = hashlib.sha256(repr((list(ranks), self._created[tuple(ranks)])).encode()).digest()
         group = Group(self.mail, int.from_bytes(digest[:7], "little"), ranks, prefixed, timeout)
-        if list(ranks) == list(range(self.world)):
+        if self.files.active and len({self.mail.hosts[rank] for rank in ranks}) > 1:
             group.files = self.files
         self.groups.append(group)
         return group
@@ -219,7 +219,7 @@ def _new_group(call: Callable[..., Created], size: int, rank: int | None, ranks:
         session.close_groups()
         session.generation += 1
         if session.generation == 1:
-            session.files.offer(lambda value: gather_values("init_process_group", value))
+            session.files.start(lambda value: gather_values("init_process_group", value))
         if backend == "mpi":  # PyTorch leaves these to MPI
             size = session.world
             rank = session.rank
@@ -337,6 +337,7 @@ def private_group(ranks: Sequence[int] | None = None) -> Group:
     group = session.new_group(ranks or range(session.world), session.store, timedelta.max)
     group.island.devices = ("cpu", "cuda") if session.sums_on_hosts else ()
     group.is_private = True
+    group.files = None
     return session.groups.pop()
 
 
