@@ -35,7 +35,8 @@ struct outputs;
 struct train_snapshot {
 	struct code_source source;
 	struct code_snapshot code;
-	char *warning; /* lists changed files that a resumed run ignores; NULL: none */
+	char *warning;	  /* lists changed files that a resumed run ignores; NULL: none */
+	struct buf order; /* see listing_order.h */
 };
 
 /* The hosts of an elastic run. */

@@ -15,7 +15,9 @@
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/protocol/snapshot.h"
+#include "lib/provision/listing_order.h"
 #include "lib/rundir/inputs.h"
+#include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -153,6 +155,30 @@ static int select_stored(struct train *train, struct error *err)
 	return status;
 }
 
+static char *order_path(const struct train *train)
+{
+	return path_join(train->rundir.path, RUNDIR_SNAPSHOTS "/" LISTING_ORDER_STORED);
+}
+
+/* A resumed run keeps its order. Without a record, that is the order of each host. */
+static int select_order(struct train *train, struct error *err)
+{
+	SCOPED_FREE char *path = train->rundir.path ? order_path(train) : NULL;
+
+	if (path && !file_exists(path))
+		return 0;
+	train->files.order = &train->snapshot.order;
+	return path ? file_read(train->files.order, path, SIZE_MAX / 2, err) : 0;
+}
+
+static int save_order(const struct train *train, struct error *err)
+{
+	const struct buf *order = train->files.order;
+	SCOPED_FREE char *path = order_path(train);
+
+	return order ? file_write(path, buf_text(order), order->length, err) : 0;
+}
+
 int train_snapshot_select(struct train *train, struct error *err)
 {
 	struct train_snapshot *snapshot = &train->snapshot;
@@ -169,7 +195,7 @@ int train_snapshot_select(struct train *train, struct error *err)
 	train->files.snapshot = snapshot->code.path;
 	if (status == 0 && snapshot->source.directory)
 		status = workdir_temporary(&train->files.workdir, err);
-	return status;
+	return status == 0 ? select_order(train, err) : -1;
 }
 
 /* Local workers run in the user's directory. Only launched programs are expected to keep their
@@ -198,6 +224,7 @@ int train_snapshot_record(struct train *train, struct error *err)
 	if (!train->snapshot.source.directory || train->files.workdir.records)
 		return 0;
 	if ((!code->path && code_snapshot_save(code, train->rundir.path, err) < 0) ||
+	    save_order(train, err) < 0 ||
 	    workdir_open(&train->files.workdir, train->rundir.path, train->load->recorded, err) < 0)
 		return -1;
 	train->files.snapshot = code->path;
@@ -232,6 +259,7 @@ void train_snapshot_release(struct train *train)
 		log_warn("%s", snapshot->warning);
 	code_source_release(&snapshot->source);
 	code_snapshot_release(&snapshot->code);
+	buf_release(&snapshot->order);
 	free(TAKE(snapshot->warning));
 }
 

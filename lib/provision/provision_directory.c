@@ -16,6 +16,7 @@
 #include "lib/provision/directory.h"
 #include "lib/provision/folders.h"
 #include "lib/provision/git_stub.h"
+#include "lib/provision/listing_order.h"
 #include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
 #include "lib/system/file.h"
@@ -206,6 +207,17 @@ static void list_withheld(const struct package *package)
 			provision_list(package->out, withheld->names[i], SECRECY_CREDENTIALS);
 }
 
+static void put_order(struct package *package, struct buf *order)
+{
+	char name[] = LISTING_ORDER_SENT;
+
+	if (!order->length)
+		listing_order_take(order, package->path, &package->directory,
+				   &package->inputs->names);
+	snapshot_put(&package->archive, &(struct snapshot_entry){ name, SNAPSHOT_FILE,
+								  buf_text(order), order->length });
+}
+
 /* The token makes the archive differ from those of other runs. */
 static int add_archive(struct package *package, struct error *err)
 {
@@ -220,6 +232,8 @@ static int add_archive(struct package *package, struct error *err)
 		     &(struct snapshot_entry){ token_name, SNAPSHOT_FILE, &token, sizeof(token) });
 	snapshot_put(&package->archive, &(struct snapshot_entry){ paths_name, SNAPSHOT_FILE,
 								  buf_text(paths), paths->length });
+	if (files->order)
+		put_order(package, files->order);
 	provision_add_part(files, package->path, &package->archive);
 	return 0;
 }

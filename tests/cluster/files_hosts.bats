@@ -55,3 +55,25 @@ setup_file() {
 	assert_equal "$(grep ^read run/logs/rank-1.log)" 'read trained trained'
 	assert_equal "$(cat model.txt notes.txt)" $'mine\nmine'
 }
+
+@test "all ranks list the project and its inputs in this machine's order" {
+	local expected
+
+	echo '  here: {local: yes}' >>hosts.yaml
+	mkdir project
+	cd project
+	mkdir -p {data,../input}/{dog,ant,eel,cat,fox,bee}
+	touch {data,../input}/{dog,ant,eel,cat,fox,bee}/{3,1,2}
+	cat >list.py <<-'END'
+		import glob, os, pathlib
+		for top in "data", "../input":
+		    print("order", os.listdir(top.encode()), glob.glob(top + "/*/*"),
+		          [path.name for path in pathlib.Path(top).iterdir()], [row[2] for row in os.walk(top)])
+	END
+	expected=$(/usr/bin/python3 list.py)
+	run user run --hosts ../hosts.yaml --run-dir ../run --set inputs=../input --launch -- /usr/bin/python3 list.py
+	assert_success
+	for rank in 0 1 2; do
+		assert_equal "$(grep ^order "../run/logs/rank-$rank.log")" "$expected"
+	done
+}

@@ -62,6 +62,7 @@ struct provision_files {
 	struct environment environment;
 	struct secret_files secrets;
 	const struct program_inputs *inputs; /* borrowed, may be NULL */
+	struct buf *order; /* see listing_order.h; filled if empty; borrowed, may be NULL */
 	struct listed_file *listed;
 	size_t listed_count;
 	struct upload_sources *sources;

@@ -40,6 +40,7 @@ FUNCTIONS: dict[str, dict[str, list[Argument]]] = {
     },
     "safetensors": {"safe_open": [(0, "filename", "load")],
                     "serialize_file": [(1, "filename", "save")]},
+    "sqlite3": {"connect": [(0, "database", "update")]},
     "torch": {"load": [(0, "f", "load")], "save": [(1, "f", "save")]},
     "torch.jit": {"load": [(0, "f", "load")], "save": [(1, "f", "save")]},
 }

@@ -47,13 +47,16 @@ def install() -> None:
     __import__("dstrain")
     del sys.path[0]
     if "DSTRAIN_SNAPSHOT" in os.environ:
-        from dstrain import _snapshot
+        from dstrain import _listing, _snapshot
 
+        _listing.install(os.path.dirname(os.environ["DSTRAIN_SNAPSHOT"]) + "/order",
+                         os.environ["DSTRAIN_SNAPSHOT_OF"], is_copy=False)
         if _snapshot.install().is_changed(getattr(sys, "argv", [""])[0]):
             restart_with_copy()
     elif copy := find_work_copy():
-        from dstrain import _work_copy
+        from dstrain import _listing, _work_copy
 
+        _listing.install(copy + "/.dstrain-order", copy, is_copy=True)
         _work_copy.install(copy)
     if "DSTRAIN_WORKER" in os.environ:
         from dstrain import _imports

@@ -6,6 +6,7 @@ import os
 import pickle
 import posix
 import socketserver
+import sqlite3
 import sys
 import tempfile
 import threading
@@ -117,7 +118,7 @@ class PathsTest(unittest.TestCase):
     def test_every_row_is_tested_and_can_be_pickled(self):
         _paths.add(hooks.Sharing())
         rows = [(module, name) for module, names in _paths.FUNCTIONS.items() for name in names]
-        self.assertEqual(set(map(".".join, rows)), {*READERS, *WRITERS, *OTHERS})
+        self.assertEqual(set(map(".".join, rows)), {*READERS, *WRITERS, *OTHERS, "sqlite3.connect"})
         for module, name in rows:
             if exists(f"{module}.{name}"):
                 function = getattr(sys.modules[module], name)
@@ -127,6 +128,12 @@ class PathsTest(unittest.TestCase):
     def test_inputs_are_found_by_the_paths_of_the_user(self):
         _paths.add(Inputs(self.work, [f"={self.top}/project", "."]))
         self.check_mapping(f"{self.top}/project")
+
+    def test_a_database_that_several_hosts_changed_is_refused(self):
+        _paths.add(hooks.Sharing())
+        sqlite3.connect("rows.db").close()
+        with mock.patch.object(hooks, "conflicts", {f"{self.work}/rows.db": False}):
+            self.assertRaisesRegex(RuntimeError, "'rows.db'", sqlite3.connect, "rows.db")
 
     def test_sharing_maps_the_directories_of_other_hosts(self):
         _paths.add(hooks.Sharing())

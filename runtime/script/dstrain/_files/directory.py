@@ -179,7 +179,8 @@ class SharedDirectory:
                 bases.update({**other.bases, str(owner): other.serial})
             versions.clear()
             self._conflicts.pop(path, None)
-        entry = entry._replace(serial=self._serial, bases=bases, extends=has_grown and bool(is_edit),
+        entry = entry._replace(serial=self._serial, bases=bases,
+                               extends=has_grown and bool(is_edit),
                                is_edit=own.is_edit if is_edit is None else is_edit)
         if entry.kind > LINK and mutes:
             self._muted.add(name)
@@ -355,8 +356,8 @@ class SharedDirectory:
             if is_last:
                 return
             wanted: dict[int, list[str]] = collections.defaultdict(list)
-            replaces = any(entry.kind > DIRECTORY and posix.access(self._path(name), os.F_OK)
-                           and self._rank not in self._versions[name] for name, (_, entry) in latest)
+            replaces = any(e.kind > DIRECTORY and posix.access(self._path(name), os.F_OK)
+                           and self._rank not in self._versions[name] for name, (_, e) in latest)
             in_use = _open_for_writing() if replaces else set()
             for name, (owner, entry) in latest:
                 try:

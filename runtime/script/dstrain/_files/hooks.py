@@ -115,8 +115,9 @@ def _read(path: str) -> str:
         if (conflicts.get(whole) or edits.get(whole)) and not LOG.search(path):
             raise RuntimeError(f"cannot read '{path}': ranks on several hosts wrote to it, and "
                                f"this host's copy lacks the changes of the others; {advice}")
-        warn_once(os.path.dirname(whole), f"reading this host's version of '{path}', which may "
-                  f"differ from what other hosts wrote under that name; {advice}")
+        kind = os.path.dirname(whole) + "/*" + os.path.splitext(whole)[1]
+        warn_once(kind, f"reading this host's version of '{path}', which may differ from what "
+                  f"other hosts wrote under that name; {advice}")
     return _inspect(path)
 
 

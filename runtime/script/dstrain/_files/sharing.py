@@ -143,7 +143,7 @@ class Files:
             hooks.install([self._root, *sorted(set(roots) - {self._root}, reverse=True)])
 
     def start(self, gather: Gather) -> None:
-        """Acts as a barrier. Also announces the checkpoints that a restart gave to only one host."""
+        """Acts as a barrier. Also announces the checkpoints that a restart gave to one host."""
         if self.active:
             self._find_leaders(gather)
         if not self.active:
