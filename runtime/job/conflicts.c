@@ -552,8 +552,6 @@ static const struct limit limits[] = {
 	{ uses_aggregators, FEATURE(COMPRESSION), NULL, "use sync.aggregation=allreduce alone",
 	  "aggregators, a quorum or a deadline" },
 	{ sends_raw_gradients, FEATURE(COMPRESSION) },
-	{ sends_raw_gradients, FEATURE(CONTINUE),
-	  "because the remaining ranks would use a plain average" },
 	{ sends_to_single_ranks, FEATURE(LOW_RANK), "which requires an allreduce" },
 	{ sends_deltas, FEATURE(ROUNDED_FACTORS), "which requires a sum of gradients" },
 };

@@ -45,6 +45,9 @@ struct ddp {
 	struct link link;
 	struct finish *finish;
 	struct group_service *service;
+	/* Replaces the loop's strategy by one without the ranks that are set in lost[world]. */
+	int (*rebuild)(void *arg, const char *lost, struct error *err);
+	void *rebuild_arg;
 
 	struct ddp_status *_Atomic status; /* NULL until training starts */
 	bool left;			   /* the script has ended, or closed its connection */
@@ -54,15 +57,16 @@ struct ddp {
 	const struct job *job;
 	struct sync *sync;
 	const struct metrics *metrics; /* NULL until training starts */
-	bool leaves;   /* the exchange applies momentum instead of the script's optimizer */
-	bool follows;  /* the other ranks of this host carry all slices of the model */
-	bool observes; /* this rank exchanges nothing, and only records the script's steps */
-	bool detached; /* likewise, since the loss of a rank; the script does the exchanges */
-	bool sharded;  /* by FSDP, into `slices` shards; the script keeps their average itself */
-	bool changed;  /* the strategy may have changed the weights */
-	bool holds;    /* backend.weight has all current weights */
-	bool idled;    /* it averaged the weights while the script was waiting in a collective */
-	bool stepping; /* the script has started a step that it has not finished */
+	bool leaves;	/* the exchange applies momentum instead of the script's optimizer */
+	bool follows;	/* the other ranks of this host carry all slices of the model */
+	bool observes;	/* this rank exchanges nothing, and only records the script's steps */
+	bool suspended; /* likewise, from the loss of a rank until MESSAGE_REBUILD */
+	bool rebuilds;	/* link.text is that of MESSAGE_REBUILD */
+	bool sharded;	/* by FSDP, into `slices` shards; the script keeps their average itself */
+	bool changed;	/* the strategy may have changed the weights */
+	bool holds;	/* backend.weight has all current weights */
+	bool idled;	/* it averaged the weights while the script was waiting in a collective */
+	bool stepping;	/* the script has started a step that it has not finished */
 	bool may_fall_back; /* the strategy may end before the script does */
 	bool falls_back;    /* link.text has the reason */
 	size_t step;	    /* the current step, as the strategy counts */

@@ -2,11 +2,8 @@
 #include "lib/base/scoped.h"
 #include "runtime/script/ddp.h"
 
-#include <math.h>
-
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
-#include "runtime/exchange/exchange.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/sync/core/sync.h"
@@ -25,12 +22,11 @@ enum {
 	ASYNCHRONOUS = 32,
 	SERVED = 64,
 	ADAPTS = 128,
-	COMPRESSES = 256
+	COMPRESSES = 256,
+	DISTRUSTS = 1024
 };
 
 #define FINISH_POLL_S 0.02
-
-enum { LONGEST_PERIOD = 32 }; /* of plain averages, which lack a strategy's corrections */
 
 static int mode_of(const struct ddp *ddp)
 {
@@ -42,6 +38,7 @@ static int mode_of(const struct ddp *ddp)
 	       (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
 	       (ddp->backend.layout.slices ? HOST_SUMS : 0) | (strategy->async ? ASYNCHRONOUS : 0) |
 	       (served ? SERVED : 0) | (ddp->may_fall_back ? ADAPTS : 0) |
+	       (strategy->payload == SYNC_PAYLOAD_RAW_GRADIENTS ? DISTRUSTS : 0) |
 	       (ddp->may_fall_back || job_compresses(ddp->job) ? COMPRESSES : 0);
 }
 
@@ -97,7 +94,7 @@ static int observe_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 
 		activity_computes(loop->activity, ddp->steps + 1);
 		if (ddp_receive(ddp, MESSAGE_UPDATED, &message, err) < 0)
-			return ddp->left ? 0 : -1;
+			return ddp->left || ddp->rebuilds ? 0 : -1;
 		ddp_take_update(ddp, &message, &step);
 		total_s = group_service_times(ddp->service);
 		metrics->compute_s = (double)message.ddp_updated.duration_us * 1e-6;
@@ -137,30 +134,24 @@ static int fall_back(struct ddp *ddp, struct loop *loop, struct error *err)
 	return link_send(&ddp->link, &message, NULL, err) < 0 ? -1 : observe_steps(ddp, loop, err);
 }
 
-/* Returns the period at which the script's averages send about as much as the strategy has. */
-static uint64_t average_period(const struct ddp *ddp, const struct loop *loop)
+static int start_strategy(struct ddp *ddp, struct loop *loop, struct error *err)
 {
-	double sent = (double)(net_payload_sent(loop->all) - loop->metrics.start);
-	double average = (double)model_count(ddp->backend.model) *
-			 (mode_of(ddp) & COMPRESSES ? 1 : sizeof(float));
-
-	return (uint64_t)fmin(ceil(average * (double)(ddp->steps + 1) / (sent + 1)),
-			      LONGEST_PERIOD);
+	if (!job_strategy(ddp->job)->replicated && equalise_weights(ddp, loop, err) < 0)
+		return -1;
+	return loop->hooks.start ? loop->hooks.start(loop->hooks.arg, err) : 0;
 }
 
-/* A strategy cannot lose a rank, so the script's process group takes over. `reported` is the last
- * step that has metrics. */
-static int detach(struct ddp *ddp, struct loop *loop, size_t reported, struct error *err)
+/* Records the script's local steps until it requests a new strategy, or ends. */
+static int suspend(struct ddp *ddp, struct loop *loop, struct error *err)
 {
-	struct link_message message = { .type = MESSAGE_DETACHED };
+	struct link_message message = { .type = MESSAGE_SUSPENDED };
 
 	abandon_step(ddp, IGNORE_ERROR);
-	if (ddp->steps > reported)
+	ddp->suspended = true;
+	if (ddp->rebuilds) /* the script has learnt of the loss from other ranks */
+		return 0;
+	if (ddp->steps > loop->metrics.last.step)
 		metrics_step(&loop->metrics, ddp->steps, &(struct score){ 0 }, ddp->lr, 0);
-	message.ddp_detached.period = sync_is_replicated(ddp->sync) ? 0 : average_period(ddp, loop);
-	message.ddp_detached.quantises = exchange_is_lossy(loop->metrics.exchange);
-	ddp->detached = true;
-	ddp->may_fall_back = false;
 	link_send(&ddp->link, &message, NULL, err); /* the script may have ended meanwhile */
 	return observe_steps(ddp, loop, err);
 }
@@ -173,15 +164,37 @@ static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 		    sync_await_step(ddp->sync, ddp->backend.weight, err) < 0)
 			return -1;
 		if (net_is_dropped(loop->all, -1))
-			return detach(ddp, loop, ddp->steps, err);
+			return error_peer(err, "a rank was lost");
 		if (train_step(loop, ddp->steps, ddp->steps, err) == 0)
 			continue;
 		if (ddp->falls_back)
 			return fall_back(ddp, loop, err);
-		if (!ddp->left && err->kind == ERROR_PEER && net_await_drop(loop->all, -1))
-			return detach(ddp, loop, loop->metrics.last.step, err);
 		return ddp->left && !ddp->stepping ? 0 : -1;
 	}
+}
+
+/* Continues exchange_steps on the remaining ranks after each loss. */
+static int outlast_losses(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	int status = exchange_steps(ddp, loop, err);
+
+	while (status < 0 && !ddp->left && !ddp->falls_back &&
+	       (ddp->rebuilds || err->kind == ERROR_PEER) && net_await_drop(loop->all, -1)) {
+		status = suspend(ddp, loop, err);
+		if (!ddp->rebuilds)
+			break;
+		if (ddp->link.text.length != (size_t)net_world(loop->all))
+			return error_set(err, "invalid list of lost ranks (protocol error)");
+		loop->first_step = ddp->steps;
+		ddp->backend.offload = NULL;
+		if (ddp->rebuild(ddp->rebuild_arg, buf_text(&ddp->link.text), err) < 0)
+			return -1;
+		ddp->sync = loop->sync;
+		ddp->share = 1.0 / loop->world.count;
+		ddp->suspended = ddp->rebuilds = ddp->stepping = ddp->changed = ddp->holds = false;
+		status = start_strategy(ddp, loop, err) < 0 ? -1 : exchange_steps(ddp, loop, err);
+	}
+	return status;
 }
 
 /* Other asynchronous ranks may need this one until rank 0 calls the final cut. */
@@ -208,14 +221,11 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	ddp->sync = loop->sync;
 	ddp->metrics = &loop->metrics;
 	ddp->may_fall_back = loop->hooks.end != NULL;
-	if (share_memory(ddp, err) < 0 || (!ddp->observes && !job_strategy(ddp->job)->replicated &&
-					   equalise_weights(ddp, loop, err) < 0))
-		return -1;
-	if (!ddp->observes && loop->hooks.start && loop->hooks.start(loop->hooks.arg, err) < 0)
+	if (share_memory(ddp, err) < 0 || (!ddp->observes && start_strategy(ddp, loop, err) < 0))
 		return -1;
 	recovery_init(&loop->recovery, &loop->parts, 0, false);
 	metrics_start(&loop->metrics);
-	status = (ddp->observes ? observe_steps : exchange_steps)(ddp, loop, err);
+	status = (ddp->observes ? observe_steps : outlast_losses)(ddp, loop, err);
 	ddp->status->defers_stop = false; /* the script may have died */
 	if (status < 0)
 		return -1;
@@ -225,7 +235,7 @@ int ddp_train(struct ddp *ddp, struct loop *loop, struct error *err)
 	if (finish_send(ddp->finish, report, err) < 0)
 		return -1;
 	ddp->finished = true;
-	if (ddp->observes || ddp->detached)
+	if (ddp->observes || ddp->suspended)
 		return 0;
 	if (abandon_step(ddp, err) < 0)
 		return net_await_drop(loop->all, -1) ? 0 : -1;

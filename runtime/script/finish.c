@@ -17,6 +17,8 @@
 #define FINISH_TAG  (NET_TAG_SCRIPT | 255) /* no collective has this kind */
 #define BARRIER_TAG (FINISH_TAG | 1 << 8)
 
+#define UNFINISHED (SIZE_MAX - 1)
+
 enum { REPORT_BYTES = 10 };
 
 struct finish {
@@ -29,10 +31,8 @@ struct finish {
 
 	pthread_mutex_t lock; /* guards all below */
 	size_t needed;	      /* progress that this rank needs of the others */
-	size_t least;	      /* least progress among the finished ranks */
-	int shortest;	      /* the rank with that progress */
 	struct finish_report all;
-	bool *weights; /* [world], as each rank has reported */
+	struct finish_report *reports; /* [world]; `steps` is UNFINISHED until a rank reports */
 };
 
 /* Building the model counts as the first unit of progress. */
@@ -41,17 +41,27 @@ static size_t progress_of(struct finish_report report)
 	return report.trained ? report.steps + 1 : 0;
 }
 
-/* The caller holds the lock. */
+/* Returns a remaining rank that has finished too early, or -1. The caller holds the lock. */
+static int find_short(const struct finish *finish)
+{
+	for (int rank = 0; rank < net_world(finish->net); rank++)
+		if (progress_of(finish->reports[rank]) < finish->needed &&
+		    rank != net_rank(finish->net) && !net_is_dropped(finish->net, rank))
+			return rank;
+	return -1;
+}
+
 static void check_progress(struct finish *finish)
 {
+	int rank = find_short(finish);
 	struct error why;
 
-	if (finish->needed <= finish->least)
+	if (rank < 0)
 		return;
 	error_set(&why,
 		  "the script on rank %d ended after %zu steps while this rank continued; with "
 		  "this sync strategy, all ranks must take the same number of steps",
-		  finish->shortest, finish->least ? finish->least - 1 : 0);
+		  rank, finish->reports[rank].steps);
 	net_revoke(finish->net, why.text);
 }
 
@@ -61,11 +71,7 @@ static void add_report(struct finish *finish, int rank, struct finish_report rep
 	if (report.steps > finish->all.steps)
 		finish->all.steps = report.steps;
 	finish->all.trained &= report.trained;
-	finish->weights[rank] = report.weights;
-	if (progress_of(report) < finish->least && rank != net_rank(finish->net)) {
-		finish->least = progress_of(report);
-		finish->shortest = rank;
-	}
+	finish->reports[rank] = report;
 	check_progress(finish);
 	pthread_mutex_unlock(&finish->lock);
 }
@@ -113,12 +119,14 @@ int finish_new(struct finish **out, struct net *net, struct error *err)
 	struct finish *finish = xcalloc(1, sizeof(*finish));
 
 	finish->net = net;
-	finish->least = SIZE_MAX;
 	finish->all = (struct finish_report){ .trained = true, .weights = true };
-	finish->weights = xcalloc((size_t)net_world(net), sizeof(*finish->weights));
+	finish->reports = xcalloc((size_t)net_world(net), sizeof(*finish->reports));
+	for (int rank = 0; rank < net_world(net); rank++)
+		finish->reports[rank] =
+			(struct finish_report){ .steps = UNFINISHED, .trained = true };
 	pthread_mutex_init(&finish->lock, NULL);
 	if (thread_start(&finish->thread, receive_reports, finish, err) < 0) {
-		free(finish->weights);
+		free(finish->reports);
 		free(finish);
 		return -1;
 	}
@@ -170,7 +178,7 @@ bool finish_is_uneven(struct finish *finish)
 	bool uneven;
 
 	pthread_mutex_lock(&finish->lock);
-	uneven = finish->needed > finish->least;
+	uneven = find_short(finish) >= 0;
 	pthread_mutex_unlock(&finish->lock);
 	return uneven;
 }
@@ -186,7 +194,7 @@ int finish_wait(struct finish *finish, struct finish_report *all, struct error *
 	finish->joined = true;
 	*all = finish->all;
 	for (int rank = 0; rank < net_world(finish->net); rank++)
-		all->weights &= finish->weights[rank] || net_is_dropped(finish->net, rank);
+		all->weights &= finish->reports[rank].weights || net_is_dropped(finish->net, rank);
 	if (finish->status < 0)
 		*err = finish->problem;
 	return finish->status;
@@ -199,6 +207,6 @@ void finish_free(struct finish *finish)
 	if (!finish->joined)
 		pthread_join(finish->thread, NULL);
 	pthread_mutex_destroy(&finish->lock);
-	free(finish->weights);
+	free(finish->reports);
 	free(finish);
 }

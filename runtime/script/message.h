@@ -26,6 +26,7 @@ enum link_message_type {
 	MESSAGE_MET,
 	MESSAGE_FALL_BACK,     /* text: why --auto cannot follow the script any further */
 	MESSAGE_REPORT,	       /* text: the payload of a CONTROL_REPORT; may arrive at any time */
+	MESSAGE_REBUILD = 40,  /* the ranks are equal; text: a byte for each, 1 if it is lost */
 	MESSAGE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */
@@ -46,8 +47,8 @@ enum link_message_type {
 	MESSAGE_GATHERED, /* text: each rank's part, after its length as a u64 */
 	MESSAGE_MEET,	  /* see backend_ops.meet */
 	MESSAGE_FELL_BACK,
-	MESSAGE_RANGE,	  /* precedes MESSAGE_STEP; the reply is MESSAGE_FETCHED */
-	MESSAGE_DETACHED, /* replaces any other: the strategy has ended, because a rank is lost */
+	MESSAGE_RANGE,	   /* precedes MESSAGE_STEP; the reply is MESSAGE_FETCHED */
+	MESSAGE_SUSPENDED, /* replaces any other if a rank is lost; steps are local for now */
 };
 
 enum step_flags {
@@ -157,10 +158,6 @@ struct link_message {
 			uint64_t differ;    /* the ranks' weights and optimizer states */
 			uint64_t quantises; /* the script should compress its gradients */
 		} ddp_fell_back;
-		struct {
-			uint64_t period; /* steps between averages from now on; 0: sum gradients */
-			uint64_t quantises; /* as above */
-		} ddp_detached;
 		struct {
 			uint64_t block_floats, order_words; /* as in `memory` */
 			double flags;			    /* see ddp_run.c */

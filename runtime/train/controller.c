@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/choice_watch.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
@@ -265,9 +266,12 @@ static void announce(const struct controller *controller, const struct choice *c
 	SCOPED_BUF struct buf text = { 0 };
 	SCOPED(links_release) struct links links = { 0 };
 	struct choice decision = *choice;
+	/* A measurement without a lost host would not serve the next start. */
+	bool is_partial = net_is_tolerant(controller->env.net) &&
+			  !links_have_all_rates(controller->env.links);
 
 	decision.world = net_world(controller->env.net);
-	links_copy(&links, controller->env.links);
+	links_copy(&links, is_partial ? &controller->env.plan->links : controller->env.links);
 	if (compute_s) {
 		free(links.compute_s);
 		links.compute_s = xcalloc(links.hosts, sizeof(*links.compute_s));

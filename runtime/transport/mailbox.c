@@ -599,10 +599,10 @@ void mailbox_abort(struct mailbox *box, const char *why)
 	pthread_mutex_unlock(&box->lock);
 }
 
-void mailbox_revoke(struct mailbox *box)
+void mailbox_revoke(struct mailbox *box, bool revoked)
 {
 	pthread_mutex_lock(&box->lock);
-	box->revoked = true;
+	box->revoked = revoked;
 	for (struct inbox *inbox = box->inboxes; inbox < box->inboxes + box->env.world; inbox++) {
 		struct queue posted = inbox->receives;
 

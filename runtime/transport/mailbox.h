@@ -44,7 +44,7 @@ void mailbox_post_recv(struct mailbox *box, struct net_request *request);
 int mailbox_wait(struct mailbox *box, struct net_request *request, double deadline,
 		 struct error *err);
 void mailbox_abort(struct mailbox *box, const char *why);
-void mailbox_revoke(struct mailbox *box);
+void mailbox_revoke(struct mailbox *box, bool revoked);
 
 /* Every request that involves `peer` fails, now and later, with "lost rank 3 (node3): WHY".
  * Complete messages from it can still be received; a partial one is dropped. */

@@ -303,11 +303,11 @@ static void tcp_abort(void *state, const char *why)
 	mailbox_abort(self->box, why);
 }
 
-static void tcp_revoke(void *state)
+static void tcp_revoke(void *state, bool revoked)
 {
 	struct tcp *self = state;
 
-	mailbox_revoke(self->box);
+	mailbox_revoke(self->box, revoked);
 }
 
 static void tcp_drop(void *state, int peer)

@@ -20,7 +20,9 @@
 #include "runtime/transport/stripe.h"
 
 #define TIMESTAMP_TAG (NET_TAG_UNSOLICITED | UINT64_C(1) << 55)
-#define CONFIRM_S     20.0 /* for the orchestrator to notice a lost host */
+#define GENERATION    (UINT64_C(1) << 49)
+#define GENERATIONS   (NET_TAG_SCRIPT - GENERATION) /* a mask */
+#define CONFIRM_S     20.0			    /* for the orchestrator to notice a lost host */
 #define LOOK_S	      0.005
 
 struct net {
@@ -41,9 +43,10 @@ struct net {
 	const struct net *served; /* the subset whose handler it is, or this net */
 	struct queue script_backlog;
 
-	pthread_mutex_t abort_lock; /* held while `why` is set */
+	pthread_mutex_t abort_lock; /* held while `why` or `dropped` is set */
 	char *_Atomic why;
 	atomic_bool *dropped; /* [world + 1], with a last entry for any rank; NULL: not tolerant */
+	_Atomic uint64_t generation; /* a multiple of GENERATION */
 
 	atomic_uint_fast64_t payload_sent, payload_received, control_sent, messages;
 	struct net_fault fault; /* set before the first message */
@@ -56,6 +59,11 @@ static int index_in(const struct net *subset, int rank)
 		if (subset->ranks[i] == rank)
 			return i;
 	return -1;
+}
+
+static uint64_t current_tag(const struct net *net, uint64_t tag)
+{
+	return tag & NET_TAG_SCRIPT ? tag : tag | net->generation;
 }
 
 static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t length)
@@ -73,8 +81,9 @@ static void deliver(void *arg, int peer, uint64_t tag, const void *bytes, size_t
 		net->script_handler(net->script_arg, peer, tag, bytes, length);
 	else if (tag & NET_TAG_SCRIPT)
 		queue_add(&net->script_backlog, queue_detach(peer, tag, bytes, length));
-	else if (net->handler && (net->served == net || (peer = index_in(net->served, peer)) >= 0))
-		net->handler(net->arg, peer, tag, bytes, length);
+	else if (net->handler && (!net->dropped || (tag & GENERATIONS) == net->generation) &&
+		 (net->served == net || (peer = index_in(net->served, peer)) >= 0))
+		net->handler(net->arg, peer, tag - net->generation, bytes, length);
 	pthread_mutex_unlock(&net->serve_lock);
 }
 
@@ -265,6 +274,7 @@ void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, s
 	net = resolve_send(net, &peer, length);
 	check_message(net, peer, bytes, length);
 	assert(tag < NET_TAG_UNSOLICITED);
+	tag = current_tag(net, tag);
 	*request = (struct net_request){
 		.bytes = (void *)(uintptr_t)bytes, .length = length, .tag = tag, .peer = peer
 	};
@@ -285,6 +295,7 @@ static void post_recv(struct net *net, const struct net_request *receive,
 	net = resolve(net, &request->peer);
 	check_message(net, request->peer, request->bytes, request->length);
 	assert(request->tag < NET_TAG_UNSOLICITED);
+	request->tag = current_tag(net, request->tag);
 	striper_post_recv(net->striper, request);
 }
 
@@ -357,7 +368,7 @@ static int send_detached(struct net *net, int peer, uint64_t tag, const void *by
 	assert(tag >= NET_TAG_UNSOLICITED);
 	if (apply_fault(net))
 		return error_peer(err, "injected fault");
-	send_message(net, queue_detach(peer, tag, bytes, length));
+	send_message(net, queue_detach(peer, current_tag(net, tag), bytes, length));
 	sample_queue(net, peer, tag);
 	return 0;
 }
@@ -460,7 +471,7 @@ void net_revoke(struct net *net, const char *why)
 {
 	net = whole(net);
 	if (net->dropped)
-		net->transport->revoke(net->state);
+		net->transport->revoke(net->state, true);
 	else
 		net_abort(net, why);
 }
@@ -469,10 +480,28 @@ void net_drop(struct net *net, int peer)
 {
 	if (!net->dropped)
 		return;
+	pthread_mutex_lock(&net->abort_lock);
 	net->dropped[peer] = true;
 	net->dropped[net->env.world] = true;
-	net->transport->revoke(net->state);
+	net->transport->revoke(net->state, true);
 	net->transport->drop(net->state, peer);
+	pthread_mutex_unlock(&net->abort_lock);
+}
+
+int net_renew(struct net *net, int lost, struct error *err)
+{
+	int dropped = 0;
+
+	if (net->generation == GENERATIONS)
+		return error_set(err, "too many hosts were lost since the script started");
+	net->generation += GENERATION;
+	pthread_mutex_lock(&net->abort_lock);
+	for (int peer = 0; peer < net->env.world; peer++)
+		dropped += net->dropped[peer];
+	net->dropped[net->env.world] = dropped > lost;
+	net->transport->revoke(net->state, dropped > lost);
+	pthread_mutex_unlock(&net->abort_lock);
+	return 0;
 }
 
 bool net_is_dropped(const struct net *net, int peer)

@@ -99,16 +99,20 @@ void net_abort(struct net *net, const char *why); /* `why` is copied; the first 
 /*
  * Loss of peers without an abort, for a script's process group. After net_tolerate, which must
  * precede all traffic, the net shares no memory, and net_revoke fails only the receives without
- * NET_TAG_SCRIPT, now and later. Before it, net_revoke is net_abort.
+ * NET_TAG_SCRIPT, until net_renew. Otherwise, net_revoke is net_abort.
  */
 void net_tolerate(struct net *net);
 bool net_is_tolerant(const struct net *net);
 void net_revoke(struct net *net, const char *why);
 /* Revokes a tolerant net, and fails all requests that involve a peer whose loss is confirmed. */
 void net_drop(struct net *net, int peer);
-bool net_is_dropped(const struct net *net, int peer); /* -1: any peer */
+bool net_is_dropped(const struct net *net, int peer); /* -1: any peer since net_renew */
 /* After a failure, gives the confirmation some seconds to arrive. Returns net_is_dropped. */
 bool net_await_drop(struct net *net, int peer);
+/* Starts a new generation of tags, which no earlier message matches. All remaining ranks call it,
+ * once their revoked requests have ended. The net stays revoked if it has dropped more than `lost`
+ * peers. */
+int net_renew(struct net *net, int lost, struct error *err);
 
 struct net_bytes net_bytes(const struct net *net);
 uint64_t net_payload_sent(const struct net *net); /* as in net_bytes, but cheap */

@@ -20,7 +20,8 @@ struct stripes;
  * A transport may have several connections to a peer, because some networks limit the rate per
  * connection. NET_TAG_STREAM selects a connection, modulo net_streams; other tags use connection 0.
  * The connection index is part of the tag, so sender and receiver must agree on it. Long messages
- * are striped over all connections regardless of their tag. Tag bits 60 to 62 are reserved.
+ * are striped over all connections regardless of their tag. Tag bits 60 to 62 are reserved, and
+ * so are bits 49 to 53 without NET_TAG_SCRIPT.
  */
 enum { NET_STREAMS_MAX = 16, NET_STREAM_BYTES = 64 << 10 /* default of net_stream_bytes */ };
 #define NET_TAG_STREAM(tag, stream) ((tag) | (uint64_t)(stream) << 56)
@@ -137,8 +138,8 @@ struct transport {
 	int (*wait)(void *state, struct net_request *request, double deadline, struct error *err);
 	/* Every wait, now and later, fails with `why`. May be called during any other call. */
 	void (*abort)(void *state, const char *why);
-	/* Optional, both or neither: see net_revoke and net_drop. */
-	void (*revoke)(void *state);
+	/* Optional, both or neither: see net_revoke, net_renew and net_drop. */
+	void (*revoke)(void *state, bool revoked);
 	void (*drop)(void *state, int peer);
 	/* Sends posted messages (until they stall for a second), ends threads, closes sockets. Also
 	 * called after a failed open and after abort. */

@@ -63,14 +63,14 @@ static enum sync_stop stop_when_finished(void *arg)
 										: SYNC_CONTINUE;
 }
 
-static int take_slice(struct adopted *adopted, struct rank *planned, struct rank_env *env,
+static int take_slice(struct adopted *adopted, struct rank *planned,
 		      const struct partition *replicas, struct error *err)
 {
 	struct parts *parts = &adopted->parts;
 	struct rank_slices *slices = &parts->slices;
 
-	rank_slices_init(slices, parts->all, replicas, adopted->ddp.slices, env->rank_plan);
-	env->rank_plan = env->rank_plan ? &slices->plan : NULL;
+	rank_slices_init(slices, parts->all, replicas, adopted->ddp.slices,
+			 planned->env->rank_plan);
 	parts_narrow_groups(planned, parts);
 	return ddp_take_slice(
 		&adopted->ddp, slices->index,
@@ -78,8 +78,7 @@ static int take_slice(struct adopted *adopted, struct rank *planned, struct rank
 }
 
 /* FSDP has divided the model already: each replica consists of consecutive ranks. */
-static int take_shard(struct adopted *adopted, struct rank *planned, struct rank_env *env,
-		      struct error *err)
+static int take_shard(struct adopted *adopted, struct rank *planned, struct error *err)
 {
 	const struct ddp *ddp = &adopted->ddp;
 	SCOPED(partition_release)
@@ -87,12 +86,11 @@ static int take_shard(struct adopted *adopted, struct rank *planned, struct rank
 
 	if (rank_slices_check_shards(ddp->job, replicas.groups, err) < 0)
 		return -1;
-	return take_slice(adopted, planned, env, &replicas, err);
+	return take_slice(adopted, planned, &replicas, err);
 }
 
 /* Makes each host one replica if NCCL can average the gradients within all of them. */
-static int divide_model(struct adopted *adopted, struct rank *planned, struct rank_env *env,
-			struct error *err)
+static int divide_model(struct adopted *adopted, struct rank *planned, struct error *err)
 {
 	struct parts *parts = &adopted->parts;
 	struct ddp *ddp = &adopted->ddp;
@@ -100,7 +98,7 @@ static int divide_model(struct adopted *adopted, struct rank *planned, struct ra
 	bool agree;
 
 	if (ddp->sharded && !ddp->observes)
-		return take_shard(adopted, planned, env, err);
+		return take_shard(adopted, planned, err);
 	group_by_host(&hosts, &parts->loop.world, parts->net);
 	if (ddp->observes || hosts.groups == parts->world.count)
 		return 0;
@@ -116,12 +114,11 @@ static int divide_model(struct adopted *adopted, struct rank *planned, struct ra
 	}
 	if (hosts.groups == 1 || !rank_slices_allowed(ddp->job, hosts.groups))
 		return 0;
-	return take_slice(adopted, planned, env, &hosts, err);
+	return take_slice(adopted, planned, &hosts, err);
 }
 
 /* Builds the strategy for the job and plan that the orchestrator has chosen for the model. */
-static int build_strategy(struct adopted *adopted, struct rank *planned, struct rank_env *env,
-			  struct error *err)
+static int build_strategy(struct adopted *adopted, struct rank *planned, struct error *err)
 {
 	const struct job *job = planned->env->job;
 	struct rank *rank = adopted->rank;
@@ -152,7 +149,7 @@ static int build_strategy(struct adopted *adopted, struct rank *planned, struct 
 	parts_take_planned_cost(planned->env->rank_plan, &parts->cost);
 	group_service_plan(adopted->ddp.service, &parts->world,
 			   (enum coll_algorithm)job->sync_params.allreduce);
-	if (divide_model(adopted, planned, env, err) < 0)
+	if (divide_model(adopted, planned, err) < 0)
 		return -1;
 	parts->loop.world.cost = &parts->cost;
 	return parts_build_sync(planned, parts, &budget, err);
@@ -167,7 +164,7 @@ static int train(struct adopted *adopted, struct error *err)
 	if (ddp_needs_exchange(env.job))
 		finish_expect(ddp->finish, 0);
 	if (rank_announce(adopted->rank, ddp->backend.outline, &env.job, &env.rank_plan, err) < 0 ||
-	    build_strategy(adopted, &planned, &env, err) < 0)
+	    build_strategy(adopted, &planned, err) < 0)
 		return -1;
 	return ddp_train(ddp, &adopted->parts.loop, err);
 }
@@ -225,7 +222,7 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 	if (!all->steps && !rank->env->plan->restarts && ddp_needs_exchange(rank->env->job))
 		rank_warn(rank, "the sync strategy and compression had no effect, because the "
 				"command never trained a DistributedDataParallel model");
-	else if (all->steps && !ddp->observes && !ddp->sharded && !ddp->detached &&
+	else if (all->steps && !ddp->observes && !ddp->sharded && !ddp->suspended &&
 		 !adopted->parts.loop.parts.replicated)
 		rank_warn(rank, "the average of the ranks' weights was not saved, because the "
 				"script ended without running Python's exit handlers");
@@ -357,6 +354,8 @@ void *adopt_main(void *arg)
 	pthread_mutex_init(&adopted->lock, NULL);
 	adopted->group_socket = -1;
 	adopted->ddp.backend.ops = &ddp_ops;
+	adopted->ddp.rebuild = parts_drop_ranks;
+	adopted->ddp.rebuild_arg = &adopted->parts;
 	adopted->ddp.link = (struct link){
 		.socket = -1, .warn = rank_warn, .report = forward_report, .warn_arg = rank
 	};

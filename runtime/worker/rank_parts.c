@@ -2,9 +2,11 @@
 #include "runtime/worker/rank_parts.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/plan/choice.h"
 #include "lib/protocol/control.h"
@@ -27,9 +29,14 @@
 #include "runtime/train/sketcher.h"
 #include "runtime/worker/rank.h"
 
+static const struct rank_plan *plan_of(const struct rank *rank, const struct parts *parts)
+{
+	return parts->slices.plan.world ? &parts->slices.plan : rank->env->rank_plan;
+}
+
 static void group_replicas(const struct rank *rank, struct parts *parts)
 {
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
+	const struct rank_plan *rank_plan = plan_of(rank, parts);
 	int world = net_world(parts->net), own = net_rank(parts->net);
 	const struct partition *first = rank_plan ? rank_plan->plan.schedule.phase : NULL;
 
@@ -98,7 +105,7 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 					       .steps = loop->steps } };
 
 	env.coder.network =
-		job_network(job, rank->env->rank_plan, net_world(parts->net), env.count);
+		job_network(job, plan_of(rank, parts), net_world(parts->net), env.count);
 	env.coder.schedule = (struct compress_schedule){ loop_rate, &parts->loop };
 	env.threads = thread_pool_size(job->params.threads,
 				       rank_count_local(rank, (uint32_t)net_world(parts->all)));
@@ -257,8 +264,11 @@ static int build_strategy(struct parts *parts, struct sync_env env, struct error
 	env.exchange = parts->exchange = build_exchange(parts->rank, parts, job);
 	if (before)
 		exchange_continue(parts->exchange, before);
-	status = before ? sync_replace(loop->sync, &job->sync, &job->sync_params, &env, err)
-			: sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err);
+	if (before && !loop->sync && exchange_residual(env.exchange)) /* a rank was lost */
+		memcpy(exchange_residual(env.exchange), exchange_residual(before),
+		       env.count * sizeof(float));
+	status = loop->sync ? sync_replace(loop->sync, &job->sync, &job->sync_params, &env, err)
+			    : sync_new(&loop->sync, &job->sync, &job->sync_params, &env, err);
 	exchange_free(before);
 	if (status == 0 && job->data.entry) /* a script may still read its gradient */
 		sync_lend_scratch(loop->sync, loop->backend->grad);
@@ -300,7 +310,7 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 	if (!env->rank_plan)
 		return error_set(err, "internal error: the hosts of an --auto run are missing");
 	parts->chosen =
-		rank_choice_new(controller_inherited(env->rank_plan, parts->loop.first_step),
+		rank_choice_new(controller_inherited(plan_of(rank, parts), parts->loop.first_step),
 				env->job, &parts->world, err);
 	if (!parts->chosen)
 		return -1;
@@ -309,7 +319,7 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 		.net = sliced ? parts->all : parts->net,
 		.group = sliced ? parts->slices.carriers : parts->loop.world,
 		.job = env->job,
-		.plan = env->rank_plan,
+		.plan = plan_of(rank, parts),
 		.links = &parts->links,
 		.ranks_here = rank_count_local(rank, env->plan->world),
 		.start_s = clock_now() - env->began,
@@ -320,7 +330,7 @@ static int build_controller(struct rank *rank, struct parts *parts, struct error
 
 static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 {
-	const struct rank_plan *rank_plan = rank->env->rank_plan;
+	const struct rank_plan *rank_plan = plan_of(rank, parts);
 	const struct backend *backend = parts->backend;
 
 	return (struct sync_env){ .net = parts->net,
@@ -342,6 +352,15 @@ static struct sync_env sync_env_of(struct rank *rank, struct parts *parts)
 				  .parts_arg = &parts->mesh,
 				  .warn = rank_warn,
 				  .warn_arg = rank };
+}
+
+static int start_sync(struct parts *parts, struct error *err)
+{
+	if ((job_adapts(parts->rank->env->job) && build_controller(parts->rank, parts, err) < 0) ||
+	    build_strategy(parts, parts->sync_env, err) < 0)
+		return -1;
+	parts->loop.metrics.sync = parts->loop.parts.sync = parts->loop.sync;
+	return 0;
 }
 
 int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,
@@ -385,11 +404,36 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 					  .net = parts->all,
 					  .rank = rank->rank,
 					  .loss_scale = loop->backend->report.loss_scale };
-	if ((job_adapts(job) && build_controller(rank, parts, err) < 0) ||
-	    build_strategy(parts, *env, err) < 0)
+	return start_sync(parts, err);
+}
+
+int parts_drop_ranks(void *arg, const char *lost, struct error *err)
+{
+	struct parts *parts = arg;
+	struct loop *loop = &parts->loop;
+	struct sync_env *env = &parts->sync_env;
+	int dropped = 0, slices = (int)parts->backend->layout.slices;
+
+	for (int rank = 0; rank < net_world(parts->all); rank++) {
+		if (lost[rank] && !net_await_drop(parts->all, rank))
+			return error_peer(err, "the loss of rank %d was not confirmed", rank);
+		dropped += lost[rank];
+	}
+	controller_free(TAKE(parts->controller));
+	sync_free(TAKE(loop->sync));
+	rank_choice_free(TAKE(parts->chosen));
+	rank_slices_drop(&parts->slices, parts->all, lost, slices ? slices : 1,
+			 parts->rank->env->rank_plan);
+	parts_narrow_groups(parts->rank, parts);
+	loop->world.cost = &parts->cost;
+	loop->net = env->net = parts->net;
+	env->plan = env->plan ? &parts->slices.plan.plan : NULL;
+	env->host_of = parts->slices.plan.host_of;
+	env->budget.first = loop->first_step;
+	if (job_network_check(current_job(parts), (size_t)parts->world.count, err) < 0 ||
+	    net_renew(parts->all, dropped, err) < 0)
 		return -1;
-	loop->metrics.sync = loop->parts.sync = loop->sync;
-	return 0;
+	return start_sync(parts, err);
 }
 
 int parts_measure(const struct rank *rank, struct parts *parts, size_t most, struct error *err)

@@ -44,11 +44,13 @@ struct parts {
 
 /* Needs parts->all. The world has the plan's order if the recipe asks for it. */
 void parts_build_groups(struct rank *rank, struct parts *parts);
-/* Replaces the groups with those of parts->slices, whose plan the rank must have. */
+/* Replaces the groups with those of parts->slices. */
 void parts_narrow_groups(struct rank *rank, struct parts *parts);
 /* Needs the groups, parts->backend and parts->loop. Collective if the backend has `join`. */
 int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_budget *budget,
 		     struct error *err);
+/* Implements ddp.rebuild for a struct parts. The new strategy starts at loop.first_step. */
+int parts_drop_ranks(void *arg, const char *lost, struct error *err);
 /* Collective. Measures the cost of messages of up to `most` bytes, and the links if `--auto` needs
  * them. Needs the groups. */
 int parts_measure(const struct rank *rank, struct parts *parts, size_t most, struct error *err);

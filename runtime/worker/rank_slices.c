@@ -101,9 +101,58 @@ void rank_slices_init(struct rank_slices *slices, struct net *all, const struct 
 		narrow_plan(&slices->plan, plan, &members);
 }
 
+/* Numbers the remaining ranks by their index in `members`. */
+static void narrow_partition(struct partition *out, const struct partition *whole, const char *lost,
+			     const struct group *members)
+{
+	const int *at = whole->ranks;
+	int kept = 0;
+
+	out->groups = 0;
+	PARTITION_GROUPS (whole, g, at) {
+		int first = kept;
+
+		for (int i = 0; i < whole->sizes[g]; i++)
+			if (!lost[at[i]])
+				out->ranks[kept++] = group_index(members, at[i]);
+		if (kept > first)
+			out->sizes[out->groups++] = kept - first;
+	}
+}
+
+void rank_slices_drop(struct rank_slices *slices, struct net *all, const char *lost, int count,
+		      const struct rank_plan *plan)
+{
+	SCOPED(partition_release) struct partition left = partition_blocks(net_world(all), count);
+	struct schedule *schedule = &slices->plan.plan.schedule;
+	int kept = 0;
+
+	for (int rank = 0; rank < net_world(all); rank++)
+		if (!lost[rank])
+			left.ranks[kept++] = rank;
+	left.groups = kept / count;
+	rank_slices_release(slices);
+	rank_slices_init(slices, all, &left, count, plan);
+	slices->plan.replays = false;
+	for (size_t i = 0; i < slices->plan.choices.count; i++) { /* `--auto` decides again */
+		slices->plan.choices.entries[i].world = 0;
+		slices->plan.choices.entries[i].keeps = NULL;
+	}
+	/* Groups that change from step to step might no longer connect all ranks. */
+	if (!plan || !plan->plan.schedule.phases || count > 1 ||
+	    (plan->plan.kind == PLAN_DS_SYNC && !plan->plan.islands))
+		return;
+	plan_copy(&slices->plan.plan, &plan->plan);
+	schedule->world = kept;
+	for (int i = 0; i < schedule->phases; i++)
+		narrow_partition(&schedule->phase[i], &plan->plan.schedule.phase[i], lost,
+				 &slices->carriers);
+}
+
 void rank_slices_release(struct rank_slices *slices)
 {
 	net_close(slices->net);
+	plan_release(&slices->plan.plan);
 	free(slices->plan.choices.entries);
 	free(slices->plan.host_of);
 	free(slices->share);

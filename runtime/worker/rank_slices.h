@@ -31,6 +31,10 @@ int rank_slices_check_shards(const struct job *job, int replicas, struct error *
 /* `hosts` has the ranks in ascending order, at least `count` of each. `plan` may be NULL. */
 void rank_slices_init(struct rank_slices *slices, struct net *all, const struct partition *hosts,
 		      int count, const struct rank_plan *plan);
+/* Omits the replicas that are set in lost[world]. Each has `count` consecutive ranks. Zeroed slices
+ * become one slice, the whole model. `plan` is for all ranks, and may be NULL. */
+void rank_slices_drop(struct rank_slices *slices, struct net *all, const char *lost, int count,
+		      const struct rank_plan *plan);
 void rank_slices_release(struct rank_slices *slices); /* call it before `all` is closed */
 
 #endif

@@ -270,6 +270,10 @@ class DdpRange(Message, number=135, body="QQdd"):
 
 
 @dataclass
-class DdpDetached(Message, number=136, body="QQ"):
-    period: int
-    quantises: int
+class DdpSuspended(Message, number=136):
+    pass
+
+
+@dataclass
+class DdpRebuild(Message, number=40):
+    text: bytes

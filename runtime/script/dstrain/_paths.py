@@ -23,7 +23,7 @@ if TYPE_CHECKING:
         "move", "replace",  # the source and the destination of a renaming
         "replaced",  # the destination again, after a success
         "name",  # needs only the entry in the directory
-        "inspect", "scan", "mkdir"]
+        "inspect", "list", "scan", "mkdir"]
     Argument = tuple[int, str, Access]  # a path's position, keyword and use
 
 FUNCTIONS: dict[str, dict[str, list[Argument]]] = {
@@ -32,10 +32,11 @@ FUNCTIONS: dict[str, dict[str, list[Argument]]] = {
     "os": {
         "open": [(0, "path", "open")],
         "mkdir": [(0, "path", "mkdir")],
+        "listdir": [(0, "path", "list")],
         "scandir": [(0, "path", "scan")],
         **{name: [(0, "path", "inspect")] for name in ("access", "chmod", "lstat", "stat")},
         **{name: [(0, "path", "name")] for name in (
-            "chdir", "listdir", "listxattr", "readlink", "remove", "rmdir", "unlink", "utime")},
+            "chdir", "listxattr", "readlink", "remove", "rmdir", "unlink", "utime")},
         **{name: [(0, "src", "move"), (1, "dst", "replace")] for name in ("rename", "replace")},
     },
     "safetensors": {"safe_open": [(0, "filename", "load")],
@@ -44,7 +45,7 @@ FUNCTIONS: dict[str, dict[str, list[Argument]]] = {
     "torch": {"load": [(0, "f", "load")], "save": [(1, "f", "save")]},
     "torch.jit": {"load": [(0, "f", "load")], "save": [(1, "f", "save")]},
 }
-ORDER = "inputs", "snapshot", "sharing", "folders", "outside"
+ORDER = "inputs", "snapshot", "writers", "sharing", "folders", "outside"
 
 
 class Resolver:

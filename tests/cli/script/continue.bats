@@ -20,7 +20,7 @@ setup() {
 
 survive() { # "FLAGS" RANK:STEP [FEATURE...]
 	# shellcheck disable=SC2086 # several flags
-	timeout 300 ./dstrain run --run-dir run --ranks 1..3 --set on_failure=continue $1 -- "$python" "$script" "${@:2}"
+	timeout 300 ./dstrain run --run-dir run --ranks 1..4 --set on_failure=continue $1 -- "$python" "$script" "${@:2}"
 }
 
 starts() {
@@ -31,24 +31,27 @@ steps() {
 	grep '"kind":"step"' run/metrics.jsonl | cut -d, -f2 | cut -d: -f2 | xargs
 }
 
+sent() { # FIRST LAST: the payload of these steps
+	echo $(($(payload run "$1") - $(payload run $(($2 + 1)))))
+}
+
 @test "the other ranks repeat the exchange and lose no step, and their collectives are as documented" {
 	run -0 survive "-H three.yaml" 1:10 collectives
 	assert_line "same True"
-	assert_line "collectives 6.0 3 3.0 x x xxx from 0"
+	assert_line "collectives 6.0 3 3.0 from 0"
 	assert_equal "$(starts) $(steps)" "1/3 $(seq 30 | xargs)"
 	assert_equal "$(printed run weights 0)" "$(printed run weights 2)"
 	assert_output --regexp "all_reduce at [^ ]*survives.py:[0-9]+ is an estimate: .* scaled by 1.5"
-	assert_output --regexp "all_gather at [^ ]*survives.py:[0-9]+ has a copy of rank 0's part"
 	assert_line "dstrain: skipped 84 samples of lost ranks"
 	assert_equal "$(json 'it["skipped_samples"], [m["ranks"] for m in it["members"]]' <run/result.json)" "(84, [3, 2])"
 }
 
-@test "compressed sums go on without a host whose script was killed" {
-	run -0 survive "-H three.yaml --set compress=int8" 2:10 script
-	assert_output --partial "until the script restarts, the ranks sum 8-bit gradients"
+@test "the ranks keep their compression without a host whose script was killed" {
+	run -0 survive "-H three.yaml --set compress=topk --set compress.share=0.05" 2:10 script
+	assert_true "$(sent 21 28) / 2 <= $(sent 1 8) / 3 && $(sent 21 28) > 0"
 	assert_equal "$(starts) $(steps)" "1/3 $(seq 30 | xargs)"
 	assert_equal "$(printed run weights 0)" "$(printed run weights 1)"
-	assert_true "$(printed run loss) < 1.1"
+	assert_true "$(printed run loss) < 1.2"
 }
 
 @test "after a loss, unequal batches become equal, and exact sums stay exact" {
@@ -60,10 +63,12 @@ steps() {
 	assert_true "$(json 'it["skipped_samples"]' <run/result.json) <= 21 * 4 + 2 * 4"
 }
 
-@test "a periodic strategy goes on with plain averages, and the run saves the last one" {
-	run -0 survive "-H three.yaml --set sync=local_sgd --set sync.period=4" 1:10
-	assert_output --regexp "the ranks average their weights every [0-9]+ steps"
-	assert_equal "$(starts) $(steps)" "1/3 $(seq 30 | xargs)"
+@test "a periodic strategy keeps its period despite a second loss during its rebuild" {
+	echo 'hosts: {"n[1-4]": {local: yes}}' >four.yaml
+	run -0 survive "-H four.yaml --set sync=local_sgd --set sync.period=4" 1:10 twice logs
+	assert_equal "$(json '[m["ranks"] for m in it["members"]]' <run/result.json)" "4 3 2"
+	assert_true "$(sent 21 28) / 2 <= $(sent 1 8) / 4 && $(sent 24 24) > 10 * $(sent 23 23)"
+	assert_equal "$(starts) $(steps)" "1/4 $(seq 30 | xargs)"
 	assert_equal "$(printed run weights 0)" "$(printed run weights 2)"
 	assert_true "$(printed run loss) < 1.1"
 	./dstrain ckpt verify run/checkpoints/step-30
@@ -89,16 +94,29 @@ steps() {
 }
 
 # bats test_tags=extended
-@test "gathering features in a training pass restarts the script" {
-	run -0 survive "-H two.yaml" 1:10 features
+@test "a gather that lacks a rank's part restarts the script" {
+	run -0 survive "-H two.yaml" 1:10 gathers
 	assert_output --regexp "all_gather failed: it cannot be completed without the lost rank 1"
 	assert_equal "$(starts)" "1/2 1/2"
 }
 
-@test "final results that lack a rank's part are computed again from the checkpoint" {
-	run -0 survive "-H two.yaml" 1:25 saves predicts
-	assert_output --regexp "the results that [^ ]*survives.py:[0-9]+ gathered after the last step"
-	assert_equal "$(starts)" "1/2 21/2"
+@test "reading the old file of a lost rank restarts the script" {
+	run -0 survive "-H two.yaml" 1:10 merges
+	assert_output --partial "cannot read 'part-1.pt' without the lost rank 1"
+	refute_line "merged 15 5"
+	assert_line "merged 15 15"
+}
+
+# bats test_tags=extended
+@test "each kind of strategy continues on the remaining ranks" {
+	for flags in sync=robust sync=ds_sync sync=gossip compress=powersgd \
+		"sync=diloco --set sync.period=4 --set sync.delay=2 --set compress=int8"; do
+		rm -rf run
+		run -0 survive "-H three.yaml --set $flags" 1:10
+		assert_equal "$flags $(starts) $(steps)" "$flags 1/3 $(seq 30 | xargs)"
+		assert_equal "$(printed run weights 0)" "$(printed run weights 2)"
+		assert_true "$(printed run loss) < 1.5 && $(sent 21 28) > 0"
+	done
 }
 
 @test "a script that saves on a signal loses nothing when a host leaves" {

@@ -69,7 +69,7 @@ agree() { # DIR
 @test "a replica continues, and saves a whole checkpoint, when the other is lost" {
 	run -0 sharded run "--ranks 2..4 --set on_failure=continue --set sync=local_sgd --set sync.period=4" 2 dies
 	assert_output --partial "with 2 of 4 ranks"
-	refute_output --partial "has a copy of rank 0's part"
+	refute_output --partial "without the lost"
 	assert_equal "$(printed run step | tail -n 1)" 50
 }
 

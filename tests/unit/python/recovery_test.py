@@ -9,7 +9,7 @@ from unittest import mock
 
 import torch
 
-from dstrain._ddp import recovery
+from dstrain._ddp import recovery, view
 from dstrain._group.usage import Usage
 
 
@@ -26,6 +26,10 @@ class RecoveryTest(unittest.TestCase):
         group = self.enter(mock.patch.object(recovery, "process_group"))
         group.gather_values = lambda _, own: json.loads(json.dumps([own, *self.others]))
         group.mail().hosts = ["a", "a", "b"]
+        self.enter(mock.patch.object(recovery, "_paths"))
+        intercept = view.intercept
+        self.enter(mock.patch.object(view, "intercept",
+                                     lambda *at: self.addCleanup(intercept(*at).remove)))
         self.inform = self.enter(mock.patch.object(recovery, "inform"))
         self.warn = self.enter(mock.patch.object(recovery, "warn"))
         self.usage = self.enter(mock.patch.object(recovery, "usage", Usage()))
@@ -77,16 +81,15 @@ class RecoveryTest(unittest.TestCase):
             own.end_step([(6, 2), (4, 4)])
             self.inform.assert_any_call(skipped=6, checkpointed=saved is self.optimizer)
 
-    def test_incomplete_results_are_repeated_only_from_a_checkpoint(self):
+    def test_an_evaluation_lasts_until_the_next_step(self):
         own = self.start()
-        own.begin([])
-        self.usage.copied = "train.py:7"
-        self.assertEqual(own.judge_end(), "")
-        self.assertIn("has no checkpoint", self.warn.call_args[0][0])
-        torch.save(self.optimizer.state_dict(), io.BytesIO())
-        self.assertIn("train.py:7 gathered after the last step", own.judge_end())
+        self.model(torch.ones(2))
+        self.assertFalse(self.usage.infers)
+        with torch.no_grad():
+            self.model(torch.ones(2))
+        self.assertTrue(self.usage.infers)
         own.end_step([])
-        self.assertEqual(own.judge_end(), "")
+        self.assertFalse(self.usage.infers)
 
     def test_state_that_not_every_host_has_is_an_obstacle(self):
         self.assertEqual(self.obstacle(), "")

@@ -101,11 +101,11 @@ class Averages:
         """Keeps the last common weights, from which the next quantised average starts."""
         equal = self._exchange.sums()
         if (self._equal and not equal and self._mode & Mode.COMPRESSES
-                and not self._mode & Mode.ASYNCHRONOUS and not self._exchange.detached):
+                and not self._mode & Mode.ASYNCHRONOUS and not self._exchange.suspended):
             copies = spooled(self.shapes)
             if self._read(copies):
                 self._origin = self.steps, copies
-        self._equal = equal and not self._exchange.detached
+        self._equal = equal and not self._exchange.suspended
 
     def end_step(self) -> None:
         self.note_setting()

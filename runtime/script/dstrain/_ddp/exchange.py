@@ -29,13 +29,14 @@ from .._messages import (
     SHARES_STATE,
     SUMS_ITSELF,
     TYPES,
-    DdpDetached,
     DdpFallBack,
     DdpFellBack,
     DdpMemory,
     DdpRange,
     DdpReady,
+    DdpRebuild,
     DdpStep,
+    DdpSuspended,
     DdpUpdated,
     Fetch,
     Fetched,
@@ -96,7 +97,7 @@ class Exchange:
         self._step = DdpStep()  # the worker's latest
         self._awaits_weights = False
         self._overflowed = False  # this step's gradient is NaN
-        self.detached: DdpDetached | None = None  # since a rank was lost; all steps are local
+        self.suspended = False  # a rank is lost, so steps are local until `rebuild`
         self._pass = BackwardPass(len(slices.rows))
         self.detach: Callable[[], object] = lambda: None  # stops following the replica's lifetime
         if not self.mode & Mode.REPLICATED:
@@ -175,12 +176,23 @@ class Exchange:
             notify("other ranks have stopped, so any further steps of this rank are local")
         finally:
             self._awaits_weights = False
-        if message is None or isinstance(message, DdpDetached):
-            self.detached = message
+        if message is None or isinstance(message, DdpSuspended):
+            self.suspended = message is not None
             self._codes = None
             self.mode &= ~Mode.EXCHANGES
             self._step = DdpStep(flags=KEEPS_GRADIENT | self._step.flags & DIFFERS)
         return message
+
+    def rebuild(self, lost: list[bool]) -> None:
+        """Starts the strategy again on the remaining ranks, which must be equal."""
+        self.suspended = False
+        self.mode |= Mode.EXCHANGES
+        self._codes = None
+        self._step = DdpStep()
+        if not self.mode & Mode.REPLICATED:
+            self._copy_out()
+        self._link.send(DdpRebuild(bytes(lost)))
+        self.begin_step()
 
     def release(self) -> bool:
         """Ends the strategy if a local step is waiting for it. Call it from another thread."""
@@ -190,6 +202,9 @@ class Exchange:
         return waits
 
     # Gradients.
+
+    def _discards(self) -> bool:
+        return self.suspended and bool(self.mode & Mode.DISTRUSTS)
 
     def _side_stream(self) -> contextlib.AbstractContextManager[object]:
         if not self._stream:
@@ -201,7 +216,7 @@ class Exchange:
         buffer = bucket.buffer()
         future: Future[Tensor] = Future(devices=[buffer.device] if buffer.is_cuda else None)
         keeps = self._step.flags & KEEPS_GRADIENT
-        gradients = [] if keeps else self._gradients(bucket)
+        gradients = [] if keeps and not self._discards() else self._gradients(bucket)
         self._pass.buckets.append(Bucket(gradients, lambda: future.set_result(buffer)))
         with torch.no_grad():
             with self._side_stream():
@@ -228,9 +243,10 @@ class Exchange:
         groups = list(batches(reversed(gradients)))
         with self._side_stream():
             for group in groups:
-                if not self._step.flags & KEEPS_GRADIENT:
-                    parts = [(index[id(gradient)], gradient) for gradient in group]
+                parts = [(index[id(gradient)], gradient) for gradient in group]
+                if not self._step.flags & KEEPS_GRADIENT or self._discards():
                     self._pass.buckets.append(Bucket(parts, lambda: None))
+                if not self._step.flags & KEEPS_GRADIENT:
                     self._send(parts, group is groups[-1])
                 elif self.mode & Mode.EXCHANGES and not self._stream:
                     self._sample(pack(group))
@@ -299,8 +315,11 @@ class Exchange:
             scale = self._await_sum()
         self._overflowed = math.isnan(scale)
         for gradients, done in self._pass.buckets:
-            if gradients and not self.detached:
+            if gradients and not self.suspended:
                 self._take_gradients(gradients, scale)
+            elif self._discards():
+                for _, gradient in gradients:
+                    gradient.zero_()
             done()
         if isinstance(self._codes, Factors):
             self._sample_gradients(GRADIENT)
@@ -436,6 +455,6 @@ class Exchange:
         if self.mode & Mode.EXCHANGES:
             self._link.send(DdpFallBack(reason.encode()))
             reply = cast(DdpFellBack, self._receive())
-        if self.detached:
+        if self.suspended:
             raise RuntimeError(f"cannot continue without the lost ranks, because {reason}")
         return self._slices.broadcast(reply.differ, reply.quantises)

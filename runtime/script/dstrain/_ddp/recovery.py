@@ -11,11 +11,18 @@ import torch
 from torch import Tensor
 from torch.optim import Optimizer
 
+from .. import _paths
 from .._connection import inform, warn
+from .._files.writers import Writers
 from .._group import process_group
 from .._group.usage import usage
 from .._patch import patch
+from .exchange import Exchange
+from .meeting import Meeting
 from .replica import Replica
+from .status import Mode
+from .sums import share_states
+from .view import precede
 
 
 def saves_on_signal() -> bool:
@@ -59,7 +66,7 @@ class Recovery:
         self._loaded_weights = False
         self._loaded_states = 0  # of optimizers, beyond those that were read from them
         self._read_state = self._saved = False  # of an optimizer; and then torch.save, in this step
-        self._has_checkpoint = False
+        self._meeting: Meeting | None = None
         self._checked: tuple[int, ...] = ()
         self._sent: dict[str, bool] = {}
 
@@ -68,7 +75,12 @@ class Recovery:
         patch(torch.nn.Module, "load_state_dict", self._load_weights)
         patch(Optimizer, "load_state_dict", self._load_state)
         patch(Optimizer, "state_dict", self._state_dict)
+        precede(torch.nn.Module, "__call__", self._infer, infers=True)
+        precede(torch.nn.Module, "eval", self._infer)
         usage.watch()
+
+    def _infer(self, _: object) -> None:
+        usage.infers |= not usage.in_pass
 
     def _load_weights(self, *_: object, **__: object) -> Iterator[None]:
         yield
@@ -86,19 +98,20 @@ class Recovery:
     def _save(self, *_: object, **__: object) -> Iterator[None]:
         yield
         self._saved |= self._read_state and threading.get_ident() == self._trainer
-        self._has_checkpoint |= self._saved
 
     def begin(self, optimizers: Iterable[Optimizer]) -> None:
         """Refuses to train on after a restart unless all ranks have loaded the same checkpoint.
         DDP has given everyone the weights of rank 0, which may be on a fresh host."""
         self._trainer = threading.get_ident()
+        self._meeting = Meeting(process_group.mail(), process_group.store())
+        _paths.add(Writers(process_group.mail()))
         if os.environ.get("TORCHELASTIC_RESTART_COUNT", "0") == "0":
             return
         own = next((progress_of(state) for optimizer in optimizers
                     for state in optimizer.state.values() if state), None)
-        self._has_checkpoint = own is not None or self._loaded_states > 0
+        has_checkpoint = own is not None or self._loaded_states > 0
         states = process_group.gather_values(
-            "comparing checkpoints", ((self._has_checkpoint, own), self._loaded_weights))
+            "comparing checkpoints", ((has_checkpoint, own), self._loaded_weights))
         assert states[0]  # no run continues without rank 0
         progress, has_weights = states[0]
         other = next((rank for rank, state in enumerate(states)
@@ -107,7 +120,7 @@ class Recovery:
             raise RuntimeError(
                 f"ranks 0 and {other} have not loaded the same checkpoint after the restart; the "
                 "script must write it in its working directory, within outputs_limit")
-        if self._must_restore and not self._has_checkpoint:
+        if self._must_restore and not has_checkpoint:
             raise RuntimeError(
                 "the script was restarted at its checkpoint, but has not loaded it into its "
                 "optimizer; training from the start would overwrite it, so add the script's option "
@@ -137,13 +150,21 @@ class Recovery:
         if self._is_first:
             self._inform("saves_on_signal", saves_on_signal())
         self._read_state = self._saved = False
-        usage.copied = ""
+        usage.infers = False
 
-    def judge_end(self) -> str:
-        """Returns why the script must be restarted although it has ended, or ""."""
-        if not usage.copied or not self._is_first:
-            return ""
-        problem = f"the results that {usage.copied} gathered after the last step lack a lost rank's"
-        if not self._has_checkpoint:
-            warn(f"{problem}, and the script has no checkpoint from which to repeat them")
-        return problem if self._has_checkpoint else ""
+    def regroup(self, exchange: Exchange, optimizers: Iterable[Optimizer]) -> None:
+        """Ends a step. Soon after a loss, makes the ranks equal and restarts their strategy."""
+        assert self._meeting
+        if exchange.suspended:
+            usage.lost |= process_group.mail().lost
+        if not self._meeting.is_due(exchange.suspended) or exchange.status.is_stopping():
+            return
+        assert exchange.tensors
+        may_sum = exchange.mode & (Mode.REPLICATED | Mode.ADAPTS)
+        shared = list(filter(exchange.is_updated_by, optimizers)) if may_sum else []
+        share_states(exchange.ranks, shared, tensors=[data for _, data in exchange.tensors.data()],
+                     copies=bool(exchange.mode & Mode.DISTRUSTS))
+        hosts = process_group.mail().hosts
+        replies = process_group.gather_values("counting the remaining ranks", True)
+        lost = {host for host, reply in zip(hosts, replies) if not reply}
+        exchange.rebuild([host in lost for host in hosts])

@@ -22,6 +22,7 @@ class Mode(enum.IntFlag):
     SERVED = 64  # each step fetches the weights from a parameter server
     ADAPTS = 128  # --auto
     COMPRESSES = 256
+    DISTRUSTS = 1024  # no unfiltered gradient or plain average may reach the weights
 
 
 RUNNING, STOP_PENDING, STOP_SIGNALLED, STOP_URGENT = range(4)  # enum ddp_stop

@@ -23,12 +23,16 @@ LEVELS = 127
 
 
 def share_states(ranks: Sequence[int] | None, optimizers: list[Optimizer],
-                 weights: Sequence[Tensor] = (), tensors: Sequence[Tensor] = ()) -> None:
-    """Also averages the gradients of `weights`, and `tensors`. The script's groups may be busy, or
-    destroyed."""
+                 weights: Sequence[Tensor] = (), tensors: Sequence[Tensor] = (),
+                 copies: bool = False) -> None:
+    """Also averages the gradients of `weights`, and `tensors`. With `copies`, all take the first
+    rank's values instead. The script's groups may be busy, or destroyed."""
 
     def share(collective: Collective) -> None:
         def add_up(tensor: Tensor) -> Tensor:
+            if copies:
+                group.island.broadcast(collective, tensor, 0)
+                return tensor.mul_(collective.count)
             group.island.allreduce(collective, tensor, "SUM")
             return tensor
 
@@ -46,7 +50,8 @@ def share_states(ranks: Sequence[int] | None, optimizers: list[Optimizer],
     group = process_group.private_group(ranks)
     group.island.devices = process_group.nccl_devices()
     group.island.local = None if ranks else process_group.host_group(None)
-    group.submit("averaging the optimizer states", share, None, inline=True).wait()
+    call = "averaging the weights" if tensors else "averaging the optimizer states"
+    group.submit(call, share, None, inline=True).wait()
     group.shutdown()
 
 

@@ -11,7 +11,6 @@ import sys
 import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
@@ -28,11 +27,11 @@ from .._group.backend import Group
 from .._group.island import batches, pack, unpack
 from .._group.script import Updates
 from .._group.usage import CONTINUES, usage
-from .._messages import Attach, DdpDetached, DdpMemory, Failed, Initial, Leave
+from .._messages import Attach, DdpMemory, Failed, Initial, Leave
 from .._patch import patch, when_imported
 from .._torch import loss_scale, private
 from .._torch.optimizer_state import is_adaptive, momentum_of
-from .._torch.tensors import capturing, real
+from .._torch.tensors import capturing
 from .checks import Checks
 from .exchange import Exchange
 from .fsdp import Fsdp, Sharded, save_first_replica
@@ -47,14 +46,6 @@ from .steps import Steps
 from .stop import Stop
 from .sums import Sums, share_states
 from .view import View
-
-
-class Survival(NamedTuple):
-    """The remaining ranks' plan after a loss."""
-
-    period: int  # of their averages; 0: they become equal after `step`, and then sum gradients
-    step: int
-    quantises: int
 
 
 class Training:
@@ -80,7 +71,6 @@ class Training:
         self.loaders = Loaders(lambda: [*self.fsdp.modules, *(r.module for r in self.ddp.values())])
         self.shares = Shares(self.loaders) if "DSTRAIN_SHARES" in os.environ else None
         self.recovery = Recovery() if CONTINUES else None
-        self.survival: Survival | None = None
         self.stop: Stop | None = None
         self.steps = Steps()
         self.meter = Meter()
@@ -98,6 +88,7 @@ class Training:
             self.loaders.install()
         if self.recovery:
             self.recovery.install()
+            usage.updating = self.updating
 
     # The wrappers.
 
@@ -279,10 +270,10 @@ class Training:
             self._share_states(self.exchange.weights())
         self._use_sums(bool(quantises))
 
-    def _share_states(self, weights: Sequence[Tensor] = (), tensors: Sequence[Tensor] = ()) -> None:
+    def _share_states(self, weights: Sequence[Tensor] = ()) -> None:
         assert self.exchange
         optimizers = list(filter(self.exchange.is_updated_by, self.optimizers))
-        share_states(self.exchange.ranks, optimizers, weights, tensors)
+        share_states(self.exchange.ranks, optimizers, weights)
 
     def _use_sums(self, quantises: bool) -> None:
         assert self.exchange
@@ -426,11 +417,11 @@ class Training:
             self.link.send(updated)
         elif self.exchange.end_step(updated, last):
             self._share_states()
+        if self.recovery and self.exchange and not last:
+            self.recovery.regroup(self.exchange, self.optimizers)
         if self.view:
             self.view.end_step()
         self.steps.count += 1
-        if self.exchange and self.exchange.detached and not last:
-            self._train_detached(self.exchange.detached)
         self._check(self.steps.count)
 
     def _check(self, steps: int) -> None:
@@ -472,31 +463,6 @@ class Training:
                     "another strategy with sync.by_host=no")
         return ""
 
-    def _train_detached(self, advice: DdpDetached) -> None:
-        """The strategy has ended with a lost rank. Ranks learn that in different steps, so none
-        may wait for the others yet, and the first to learn it decides for all. They either average
-        their weights periodically, or become equal two steps later and sum their gradients."""
-        assert self.exchange
-        usage.lost |= process_group.mail().lost
-        self.mode &= ~Mode.LEAVES_MOMENTUM
-        steps = self.steps.count
-        if not self.survival:
-            own = json.dumps(Survival(advice.period, steps + 2, advice.quantises))
-            first = process_group.store().compare_set(f"detached/{self.exchange.ranks}", "", own)
-            period, step, quantises = self.survival = Survival(*json.loads(first))
-            if not period and step < steps:
-                raise RuntimeError("the remaining ranks are too far apart to continue")
-            if self.loaders.rank == 0 and (period or quantises):
-                warn("the strategy cannot run without a rank; until the script restarts, the "
-                     + (f"ranks average their weights every {period} steps" if period
-                        else "ranks sum 8-bit gradients"))
-        period, step, quantises = self.survival
-        if period and self.view and steps % period == 0:
-            self.view.keep_average()
-        elif not period and steps == step:
-            self._share_states(tensors=[real(weight.data) for weight in self.exchange.weights()])
-            self._use_sums(bool(quantises))
-
     def leave(self, link: Link) -> None:
         """The average comes first: if the run is stopping, the step may never end."""
         if self.stop:
@@ -508,5 +474,5 @@ class Training:
             self.checks.local_steps(self.exchange.tensors, self.steps.count)
         if self.exchange and self.steps.is_open and not self.exchange.status.is_stopping():
             self._end_step(last=True)
-        problem = self.recovery.judge_end() if self.recovery else ""
+        problem = usage.refused  # the script has caught the exception
         link.send(Failed(problem.encode()) if problem else Leave())

@@ -254,13 +254,6 @@ class View:
                     tensor.copy_(own[i])
         self._changed()
 
-    def keep_average(self) -> None:
-        """Lets this rank train on from the average."""
-        self.show()
-        self._own = None
-        with self._exchange.fence.writing():
-            self._sample = self._take_sample()
-
     # The course of training.
 
     def begin_step(self) -> None:

@@ -158,7 +158,7 @@ def _move(path: str) -> str:
 PREPARATIONS: dict[_paths.Access, Callable[[str], str]] = {
     "read": _read, "update": _read, "load": _read, "append": _inspect, "inspect": _inspect,
     "overwrite": _overwrite, "save": _overwrite, "move": _move, "replace": _replace,
-    "replaced": _replace, "name": _name, "mkdir": _name, "scan": _list,
+    "replaced": _replace, "name": _name, "mkdir": _name, "list": _name, "scan": _list,
 }
 
 

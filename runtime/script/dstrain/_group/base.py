@@ -25,7 +25,7 @@ from .communicator import Communicator, abort_all
 from .host import HostCollective, Neighbours, connect
 from .island import Island
 from .messages import Mail, Messages, Sequencer
-from .survivors import Survivors
+from .survivors import Gap, Survivors, gap_of
 from .usage import CONTINUES, usage
 from .work import Job, Lane, blocks
 
@@ -77,7 +77,7 @@ class BaseGroup(dist.ProcessGroup):
         self._agreed: dict[tuple[int, ...], set[int]] = {}  # see Survivors
         self._warned: set[str] = set()
 
-    def _collective(self, number: int) -> Collective:
+    def _collective(self, number: int, gap: Gap) -> Collective:
         arguments = self.ranks, self._mail.rank, number, self._sequencer.tick
         if not self._channel:
             self._channel = self._mail.channel.open(ticks=True)
@@ -87,13 +87,12 @@ class BaseGroup(dist.ProcessGroup):
         if self._neighbours:
             return HostCollective(self._neighbours, *arguments)
         if CONTINUES and len(self.island.hosts) > 1:
-            return Survivors(Collective(self._channel, *arguments), self._mail.hosts, self._agreed)
+            return Survivors(Collective(self._channel, *arguments), self._mail.hosts, self._agreed,
+                             gap)
         return Collective(self._channel, *arguments)
 
     def _explain(self, call: str, line: str, collective: Collective) -> None:
         """Tells the user, once for each line, that a result makes up for lost ranks."""
-        if collective.copies:
-            usage.copied = line
         text = f"the result of {call.partition('(')[0]} at {line} {collective.notes[0]}"
         if self._index == 0 and text not in self._warned:
             self._warned.add(text)
@@ -112,6 +111,7 @@ class BaseGroup(dist.ProcessGroup):
         line = "" if self.is_private else usage.caller()
         in_backward = usage.in_backward
         waits = inline or blocks(options)
+        gap = gap_of(call, results, inputs) if CONTINUES and not self.is_private else Gap.INTERNAL
 
         def run() -> None:
             require(not self.problem, f"{call} failed: {self.problem}")
@@ -119,10 +119,10 @@ class BaseGroup(dist.ProcessGroup):
             start = time.monotonic()
             number = self.key + self._sequencer.count + (zlib.crc32(call.encode()) << 6)
             try:
-                collective = self._collective(number)
+                collective = self._collective(number, gap)
                 action(collective)
                 self._receive_files()
-                if collective.notes and line and (waits or not in_backward):
+                if collective.notes and gap is Gap.MEAN:
                     self._explain(call, line, collective)
                 if self._neighbours:
                     self._mail.count(collective.direct_bytes, time.monotonic() - start)

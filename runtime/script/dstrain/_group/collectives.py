@@ -103,7 +103,6 @@ class Collective:
         self.direct_bytes = 0  # sent without the worker
         self.missed: set[int] | None = None  # if set, collects lost ranks instead of failing
         self.notes: list[str] = []  # how the result makes up for lost ranks
-        self.copies = False  # it has tensors of one rank in place of theirs
 
     def among(self, ranks: Sequence[int]) -> Collective:
         return Collective(self._channel, ranks, self.ranks[self.index], self._number, self._tick)

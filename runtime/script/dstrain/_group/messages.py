@@ -93,9 +93,9 @@ class Mail:
 
     def _take(self, sender: int, kind: str, key: int = 0, *fields: Any) -> None:
         if kind in ("exit", "lost"):
-            self.exits[sender] = time.monotonic()
             if kind == "lost":
                 self.lost.add(sender)
+            self.exits[sender] = time.monotonic()
         elif kind == "progress":
             self.progress[key, sender] = Progress(dict(fields[0]), fields[1])
         elif kind in self.listeners:

@@ -10,6 +10,9 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import enum
+import sys
+import traceback
 from collections.abc import Callable, Iterator, Sequence
 from typing import NoReturn
 
@@ -22,6 +25,40 @@ from .messages import name_ranks
 from .usage import usage
 
 
+class Gap(enum.Enum):
+    """The treatment of a lost rank's part in a reduction or a gather."""
+
+    FATAL = enum.auto()
+    MEAN = enum.auto()  # of the remaining parts, for a statistic of the training batch
+    ZERO = enum.auto()  # for a total of the work done
+    INTERNAL = enum.auto()  # the caller expects scaled sums, and copies of the first part
+
+
+# These methods of the Transformers Trainer gather single values only to add them up.
+TRAINER = {"_get_num_items_in_batch": Gap.MEAN, "get_batch_samples": Gap.MEAN,
+           "_maybe_log_save_evaluate": Gap.MEAN,
+           "_track_num_input_tokens": Gap.ZERO, "store_flos": Gap.ZERO}
+REDUCERS = "/distributed/fsdp/", "/dstrain/_ddp/broadcast.py", "/dstrain/_ddp/sums.py"
+
+
+def gap_of(call: str, results: Sequence[Tensor], inputs: Sequence[Tensor]) -> Gap:
+    """Classifies a call on a script's group. A lost rank has no training batch, so gradients and
+    statistics of batches need nothing from it. Any other part may be weights or test results."""
+    gathers = "gather" in call
+    if usage.in_backward and not gathers:
+        return Gap.INTERNAL
+    is_single = sum(tensor.numel() for tensor in inputs or results) == 1
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        file = frame.f_code.co_filename
+        if "/distributed/checkpoint/" in file or (
+                not gathers and any(part in file for part in REDUCERS)):
+            return Gap.INTERNAL
+        if gathers and is_single and file.endswith("/transformers/trainer.py"):
+            return TRAINER.get(frame.f_code.co_name, Gap.FATAL)
+    trains = usage.in_pass or not (usage.infers or usage.evaluates or usage.updating)
+    return Gap.MEAN if is_single and trains and not gathers else Gap.FATAL
+
+
 class Direct(Collective):
     """Consists of exchanges alone, and collects the ranks whose transfers have failed."""
 
@@ -32,13 +69,13 @@ class Survivors(Collective):
     """`agreed` has, for each list of members, those that all of them know to be lost."""
 
     def __init__(self, plain: Collective, hosts: Sequence[int],
-                 agreed: dict[tuple[int, ...], set[int]]) -> None:
+                 agreed: dict[tuple[int, ...], set[int]], gap: Gap) -> None:
         vars(self).update(vars(plain))
         self._hosts = hosts
         self._agreed = agreed
         self._group = self.ranks
         self._gathers = False
-        self._in_pass = usage.in_pass
+        self._gap = gap
 
     @property
     def _lost(self) -> set[int]:
@@ -56,6 +93,7 @@ class Survivors(Collective):
 
     def _refuse(self) -> NoReturn:
         lost = name_ranks(sorted(self._lost))
+        usage.refused = f"a collective could not be completed without the lost {lost}"
         raise RuntimeError(f"it cannot be completed without the lost {lost}")
 
     def _agree(self, direct: Collective, alive: list[int], missed: set[int]) -> set[int]:
@@ -112,7 +150,7 @@ class Survivors(Collective):
         self._repeat(attempt)
         if not self._lost:
             return
-        if operation in ("PRODUCT", "BXOR"):
+        if self._gap is Gap.FATAL or operation in ("PRODUCT", "BXOR"):
             self._refuse()
         hosts = {self._hosts[rank] for rank in self._lost}  # a member may carry its whole host
         factor = len(self._group) / sum(self._hosts[rank] not in hosts for rank in self._group)
@@ -156,15 +194,18 @@ class Survivors(Collective):
         yield
         self._gathers = False
         gaps = [part for rank, part in zip(self.ranks, outputs) if rank in self._lost]
+        kept = [part for rank, part in zip(self.ranks, outputs) if rank not in self._lost]
         for part in gaps:
-            for tensor, source in zip(part, outputs[0]):
-                is_features = self._in_pass and tensor.is_floating_point() and tensor.dim() > 1
-                if is_features or tensor.shape != source.shape:
+            for tensor, *sources in zip(part, *kept):
+                if self._gap is Gap.FATAL or tensor.shape != sources[0].shape:
                     self._refuse()
-                assign(tensor, source)
-                self.copies |= tensor.numel() > 1
-        if any(gaps):
-            self.notes.append(f"has a copy of rank {self.ranks[0]}'s part for each lost rank")
+                assign(tensor, self._substitute(sources))
+
+    def _substitute(self, sources: list[Tensor]) -> Tensor:
+        if self._gap is Gap.MEAN:
+            mean = torch.stack(sources).double().mean(0)
+            return mean if sources[0].is_floating_point() else mean.round()
+        return torch.zeros_like(sources[0]) if self._gap is Gap.ZERO else sources[0]
 
     def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
         self._gathers = True

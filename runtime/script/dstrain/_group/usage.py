@@ -28,7 +28,9 @@ class Usage:
         self.evaluates = False  # a loader was last read for that
         self.gathered: set[int] = set()  # first dimensions of this rank's parts in training
         self.lost: set[int] = set()  # ranks without which a collective has been completed
-        self.copied = ""  # a line that has gathered copies in their place since the last step
+        self.refused = ""  # the error for something that needed them
+        self.infers = False  # the script has evaluated a module since the last step
+        self.updating: Sequence[object] = ()  # optimizers whose step() is running
         self._skipped: tuple[str, ...] = ()  # prefixes of paths; empty unless waits are watched
         self._root = os.path.join(os.getcwd(), "")
 

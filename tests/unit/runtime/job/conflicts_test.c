@@ -325,7 +325,7 @@ static void the_manual_is_current(void **state)
 	if (getenv(UPDATE))
 		assert_int_equal(file_write(PAGE, wanted.data, wanted.length, &err), 0);
 	else if (strcmp(text, buf_text(&wanted)) != 0)
-		fail_msg(PAGE " is stale; run `" UPDATE "=1 make test T=conflicts_test`");
+		fail_msg(PAGE " is stale; run `" UPDATE "=1 make test T=conflicts`");
 	buf_release(&wanted);
 	buf_release(&page);
 }
