@@ -182,6 +182,13 @@ enum supervise_end failure_blame(struct watch *w, struct error *err)
 			postmortem_log(w->failing, &w->s->report);
 		return SUPERVISE_FAILED;
 	}
+	if (!lost && w->s->programs && w->s->nonfinite) { /* no host is at fault */
+		error_set(err,
+			  "%s; check the data, or try a lower learning rate or gradient "
+			  "clipping",
+			  w->failure.text);
+		return SUPERVISE_FAILED;
+	}
 	report_lost(w, lost);
 	if (lost && !w->rejected) {
 		postmortem_cause(lost, &text);

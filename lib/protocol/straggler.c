@@ -40,6 +40,12 @@ static void log_straggler(struct straggler *straggler, const char *host)
 		log_warn("rank %u (%s) has been waiting for GPU %u for %.0f s; it fails if this "
 			 "lasts for DSTRAIN_GPU_TIMEOUT",
 			 slow->rank, host, slow->state.gpu - 1, slow->state.seconds);
+	else if (slow->state.step > 1 && straggler->pause_s > 0)
+		log_info("waiting for rank %u (%s), which finished step %llu and has been "
+			 "busy for %.0f s",
+			 slow->rank, host,
+			 (unsigned long long)(straggler->steps_before + slow->state.step - 1),
+			 slow->state.seconds);
 	else if (slow->state.step)
 		log_info("waiting for rank %u (%s), which has been in step %llu for %.0f s",
 			 slow->rank, host,
@@ -56,7 +62,9 @@ static bool delays(const struct straggler *straggler)
 	const struct straggler_state *slow = &straggler->slow.state;
 	double waited = is_fresh(&straggler->waits) ? straggler->waits.state.seconds : 0;
 
-	return slow->gpu || (waited >= PATIENCE && waited >= SHARE * slow->seconds) ||
+	return slow->gpu ||
+	       (waited >= PATIENCE && waited >= straggler->pause_s &&
+		waited >= SHARE * slow->seconds) ||
 	       (slow->step == 0 && slow->seconds >= START);
 }
 

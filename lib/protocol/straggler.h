@@ -28,8 +28,9 @@ struct straggler {
 		double seen; /* clock_now */
 	} slow, waits;
 	uint64_t steps_before; /* input: added to the steps in messages */
-	double said;	       /* duration shown in the last log message */
-	bool said_gpu;	       /* some message has named a GPU */
+	double pause_s; /* input: a command may evaluate or save alone so long; 0: no command */
+	double said;	/* duration shown in the last log message */
+	bool said_gpu;	/* some message has named a GPU */
 };
 
 void straggler_put(struct buf *out, unsigned rank, const struct straggler_state *state);

@@ -3,7 +3,7 @@
  * each other by the variables that torchrun sets; this process only starts its own, passes on a
  * request to stop, and reports how it ends.
  */
-#define _GNU_SOURCE /* sigabbrev_np */
+#define _GNU_SOURCE /* memfd_create, sigabbrev_np */
 #include "runtime/worker/launch.h"
 
 #include <inttypes.h>
@@ -12,6 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -54,6 +56,7 @@ struct launched {
 	struct capture capture;
 	struct interrupt interrupt;
 	struct stand_ins stand_ins;
+	int cause; /* the memory file that dstrain/_cause.py writes; -1: none */
 	char *kills_file;
 	uint64_t kills; /* before it started */
 	bool stopping;	/* it has been asked to exit */
@@ -123,6 +126,8 @@ static void add_ranks(struct opt_texts *environment, const struct rank *rank)
 	add_count(environment, "LOCAL_RANK", rank_count_local(rank, rank->rank));
 	add_count(environment, "LOCAL_WORLD_SIZE", here);
 	add_count(environment, "GROUP_RANK", host);
+	if (!getenv("NODE_RANK")) /* the hosts file may set it */
+		add_count(environment, "NODE_RANK", host);
 	add_count(environment, "GROUP_WORLD_SIZE", hosts);
 	add_count(environment, "ROLE_RANK", rank->rank);
 	add_count(environment, "ROLE_WORLD_SIZE", world);
@@ -245,6 +250,8 @@ static struct opt_texts environment_of(const struct launched *launched)
 	if (launched->adoption) {
 		add_for_launchers(&environment);
 		add_rules(&environment, rank->env);
+		words_add(&environment, "DSTRAIN_CAUSE=/proc/%d/fd/%d", (int)getpid(),
+			  launched->cause);
 	}
 	words_add(&environment, "ROLE_NAME=default");
 	words_add(&environment, "TORCHELASTIC_RUN_ID=%016" PRIx64, rank->env->plan->job);
@@ -334,9 +341,13 @@ static int judge_end(const struct launched *launched, const struct process_statu
 {
 	const char *signal = sigabbrev_np(status->signal);
 	uint64_t kills = file_number(launched->kills_file, LIMIT_KILLS_KEY);
+	char cause[sizeof(err->text)] = "";
 
 	if (launched->stopping || (status->exited && status->code == 0))
 		return 0;
+	if (status->exited && pread(launched->cause, cause, sizeof(cause) - 1, 0) > 0)
+		return error_set(err, "'%s' exited with status %d after %s", launched->name,
+				 status->code, cause);
 	if (status->exited)
 		return error_set(err, "'%s' exited with status %d", launched->name, status->code);
 	error_set(err, "'%s' was killed by SIG%s%s", launched->name, signal ? signal : "?",
@@ -378,7 +389,8 @@ static int attend(struct launched *launched, struct rank *rank, struct error *er
 
 int launch_run(struct rank *rank, struct launch_adoption *adoption, struct error *err)
 {
-	struct launched launched = { .rank = rank, .adoption = adoption };
+	SCOPED(file_close) int cause = memfd_create("dstrain-cause", MFD_CLOEXEC);
+	struct launched launched = { .rank = rank, .adoption = adoption, .cause = cause };
 	int status = start(&launched, err);
 
 	if (status == 0)

@@ -88,17 +88,26 @@ static void request(const struct offer *offer, struct buf *stack)
 	}
 }
 
+static bool trains(int pid)
+{
+	SCOPED_FREE char *prefix = xasprintf("/memfd:dstrain-trains %d ", pid);
+	char name[NAME_BYTES], path[NAME_BYTES];
+
+	return find_file(pid, prefix, name, path);
+}
+
 char *python_stack_take(unsigned rank)
 {
-	size_t count, i = 1;
+	size_t count;
 	SCOPED_FREE int *pids = process_tree(&count);
 	struct buf stack = { 0 };
-	struct offer offer;
+	struct offer offer, chosen = { 0 };
 
-	while (i < count && !find_offer(&offer, pids[i], rank))
-		i++;
-	if (i < count)
-		request(&offer, &stack);
+	for (size_t i = 1; i < count; i++)
+		if ((!chosen.pid || trains(pids[i])) && find_offer(&offer, pids[i], rank))
+			chosen = offer;
+	if (chosen.pid)
+		request(&chosen, &stack);
 	return buf_take(&stack);
 }
 

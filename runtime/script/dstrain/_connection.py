@@ -144,6 +144,10 @@ def report(error: BaseException) -> None:
 
 
 def describe(error: BaseException, trace: TracebackType | None) -> bytes:
+    return f"the script failed: {summarise(error, trace)}"[:900].encode(errors="replace")
+
+
+def summarise(error: BaseException, trace: TracebackType | None) -> str:
     """Summarises an exception, with the innermost line of the user's own code."""
     lines = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(trace)]
     text = " ".join(str(error).split())
@@ -151,6 +155,7 @@ def describe(error: BaseException, trace: TracebackType | None) -> bytes:
         lines = [(error.filename or "", error.lineno)]
         text = error.msg
     here = os.path.dirname(os.path.abspath(sys.argv[0]))
+    lines = [line for line in lines if not line[0].startswith(os.path.dirname(__file__))]
     own = [line for line in lines if line[0].startswith(here) and "site-packages" not in line[0]]
     text = f"{type(error).__name__}: {text[:500]}" if text else type(error).__name__
     if lines:
@@ -162,4 +167,6 @@ def describe(error: BaseException, trace: TracebackType | None) -> bytes:
     if "environment variable RANK expected" in text:
         text += ("; call dstrain.init_process_group() instead of PyTorch's, or run the script "
                  "unchanged with `dstrain run -- python SCRIPT`")
-    return f"the script failed: {text}"[:900].encode()
+    if "invalid device ordinal" in text and "DSTRAIN_WORKER" in os.environ:
+        text += "; select the GPU with LOCAL_RANK, and give a host no more slots than GPUs"
+    return text

@@ -12,11 +12,12 @@ import os
 import socket
 import sys
 from collections.abc import Callable
+from multiprocessing.process import BaseProcess
 from types import TracebackType
 
 import torch
 
-from . import _connection, _launchers, _stack
+from . import _cause, _connection, _launchers, _spawn, _stack
 from ._connection import Link, describe
 from ._messages import HEAD, Failed
 from ._patch import intercept
@@ -30,6 +31,7 @@ class Entry:
         self.pid = 0  # of the process that has connected
         self.group: socket.socket | None = None
         self.on_leave: Callable[[Link], None] = lambda _: None
+        self.has_left = False
 
     def connect(self) -> Link | None:
         """Returns the link to the worker, or None if another process of the command has it."""
@@ -53,6 +55,8 @@ class Entry:
         intercept((sys, "excepthook"), self.failed, aliases=False)
         atexit.register(self.leave)
         _stack.install()  # this may be a fork of the process that imported PyTorch
+        _stack.prefer()
+        _cause.record("")  # the command has survived any earlier error
         _launchers.check_rank()
         return _connection.current
 
@@ -72,9 +76,9 @@ class Entry:
         if not self.connect() or not self.group:
             raise RuntimeError(
                 "only one process per rank can use torch.distributed under `dstrain run`, and "
-                "another one already has; give each distributed script its own `dstrain run`, "
-                "let dstrain create the processes (with Lightning, use the strategy 'ddp' instead "
-                "of 'ddp_spawn'), or run the command with --launch")
+                "another one already has; give each distributed script its own `dstrain run`, and "
+                "start its ranks with torchrun or with one call of torch.multiprocessing.spawn "
+                "(with Lightning, use the strategy 'ddp')")
         return self.group
 
     def failed(self, call: Callable[..., None], kind: type[BaseException], error: BaseException,
@@ -82,14 +86,27 @@ class Entry:
         call(kind, error, trace)
         link = self.connect()
         if link and not issubclass(kind, KeyboardInterrupt):  # a stopped run saves its average
-            atexit.unregister(self.leave)
+            self.has_left = True
             link.send(Failed(describe(error, trace)))
 
     def leave(self) -> None:
         link = self.connect()
-        if link:
+        if link and not self.has_left:
+            self.has_left = True
             with contextlib.suppress(KeyboardInterrupt):
                 self.on_leave(link)
+
+    def run_process(self, call: Callable[[BaseProcess], None], process: BaseProcess) -> None:
+        """A fork runs no exit handlers, and a parent expects all ranks to have finished."""
+        from ._group import process_group
+
+        try:
+            _spawn.run_in_child(call, process)
+        finally:
+            if self.pid == os.getpid():
+                self.leave()
+        if self.pid == os.getpid():
+            process_group.await_others()
 
 
 def _install_hooks(entry: Entry) -> None:
@@ -103,6 +120,8 @@ def _install_hooks(entry: Entry) -> None:
     process_group.redirect(entry.open_group)
     training.install()
     broadcast.install()
+    intercept((BaseProcess, "run"), entry.run_process)
+    intercept("torch.multiprocessing.spawn.start_processes", _spawn.start_processes)
 
 
 def install() -> None:

@@ -6,6 +6,7 @@ import io
 import os
 import sys
 
+from . import _cause
 from ._patch import intercept, when_found, when_imported
 
 TYPE_CHECKING = False
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
     from importlib.abc import Loader
     from types import CodeType, ModuleType
 
-LAUNCHERS = "torch.distributed.run", "accelerate.commands.launch"
+LAUNCHERS = "torch.distributed.run", "accelerate.commands.launch", "composer.cli.launcher"
 
 
 def _mark_import(call: Callable[[Loader, ModuleType], None], loader: Loader,
@@ -49,6 +50,7 @@ def _adapt(module: ModuleType) -> None:
 
 
 def watch() -> None:
+    _cause.install()
     for name in "torch", *LAUNCHERS:
         when_found(name, lambda spec: intercept((spec.loader, "exec_module"), _mark_import))
         when_imported(name, _adapt)

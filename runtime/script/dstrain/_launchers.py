@@ -1,4 +1,4 @@
-"""Makes torchrun and `accelerate launch` start only this rank's process.
+"""Makes torchrun, `accelerate launch` and `composer` start only this rank's process.
 
 Every rank runs the whole command, including any launcher. The launcher reads its options and
 configuration files as usual; _imports.py calls adapt() to replace the step that starts processes.
@@ -27,7 +27,7 @@ Launcher = Callable[[Namespace], None]
 
 PROGRAMS = {"torchrun", "accelerate", "accelerate-launch", "torch.distributed.run",
             "torch.distributed.launch", "accelerate.commands.launch",
-            "accelerate.commands.accelerate_cli"}
+            "accelerate.commands.accelerate_cli", "composer", "composer.__main__"}
 # torchrun's options that select the program, or that dstrain's own rendezvous replaces.
 HANDLED = {"training_script", "training_script_args", "module", "no_python", "run_path", "nnodes",
            "nproc_per_node", "node_rank", "standalone", "master_addr", "master_port", "local_addr",
@@ -38,30 +38,30 @@ ALTERNATIVES = {"max_restarts": "use `dstrain run --ranks` for restarts",
                                 "`dstrain logs` shows the output of each rank")}
 
 
-def _rendezvous() -> dict[str, str]:
+def rendezvous() -> dict[str, str]:
     """Returns RANK, WORLD_SIZE and related variables as the worker has set them."""
     return dict(entry.split("=", 1) for entry in os.environ["DSTRAIN_RENDEZVOUS"].split())
 
 
 def check_rank() -> None:
     """Fails if a launcher or a wrapper has given this process another rank or world size."""
-    own = _rendezvous()
+    own = rendezvous()
     for name in "RANK", "WORLD_SIZE":
         if os.environ.get(name, own[name]) != own[name]:
             raise RuntimeError(
                 f"{name} was changed to {os.environ[name]}, but this process is rank {own['RANK']} "
                 f"of {own['WORLD_SIZE']}; do not set this variable, and start the script directly "
-                "or with torchrun or `accelerate launch`, as dstrain supports no other launcher")
+                "or with torchrun, `accelerate launch` or `composer`")
 
 
 def _log(text: str) -> None:
-    if _rendezvous()["RANK"] == "0":
+    if rendezvous()["RANK"] == "0":
         notify(text)
 
 
 def _report(least: int, most: int, ignored: list[str]) -> None:
     """Reports how the run differs from what the launcher would have started."""
-    own = _rendezvous()
+    own = rendezvous()
     world = int(own["WORLD_SIZE"])
     if not least <= world <= most:
         _log(f"the launcher asks for a world size of {least if world < least else most}, but the "
@@ -88,7 +88,7 @@ def _run_here(words: list[str]) -> None:
 
 def _start(command: list[str], variables: Mapping[str, str]) -> None:
     """Replaces this process, unless it is a program of its own that may have more to do."""
-    environment = {**variables, **_rendezvous()}
+    environment = {**variables, **rendezvous()}
     # Reading a Trainer's arguments creates the process group, which no other process could use.
     if _connection.current and command[0] == sys.executable:
         os.environ.update(environment)
@@ -119,9 +119,9 @@ def _torchrun(module: ModuleType, _: Launcher, args: Namespace) -> None:
     config, program, words = module.config_from_args(args)
     _report(config.min_nodes * config.nproc_per_node, config.max_nodes * config.nproc_per_node,
             ignored)
-    words = module.macros.substitute(words, _rendezvous()["LOCAL_RANK"])
+    words = module.macros.substitute(words, rendezvous()["LOCAL_RANK"])
     if callable(program):  # --run-path
-        os.environ.update(_rendezvous())
+        os.environ.update(rendezvous())
         program(*words)
     else:
         _start([program, *words], os.environ)
@@ -157,14 +157,25 @@ def _provide_defaults(module: ModuleType) -> None:
             vars(owner)["default_config_file"] = f"/proc/self/fd/{file}"
 
 
+def _composer(module: ModuleType, _: Callable[[], int]) -> None:
+    args = module._get_parser().parse_args()
+    os.environ.update(rendezvous())
+    world = args.world_size or args.nproc or int(os.environ["WORLD_SIZE"])
+    _report(world, world, [name for name in ("stdout", "stderr") if getattr(args, name)])
+    python = [sys.executable, "-m"] if args.module_mode else [sys.executable]
+    words = [os.path.expandvars(os.path.expanduser(word)) for word in args.training_script_args]
+    _start([*([] if args.command_mode else python), args.training_script, *words], os.environ)
+
+
 def _refuse(*_: object) -> NoReturn:
     sys.exit("dstrain: cannot run `accelerate launch` for TPUs or SageMaker; "
              "use another Accelerate configuration")
 
 
 def adapt(module: ModuleType) -> None:
-    """Takes torch.distributed.run or accelerate.commands.launch, once it has been imported."""
-    feature = "torchrun" if module.__name__ == "torch.distributed.run" else "accelerate_launch"
+    """Takes a launcher's module, once it has been imported."""
+    name = module.__name__.partition(".")[0]
+    feature = {"torch": "torchrun", "accelerate": "accelerate_launch", "composer": "composer"}[name]
     handlers: dict[str, Callable[..., None]]
     if feature == "torchrun":
         os.environ.pop("PET_MONITOR_INTERVAL", None)  # see runtime/worker/launch.c
@@ -173,6 +184,8 @@ def adapt(module: ModuleType) -> None:
                     for name in ("main", "run", "launch_command") if hasattr(module, name)}
     elif feature == "torchrun":
         handlers = {"run": functools.partial(_torchrun, module)}
+    elif feature == "composer":
+        handlers = {"main": functools.partial(_composer, module)}
     else:
         _provide_defaults(module)
         handlers = {

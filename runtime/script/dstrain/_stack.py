@@ -26,6 +26,12 @@ def _serve(requests: int, dump: int) -> None:
             os.write(dump, b"\0")
 
 
+def prefer() -> None:
+    """Marks the process that trains, as the stack of its launcher would explain nothing."""
+    with contextlib.suppress(AttributeError, OSError):
+        os.memfd_create(f"dstrain-trains {os.getpid()}")
+
+
 def install() -> None:
     """Lets the worker request this process's stack. Starts a thread; further calls do nothing."""
     global _installed_in

@@ -90,8 +90,18 @@ print(eval(sys.argv[2]))' "$@"
 	for rank in 0 1; do
 		FAILS=$rank run -1 ./dstrain run -H local:2 -- python3 train.py
 		assert_equal "$(grep -c Traceback <<<"$output")" 1
-		assert_regex "${lines[-1]}" "^dstrain: error: rank $rank "
+		assert_regex "${lines[-1]}" "^dstrain: error: rank $rank .*FileNotFoundError.*train.py, line 3"
 	done
+}
+
+@test "the error gives the cause from any Python process, unless the command survives it" {
+	run -1 ./dstrain run -- python3 -c 'import subprocess; subprocess.check_call(["python3", "-c", "import absent"])'
+	assert_regex "${lines[-1]}" "status 1 after ModuleNotFoundError: No module named 'absent'"
+	run -1 ./dstrain run -- python3 -c 'import argparse; argparse.ArgumentParser().parse_args()' --lr
+	assert_regex "${lines[-1]}" "status 2 after a usage error: unrecognized arguments: --lr"
+	run -1 ./dstrain run -- python3 -c 'import sys; sys.exit("no data")'
+	assert_regex "${lines[-1]}" "no data$"
+	./dstrain run -- sh -c 'python3 -c "import absent" || true'
 }
 
 @test "status shows a running command, and stop sends it SIGTERM" {
@@ -133,8 +143,8 @@ print(eval(sys.argv[2]))' "$@"
 		    model(torch.randn(8, 3)).sum().backward()
 		    optimizer.step()
 	END
-	./dstrain run -H local:2 -- /usr/bin/python3 train.py >out 2>said 3>&- &
-	wait_for 120 grep -q 'waiting for rank 1 (local), which has been in step 3 ' said
+	./dstrain run -H local:2 --set train.stall_timeout=60s -- /usr/bin/python3 train.py >out 2>said 3>&- &
+	wait_for 120 grep -q 'waiting for rank 1 (local), which finished step 2 ' said
 	run -0 ./dstrain status runs/train
 	touch go
 	wait $!

@@ -71,7 +71,7 @@ said() {
 @test "a process gets the variables that torchrun sets" {
 	OMP_NUM_THREADS=7 launch --hosts local:2 --quiet -- env
 	run -0 cat run/logs/rank-1.log
-	for line in RANK=1 WORLD_SIZE=2 LOCAL_RANK=1 LOCAL_WORLD_SIZE=2 GROUP_RANK=0 GROUP_WORLD_SIZE=1 ROLE_RANK=1 \
+	for line in RANK=1 WORLD_SIZE=2 LOCAL_RANK=1 LOCAL_WORLD_SIZE=2 {GROUP,NODE}_RANK=0 GROUP_WORLD_SIZE=1 ROLE_RANK=1 \
 		ROLE_WORLD_SIZE=2 MASTER_ADDR=127.0.0.1 TORCHELASTIC_RESTART_COUNT=0 OMP_NUM_THREADS=7; do
 		assert_line "$line"
 	done

@@ -118,3 +118,45 @@ torch.distributed.run.main(["train.py", "--lr", "1"])'
 	run -1 ./dstrain run -- sh -c 'WORLD_SIZE=4 python train.py'
 	assert_output --partial "WORLD_SIZE was changed to 4, but this process is rank 0 of 1"
 }
+
+@test "composer starts one process per rank" {
+	write_show
+	mkdir -p packages/composer/cli
+	touch packages/composer/__init__.py
+	cat >packages/composer/cli/launcher.py <<-'END'
+		import argparse
+		def _get_parser():
+		    parser = argparse.ArgumentParser()
+		    for name in "nproc world_size stdout stderr module_mode command_mode".split():
+		        parser.add_argument(f"--{name}", type=int)
+		    parser.add_argument("training_script")
+		    parser.add_argument("training_script_args", nargs="...")
+		    return parser
+		def main():
+		    raise NotImplementedError
+	END
+	PYTHONPATH=$PWD/packages:${PYTHONPATH:-} run -0 ./dstrain run -- python -m composer.cli.launcher --nproc 8 show.py 'node$NODE_RANK'
+	assert_equal "$(cat seen)" "0 1 node0"
+	assert_line --partial "asks for a world size of 8"
+}
+
+@test "spawned ranks train together, and the rest of the script runs once" {
+	cp "$REPO/tests/fixtures/scripts/spawned.py" .
+	for method in spawn fork; do
+		run -0 ./dstrain run -H local:2 --sync local_sgd -- python spawned.py $method
+		assert_line --regexp '^model file '
+		refute_output --partial warning
+		assert_regex "$(xargs <seen)" '^(rank 0 rank 1|rank 1 rank 0) parent$'
+		rm seen
+	done
+}
+
+@test "the last line gives a spawned rank's exception, NaN or wrong world size" {
+	cp "$REPO/tests/fixtures/scripts/spawned.py" .
+	run -1 ./dstrain run -H local:2 -- python spawned.py fork raise
+	assert_regex "${lines[-1]}" "rank 1 .*ValueError: bad sample .spawned.py, line 15"
+	run -1 ./dstrain run -H local:2 --sync local_sgd --set sync.period=1 --compress int8 -- python spawned.py fork nan
+	assert_regex "${lines[-1]}" "NaN"
+	run -1 ./dstrain run -- python spawned.py fork
+	assert_regex "${lines[-1]}" "nprocs=2 .*--hosts local:2"
+}

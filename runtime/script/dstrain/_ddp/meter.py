@@ -1,4 +1,4 @@
-"""Measures a step: the sum of the losses passed to backward(), and the wait after them."""
+"""Measures a step: the sum of the losses passed to backward(), and the time spent waiting."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import torch
 from torch import Tensor
 from torch.optim import Optimizer
 
+from .._group.usage import usage
 from .._messages import DdpUpdated
 from .._patch import untraced
 from .._torch import loss_scale
@@ -22,11 +23,16 @@ class Meter:
         self.start = time.monotonic()  # of the step
         self.lr = math.nan
         self.all_waited_s = 0.0
-        self._waited_s = 0.0
+        self._reported_s = 0.0  # usage.waited_s at the start of the step
+        self._marked_s = 0.0  # and when the backward pass began to wait
         self._gpu_spare_mib = 0
         self._computed = 0.0  # when the backward pass began to wait
         self._loss: Tensor | None = None
         self._late: tuple[Tensor, torch.cuda.Event] | None = None  # a loss on its way from the GPU
+
+    def begin(self, now: float) -> None:
+        self.start = now
+        self._reported_s = usage.waited_s
 
     @contextlib.contextmanager
     def backward(self, loss: object) -> Iterator[None]:
@@ -39,7 +45,9 @@ class Meter:
         with loss.register_hook(lambda _: self._queue_mark()):
             yield
         if self._computed:
-            self._waited_s += time.monotonic() - self._computed
+            seconds = time.monotonic() - self._computed
+            self.all_waited_s += seconds
+            usage.waited_s = self._marked_s + seconds
 
     @untraced
     def _queue_mark(self) -> None:
@@ -49,6 +57,7 @@ class Meter:
     @untraced
     def _mark(self) -> None:
         self._computed = time.monotonic()
+        self._marked_s = usage.waited_s
 
     def read_lr(self, optimizer: Optimizer) -> None:
         lr = optimizer.param_groups[0].get("lr") if optimizer.param_groups else None
@@ -82,8 +91,8 @@ class Meter:
         now = time.monotonic()
         updated = DdpUpdated(needs_equal=False, gpu_spare_mib=self._gpu_spare_mib,
                              duration_us=int(1e6 * (now - self.start)),
-                             mean_loss=self._take_loss(), lr=self.lr, waited_s=self._waited_s)
-        self.start = now
-        self.all_waited_s += self._waited_s
-        self._waited_s = 0.0
+                             mean_loss=self._take_loss(), lr=self.lr,
+                             waited_s=usage.waited_s - self._reported_s)
+        self.begin(now)
+        usage.end_step()
         return updated

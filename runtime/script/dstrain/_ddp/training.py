@@ -329,7 +329,8 @@ class Training:
         about["software"] = f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"
         memory, layout = self.link.join({**about, **self._count()}, DdpMemory)
         self.mode = Mode(layout.flags)
-        self.checks.began = self.meter.start = time.monotonic()
+        self.checks.began = time.monotonic()
+        self.meter.begin(self.checks.began)
         if dist.is_initialized():
             self.stop = Stop(Status.of(memory, layout),
                              lambda: bool(self.exchange and self.exchange.release()))
@@ -339,9 +340,11 @@ class Training:
         world = int(os.environ["WORLD_SIZE"])
         if world > 1 and not dist.is_initialized():
             raise RuntimeError(
-                f"the {world} ranks would train independently, because the script has not called "
-                "init_process_group; wrap the model in DistributedDataParallel, give Lightning's "
-                "Trainer strategy='ddp', or use dstrain.attach")
+                f"the {world} ranks would train independently, because the script is not "
+                "distributed; call torch.distributed.init_process_group, wrap the model in "
+                "DistributedDataParallel, give the loader a DistributedSampler and save only on "
+                "rank 0, or enable your framework's option (Lightning: strategy='ddp'); see the "
+                "guide scripts-without-ddp.md")
         self.without_ddp = Updates(world)
         usage.listener = self.without_ddp.note_collective
         obstacle = private.problem("fsdp") or (

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import atexit
 import collections
+import contextlib
 import functools
 import hashlib
 import inspect
@@ -130,6 +131,16 @@ def close() -> None:
         _session.close_groups()
         _session.files.close()
         work.pool.drain()
+
+
+def await_others() -> None:
+    """Closes the script's groups, and waits until all ranks have done so or have exited."""
+    if _session:
+        _session.close_groups()
+        with contextlib.suppress(RuntimeError):
+            group = _session.new_group(range(_session.world), _session.store, timedelta.max)
+            group.barrier().wait()
+        close()
 
 
 def has_nccl() -> bool:
@@ -391,5 +402,5 @@ def watch_waits() -> None:
 
 
 def longest_wait() -> tuple[float, str]:
-    """Returns the most seconds attributed to a line, and its "file:line"; (0, "") if none."""
-    return max(((seconds, line) for line, seconds in list(usage.waits.items())), default=(0.0, ""))
+    """Returns the seconds and "file:line" of the slowest frequent collective; (0, "") if none."""
+    return max(usage.frequent_waits(), default=(0.0, ""))

@@ -8,14 +8,18 @@ import copy
 import os
 import sys
 import threading
+import time
 from collections.abc import Callable, Sequence
 from types import FrameType
+from typing import Any, TypeVar
 
 import torch
 from torch import Tensor
 
 CONTINUES = "DSTRAIN_CONTINUES" in os.environ  # on_failure: continue
 MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/"
+
+T = TypeVar("T")
 
 
 class Usage:
@@ -24,6 +28,10 @@ class Usage:
         self.listener: Callable[[str, int], None] | None = None  # gets a method and its elements
         self.waits: dict[str, float] = collections.defaultdict(float)  # seconds by calling line
         self.busy_s = self.blocked_s = 0.0  # in all collectives; in those that stop the script
+        self.waited_s = 0.0  # by the main thread, for collectives and their futures
+        self._steps = 0
+        self._lines: set[str] = set()  # that have called a collective in this step
+        self._steps_with: collections.Counter[str] = collections.Counter()  # by line
         self.in_pass = self.in_backward = False  # from a training pass's start to its end
         self.evaluates = False  # a loader was last read for that
         self.gathered: set[int] = set()  # first dimensions of this rank's parts in training
@@ -65,6 +73,25 @@ class Usage:
         self.blocked_s += seconds if blocks else 0
         if line:
             self.waits[line] += seconds
+            self._lines.add(line)
+
+    def wait(self, call: Callable[..., T], /, *args: Any, **options: Any) -> T:
+        """Counts a call as waiting. Nested calls count once."""
+        offset = self.waited_s - time.monotonic()
+        result = call(*args, **options)
+        if threading.get_ident() == threading.main_thread().ident:
+            self.waited_s = offset + time.monotonic()
+        return result
+
+    def end_step(self) -> None:
+        self._steps += 1
+        while self._lines:
+            self._steps_with[self._lines.pop()] += 1
+
+    def frequent_waits(self) -> list[tuple[float, str]]:
+        """Omits rare collectives, which wait for a rank that evaluates or saves."""
+        return [(seconds, line) for line, seconds in list(self.waits.items())
+                if 2 * self._steps_with[line] >= self._steps]
 
 
 usage = Usage()

@@ -11,7 +11,7 @@ def set_variables() -> None:
     rank = os.environ["DSTRAIN_RANK"]
     world = os.environ["DSTRAIN_WORLD"]
     os.environ.update(RANK=rank, WORLD_SIZE=world, GROUP_RANK=rank, GROUP_WORLD_SIZE=world,
-                      LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
+                      NODE_RANK=rank, LOCAL_RANK="0", LOCAL_WORLD_SIZE="1")
     os.environ.setdefault("MASTER_ADDR", "dstrain.invalid")  # required, but never connected to
     os.environ.setdefault("TORCHELASTIC_RUN_ID", "dstrain")  # or Lightning trusts Slurm's variables
 

@@ -22,6 +22,7 @@ from torch.futures import Future
 
 from .._patch import intercept, untraced
 from .channel import TICK_S
+from .usage import usage
 
 Streams = dict[torch.device, torch.cuda.Stream]
 
@@ -150,7 +151,7 @@ class Job:
         """Calls `tick`, if set, with the seconds waited and the limit, instead of timing out."""
         limit = timeout.total_seconds() if timeout and timeout > timedelta(0) else None
         start = time.monotonic()
-        while not self._running.acquire(timeout=min(TICK_S, limit or TICK_S)):
+        while not usage.wait(self._running.acquire, timeout=min(TICK_S, limit or TICK_S)):
             waited = time.monotonic() - start
             tick = self.tick
             if tick:
@@ -217,7 +218,7 @@ class Lane:
             if len(self._jobs) > 1:
                 return
         if inline:
-            self._step()
+            usage.wait(self._step)
         else:
             pool.start(self._step)
 
@@ -285,6 +286,7 @@ def _set_join_work(call: Callable[..., None], reducer: _c10d.Reducer, work: _c10
 
 
 def install() -> None:
+    intercept((torch.Future, "wait"), usage.wait)
     for name in METHODS:
         intercept((Work if SUBCLASSES else _c10d.Work, name), _forward(name))
     if SUBCLASSES:

@@ -147,6 +147,9 @@ FEATURES = {
     "torchrun": Feature("adapt torchrun", "torch.distributed.run", [
         Row("torch.distributed.run", "config_from_args get_args_parser macros run"),
     ]),
+    "composer": Feature("adapt Composer's launcher", "composer.cli.launcher", [
+        Row("composer.cli.launcher", "_get_parser main"),
+    ]),
     "accelerate_launch": Feature("adapt `accelerate launch`", "accelerate.commands.launch", [
         Row("accelerate.commands.launch", "default_config_file load_config_from_file "
             "prepare_simple_launcher_cmd_env simple_launcher multi_gpu_launcher deepspeed_launcher "

@@ -55,6 +55,20 @@ static void the_slow_rank_is_named_with_its_step(void **state)
 	assert_int_equal(lines, 2); /* twice as long */
 }
 
+static void a_command_may_pause_between_steps(void **state)
+{
+	struct straggler straggler = { .pause_s = 30 };
+
+	(void)state;
+	lines = 0;
+	tell(&straggler, 0, false, 29);
+	tell(&straggler, 2, true, 29);
+	assert_int_equal(lines, 0);
+	tell(&straggler, 0, false, 31);
+	tell(&straggler, 2, true, 31);
+	assert_non_null(strstr(last, "which finished step 6 and has been busy for 31 s"));
+}
+
 static void a_short_wait_at_the_end_of_a_long_step_is_no_news(void **state)
 {
 	struct straggler straggler = { 0 };
@@ -83,6 +97,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_slow_rank_is_named_with_its_step),
+		cmocka_unit_test(a_command_may_pause_between_steps),
 		cmocka_unit_test(a_short_wait_at_the_end_of_a_long_step_is_no_news),
 		cmocka_unit_test(half_a_message_is_refused),
 	};
