@@ -10,6 +10,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/metrics_scan.h"
@@ -18,6 +19,8 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "runtime/job/share_rule.h"
+
+#define RUNDIR_FASTER "hosts-faster.yaml"
 
 static bool is_command(const struct train *train)
 {
@@ -80,17 +83,55 @@ void command_read_totals(struct train *train)
 		train->totals.traffic = traffic_of(result);
 }
 
-/* Unequal batches can change what a script computes, so the user must ask for them. */
 static char *share_rule(const struct train *train)
 {
 	const struct job *job = &train->load->job;
 	SCOPED_FREE char *given = hosts_shares(&train->hosts);
 	bool measures = job->params.share == SHARE_MEASURED;
 
-	if (!job_takes_shares(job) || (!measures && !given))
+	if (!job_takes_shares(job))
 		return NULL;
-	return xasprintf("%s %g %s", measures ? "measured" : "given", job->params.max_share,
-			 given ? given : "");
+	if (measures || given)
+		return xasprintf("%s %g %s", measures ? "measured" : "given", job->params.max_share,
+				 given ? given : "");
+	if (job_adapts(job) && !job->plan.replay) /* a replay must round in the same way */
+		return xasprintf("auto %g", job->params.max_share);
+	return NULL;
+}
+
+/* Writes a hosts file, because a list of names would lose the settings of the other hosts. */
+static void advise_without(const void *arg, size_t rank, double gain)
+{
+	const struct train *train = arg;
+	const struct job *job = &train->load->job;
+	SCOPED_FREE struct host *entries = xcalloc(train->hosts.count, sizeof(*entries));
+	SCOPED_FREE char *path = rundir_file(&train->rundir, RUNDIR_FASTER);
+	SCOPED_BUF struct buf text = { 0 }, command = { 0 };
+	struct hosts others = { .entries = entries };
+	const struct host *slow = NULL;
+
+	for (size_t i = 0, end = 0; i < train->hosts.count; i++) {
+		end += train->hosts.entries[i].slots;
+		if (!slow && rank < end)
+			slow = &train->hosts.entries[i];
+		else
+			entries[others.count++] = train->hosts.entries[i];
+	}
+	if (!slow || !others.count)
+		return;
+	hosts_print(&others, &text);
+	if (rundir_write(&train->rundir, RUNDIR_FASTER, buf_text(&text), text.length,
+			 IGNORE_ERROR) < 0)
+		return;
+	for (size_t i = 0; i < job->launch.command.count; i++)
+		buf_addf(&command, " %s", shell_quote(job->launch.command.values[i]).text);
+	log_info("training would be about %.1f times as fast without host '%s'; multiply the "
+		 "script's "
+		 "batch size by %.3g, and run `dstrain run --hosts %s%s --%s` with your other "
+		 "settings",
+		 gain, slow->name,
+		 (double)hosts_slots(&train->hosts) / (double)hosts_slots(&others),
+		 shell_path(path).text, job_adapts(job) ? " --auto" : "", buf_text(&command));
 }
 
 void command_adjust_launch(const struct train *train, struct launch *launch)
@@ -103,6 +144,8 @@ void command_adjust_launch(const struct train *train, struct launch *launch)
 	launch->supervise.script.continues = job_continues(&train->load->job);
 	launch->supervise.script.restores = train->command.restores;
 	launch->supervise.script.shares = share_rule(train);
+	launch->supervise.script.advise_without = advise_without;
+	launch->supervise.script.arg = train;
 	launch->supervise.steps_before = command_steps_before(train);
 }
 

@@ -78,6 +78,9 @@ struct supervise_script {
 	bool has_checkpoint; /* out: the command has saved one */
 	bool exited_cleanly; /* out: all ranks exited with status 0, or stopped between steps */
 	uint64_t skipped;    /* out: samples that dropped ranks would have trained on */
+	/* The run would be `gain` times as fast without the host of `rank`. May be NULL. */
+	void (*advise_without)(const void *arg, size_t rank, double gain);
+	const void *arg;
 };
 
 /* Times checkpoints in seconds of training, across the attempts of a run. Zeroed at its start. */

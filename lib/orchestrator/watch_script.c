@@ -97,6 +97,15 @@ int watch_take_report(struct watch *w, const struct control_frame *frame, struct
 	w->s->script.skipped += json_get_count(json, "skipped", 0);
 	if (w->s->progress && json_get(json, "shares"))
 		record_shares(w, json_get(json, "shares"));
+	if (w->s->script.advise_without && json_get(json, "slow_rank"))
+		w->s->script.advise_without(w->s->script.arg, json_get_count(json, "slow_rank", 0),
+					    json_get_real(json, "gain", 1));
+	if (json_get(json, "message")) {
+		SCOPED_FREE char *text = xstrdup(json_get_text_or(json, "message", ""));
+
+		utf8_mask_controls(text);
+		log_info("%s", text);
+	}
 	return 0;
 }
 

@@ -183,7 +183,8 @@ static const struct opt command_train_options[] = {
 	  "expected number of steps, for progress and schedules; the script decides when to end",
 	  .min = 0, .max = 1e12 },
 	{ "share", OPT_CHOICE, ROW(share), "auto",
-	  "how each global batch is split across ranks; auto: as in the hosts file, or equally",
+	  "how each global batch is split across ranks; auto: as in the hosts file, by speed under "
+	  "--auto, or else equally",
 	  .choices = command_share_rules },
 	{ "max_share", OPT_REAL, ROW(max_share), "2",
 	  "largest batch of a rank, as a multiple of the script's batch size", .min = 1,

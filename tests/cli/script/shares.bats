@@ -21,11 +21,11 @@ shared() { # "FLAGS" KIND...
 	./dstrain run --run-dir run $1 -- "$python" "$script" "${@:2}"
 }
 
-@test "the hosts' shares give the weights of equal batches, for means over samples and over tokens" {
-	run -0 shared "-H three.yaml" tokens global workers
+@test "the hosts' shares give the weights of equal batches, whatever the loss" {
+	run -0 shared "-H three.yaml" tokens global views
 	assert_line "dstrain: batch size per rank: 12 8 4"
-	for kind in tokens global workers; do
-		assert_line "$kind same 12 12 12 12 12 12 12 12 5 12 12 12 12 12 12 12 12 5"
+	for kind in tokens global views; do
+		assert_line --regexp "^$kind same( 8)+ 24( 12)+ 5( 12){8} 5$"
 	done
 	refute_output --partial warning
 	assert_equal "$(grep '"shares"' run/metrics.jsonl | json 'it["samples"]')" "12 8 4"
@@ -39,14 +39,26 @@ shared() { # "FLAGS" KIND...
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 }
 
-@test "--auto divides the batches by speed with train.share=measured" {
-	run -0 shared "-H local:2 --auto --set plan.max_level=exact --set train.share=measured" tokens slow
-	assert_line --regexp '^tokens same 8 8 8 (9|1[0-4]) '
+@test "--auto divides the batches by speed, and a script that skips other sizes takes all its steps" {
+	run -0 shared "-H local:2 --auto --set plan.max_level=exact" skips slow
+	assert_line --regexp '^skips same( [0-9]+){24}$'
+	assert_line --regexp '^skips same 8 8 8 8 24 13 '
+	refute_output --partial warning
 }
 
-@test "--auto alone keeps the batches equal, so a script that skips other sizes takes all its steps" {
-	run -0 shared "-H local:2 --auto --set plan.max_level=exact" skips slow
-	assert_line --regexp '^skips same( 8){24}$'
+@test "--auto does not divide a model that mixes its samples, and names the host to leave out" {
+	echo 'hosts: {a: {local: yes}, b: {local: yes}}' >plain.yaml
+	run -0 shared "-H plain.yaml --auto --set plan.max_level=exact" centred slow
+	assert_line --regexp '^centred same '
+	assert_line --regexp "^dstrain: all ranks take equal batches, because .* the other samples"
+	assert_line --regexp "without host 'b'; .* by 2, and run .dstrain run --hosts .*run/hosts-faster.yaml --auto -- .* centred slow"
+	run -0 ./dstrain run --hosts run/hosts-faster.yaml --run-dir faster -- printenv WORLD_SIZE
+	assert_line 1
+}
+
+@test "ranks that train on the same samples get a warning" {
+	run -0 shared "-H local:2" twice
+	assert_output --partial "ranks 0 and 1 train on the same samples"
 }
 
 @test "shares that cannot apply are refused or reported" {

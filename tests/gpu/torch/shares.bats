@@ -20,7 +20,7 @@ train_with_shares() { # "FLAGS" KIND...
 	assert_success
 	assert_line "dstrain: batch size per rank: 12 12 4 4"
 	for kind in "${@:2}"; do
-		assert_line "$kind same 12 12 12 12 12 12 3 12 12 12 12 12 12 3"
+		assert_line --regexp "^$kind same( 8)+ 24( 12)+ 3( 12){6} 3$"
 		assert_equal "$(cat run/logs/rank-*.log | grep -c "^$kind same")" 4
 	done
 	assert_equal "$(results run contexts | xargs)" "1 1 1 1"

@@ -1,13 +1,10 @@
-"""Unequal batches with real loaders and losses. Each rank is a thread with a simulated clock."""
+"""Unequal batches with real models and losses. Each rank is a thread with a simulated clock."""
 
 import collections
 import copy
-import importlib.util
 import itertools
 import json
 import os
-import pathlib
-import runpy
 import threading
 import types
 import unittest
@@ -16,217 +13,300 @@ from unittest import mock
 
 import torch
 from torch import nn
-from torch.utils.data import BatchSampler, DataLoader, DistributedSampler, IterableDataset
+from torch.nn.functional import cross_entropy
 
-from dstrain._ddp import loaders, shares
-from dstrain._ddp.loaders import Division, divide
+from dstrain._ddp import lender, loaders, rows, samples, shares, trial
+from dstrain._ddp.rows import Division, divide
 from dstrain._torch import private
 
-TESTS = pathlib.Path(__file__).parents[2]
-SCRIPT = runpy.run_path(str(TESTS / "fixtures/scripts/unchanged_shares.py"))
-DATA = SCRIPT["data"]
-MODEL = nn.Sequential(nn.Linear(5, 16), nn.Tanh(), nn.Linear(16, 7))
 torch.set_num_threads(1)
 
 
-class Rank(threading.local, loaders.Loaders):
-    now = 0.0
-
-    def __init__(self):
-        loaders.Loaders.__init__(self, lambda: [MODEL])
+class Own(threading.local):
+    now = waited = blocked_s = bytes = computed = 0
+    in_backward = False
 
 
-class Reversed(DistributedSampler):
-    def __iter__(self):
-        return reversed(list(super().__iter__()))
+own = Own()
 
 
-def plain_loader(rank, world, sampler=DistributedSampler, **options):
-    return DataLoader(DATA, 8, sampler=sampler(DATA, world, rank, **options))
+class Threads(rows.Peers):
+    """One rank runs at a time, because they share the generators and PyTorch's functions."""
+
+    def __init__(self, rank, shared):
+        super().__init__(rank)
+        self.shared = shared
+
+    def swap(self, value):
+        shared = self.shared
+        shared.values[self.rank] = value
+        shared.turn.release()
+        try:
+            shared.barrier.wait()
+            values = list(shared.values)
+            shared.barrier.wait()
+        finally:
+            shared.turn.acquire()
+        return values
+
+    def gather(self, value):
+        return json.loads(json.dumps(self.swap(value)))
+
+    def exchange(self, outputs, inputs):
+        for part, sent in zip(outputs, self.swap(copy.deepcopy(inputs))):
+            for output, tensor in zip(part, sent[self.rank]):
+                output.copy_(tensor)
 
 
-def ahead(loader, count):
-    pending = collections.deque()
-    for batch in loader:
-        pending.append(batch)
-        if len(pending) > count:
-            yield pending.popleft()
-    yield from pending
+class Body(nn.Module):
+    def __init__(self, inner):
+        super().__init__()
+        self.first, self.inner, self.last = nn.Linear(5, 7), inner, nn.Linear(7, 7)
+
+    def forward(self, x):
+        own.computed += len(x)
+        own.now += len(x) * own.cost
+        return self.last(self.inner(self.first(x)))
 
 
-class Case(unittest.TestCase):
-    def enter(self, patcher):
-        self.addCleanup(patcher.stop)
-        return patcher.start()
+class Model(nn.Module):
+    def __init__(self, inner=torch.tanh, head=lambda out, y: out):
+        super().__init__()
+        self.body, self.head, self.scale = Body(inner), head, nn.Parameter(torch.ones(40))
 
-    def install(self, own):
-        def undone(function):
-            return lambda *args: self.addCleanup(function(*args).remove)
+    def forward(self, x, y):
+        return self.head(self.body(x) * self.scale.mean(), y)
 
-        with mock.patch.multiple(loaders, patch=undone(loaders.patch),
-                                 intercept=undone(loaders.intercept)):
-            own.install()
-        return own
 
-    def lack(self, feature):
-        self.enter(mock.patch.dict(private._problems, {feature: "a name is missing"}))
+def tokens(out, y):
+    return cross_entropy(out.flatten(0, 1), y.flatten())
+
+
+def returned(out, _):
+    return out
 
 
 class DivideTest(unittest.TestCase):
     def test_sizes_keep_the_total_and_the_limits(self):
         for size, speed, limit in itertools.product((1, 2, 5, 32), (0.01, 1, 3, 100), (1, 1.5, 4)):
-            sizes = divide((size,) * 3, Division((speed, 1, 2), (limit,) * 3), False)
+            sizes = divide((size,) * 3, Division((speed, 1, 2), (limit,) * 3))
             self.assertEqual(sum(sizes), 3 * size)
             self.assertLessEqual(max(sizes), limit * size)
             self.assertGreaterEqual(min(sizes), 2 if size > 4 else 1)
 
-    def test_batch_normalisation_gets_two_samples(self):
-        self.assertEqual(divide((3, 3), Division((99, 1), (9, 9)), False), (5, 1))
-        self.assertEqual(divide((3, 3), Division((99, 1), (9, 9)), True), (4, 2))
+    def test_ranks_with_one_seed_stay_in_step_despite_dropout(self):
+        def draws(count):
+            torch.manual_seed(0)
+            for _ in range(2):
+                with trial.separate_draws(torch.device("cpu")):
+                    yield torch.rand(count)[0].item()
+            yield torch.rand(1).item()
+
+        self.assertEqual(list(draws(2)), list(draws(9)))
+        self.assertEqual(len(set(draws(2))), 3)
 
 
-class LoadersTest(Case):
-    def first_of_two(self):
-        own = self.install(Rank())
-        own.world = 2
-        own.division = Division((3, 1), (2, 2))
-        return own
+class SharesTest(unittest.TestCase):
+    def enter(self, patcher):
+        self.addCleanup(patcher.stop)
+        return patcher.start()
 
-    def assert_parts(self, samplers):
-        self.assertEqual(loaders.obstacle_of(samplers[1], 1, 3), "")
-        self.assertEqual(list(loaders.all_parts(samplers[1], 3)), list(map(list, zip(*samplers))))
-
-    def test_one_rank_computes_the_batches_of_all(self):
-        for trims, drops in itertools.product((False, True), repeat=2):
-            samplers = [DistributedSampler(DATA, 3, rank, drop_last=trims) for rank in range(3)]
-            self.assert_parts([BatchSampler(sampler, 8, drops) for sampler in samplers])
-
-    @unittest.skipUnless(importlib.util.find_spec("accelerate"), "needs PyTorch with Accelerate")
-    def test_accelerate_is_followed_unless_a_name_is_missing(self):
-        from accelerate.data_loader import BatchSamplerShard, SkipBatchSampler
-
-        shards = [BatchSamplerShard(BatchSampler(range(99), 8, False), 3, i) for i in range(3)]
-        self.assert_parts(shards)
-        self.assert_parts([SkipBatchSampler(shard, 2) for shard in shards])
-        self.lack("accelerate_loaders")
-        self.assertEqual(loaders.obstacle_of(shards[1], 1, 3), "a name is missing")
-
-    def test_other_loaders_keep_their_batches_and_name_the_reason(self):
-        class Stream(IterableDataset):
-            def __iter__(self):
-                return iter(DATA)
-
-        stateful = plain_loader(0, 2)
-        stateful.state_dict = dict
-        own = self.first_of_two()
-        for reason, loader in {"IterableDataset": DataLoader(Stream(), 8),
-                               "SequentialSampler": DataLoader(DATA, 8),
-                               "not for all ranks": plain_loader(0, 1),
-                               "state of its own": stateful}.items():
-            own.begin_pass(next(iter(loader)))
-            self.assertIn(reason, own.problem)
-            self.assertEqual(own.taken[-1], (8, 8))
-
-    def test_an_evaluation_is_not_divided(self):
-        self.first_of_two()
-        self.assertEqual(len(next(iter(plain_loader(0, 2)))[0]), 12)
-        with torch.no_grad():
-            self.assertEqual(len(next(iter(plain_loader(0, 2)))[0]), 8)
-
-    def test_skipped_and_repeated_batches_are_not_counted(self):
-        own = self.first_of_two()
-        first, *_, last = plain_loader(0, 2)
-        for batch in first, last, last:
-            own.begin_pass({"inputs": batch})
-        self.assertEqual(own.taken, [(12, 4), (6, 2)])
-
-    def test_a_missing_name_leaves_the_loader_alone_but_samples_are_counted(self):
-        self.lack("loaders")
-        own = self.first_of_two()
-        own.begin_pass(next(iter(plain_loader(0, 2))))
-        self.assertEqual((own.problem, own.taken), ("a name is missing", [(8, 8)]))
-
-
-class SharesTest(Case):
     def setUp(self):
-        self.own = self.install(Rank())
         self.warn = self.enter(mock.patch.object(shares, "warn"))
-        self.enter(mock.patch.multiple(shares, inform=mock.DEFAULT, gather_values=self.gather,
-                                       time=types.SimpleNamespace(monotonic=lambda: self.own.now)))
+        self.inform = self.enter(mock.patch.object(shares, "inform"))
+        self.enter(mock.patch.object(shares, "process_group")).mail().hosts = [0, 1, 2]
+        self.compiled = self.enter(mock.patch.object(shares, "_is_compiled", return_value=False))
+        self.enter(mock.patch.object(trial, "usage", own))
+        for module in shares, lender:
+            clock = types.SimpleNamespace(monotonic=lambda: own.now)
+            self.enter(mock.patch.object(module, "time", clock))
+        self.costs = 1, 2, 2  # of a row's forward pass on each rank
+        self.link_s = 0  # added to a divided step
+        self.steps = 5
+        self.passes = 1
+        self.before = lambda model, step: None  # each pass
+        self.lr = lambda step: 0.1
 
-    def gather(self, _, value):
-        self.values[self.own.rank] = json.loads(json.dumps(value))
-        self.barrier.wait()
-        values = list(self.values)
-        self.barrier.wait()
-        return values
+    def batch(self, step):
+        """Each rank pads to its own length. The last rows have no labels."""
+        generator = torch.Generator().manual_seed(3 * step + own.rank)
+        y = torch.randint(-3, 7, (8, 3 + own.rank), generator=generator)
+        y[-2:] = -1
+        return torch.randn(*y.shape, 5, generator=generator), y.masked_fill(y < 0, -100)
 
-    def run_rank(self, rank, kind, loader):
-        """Returns each step's batch size and gradient. Rank 0 is three times as fast."""
-        self.own.rank = rank
-        self.own.world = len(self.values)
-        divider = shares.Shares(self.own) if "DSTRAIN_SHARES" in os.environ else mock.Mock()
-        model = copy.deepcopy(MODEL)
-        steps = []
-        for batch in loader(rank, self.own.world):
-            self.own.begin_pass(batch)
-            divider.before_forward(torch.device("cpu"))
-            loss = SCRIPT["loss_of"](kind, model, *batch)
-            self.own.now += len(batch[0]) * (3 if rank else 1)
-            divider.before_backward(loss)
-            steps.append((len(batch[0]), torch.autograd.grad(loss, model[0].weight)[0]))
-            divider.end_step(0.0, "", True)
-            self.own.taken.clear()
-        return steps
+    def run_rank(self, peers, model, loss_of):
+        """Yields the computed rows, the loss and the gradient of each step."""
+        own.rank, own.cost = peers.rank, self.costs[peers.rank]
+        replica = mock.Mock(module=model, device=torch.device("cpu"), obstacles=lambda _: {},
+                            joins=bool)
+        divider = (shares.Shares(replica, peers) if "DSTRAIN_SHARES" in os.environ
+                   else mock.MagicMock())
+        for step in range(self.steps):
+            own.computed = 0
+            model.zero_grad()
+            for _ in range(self.passes):
+                self.before(model, step)
+                x, y = self.batch(step)
+                with divider.forward((x, y), True):
+                    out = model(x, y=y)
+                loss = loss_of(out, y)
+                with divider.backward(loss):
+                    own.in_backward = True
+                    loss.backward()
+                    own.in_backward = False
+            own.now += 2 * own.computed * own.cost + (self.link_s if own.computed != 8 else 0)
+            end = max(peers.gather(own.now))
+            own.waited += end - own.now
+            own.now = end
+            divider.end_step(own.waited, self.lr(step), "", True)
+            yield own.computed, loss.detach(), model.body.first.weight.grad.clone()
 
-    def run_ranks(self, kind, loader, world):
-        self.values = [None] * world
-        self.barrier = threading.Barrier(world, timeout=60)
-        with ThreadPoolExecutor(world, initializer=self.barrier.wait) as pool:
-            ranks = list(pool.map(lambda rank: self.run_rank(rank, kind, loader), range(world)))
-        return [size for size, _ in ranks[0]], [sum(g for _, g in step) for step in zip(*ranks)]
+    def run_ranks(self, model, loss_of):
+        def run(rank):
+            with shared.turn:
+                return list(self.run_rank(Threads(rank, shared), copy.deepcopy(model), loss_of))
 
-    def train(self, setting, kind="mean", loader=plain_loader, world=2):
-        """Returns the batch sizes of rank 0, if the gradients are those of equal batches."""
+        shared = types.SimpleNamespace(values=[None] * 3, turn=threading.Lock(),
+                                       barrier=threading.Barrier(3, timeout=60))
+        with ThreadPoolExecutor(3, initializer=shared.barrier.wait) as pool:
+            steps = [list(zip(*step)) for step in zip(*pool.map(run, range(3)))]
+        return [step[0][0] for step in steps], [(losses, sum(parts)) for _, losses, parts in steps]
+
+    def train(self, model, loss_of=tokens, setting="given 2 2 1 1", is_random=False):
+        """Returns the rows of rank 0, if all losses and gradients are those of equal batches."""
+        self.warn.reset_mock()
         with mock.patch.dict(os.environ, DSTRAIN_SHARES=setting):
-            sizes, gradients = self.run_ranks(kind, loader, world)
-        torch.testing.assert_close(gradients, self.run_ranks(kind, loader, world)[1])
+            sizes, results = self.run_ranks(model, loss_of)
+        if not is_random:
+            torch.testing.assert_close(results, self.run_ranks(model, loss_of)[1])
         return sizes
 
-    def assert_equal_batches(self, sizes, reason):
-        self.assertEqual(sizes, [8] * 12 + [4])
+    def assert_refused(self, sizes, reason):
+        self.assertEqual(sizes[-1], 8 * self.passes)
+        self.warn.assert_called_once()
         self.assertRegex(self.warn.call_args[0][0], f"take equal batches, because .*{reason}")
-        self.warn.reset_mock()
 
-    def test_given_shares_keep_the_gradient_of_each_known_loss(self):
-        for kind in "mean", "tokens", "transposed", "classes", "mask", "terms", "columns", "empty":
-            with self.subTest(kind):
-                self.assertEqual(self.train("given 2 3 2 1", kind, world=3), [12] * 8 + [5])
-        self.warn.assert_not_called()
+    def test_any_loss_is_exact_in_the_script_and_in_the_model(self):
+        losses = {
+            "tokens": tokens,
+            "mean": lambda out, y: out.square().mean(),
+            "scaled": lambda out, y: tokens(out, y) * len(y) / 64,
+            "weights": lambda out, y: (out[..., 0] * y.abs() / y.abs().sum()).sum(),
+            "views": lambda out, y: cross_entropy(out[:, 0] @ out[:, 1].T, torch.arange(len(y))),
+            "hardest": lambda out, y: out.flatten().topk(20).values.mean(),
+        }
+        for name, loss in losses.items():
+            with self.subTest(name):
+                self.assertEqual(self.train(Model(), loss), [8, 8, 24, 12, 12])
+                self.assertEqual(self.train(Model(head=loss), returned)[-1], 12)
+
+    def test_a_rank_lends_to_several_and_outputs_may_be_nested_or_unused(self):
+        model = Model(head=lambda out, y: {"a": (out, None, out.argmax(2)), "b": tokens(out, y)})
+        self.assertEqual(self.train(model, lambda out, _: out["b"], "given 2 2 5 5")[-1], 4)
+
+    def test_a_model_that_mixes_samples_is_refused(self):
+        def gradient_only(x):
+            return x.detach() + (x - x.detach()).mean(0)
+
+        for inner in lambda x: x - x.mean(0), lambda x: x + own.rank, gradient_only:
+            self.assert_refused(self.train(Model(inner)), "depends on the other samples")
+        self.assert_refused(self.train(Model(lambda x: x + torch.ones(8, 1, 1))), "fails on a part")
+
+    def test_a_model_with_side_effects_is_never_called_again(self):
+        def stash(x):
+            own.extra = x.mean().square()
+            return x
+
+        hooked = nn.Tanh()
+        hooked.register_forward_hook(lambda *_: None)
+        norm = nn.Sequential(nn.Flatten(0, 1), nn.BatchNorm1d(7), nn.Unflatten(0, (8, -1)))
+        for inner, reason in (stash, "not return"), (hooked, "hooks"), (norm, "model's state"):
+            sizes = self.train(Model(inner), lambda *at: tokens(*at) + getattr(own, "extra", 0))
+            self.assert_refused(sizes, reason)
+            self.assertEqual(set(sizes), {8})
+
+    def test_dropout_passes_but_other_noise_does_not(self):
+        self.assertEqual(self.train(Model(nn.Dropout()), is_random=True)[-1], 12)
+        noisy = Model(lambda x: x.flip(0) if torch.rand(1) < 1e-9 else x)
+        self.assert_refused(self.train(noisy), "random numbers")
+
+    def test_accumulation_passes_unless_the_script_uses_its_own_gradients(self):
+        self.passes = 2
+        self.assertEqual(self.train(Model())[-1], 24)
+        self.before = lambda model, _: nn.utils.clip_grad_norm_(model.parameters(), 0.01)
+        self.assert_refused(self.train(Model()), "own gradients")
+
+    def test_a_changed_model_is_not_divided_before_another_trial(self):
+        def change(model, step):
+            if step == 4:
+                model.body.inner = inner
+
+        self.before = change
+        self.steps = 19
+        inner = torch.sin
+        self.assertEqual(self.train(Model())[3:], [12] + [8] * 12 + [24, 12, 12])
+        inner = nn.Softmax(0)
+        self.assert_refused(self.train(Model()), "other samples")
+
+    def test_unequal_learning_rates_end_the_shares_at_once(self):
+        self.lr = lambda step: own.rank if step == 3 else 0.1
+        self.assert_refused(self.train(Model()), "learning rates")
 
     def test_a_share_is_limited(self):
-        self.assertEqual(self.train("given 1.25 7 1")[0], 10)
+        self.assertEqual(self.train(Model(), setting="given 1.25 7 1 1")[-1], 10)
         self.assertIn("no rank takes more than 1.25 times", self.warn.call_args[0][0])
 
-    def test_measured_shares_begin_after_the_batches_that_any_rank_has_loaded(self):
-        sizes = self.train("measured 2", "tokens",
-                           lambda rank, world: ahead(plain_loader(rank, world), 2 * rank))
-        self.assertEqual(sizes, [8] * 5 + [12] * 7 + [6])
+    def test_compilation_and_missing_names_keep_equal_batches(self):
+        self.compiled.return_value = True
+        self.assert_refused(self.train(Model()), "torch.compile")
+        self.enter(mock.patch.dict(private._problems, shares="a name is missing"))
+        self.assert_refused(self.train(Model()), "a name is missing")
 
-    def test_an_unknown_sampler_keeps_equal_batches(self):
-        sizes = self.train("given 2 7 1", loader=lambda *at: plain_loader(*at, Reversed))
-        self.assert_equal_batches(sizes, "does not know the script's sampler, Reversed")
+    def test_auto_divides_only_while_that_is_faster(self):
+        self.steps = 33
+        self.assertEqual(self.train(Model(), setting="auto 2"), [8] * 4 + [24] + [12] * 28)
+        self.inform.assert_called_once_with(shares=(12, 6, 6))
+        self.link_s = 20
+        self.assertEqual(self.train(Model(), setting="auto 2")[14:16], [12, 8])
+        self.warn.assert_not_called()
+        self.costs = 1, 1, 1.05
+        self.assertEqual(set(self.train(Model(), setting="auto 2")), {8})
 
-    def test_samplers_with_different_seeds_keep_equal_batches(self):
-        sizes = self.train("measured 2", loader=lambda i, world: plain_loader(i, world, seed=i))
-        self.assert_equal_batches(sizes, "give them one seed")
+    def test_a_host_that_costs_more_than_it_adds_is_reported(self):
+        self.steps = 32
+        self.costs = 1, 12, 1
+        self.train(Model(), setting="auto 2")
+        self.inform.assert_called_with(slow_rank=1, gain=2)
 
-    def test_an_unknown_loss_keeps_equal_batches(self):
-        for kind in "summed", "stacked":
-            self.assert_equal_batches(self.train("measured 2", kind), "already a sum over the")
-        self.assert_equal_batches(self.train("measured 2", "root"), "ends in SqrtBackward0")
 
-    def test_a_missing_name_of_autograd_keeps_even_the_first_batch_equal(self):
-        self.lack("loss_terms")
-        for setting in "given 2 7 1", "measured 2":
-            self.assert_equal_batches(self.train(setting, "tokens"), "a name is missing")
+class SamplesTest(unittest.TestCase):
+    def warnings(self, value, group=lambda rank: [0, 1, 2, 3], splits=False):
+        with mock.patch.multiple(samples, warn=mock.DEFAULT, process_group=mock.DEFAULT,
+                                 usage=mock.Mock(splits=splits)):
+            samples.process_group.store.return_value = torch.distributed.HashStore()
+            ranks = collections.defaultdict(samples.Duplicates)
+            for step, rank in itertools.product(range(6), range(4)):
+                samples.process_group.mail().rank = rank
+                replica = mock.Mock(is_sharded=False, **{"data_ranks.return_value": group(rank)})
+                ranks[rank].add({"x": torch.tensor([value(step, rank)])}, replica)
+            return [call[0][0][:13] for call in samples.warn.call_args_list]
+
+    def test_only_replicas_with_the_same_varying_inputs_get_a_warning(self):
+        def paired(step, rank):
+            return step, rank % 2
+
+        self.assertEqual(self.warnings(paired), ["ranks 0 and 2"])
+        self.assertEqual(self.warnings(paired, lambda rank: [rank & 2, rank | 1]), [])
+        self.assertEqual(self.warnings(paired, splits=True), [])
+        self.assertEqual(self.warnings(lambda step, rank: (step, rank)), [])
+        self.assertEqual(self.warnings(lambda step, rank: 1), [])
+
+    def test_a_batch_that_serves_two_passes_counts_once(self):
+        counter = loaders.Loaders(lambda: [nn.Tanh()])
+        patch = loaders.patch
+        with mock.patch.object(loaders, "patch", lambda *at: self.addCleanup(patch(*at).remove)):
+            counter.install()
+        for batch in torch.utils.data.DataLoader(range(11), 8):
+            counter.begin_pass(batch)
+            counter.begin_pass(batch)
+        self.assertEqual([sizes[0] for sizes in counter.taken], [8, 3])

@@ -11,7 +11,7 @@ import inspect
 import sys
 import time
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, cast
 
@@ -96,6 +96,12 @@ class Sharded(Replica):
 
     def obstacles(self, optimizers: Iterable[Optimizer]) -> dict[str, str]:
         return {"any": self._problem} if self._problem else {}
+
+    def data_ranks(self) -> Sequence[int]:
+        """Any further dimension of the mesh may be for tensor parallelism."""
+        if self._mesh.ndim == 1:
+            return getattr(self._mesh.get_group(0), "ranks", ())
+        return super().data_ranks()
 
     def gradients(self) -> list[Tensor]:
         return [real(torch.zeros_like(weight) if weight.grad is None else weight.grad).detach()

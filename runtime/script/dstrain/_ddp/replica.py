@@ -51,6 +51,10 @@ class Replica(abc.ABC):
     def weights(self) -> list[tuple[str, Tensor]]:
         return [item for item in self.module.named_parameters() if item[0] in self._trained]
 
+    def data_ranks(self) -> Sequence[int]:
+        """Returns ranks that should have different samples, including this one, or nothing."""
+        return getattr(self.group, "ranks", ())
+
     def joins(self) -> bool:
         return False
 

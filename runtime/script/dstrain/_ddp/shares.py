@@ -1,230 +1,268 @@
 """Gives each rank a part of the global batch that suits its speed. See dstrain-pytorch(7).
 
-At a review, the ranks exchange their measurements and all reach the same decision. It applies from
-the first batch that no rank has begun to load.
+At a review, the ranks exchange their measurements and all reach the same decision.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
 import statistics
+import sys
 import time
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 import torch
-from torch.utils.hooks import RemovableHandle
 
 from .._connection import inform, warn
-from .._group.process_group import gather_values
+from .._group import process_group
 from .._group.usage import usage
 from .._torch import private
-from .loaders import Batch, Division, Loaders, divide
-from .shares_loss import Node, UnknownLoss, Weights, compares_samples, find_terms
+from .._torch.tensors import capturing
+from .lender import Lender, Phase, clock
+from .replica import DdpReplica
+from .rows import Division, Peers, divide
+from .samples import rows_of
+from .trial import LOCAL_GRADIENTS
 
 FIRST_REVIEW = 3  # as for --auto, which must know the result before it relaxes anything
 WINDOW = 8  # most steps that are timed before a review
 LONGEST = 32  # steps between reviews
+LONGEST_EQUAL = 512  # the same, under --auto with equal batches
+SECOND_TRIAL = 200  # the step; each later trial follows after twice as many
 GAIN = 1.05  # required of a new division
+AUTO_GAIN = 1.1  # required by --auto of the first, and of leaving out a host
+AUTO_GAIN_S = 0.01  # likewise
+SLOW = 1.5  # a host may be worth leaving out if it takes this many times as long as the others
+BOTH_PASSES = 3  # their time, in forward passes
 GPU_MEMORY = 0.9  # the part that a larger batch may fill
 
 
 class Report(NamedTuple):
     problem: str  # why the batches must stay equal
-    digest: int  # see Epoch
-    issued: int
+    calls: int  # of forward() and backward() so far
+    rows: int  # of the rank's own batch
     limit: float
-    on_gpu: bool
-    busy: float  # median seconds per sample, without waits; 0: not timed
-    forward: float  # the same for the forward pass
+    forward_s: float  # that this batch takes; a median, like the next two
+    step_s: float
+    wait_s: float
 
 
-def slowest(sizes: tuple[int, ...], times: list[float]) -> float:
-    return max(size * seconds for size, seconds in zip(sizes, times))
+def slowest(reports: Sequence[Report], division: Division | None) -> float:
+    """Returns the time of both passes."""
+    sizes = divide(tuple(report.rows for report in reports), division)
+    return BOTH_PASSES * max(r.forward_s * size / r.rows for r, size in zip(reports, sizes))
+
+
+def step_time(reports: Sequence[Report]) -> float:
+    return max(report.step_s for report in reports)
+
+
+def is_worthwhile(before_s: float, after_s: float) -> bool:
+    return before_s > max(AUTO_GAIN * after_s, after_s + AUTO_GAIN_S)
+
+
+def time_without(reports: Sequence[Report], ranks: list[int]) -> float:
+    """Estimates a step of the other ranks with the same global batch, from one of equal batches."""
+    others = [report for rank, report in enumerate(reports) if rank not in ranks]
+    passes_s = slowest(others, None)
+    if slowest(reports, None) < SLOW * passes_s:
+        return float("inf")
+    busy_s = max(report.step_s - report.wait_s for report in others)
+    return busy_s * len(reports) / len(others) + min(report.wait_s for report in reports)
+
+
+def _is_compiled() -> bool:
+    counters = getattr(sys.modules.get("torch._dynamo.utils"), "counters", {})
+    return bool(counters.get("frames") or counters.get("stats"))
+
+
+def explain(reason: str, is_wanted: bool) -> None:
+    """Warns only if the user has asked for shares. `is_wanted`: --auto would have used them."""
+    text = f"all ranks take equal batches, because {reason}"
+    if not os.getenv("DSTRAIN_SHARES", "auto").startswith("auto"):
+        warn(text)
+    elif is_wanted:
+        inform(message=text)
 
 
 class Shares:
-    def __init__(self, loaders: Loaders) -> None:
+    """Follows one model. Create it before dstrain registers its own communication hook."""
+
+    def __init__(self, replica: DdpReplica, peers: Peers) -> None:
         self._rule, most, *given = os.environ["DSTRAIN_SHARES"].split()
-        self._loaders = loaders
         self._most = float(most)
-        self._weights = Weights(loaders.rank)
-        if given and not private.problem("loss_terms"):
-            loaders.division = Division(tuple(map(float, given)), (self._most,) * loaders.world)
-        self._weighs = bool(given)  # some batch may be unequal
-        self._steps = 0
-        self._due = 1 if self._rule == "given" else FIRST_REVIEW
-        self._urgent = False  # there is a problem, or an epoch lacks the current division
-        self._ended = False
-        self._problem = self._risk = ""  # of the latest backward pass
-        self._warned: set[str] = set()
+        self._given = tuple(map(float, given))
+        self._replica = replica
+        self._peers = peers
+        peers.device = replica.device
+        self._lender = Lender(peers)
+        self._obstacle = private.problem("shares") or replica.obstacles([]).get("any", "")
+        self._steps = self._calls = self._rows = 0
+        self._due = 1 if given else FIRST_REVIEW
+        self._trial_due = SECOND_TRIAL
+        self._ended = self._has_explained = self._is_unsummed = self._was_slower = False
+        self._is_in_step = False  # otherwise, the step is that of another model
         self._shown: tuple[int, ...] = ()
-        self._largest = 1.0  # this rank's batch, as a multiple of the equal one
-        self._times: list[tuple[float, float]] = []  # as in Report
+        self._largest = 1.0  # this rank's batch, as a multiple of its own
+        self._equal: list[Report] = []  # of the latest review with equal batches
+        self._better_without = 0  # successive reviews that have found a host not worth its time
+        self._times: list[tuple[float, float, float]] = []  # as in Report
         self._began = time.monotonic()
-        self._waited = self._forward_s = self._forward_began = 0.0
-        self._gpu: torch.device | None = None  # the model's, which need not be the current one
+        self._waited = self._forward_s = 0.0
 
     @property
     def needs_sums(self) -> bool:
-        return self._loaders.division is not None
+        return self._lender.phase is Phase.DIVIDE or bool(self._given and self._lender.division)
 
     def _is_timed(self) -> bool:
-        return not self._ended and self._steps > 0 and 0 < self._due - self._steps <= WINDOW
+        return (not self._ended and self._rule != "given" and self._steps > 0
+                and self._due - self._steps <= WINDOW
+                and self._lender.phase in (Phase.EQUAL, Phase.DIVIDE))
 
-    def _clock(self) -> float:
-        if self._gpu:
-            torch.cuda.synchronize(self._gpu)
-        return time.monotonic() - usage.blocked_s
+    @contextlib.contextmanager
+    def forward(self, arguments: object, sums: bool) -> Iterator[None]:
+        """Encloses a training pass. `sums`: the ranks have the same weights."""
+        lender = self._lender
+        if capturing():
+            self._obstacle = "the script captures its step in a CUDA graph"
+        if lender.division and (self._obstacle or self._replica.joins() or not sums):
+            lender.stop(self._obstacle)
+        self._calls += 1
+        self._is_in_step = True
+        self._is_unsummed = not self._replica.ddp.require_backward_grad_sync
+        self._rows = max(self._rows, rows_of(arguments))
+        is_timed = self._is_timed() and not self._obstacle
+        lender.seconds = 0.0 if is_timed else None
+        began = clock(self._peers.device) if is_timed else 0.0
+        with lender.forward():
+            yield
+        if is_timed:
+            self._forward_s += lender.seconds or clock(self._peers.device) - began
 
-    def before_forward(self, device: torch.device) -> None:
-        self._gpu = device if device.type == "cuda" else None
-        if self._is_timed():
-            self._forward_began = self._clock()
+    def backward(self, loss: object) -> contextlib.AbstractContextManager[None]:
+        self._calls += 1
+        return self._lender.backward(loss)
 
-    def before_backward(self, loss: object) -> list[RemovableHandle]:
-        """Takes the first argument of backward(). Returns the hooks that weight this loss."""
-        if self._is_timed():
-            self._forward_s += self._clock() - self._forward_began
-        elif not self._weighs:
-            return []
-        batch = self._loaders.batch
-        size = batch.sizes[self._loaders.rank] if batch else 0
-        self._problem = self._loaders.problem
-        try:
-            terms = find_terms(loss, size)
-        except UnknownLoss as unknown:
-            terms = {}
-            self._problem = self._problem or str(unknown)
-        if batch and any(compares_samples(node, size) for node in terms):
-            self._risk = "its loss may compare the samples of a batch"
-        return self._weigh(loss, terms, batch) if self._weighs else []
-
-    def _weigh(self, loss: object, terms: dict[Node, float],
-               batch: Batch | None) -> list[RemovableHandle]:
-        loaders = self._loaders
-        uneven = batch if batch and batch.sizes != batch.equal else None
-        is_outdated = loaders.epoch and loaders.epoch.divisions[-1][1] != loaders.division
-        replies = gather_values("weighting the loss", (
-            bool(self._problem or is_outdated),
-            self._weights.describe(terms, uneven) if uneven else [], len(terms),
-            batch.sizes[loaders.rank] - batch.equal[loaders.rank] if batch else 0))
-        urgent, _, counts, surplus = zip(*filter(None, replies))
-        if len(set(counts)) > 1:
-            self._problem = self._problem or "the ranks' losses have different numbers of terms"
-        if sum(surplus) and all(replies):
-            self._problem = self._problem or "the ranks have lost track of each other's batches"
-        if any(urgent) or self._problem or (loaders.division and not all(replies)):
-            self._urgent = True
-        if not uneven:
-            return []
-        self._largest = max(self._largest, uneven.sizes[loaders.rank] / uneven.equal[loaders.rank])
-        return list(self._weights.apply(loss, terms, uneven, [r and r[1] for r in replies]))
-
-    def end_step(self, waited_s: float, obstacle: str, sums: bool) -> None:
-        """`waited_s` is the total so far. `sums`: the ranks have applied the same update."""
-        now = time.monotonic()
-        samples = sum(sizes[self._loaders.rank] for sizes in self._loaders.taken)
-        if self._is_timed() and samples:
-            waited = waited_s - self._waited
-            self._times.append(((now - self._began - waited) / samples, self._forward_s / samples))
-        self._began = now
-        self._waited = waited_s
-        self._forward_s = 0.0
-        self._steps += 1
-        if self._ended:
+    def end_step(self, waited_s: float, lr: float, obstacle: str, sums: bool) -> None:
+        """`waited_s` is the total so far. All ranks must pass the same `obstacle`."""
+        lender = self._lender
+        if self._ended or (self._steps and not self._is_in_step):
             return
-        if obstacle and not self._weighs:
-            self._end(obstacle)
-        elif self._urgent or (self._steps == self._due and (sums or self._weighs)):
-            with self._loaders.lock:
-                self._review(obstacle)
-        if self._steps == self._due and self._rule != "given":
-            self._due += min(self._steps + 1, LONGEST)
+        self._is_in_step = False
+        if self._is_timed():
+            self._times.append((self._forward_s, time.monotonic() - self._began,
+                                waited_s - self._waited))
+        self._steps += 1
+        lender.lr = f"{lr:.6g}"
+        blocked_s = usage.blocked_s
+        if obstacle := obstacle or self._obstacle:
+            lender.stop(obstacle)
+            self._ended = True
+        if self._is_unsummed:
+            lender.problem = LOCAL_GRADIENTS
+        lender.end_step()
+        if self._steps == self._due:
+            if sums and not self._ended and lender.phase in (Phase.EQUAL, Phase.DIVIDE):
+                self._review()
+            is_idle = lender.refusal or (self._rule == "auto" and not lender.division)
+            self._due += min(self._steps + 1, LONGEST_EQUAL if is_idle else LONGEST)
             self._times.clear()
+        self._announce()
+        self._began = time.monotonic()
+        self._waited = waited_s + usage.blocked_s - blocked_s
+        self._forward_s = 0.0
 
     # Reviews.
 
-    def _warn(self, text: str) -> None:
-        if self._loaders.rank == 0 and text not in self._warned:
-            self._warned.add(text)
-            warn(text)
-
-    def _end(self, problem: str) -> None:
-        self._warn(f"all ranks take equal batches, because {problem}")
-        self._ended = True
-
     def _limit(self) -> float:
         """Assumes that all memory in use grows with the batch, which overestimates it."""
-        if not self._gpu or not torch.cuda.max_memory_allocated(self._gpu):
+        device = self._peers.device
+        if device.type != "cuda" or not torch.cuda.max_memory_allocated(device):
             return self._most
-        total = torch.cuda.get_device_properties(self._gpu).total_memory
-        growth = GPU_MEMORY * total / torch.cuda.max_memory_allocated(self._gpu)
+        total = torch.cuda.get_device_properties(device).total_memory
+        growth = GPU_MEMORY * total / torch.cuda.max_memory_allocated(device)
         return float(min(self._most, self._largest * max(growth, 1)))
 
-    def _report(self, obstacle: str) -> Report:
-        loaders = self._loaders
-        batch = loaders.batch
-        epoch = loaders.epoch
-        problem = loaders.problem or self._problem
-        if batch and batch.sizes[loaders.rank] in usage.gathered - {1} and not self._weighs:
-            problem = problem or "the script gathers tensors that have the size of its batch"
-        busy, forward = zip(*self._times) if self._times else ((0.0,), (0.0,))
-        return Report(obstacle or problem, epoch.digest if epoch else 0,
-                      epoch.issued if epoch else 0, self._limit(), self._gpu is not None,
-                      statistics.median(busy), statistics.median(forward))
-
-    def _review(self, obstacle: str) -> None:
-        loaders = self._loaders
-        replies = [reply and Report(*reply)
-                   for reply in gather_values("dividing the batch", self._report(obstacle))]
-        reports = [report for report in replies if report]
-        problem = next((report.problem for report in reports if report.problem), "")
-        agree = len({report.digest for report in reports}) == 1
-        if not agree and not self._shown:
-            problem = problem or "the ranks' samplers have different orders; give them one seed"
-        division = loaders.division
-        self._urgent = False
+    def _review(self) -> None:
+        lender = self._lender
+        problem = "the script uses torch.compile" if _is_compiled() else lender.problem
+        if not self._rows:
+            problem = "the script passes no tensors to its model in training mode"
+        times = map(statistics.median, zip(*self._times or [(0.0, 0.0, 0.0)]))
+        replies = self._peers.gather(
+            Report(problem, self._calls, self._rows or 1, self._limit(), *times))
+        reports = [Report(*reply) for reply in replies if reply]
+        if len(reports) < len(replies):
+            lender.stop("a rank is lost")
+            self._ended = True
+            return
+        problem = max(report.problem for report in reports)
+        if len({report.calls for report in reports}) > 1:
+            problem = "the ranks run different numbers of passes"
+        division = lender.division
+        if self._steps == 1:
+            division = Division(self._given, (self._most,) * len(reports))
+        elif min(report.forward_s for report in reports) > 0:
+            self._equal = self._equal if division else reports
+            self._advise(reports)
+            division = self._choose(reports)
+        if lender.refusal or not division:
+            return
         if problem:
-            self._end(problem)
-            division = None
-        elif len(reports) < len(replies):
-            division = None  # the estimates of a lost rank's values assume equal batches
-        elif not agree or not loaders.batch:
+            lender.stop(problem)
             return
-        elif self._steps == self._due and self._rule != "given":
-            division = self._choose(reports, loaders.batch)
-        loaders.division = division
-        self._weighs |= division is not None
-        if loaders.epoch and loaders.epoch.divisions[-1][1] != division:
-            loaders.epoch.divisions.append((max(report.issued for report in reports), division))
-        if (division or self._shown) and loaders.batch:
-            self._announce(division, loaders.batch)
+        if not lender.division or not lender.passes or self._steps >= self._trial_due:
+            lender.verify(self._replica.module)
+            self._trial_due = max(SECOND_TRIAL, 2 * self._steps)
+        lender.division = division
+        lender.passes = 0
 
-    def _choose(self, reports: list[Report], batch: Batch) -> Division | None:
-        """A GPU's waits cannot be told from its work, so only its forward passes count."""
-        current = self._loaders.division
-        times = [r.forward if any(r.on_gpu for r in reports) else r.busy for r in reports]
-        if min(times) <= 0:
+    def _choose(self, reports: list[Report]) -> Division | None:
+        current = self._lender.division
+        is_slower = bool(current and self._equal and step_time(reports) > step_time(self._equal))
+        if is_slower and self._was_slower:
+            self._lender.stop("unequal ones were not faster")
+        self._was_slower = is_slower
+        best = Division(tuple(r.rows / r.forward_s for r in reports),
+                        tuple(r.limit for r in reports))
+        before_s, after_s = slowest(reports, current), slowest(reports, best)
+        if before_s < GAIN * after_s:
             return current
-        best = Division(tuple(1 / seconds for seconds in times), tuple(r.limit for r in reports))
-        before = divide(batch.equal, current, self._loaders.normalises())
-        after = divide(batch.equal, best, self._loaders.normalises())
-        return current if slowest(before, times) < GAIN * slowest(after, times) else best
+        if current or self._rule != "auto":
+            return best
+        # Shares rule out the levels that hide the exchange, so they must save more than it takes.
+        saved_s = before_s - after_s
+        gains = is_worthwhile(step_time(reports), step_time(reports) - saved_s)
+        return best if gains and saved_s > min(report.wait_s for report in reports) else None
 
-    def _announce(self, division: Division | None, batch: Batch) -> None:
-        normalises = self._loaders.normalises()
-        sizes = divide(batch.equal, division, normalises)
-        if sizes != self._shown and self._loaders.rank == 0:
-            inform(shares=sizes)
-        self._shown = sizes
-        if not division:
+    def _advise(self, reports: list[Report]) -> None:
+        """Reports the slowest host if two full windows agree that the run is faster without it."""
+        hosts = process_group.mail().hosts
+        if len(self._times) < WINDOW or not self._equal or len(set(hosts)) == 1:
             return
-        if normalises:
-            self._warn("batch normalisation depends on each rank's batch, so unequal shares do "
-                       "not give the same weights as equal ones")
-        if self._risk:
-            self._warn(f"unequal shares may change what the script learns, because {self._risk}")
-        if self._rule == "given" and (max(division.speeds)
-                                      > self._most * statistics.fmean(division.speeds)):
-            self._warn(f"no rank takes more than {self._most:g} times the script's batch; to "
-                       "follow the hosts' shares, raise train.max_share")
+        rank = max(range(len(reports)), key=lambda i: self._equal[i].forward_s)
+        then_s = time_without(self._equal, [i for i, h in enumerate(hosts) if h == hosts[rank]])
+        is_better = is_worthwhile(step_time(reports), then_s)
+        self._better_without = self._better_without + 1 if is_better else 0
+        if self._better_without == 2 and self._peers.rank == 0:
+            inform(slow_rank=rank, gain=step_time(reports) / then_s)
+
+    def _announce(self) -> None:
+        lender, rank = self._lender, self._peers.rank
+        if lender.refusal and not self._has_explained and rank == 0:
+            self._has_explained = True
+            explain(lender.refusal, is_wanted=bool(self._shown) or not self._ended)
+        if lender.phase is not Phase.DIVIDE and (lender.division or not self._shown):
+            return
+        equal = (max(self._rows, *lender.equal),) * len(lender.equal)
+        sizes = divide(equal, lender.division)
+        self._largest = max(self._largest, sizes[rank] / equal[rank])
+        if sizes != self._shown and rank == 0:
+            inform(shares=sizes)
+            if (self._rule == "given" and not self._shown
+                    and max(self._given) > self._most * statistics.fmean(self._given)):
+                warn(f"no rank takes more than {self._most:g} times the script's batch; to follow "
+                     "the hosts' shares, raise train.max_share")
+        self._shown = sizes

@@ -39,7 +39,9 @@ from .loaders import Loaders
 from .meter import Meter
 from .recovery import Recovery
 from .replica import JOINS, DdpReplica, Replica, Tensors
-from .shares import Shares
+from .rows import Peers
+from .samples import Duplicates
+from .shares import Shares, explain
 from .slices import Slices
 from .status import Mode, Status
 from .steps import Steps
@@ -69,7 +71,9 @@ class Training:
         self.momenta: list[tuple[dict[str, float], float]] = []  # disabled during an update
         self.without_ddp: Updates | None = None  # detects ranks that never synchronise
         self.loaders = Loaders(lambda: [*self.fsdp.modules, *(r.module for r in self.ddp.values())])
-        self.shares = Shares(self.loaders) if "DSTRAIN_SHARES" in os.environ else None
+        # Holds only the newest model's, and lets the script free that model.
+        self.shares: weakref.WeakKeyDictionary[Module, Shares] = weakref.WeakKeyDictionary()
+        self.duplicates = Duplicates()
         self.recovery = Recovery() if CONTINUES else None
         self.stop: Stop | None = None
         self.steps = Steps()
@@ -84,9 +88,8 @@ class Training:
         when_imported("torch.distributed.fsdp", self.fsdp.install)
         save_first_replica(lambda: bool(self.view or CONTINUES))
         loss_scale.watch(self._scaler_stepped)
-        if self.shares or self.recovery:
-            self.loaders.install()
         if self.recovery:
+            self.loaders.install()
             self.recovery.install()
             usage.updating = self.updating
 
@@ -107,8 +110,14 @@ class Training:
             return
         if ddp not in self.ddp:  # the script has copied or unpickled it
             self.ddp[ddp] = DdpReplica(ddp)
-        self._before_forward(self.ddp[ddp], (args, options))
-        with self.steps.forward():
+        replica = self.ddp[ddp]
+        if "DSTRAIN_SHARES" in os.environ and replica not in self.trained and self.connect():
+            self.shares.clear()
+            self.shares[ddp] = Shares(replica, Peers(self.loaders.rank))
+        self._before_forward(replica, (args, options))
+        with self.steps.forward(), contextlib.ExitStack() as stack:
+            if ddp in self.shares and self.steps.forwarded and not self.steps.backwards:
+                stack.enter_context(self.shares[ddp].forward((args, options), self._sums()))
             yield
 
     def _forward_sharded(self, replica: Sharded, arguments: object) -> None:
@@ -156,9 +165,9 @@ class Training:
         if self.view and self.steps.forwarded:
             self.view.restore()
         with self.steps.backward(bool(retains)) as trains, contextlib.ExitStack() as hooks:
-            if self.shares and trains and not self._joins():
-                for handle in self.shares.before_backward(loss):
-                    hooks.callback(handle.remove)
+            if trains:
+                for shares in self.shares.values():
+                    hooks.enter_context(shares.backward(loss))
             if is_outermost and gradient is None:
                 hooks.enter_context(self.meter.backward(loss))
             usage.in_backward = True
@@ -185,10 +194,10 @@ class Training:
         if replica not in self.trained and self.connect():
             self._add_replica(replica)
         steps.forwarded = usage.in_pass = replica.module.training
-        if (self.shares or self.recovery) and steps.forwarded and not steps.backwards:
-            self.loaders.begin_pass(arguments)
-        if self.shares:
-            self.shares.before_forward(replica.device)
+        if self.link and steps.forwarded and not steps.backwards:
+            self.duplicates.add(arguments, replica)
+            if self.recovery:
+                self.loaders.begin_pass(arguments)
         if self.view and steps.forwarded:
             self.view.begin_step()
 
@@ -414,7 +423,7 @@ class Training:
             updated.needs_equal = self.view.needs_equal
             updated.waited_s, self.view.waited_s = self.view.waited_s, 0.0
             self.checks.averaged_s += updated.waited_s
-        updated.needs_equal |= bool(self.shares and self.shares.needs_sums)
+        updated.needs_equal |= any(shares.needs_sums for shares in self.shares.values())
         self.steps.close()
         if not self.exchange:
             self.link.send(updated)
@@ -443,18 +452,21 @@ class Training:
     def _joins(self) -> bool:
         return any(replica.joins() for replica in self.trained)
 
+    def _sums(self) -> bool:
+        return not self.exchange or self.exchange.sums()
+
     def _follow_batches(self) -> None:
         assert self.link
-        if self.shares:
+        if not self.shares and not self.steps.count and self.loaders.rank == 0:
+            explain("the script does not use DistributedDataParallel", is_wanted=False)
+        for shares in self.shares.values():
             obstacle = ""
             if self._joins():
                 obstacle = JOINS
-            elif not self.trained:
-                obstacle = "the script uses neither DistributedDataParallel nor FSDP2"
             elif not self.mode & (Mode.REPLICATED | Mode.ADAPTS):
                 obstacle = "the ranks exchange compressed updates; set compress.target=gradients"
-            self.shares.end_step(self.meter.all_waited_s + usage.blocked_s + self.link.waited_s,
-                                 obstacle, not self.exchange or self.exchange.sums())
+            shares.end_step(self.meter.all_waited_s + usage.blocked_s + self.link.waited_s,
+                            self.meter.lr, obstacle, self._sums())
         if self.recovery:
             self.recovery.end_step(self.loaders.taken)
         self.loaders.taken.clear()

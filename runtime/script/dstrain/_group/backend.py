@@ -71,8 +71,8 @@ def operation(method: Callable[..., Job]) -> Callable[..., dist.Work]:
     def wrapper(group: Group, *args: Any, **options: Any) -> dist.Work:
         tensors = listed(args[:2])
         usage.note(name, tensors)
-        if "gather" in name and tensors and not group.is_private and not usage.evaluates:
-            usage.gathered.update(tensors[-1].shape[:1])
+        if usage.in_pass and not group.is_private and name not in ("allreduce", "broadcast"):
+            usage.splits |= any(tensor.dim() > 2 for tensor in tensors) or "gather" not in name
         on_gpu = bool(tensors) and tensors[0].is_cuda
         if on_gpu:
             group.gpu = tensors[0].device

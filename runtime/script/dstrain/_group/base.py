@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import time
 import zlib
 from collections.abc import Callable, Sequence
@@ -129,8 +128,6 @@ class BaseGroup(dist.ProcessGroup):
             except BaseException as error:
                 why = str(error).replace(" (protocol error)", "")
                 why += "; the tensors' sizes must match" if " bytes instead of " in why else ""
-                if "gather" in call and "sizes must" in why and "DSTRAIN_SHARES" in os.environ:
-                    why += "; if the batches are unequal, set train.share=equal"
                 self._close(f"the group was closed after {call} failed: {why}")
                 if isinstance(error, Exception):
                     # In a stop, the script must get its KeyboardInterrupt before this error.

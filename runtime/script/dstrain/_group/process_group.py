@@ -35,7 +35,7 @@ from .._torch import private
 from . import work
 from .backend import Group
 from .channel import Channel
-from .collectives import Value
+from .collectives import Collective, Value
 from .communicator import Communicator, abort_all
 from .messages import Mail
 from .store import Store
@@ -352,13 +352,17 @@ def private_group(ranks: Sequence[int] | None = None) -> Group:
     return session.groups.pop()
 
 
-def gather_values(purpose: str, value: Value) -> list[Value | None]:
-    """Returns each rank's JSON value, or None for a lost one. Call it on the training thread."""
+def run_privately(purpose: str, action: Callable[[Collective], None]) -> None:
+    """Runs a collective of all ranks. Call it on the training thread, or in its backward pass."""
     session = _connected()
-    values: list[Value | None] = []
     session.private = session.private or private_group()
-    session.private.submit(purpose, lambda ranks: values.extend(ranks.gather_values(value)), None,
-                           inline=True).wait()
+    session.private.submit(purpose, action, None, inline=True).wait()
+
+
+def gather_values(purpose: str, value: Value) -> list[Value | None]:
+    """Returns each rank's JSON value, or None for a lost one."""
+    values: list[Value | None] = []
+    run_privately(purpose, lambda ranks: values.extend(ranks.gather_values(value)))
     return values
 
 

@@ -34,7 +34,7 @@ class Usage:
         self._steps_with: collections.Counter[str] = collections.Counter()  # by line
         self.in_pass = self.in_backward = False  # from a training pass's start to its end
         self.evaluates = False  # a loader was last read for that
-        self.gathered: set[int] = set()  # first dimensions of this rank's parts in training
+        self.splits = False  # a training pass has exchanged different tensors between ranks
         self.lost: set[int] = set()  # ranks without which a collective has been completed
         self.refused = ""  # the error for something that needed them
         self.infers = False  # the script has evaluated a module since the last step

@@ -52,6 +52,7 @@ FEATURES = {
         Row("torch", "_disable_dynamo", since=(2, 6)),
         Row("torch._dynamo.eval_frame", "skip_code", since=(2, 6)),
         Row("torch._dynamo.eval_frame:OptimizedModule()", "_orig_mod", since=(2, 6)),
+        Row("torch._dynamo.utils", "counters", since=(2, 6)),
         Row("torch._utils", "is_compiling", since=(2, 6), until=(2, 6)),
     ]),
     "group": Feature("provide the process group", "torch", [
@@ -110,32 +111,15 @@ FEATURES = {
             since=(2, 6)),
     ]),
     "loaders": Feature("follow the batches of a DataLoader", "torch", [
-        Row(LOADER, "_InfiniteConstantSampler"),
-        Row(f"{LOADER}:DataLoader", "_index_sampler"),
-        Row(f"{LOADER}:_BaseDataLoaderIter()", "_dataset _index_sampler _sampler_iter"),
-        Row("torch.utils.data:DistributedSampler()", "num_replicas num_samples rank total_size"),
-        Row("torch.nn.modules.batchnorm", "_BatchNorm"),
+        Row(f"{LOADER}:_BaseDataLoaderIter()", "_index_sampler"),
     ]),
-    "accelerate_loaders": Feature("divide Accelerate's batches", "accelerate", [
-        Row("accelerate.data_loader:BatchSamplerShard()",
-            "batch_sampler batch_size drop_last even_batches num_processes process_index"),
-        Row("accelerate.data_loader:SkipBatchSampler()", "batch_sampler skip_batches"),
-    ]),
-    "lightning_loaders": Feature("divide Lightning's batches", "lightning.fabric", [
-        Row("lightning.fabric.utilities.distributed", "DistributedSamplerWrapper"),
-    ]),
-    "loss_terms": Feature("weight the loss of unequal batches", "torch", [
-        Row("torch.nn.parallel.distributed", "_DDPSink"),
-        Row("node:AddBackward0", "_saved_alpha"),
-        Row("node:SubBackward0", "_saved_alpha"),
-        Row("node:RsubBackward1", "_saved_alpha"),
-        Row("node:DivBackward0", "_saved_other"),
-        Row("node:MulBackward0", "_saved_other _saved_self"),
+    "shares": Feature("divide batches unequally", "torch", [
+        Row("torch.utils._pytree", "tree_flatten tree_unflatten"),
+        Row("torch.nn:Module()", "_backward_hooks _buffers _forward_hooks _forward_pre_hooks"),
+        Row("torch:Tensor", "_backward_hooks"),
         Row("node:MeanBackward0", "_saved_self_sizes", until=(1, 13)),
         Row("node:MeanBackward0", "_saved_self_sym_sizes", since=(2, 6)),
-        Row("node:SumBackward1", "_saved_dim _saved_self_sym_sizes"),
-        Row("node:NllLossBackward0",
-            "_saved_ignore_index _saved_reduction _saved_target _saved_weight"),
+        Row("node:NllLossBackward0", "_saved_reduction _saved_self _saved_total_weight"),
     ]),
     "attach": Feature("find the model's buffers", "torch", [
         Row("torch.nn:Module()", "_non_persistent_buffers_set"),
