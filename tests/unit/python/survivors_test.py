@@ -66,7 +66,10 @@ class SurvivorsTest(unittest.TestCase):
         first.resolve("saved/model.pt", "save")
         third.resolve("parts/2.json", "append")
         first.resolve("parts/2.json", "read")
+        third.resolve("saved/rng_state_2.pth", "save")
         self.lost.add(2)
+        first.resolve("saved", "list")
+        first.resolve("parts", "read")  # as shutil.rmtree does
         second.resolve("saved/model.pt", "load")
         self.assertRaisesRegex(RuntimeError, "parts/2.json", first.resolve, "parts/2.json", "read")
         self.assertRaisesRegex(RuntimeError, "lost rank 2", first.resolve, "parts", "scan")
