@@ -44,7 +44,7 @@ static bool take_other(struct ddp *ddp, const struct link_message *message)
 {
 	if (message->type != MESSAGE_ATTACH || !ddp->metrics)
 		return ddp->suspended &&
-		       (message->type == MESSAGE_READY || message->type == MESSAGE_FETCHED);
+		       (message->type == MESSAGE_READY || message->type == MESSAGE_FETCHED || message->type == MESSAGE_RESET);
 	outbox_send_text(ddp->metrics->outbox, CONTROL_OUTLINE, ddp->metrics->rank,
 			 buf_text(&ddp->link.text)); /* a further model */
 	return true;
@@ -60,6 +60,7 @@ int ddp_receive(struct ddp *ddp, enum link_message_type type, struct link_messag
 	ddp->left = status == 0 ? message->type == MESSAGE_LEAVE : ddp->link.closed;
 	ddp->falls_back = status == 0 && message->type == MESSAGE_FALL_BACK && ddp->may_fall_back;
 	ddp->rebuilds = status == 0 && message->type == MESSAGE_REBUILD;
+	ddp->has_loaded = status == 0 && message->type == MESSAGE_RESET;
 	if (status == 0 && message->type == MESSAGE_LEAVE)
 		return error_set(err, "the script ended in the middle of a step");
 	if (status == 0 && message->type != type)

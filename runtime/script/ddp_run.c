@@ -4,6 +4,7 @@
 
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
+#include "runtime/device/cpu.h"
 #include "runtime/script/finish.h"
 #include "runtime/script/group.h"
 #include "runtime/sync/core/sync.h"
@@ -111,6 +112,25 @@ static int abandon_step(struct ddp *ddp, struct error *err)
 	return sync_abandon(ddp->sync, err) < 0 ? -1 : sync_drain(ddp->sync, err);
 }
 
+/* Starts the strategy again, because its last average and momentum belong to other weights. */
+static int follow_load(struct ddp *ddp, struct loop *loop, struct error *err)
+{
+	size_t count = model_count(ddp->backend.model);
+	float *weight = ddp->backend.weight;
+	bool equal;
+
+	ddp->has_loaded = ddp->holds = false;
+	if (abandon_step(ddp, err) < 0 || backend_fetch(&ddp->backend, err) < 0 ||
+	    coll_equal(loop->net, &loop->world, weight, count * sizeof(*weight), &equal, err) < 0)
+		return -1;
+	if (!equal) {
+		if (coll_allreduce(loop->net, &loop->world, COLL_AUTO, weight, count, err) < 0)
+			return -1;
+		cpu_scale(weight, 1 / (float)loop->world.count, count);
+	}
+	return ddp->reset(ddp->rebuild_arg, err);
+}
+
 /* Leaves the remaining steps to the script's process group. */
 static int fall_back(struct ddp *ddp, struct loop *loop, struct error *err)
 {
@@ -165,7 +185,8 @@ static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 			return -1;
 		if (net_is_dropped(loop->all, -1))
 			return error_peer(err, "a rank was lost");
-		if (train_step(loop, ddp->steps, ddp->steps, err) == 0)
+		if (train_step(loop, ddp->steps, ddp->steps, err) == 0 ||
+ (ddp->has_loaded && follow_load(ddp, loop, err) == 0))
 			continue;
 		if (ddp->falls_back)
 			return fall_back(ddp, loop, err);

@@ -355,6 +355,7 @@ void *adopt_main(void *arg)
 	adopted->group_socket = -1;
 	adopted->ddp.backend.ops = &ddp_ops;
 	adopted->ddp.rebuild = parts_drop_ranks;
+	adopted->ddp.reset = parts_reset_sync;
 	adopted->ddp.rebuild_arg = &adopted->parts;
 	adopted->ddp.link = (struct link){
 		.socket = -1, .warn = rank_warn, .report = forward_report, .warn_arg = rank

@@ -302,6 +302,15 @@ static int rebuild(void *arg, const struct choice *choice, struct error *err)
 	return status;
 }
 
+int parts_reset_sync(void *arg, struct error *err)
+{
+	struct parts *parts = arg;
+	struct sync_env env = parts->sync_env;
+
+	env.common = parts->backend->weight;
+	return build_strategy(parts, env, err);
+}
+
 static int build_controller(struct rank *rank, struct parts *parts, struct error *err)
 {
 	const struct rank_env *env = rank->env;

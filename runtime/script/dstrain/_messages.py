@@ -239,6 +239,11 @@ class DdpFallBack(Message, number=33):
 
 
 @dataclass
+class DdpReset(Message, number=41):
+    pass
+
+
+@dataclass
 class DdpFellBack(Message, number=134, body="QQ"):
     differ: bool
     quantises: bool

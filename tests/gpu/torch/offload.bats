@@ -83,3 +83,10 @@ assert_ranks_agree() { # DIR KEY RANKS
 	on_gpus run 1,1 "--auto --emulate slow.yaml --set plan.max_level=overlap" fixed_batches.py 8 0
 	jq -e '.decisions | map(.settings | contains("powersgd")) | .[:2] == [false, true]' run/plan.json
 }
+
+@test "hosts whose weights stay on their devices continue from loaded weights" {
+	cp "$REPO/tests/fixtures/scripts/unchanged_updates.py" .
+	run -0 on_gpus run 2,1 "--set sync=diloco --set sync.period=4 --set sync.delay=2 $(qsgd 4 gather)" \
+		unchanged_updates.py 2 cuda returns
+	refute_output --regexp "its weights|different values"
+}

@@ -2,21 +2,34 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import sys
 import time
+import weakref
 
-import torch.distributed as dist
+from torch import Tensor
+from torch.optim import Optimizer
 
 from .._connection import Warnings
 from .._group import process_group
-from .._torch.tensors import Digests, digests, first_difference
+from .._group.work import pool
+from .._torch.optimizer_trial import keeps_average
+from .._torch.tensors import Digests, digests, first_difference, real
 from .replica import Replica, Tensors
 
 FIRST_CHECK = 10  # the step
 CHECK_EVERY = 200  # minimum steps between later checks
+COMPARE_EVERY = 100  # maximum steps between comparisons of the weights
+SAMPLE = 1024  # compared elements of a tensor, roughly
 WAIT_SHARE = 0.1  # of the training time, above which a collective of the script is reported
 VIEW_SHARE = 0.25  # likewise, for the averages that evaluating and saving need
+
+
+def _sample(weight: Tensor, offset: int) -> Tensor:
+    flat = real(weight.detach()).reshape(-1)
+    stride = len(flat) // SAMPLE | 1  # odd, so that it crosses the columns
+    return flat[offset % stride :: stride].cpu()
 
 
 class Checks:
@@ -27,6 +40,9 @@ class Checks:
         self.averaged_s = 0.0  # time that the script has waited for averages
         self.buffers: Digests | None = None  # the initial values of those that are not exchanged
         self._next = FIRST_CHECK
+        self.compares_at = FIRST_CHECK
+        self._keys: list[str] = []  # of the last comparison, in the store
+        self._keeps: weakref.WeakKeyDictionary[Optimizer, bool | None] = weakref.WeakKeyDictionary()
         self._warn = Warnings()
 
     def are_due(self, steps: int) -> bool:
@@ -35,17 +51,47 @@ class Checks:
         self._next += max(CHECK_EVERY, steps // 8)
         return True
 
-    def compare_weights(self, replica: Replica, steps: int) -> None:
-        """The first rank to reach this step stores its digests, so that no rank has to wait."""
-        if (replica.is_sharded or not replica.group or not dist.is_initialized()
-                or not 1 < replica.group.size() == dist.get_world_size()):
-            return
-        own = digests(replica.weights())
-        first = process_group.store().compare_set(f"digests/{steps}", "", json.dumps(own))
-        if name := first_difference(own, json.loads(first)):
-            self._warn("weights", f"the ranks have different values of '{name}' after step "
-                       f"{steps}, although they apply the same gradients; check that all ranks use "
-                       "the same learning rate and skip the same updates")
+    def compare_weights(self, replicas: dict[str, Replica], steps: int) -> None:
+        """Compares other elements each time, among the ranks that give a replica the same key. The
+        first rank stores its digests. Only a background thread waits for the store."""
+        self.compares_at = steps + min(max(FIRST_CHECK, steps // 8), COMPARE_EVERY)
+        found = {f"digests/{steps}/{key}": digests((name, _sample(weight, steps))
+                                                   for name, weight in replica.weights())
+                 for key, replica in replicas.items()}
+        outdated, self._keys = self._keys, list(found)
+        pool.start(lambda: self._compare(found, outdated, steps))
+
+    def _compare(self, found: dict[str, Digests], outdated: list[str], steps: int) -> None:
+        with contextlib.suppress(OSError, RuntimeError):  # rank 0 may have ended
+            for key, own in found.items():
+                first = process_group.store().compare_set(key, "", json.dumps(own))
+                if name := first_difference(own, json.loads(first)):
+                    self._warn("weights", f"the ranks have different values of '{name}' after step "
+                               f"{steps}, although they apply the same gradients; check that all "
+                               "ranks use the same learning rate and skip the same updates")
+            for key in outdated:
+                process_group.store().delete_key(key)
+
+    def may_average(self, tensors: Tensors, optimizers: list[Optimizer], differ: bool) -> bool:
+        """Returns whether averages are known to survive the updates. If the weights `differ`
+        already, warns about updates that undo them."""
+        owners = tensors.optimizers(optimizers)
+        problem = ""
+        for optimizer in owners:
+            if optimizer not in self._keeps:
+                self._keeps[optimizer] = keeps_average(optimizer, tensors.device)
+            if self._keeps[optimizer] is False:
+                problem = (f"{type(optimizer).__name__} computes the weights from its own state or "
+                           "from other ranks")
+        held = {id(p) for o in optimizers for group in o.param_groups for p in group["params"]}
+        if tensors.ids - held and held - tensors.ids:
+            problem = "the optimizer updates other tensors than the model's, such as master weights"
+        if problem and differ:
+            self._warn("undone", f"{problem}, which undoes the averages of this sync strategy; "
+                       "use sync=bsp, with compress.target=gradients if you compress")
+        addresses = [tensor.data_ptr() for _, tensor in tensors.data() if tensor.numel()]
+        return (bool(owners) and not problem and all(map(self._keeps.get, owners))
+                and len(set(addresses)) == len(addresses))  # or a GPU would add a change twice
 
     def local_steps(self, tensors: Tensors | None, steps: int) -> None:
         if tensors and self.buffers and (name := first_difference(

@@ -35,6 +35,7 @@ from .._messages import (
     DdpRange,
     DdpReady,
     DdpRebuild,
+    DdpReset,
     DdpStep,
     DdpSuspended,
     DdpUpdated,
@@ -448,6 +449,12 @@ class Exchange:
         self._link.send(updated)
         self.begin_step(alone=last and bool(self.mode & Mode.HOST_SUMS))
         return bool(self._step.flags & SHARES_STATE)
+
+    def reset(self) -> None:
+        """Restarts the strategy from the current weights. All ranks call it before a step."""
+        if self.mode & Mode.EXCHANGES:
+            self._link.send(DdpReset())
+        self.begin_step()
 
     def fall_back(self, reason: str) -> Sequence[int]:
         """Ends the strategy. Returns the members of DdpFellBack."""

@@ -31,7 +31,10 @@ from .._messages import Attach, DdpMemory, Failed, Initial, Leave
 from .._patch import patch, when_imported
 from .._torch import loss_scale, private
 from .._torch.optimizer_state import is_adaptive, momentum_of
-from .._torch.tensors import capturing
+from .._torch.optimizer_trial import MARK, keeps_average
+from .._torch.tensors import capturing, real
+from .average import SMALL
+from .broadcast import fingerprint
 from .checks import Checks
 from .exchange import Exchange
 from .fsdp import Fsdp, Sharded, save_first_replica
@@ -62,13 +65,15 @@ class Training:
         self.sums = Sums(False)  # bypasses the exchange, as when --auto cannot follow the script
         self.ddp: weakref.WeakKeyDictionary[Module, DdpReplica] = weakref.WeakKeyDictionary()
         self.fsdp = Fsdp(self._forward_sharded)
-        self.trained: weakref.WeakSet[Replica] = weakref.WeakSet()
+        self.trained: weakref.WeakKeyDictionary[Replica, int] = weakref.WeakKeyDictionary()
+        self.models = itertools.count()  # numbers them
         # Numbered in the order of their creation, which all ranks share, unlike the reuse of ids.
         self.optimizers: weakref.WeakKeyDictionary[Optimizer, int] = weakref.WeakKeyDictionary()
         self.numbers = itertools.count()
         self.optimizer_classes: set[type] = set()
         self.updating: list[Optimizer] = []  # whose step() is running, outermost first
         self.momenta: list[tuple[dict[str, float], float]] = []  # disabled during an update
+        self.accumulates = False  # no update has followed the last exchange of gradients
         self.without_ddp: Updates | None = None  # detects ranks that never synchronise
         self.loaders = Loaders(lambda: [*self.fsdp.modules, *(r.module for r in self.ddp.values())])
         # Holds only the newest model's, and lets the script free that model.
@@ -139,6 +144,9 @@ class Training:
                                "sync=bsp and compress=none")
 
     def _step(self, optimizer: Optimizer, /, *_: object, **__: object) -> Iterator[None]:
+        if MARK in vars(optimizer):
+            yield
+            return
         self._refuse_capture()
         self._reduce_shards()  # if the script has finished the reduction itself
         if self.recovery and self.link:
@@ -164,6 +172,8 @@ class Training:
         is_outermost = not self.steps.backwards
         if self.view and self.steps.forwarded:
             self.view.restore()
+        if self.accumulates and self.steps.forwarded:
+            self._refuse_accumulation()
         with self.steps.backward(bool(retains)) as trains, contextlib.ExitStack() as hooks:
             if trains:
                 for shares in self.shares.values():
@@ -187,6 +197,7 @@ class Training:
         self._refuse_capture()
         if steps.is_open and not steps.backwards:
             self._end_step()  # the script is accumulating, or has skipped the update
+            self.accumulates = True
         if self.stop and not steps.backwards and not capturing():
             self.stop.begin_step(steps.count, replica.device)
         if self.exchange and replica.joins():
@@ -200,11 +211,13 @@ class Training:
                 self.loaders.begin_pass(arguments)
         if self.view and steps.forwarded:
             self.view.begin_step()
+        if self.view and not steps.backwards:
+            self.view.follow_load()
 
     def _add_replica(self, replica: Replica) -> None:
         if isinstance(replica, DdpReplica):
             replica.broadcast_buffers()
-        self.trained.add(replica)
+        self.trained[replica] = next(self.models)
         tensors = Tensors(replica)
         if self.exchange and not self.exchange.fits(tensors):
             kind = "FSDP" if replica.is_sharded else "DistributedDataParallel"
@@ -324,8 +337,19 @@ class Training:
             self.exchange.begin_step()
         if self.view:
             self.view.averages.note_setting()
+        if self.view and self.mode & Mode.ADAPTS and not replica.is_sharded:
+            self._equalise_states(optimizers, tensors.device)
         if not self.mode & Mode.REPLICATED:
             process_group.watch_waits()
+
+    def _equalise_states(self, optimizers: list[Optimizer], device: torch.device) -> None:
+        """Each rank may have saved its own state during local steps, and sums need equal ones."""
+        own = [fingerprint(value.flatten()[:SMALL], 0)[0] for optimizer in optimizers
+               if optimizer.state and keeps_average(optimizer, device)
+               for state in optimizer.state.values() for value in state.values()
+               if type(value) is Tensor and not value.is_sparse]
+        if len(set(process_group.gather_values("comparing optimizers", sum(own))) - {None}) > 1:
+            self._share_states()
 
     def _announce(self, optimizers: list[Optimizer],
                   about: dict[str, object]) -> tuple[mmap.mmap, DdpMemory]:
@@ -375,6 +399,14 @@ class Training:
                     self.momenta.append((group, group["momentum"]))
                     group["momentum"] = 0
 
+    def _refuse_accumulation(self) -> None:
+        self.accumulates = False
+        if self.exchange and self.mode & Mode.LEAVES_MOMENTUM and any(
+                w.grad is not None and real(w.grad).any() for w in self.exchange.weights()):
+            raise RuntimeError("cannot accumulate gradients, because this compression scheme "
+                               "applies momentum in every backward pass; run all passes but the "
+                               "last of each update within no_sync(), or use compress=qsgd")
+
     def _scaler_stepped(self, optimizer: Optimizer) -> None:
         """A scaler may skip the update on one rank alone, which must still end its step."""
         if self.steps.is_open and not self.updating:
@@ -420,30 +452,52 @@ class Training:
             self._follow_batches()
         if self.view:
             self.view.begin_step()  # if the script has skipped the update
+            self._verify_averages(self.view)
             updated.needs_equal = self.view.needs_equal
             updated.waited_s, self.view.waited_s = self.view.waited_s, 0.0
             self.checks.averaged_s += updated.waited_s
         updated.needs_equal |= any(shares.needs_sums for shares in self.shares.values())
         self.steps.close()
-        if not self.exchange:
-            self.link.send(updated)
-        elif self.exchange.end_step(updated, last):
-            self._share_states()
+        with self.view.keeping_load() if self.view else contextlib.nullcontext():
+            if not self.exchange:
+                self.link.send(updated)
+            elif self.exchange.end_step(updated, last):
+                self._share_states()
         if self.recovery and self.exchange and not last:
             self.recovery.regroup(self.exchange, self.optimizers)
         if self.view:
             self.view.end_step()
         self.steps.count += 1
+        if self.steps.count == self.checks.compares_at and not last:
+            self._compare_weights()
         self._check(self.steps.count)
+
+    def _verify_averages(self, view: View) -> None:
+        """Runs before --auto first decides, and then as often as comparisons."""
+        assert self.exchange
+        tensors = self.exchange.tensors
+        if tensors and self.steps.count + 1 in (2, self.checks.compares_at):
+            view.check_edits()
+            view.needs_equal |= not self.checks.may_average(tensors, list(self.optimizers),
+                                                            not self.exchange.sums())
+
+    def _compare_weights(self) -> None:
+        """If hosts take local steps, the ranks of each host are still equal."""
+        differ = self.exchange and (self.exchange.suspended or not self.exchange.sums())
+        replicas = {}
+        for replica, number in self.trained.items():
+            mail = process_group.mail()
+            ranks = [rank for rank in getattr(replica.group, "ranks", ())
+                     if not differ or mail.hosts[rank] == mail.hosts[mail.rank]]
+            if len(ranks) > 1 and not replica.joins() and (
+                    not differ or (self.mode & Mode.HOST_SUMS and not replica.is_sharded)):
+                replicas[f"{number}/{hash(tuple(ranks))}"] = replica
+        self.checks.compare_weights(replicas, self.steps.count)
 
     def _check(self, steps: int) -> None:
         for replica in self.fsdp.models.values():
             replica.advise(steps)
-        if not self.checks.are_due(steps):
-            return
-        if self.mode & Mode.REPLICATED and len(self.trained) == 1:
-            self.checks.compare_weights(next(iter(self.trained)), steps)
-        elif self.exchange and self.view:
+        if self.checks.are_due(steps) and self.exchange and self.view:
             self.checks.local_steps(self.exchange.tensors, steps)
             self.checks.averages(self.view.line, steps)
 

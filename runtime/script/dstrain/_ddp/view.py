@@ -5,6 +5,7 @@ Each rank gets its own weights back before it trains on, so evaluations do not c
 
 from __future__ import annotations
 
+import contextlib
 import os
 import threading
 import time
@@ -17,18 +18,21 @@ from torch import Tensor
 from torch.nn import Module
 
 from .._connection import WEIGHT, Warnings
+from .._group import process_group
 from .._group.usage import usage
 from .._patch import intercept, untraced, when_imported
 from .._torch.tensors import digests, real
 from .average import Averages, is_finite
 from .exchange import Exchange
 from .fsdp import reshard
+from .loads import Loads
 from .memory import LARGE, split, spool
 from .replica import Tensors
 from .status import Mode
 
 HABIT = 3  # successive steps after which a use of the weights counts as a part of every step
 SAMPLED, SAMPLE = 32, 16  # tensors, and elements of each, that reveal edits by the script
+REWRITTEN = 0.15  # share of the sample above which an edit is more than clipping
 MERGES = "merge_and_unload", "merge_adapter"  # methods of peft that read the weights directly
 
 T = TypeVar("T")
@@ -68,8 +72,13 @@ class View:
         self._settled: Tensor | None = None  # on a GPU, the running statistics after the last step
         self._own: dict[int, Tensor] | None = None  # while the average is in place
         self._shown: dict[str, list[float]] = {}  # digests of the average
+        self._has_loaded = False  # the script has replaced it, and the strategy does not know yet
+        mail = process_group.mail()
+        self._loads = Loads(mail, exchange.ranks or range(len(mail.hosts)),
+                            exchange.status.is_stopping)
         self._sample: Tensor | None = None  # taken after a step, until the next one begins
         self._edits: Tensor | int = 0  # for each sampled tensor, the steps that an edit followed
+        self._rewrites: Tensor | int = 0  # large edits while the ranks' weights differed
         self._runs: dict[str, range] = {}  # by kind of use, the last successive updates
         self._warn = Warnings()
         self._frozen: dict[int, Tensor] | None = None  # copies of a model that may have been freed
@@ -180,14 +189,14 @@ class View:
         return torch.stack(rows).nan_to_num_() if rows else None
 
     def _edited(self) -> Tensor | None:
-        """Returns a flag for each sampled tensor, without waiting for a GPU."""
+        """Returns the changed share of each sampled tensor, without waiting for a GPU."""
         before = self._sample
         if before is None or self._own is not None:
             return None
         now = self._take_sample()
         if now is None or now.shape != before.shape:
             return None
-        return (before.to(now) != now).any(1)
+        return (before.to(now) != now).float().mean(1)
 
     def _is_replaced(self) -> bool:
         """Changes after every step, such as clipping, belong to the training."""
@@ -195,7 +204,7 @@ class View:
         if edited is None:
             return False
         is_rare = torch.as_tensor(self._edits).cpu() < HABIT - 1
-        return bool((edited.cpu() & is_rare).any()) and self._sample is not None
+        return bool((edited.cpu() * is_rare).any()) and self._sample is not None
 
     def _settle(self) -> None:
         """Copies the running statistics for _read, because forward passes are not fenced."""
@@ -207,14 +216,23 @@ class View:
             is_whole = 0 < len(parts) == len(self._statistics)
             self._settled = torch.cat(parts) if is_whole else None
 
+    def _digests(self) -> dict[str, list[float]]:
+        is_all = not self._exchange.sums()
+        return digests((str(i), tensor) for i, tensor in self._tensors()
+                       if is_all or i in (self._own or ()))["tensors"]
+
     def _changed(self) -> None:
         if self._exchange.ranks and (root := self._root()) is not None:
             reshard(root)
 
     def show(self, anywhere: bool = False) -> None:
         """Does nothing outside the thread that trains, unless `anywhere` is set."""
-        if (self._own is not None or self._closed or not self.averages.steps
+        if (self._own is not None or self._closed
                 or not (anywhere or self._trainer == (os.getpid(), threading.get_ident()))):
+            return
+        if not self.averages.steps:
+            self._own = {}
+            self._shown = self._digests()
             return
         if self._is_replaced():
             self.needs_equal = True
@@ -235,7 +253,7 @@ class View:
                 for i, tensor in tensors:
                     tensor.copy_(self.averages.means[i])
         self._changed()
-        self._shown = digests((str(i), tensor) for i, tensor in tensors)["tensors"]
+        self._shown = self._digests()
         self.waited_s += time.monotonic() - began
         self.line = usage.caller()
         if not known:
@@ -244,15 +262,21 @@ class View:
                        f"the ranks could not average them: {why}")
 
     def restore(self) -> None:
-        """Keeps what the script has written to a tensor meanwhile."""
+        """Keeps what the script has written meanwhile. If that includes weights, it trains on from
+        the whole model that it has seen."""
+        if self._own is None:
+            return
+        written = {int(i) for i, now in self._digests().items() if now != self._shown.get(i)}
         own, self._own = self._own, None
-        if not own:
+        if max(written, default=-1) >= len(self._statistics):
+            self._has_loaded = True
             return
         for i, tensor in self._tensors():
-            if i in own and digests([("", tensor)])["tensors"][""] == self._shown[str(i)]:
+            if i in own and i not in written:
                 with self._exchange.fence.writing():
                     tensor.copy_(own[i])
-        self._changed()
+        if own:
+            self._changed()
 
     # The course of training.
 
@@ -261,9 +285,43 @@ class View:
         with self._exchange.fence.writing(is_queued=False):
             self._sample = None  # _read no longer uses _edits
         if edited is not None:
-            self._edits = self._edits + edited
+            self._edits = self._edits + (edited > 0)
+            if not self._exchange.sums():
+                self._rewrites = self._rewrites + (edited.mean() > REWRITTEN)
         self._frozen = None
         self.restore()
+
+    def follow_load(self) -> None:
+        """Before a step's first pass, restarts the strategy if the script has loaded weights."""
+        exchange = self._exchange
+        if self._loads.step == self.averages.steps:
+            return
+        is_due = self._has_loaded and not exchange.sums()
+        self._has_loaded = False
+        if self._loads.agree(self.averages.steps, is_due and not exchange.mode & Mode.ASYNCHRONOUS):
+            exchange.reset()
+        elif is_due and not exchange.status.is_stopping():
+            self._warn("loaded", "the weights that the script loaded after step "
+                       f"{self.averages.steps} count as an update of this rank; to continue from "
+                       "them, load them on all ranks and use a synchronous strategy")
+
+    @contextlib.contextmanager
+    def keeping_load(self) -> Iterator[None]:
+        """Protects weights that were loaded within a step from the exchange that ends it."""
+        loaded = spool(self._tensors()) if self._has_loaded else {}
+        yield
+        if loaded and not self._exchange.sums():
+            with self._exchange.fence.writing():
+                for i, tensor in self._tensors():
+                    tensor.copy_(loaded[i])
+
+    def check_edits(self) -> None:
+        """Waits for a GPU. An edit may come from a second copy, as in a Lookahead wrapper."""
+        self.needs_equal |= bool(torch.as_tensor(self._edits).any())
+        if self._rewrites:
+            self._warn("replaced", "the script has changed its weights between steps while they "
+                       "differed between the ranks, which can undo their averages; call eval() "
+                       "before a single change, or use sync=bsp")
 
     def end_step(self) -> None:
         with self._exchange.fence.writing():
@@ -314,6 +372,7 @@ class View:
 
     def leave(self) -> None:
         averages = self.averages
+        self.check_edits()
         self._settle()
         if not averages.leave():
             return

@@ -17,7 +17,7 @@ import torch
 from torch import Tensor
 
 CONTINUES = "DSTRAIN_CONTINUES" in os.environ  # on_failure: continue
-MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/"
+MANAGED = "/distributed/fsdp/", "/distributed/checkpoint/", "/dstrain/_ddp/sums.py"
 
 T = TypeVar("T")
 
@@ -58,7 +58,7 @@ class Usage:
 
     def caller(self) -> str:
         """Returns the innermost line outside PyTorch and this package, if waits are watched.
-        The collectives of FSDP and of distributed checkpoints have none."""
+        The collectives of FSDP, of distributed checkpoints and of `Sums` have none."""
         frame: FrameType | None = sys._getframe() if self._skipped else None
         while frame and frame.f_code.co_filename.startswith(self._skipped):
             if any(part in frame.f_code.co_filename for part in MANAGED):
