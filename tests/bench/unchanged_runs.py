@@ -58,7 +58,8 @@ def execute(commands: list[list[str]], directory: pathlib.Path, log: str) -> Run
     if set(statuses) != {0}:
         sys.exit(f"{text}unchanged: '{shlex.join(commands[0])}' failed")
     lines = (directory.parent / log).read_text("utf-8", "replace").splitlines()
-    results = [json.loads(line.partition("result ")[2]) for line in lines if 'result {"' in line]
+    decode = json.JSONDecoder().raw_decode  # another rank's output may follow on the same line
+    results = [decode(line.partition("result ")[2])[0] for line in lines if 'result {"' in line]
     return Run([{**result, "time": result["time"] - start} for result in results], seconds, text)
 
 
