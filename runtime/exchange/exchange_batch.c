@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "runtime/exchange/residual.h"
 #include "runtime/exchange/scaled_factors.h"
@@ -98,6 +99,58 @@ static void add_vector(struct batch *batch, const struct vector *vector)
 	}
 }
 
+/* largest[count] becomes the maximum over the group. */
+static int agree_on_maximum(struct exchange *exchange, const struct group *group, float *largest,
+			    size_t count, struct error *err)
+{
+	struct coll_round *round = exchange->agreement;
+	size_t bytes = count * sizeof(*largest), *most = exchange->numbers, length;
+
+	for (int i = 0; i < group->count; i++)
+		most[i] = bytes;
+	coll_round_begin(round, exchange->env.net, group, COLL_SAME_DIRECT, 0, most, most);
+	memcpy(coll_round_buffer(round, group->index), largest, bytes);
+	coll_round_send(round, group->index, bytes);
+	for (int i = 0; i < group->count; i++) {
+		const unsigned char *sizes = coll_round_take(round, i, &length, err);
+		float other;
+
+		if (!sizes)
+			return -1;
+		if (length != bytes)
+			return error_peer(err,
+					  "rank %d sent %zu bytes of scale factors, expected %zu "
+					  "(protocol error)",
+					  group->ranks[i], length, bytes);
+		for (size_t k = 0; k < count; k++) {
+			memcpy(&other, sizes + k * sizeof(other), sizeof(other));
+			largest[k] = other > largest[k] ? other : largest[k];
+		}
+	}
+	return coll_round_end(round, err);
+}
+
+/* Measures transfers[count], which share one group, for the coder. If votes depend on the
+ * maximum magnitude, the members agree on it. */
+static int agree_on_sizes(struct exchange *exchange, const struct transfer *transfers, size_t count,
+			  struct error *err)
+{
+	size_t first, end;
+	bool needed = false;
+	float *sizes;
+
+	coder_sizes(exchange->coder, &first);
+	for (size_t i = 0; i < count; i++) {
+		const struct vector *due = &transfers[i].due;
+
+		needed |= coder_measure(exchange->coder, due->offset, due->x, due->count);
+	}
+	if (!needed)
+		return 0;
+	sizes = coder_sizes(exchange->coder, &end);
+	return agree_on_maximum(exchange, transfers->due.group, sizes + first, end - first, err);
+}
+
 /* Calls `collective` with the transfers of each group. */
 static int for_each_group(const struct batch *batch,
 			  int (*collective)(struct exchange *, const struct transfer *, size_t,
@@ -128,7 +181,7 @@ static int batch_sum(struct batch *batch, const struct exchange_batch *given, st
 						     add_piece, batch, err) < 0)
 		return -1;
 	coder_clear_sizes(exchange->coder);
-	if (for_each_group(batch, exchange_agree, err) < 0 ||
+	if (for_each_group(batch, agree_on_sizes, err) < 0 ||
 	    pipeline_start(exchange->pipeline, batch->transfers, batch->count, batch->hierarchical,
 			   err) < 0 ||
 	    for_each_group(batch, exchange_sparse, err) < 0 ||

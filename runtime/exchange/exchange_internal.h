@@ -121,11 +121,6 @@ int exchange_decode_difference(const struct exchange *exchange, const struct vec
 			       const unsigned char *message, size_t length, float weight,
 			       struct error *err);
 
-/* Measures transfers[count], which share one group, for the coder. If votes depend on the
- * maximum magnitude, the members agree on it. */
-int exchange_agree(struct exchange *exchange, const struct transfer *transfers, size_t count,
-		   struct error *err);
-
 /* Iterates over runs of adjacent tensors without low-rank factors. Start with *span = 0. Returns
  * false after the last run. */
 bool exchange_next_opaque(const struct exchange *exchange, const struct vector *vector,
