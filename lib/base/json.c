@@ -175,19 +175,14 @@ static void *nth(const struct json *json, size_t i)
 
 const struct json *json_at(const struct json *json, size_t i)
 {
-	void *at;
-
 	if (json_is_array(inside(json)))
 		return (const struct json *)json_array_get(inside(json), i);
-	at = nth(json, i);
-	return at ? (const struct json *)json_object_iter_value(at) : NULL;
+	return (const struct json *)json_object_iter_value(nth(json, i));
 }
 
 const char *json_key_at(const struct json *json, size_t i)
 {
-	void *at = nth(json, i);
-
-	return at ? json_object_iter_key(at) : NULL;
+	return json_object_iter_key(nth(json, i));
 }
 
 const char *json_next_key(const struct json *json, const char *key)

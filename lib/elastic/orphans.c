@@ -38,28 +38,21 @@ bool orphans_may_wait(const char *run_dir)
 	return orphans_read(mark, run_dir);
 }
 
-static void orphans_record(const struct rundir *rundir, const char *ranks, double orphans_s,
-			   const char *run)
-{
-	SCOPED_JSON struct json *json = json_object_new();
-	struct error err;
-
-	json_add_text(json, "run", run);
-	json_add_text(json, "ranks", ranks);
-	json_add_real(json, "orphans_s", orphans_s);
-	if (run_file_write_json(rundir->path, RUNDIR_ORPHANS, json, &err) < 0)
-		log_warn("%s", err.text);
-}
-
 bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphans_s,
 		   char mark[MARK + 1])
 {
 	bool known = orphans_read(mark, rundir->path);
+	SCOPED_JSON struct json *json = json_object_new();
+	struct error err;
 	uint64_t number;
 
 	if (!known && random_bytes(&number, sizeof(number), IGNORE_ERROR) == 0)
 		snprintf(mark, MARK + 1, "%016" PRIx64, number);
-	orphans_record(rundir, ranks, orphans_s, mark);
+	json_add_text(json, "run", mark);
+	json_add_text(json, "ranks", ranks);
+	json_add_real(json, "orphans_s", orphans_s);
+	if (run_file_write_json(rundir->path, RUNDIR_ORPHANS, json, &err) < 0)
+		log_warn("%s", err.text);
 	return known;
 }
 

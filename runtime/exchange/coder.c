@@ -521,20 +521,15 @@ int coder_decode(const struct coder *coder, const unsigned char *message, size_t
 	return payloads_end(&rest, err);
 }
 
-static size_t coder_chosen_of(const struct coder_piece *piece)
-{
-	return piece->compressor->sparse
-		       ? piece->compressor->sparse->chosen(piece->params, piece->count)
-		       : piece->count;
-}
-
 size_t coder_chosen(const struct coder *coder, size_t offset, size_t count)
 {
 	struct coder_piece piece;
 	size_t chosen = 0, span = 0;
 
 	while (next_coded(coder, offset, count, &span, &piece))
-		chosen += coder_chosen_of(&piece);
+		chosen += piece.compressor->sparse
+				  ? piece.compressor->sparse->chosen(piece.params, piece.count)
+				  : piece.count;
 	return chosen;
 }
 

@@ -163,22 +163,16 @@ static size_t left_count(const struct term *term)
 	return term->rank ? term->rank * term->rows : term->piece.count;
 }
 
-static void exchange_factors_reserve(struct factors *factors)
-{
-	size_t wanted = factors->lefts + 2 * factors->rights;
-
-	if (wanted <= factors->capacity)
-		return;
-	free(factors->sums);
-	factors->sums = xaligned(wanted * sizeof(*factors->sums));
-	factors->capacity = wanted;
-}
-
 static void exchange_factors_lay_out(struct factors *factors)
 {
+	size_t wanted = factors->lefts + 2 * factors->rights;
 	float *left, *right;
 
-	exchange_factors_reserve(factors);
+	if (wanted > factors->capacity) {
+		free(factors->sums);
+		factors->sums = xaligned(wanted * sizeof(*factors->sums));
+		factors->capacity = wanted;
+	}
 	left = factors->sums;
 	right = left + factors->lefts;
 	for (size_t i = 0; i < factors->count; i++) {
@@ -219,12 +213,6 @@ static void collect(struct factors *factors, const struct exchange *exchange,
 	}
 }
 
-/* P = M Q, with the previous step's Q. */
-static void start_warm(const struct term *term)
-{
-	low_rank_left(term->left, term->start, term->due, term->rank, term->rows, term->columns);
-}
-
 /* Differences to a reference may cancel in the sum although none of them is zero: P = M M^T G, with
  * random G, spans the largest directions of any of them. */
 static void start_cold(const struct factors *factors, const struct term *term, size_t step)
@@ -255,8 +243,9 @@ static int exchange_factors_begin(struct exchange *exchange, size_t step, bool c
 			memcpy(term->left, term->due, piece->count * sizeof(*term->left));
 		else if (cold)
 			start_cold(factors, term, step);
-		else
-			start_warm(term);
+		else /* P = M Q, with the previous step's Q */
+			low_rank_left(term->left, term->start, term->due, term->rank, term->rows,
+				      term->columns);
 	}
 	return 0;
 }

@@ -13,6 +13,7 @@
 
 #include "lib/base/error.h"
 #include "lib/system/digest.h"
+#include "runtime/sync/core/norms.h"
 #include "runtime/sync/rounds/round_service.h"
 
 enum { DRAWS = 512 }; /* per call of the generator; even */
@@ -73,11 +74,9 @@ static int protect_update(const struct state *state, float *weight, struct error
 {
 	const float *model = state->round.model;
 	size_t count = state->round.env.count;
-	double squares = 0, factor, normals[DRAWS] = { 0 };
+	double squares = norms_squared_distance(weight, model, count);
+	double factor = fmin(1, state->clip / sqrt(squares)), normals[DRAWS] = { 0 };
 
-	for (size_t i = 0; i < count; i++)
-		squares += ((double)weight[i] - model[i]) * ((double)weight[i] - model[i]);
-	factor = fmin(1, state->clip / sqrt(squares));
 	for (size_t i = 0; i < count; i++) {
 		double update = isfinite(squares) ? factor * ((double)weight[i] - model[i]) : 0;
 

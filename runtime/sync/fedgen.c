@@ -82,7 +82,7 @@ static int fedgen_init(void *memory, const void *params, const struct sync_env *
 		return error_set(err, "internal error: fedgen has no classifier head");
 	state->coefficient = given->coefficient;
 	state->decay = given->decay;
-	state->generator = generator_new(&given->generator, head, env->seed);
+	state->generator = generator_new(&given->generator, env);
 	state->extra = sync_own(env, xcalloc(floats, sizeof(float)));
 	state->counts = sync_own(env, xcalloc(head->classes, sizeof(float)));
 	memcpy(state->counts, head->label_counts, head->classes * sizeof(float));
@@ -153,14 +153,6 @@ static int fedgen_weights(void *memory, size_t step, float *weight, struct error
 	return round_average(memory, step, weight, err);
 }
 
-static void fedgen_fini(void *memory)
-{
-	struct state *state = memory;
-
-	service_fini(&state->round);
-	generator_free(state->generator);
-}
-
 const struct sync_strategy sync_fedgen = {
 	.entry = { .name = "fedgen",
 		   .summary = "fedavg with generated features that offset skewed labels",
@@ -181,5 +173,5 @@ const struct sync_strategy sync_fedgen = {
 	.weights = fedgen_weights,
 	.report = round_report,
 	.aggregate = round_aggregate,
-	.fini = fedgen_fini,
+	.fini = service_fini,
 };

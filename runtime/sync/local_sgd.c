@@ -11,6 +11,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/plan/pattern.h"
 #include "runtime/device/cpu.h"
 #include "runtime/sync/core/velocity.h"
@@ -108,9 +109,7 @@ static void local_sgd_adapt(struct state *state, double divergence)
 		period = period / 2;
 	if (period < 1)
 		period = 1;
-	if (period > state->params.longest)
-		period = state->params.longest;
-	state->pace[PERIOD] = (float)period;
+	state->pace[PERIOD] = (float)numbers_min(period, state->params.longest);
 }
 
 /* Values computed from the mean and from sums have the same bits on all ranks. */

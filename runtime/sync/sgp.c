@@ -62,15 +62,6 @@ static int sgp_init(void *memory, const void *params, const struct sync_env *env
 	return 0;
 }
 
-/* Swaps x and scratch. */
-static void replace(struct pushing *pushing)
-{
-	float *before = pushing->x;
-
-	pushing->x = pushing->scratch;
-	pushing->scratch = before;
-}
-
 static int sgp_weights(void *memory, size_t step, float *weight, struct error *err)
 {
 	struct state *state = memory;
@@ -87,7 +78,8 @@ static int sgp_weights(void *memory, size_t step, float *weight, struct error *e
 	memset(gossip.sum, 0, env->count * sizeof(*gossip.sum));
 	if (exchange_neighbours(env->exchange, env->world, step, &mixing->edges, &gossip, err) < 0)
 		return -1;
-	replace(pushing);
+	pushing->x = gossip.sum;
+	pushing->scratch = gossip.x;
 	pushing_unbias(pushing, weight);
 	cpu_scale(pushing->scratch, 1 / before, env->count);
 	state->consensus = mixing_distance(pushing->scratch, weight, env->count);

@@ -229,12 +229,10 @@ static void release_strings(struct frame_slice *slice)
 int frame_slice_parse(struct frame_slice *slice, const struct frame *file,
 		      const struct frame_source *source, struct error *err)
 {
-	struct parser parser = { .slice = slice, .file = file, .source = source };
+	struct parser parser = { slice, file, source, .label = frame_label(file) };
 	struct frame_tally *tally = &slice->tally;
 	size_t fields = file->rows->store.fields;
 
-	while (slice->columns[parser.label].kind != CELL_LABEL)
-		parser.label++;
 	release_strings(slice);
 	slice->string_count = file->rows->string_count;
 	slice->strings = xcalloc(slice->string_count, sizeof(*slice->strings));

@@ -322,10 +322,8 @@ int bpe_read(struct bpe *bpe, const struct json *model, bool byte_level, struct 
 
 struct bpe_word *bpe_set_word(struct bpe *bpe, uint32_t token, char *text)
 {
-	for (; bpe->size <= token; bpe->size++) {
-		bpe->words = xgrow(bpe->words, bpe->size, sizeof(*bpe->words));
-		bpe->words[bpe->size] = (struct bpe_word){ 0 };
-	}
+	while (bpe->size <= token)
+		ARRAY_APPEND(bpe->words, bpe->size, (struct bpe_word){ 0 });
 	free(bpe->words[token].text);
 	bpe->words[token].text = text;
 	return &bpe->words[token];

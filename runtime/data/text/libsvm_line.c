@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/units.h"
+#include "runtime/data/text/numeral.h"
 
 static bool is_blank(char c)
 {
@@ -27,40 +28,16 @@ static bool is_digit(char c)
 	return c >= '0' && c <= '9';
 }
 
-/* Fast path for short decimals, whose quotient of two doubles is the nearest double. Returns the
- * end of the number; NULL: use the slow path. */
-static char *read_short(char *at, double *out)
-{
-	static const double power[] = { 1,   1e1, 1e2,	1e3,  1e4,  1e5,  1e6,	1e7,
-					1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15 };
-	bool negative = *at == '-';
-	size_t digits = 0, behind = 0;
-	uint64_t number = 0;
-
-	at += *at == '-' || *at == '+';
-	for (; is_digit(*at) && digits < ARRAY_SIZE(power); at++, digits++)
-		number = number * 10 + (uint64_t)(*at - '0');
-	if (*at == '.')
-		for (at++; is_digit(*at) && digits < ARRAY_SIZE(power); at++, digits++, behind++)
-			number = number * 10 + (uint64_t)(*at - '0');
-	if (digits == 0 || digits >= ARRAY_SIZE(power) || word_end(at) != at)
-		return NULL;
-	*out = (double)number / power[behind];
-	*out = negative ? -*out : *out;
-	return at;
-}
-
 static char *read_value(char *at, float *out, struct error *err)
 {
 	double value;
-	char *end = read_short(at, &value);
+	const char *parsed = numeral_short(at, &value);
+	char *end = word_end(parsed ? at + (parsed - at) : at);
 
-	if (!end) {
-		char kept;
+	if (end != parsed) {
+		char kept = *end;
 		int status;
 
-		end = word_end(at);
-		kept = *end;
 		*end = '\0';
 		status = units_real(&value, at, err);
 		if (status == 0 && fabs(value) > FLT_MAX)

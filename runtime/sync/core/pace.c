@@ -105,16 +105,6 @@ void pace_served(struct pace *pace)
 	pthread_mutex_unlock(&pace->lock);
 }
 
-/* Sends to all other ranks. A lost peer is detected by the ranks that wait for it. */
-static void pace_broadcast(struct pace *pace, uint64_t kind, struct buf *message)
-{
-	for (int i = 0; i < net_world(pace->net); i++)
-		if (i != net_rank(pace->net))
-			net_notify(pace->net, i, NET_TAG_UNSOLICITED | SYNC_TAG_END | kind,
-				   message->data, message->length, IGNORE_ERROR);
-	buf_release(message);
-}
-
 static size_t steps_left(const struct pace *pace, size_t progress)
 {
 	return pace->budget.steps > progress ? pace->budget.steps - progress : 0;
@@ -189,7 +179,7 @@ static bool is_due(struct pace *pace)
 static void pace_look(struct pace *pace)
 {
 	size_t most = pace->budget.steps / REPORTS, soon;
-	struct buf message = { 0 };
+	SCOPED_BUF struct buf message = { 0 };
 
 	pace->progress = pace->budget.first + pace->steps / (uint64_t)pace->world->count;
 	soon = steps_left(pace, pace->progress) / 4;
@@ -206,7 +196,10 @@ static void pace_look(struct pace *pace)
 	wire_put_u8(&message, pace->cut.evaluate);
 	wire_put_u8(&message, pace->cut.save);
 	wire_put_u8(&message, pace->cut.stop);
-	pace_broadcast(pace, CUT, &message);
+	/* A lost peer is detected by the ranks that wait for it. */
+	for (int i = 1; i < net_world(pace->net); i++)
+		net_notify(pace->net, i, NET_TAG_UNSOLICITED | SYNC_TAG_END | CUT, message.data,
+			   message.length, IGNORE_ERROR);
 	pthread_cond_broadcast(&pace->changed);
 }
 

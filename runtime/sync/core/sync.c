@@ -216,7 +216,6 @@ static void sync_end(struct sync *sync)
 	if (sync->strategy->fini)
 		sync->strategy->fini(sync->state);
 	sync_arrays_release(&sync->arrays);
-	velocity_free(sync->velocity);
 	pace_free(sync->pace);
 	pthread_cond_destroy(&sync->woken);
 	pthread_mutex_destroy(&sync->state_lock);

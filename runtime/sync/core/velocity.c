@@ -2,7 +2,6 @@
 #include "runtime/sync/core/velocity.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -51,11 +50,11 @@ struct velocity *velocity_new(const struct sync_env *env, bool waits)
 
 	if (!env->velocity || env->world->count == 1)
 		return NULL;
-	velocity = xcalloc(1, sizeof(*velocity));
+	velocity = sync_own(env, xcalloc(1, sizeof(*velocity)));
 	velocity->env = *env;
 	velocity->keeps = waits ? keeps_waiting : keeps_free;
-	velocity->from = xaligned(env->count * sizeof(float));
-	velocity->before = xaligned(env->count * sizeof(float));
+	velocity->from = sync_own(env, xaligned(env->count * sizeof(float)));
+	velocity->before = sync_own(env, xaligned(env->count * sizeof(float)));
 	return velocity;
 }
 
@@ -88,13 +87,4 @@ void velocity_end(struct velocity *velocity, const float *weight)
 	for (size_t i = 0; i < velocity->env.count; i++)
 		now[i] = keeps * velocity->before[i] + share * now[i];
 	velocity->begun = false;
-}
-
-void velocity_free(struct velocity *velocity)
-{
-	if (!velocity)
-		return;
-	free(velocity->from);
-	free(velocity->before);
-	free(velocity);
 }

@@ -24,12 +24,11 @@ void velocity_follow(const struct sync_env *env, double rates, const float *from
 struct velocity;
 
 /* `waits` is true if all ranks step together. Returns NULL if env->velocity is NULL; the other
- * functions accept NULL. */
+ * functions accept NULL. The strategy owns the result, as with sync_own. */
 struct velocity *velocity_new(const struct sync_env *env, bool waits);
 /* Call before a step, with its position in the schedule and its initial weights. */
 void velocity_begin(struct velocity *velocity, size_t step, const float *weight);
 /* Call after the step's averages. Does nothing unless velocity_begin came first. */
 void velocity_end(struct velocity *velocity, const float *weight);
-void velocity_free(struct velocity *velocity);
 
 #endif

@@ -2,7 +2,6 @@
 #include "runtime/sync/rounds/generator.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -48,31 +47,31 @@ static size_t state_floats(const struct generator *g)
 	return 3 * g->count + g->head.outputs + 2;
 }
 
-struct generator *generator_new(const struct generator_params *params, const struct sync_head *head,
-				uint64_t seed)
+struct generator *generator_new(const struct generator_params *params, const struct sync_env *env)
 {
-	struct generator *g = xcalloc(1, sizeof(*g));
+	const struct sync_head *head = &env->head;
+	struct generator *g = sync_own(env, xcalloc(1, sizeof(*g)));
 	size_t batch = params->batch;
 
 	g->params = *params;
-	g->seed = seed;
+	g->seed = env->seed;
 	g->first = (struct dense){ NOISE + head->classes, params->hidden, 0, true };
 	g->second = (struct dense){ params->hidden, head->features, dense_end(&g->first), true };
 	g->head = (struct dense){ head->features, head->classes, 0, head->bias };
 	g->count = dense_end(&g->second);
-	g->weight = xcalloc(state_floats(g), sizeof(float));
+	g->weight = sync_own(env, xcalloc(state_floats(g), sizeof(float)));
 	g->mean = g->weight + g->count;
 	g->square = g->mean + g->count;
 	g->prior = g->square + g->count;
 	g->decayed = g->prior + head->classes;
-	g->grad = xcalloc(g->count, sizeof(float));
-	g->labels = xcalloc(batch, sizeof(*g->labels));
-	g->input = xcalloc(batch * g->first.inputs, sizeof(float));
-	g->hidden = xcalloc(batch * params->hidden, sizeof(float));
-	g->dhidden = xcalloc(batch * params->hidden, sizeof(float));
-	g->z = xcalloc(batch * head->features, sizeof(float));
-	g->dz = xcalloc(batch * head->features, sizeof(float));
-	g->logits = xcalloc(batch * head->classes, sizeof(float));
+	g->grad = sync_own(env, xcalloc(g->count, sizeof(float)));
+	g->labels = sync_own(env, xcalloc(batch, sizeof(*g->labels)));
+	g->input = sync_own(env, xcalloc(batch * g->first.inputs, sizeof(float)));
+	g->hidden = sync_own(env, xcalloc(batch * params->hidden, sizeof(float)));
+	g->dhidden = sync_own(env, xcalloc(batch * params->hidden, sizeof(float)));
+	g->z = sync_own(env, xcalloc(batch * head->features, sizeof(float)));
+	g->dz = sync_own(env, xcalloc(batch * head->features, sizeof(float)));
+	g->logits = sync_own(env, xcalloc(batch * head->classes, sizeof(float)));
 	return g;
 }
 
@@ -295,20 +294,4 @@ void generator_gradient(struct generator *g, uint64_t stream, size_t step, doubl
 struct state_array generator_state(struct generator *g)
 {
 	return (struct state_array){ "generator", g->weight, state_floats(g) };
-}
-
-void generator_free(struct generator *g)
-{
-	if (!g)
-		return;
-	free(g->weight);
-	free(g->grad);
-	free(g->labels);
-	free(g->input);
-	free(g->hidden);
-	free(g->dhidden);
-	free(g->z);
-	free(g->dz);
-	free(g->logits);
-	free(g);
 }

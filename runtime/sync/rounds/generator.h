@@ -25,8 +25,8 @@ static inline size_t head_floats(const struct sync_head *head)
 	return head->classes * (head->features + head->bias);
 }
 
-struct generator *generator_new(const struct generator_params *params, const struct sync_head *head,
-				uint64_t seed);
+/* The strategy owns the result, as with sync_own. */
+struct generator *generator_new(const struct generator_params *params, const struct sync_env *env);
 /*
  * Trains the generator so that the clients' heads recognise its labels. `clients` holds one record
  * per client: its head, then its label counts. With a_k(y), client k's fraction of label y, the
@@ -43,6 +43,5 @@ void generator_gradient(struct generator *generator, uint64_t stream, size_t ste
 			const float *head, float *grad);
 /* Returns all state that a checkpoint must include. */
 struct state_array generator_state(struct generator *generator);
-void generator_free(struct generator *generator); /* may be NULL */
 
 #endif
