@@ -96,10 +96,12 @@ def up(topology: pathlib.Path | str, suffix: str = "") -> Iterator[Testbed]:
 def cpu_quota(name: str, share: float) -> Iterator[pathlib.Path]:
     """Yields the file through which processes join a new cgroup with a share of one core."""
     root, quota_us = pathlib.Path("/sys/fs/cgroup"), round(share * CPU_PERIOD_US)
-    limits = {"cpu.max": f"{quota_us} {CPU_PERIOD_US}"}
+    nice = os.nice(0)  # a cgroup would otherwise compete with the default priority
+    limits = {"cpu.max": f"{quota_us} {CPU_PERIOD_US}", "cpu.weight.nice": nice}
     if (root / "cpu/cpu.cfs_quota_us").exists():
         root /= "cpu"
         limits = {"cpu.cfs_period_us": CPU_PERIOD_US, "cpu.cfs_quota_us": quota_us}
+        limits["cpu.shares"] = round(1024 / 1.25**nice)
     group = root / f"dstrain-bench-{os.getpid()}-{name}"
     group.mkdir()
     try:
