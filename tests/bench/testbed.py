@@ -101,7 +101,7 @@ def cpu_quota(name: str, share: float) -> Iterator[pathlib.Path]:
     if (root / "cpu/cpu.cfs_quota_us").exists():
         root /= "cpu"
         limits = {"cpu.cfs_period_us": CPU_PERIOD_US, "cpu.cfs_quota_us": quota_us}
-        limits["cpu.shares"] = round(1024 / 1.25**nice)
+        limits["cpu.shares"] = round(share * 1024 / 1.25**nice)
     group = root / f"dstrain-bench-{os.getpid()}-{name}"
     group.mkdir()
     try:
