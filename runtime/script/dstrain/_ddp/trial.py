@@ -233,8 +233,9 @@ def _error(expected: Tensor, found: Tensor) -> float:
 def compare(peers: Peers, module: nn.Module, forward: Forward, arguments: Arguments) -> str:
     """Returns why the module cannot be divided, or "". Each rank lends rows to the next, and keeps
     an odd number, which separates rows that belong together in pairs."""
-    is_rough = (peers.device.type != "cpu" or torch.is_autocast_cpu_enabled()
-                or any(weight.element_size() < 4 for weight in module.parameters()))
+    product = torch.ones(1, 1, device="cpu") @ torch.ones(1, 1, device="cpu")  # reveals autocast
+    is_rough = (peers.device.type != "cpu"
+                or any(tensor.element_size() < 4 for tensor in (product, *module.parameters())))
     with contextlib.ExitStack() as undo:
         _without_dropout(module, undo)
         states = _random_states(peers.device, undo)
