@@ -28,7 +28,7 @@ shared() { # "FLAGS" KIND...
 		assert_line --regexp "^$kind same( 8)+ 24( 12)+ 5( 12){8} 5$"
 	done
 	refute_output --partial warning
-	assert_equal "$(grep '"shares"' run/metrics.jsonl | json 'it["samples"]')" "12 8 4"
+	assert_equal "$(grep -m1 '"shares"' run/metrics.jsonl | json 'it["samples"]')" "12 8 4"
 	grep -q 'share: 3$' run/hosts.yaml
 }
 
