@@ -218,10 +218,8 @@ static void alert_if_stalled(struct watch *w)
 void stall_check(struct watch *w)
 {
 	struct stall *stall = &w->stall;
-	double limit_s = w->s->script.stall_s;
 
-	if (w->s->programs)
-		w->straggler.pause_s = limit_s > 0 ? fmin(IDLE_S, limit_s / 10) : IDLE_S;
+	w->straggler.pause_s = w->s->programs ? IDLE_S : 0;
 	abandon_hung_gpu(w);
 	alert_if_stalled(w);
 	if (!w->s->script.has_stacks || w->failed != 0)

@@ -63,7 +63,7 @@ static bool delays(const struct straggler *straggler)
 	double waited = is_fresh(&straggler->waits) ? straggler->waits.state.seconds : 0;
 
 	return slow->gpu ||
-	       (waited >= PATIENCE && waited >= straggler->pause_s &&
+	       (waited >= PATIENCE && slow->seconds >= straggler->pause_s &&
 		waited >= SHARE * slow->seconds) ||
 	       (slow->step == 0 && slow->seconds >= START);
 }

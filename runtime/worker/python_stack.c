@@ -123,18 +123,26 @@ char *python_stack_import(void)
 	return xstrdup("");
 }
 
-static bool is_library(const char *path)
-{
-	static const char *const folders[] = { "*-packages/*", "*/lib/python3*", "*/lib64/python3*",
-					       "*/dstrain/python/*", NULL };
+enum origin { OF_RUNTIME, OF_FRAMEWORK, OF_USER }; /* in rising order of interest */
 
-	return path_matches(path, folders, 0) || (path[0] == '<' && strcmp(path, "<string>") != 0);
+static enum origin origin_of(const char *path)
+{
+	static const char *const runtime[] = { "*/lib/python3*", "*/lib64/python3*",
+					       "*/dstrain/python/*", NULL };
+	bool is_entry_point = strstr(path, "/bin/") && !path_has_suffix(path, ".py");
+
+	if (strstr(path, "-packages/"))
+		return strstr(path, "-packages/torch/") ? OF_RUNTIME : OF_FRAMEWORK;
+	if (is_entry_point || path_matches(path, runtime, 0))
+		return OF_RUNTIME;
+	return path[0] == '<' && strcmp(path, "<string>") != 0 ? OF_RUNTIME : OF_USER;
 }
 
 /* Threads are separated by empty lines, and the main thread is the last. */
 char *python_stack_place(const char *stack)
 {
 	char path[512], function[128], *place = NULL;
+	enum origin best = OF_RUNTIME;
 	unsigned line;
 
 	for (const char *gap; (gap = strstr(stack, "\n\n"));)
@@ -142,12 +150,11 @@ char *python_stack_place(const char *stack)
 	for (; (stack = strstr(stack, "\n  File ")); stack++) {
 		if (sscanf(stack, " File \"%511[^\"]\", line %9u in %127[^\n]", path, &line,
 			   function) != 3 ||
-		    (place && is_library(path)))
+		    (place && origin_of(path) <= best))
 			continue;
 		free(place);
 		place = xasprintf("%s:%u in %s", path_base(path), line, function);
-		if (!is_library(path))
-			break;
+		best = origin_of(path);
 	}
 	return place ? place : xstrdup("");
 }

@@ -9,7 +9,7 @@ char *python_stack_take(unsigned rank);
  * otherwise "". The caller frees it. */
 char *python_stack_import(void);
 /* Returns the innermost line of the user's code in the main thread, such as "train.py:12 in main",
- * else its innermost line, else "". The caller frees it. */
+ * else that of a framework, else any, else "". The caller frees it. */
 char *python_stack_place(const char *stack);
 
 #endif

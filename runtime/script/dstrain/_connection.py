@@ -156,10 +156,12 @@ def summarise(error: BaseException, trace: TracebackType | None) -> str:
         text = error.msg
     here = os.path.dirname(os.path.abspath(sys.argv[0]))
     lines = [line for line in lines if not line[0].startswith(os.path.dirname(__file__))]
-    own = [line for line in lines if line[0].startswith(here) and "site-packages" not in line[0]]
+    callers = [line for line in lines
+               if line[0].endswith(".py") and "-packages/torch/" not in line[0]]
+    own = [line for line in callers if line[0].startswith(here) and "site-packages" not in line[0]]
     text = f"{type(error).__name__}: {text[:500]}" if text else type(error).__name__
     if lines:
-        file, number = (own or lines)[-1]
+        file, number = (own or callers or lines)[-1]
         text += f" ({os.path.basename(file)}, line {number})"
     if isinstance(error, ModuleNotFoundError):
         text += (f"; install it for {sys.executable}, or select another interpreter with "

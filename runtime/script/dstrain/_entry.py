@@ -11,6 +11,7 @@ import contextlib
 import os
 import socket
 import sys
+import time
 from collections.abc import Callable
 from multiprocessing.process import BaseProcess
 from types import TracebackType
@@ -24,6 +25,7 @@ from ._patch import intercept
 from ._torch import private
 
 REQUIRED = "compile", "ddp", "group"  # features without which no script can train
+EXIT_S = 3.0  # from the end of a rank's process group until its command has exited
 
 
 class Entry:
@@ -87,6 +89,8 @@ class Entry:
         link = self.connect()
         if link and not issubclass(kind, KeyboardInterrupt):  # a stopped run saves its average
             self.has_left = True
+            if "has closed the process group or exited" in str(error):  # C++ drops its type
+                time.sleep(EXIT_S)  # lets that rank report the cause first
             link.send(Failed(describe(error, trace)))
 
     def leave(self) -> None:

@@ -143,7 +143,7 @@ print(eval(sys.argv[2]))' "$@"
 		    model(torch.randn(8, 3)).sum().backward()
 		    optimizer.step()
 	END
-	./dstrain run -H local:2 --set train.stall_timeout=60s -- /usr/bin/python3 train.py >out 2>said 3>&- &
+	./dstrain run -H local:2 -- /usr/bin/python3 train.py >out 2>said 3>&- &
 	wait_for 120 grep -q 'waiting for rank 1 (local), which finished step 2 ' said
 	run -0 ./dstrain status runs/train
 	touch go
