@@ -107,6 +107,8 @@ class Checks:
             remedy = "with the Transformers Trainer, set average_tokens_across_devices=False"
         elif "loops/training_epoch_loop.py" in line:
             remedy = "Lightning calls it in every step, so no rank can run ahead of rank 0"
+        elif "-packages/" in line:
+            return  # the user cannot change a library's call
         self._warn("time", f"the script's own collective at {line} takes more than "
                    f"{WAIT_SHARE * 100:.0f} % of the training time, because it makes the ranks "
                    f"wait for each other whatever the sync strategy; {remedy}")
