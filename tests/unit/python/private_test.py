@@ -19,6 +19,9 @@ TREES = {path: ast.parse(path.read_text()) for path in FILES}
 ROWS = [row for feature in private.FEATURES.values() for row in feature.rows]
 OF_PYTHON = {"_NormalAccessor", "_asdict", "_exit", "_fields", "_functools", "_getframe", "_io",
              "_make", "_replace", "_signal", "_thread", "_typeshed", "_current_frames"}
+# No library has to define these: our own mark, a suffix, and callers that are only recognised.
+NOT_REQUIRED = {"_dstrain_trial", "_hooks", "_get_num_items_in_batch", "_maybe_log_save_evaluate",
+                "_track_num_input_tokens"}
 
 
 def used_names(tree):
@@ -45,7 +48,7 @@ def unlisted(tree):
     known = {name for row in ROWS for name in re.findall(r"\w+", f"{row.owner} {row.names}")}
     modules = {name for path in FILES for name in (path.stem, path.parent.name)}
     used = {name for name in used_names(tree) if re.match(r"_[A-Za-z]", name)}
-    return used - known - modules - OF_PYTHON - set(defined_names(tree))
+    return used - known - modules - OF_PYTHON - NOT_REQUIRED - set(defined_names(tree))
 
 
 @contextlib.contextmanager
