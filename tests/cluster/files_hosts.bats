@@ -21,6 +21,27 @@ setup_file() {
 	assert [ -f run/outputs/new/2.pt ]
 }
 
+@test "a received link follows its original, and is not an output of its host" {
+	lean_torch_on_hosts
+	cat >train.py <<-'END'
+		import pathlib, torch.distributed as dist
+		dist.init_process_group("gloo")
+		link = pathlib.Path("latest")
+		for epoch in range(3):
+		    dist.all_gather_object([0, 0], 0)
+		    assert epoch == 0 or link.read_text() == str(epoch - 1)
+		    dist.barrier()
+		    if dist.get_rank() == 0:
+		        pathlib.Path(f"ep{epoch}").write_text(str(epoch))
+		        link.unlink(missing_ok=True)
+		        link.symlink_to(f"ep{epoch}")
+	END
+	run user run --hosts hosts.yaml --run-dir run -- /usr/bin/python3 train.py
+	assert_success
+	refute_output --partial 'also wrote'
+	assert_equal "$(readlink run/outputs/latest)" ep2
+}
+
 @test "on this machine, the user's files and secrets stay, and an outside path is explained" {
 	echo '  here: {local: yes}' >>hosts.yaml
 	sed -i '/h2: {/d' hosts.yaml

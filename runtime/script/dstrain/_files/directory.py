@@ -282,6 +282,9 @@ class SharedDirectory:
             with contextlib.suppress(FileNotFoundError):
                 posix.unlink(self._temporary)
             posix.symlink(target, self._temporary)
+            if entry.kind == LINK:
+                posix.utime(self._temporary, ns=(entry.time_ns,) * 2, follow_symlinks=False)
+                self._list_received(name, entry.time_ns)
             posix.rename(self._temporary, path)
         self._disown(name)
         if entry.kind != LINK:
@@ -399,11 +402,14 @@ class SharedDirectory:
             posix.unlink(self._temporary)
         return problem
 
-    def _install(self, name: str, time_ns: int) -> None:
+    def _list_received(self, name: str, time_ns: int) -> None:
         """The list of received files tells the collector of outputs who wrote them."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
         with open(posix.open(self._path(".dstrain-received"), flags, 0o600), "wb") as received:
             received.write(os.fsencode(f"{time_ns} {name}\n"))
+
+    def _install(self, name: str, time_ns: int) -> None:
+        self._list_received(name, time_ns)
         with self._changing(name) as path:
             posix.rename(self._temporary, path)
         del self._pending[name]
