@@ -44,6 +44,7 @@ struct adopted {
 	pthread_mutex_t lock; /* guards `ended` and the opening of ddp.link.socket */
 	bool ended;	      /* the command has ended */
 	bool concluded;	      /* the second thread has saved the average */
+	bool never_trained;   /* set only on rank 0 */
 	int status;	      /* of the second thread */
 	struct error problem;
 };
@@ -219,11 +220,9 @@ static int conclude(struct adopted *adopted, const struct finish_report *all, st
 	if (rank->rank != 0 || gate_is_interrupted(&rank->gate))
 		return 0;
 	/* After a restart, the script may have had nothing left to do. */
-	if (!all->steps && !rank->env->plan->restarts && ddp_needs_exchange(rank->env->job))
-		rank_warn(rank, "the sync strategy and compression had no effect, because the "
-				"command never trained a DistributedDataParallel model");
-	else if (all->steps && !ddp->observes && !ddp->sharded && !ddp->suspended &&
-		 !adopted->parts.loop.parts.replicated)
+	adopted->never_trained = !all->steps && !rank->env->plan->restarts;
+	if (all->steps && !ddp->observes && !ddp->sharded && !ddp->suspended &&
+	    !adopted->parts.loop.parts.replicated)
 		rank_warn(rank, "the average of the ranks' weights was not saved, because the "
 				"script ended without running Python's exit handlers");
 	return 0;
@@ -292,7 +291,13 @@ static int supervise(struct adopted *adopted, struct error *err)
 		return -1;
 	}
 	/* No rank may still need this one's store or data. */
-	return status < 0 ? -1 : finish_barrier(adopted->ddp.finish, err);
+	if (status < 0 || finish_barrier(adopted->ddp.finish, err) < 0)
+		return -1;
+	if (adopted->never_trained && ddp_needs_exchange(adopted->rank->env->job))
+		rank_warn(adopted->rank,
+			  "the sync strategy and compression had no effect, because "
+			  "the command never trained a DistributedDataParallel model");
+	return 0;
 }
 
 static int prepare(struct adopted *adopted, struct error *err)

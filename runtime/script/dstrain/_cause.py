@@ -6,6 +6,7 @@ Every Python process of a command imports this module at startup, so it imports 
 
 from __future__ import annotations
 
+import atexit
 import os
 import posix  # os has the hooks
 import sys
@@ -44,6 +45,13 @@ def _uncaught(call: Callable[..., None], kind: type[BaseException], error: BaseE
     record_exception(error)
 
 
+def report_fatal(report: Callable[[BaseException], None]) -> None:
+    """Finds an uncaught exception at exit, since the script may have replaced sys.excepthook."""
+    trace = getattr(sys, "last_traceback", None)
+    if trace and not trace.tb_frame.f_back and sys.last_value:  # pytest stores caught ones too
+        report(sys.last_value)
+
+
 def _exit(call: Callable[[object], None], status: object = None) -> None:
     if isinstance(status, str):
         record(f"this error: {status}")
@@ -56,6 +64,7 @@ def _usage_error(call: Callable[..., None], parser: object, message: str) -> Non
 
 
 def install() -> None:
+    atexit.register(report_fatal, record_exception)
     intercept((sys, "excepthook"), _uncaught, aliases=False)
     intercept((sys, "exit"), _exit, aliases=False)
     when_imported("argparse", lambda module: intercept((module.ArgumentParser, "error"),

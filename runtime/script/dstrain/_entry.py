@@ -86,14 +86,19 @@ class Entry:
     def failed(self, call: Callable[..., None], kind: type[BaseException], error: BaseException,
                trace: TracebackType | None) -> None:
         call(kind, error, trace)
+        self.report(error)
+
+    def report(self, error: BaseException) -> None:
         link = self.connect()
-        if link and not issubclass(kind, KeyboardInterrupt):  # a stopped run saves its average
+        if link and not isinstance(error, KeyboardInterrupt):  # a stopped run saves its average
             self.has_left = True
             if "has closed the process group or exited" in str(error):  # C++ drops its type
                 time.sleep(EXIT_S)  # lets that rank report the cause first
-            link.send(Failed(describe(error, trace)))
+            link.send(Failed(describe(error, error.__traceback__)))
 
     def leave(self) -> None:
+        if not self.has_left:
+            _cause.report_fatal(self.report)
         link = self.connect()
         if link and not self.has_left:
             self.has_left = True

@@ -54,8 +54,8 @@ def run_in_child(call: Callable[..., object], /, *args: Any) -> None:
     try:
         call(*args)
     except Exception as error:
+        _cause.record_exception(error)
         if _connection.current is inherited:
-            _cause.record_exception(error)
             raise
         sys.excepthook(type(error), error, error.__traceback__)
         sys.exit(1)

@@ -104,6 +104,22 @@ print(eval(sys.argv[2]))' "$@"
 	./dstrain run -- sh -c 'python3 -c "import absent" || true'
 }
 
+@test "the error gives the cause although the script has replaced sys.excepthook" {
+	local fail='import sys; sys.excepthook = print; raise ValueError("no vocabulary")'
+
+	for start in pass 'import torch; torch.distributed.init_process_group("gloo")'; do
+		run -1 ./dstrain run -- /usr/bin/python3 -c "$start; $fail"
+		assert_regex "${lines[-1]}" "error: .*ValueError: no vocabulary"
+	done
+}
+
+@test "only a command that succeeds is warned that compression had no effect" {
+	run -0 ./dstrain run -H local:2 --set compress=int8 -- true
+	assert_output --partial 'had no effect'
+	run -1 ./dstrain run -H local:2 --set compress=int8 -- sh -c 'exit $RANK'
+	refute_output --partial 'had no effect'
+}
+
 @test "status shows a running command, and stop sends it SIGTERM" {
 	./dstrain run -H local:2 --run-dir run --detach -- sh -c \
 		'trap "touch saved-$RANK; exit" TERM; touch up-$RANK; while :; do sleep 0.1; done' 3>&-
