@@ -108,6 +108,7 @@ class Outside(_paths.Resolver):
     needs = "open", "mkdir", "replace", "save"
     SCRATCH = (".", "tmp", "pymp-", "pytorch-errorfile-", "torchinductor_", "torchelastic_",
                "wandb-")
+    OF_TOOLS = "TORCH_HOME", "HF_HOME", "MPLCONFIGDIR", "YOLO_CONFIG_DIR", "XDG_CONFIG_HOME"
 
     def __init__(self, root: str) -> None:
         self.root = root
@@ -153,6 +154,10 @@ class Outside(_paths.Resolver):
 
     def _is_result(self, given: str, path: str) -> bool:
         if path.startswith((self.root + "/", os.path.join(sys.prefix, "lib", ""))):
+            return False
+        folders = {os.path.abspath(os.path.expanduser(os.environ[key])) for key in self.OF_TOOLS
+                   if os.getenv(key)} - {"/tmp", os.getenv("HOME")}  # these also hold results
+        if any(f"{path}/".startswith(f"{folder}/") for folder in folders):
             return False
         near = os.path.dirname(self.root)  # lies in a cache itself
         name = path[len(near):] if path.startswith(near) else given

@@ -195,6 +195,13 @@ class PathsTest(unittest.TestCase):
                     logs = "".join(log.read_text() for log in Path(self.work).glob(".dstrain-*"))
                     self.assertEqual(path in logs.splitlines(), is_result, row)
 
+    def test_writes_to_the_folders_of_tools_are_not_recorded(self):
+        outside = Outside(self.work)
+        with mock.patch.dict(os.environ, TORCH_HOME="/data/torch/", MPLCONFIGDIR="/tmp"):
+            for path in "/data/torch", "/data/torch/hub", "/data/torch2", "/tmp/out":
+                outside.resolve(path, "mkdir")
+        self.assertEqual(outside.seen, {"/data/torch2", "/tmp/out"})
+
     def test_a_model_is_recorded_in_a_cache_and_after_renamings(self):
         outside = Outside(self.work)
         _paths.add(outside)
