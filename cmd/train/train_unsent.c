@@ -167,8 +167,8 @@ static char *search_module(const struct train *train, const char *line)
 
 void train_unsent_explain(const struct train *train, struct summary *summary, struct error *room)
 {
-	SCOPED_FREE char *text = NULL, *advice = NULL;
-	char *rest;
+	SCOPED_FREE char *text = NULL, *advice = NULL, *cause = NULL, *module = NULL;
+	char *rest, *remedy;
 
 	if (summary->end != SUPERVISE_FAILED && summary->end != SUPERVISE_LOST)
 		return;
@@ -181,7 +181,11 @@ void train_unsent_explain(const struct train *train, struct summary *summary, st
 			advice = search_line(train, line);
 	if (!advice)
 		return;
-	error_set(room, "%.600s; %s", summary->why->text, advice);
+	cause = xstrdup(summary->why->text);
+	remedy = strstr(cause, "; install it for "); /* from dstrain/_connection.py */
+	if (remedy && (module = search_module(train, cause)))
+		*remedy = '\0';
+	error_set(room, "%.600s; %s", cause, advice);
 	room->kind = summary->why->kind;
 	summary->why = room;
 }

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/words.h"
 #include "lib/protocol/file_rules.h"
@@ -236,6 +237,27 @@ static void drop_omitted(struct search *search)
 	file_rules_release(&search->rules);
 }
 
+/* Build tools generate these modules, so git ignores them, but their packages import them. */
+static void add_version_modules(struct search *search)
+{
+	static const char *const modules[] = { "version.py", "_version.py", "__version__.py" };
+
+	search->rules = file_rules_open(search->root, FILE_UPLOAD, true);
+	for (size_t i = 0; i < search->found.count; i++) {
+		const char *init = search->found.names[i], *base = path_base(init);
+
+		if (strcmp(base, "__init__.py") != 0)
+			continue;
+		for (const char *const *m = modules; m < modules + ARRAY_SIZE(modules); m++) {
+			SCOPED_FREE char *name = xasprintf("%.*s%s", (int)(base - init), init, *m);
+
+			if (follow(search, name) == DT_REG && is_sent(search, name))
+				directory_add(&search->found, xstrdup(name));
+		}
+	}
+	file_rules_release(&search->rules);
+}
+
 static int list_program(struct search *search, const char *needed, struct error *err)
 {
 	struct directory *found = &search->found;
@@ -254,6 +276,8 @@ static int list_program(struct search *search, const char *needed, struct error 
 		if (walk_from(search, "", err) < 0)
 			return -1;
 	}
+	if (!search->filter)
+		add_version_modules(search);
 	if (needed)
 		directory_add(found, xstrdup(needed)); /* in any case */
 	return 0;

@@ -88,11 +88,13 @@ cache_kib() {
 @test "the error names an ignored Python module that the program imports" {
 	mkdir -p 'project[1]'/src/pkg/made
 	cd 'project[1]'
-	printf 'version.py\nmade\n' >.gitignore
-	touch src/pkg/{__init__,version,made/__init__}.py
-	for case in 'import pkg.version:version.py' 'from pkg import version:version.py' 'import pkg.made:made'; do
+	printf 'version.py\nkeys.py\nmade\n' >.gitignore
+	touch src/pkg/{keys,version,made/__init__}.py
+	echo 'from . import version' >src/pkg/__init__.py
+	for case in 'import pkg.keys:keys.py' 'from pkg import keys:keys.py' 'import pkg.made:made'; do
 		run -1 launch --run-dir "../${case%:*}" --env PYTHONPATH=src -- python3 -c "${case%:*}"
 		assert_output --regexp "error: .*pass --set inputs=src/pkg/${case#*:}\$"
+		refute_output --partial 'install it'
 	done
 }
 

@@ -77,6 +77,20 @@ static void a_repository_is_listed_as_git_knows_it(void **state)
 	unsetenv("GIT_DIR");
 }
 
+static void a_package_keeps_its_generated_version(void **state)
+{
+	const char *names = ".dstrainignore .gitignore a/__init__.py a/_version.py b/__init__.py";
+
+	(void)state;
+	shell("mkdir -p made/a made/b made/c && cd made && touch a/__init__.py a/_version.py "
+	      "a/keys.py b/__init__.py b/version.py c/__init__.py c/version.py version.py");
+	write_text("made/.gitignore", "*version.py\nkeys.py\nc\n");
+	write_text("made/.dstrainignore", "b/version.py\n");
+	expect("made", NULL, names);
+	shell("git init -q made");
+	expect("made", NULL, names);
+}
+
 /* Such as a home directory whose settings are in git. */
 static void a_repository_that_ignores_the_script_does_not_count(void **state)
 {
@@ -120,6 +134,7 @@ int main(void)
 		cmocka_unit_test(a_plain_directory_is_listed_without_what_is_ignored),
 		cmocka_unit_test(environments_and_runs_are_left_out),
 		cmocka_unit_test(a_repository_is_listed_as_git_knows_it),
+		cmocka_unit_test(a_package_keeps_its_generated_version),
 		cmocka_unit_test(a_repository_that_ignores_the_script_does_not_count),
 		cmocka_unit_test(the_rules_of_parent_directories_apply),
 		cmocka_unit_test(dstrainignore_also_leaves_out_tracked_files),
