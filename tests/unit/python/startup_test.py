@@ -62,8 +62,8 @@ class StartupTest(unittest.TestCase):
             added = set(self.python(MODULES, **variables).split()) - usual
             self.assertIn("dstrain._paths", added)
             self.assertLessEqual({name.partition(".")[0] for name in added}, {
-                "__future__", "atexit", "_functools", "dstrain", "importlib", "sitecustomize", "types",
-                "warnings"})
+                "__future__", "atexit", "_functools", "dstrain", "importlib", "sitecustomize",
+                "types", "warnings"})
 
     def test_the_users_sitecustomize_runs_and_an_installed_package_is_ignored(self):
         for name in "sitecustomize", "dstrain":

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, cast
 
 import torch
 from torch import Tensor
-from torch.utils._pytree import tree_flatten, tree_unflatten
+from torch.utils import _pytree
 
 from .._group import process_group
 from .._group.collectives import Collective, Value
@@ -126,7 +126,7 @@ class Arguments:
     """The first tensor gives the number of rows. Tensors of another length go to every part."""
 
     def __init__(self, args: Sequence[object], options: dict[str, object]) -> None:
-        self.values, self._tree = tree_flatten((args, options))
+        self.values, self._tree = _pytree.tree_flatten((args, options))
         check_types(self.values, "takes")
         self.rows = next((len(t) for t in tensors_in(self.values) if t.dim()), 0)
         if not self.rows or any(map(has_gradient, self.values)):
@@ -143,7 +143,7 @@ class Arguments:
         return [v[start : start + rows] if has_rows(v, self.rows) else v for v in self.values]
 
     def call(self, forward: Forward, values: list[object]) -> object:
-        args, options = tree_unflatten(values, self._tree)
+        args, options = _pytree.tree_unflatten(values, self._tree)
         return forward(*args, **options)
 
 
@@ -214,7 +214,7 @@ class Pass:
     def _compute(self, values: list[object], rows: int) -> list[Any]:
         """Returns the outputs followed by their weights, or nothing if the module fails."""
         try:
-            outputs, self._tree = tree_flatten(self._arguments.call(self._forward, values))
+            outputs, self._tree = _pytree.tree_flatten(self._arguments.call(self._forward, values))
             check_types(outputs, "returns")
             return [*outputs, *(weight_of(output, rows) for output in outputs)]
         except Exception as error:  # it recurs with the whole batch, unless the size has caused it
@@ -250,9 +250,9 @@ class Pass:
                 self._link(own, computed, returned)
                 columns = [[part[i] for part in parts] for i in range(len(own))]
                 outputs = list(map(merge, columns, columns[len(own) // 2 :]))
-                return tree_unflatten(outputs, self._tree)
+                return _pytree.tree_unflatten(outputs, self._tree)
             except (IndexError, RuntimeError, TypeError, ValueError):
                 self.problem = self.problem or "the outputs for the parts of a batch do not fit"
-        whole, tree = tree_flatten(arguments.call(self._forward, arguments.values))
+        whole, tree = _pytree.tree_flatten(arguments.call(self._forward, arguments.values))
         self._link(whole, {owner: part for owner, part in computed.items() if part}, {})
-        return tree_unflatten([v.clone() if has_gradient(v) else v for v in whole], tree)
+        return _pytree.tree_unflatten([v.clone() if has_gradient(v) else v for v in whole], tree)

@@ -17,7 +17,7 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.utils._pytree import tree_flatten, tree_unflatten
+from torch.utils import _pytree
 
 from .._group.usage import usage
 from .._patch import intercept
@@ -124,7 +124,7 @@ class Observer:
             self.problem = "the model's layers have hooks, or call collectives"
         elif state != state_of(self.module) or contents != _contents(self.module, arguments):
             self.problem = "a forward pass changes the model's state, as batch normalisation does"
-        outputs, _ = tree_flatten(result)
+        outputs, _ = _pytree.tree_flatten(result)
         try:
             check_types(outputs, "returns")
             for output in outputs:
@@ -138,18 +138,18 @@ class Observer:
     def _mark(self, result: object) -> object:
         """Copies the rows, to tell the caller's uses of them from the module's. A mean stays as it
         is, because the observer of an enclosing module must recognise it."""
-        outputs, tree = tree_flatten(result)
+        outputs, tree = _pytree.tree_flatten(result)
         self._inner |= _graph(tensors_in(outputs), set())
         outputs = [v.clone() if has_gradient(v) and v.dim() else v for v in outputs]
         for output in filter(has_gradient, outputs):
             self._outputs.add(output.grad_fn)
             output.register_hook(self._check_gradient)
-        return tree_unflatten(outputs, tree)
+        return _pytree.tree_unflatten(outputs, tree)
 
     @contextlib.contextmanager
     def backward(self, loss: object) -> Iterator[None]:
         """Weights, and autocast's copies of them, may be used anywhere."""
-        shared = _graph(tensors_in(tree_flatten(loss)[0]), self._outputs) & self._inner
+        shared = _graph(tensors_in(_pytree.tree_flatten(loss)[0]), self._outputs) & self._inner
         if any(node.next_functions and "ToCopy" not in node.name() for node in shared):
             self.problem = "the loss uses values that the model does not return"
         self._inner.clear()
@@ -212,7 +212,7 @@ def _random_states(device: torch.device, undo: contextlib.ExitStack) -> list[obj
 
 def _probe(module: nn.Module, result: object) -> tuple[list[Tensor], Tensor]:
     """Returns the outputs, and a few sums of the gradient of a fixed random function of them."""
-    outputs = tensors_in(tree_flatten(result)[0])
+    outputs = tensors_in(_pytree.tree_flatten(result)[0])
     varying = list(filter(has_gradient, outputs))
     draw = functools.partial(torch.randn, generator=torch.Generator().manual_seed(0), device="cpu")
     gradients = torch.autograd.grad(
