@@ -360,6 +360,8 @@ static void schedule_review(struct controller *controller, size_t step)
 		sync_expect_replace(controller->env.loop->sync, step);
 }
 
+static int decide_now(struct controller *controller, size_t completed, struct error *err);
+
 /* Carries out the verdict. A measurement is followed by another verdict. */
 static int act(struct controller *controller, size_t completed, struct error *err)
 {
@@ -383,11 +385,26 @@ static int act(struct controller *controller, size_t completed, struct error *er
 			return -1;
 	}
 	if (controller->verdict.action == CHOICE_SWITCH) {
+		float objections =
+			env->loop->backend->needs_equal; /* may be newer than the reports */
+
 		controller->next.step = completed;
 		controller->estimate = (struct estimate){ 0 };
-		status = broadcast_choice(controller, err);
-		if (status == 0)
-			status = apply(controller, &controller->next, err);
+		if (broadcast_choice(controller, err) < 0)
+			return -1;
+		if (controller->next.level <= CHOICE_QUANTISED ||
+		    job_kind(env->job)->has_checkpoints)
+			objections = 0;
+		else if (coll_allreduce(env->net, &controller->group, COLL_AUTO, &objections, 1,
+					err) < 0)
+			return -1;
+		if (objections > 0) {
+			choice_release(&controller->next);
+			controller->verdict.action = CHOICE_KEEP;
+			controller->now = (struct interval){ 0 };
+			return decide_now(controller, completed, err);
+		}
+		status = apply(controller, &controller->next, err);
 		choice_release(&controller->next);
 	}
 	controller->verdict.action = CHOICE_KEEP;

@@ -63,7 +63,7 @@ def _report(least: int, most: int, ignored: list[str]) -> None:
     """Reports how the run differs from what the launcher would have started."""
     own = rendezvous()
     world = int(own["WORLD_SIZE"])
-    if not least <= world <= most:
+    if most and not least <= world <= most:  # Accelerate gives 0 without GPUs
         _log(f"the launcher asks for a world size of {least if world < least else most}, but the "
              f"run has {world}, so the global batch size may differ; --hosts sets the world size")
     for name in ignored:
