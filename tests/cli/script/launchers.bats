@@ -98,8 +98,8 @@ torch.distributed.run.main(["train.py", "--lr", "1"])'
 		    assert args.num_machines == 1 and not args.mpirun_hostfile
 		    return [sys.executable, *sys.argv[1:]], dict(os.environ, ACCELERATE_USE_CPU="False",
 		        ACCELERATE_MIXED_PRECISION=load_config_from_file(), MASTER_ADDR="elsewhere")
-		simple_launcher = multi_gpu_launcher = deepspeed_launcher = sys.exit
-		tpu_launcher = tpu_pod_launcher = sagemaker_launcher = sys.exit
+		simple_launcher = multi_gpu_launcher = deepspeed_launcher = os.abort
+		tpu_launcher = tpu_pod_launcher = sagemaker_launcher = os.abort
 		def main():
 		    simple_launcher(argparse.Namespace(num_processes=2, num_machines=2, mpirun_hostfile="f"))
 	END
