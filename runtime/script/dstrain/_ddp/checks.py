@@ -29,7 +29,7 @@ VIEW_SHARE = 0.25  # likewise, for the averages that evaluating and saving need
 def _sample(weight: Tensor, offset: int) -> Tensor:
     flat = real(weight.detach()).reshape(-1)
     stride = len(flat) // SAMPLE | 1  # odd, so that it crosses the columns
-    return flat[offset % stride :: stride].cpu()
+    return flat[offset % stride :: stride]
 
 
 class Checks:

@@ -42,7 +42,7 @@ class Duplicates:
         if len(self._digests) == PASSES or capturing():
             return
         self._digests.append(repr(digests(
-            (str(i), tensor.cpu()) for i, tensor in enumerate(inputs_of(arguments))
+            (str(i), tensor) for i, tensor in enumerate(inputs_of(arguments))
             if type(tensor) is Tensor and tensor.layout == torch.strided)["tensors"]))
         ranks = replica.data_ranks()
         if (len(set(self._digests)) < PASSES or len(ranks) < 2
