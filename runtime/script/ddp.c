@@ -44,7 +44,8 @@ static bool take_other(struct ddp *ddp, const struct link_message *message)
 {
 	if (message->type != MESSAGE_ATTACH || !ddp->metrics)
 		return ddp->suspended &&
-		       (message->type == MESSAGE_READY || message->type == MESSAGE_FETCHED || message->type == MESSAGE_RESET);
+		       (message->type == MESSAGE_READY || message->type == MESSAGE_FETCHED ||
+			message->type == MESSAGE_RESET);
 	outbox_send_text(ddp->metrics->outbox, CONTROL_OUTLINE, ddp->metrics->rank,
 			 buf_text(&ddp->link.text)); /* a further model */
 	return true;

@@ -48,7 +48,7 @@ struct ddp {
 	/* Replaces the loop's strategy by one without the ranks that are set in lost[world]. */
 	int (*rebuild)(void *arg, const char *lost, struct error *err);
 	int (*reset)(void *arg, struct error *err); /* discards the strategy's state */
-	void *rebuild_arg; /* for both */
+	void *rebuild_arg;			    /* for both */
 
 	struct ddp_status *_Atomic status; /* NULL until training starts */
 	bool left;			   /* the script has ended, or closed its connection */
@@ -70,7 +70,7 @@ struct ddp {
 	bool stepping;	/* the script has started a step that it has not finished */
 	bool may_fall_back; /* the strategy may end before the script does */
 	bool falls_back;    /* link.text has the reason */
-	bool has_loaded; /* the last message was MESSAGE_RESET */
+	bool has_loaded;    /* the last message was MESSAGE_RESET */
 	size_t step;	    /* the current step, as the strategy counts */
 	char *obstacle;	    /* a warning if `--auto` cannot exchange anything; owned, may be NULL */
 	char *type;	    /* of the saved tensors, as safetensors names it; owned */

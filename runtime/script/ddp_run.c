@@ -186,7 +186,7 @@ static int exchange_steps(struct ddp *ddp, struct loop *loop, struct error *err)
 		if (net_is_dropped(loop->all, -1))
 			return error_peer(err, "a rank was lost");
 		if (train_step(loop, ddp->steps, ddp->steps, err) == 0 ||
- (ddp->has_loaded && follow_load(ddp, loop, err) == 0))
+		    (ddp->has_loaded && follow_load(ddp, loop, err) == 0))
 			continue;
 		if (ddp->falls_back)
 			return fall_back(ddp, loop, err);

@@ -27,7 +27,7 @@ enum link_message_type {
 	MESSAGE_FALL_BACK,     /* text: why --auto cannot follow the script any further */
 	MESSAGE_REPORT,	       /* text: the payload of a CONTROL_REPORT; may arrive at any time */
 	MESSAGE_REBUILD = 40,  /* the ranks are equal; text: a byte for each, 1 if it is lost */
-	MESSAGE_RESET, /* before a step: the scripts of all ranks have loaded weights */
+	MESSAGE_RESET,	       /* before a step: the scripts of all ranks have loaded weights */
 	MESSAGE_WARNING = 100, /* text: a warning for the terminal; may arrive at any time */
 
 	/* From the rank. */

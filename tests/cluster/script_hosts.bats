@@ -71,7 +71,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	assert_success
 	assert_output --partial ' sent'
 	assert_equal "$(tail -qn 1 one/logs/rank-0.log one/logs/rank-1.log)" $'hello from 0\nhello from 1'
-	run launch --run-dir two -- sh -c './start && ls && test ! -e data'
+	run launch --run-dir two -- sh -c './start && ls && rmdir data'
 	assert_success
 	refute_output --partial 'new files'
 	assert_equal "$(cat two/logs/rank-0.log)" $'hello from 0\nlib\nmain.py\nstart'
