@@ -74,7 +74,7 @@ copies_on() { # HOST: the directories of runs that it still has
 	run launch --run-dir two -- sh -c './start && ls && rmdir data'
 	assert_success
 	refute_output --partial 'new files'
-	assert_equal "$(cat two/logs/rank-0.log)" $'hello from 0\nlib\nmain.py\nstart'
+	assert_equal "$(cat two/logs/rank-0.log)" $'hello from 0\ndata\nlib\nmain.py\nstart'
 	for host in h1 h2; do
 		assert_equal "$(copies_on $host)" ''
 	done
