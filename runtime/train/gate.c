@@ -11,7 +11,9 @@ void gate_init(struct gate *gate, size_t first_step)
 	pthread_mutex_init(&gate->lock, NULL);
 	clock_cond_init(&gate->changed);
 	gate->next = first_step;
-	gate->hold = gate->until = gate->save = SIZE_MAX;
+	gate->hold = SIZE_MAX;
+	gate->until = SIZE_MAX;
+	gate->save = SIZE_MAX;
 	gate->stop = GATE_STOPS;
 }
 
