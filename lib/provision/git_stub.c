@@ -17,7 +17,7 @@
 #define GIT_S 60.0
 
 /* Builds the stub of $0 in $1, and lists its files. `git status` needs the commit's tree, so a
- * replacement stands in for it, which is empty if the user's files are unchanged. */
+ * replacement is used instead, which is empty if the user's files are unchanged. */
 static const char script[] =
 	"set -e; t=$1; unset $(git rev-parse --local-env-vars); cd \"$0\"\n"
 	"ids=$(git rev-parse HEAD 'HEAD^{tree}' --symbolic-full-name HEAD); set -- $ids\n"

@@ -51,7 +51,7 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 		     struct error *err);
 /* Implements ddp.rebuild for a struct parts. The new strategy starts at loop.first_step. */
 int parts_drop_ranks(void *arg, const char *lost, struct error *err);
-/* Collective, with equal weights. Builds the strategy in force anew; `arg` is the parts. */
+/* Collective, with equal weights. Rebuilds the current strategy; `arg` is the parts. */
 int parts_reset_sync(void *arg, struct error *err);
 /* Collective. Measures the cost of messages of up to `most` bytes, and the links if `--auto` needs
  * them. Needs the groups. */

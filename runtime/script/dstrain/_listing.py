@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Entries:
-    """Stands in for the iterator of os.scandir."""
+    """Replaces the iterator of os.scandir."""
 
     def __init__(self, entries: Iterable[os.DirEntry[str]]) -> None:
         self._entries = iter(entries)
