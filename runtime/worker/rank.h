@@ -35,7 +35,7 @@ struct rank_env {
 	const struct rank_plan *rank_plan; /* communication plan; may be NULL */
 	const struct net_peer *peers;	   /* [world] */
 	struct outbox *outbox;
-	struct announcement *announcement; /* see announce.h */
+	struct announcement *announcement; /* see adopt.h */
 	void *hub;			   /* may be NULL */
 	struct fork_server *forks;	   /* NULL unless the process has a single rank */
 	double began;			   /* clock_now when the plan arrived */

@@ -42,7 +42,6 @@
 #include "runtime/job/job.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/transport/emulate.h"
-#include "runtime/worker/announce.h"
 #include "runtime/worker/bench.h"
 #include "runtime/worker/contact.h"
 #include "runtime/worker/hello.h"
@@ -455,7 +454,7 @@ static int take_in_view(struct worker *worker, const struct control_frame *frame
 	case CONTROL_STACK: inspector_request(&worker->inspector, frame->rank); return 0;
 	case CONTROL_START: take_start(worker, frame); return 0;
 	case CONTROL_SETTLED:
-		return announce_take(&worker->announcement, frame, (int)worker->plan.world, err);
+		return adopt_take_plan(&worker->announcement, frame, (int)worker->plan.world, err);
 	case CONTROL_HURRY: worker->ranks[0].hurries = true; return 0;
 	case CONTROL_HOLD: take_hold(worker); return 0;
 	case CONTROL_UNTIL:
